@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { keyAfter, prefixEnd } from '../src/client/index.js';
 import type { WatchRequest } from '../src/gateway/backend.js';
-import { anonymous } from '../src/server/api/caller.js';
+import { anonymousPrincipal } from '../src/server/api/caller.js';
 import { limitBufferPool } from '../src/server/resources/buffer-pool.js';
 import { testCluster, type TestCluster } from '../src/sim/testing/test-cluster.js';
 import { backendOf } from './gateway/backends.js';
@@ -41,7 +41,7 @@ test('the keys that a client returns have memory of their own', async () => {
 
 test('an open watch does not keep the block that its request was encoded in', async () => {
   const backend = backendOf(cluster, 'n1');
-  await backend.readIndex({ principal: anonymous });
+  await backend.readIndex({ principal: anonymousPrincipal });
   const request: WatchRequest = {
     ranges: [{ start: 'a', end: 'b' }],
     from: 'place',
@@ -55,7 +55,7 @@ test('an open watch does not keep the block that its request was encoded in', as
   const ends: unknown[] = [];
   const blocks = Array.from({ length: 20 }, () => {
     const block = startBlock();
-    backend.watch(request, anonymous, 1_024, { events: () => undefined, end: (error) => ends.push(error) });
+    backend.watch(request, anonymousPrincipal, 1_024, { events: () => undefined, end: (error) => ends.push(error) });
     return block;
   });
   startBlock();

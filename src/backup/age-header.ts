@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../base/errors.js';
 
-const magic = 'age-encryption.org/';
+const ageMagic = 'age-encryption.org/';
 const armorMagic = '-----BEGIN AGE';
 /** The age library buffers a header of any size. This limit has space for over 100 post-quantum recipients. */
 const headerBytesMax = 262_144;
@@ -15,7 +15,7 @@ export const clusterStanzaType = 'kvorum-cluster';
 
 /** Whether a file that starts with these bytes is an age file. Twelve bytes are enough. */
 export function isEncrypted(start: Buffer): boolean {
-  return start.toString('latin1', 0, 12) === magic.slice(0, 12);
+  return start.toString('latin1', 0, 12) === ageMagic.slice(0, 12);
 }
 
 /**
@@ -26,7 +26,7 @@ export async function readFileStart(chunks: AsyncIterator<Uint8Array>): Promise<
   let start = Buffer.alloc(0);
   for (let next = await chunks.next(); next.done !== true; next = await chunks.next()) {
     start = Buffer.concat([start, next.value]);
-    if (start.length < magic.length) continue;
+    if (start.length < ageMagic.length) continue;
     if (start.toString('latin1', 0, armorMagic.length) === armorMagic) {
       throw new KvorumError('FORMAT', 'the file is encrypted in the text form of age (--armor): run age --decrypt');
     }

@@ -57,7 +57,7 @@ export class BlockSpool {
       this.uncheckedBytes = blockBytes;
       await checkFreeSpace?.();
     }
-    await this.transfer(fs().write, block, this.fileBlockCount);
+    await this.transferFully(fs().write, block, this.fileBlockCount);
     return memoryBlocks.length + this.fileBlockCount++;
   }
 
@@ -66,7 +66,7 @@ export class BlockSpool {
     const kept = this.memoryBlocks[number];
     if (kept !== undefined) return kept;
     const block = Buffer.allocUnsafe(this.blockBytes);
-    await this.transfer(fs().read, block, number - this.memoryBlocks.length);
+    await this.transferFully(fs().read, block, number - this.memoryBlocks.length);
     return block;
   }
 
@@ -91,7 +91,7 @@ export class BlockSpool {
     }
   }
 
-  private async transfer(call: FileIoFunction, block: Buffer, position: number): Promise<void> {
+  private async transferFully(call: FileIoFunction, block: Buffer, position: number): Promise<void> {
     const { descriptor = -1 } = this.file ?? {};
     for (let at = 0; at < block.length;) {
       at += await new Promise<number>((resolve, reject) => {

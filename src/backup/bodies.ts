@@ -28,13 +28,13 @@ export interface BackupTotals {
 
 export const zeroTotals: BackupTotals = { versions: 0, deletions: 0, revisionTimes: 0, bytes: 0 };
 
-const kindPut = 1;
-const kindDelete = 2;
+const putVersionTag = 1;
+const deleteVersionTag = 2;
 const versionHeaderBytes = 15;
 const putFieldsBytes = 28;
 const revisionTimeBytes = 32;
 const totalsBytes = 32;
-const noBytes = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 
 export function versionBytes({ key, deleted: isDeleted, value }: SavedVersion): number {
   return versionHeaderBytes + key.length + (isDeleted ? 0 : putFieldsBytes + value.length);
@@ -53,7 +53,7 @@ function writeVersion(body: Buffer, at: number, version: SavedVersion): number {
   const { revision, sub, key, value } = version;
   putUint64(body, revision, at);
   putUint32(body, sub, at + 8);
-  body[at + 12] = version.deleted ? kindDelete : kindPut;
+  body[at + 12] = version.deleted ? deleteVersionTag : putVersionTag;
   body.writeUInt16BE(key.length, at + 13);
   const next = writeByteString(body, at + versionHeaderBytes, key);
   if (version.deleted) return next;
@@ -92,7 +92,7 @@ export function checkVersions(
     const follows = revision > last || (revision === last && sub > lastSub);
     if (!follows || revision > revisionMax)
       return `version ${revision}.${sub} is out of order: it comes after ${last}.${lastSub}`;
-    const isDeleted = body[at + 12] === kindDelete;
+    const isDeleted = body[at + 12] === deleteVersionTag;
     if (isDeleted) deletions++;
     else versions++;
     bytes += end - at - versionHeaderBytes - (isDeleted ? 0 : putFieldsBytes);
@@ -111,10 +111,10 @@ function endOfVersion(body: Buffer, at: number, valueBytesMax: number): number |
   const kind = body[at + 12];
   const keyBytes = body.readUInt16BE(at + 13);
   const next = at + versionHeaderBytes + keyBytes;
-  if (kind !== kindPut && kind !== kindDelete) return `a key version has the unknown kind ${kind}`;
+  if (kind !== putVersionTag && kind !== deleteVersionTag) return `a key version has the unknown kind ${kind}`;
   if (keyBytes > kvLimits.keyBytesMax) return `a key of ${keyBytes} bytes is over the limit`;
-  if (next + (kind === kindPut ? putFieldsBytes : 0) > body.length) return 'the frame ends inside a key';
-  if (kind === kindDelete) return next;
+  if (next + (kind === putVersionTag ? putFieldsBytes : 0) > body.length) return 'the frame ends inside a key';
+  if (kind === deleteVersionTag) return next;
   const valueBytes = body.readUInt32BE(next + 24);
   if (valueBytes > valueBytesMax) return `a value of ${valueBytes} bytes is over the limit`;
   const end = next + putFieldsBytes + valueBytes;
@@ -137,8 +137,8 @@ function readVersion(body: Buffer, at: number): SavedVersion {
   const sub = body.readUInt32BE(at + 8);
   const next = at + versionHeaderBytes + body.readUInt16BE(at + 13);
   const key = body.toString('latin1', at + versionHeaderBytes, next);
-  if (body[at + 12] === kindDelete) {
-    return { revision, sub, key, deleted: true, value: noBytes, createRevision: 0, version: 0, leaseId: 0 };
+  if (body[at + 12] === deleteVersionTag) {
+    return { revision, sub, key, deleted: true, value: emptyBytes, createRevision: 0, version: 0, leaseId: 0 };
   }
   const end = next + putFieldsBytes + body.readUInt32BE(next + 24);
   // Avoid object spread here: it is ten times slower than listing the fields, and this function runs for

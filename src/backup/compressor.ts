@@ -35,10 +35,11 @@ export class BackupCompressor {
    * Takes the next frame, whose bytes must not change afterwards, and returns the next bytes of the file. Up
    * to two frames are held back, and the last frame flushes them. Calls must not overlap.
    */
-  async pack(frame: Frame): Promise<Uint8Array[]> {
-    const { kind, compression, body, number } = frame;
+  async compressFrame(frame: Frame): Promise<Uint8Array[]> {
+    const { kind, compression, body, frameNumber } = frame;
     this.writer.version = frame.version;
-    const isSkipped = this.incompressibleCount >= incompressibleFramesMax && number % incompressibleFramesMax !== 0;
+    const isSkipped =
+      this.incompressibleCount >= incompressibleFramesMax && frameNumber % incompressibleFramesMax !== 0;
     const isTried = kind === 'versions' && compression === 'plain' && body.length >= bodyBytesMin && !isSkipped;
     const compressed = isTried ? deflateBody(body) : undefined;
     // Prevents an unhandled rejection. A failure is thrown later, when this frame is awaited, but the frame

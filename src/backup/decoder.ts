@@ -18,7 +18,7 @@ import {
   zeroTotals,
   type BackupTotals,
 } from './bodies.js';
-import { bodyBytesMax, corruptBackup, FrameReader, type Frame, type FrameKind } from './frames.js';
+import { bodyBytesMax, corruptBackupError, FrameReader, type Frame, type FrameKind } from './frames.js';
 import { decodeHeader, type BackupHeader } from './header.js';
 
 export type BackupPart =
@@ -73,7 +73,7 @@ export class BackupDecoder {
   *read(bytes: Uint8Array): Generator<{ readonly frame: Frame; readonly part: BackupPart }> {
     for (const frame of this.frames.push(bytes)) {
       const part = this.decodePart(frame);
-      if (typeof part === 'string') throw corruptBackup(frame.offset, part);
+      if (typeof part === 'string') throw corruptBackupError(frame.offset, part);
       yield { frame, part };
     }
   }

@@ -21,7 +21,7 @@ export class BackupEncoder {
   private totals: BackupTotals = zeroTotals;
 
   /** Encodes the header frame. Call this first. */
-  begin(header: BackupHeader): Uint8Array {
+  encodePreamble(header: BackupHeader): Uint8Array {
     this.frames.version = requiredFormatVersion(header);
     return this.frames.write('header', encodeHeader(header));
   }
@@ -30,7 +30,7 @@ export class BackupEncoder {
    * Encodes a part as frames of about 256 KiB. A key version that is larger than that gets a frame of its
    * own.
    */
-  part(part: SavedPart): Uint8Array[] {
+  encodePart(part: SavedPart): Uint8Array[] {
     if (part.kind === 'access') return [this.frames.write('access', encodeAccessItems(part.items))];
     if (part.kind === 'revisionTimes') {
       this.totals = { ...this.totals, revisionTimes: this.totals.revisionTimes + part.revisionTimes.length };

@@ -20,7 +20,7 @@ import { isEncrypted } from './age-header.js';
 
 /** Incremented when the meaning of any byte changes. A file with a newer version is rejected. */
 const formatVersionMax = 3;
-const magic = Buffer.from('kvorumBK', 'latin1');
+const backupMagic = Buffer.from('kvorumBK', 'latin1');
 const preambleBytes = 12;
 export const frameHeaderBytes = 16;
 
@@ -44,7 +44,7 @@ export interface Frame {
   /** A view into the file's bytes. */
   readonly body: Uint8Array;
   /** The frame's number, counted from 0. The frame starts at byte `offset` of the file. */
-  readonly number: number;
+  readonly frameNumber: number;
   readonly offset: number;
   /** The format version of the file. */
   readonly version: number;
@@ -62,8 +62,8 @@ export class FrameWriter {
     const begin = this.frameCount === 0 ? preambleBytes : 0;
     const bytes = Buffer.allocUnsafe(begin + frameHeaderBytes + body.length);
     if (begin > 0) {
-      bytes.set(magic);
-      bytes.writeUInt32BE(this.version, magic.length);
+      bytes.set(backupMagic);
+      bytes.writeUInt32BE(this.version, backupMagic.length);
       this.checksum = crc32(bytes.subarray(0, begin));
     }
     bytes.writeUInt32BE(body.length, begin + 4);
@@ -106,18 +106,18 @@ export class FrameReader {
       const window = asBuffer(concatBytes(this.bufferedChunks));
       this.bufferedChunks = [window];
       if (this.hasEnded) {
-        if (window.length > 0) throw corruptBackup(this.offset, 'unexpected data after the end frame');
+        if (window.length > 0) throw corruptBackupError(this.offset, 'unexpected data after the end frame');
         return;
       }
       if (this.checksum === undefined) {
         this.checksum = checkPreamble(window);
-        this.version = window.readUInt32BE(magic.length);
+        this.version = window.readUInt32BE(backupMagic.length);
         this.take(window, preambleBytes, frameHeaderBytes);
         continue;
       }
       const length = window.readUInt32BE(4);
       if (length > bodyBytesMax) {
-        throw corruptBackup(this.offset, `a frame of ${length} bytes is over the limit of ${bodyBytesMax}`);
+        throw corruptBackupError(this.offset, `a frame of ${length} bytes is over the limit of ${bodyBytesMax}`);
       }
       const frameBytes = frameHeaderBytes + length;
       if (window.length < frameBytes) {
@@ -134,7 +134,7 @@ export class FrameReader {
   end(): void {
     if (this.hasEnded) return;
     const bytes = this.offset + this.bufferedBytes;
-    throw corruptBackup(bytes, `the file is truncated: it ends after ${bytes} bytes without an end frame`);
+    throw corruptBackupError(bytes, `the file is truncated: it ends after ${bytes} bytes without an end frame`);
   }
 
   private take(window: Buffer, bytes: number, neededBytes: number): void {
@@ -147,32 +147,32 @@ export class FrameReader {
 
   private parseFrame(bytes: Buffer, before: number): Frame {
     const check = crc32(bytes.subarray(4), before);
-    const number = this.frameCount;
+    const frameNumber = this.frameCount;
     if (bytes.readUInt32BE(0) !== check) {
-      throw corruptBackup(this.offset, `frame ${number} has a checksum mismatch`);
+      throw corruptBackupError(this.offset, `frame ${frameNumber} has a checksum mismatch`);
     }
     const kind = kindNames.find((name) => frameKinds[name] === bytes[12]);
     const packing = bytes[13];
     const isKnown = kind !== undefined && (packing === 0 || packing === 1) && bytes.readUInt16BE(14) === 0;
-    if (!isKnown || bytes.readUInt32BE(8) !== number) {
-      throw corruptBackup(this.offset, `frame ${number} has an unknown kind or is out of order`);
+    if (!isKnown || bytes.readUInt32BE(8) !== frameNumber) {
+      throw corruptBackupError(this.offset, `frame ${frameNumber} has an unknown kind or is out of order`);
     }
     this.checksum = check;
     this.frameCount++;
     this.hasEnded = kind === 'end';
     const body = bytes.subarray(frameHeaderBytes);
     const { offset, version } = this;
-    return { kind, compression: packing === 1 ? 'deflated' : 'plain', body, number, offset, version };
+    return { kind, compression: packing === 1 ? 'deflated' : 'plain', body, frameNumber, offset, version };
   }
 }
 
 /** Validates magic and version, and returns the seed of the first frame's checksum. */
 function checkPreamble(bytes: Buffer): number {
   if (isEncrypted(bytes)) throw new KvorumError('FORMAT', 'the backup is encrypted: decrypt it with age first');
-  if (!bytes.subarray(0, magic.length).equals(magic)) {
-    throw corruptBackup(0, 'the file is not a kvorum backup');
+  if (!bytes.subarray(0, backupMagic.length).equals(backupMagic)) {
+    throw corruptBackupError(0, 'the file is not a kvorum backup');
   }
-  const version = bytes.readUInt32BE(magic.length);
+  const version = bytes.readUInt32BE(backupMagic.length);
   if (version > formatVersionMax) {
     throw new KvorumError(
       'FORMAT',
@@ -183,7 +183,7 @@ function checkPreamble(bytes: Buffer): number {
 }
 
 /** The `CORRUPT` error for a backup, with the problem and its byte offset. */
-export function corruptBackup(offset: number, problem: string): KvorumError {
+export function corruptBackupError(offset: number, problem: string): KvorumError {
   const message = `the backup is corrupt at byte ${offset}: ${problem}`;
   return new KvorumError('CORRUPT', message, { details: { offset } });
 }

@@ -5,7 +5,7 @@
 
 import { uint64At, putUint64 } from '../base/bytes.js';
 import { Hash64 } from '../base/hash.js';
-import { followsVersion, hashSavedVersion, incompleteBackup } from '../kv/backup/integrity.js';
+import { followsVersion, hashSavedVersion, incompleteBackupError } from '../kv/backup/integrity.js';
 import type { SavedVersion } from '../kv/backup/types.js';
 import type { Revision } from '../kv/commands.js';
 import { ContentHash } from '../kv/state-hash.js';
@@ -15,7 +15,7 @@ export interface KeyHistoriesOptions extends SpoolOptions {
   /** The most keys in memory during the replay. Default 131,072. */
   readonly keysMax?: number | undefined;
   /** Awaited after a few milliseconds of the replay. It rejects to cancel the replay. */
-  readonly step?: (() => Promise<void>) | undefined;
+  readonly yieldToEventLoop?: (() => Promise<void>) | undefined;
 }
 
 /**
@@ -36,7 +36,7 @@ interface Partition {
   tailBytes: number;
 }
 
-interface Digest extends Pick<SavedVersion, 'deleted' | 'revision' | 'createRevision' | 'version'> {
+interface VersionDigest extends Pick<SavedVersion, 'deleted' | 'revision' | 'createRevision' | 'version'> {
   readonly hashHigh: number;
   readonly hashLow: number;
 }
@@ -114,29 +114,29 @@ export class KeyHistories {
     divisor: number,
     remainder: number,
     compactedRevision: Revision,
-  ): Promise<Map<string, Digest> | undefined> {
-    const { keysMax = keysMaxDefault, step } = this.options;
-    const live = new Map<string, Digest>();
+  ): Promise<Map<string, VersionDigest> | undefined> {
+    const { keysMax = keysMaxDefault, yieldToEventLoop } = this.options;
+    const live = new Map<string, VersionDigest>();
     for (const number of [...blockNumbers, undefined]) {
       const block = number === undefined ? tail.subarray(0, tailBytes) : await this.spool.read(number);
       for (let at = 0; at < block.length; at += digestBytes) {
         if (block.readUIntBE(at, 6) % divisor !== remainder) continue;
         const key = block.toString('latin1', at, at + keyHashBytes);
         const digest = readDigest(block, at + keyHashBytes);
-        checkLink(digest, live.get(key), compactedRevision);
+        checkVersionFollowsPrevious(digest, live.get(key), compactedRevision);
         if (digest.deleted) live.delete(key);
         else live.set(key, digest);
       }
       if (live.size > keysMax) return undefined;
       if ((this.bytesSinceYield += block.length) < yieldIntervalBytes) continue;
       this.bytesSinceYield = 0;
-      await step?.();
+      await yieldToEventLoop?.();
     }
     return live;
   }
 }
 
-function readDigest(block: Buffer, at: number): Digest {
+function readDigest(block: Buffer, at: number): VersionDigest {
   return {
     hashHigh: block.readInt32BE(at),
     hashLow: block.readInt32BE(at + 4),
@@ -147,10 +147,14 @@ function readDigest(block: Buffer, at: number): Digest {
   };
 }
 
-function checkLink(digest: Digest, replaced: Digest | undefined, compactedRevision: Revision): void {
+function checkVersionFollowsPrevious(
+  digest: VersionDigest,
+  replaced: VersionDigest | undefined,
+  compactedRevision: Revision,
+): void {
   // A restore does not look for a live key that a creation replaces, even in compacted history.
   const createsLiveKey = replaced !== undefined && !digest.deleted && digest.version <= 1;
   if (createsLiveKey || !followsVersion(digest, replaced, compactedRevision)) {
-    throw incompleteBackup(`a key that changed at revision ${digest.revision} lacks its previous version`);
+    throw incompleteBackupError(`a key that changed at revision ${digest.revision} lacks its previous version`);
   }
 }

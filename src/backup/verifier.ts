@@ -6,7 +6,7 @@
 import { assertNever, defined } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
 import { restoredAccessRecord } from '../kv/backup/access.js';
-import { checkContent, checkState, incompleteBackup } from '../kv/backup/integrity.js';
+import { checkContent, checkState, incompleteBackupError } from '../kv/backup/integrity.js';
 import type { SavedVersion } from '../kv/backup/types.js';
 import { checkKnownLevel, currentFormatSupport } from '../kv/format-level.js';
 import type { HistoryPosition } from '../kv/records/schema.js';
@@ -59,7 +59,7 @@ export class BackupVerifier {
   async push(bytes: Uint8Array): Promise<void> {
     for (const { part } of this.decoder.read(bytes)) {
       await this.verifyPart(part);
-      await this.options.step?.();
+      await this.options.yieldToEventLoop?.();
     }
   }
 
@@ -94,7 +94,7 @@ export class BackupVerifier {
       case 'revisionTimes':
         for (const { revision } of part.revisionTimes) {
           if (revision <= this.lastTimedRevision) {
-            throw incompleteBackup(`the timestamp of revision ${revision} is out of order`);
+            throw incompleteBackupError(`the timestamp of revision ${revision} is out of order`);
           }
           this.lastTimedRevision = revision;
         }
@@ -113,7 +113,9 @@ export class BackupVerifier {
     for (const version of versions) {
       const { revision, sub } = this.position;
       if (!isNextPosition(this.position, version, compactedRevision)) {
-        throw incompleteBackup(`history is missing between ${revision}.${sub} and ${version.revision}.${version.sub}`);
+        throw incompleteBackupError(
+          `history is missing between ${revision}.${sub} and ${version.revision}.${version.sub}`,
+        );
       }
       this.position = version;
     }

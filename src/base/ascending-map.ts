@@ -38,13 +38,13 @@ export class AscendingMap<Value extends object> {
   }
 
   get(number: number): Value | undefined {
-    const at = this.slotOf(number);
+    const at = this.findSlot(number);
     return at < 0 ? undefined : this.slotValues[at];
   }
 
   /** Returns whether the key was present. */
   delete(number: number): boolean {
-    const at = this.slotOf(number);
+    const at = this.findSlot(number);
     if (at < 0 || this.slotValues[at] === undefined) return false;
     this.slotValues[at] = undefined;
     this.count--;
@@ -66,7 +66,7 @@ export class AscendingMap<Value extends object> {
   }
 
   /** The slot of a key, or -1. */
-  private slotOf(number: number): number {
+  private findSlot(number: number): number {
     let low = this.start;
     let high = this.end;
     if (low < high && this.slotKeys[low] === number) return low;

@@ -6,7 +6,7 @@ import * as zlib from 'node:zlib';
 type Crc32 = (data: Uint8Array | string, previous?: number) => number;
 
 const reversedPolynomial = 0xedb88320;
-let table: Uint32Array | undefined;
+let crcTable: Uint32Array | undefined;
 
 /**
  * Returns the CRC-32 of the data. To checksum data in parts, pass the checksum of the earlier parts as
@@ -15,10 +15,10 @@ let table: Uint32Array | undefined;
 export const crc32: Crc32 = (zlib as { readonly crc32?: Crc32 }).crc32 ?? portableCrc32;
 
 export function portableCrc32(data: Uint8Array | string, previous = 0): number {
-  table ??= Uint32Array.from({ length: 256 }, (_, byte) => byteRemainder(byte));
+  crcTable ??= Uint32Array.from({ length: 256 }, (_, byte) => byteRemainder(byte));
   let crc = ~previous;
   for (const byte of typeof data === 'string' ? new TextEncoder().encode(data) : data) {
-    crc = (table[(crc ^ byte) & 0xff] as number) ^ (crc >>> 8);
+    crc = (crcTable[(crc ^ byte) & 0xff] as number) ^ (crc >>> 8);
   }
   return ~crc >>> 0;
 }

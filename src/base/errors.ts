@@ -130,7 +130,7 @@ export interface KvorumErrorOptions {
   readonly cause?: unknown;
 }
 
-const brand = Symbol.for('kvorum.error');
+const errorBrandSymbol = Symbol.for('kvorum.error');
 
 /**
  * The error thrown by every public call. Check for it with `KvorumError.is`, which also works across copies
@@ -158,7 +158,7 @@ export class KvorumError extends Error {
     this.outcome = options.outcome ?? 'none';
     this.retryable = errorCodes[code].retryable && this.outcome === 'none';
     this.details = options.details ?? {};
-    Object.defineProperty(this, brand, { value: true });
+    Object.defineProperty(this, errorBrandSymbol, { value: true });
     // An enumerable message survives `{ ...error }`.
     Object.defineProperty(this, 'message', { enumerable: true });
   }
@@ -180,7 +180,7 @@ export class KvorumError extends Error {
 
   /** Whether `error` is a KvorumError, with the given code if one is given. */
   static is(error: unknown, code?: ErrorCode): error is KvorumError {
-    if (!(error instanceof Error) || !(brand in error)) return false;
+    if (!(error instanceof Error) || !(errorBrandSymbol in error)) return false;
     return code === undefined || (error as unknown as KvorumError).code === code;
   }
 }

@@ -47,14 +47,14 @@ function escapeWith(bytes: Uint8Array, escape: (character: string) => string): s
     text.replace(needsEscapePattern, (character) => (character === '\\' ? '\\\\' : escape(character)));
   const text = decodeText(bytes);
   if (text !== undefined) return escapeText(text);
-  return [...bytes].map((byte) => (byte < 0x80 ? escapeText(String.fromCharCode(byte)) : hex(byte))).join('');
+  return [...bytes].map((byte) => (byte < 0x80 ? escapeText(String.fromCharCode(byte)) : toHexDigits(byte))).join('');
 }
 
 function hexEscape(character: string): string {
-  return [...Buffer.from(character)].map(hex).join('');
+  return [...Buffer.from(character)].map(toHexDigits).join('');
 }
 
-function hex(byte: number): string {
+function toHexDigits(byte: number): string {
   return `\\x${byte.toString(16).padStart(2, '0')}`;
 }
 

@@ -5,8 +5,8 @@
  * On little-endian CPUs the input is copied here and read as 32-bit words, which is twice as fast as
  * assembling them from bytes.
  */
-const words = new Int32Array(1_024);
-const wordBytes = new Uint8Array(words.buffer);
+const scratchWords = new Int32Array(1_024);
+const wordBytes = new Uint8Array(scratchWords.buffer);
 const isLittleEndian = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1;
 
 export class Hash64 {
@@ -21,8 +21,8 @@ export class Hash64 {
 
   /** Adds one integer of up to 53 bits. */
   number(value: number): this {
-    this.word(value | 0);
-    this.word(value >>> 0 === value ? 0 : Math.floor(value / 0x1_0000_0000) | 0);
+    this.addWord(value | 0);
+    this.addWord(value >>> 0 === value ? 0 : Math.floor(value / 0x1_0000_0000) | 0);
     return this;
   }
 
@@ -39,8 +39,8 @@ export class Hash64 {
     this.length += whole >> 2;
     let rest = 0;
     for (let i = start + whole; i < end; i++) rest = (rest << 8) | (bytes[i] as number);
-    this.word(rest);
-    this.word(length);
+    this.addWord(rest);
+    this.addWord(length);
     return this;
   }
 
@@ -55,7 +55,7 @@ export class Hash64 {
     this.high = high;
     this.low = low;
     this.length += text.length;
-    this.word(text.length);
+    this.addWord(text.length);
     return this;
   }
 
@@ -114,7 +114,7 @@ export class Hash64 {
     wordBytes.set(bytes);
     let { high, low } = this;
     for (let i = 0; i < count; i++) {
-      const word = words[i] as number;
+      const word = scratchWords[i] as number;
       high = mixHigh(high, word);
       low = mixLow(low, word ^ high);
     }
@@ -122,7 +122,7 @@ export class Hash64 {
     this.low = low;
   }
 
-  private word(value: number): void {
+  private addWord(value: number): void {
     this.high = mixHigh(this.high, value);
     this.low = mixLow(this.low, value ^ this.high);
     this.length++;

@@ -22,7 +22,7 @@ export interface JsonOptions {
 
 /** Throws a `SyntaxError` whose message starts with `line L, column C: `. */
 export function parseJsonStrictly(text: string, options: JsonOptions = {}): unknown {
-  return new JsonParser(text, options).document();
+  return new JsonParser(text, options).parseDocument();
 }
 
 class JsonParser {
@@ -36,7 +36,7 @@ class JsonParser {
     this.options = options;
   }
 
-  document(): unknown {
+  parseDocument(): unknown {
     const value = this.value(0);
     this.skip(whitespace);
     if (this.offset < this.text.length) throw this.syntaxError('the end of the file');
@@ -50,7 +50,7 @@ class JsonParser {
     if (this.accept('{')) {
       const keyOffsets = new Map<string, number>();
       const properties: [string, unknown][] = [];
-      this.parseItems('}', () => properties.push(this.property(keyOffsets, depth)));
+      this.parseItems('}', () => properties.push(this.parseProperty(keyOffsets, depth)));
       // Unlike an assignment, this makes `__proto__` an ordinary property.
       return Object.fromEntries(properties);
     }
@@ -59,7 +59,7 @@ class JsonParser {
       this.parseItems(']', () => items.push(this.value(depth + 1)));
       return items;
     }
-    if (this.peek() === '"') return this.string();
+    if (this.peek() === '"') return this.parseString();
     const start = this.offset;
     if (!this.skip(literalPattern)) throw this.syntaxError('a value');
     const written = this.text.slice(start, this.offset);
@@ -77,10 +77,10 @@ class JsonParser {
     }
   }
 
-  private property(keyOffsets: Map<string, number>, depth: number): [string, unknown] {
+  private parseProperty(keyOffsets: Map<string, number>, depth: number): [string, unknown] {
     if (this.peek() !== '"') throw this.syntaxError('a key in double quotes');
     const start = this.offset;
-    const key = this.string();
+    const key = this.parseString();
     const earlier = keyOffsets.get(key);
     if (earlier !== undefined) {
       const message = `duplicate key ${JSON.stringify(key)}, first used on line ${this.position(earlier).line}`;
@@ -93,7 +93,7 @@ class JsonParser {
     return [key, this.value(depth + 1)];
   }
 
-  private string(): string {
+  private parseString(): string {
     const start = this.offset++;
     while (this.skip(stringPartPattern));
     if (this.text[this.offset] === '\\') throw this.error('invalid escape; write a backslash as \\\\');

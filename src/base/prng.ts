@@ -4,10 +4,10 @@
 import type { Entropy } from './env.js';
 
 export class Prng {
-  private a: number;
-  private b: number;
-  private c: number;
-  private d: number;
+  private stateWord0: number;
+  private stateWord1: number;
+  private stateWord2: number;
+  private stateWord3: number;
 
   /** Any 32-bit seed is fine; equal seeds give equal sequences. */
   constructor(seed: number) {
@@ -20,23 +20,23 @@ export class Prng {
       z = Math.imul(z ^ (z >>> 15), 0x735a2d97);
       return (z ^ (z >>> 15)) | 0;
     };
-    this.a = next();
-    this.b = next();
-    this.c = next();
-    this.d = next();
+    this.stateWord0 = next();
+    this.stateWord1 = next();
+    this.stateWord2 = next();
+    this.stateWord3 = next();
   }
 
   /** A uniform integer in 0 .. 2^32-1. */
   uint32(): number {
-    const scaled = Math.imul(this.b, 5);
+    const scaled = Math.imul(this.stateWord1, 5);
     const result = Math.imul((scaled << 7) | (scaled >>> 25), 9) >>> 0;
-    const t = this.b << 9;
-    this.c ^= this.a;
-    this.d ^= this.b;
-    this.b ^= this.c;
-    this.a ^= this.d;
-    this.c ^= t;
-    this.d = (this.d << 11) | (this.d >>> 21);
+    const t = this.stateWord1 << 9;
+    this.stateWord2 ^= this.stateWord0;
+    this.stateWord3 ^= this.stateWord1;
+    this.stateWord1 ^= this.stateWord2;
+    this.stateWord0 ^= this.stateWord3;
+    this.stateWord2 ^= t;
+    this.stateWord3 = (this.stateWord3 << 11) | (this.stateWord3 >>> 21);
     return result;
   }
 

@@ -21,18 +21,18 @@ export interface Setting {
 export type Settings = Readonly<Record<string, Setting>>;
 
 /** A value for each setting. */
-export type ValuesOf<S extends Settings> = { readonly [Name in keyof S]: number };
+export type SettingValues<S extends Settings> = { readonly [Name in keyof S]: number };
 
-export function defaultValues<S extends Settings>(settings: S): ValuesOf<S> {
+export function defaultValues<S extends Settings>(settings: S): SettingValues<S> {
   const values = Object.entries(settings).map(([name, setting]) => [name, setting.default]);
-  return Object.fromEntries(values) as ValuesOf<S>;
+  return Object.fromEntries(values) as SettingValues<S>;
 }
 
 /**
  * Throws `CONFIG` for the first value that is not an integer within its bounds. The message prefixes the
  * setting's name with `group`.
  */
-export function checkSettings<S extends Settings>(group: string, values: ValuesOf<S>, settings: S): void {
+export function checkSettings<S extends Settings>(group: string, values: SettingValues<S>, settings: S): void {
   for (const [name, { min, max }] of Object.entries(settings)) {
     const value = values[name as keyof S];
     if (Number.isSafeInteger(value) && value >= min && value <= max) continue;

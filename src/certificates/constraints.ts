@@ -3,7 +3,7 @@
 // in every handshake. The check is not used to authenticate peers: OpenSSL verifies them.
 
 import type { X509Certificate } from 'node:crypto';
-import { parseElements, objectId, tags, type Element } from './der.js';
+import { parseElements, encodeObjectId, derTags, type DerElement } from './der.js';
 import { formatIpAddress } from './hosts.js';
 import {
   extensionIds,
@@ -28,7 +28,7 @@ const supportedExtensions = [
   ...[15, 17, 19, 30, 31, 32, 33, 36, 37, 54].map((arc) => `2.5.29.${arc}`),
   ...['1.7', '1.8', '1.14', '48.1.5'].map((arcs) => `1.3.6.1.5.5.7.${arcs}`),
   netscapeTypeId,
-].map((id) => Buffer.from(objectId(id)));
+].map((id) => Buffer.from(encodeObjectId(id)));
 
 /**
  * Returns why a peer would reject `path`, or `undefined` if no reason is found. The path begins with the
@@ -90,7 +90,7 @@ function findExtensionProblem(certificate: X509Certificate): string | undefined 
 }
 
 function findPathLengthProblem(ca: X509Certificate, below: readonly X509Certificate[]): string | undefined {
-  const limit = extensionFields(ca, extensionIds.basicConstraints).find(({ tag }) => tag === tags.integer);
+  const limit = extensionFields(ca, extensionIds.basicConstraints).find(({ tag }) => tag === derTags.integer);
   if (limit === undefined) return undefined;
   const max = limit.content.reduce((sum, byte) => sum * 256 + byte, 0);
   const count = below.filter(({ subject, issuer }) => subject !== issuer).length;
@@ -117,7 +117,7 @@ function findNameProblem(ca: X509Certificate, leaf: X509Certificate): string | u
   return undefined;
 }
 
-type GeneralName = Pick<Element, 'tag' | 'content'>;
+type GeneralName = Pick<DerElement, 'tag' | 'content'>;
 
 /**
  * Returns the names to which name constraints apply. If the alternative names include no DNS name, OpenSSL
@@ -145,7 +145,7 @@ function isInSubtree({ tag, content }: GeneralName, base: Uint8Array): boolean {
 }
 
 /** The fields of an extension whose value is a sequence; none if the extension is absent. */
-function extensionFields(certificate: X509Certificate, id: string): Element[] {
+function extensionFields(certificate: X509Certificate, id: string): DerElement[] {
   const value = findExtension(certificate, id);
   return value === undefined ? [] : parseElements(parseElements(value)[0]?.content ?? value);
 }

@@ -6,7 +6,7 @@ import type { KeyObject, X509Certificate } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
 import { buildChain, isTrustAnchor, type Chain } from './chain.js';
 import { allowsPurpose, findConstraintProblem, type Purpose } from './constraints.js';
-import { objectId, sequence } from './der.js';
+import { encodeObjectId, encodeSequence } from './der.js';
 import { encodePem, readCertificates, readKey, type NamedText } from './pem.js';
 import { parseExpiryMs, isCaCertificate, isSelfIssued, formatDistinguishedName, purposeOids } from './x509.js';
 
@@ -131,7 +131,7 @@ export class Credentials {
 function encodeTrustAnchor(ca: X509Certificate): string {
   const allowed = (['server', 'client'] as const).filter((purpose) => allowsPurpose(ca, purpose));
   if (allowed.length === 0) return '';
-  const settings = sequence(sequence(...allowed.map((purpose) => objectId(purposeOids[purpose]))));
+  const settings = encodeSequence(encodeSequence(...allowed.map((purpose) => encodeObjectId(purposeOids[purpose]))));
   return encodePem('TRUSTED CERTIFICATE', Buffer.concat([ca.raw, settings]));
 }
 

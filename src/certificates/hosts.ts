@@ -20,7 +20,7 @@ export function normalizeHost(text: string): string | undefined {
   const kind = isIP(text);
   if (kind === 4) return text;
   // Certificates cannot hold an IPv6 zone id.
-  if (kind === 6) return shortIpv6(text.replace(/%.*$/, ''));
+  if (kind === 6) return compressIpv6(text.replace(/%.*$/, ''));
   const name = text.toLowerCase().replace(/\.$/, '');
   return namePattern.test(name) ? name : undefined;
 }
@@ -28,7 +28,7 @@ export function normalizeHost(text: string): string | undefined {
 /** The 4 or 16 bytes of an IP address. */
 export function parseIpAddress(address: string): Uint8Array {
   if (isIP(address) === 4) return Buffer.from(address.split('.').map(Number));
-  const [before = [], after = []] = shortIpv6(address)
+  const [before = [], after = []] = compressIpv6(address)
     .split('::')
     .map((part) => (part === '' ? [] : part.split(':')));
   const zeros = Array.from({ length: 8 - before.length - after.length }, () => '0');
@@ -40,7 +40,7 @@ export function parseIpAddress(address: string): Uint8Array {
 export function formatIpAddress(bytes: Uint8Array): string | undefined {
   if (bytes.length === 4) return bytes.join('.');
   return bytes.length === 16
-    ? shortIpv6(
+    ? compressIpv6(
         Buffer.from(bytes)
           .toString('hex')
           .replace(/.{4}(?!$)/g, '$&:'),
@@ -49,6 +49,6 @@ export function formatIpAddress(bytes: Uint8Array): string | undefined {
 }
 
 /** The form used in URLs: no dotted IPv4 part, and the longest run of zeros compressed. */
-function shortIpv6(address: string): string {
+function compressIpv6(address: string): string {
   return new URL(`http://[${address}]`).hostname.slice(1, -1);
 }

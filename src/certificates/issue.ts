@@ -13,7 +13,7 @@ import {
 import { isIP } from 'node:net';
 import type { Identity } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
-import { bitString, element, parseElements, objectId, sequence, tags } from './der.js';
+import { encodeBitString, encodeElement, parseElements, encodeObjectId, encodeSequence, derTags } from './der.js';
 import { parseIpAddress } from './hosts.js';
 import { isName, identityUri } from './identity.js';
 import { extensionIds, findExtension, fieldTags, nameTags, purposeOids, rawSubject } from './x509.js';
@@ -46,15 +46,15 @@ export interface LeafSpec extends Subject {
  * the URI determines the identity. The cluster name may not: it is read back from the CA's subject.
  */
 const nameCharactersMax = 64;
-const ecdsaWithSha256 = sequence(objectId('1.2.840.10045.4.3.2'));
-const commonNameOid = objectId('2.5.4.3');
-const organizationOid = objectId('2.5.4.10');
-const organizationUnitOid = objectId('2.5.4.11');
+const ecdsaWithSha256 = encodeSequence(encodeObjectId('1.2.840.10045.4.3.2'));
+const commonNameOid = encodeObjectId('2.5.4.3');
+const organizationOid = encodeObjectId('2.5.4.10');
+const organizationUnitOid = encodeObjectId('2.5.4.11');
 /** The tag of `keyIdentifier` in the authority key identifier extension. */
 const keyIdTag = 0x80;
 /** Key usage bit strings. The first byte counts the unused bits. */
-const caKeyUsage = element(tags.bitString, Buffer.of(1, 0x06));
-const leafKeyUsage = element(tags.bitString, Buffer.of(7, 0x80));
+const caKeyUsage = encodeElement(derTags.bitString, Buffer.of(1, 0x06));
+const leafKeyUsage = encodeElement(derTags.bitString, Buffer.of(7, 0x80));
 
 export function generateKey(): KeyObject {
   return generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
@@ -66,10 +66,14 @@ export function createCa(cluster: string, key: KeyObject, validity: Validity): s
   const keyId = computeKeyId(createPublicKey(key));
   const extensions = [
     // Path length 0: no intermediate CAs.
-    extension(extensionIds.basicConstraints, sequence(derTrue, element(tags.integer, Buffer.of(0))), true),
-    extension(extensionIds.keyUsage, caKeyUsage, true),
-    extension(extensionIds.subjectKeyId, element(tags.octetString, keyId)),
-    extension(extensionIds.authorityKeyId, sequence(element(keyIdTag, keyId))),
+    encodeExtension(
+      extensionIds.basicConstraints,
+      encodeSequence(derTrue, encodeElement(derTags.integer, Buffer.of(0))),
+      true,
+    ),
+    encodeExtension(extensionIds.keyUsage, caKeyUsage, true),
+    encodeExtension(extensionIds.subjectKeyId, encodeElement(derTags.octetString, keyId)),
+    encodeExtension(extensionIds.authorityKeyId, encodeSequence(encodeElement(keyIdTag, keyId))),
   ];
   return signCertificate(key, { issuer: name, subject: name, publicKey: createPublicKey(key), validity, extensions });
 }
@@ -83,23 +87,23 @@ export function caClusterName(ca: X509Certificate): string | undefined {
 }
 
 /** Issues a leaf certificate in PEM. Throws `CONFIG` unless the CA has an EC key. */
-export function issue({ certificate, key }: SigningCa, leaf: LeafSpec): string {
+export function issueCertificate({ certificate, key }: SigningCa, leaf: LeafSpec): string {
   const { identity, hosts, publicKey, validity } = leaf;
   const isNode = identity.kind === 'node';
-  const uses = (isNode ? [purposeOids.server, purposeOids.client] : [purposeOids.client]).map(objectId);
-  const uri = element(nameTags.uri, Buffer.from(identityUri(identity), 'latin1'));
+  const uses = (isNode ? [purposeOids.server, purposeOids.client] : [purposeOids.client]).map(encodeObjectId);
+  const uri = encodeElement(nameTags.uri, Buffer.from(identityUri(identity), 'latin1'));
   const issuerKeyId = findExtension(certificate, extensionIds.subjectKeyId);
   const signerKeyId =
     issuerKeyId === undefined
       ? computeKeyId(certificate.publicKey)
       : (parseElements(issuerKeyId)[0]?.content ?? issuerKeyId);
   const extensions = [
-    extension(extensionIds.basicConstraints, sequence(), true),
-    extension(extensionIds.keyUsage, leafKeyUsage, true),
-    extension(extensionIds.extendedKeyUsage, sequence(...uses)),
-    extension(extensionIds.subjectNames, sequence(uri, ...hosts.map(encodeHostName))),
-    extension(extensionIds.subjectKeyId, element(tags.octetString, computeKeyId(publicKey))),
-    extension(extensionIds.authorityKeyId, sequence(element(keyIdTag, signerKeyId))),
+    encodeExtension(extensionIds.basicConstraints, encodeSequence(), true),
+    encodeExtension(extensionIds.keyUsage, leafKeyUsage, true),
+    encodeExtension(extensionIds.extendedKeyUsage, encodeSequence(...uses)),
+    encodeExtension(extensionIds.subjectNames, encodeSequence(uri, ...hosts.map(encodeHostName))),
+    encodeExtension(extensionIds.subjectKeyId, encodeElement(derTags.octetString, computeKeyId(publicKey))),
+    encodeExtension(extensionIds.authorityKeyId, encodeSequence(encodeElement(keyIdTag, signerKeyId))),
   ];
   const subject = encodeName(identity.cluster, `${identity.kind} ${identity.name}`);
   return signCertificate(key, { issuer: rawSubject(certificate), subject, publicKey, validity, extensions });
@@ -126,37 +130,42 @@ function signCertificate(
   const serial = randomBytes(16);
   // Makes the serial number positive and of fixed length.
   serial[0] = ((serial[0] as number) & 0x3f) | 0x40;
-  const version3 = element(fieldTags.version, element(tags.integer, Buffer.of(2)));
-  const content = sequence(
+  const version3 = encodeElement(fieldTags.version, encodeElement(derTags.integer, Buffer.of(2)));
+  const content = encodeSequence(
     version3,
-    element(tags.integer, serial),
+    encodeElement(derTags.integer, serial),
     ecdsaWithSha256,
     issuer,
-    sequence(encodeTime(validity.fromMs), encodeTime(validity.toMs)),
+    encodeSequence(encodeTime(validity.fromMs), encodeTime(validity.toMs)),
     subject,
     publicKey.export({ type: 'spki', format: 'der' }),
-    element(fieldTags.extensions, sequence(...extensions)),
+    encodeElement(fieldTags.extensions, encodeSequence(...extensions)),
   );
   const signature = sign('sha256', content, key);
-  return new X509Certificate(Buffer.from(sequence(content, ecdsaWithSha256, bitString(signature)))).toString();
+  return new X509Certificate(
+    Buffer.from(encodeSequence(content, ecdsaWithSha256, encodeBitString(signature))),
+  ).toString();
 }
 
-const derTrue = element(tags.boolean, Buffer.of(0xff));
+const derTrue = encodeElement(derTags.boolean, Buffer.of(0xff));
 
-function extension(id: string, content: Uint8Array, isCritical = false): Uint8Array {
-  const value = element(tags.octetString, content);
-  return isCritical ? sequence(objectId(id), derTrue, value) : sequence(objectId(id), value);
+function encodeExtension(id: string, content: Uint8Array, isCritical = false): Uint8Array {
+  const value = encodeElement(derTags.octetString, content);
+  return isCritical ? encodeSequence(encodeObjectId(id), derTrue, value) : encodeSequence(encodeObjectId(id), value);
 }
 
 function encodeName(cluster: string, own: string): Uint8Array {
   const part = (kind: Uint8Array, text: string): Uint8Array =>
-    element(tags.set, sequence(kind, element(tags.utf8String, Buffer.from(text.slice(0, nameCharactersMax)))));
+    encodeElement(
+      derTags.set,
+      encodeSequence(kind, encodeElement(derTags.utf8String, Buffer.from(text.slice(0, nameCharactersMax)))),
+    );
   const organization = `kvorum ${cluster}`;
   const owner =
     organization.length <= nameCharactersMax
       ? [part(organizationOid, organization)]
       : [part(organizationOid, 'kvorum'), part(organizationUnitOid, cluster)];
-  return sequence(...owner, part(commonNameOid, own));
+  return encodeSequence(...owner, part(commonNameOid, own));
 }
 
 /** RFC 5280 §4.1.2.5: two digits for the year until 2049. */
@@ -164,8 +173,8 @@ function encodeTime(ms: number): Uint8Array {
   const digits = new Date(ms).toISOString().replace(/\.\d+|[-:T]/g, '');
   const isLate = new Date(ms).getUTCFullYear() >= 2050;
   return isLate
-    ? element(tags.generalizedTime, Buffer.from(digits))
-    : element(tags.utcTime, Buffer.from(digits.slice(2)));
+    ? encodeElement(derTags.generalizedTime, Buffer.from(digits))
+    : encodeElement(derTags.utcTime, Buffer.from(digits.slice(2)));
 }
 
 /** RFC 5280 §4.2.1.2, method 1. */
@@ -177,6 +186,6 @@ function computeKeyId(key: KeyObject): Uint8Array {
 
 function encodeHostName(host: string): Uint8Array {
   return isIP(host) === 0
-    ? element(nameTags.dns, Buffer.from(host, 'latin1'))
-    : element(nameTags.address, parseIpAddress(host));
+    ? encodeElement(nameTags.dns, Buffer.from(host, 'latin1'))
+    : encodeElement(nameTags.address, parseIpAddress(host));
 }

@@ -12,7 +12,7 @@ export interface NamedText {
   readonly text: string;
 }
 
-interface Block {
+interface PemBlock {
   readonly label: string;
   readonly body: string;
   readonly line: number;
@@ -93,10 +93,10 @@ export function encodePem(label: string, bytes: Uint8Array, headers = ''): strin
   return `-----BEGIN ${label}-----\n${headers}${lines}-----END ${label}-----\n`;
 }
 
-function parsePemBlocks({ source, text }: NamedText): Block[] {
-  const blocks: Block[] = [];
-  let open: Block | undefined;
-  const unfinished = ({ label, line }: Block): KvorumError =>
+function parsePemBlocks({ source, text }: NamedText): PemBlock[] {
+  const blocks: PemBlock[] = [];
+  let open: PemBlock | undefined;
+  const unfinished = ({ label, line }: PemBlock): KvorumError =>
     configError(`${source} is incomplete: -----BEGIN ${label}----- in line ${line} has no END line`);
   for (const [index, content] of text.split(/\r\n|\r|\n/).entries()) {
     const line = index + 1;
@@ -123,13 +123,13 @@ function parsePemBlocks({ source, text }: NamedText): Block[] {
   return blocks.map((block) => ({ ...block, body: block.body.replace(/\\[rn]/g, '\n') }));
 }
 
-function decodeBlock(source: string, { label, body, line }: Block): Buffer {
+function decodeBlock(source: string, { label, body, line }: PemBlock): Buffer {
   const base64 = body.replace(/\s/g, '');
   if (/^[A-Za-z0-9+/]+={0,2}$/.test(base64)) return Buffer.from(base64, 'base64');
   throw configError(`${source}: the ${label} block that begins in line ${line} is not valid base64`);
 }
 
-function parseCertificate(source: string, block: Block): X509Certificate {
+function parseCertificate(source: string, block: PemBlock): X509Certificate {
   const bytes = decodeBlock(source, block);
   try {
     return new X509Certificate(encodePem('CERTIFICATE', bytes));
@@ -142,14 +142,14 @@ function parseCertificate(source: string, block: Block): X509Certificate {
   }
 }
 
-function isPrivateKey({ label }: Block): boolean {
+function isPrivateKey({ label }: PemBlock): boolean {
   return label.endsWith('PRIVATE KEY');
 }
 
 /**
  * Describes what the file contains instead of the expected block. The result is appended to an error message.
  */
-function describeContent({ text }: NamedText, [first]: readonly Block[]): string {
+function describeContent({ text }: NamedText, [first]: readonly PemBlock[]): string {
   if (first?.label === 'PKCS7') return ': it is PKCS #7; convert it with openssl pkcs7 -print_certs';
   if (first?.label.endsWith('REQUEST') === true) return ': it is a signing request that a CA has yet to sign';
   if (first !== undefined) return `: it has -----BEGIN ${first.label}-----`;

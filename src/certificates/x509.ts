@@ -2,7 +2,7 @@
 // exposes them as text in which one name could spoof another.
 
 import type { X509Certificate } from 'node:crypto';
-import { parseElements, objectId, tags, type Element } from './der.js';
+import { parseElements, encodeObjectId, derTags, type DerElement } from './der.js';
 import { formatIpAddress } from './hosts.js';
 
 export const extensionIds = {
@@ -55,13 +55,13 @@ export function rawSubject(certificate: X509Certificate): Uint8Array {
   return fields[at]?.bytes ?? new Uint8Array();
 }
 
-const commonNameId = objectId('2.5.4.3');
+const commonNameId = encodeObjectId('2.5.4.3');
 /** UTF8String, PrintableString and IA5String. */
-const textTags: ReadonlySet<number> = new Set([tags.utf8String, 0x13, 0x16]);
+const textTags: ReadonlySet<number> = new Set([derTags.utf8String, 0x13, 0x16]);
 
 /** The subject's common name; `undefined` unless it has exactly one. Throws `IDENTITY` if the subject is malformed. */
 export function parseCommonName(certificate: X509Certificate): string | undefined {
-  const children = ({ content }: Element): Element[] => parseElements(content);
+  const children = ({ content }: DerElement): DerElement[] => parseElements(content);
   const attributes = parseElements(rawSubject(certificate)).flatMap(children).flatMap(children).map(children);
   const found = attributes.filter(([id]) => id !== undefined && Buffer.compare(id.bytes, commonNameId) === 0);
   const value = found.length === 1 ? found[0]?.[1] : undefined;
@@ -80,18 +80,18 @@ export function parseExtensions(certificate: X509Certificate): Extension[] {
   const extensions = list === undefined ? [] : parseElements(parseElements(list.content)[0]?.content ?? list.content);
   return extensions.map(({ content }) => {
     const [name, ...rest] = parseElements(content);
-    const isCritical = rest.some((one) => one.tag === tags.boolean && one.content[0] !== 0);
+    const isCritical = rest.some((one) => one.tag === derTags.boolean && one.content[0] !== 0);
     return { id: name?.bytes ?? new Uint8Array(), isCritical, value: rest.at(-1)?.content };
   });
 }
 
 /** The content of an extension. */
 export function findExtension(certificate: X509Certificate, id: string): Uint8Array | undefined {
-  const wanted = Buffer.from(objectId(id));
+  const wanted = Buffer.from(encodeObjectId(id));
   return parseExtensions(certificate).find((one) => wanted.equals(one.id))?.value;
 }
 
-function parseTbsFields({ raw }: X509Certificate): Element[] {
+function parseTbsFields({ raw }: X509Certificate): DerElement[] {
   const whole = parseElements(raw)[0]?.content ?? raw;
   return parseElements(parseElements(whole)[0]?.content ?? whole);
 }

@@ -2,7 +2,7 @@
 // processes that act as clients. `chaos/runner` implements them, so the run knows no executables or
 // paths. An implementation must stop every process it started, however the run ends.
 
-import type { EventOf } from '../server/events.js';
+import type { NodeEventByKind } from '../server/events.js';
 import type { LoadCommand, LoadReport } from './load/messages.js';
 import type { TlsOptions } from '../client/index.js';
 
@@ -82,7 +82,7 @@ export interface MirrorControl {
 }
 
 /** The fields of the `nodeFailed` event that the verdict uses. */
-export type NodeFailure = Pick<EventOf<'nodeFailed'>, 'code' | 'isOutOfSpace'>;
+export type NodeFailure = Pick<NodeEventByKind<'nodeFailed'>, 'code' | 'isOutOfSpace'>;
 
 /** A node process exited without being asked to. */
 export interface UnexpectedExit {

@@ -41,7 +41,7 @@ export class Outages {
   }
 
   /** Selects the obstacles that overlap the period, for point-in-time queries. */
-  within(fromNs: number, toNs: number): OutageWindow {
+  selectWindow(fromNs: number, toNs: number): OutageWindow {
     const near = this.outages.filter((obstacle) => obstacle.fromNs <= toNs && obstacle.untilNs >= fromNs);
     return new OutageWindow(near, this.nodes, this.clusterSize);
   }

@@ -74,7 +74,7 @@ export function analyzeLeadership(evidence: ChaosEvidence): LeadershipAnalysis {
 function explainLeaderChange(last: Leadership, next: Leadership, observations: Observations): LeaderChange {
   const lostNs = Math.min(last.lostNs ?? Infinity, next.fromNs);
   const ledNs = Math.min(last.toNs, lostNs);
-  const window = observations.outages.within(ledNs - faultAftermathNs, lostNs);
+  const window = observations.outages.selectWindow(ledNs - faultAftermathNs, lostNs);
   const faults = window
     .boundaries(ledNs, lostNs)
     .map((atNs) => window.faultsBlocking(last.node, atNs, faultAftermathNs))
@@ -115,7 +115,7 @@ function explainGap(
   changes: readonly LeaderChange[],
   { warnings, outages }: Observations,
 ): string {
-  const window = outages.within(fromNs, toNs);
+  const window = outages.selectWindow(fromNs, toNs);
   const boundaries = window.boundaries(fromNs, toNs);
   const blocking = new Set<FaultRecord>();
   let blockedNs = 0;

@@ -34,9 +34,9 @@ export interface LeaseCheckResult {
   readonly revokedCount: number;
   readonly abandonedCount: number;
   /** The number of reads made while a lease was alive. Each of them must find all keys of the lease. */
-  readonly reads: number;
+  readonly readCount: number;
   /** The number of deletions whose atomicity was checked in the store's history. */
-  readonly deletions: number;
+  readonly deletionCount: number;
 }
 
 /** `left` lists the lease keys that still existed long after all faults ended. */
@@ -52,8 +52,8 @@ export function checkLeaseRecords(records: readonly LeaseRecord[], left: readonl
     ],
     revokedCount,
     abandonedCount: written.length - revokedCount,
-    reads: written.flatMap(({ reads }) => reads).filter(({ isAlive }) => isAlive).length,
-    deletions: written.filter(({ deletion }) => deletion !== undefined).length,
+    readCount: written.flatMap(({ reads }) => reads).filter(({ isAlive }) => isAlive).length,
+    deletionCount: written.filter(({ deletion }) => deletion !== undefined).length,
   };
 }
 

@@ -3,7 +3,7 @@
 // unaffected.
 
 import { Prng } from '../base/prng.js';
-import { unimpairedFlow, Proxy, type Flow } from './faults/proxy.js';
+import { unimpairedFlow, Proxy, type TrafficShape } from './faults/proxy.js';
 
 export interface LinkNode {
   readonly id: string;
@@ -14,7 +14,7 @@ export interface LinkNode {
 /** An active network fault. */
 export interface LinkRule {
   /** What happens to bytes that `from` sends to `to`, or `undefined` if this fault does not affect them. */
-  flow?(from: string, to: string): Partial<Flow> | undefined;
+  flow?(from: string, to: string): Partial<TrafficShape> | undefined;
   /** Whether new connections from `from` to `to` are refused. */
   refuses?(from: string, to: string): boolean;
 }
@@ -121,7 +121,7 @@ export class Links {
    * The mildest of the flows between this node and the others. A shared proxy uses it because it cannot
    * identify the dialer.
    */
-  private leastImpairedFlow(node: string, direction: 'arriving' | 'leaving'): Flow {
+  private leastImpairedFlow(node: string, direction: 'arriving' | 'leaving'): TrafficShape {
     const others = new Set(this.links.map(({ to }) => to));
     others.delete(node);
     const flows = [...others].map((other) =>
@@ -135,7 +135,7 @@ export class Links {
   }
 
   /** Combines the rules that affect any of the pairs. Each rule counts once. */
-  private flow(senders: readonly string[], receivers: readonly string[]): Flow {
+  private flow(senders: readonly string[], receivers: readonly string[]): TrafficShape {
     let flow = unimpairedFlow;
     for (const rule of this.rules) {
       const [effect = {}] = senders.flatMap((from) => receivers.flatMap((to) => rule.flow?.(from, to) ?? []));
@@ -145,9 +145,9 @@ export class Links {
   }
 }
 
-const modesBySeverity: readonly Flow['mode'][] = ['pass', 'hold', 'drop'];
+const modesBySeverity: readonly TrafficShape['mode'][] = ['pass', 'hold', 'drop'];
 
-function combineFlows(flow: Flow, more: Partial<Flow>): Flow {
+function combineFlows(flow: TrafficShape, more: Partial<TrafficShape>): TrafficShape {
   const mode =
     modesBySeverity[Math.max(modesBySeverity.indexOf(flow.mode), modesBySeverity.indexOf(more.mode ?? 'pass'))] ??
     'pass';

@@ -9,13 +9,13 @@ import type { HistoryOutcome } from '../sim/history/file.js';
 export type LockRecord =
   | {
       readonly kind: 'held';
-      readonly c: string;
+      readonly clientId: string;
       readonly token: number;
-      /** `from` is when the client acquired the lock, and `until` when it last confirmed that it held it. */
-      readonly from: number;
-      readonly until: number;
+      /** `fromNs` is when the client acquired the lock, and `untilNs` when it last confirmed that it held it. */
+      readonly fromNs: number;
+      readonly untilNs: number;
       /** An upper bound on the number of leases that the client used to acquire the lock. */
-      readonly tries: number;
+      readonly attemptCount: number;
       /** True if the cluster acknowledged the release. */
       readonly released: boolean;
       /**
@@ -24,14 +24,14 @@ export type LockRecord =
       readonly isElected: boolean;
     }
   /** The client gave up or was rejected. */
-  | { readonly kind: 'missed'; readonly c: string; readonly tries: number }
+  | { readonly kind: 'missed'; readonly clientId: string; readonly attemptCount: number }
   | {
       readonly kind: 'write';
-      readonly c: string;
+      readonly clientId: string;
       readonly token: number;
-      readonly out: HistoryOutcome['st'];
+      readonly outcome: HistoryOutcome['st'];
       /** The revision of an acknowledged write. */
-      readonly rev?: number;
+      readonly revision?: number;
     };
 
 type Acquisition = Extract<LockRecord, { readonly kind: 'held' }>;
@@ -55,19 +55,21 @@ export function checkLockRecords(records: readonly LockRecord[]): LockCheckResul
   const inOrder = [...held].sort((a, b) => a.token - b.token);
   const handovers = inOrder.flatMap((previous, at) => {
     const next = inOrder[at + 1];
-    return next === undefined ? [] : [{ previous, next, validUntilNs: previous.until, lostAtNs: next.from }];
+    return next === undefined ? [] : [{ previous, next, validUntilNs: previous.untilNs, lostAtNs: next.fromNs }];
   });
   for (const { previous, next, earlyMs } of findEarlyLosses(handovers)) {
     problems.push(
-      `${next.c} acquired the lock with token ${next.token} while ${previous.c} held it for another ${earlyMs} ms`,
+      `${next.clientId} acquired the lock with token ${next.token} while ${previous.clientId} held it for another ${earlyMs} ms`,
     );
   }
   const writes = records.filter((record): record is Write => record.kind === 'write');
-  const done = writes.flatMap(({ c, token, rev }) => (rev === undefined ? [] : [{ c, token, revision: rev }]));
+  const done = writes.flatMap(({ clientId, token, revision }) =>
+    revision === undefined ? [] : [{ c: clientId, token, revision }],
+  );
   for (const { c, token, revision, holder } of findStaleWrites(done)) {
     problems.push(`${c} wrote revision ${revision} with stale token ${token}, after a write with token ${holder}`);
   }
-  const rejectedWrites = writes.filter(({ out }) => out === 'fail').length;
+  const rejectedWrites = writes.filter(({ outcome }) => outcome === 'fail').length;
   const elections = held.filter(({ isElected }) => isElected).length;
   return { problems, acquisitions: held.length, elections, writes: done.length, rejectedWrites };
 }
@@ -83,14 +85,14 @@ export function lockRevisionBounds(records: readonly LockRecord[]): {
       case 'held':
         // One revision creates the waiter key and one deletes it. The deletion may still be pending.
         min += record.released ? 2 : 1;
-        max += 2 * record.tries;
+        max += 2 * record.attemptCount;
         break;
       case 'missed':
-        max += 2 * record.tries;
+        max += 2 * record.attemptCount;
         break;
       case 'write':
-        min += record.out === 'ok' ? 1 : 0;
-        max += record.out === 'fail' ? 0 : 1;
+        min += record.outcome === 'ok' ? 1 : 0;
+        max += record.outcome === 'fail' ? 0 : 1;
         break;
       default:
         assertNever(record);

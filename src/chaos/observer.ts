@@ -126,7 +126,7 @@ export class Observer {
   }
 
   /** Why the nodes have not converged, or `undefined` if they all have the same state and a leader. */
-  disagreement(): string | undefined {
+  describeDisagreement(): string | undefined {
     const reports = this.nodes.map(({ id }) => ({ id, report: this.latestReports.get(id) }));
     const missing = reports.filter(({ report }) => report?.reachable !== true);
     if (missing.length > 0) return `no response from ${missing.map(({ id }) => id).join(', ')}`;

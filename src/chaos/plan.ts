@@ -27,10 +27,10 @@ interface FaultKind {
 }
 
 /** The defaults of a fault that stops or pauses its nodes, and of one that leaves them running. */
-const onProcesses = { victims: 'scope', holds: 'process', destroysData: false, needsOwnNodes: true } as const;
-const onRunningNodes = { ...onProcesses, holds: 'nothing' } as const;
+const processFaultDefaults = { victims: 'scope', holds: 'process', destroysData: false, needsOwnNodes: true } as const;
+const runningNodeFaultDefaults = { ...processFaultDefaults, holds: 'nothing' } as const;
 
-const onApps = { ...onRunningNodes, group: 'process', weight: 0, scopes: ['any'] } as const;
+const appFaultDefaults = { ...runningNodeFaultDefaults, group: 'process', weight: 0, scopes: ['any'] } as const;
 
 /**
  * Every fault, by the name that `--faults` takes. A new entry does not compile until the injector handles it.
@@ -42,7 +42,7 @@ export const faultKinds = {
     weight: 5,
     ms: [200, 4_000],
     scopes: ['leader', 'leader', 'follower', 'any', 'majority', 'all'],
-    ...onProcesses,
+    ...processFaultDefaults,
   },
   restart: {
     description: 'SIGTERM, then a restart',
@@ -50,7 +50,7 @@ export const faultKinds = {
     weight: 3,
     ms: [100, 2_000],
     scopes: ['leader', 'leader', 'follower', 'any'],
-    ...onProcesses,
+    ...processFaultDefaults,
   },
   pause: {
     description: 'SIGSTOP, then SIGCONT',
@@ -58,7 +58,7 @@ export const faultKinds = {
     weight: 4,
     ms: [200, 6_000],
     scopes: ['leader', 'leader', 'follower', 'any', 'majority', 'all'],
-    ...onProcesses,
+    ...processFaultDefaults,
   },
   members: {
     description: 'a node is lost with its data and replaced, or removed and a new member added',
@@ -66,7 +66,7 @@ export const faultKinds = {
     weight: 3,
     ms: [200, 3_000],
     scopes: ['leader', 'follower', 'any'],
-    ...onProcesses,
+    ...processFaultDefaults,
     destroysData: true,
   },
   'one-way': {
@@ -75,7 +75,7 @@ export const faultKinds = {
     weight: 3,
     ms: [1_000, 6_000],
     scopes: ['leader', 'leader', 'any'],
-    ...onRunningNodes,
+    ...runningNodeFaultDefaults,
   },
   isolate: {
     description: 'one node is partitioned from the other nodes, while clients can still reach it',
@@ -83,7 +83,7 @@ export const faultKinds = {
     weight: 3,
     ms: [1_000, 8_000],
     scopes: ['leader', 'leader', 'leader', 'any'],
-    ...onRunningNodes,
+    ...runningNodeFaultDefaults,
   },
   split: {
     description: 'a partition into two groups, with clients on both sides',
@@ -91,7 +91,7 @@ export const faultKinds = {
     weight: 3,
     ms: [1_000, 8_000],
     scopes: ['any'],
-    ...onRunningNodes,
+    ...runningNodeFaultDefaults,
     victims: 'all',
   },
   ring: {
@@ -100,7 +100,7 @@ export const faultKinds = {
     weight: 2,
     ms: [1_000, 6_000],
     scopes: ['any'],
-    ...onRunningNodes,
+    ...runningNodeFaultDefaults,
     victims: 'all',
   },
   flapping: {
@@ -109,7 +109,7 @@ export const faultKinds = {
     weight: 2,
     ms: [2_000, 6_000],
     scopes: ['leader', 'any'],
-    ...onRunningNodes,
+    ...runningNodeFaultDefaults,
   },
   slow: {
     description: 'links with added latency or limited bandwidth',
@@ -117,7 +117,7 @@ export const faultKinds = {
     weight: 2,
     ms: [2_000, 6_000],
     scopes: ['any', 'all'],
-    ...onRunningNodes,
+    ...runningNodeFaultDefaults,
     needsOwnNodes: false,
   },
   lossy: {
@@ -126,7 +126,7 @@ export const faultKinds = {
     weight: 2,
     ms: [2_000, 6_000],
     scopes: ['any', 'all'],
-    ...onRunningNodes,
+    ...runningNodeFaultDefaults,
     needsOwnNodes: false,
   },
   drop: {
@@ -135,7 +135,7 @@ export const faultKinds = {
     weight: 2,
     ms: [500, 4_000],
     scopes: ['leader', 'any'],
-    ...onRunningNodes,
+    ...runningNodeFaultDefaults,
     needsOwnNodes: false,
   },
   reset: {
@@ -144,7 +144,7 @@ export const faultKinds = {
     weight: 2,
     ms: [100, 100],
     scopes: ['leader', 'any', 'all'],
-    ...onRunningNodes,
+    ...runningNodeFaultDefaults,
     needsOwnNodes: false,
   },
   clients: {
@@ -153,7 +153,7 @@ export const faultKinds = {
     weight: 3,
     ms: [1_000, 6_000],
     scopes: ['leader', 'leader', 'any', 'all'],
-    ...onRunningNodes,
+    ...runningNodeFaultDefaults,
     needsOwnNodes: false,
   },
   certificates: {
@@ -162,7 +162,7 @@ export const faultKinds = {
     weight: 2,
     ms: [500, 3_000],
     scopes: ['all'],
-    ...onRunningNodes,
+    ...runningNodeFaultDefaults,
     victims: 'all',
   },
   'torn-tail': {
@@ -171,7 +171,7 @@ export const faultKinds = {
     weight: 4,
     ms: [200, 3_000],
     scopes: ['leader', 'leader', 'follower', 'any', 'majority', 'all'],
-    ...onProcesses,
+    ...processFaultDefaults,
   },
   damage: {
     description: 'SIGKILL, then the synced log gets a bit flip or is truncated (on a minority of nodes at most)',
@@ -179,7 +179,7 @@ export const faultKinds = {
     weight: 2,
     ms: [200, 2_000],
     scopes: ['leader', 'follower', 'any'],
-    ...onProcesses,
+    ...processFaultDefaults,
     destroysData: true,
   },
   rot: {
@@ -188,7 +188,7 @@ export const faultKinds = {
     weight: 1,
     ms: [200, 2_000],
     scopes: ['leader', 'follower', 'any'],
-    ...onProcesses,
+    ...processFaultDefaults,
     destroysData: true,
   },
   'disk-full': {
@@ -197,7 +197,7 @@ export const faultKinds = {
     weight: 1,
     ms: [2_000, 6_000],
     scopes: ['leader', 'any', 'all'],
-    ...onRunningNodes,
+    ...runningNodeFaultDefaults,
   },
   loss: {
     description: 'once: every node is lost with its data, and the cluster is restored from a backup',
@@ -205,7 +205,7 @@ export const faultKinds = {
     weight: 0,
     ms: [1_000, 4_000],
     scopes: ['all'],
-    ...onProcesses,
+    ...processFaultDefaults,
     victims: 'all',
   },
   rescue: {
@@ -214,12 +214,16 @@ export const faultKinds = {
     weight: 0,
     ms: [1_000, 3_000],
     scopes: ['all'],
-    ...onProcesses,
+    ...processFaultDefaults,
     victims: 'all',
   },
-  'app-kill': { description: 'SIGKILL to a service of --app, then a restart', ms: [200, 2_000], ...onApps },
-  'app-restart': { description: 'SIGTERM to a service of --app, then a restart', ms: [100, 1_000], ...onApps },
-  'app-pause': { description: 'SIGSTOP to a service of --app, then SIGCONT', ms: [500, 6_000], ...onApps },
+  'app-kill': { description: 'SIGKILL to a service of --app, then a restart', ms: [200, 2_000], ...appFaultDefaults },
+  'app-restart': {
+    description: 'SIGTERM to a service of --app, then a restart',
+    ms: [100, 1_000],
+    ...appFaultDefaults,
+  },
+  'app-pause': { description: 'SIGSTOP to a service of --app, then SIGCONT', ms: [500, 6_000], ...appFaultDefaults },
 } as const satisfies Record<string, FaultKind>;
 
 export type FaultName = keyof typeof faultKinds;

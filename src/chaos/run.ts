@@ -257,13 +257,13 @@ export class ChaosRun {
       const isOwn = this.options.control !== undefined && this.loss === undefined && programs === undefined;
       const isCounted = convergence.kind === 'converged' && isOwn;
       const finalRevision = isCounted ? this.observer.report(this.firstNode)?.revision : undefined;
-      return this.evidence({ convergence, finalRevision, unreadKeys, loadFromNs, loadToNs });
+      return this.collectEvidence({ convergence, finalRevision, unreadKeys, loadFromNs, loadToNs });
     } finally {
       await this.stopAll();
     }
   }
 
-  private evidence(
+  private collectEvidence(
     part: Pick<ChaosEvidence, 'convergence' | 'finalRevision' | 'unreadKeys' | 'loadFromNs' | 'loadToNs'>,
   ): ChaosEvidence {
     const { plan, clients, keys, programs, repeatCommand } = this.options;
@@ -324,8 +324,8 @@ export class ChaosRun {
 
   /** Waits for the nodes to converge. On a timeout, returns the reason why they have not. */
   private async waitForConvergence(timeoutMs: number): Promise<string | undefined> {
-    const isConverged = await this.waitUntil(() => this.disagreement() === undefined, timeoutMs);
-    return isConverged ? undefined : this.disagreement();
+    const isConverged = await this.waitUntil(() => this.describeDisagreement() === undefined, timeoutMs);
+    return isConverged ? undefined : this.describeDisagreement();
   }
 
   /** Returns false on a timeout, or if the run is interrupted first. */
@@ -377,10 +377,10 @@ export class ChaosRun {
     }
   }
 
-  private disagreement(): string | undefined {
+  private describeDisagreement(): string | undefined {
     const { nonVoters: withoutVote = [] } = this.options.control ?? {};
     if (withoutVote.length > 0) return `${withoutVote.join(', ')} not yet promoted to voter`;
-    return this.observer.disagreement();
+    return this.observer.describeDisagreement();
   }
 
   /**

@@ -353,14 +353,14 @@ function checkLocks({ lockRecords }: ChaosEvidence): CheckOutcome {
 /** Checks that lease keys exist while the holder may rely on them, are deleted atomically, and expire. */
 function checkLeases({ leaseRecords, leasedKeysLeft }: ChaosEvidence): CheckOutcome {
   const name = 'leases';
-  const { problems, revokedCount, abandonedCount, reads, deletions } = checkLeaseRecords(
+  const { problems, revokedCount, abandonedCount, readCount, deletionCount } = checkLeaseRecords(
     leaseRecords,
     leasedKeysLeft ?? [],
   );
   if (problems.length > 0) return toViolation(name, problems);
-  if (reads === 0) return { name, result: 'skipped', words: 'no keys were read under a live lease', proof: [] };
+  if (readCount === 0) return { name, result: 'skipped', words: 'no keys were read under a live lease', proof: [] };
   const end = leasedKeysLeft === undefined ? 'the final read failed' : 'no key outlived its lease';
-  const description = `${formatCount(revokedCount + abandonedCount, 'lease')} with attached keys; none expired early in ${formatCount(reads, 'read')}; ${formatNumber(revokedCount)} revoked, ${formatNumber(deletions)} of them verified to delete their keys atomically; ${formatNumber(abandonedCount)} abandoned or lost; ${end}`;
+  const description = `${formatCount(revokedCount + abandonedCount, 'lease')} with attached keys; none expired early in ${formatCount(readCount, 'read')}; ${formatNumber(revokedCount)} revoked, ${formatNumber(deletionCount)} of them verified to delete their keys atomically; ${formatNumber(abandonedCount)} abandoned or lost; ${end}`;
   return { name, result: 'holds', words: description, proof: [] };
 }
 

@@ -5,24 +5,24 @@ import { appendTo } from '../base/collections.js';
 import { assertNever } from '../base/assert.js';
 import type { HistoryOperation } from '../sim/history/file.js';
 
-/** The records of one watcher, `c`, are in delivery order. */
+/** The records of one watcher, `clientId`, are in delivery order. */
 export type WatcherRecord =
   /** The watch started after this revision. */
-  | { readonly kind: 'begun'; readonly c: string; readonly rev: number }
+  | { readonly kind: 'begun'; readonly clientId: string; readonly revision: number }
   | {
       readonly kind: 'change';
-      readonly c: string;
-      readonly rev: number;
-      readonly k: string;
+      readonly clientId: string;
+      readonly revision: number;
+      readonly key: string;
       /** `null` for a deletion. */
-      readonly v: string | null;
+      readonly value: string | null;
       /** Nanoseconds since the run began. */
-      readonly at: number;
+      readonly atNs: number;
     }
   /** History was compacted, and the watcher received the state at this revision instead (resync). */
-  | { readonly kind: 'gone'; readonly c: string; readonly rev: number }
+  | { readonly kind: 'gone'; readonly clientId: string; readonly revision: number }
   /** The watcher stopped, having received everything up to this revision. */
-  | { readonly kind: 'ended'; readonly c: string; readonly rev: number };
+  | { readonly kind: 'ended'; readonly clientId: string; readonly revision: number };
 
 type Change = Extract<WatcherRecord, { readonly kind: 'change' }>;
 
@@ -45,7 +45,7 @@ export function checkWatcherRecords(
   acknowledged: readonly HistoryOperation[],
 ): WatchCheckResult {
   const byWatcher = new Map<string, WatcherRecord[]>();
-  for (const record of records) appendTo(byWatcher, record.c, record);
+  for (const record of records) appendTo(byWatcher, record.clientId, record);
   const problems: string[] = [];
   const delaysMs: number[] = [];
   let expectedChanges = 0;
@@ -54,13 +54,13 @@ export function checkWatcherRecords(
     for (const problem of history.problems) problems.push(`${c} ${problem}`);
     for (const { op, k, v = null, ret, out } of acknowledged) {
       const { rev } = out;
-      if (rev === undefined || !history.covers(rev)) continue;
+      if (rev === undefined || !history.coversRevision(rev)) continue;
       expectedChanges++;
       const change = history.changes.get(`${rev} ${k}`);
       if (change === undefined) problems.push(`${c} missed revision ${rev} (${op} ${k})`);
-      else if (change.v !== v)
-        problems.push(`${c} received the value ${change.v} for ${k} at revision ${rev}, expected ${v}`);
-      else if (ret !== null) delaysMs.push(Math.max(0, change.at - ret) / 1e6);
+      else if (change.value !== v)
+        problems.push(`${c} received the value ${change.value} for ${k} at revision ${rev}, expected ${v}`);
+      else if (ret !== null) delaysMs.push(Math.max(0, change.atNs - ret) / 1e6);
     }
   }
   return {
@@ -78,7 +78,7 @@ interface WatcherHistory {
   /** The changes that the watcher received, by revision and key. */
   readonly changes: ReadonlyMap<string, Change>;
   /** Whether the watcher had to receive the events of this revision. */
-  covers(revision: number): boolean;
+  coversRevision(revision: number): boolean;
 }
 
 function buildWatcherHistory(records: readonly WatcherRecord[]): WatcherHistory {
@@ -88,19 +88,19 @@ function buildWatcherHistory(records: readonly WatcherRecord[]): WatcherHistory 
   let begun = Infinity;
   let deliveredThrough = 0;
   for (const record of records) {
-    const { rev } = record;
+    const { revision } = record;
     switch (record.kind) {
       case 'begun':
-        begun = rev;
+        begun = revision;
         break;
       case 'gone':
-        gaps.push({ after: deliveredThrough, through: rev });
+        gaps.push({ after: deliveredThrough, through: revision });
         break;
       case 'change': {
-        const name = `${rev} ${record.k}`;
-        if (changes.has(name)) problems.push(`received revision ${rev} of ${record.k} twice`);
-        else if (rev < deliveredThrough)
-          problems.push(`received revision ${rev} of ${record.k} after revision ${deliveredThrough}`);
+        const name = `${revision} ${record.key}`;
+        if (changes.has(name)) problems.push(`received revision ${revision} of ${record.key} twice`);
+        else if (revision < deliveredThrough)
+          problems.push(`received revision ${revision} of ${record.key} after revision ${deliveredThrough}`);
         changes.set(name, record);
         break;
       }
@@ -109,11 +109,11 @@ function buildWatcherHistory(records: readonly WatcherRecord[]): WatcherHistory 
       default:
         assertNever(record);
     }
-    deliveredThrough = Math.max(deliveredThrough, rev);
+    deliveredThrough = Math.max(deliveredThrough, revision);
   }
-  const covers = (revision: number): boolean =>
+  const coversRevision = (revision: number): boolean =>
     revision > begun &&
     revision <= deliveredThrough &&
     !gaps.some(({ after, through }) => revision > after && revision <= through);
-  return { problems, changes, covers };
+  return { problems, changes, coversRevision };
 }

@@ -48,7 +48,7 @@ function checkDelay(ms: unknown): number {
 function sleep(engine: ClockSource, ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
     const scope = new WaitScope();
-    scope.endWith(signal, (cause) => new KvorumError('ABORTED', 'sleep was aborted', { cause }));
+    scope.endOnAbort(signal, (cause) => new KvorumError('ABORTED', 'sleep was aborted', { cause }));
     engine.beginWait();
     const cancel = engine.setDeadline(engine.nowMs() + ms, (isClosed) => {
       if (isClosed) {

@@ -19,7 +19,7 @@ export class IdleExitEngine extends ClientEngine {
   }
 
   protected override beginCall(_request: EngineRequest, done: EngineCallback): EngineCallback {
-    this.#begin();
+    this.#trackActivity();
     return (result) => {
       this.#end();
       done(result);
@@ -27,7 +27,7 @@ export class IdleExitEngine extends ClientEngine {
   }
 
   override beginWait(): void {
-    this.#begin();
+    this.#trackActivity();
   }
 
   override endWait(): void {
@@ -35,14 +35,14 @@ export class IdleExitEngine extends ClientEngine {
   }
 
   override close(done: () => void): void {
-    this.#begin();
+    this.#trackActivity();
     super.close(() => {
       done();
       this.#whenDrained(() => this.#end());
     });
   }
 
-  #begin(): void {
+  #trackActivity(): void {
     // Restart the timer, so that it outlasts the longest possible call.
     if (this.#inFlightCount++ === 0) this.#keepAliveTimer.refresh().ref();
   }

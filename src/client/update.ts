@@ -86,7 +86,7 @@ export class Updates {
     const active = this.#activeQueues.get(key);
     const error = active === undefined ? undefined : await this.#wait(active, update);
     if (error !== undefined) throw updateError(error, key);
-    const queue = active ?? this.#take(key);
+    const queue = active ?? this.#acquireQueue(key);
     const before = queue.lastWrite;
     queue.lastWrite = undefined;
     let yieldMs = 0;
@@ -106,8 +106,8 @@ export class Updates {
       }
       return copyToEntry(record);
     } finally {
-      if (yieldMs === 0) this.#leave(key, queue);
-      else this.#engine.pause(4 * yieldMs, 6 * yieldMs, () => this.#leave(key, queue));
+      if (yieldMs === 0) this.#releaseQueue(key, queue);
+      else this.#engine.pause(4 * yieldMs, 6 * yieldMs, () => this.#releaseQueue(key, queue));
     }
   }
 
@@ -183,7 +183,7 @@ export class Updates {
     return Math.min(this.#engine.nowMs() - beforeMs, writeMsMax);
   }
 
-  #take(key: ByteString): UpdateQueue {
+  #acquireQueue(key: ByteString): UpdateQueue {
     const queue = this.#idleQueues.get(key) ?? {
       waiters: new Set(),
       burstWrites: 0,
@@ -196,7 +196,7 @@ export class Updates {
   }
 
   /** Starts the next waiting update, or marks the queue idle. */
-  #leave(key: ByteString, queue: UpdateQueue): void {
+  #releaseQueue(key: ByteString, queue: UpdateQueue): void {
     const [next] = queue.waiters;
     if (next !== undefined) {
       next();

@@ -18,7 +18,7 @@ export class WaitScope {
   }
 
   /** Ends the scope when the signal aborts. Throws INVALID_ARGUMENT if no listener can be added. */
-  endWith(signal: AbortSignal | undefined, errorOf: (cause: unknown) => KvorumError): void {
+  endOnAbort(signal: AbortSignal | undefined, errorOf: (cause: unknown) => KvorumError): void {
     if (signal === undefined) return;
     const call = { cancel: (cause: unknown): void => this.#finish(errorOf(cause)) };
     cancelOnAbort(signal, call);
@@ -85,7 +85,7 @@ export interface WaitLimits {
 export function createWaitScope(engine: ClientEngine, what: string, limits: WaitLimits): WaitScope {
   const { waitMs, timeoutMs, signal } = limits;
   const scope = new WaitScope();
-  scope.endWith(signal, (cause) => new KvorumError('ABORTED', `${what} was aborted`, { cause }));
+  scope.endOnAbort(signal, (cause) => new KvorumError('ABORTED', `${what} was aborted`, { cause }));
   if (waitMs === 0) {
     const message = `${what}: no response within ${timeoutMs} ms; check that a majority of the nodes is running`;
     scope.endAfter(engine, timeoutMs, () => new KvorumError('UNAVAILABLE', message));

@@ -6,7 +6,7 @@ import { asApiError, getJson } from './data/api.js';
 import { useLoad } from './data/load.js';
 import { encode, readBytesField, showKey } from './text/bytes.js';
 import { formatCount, formatDuration, plural } from './text/format.js';
-import { propose, showToast } from './ui/action.js';
+import { proposeAction, showToast } from './ui/action.js';
 import { Badge, Card, Empty, Form, Heading, Name, Result, Table, WriteButton } from './ui/parts.js';
 
 interface Lease {
@@ -139,7 +139,7 @@ function LeaseTable({ leases }: { readonly leases: readonly Lease[] }): VNode {
 async function proposeRevocation(id: number): Promise<void> {
   const path = `/v1/leases/${id}`;
   const { keys, attached } = await getJson<Lease & { attached: object[] }>(path, { limit: 10 });
-  propose({
+  proposeAction({
     title: `Revoke lease ${id}`,
     details: (
       <>

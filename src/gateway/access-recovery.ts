@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { KvorumError } from '../base/errors.js';
 import { tokenUri } from '../certificates/identity.js';
 import { anonymousUser, rootRole, type AccessView } from '../kv/access/model.js';
-import { anonymous } from '../server/api/caller.js';
+import { anonymousPrincipal } from '../server/api/caller.js';
 import type { NodeParts } from '../server/server.js';
 import type { MountedAdapter } from './adapters.js';
 import type { Backend } from './backend.js';
@@ -74,7 +74,7 @@ function findRootUser({ users }: AccessView): string | undefined {
 
 /** Adds a root user. The name must be new, or an existing user's credentials would gain the root role. */
 async function addFallbackUser(backend: Backend): Promise<string> {
-  return backend.withClient(anonymous, async ({ access }) => {
+  return backend.withClient(anonymousPrincipal, async ({ access }) => {
     const { users, version } = await access.table();
     const taken = new Set(users.map(({ name }) => name));
     let name = fallbackUser;

@@ -61,7 +61,7 @@ export type Query = {
 }[QueryKind];
 
 /** The result of a command or query. A failed condition is a result, with the code `CONFLICT`. */
-export type ResultOf<Request extends Command | Query> = Omit<
+export type RequestResult<Request extends Command | Query> = Omit<
   EngineResponses[Request['kind']],
   'requestId' | 'sessionSlot'
 >;
@@ -80,7 +80,7 @@ export interface WatchTransport {
 /** Receives a watch. It is called outside the node and never before `watch` returns, so it may call the backend. */
 export interface WatchReader {
   /** The watches of one outlet must have the same principal. */
-  readonly outlet?: WatchTransport | undefined;
+  readonly transport?: WatchTransport | undefined;
   /** The next events, in order. Readers of the same events usually get the same array, by which its encoding can be shared. It must not be changed. Pass `bytes` to `consumed` once they have left the process. */
   events(events: readonly WatchEvent[], bytes: number): void;
   /**
@@ -151,10 +151,10 @@ export interface Backend {
    * has applied it: see `waitForRevision`. Rejects with `OVERLOADED` while the user has 64 MiB of
    * pending writes.
    */
-  execute<Request extends Command>(command: Request, call: Call): Promise<ResultOf<Request>>;
+  execute<Request extends Command>(command: Request, call: Call): Promise<RequestResult<Request>>;
 
   /** Reads on this node. A query that the node cannot serve at the moment is retried until its timeout. */
-  query<Request extends Query>(query: Request, call: Call): Promise<ResultOf<Request>>;
+  query<Request extends Query>(query: Request, call: Call): Promise<RequestResult<Request>>;
 
   /** ReadIndex: resolves with this node's revision once it has applied all writes completed before the call. */
   readIndex(call: Call): Promise<Revision>;

@@ -20,7 +20,7 @@ export async function* readBackup(
   call: Call,
 ): AsyncGenerator<Uint8Array, void> {
   const timeoutMs = checkTimeout(call);
-  const caller = callers.of(call.principal);
+  const caller = callers.getOrCreate(call.principal);
   const requestId = ++caller.lastId;
   const frames: (StreamData | StreamEnd)[] = [];
   let wake = (): void => undefined;

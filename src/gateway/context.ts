@@ -13,8 +13,8 @@ export const gatewayPrincipal: Principal = { name: gatewayPrincipalName };
 
 /** Brackets the time during which a caller waits. The test cluster advances virtual time only then. */
 export interface WaitTracker {
-  begin(): void;
-  end(): void;
+  beginWait(): void;
+  endWait(): void;
 }
 
 export interface GatewayContext {

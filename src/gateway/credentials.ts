@@ -10,7 +10,7 @@ import { commandLevels } from '../kv/format-level.js';
 import type { Requester } from '../server/access/authorizer.js';
 import { loginFailedMessage } from '../server/access/logins.js';
 import type { Rights } from '../server/access/rights.js';
-import { anonymous, type Principal, type ResponseFrame } from '../server/api/caller.js';
+import { anonymousPrincipal, type Principal, type ResponseFrame } from '../server/api/caller.js';
 import type { LoginRequest } from '../wire/clients/requests.js';
 import type { LoginOptions, LoginResult } from './backend.js';
 import { stoppedError, type GatewayContext } from './context.js';
@@ -75,7 +75,7 @@ export class Credentials {
   /** Each login has its own caller, which carries the client's address to the leader. */
   private async send(frame: LoginRequest, address: string): Promise<ResponseFrame> {
     const { node } = this.context;
-    const caller = new PrincipalCaller(anonymous, address);
+    const caller = new PrincipalCaller(anonymousPrincipal, address);
     try {
       return await this.call<ResponseFrame>((done) => {
         caller.responseHandlers.set(frame.requestId, done);
@@ -92,12 +92,12 @@ export class Credentials {
       if (this.isClosed) throw stoppedError();
       const done = (result: T | KvorumError): void => {
         if (!this.pendingRejects.delete(done)) return;
-        activity?.end();
+        activity?.endWait();
         if (result instanceof KvorumError) reject(result);
         else resolve(result);
       };
       this.pendingRejects.add(done);
-      activity?.begin();
+      activity?.beginWait();
       start(done);
     });
   }

@@ -147,9 +147,9 @@ export class GatewayEngine extends ClientEngine {
   }
 
   /** Retrying cannot help while the leader runs a version that accepts no relayed requests. */
-  protected override rejection(request: PendingRequest): KvorumError | undefined {
+  protected override findRejection(request: PendingRequest): KvorumError | undefined {
     const obstacle = requestRule(request.request).isMutation ? this.gateway.node.versionMismatch : undefined;
-    if (obstacle === undefined) return super.rejection(request);
+    if (obstacle === undefined) return super.findRejection(request);
     return new KvorumError('UNAVAILABLE', obstacle, { details: { cause: 'UNSUPPORTED' } });
   }
 
@@ -170,18 +170,18 @@ export class GatewayEngine extends ClientEngine {
   protected override beginCall(_request: EngineRequest, done: EngineCallback): EngineCallback {
     const { activity } = this.gateway;
     if (activity === undefined) return done;
-    activity.begin();
+    activity.beginWait();
     return (result) => {
-      activity.end();
+      activity.endWait();
       done(result);
     };
   }
 
   override beginWait(): void {
-    this.gateway.activity?.begin();
+    this.gateway.activity?.beginWait();
   }
 
   override endWait(): void {
-    this.gateway.activity?.end();
+    this.gateway.activity?.endWait();
   }
 }

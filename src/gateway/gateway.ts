@@ -17,7 +17,7 @@ import type {
   Principal,
   Query,
   Requester,
-  ResultOf,
+  RequestResult,
   Rights,
   WatchHandle,
   WatchReader,
@@ -62,7 +62,7 @@ export class Gateway implements Backend {
     return this.engines.size;
   }
 
-  execute<Request extends Command>(command: Request, call: Call): Promise<ResultOf<Request>> {
+  execute<Request extends Command>(command: Request, call: Call): Promise<RequestResult<Request>> {
     return new Promise((resolve, reject) => {
       const timeoutMs = checkTimeout(call);
       checkCommand(command);
@@ -70,7 +70,7 @@ export class Gateway implements Backend {
       const done: EngineCallback = (result) => {
         pooled.release();
         if (result instanceof KvorumError) reject(closedToUnavailable(result));
-        else resolve(result as unknown as ResultOf<Request>);
+        else resolve(result as unknown as RequestResult<Request>);
       };
       const { engine } = pooled.viewFor(call.principal);
       if (call.signal === undefined) engine.submit(command, timeoutMs, done);
@@ -78,8 +78,8 @@ export class Gateway implements Backend {
     });
   }
 
-  query<Request extends Query>(query: Request, call: Call): Promise<ResultOf<Request>> {
-    return this.queries.run(query, call) as unknown as Promise<ResultOf<Request>>;
+  query<Request extends Query>(query: Request, call: Call): Promise<RequestResult<Request>> {
+    return this.queries.run(query, call) as unknown as Promise<RequestResult<Request>>;
   }
 
   async readIndex(call: Call): Promise<Revision> {
@@ -207,8 +207,8 @@ export class Gateway implements Backend {
   private waitFor<T>(promise: Promise<T>): Promise<T> {
     const { activity } = this.context;
     if (activity === undefined) return promise;
-    activity.begin();
-    return promise.finally(() => activity.end());
+    activity.beginWait();
+    return promise.finally(() => activity.endWait());
   }
 }
 

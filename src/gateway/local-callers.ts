@@ -56,23 +56,23 @@ export class PrincipalCaller implements StreamCaller {
   }
 }
 
-class OutletCaller extends PrincipalCaller {
+class TransportCaller extends PrincipalCaller {
   private readonly context: GatewayContext;
-  private readonly outlet: WatchTransport;
+  private readonly transport: WatchTransport;
   private isWaiting = false;
 
   constructor(principal: Principal, context: GatewayContext, outlet: WatchTransport) {
     super(principal);
     this.context = context;
-    this.outlet = outlet;
+    this.transport = outlet;
   }
 
   /** After it has returned 0, the node is notified when the outlet drains. */
   override get writableBytes(): number {
-    if (this.outlet.isWritable) return Infinity;
+    if (this.transport.isWritable) return Infinity;
     if (this.isWaiting) return 0;
     this.isWaiting = true;
-    void this.outlet.drained().then(() => {
+    void this.transport.drained().then(() => {
       this.isWaiting = false;
       this.context.node.local.drained(this);
     });
@@ -90,12 +90,12 @@ export class PrincipalCallers {
   }
 
   /** The caller stays valid as long as it has a request or a stream. */
-  of(principal: Principal, outlet?: WatchTransport): PrincipalCaller {
+  getOrCreate(principal: Principal, outlet?: WatchTransport): PrincipalCaller {
     const key = outlet ?? principalKey(principal);
     let caller = this.callers.get(key);
     if (caller === undefined) {
       caller =
-        outlet === undefined ? new PrincipalCaller(principal) : new OutletCaller(principal, this.context, outlet);
+        outlet === undefined ? new PrincipalCaller(principal) : new TransportCaller(principal, this.context, outlet);
       this.callers.set(key, caller);
       this.scheduleSweep();
     }

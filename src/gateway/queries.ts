@@ -86,7 +86,7 @@ class PendingQuery {
   start(): void {
     const { signal } = this.call;
     if (signal !== undefined) cancelOnAbort(signal, this);
-    this.owner.context.activity?.begin();
+    this.owner.context.activity?.beginWait();
     if (isAborted(signal)) this.cancel(abortReason(signal));
     else this.send(this.frame.timeoutMs);
   }
@@ -104,11 +104,11 @@ class PendingQuery {
 
   private finish(): void {
     if (this.call.signal !== undefined) stopListening(this.call.signal, this);
-    this.owner.context.activity?.end();
+    this.owner.context.activity?.endWait();
   }
 
   private send(timeoutMs: number): void {
-    const caller = this.owner.callers.of(this.call.principal);
+    const caller = this.owner.callers.getOrCreate(this.call.principal);
     const requestId = ++caller.lastId;
     this.caller = caller;
     this.requestId = requestId;

@@ -88,7 +88,7 @@ class LocalWatch implements WatchHandle {
 
 interface WatchOpening {
   readonly principal: Principal;
-  readonly outlet: WatchReader['outlet'];
+  readonly outlet: WatchReader['transport'];
   readonly argument: Uint8Array;
   readonly creditBytes: number;
 }
@@ -109,7 +109,7 @@ export class Watches {
     const argument = this.isClosed ? stoppedError() : encodeArgument(request, creditBytes);
     if (argument instanceof KvorumError) return this.createRejectedWatch(argument, reader);
     const watch = new LocalWatch(this.context, reader);
-    this.openWithinRate(watch, { principal, outlet: reader.outlet, argument, creditBytes }, rateWaitMsMax);
+    this.openWithinRate(watch, { principal, outlet: reader.transport, argument, creditBytes }, rateWaitMsMax);
     return watch;
   }
 
@@ -121,7 +121,7 @@ export class Watches {
       env.timers.set(rateRetryMs, () => this.openWithinRate(watch, opening, waitMs - rateRetryMs));
       return;
     }
-    const caller = this.callers.of(principal, outlet);
+    const caller = this.callers.getOrCreate(principal, outlet);
     const requestId = ++caller.lastId;
     watch.stream = { caller, requestId };
     caller.streamHandlers.set(requestId, this.createHandler(watch));

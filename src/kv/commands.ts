@@ -24,7 +24,7 @@ export type LeaseId = number;
 export type PrincipalName = ByteString;
 
 /** The position of a write in its session. */
-interface Sequenced {
+interface SequenceFields {
   /** Numbers the session's writes from 1. Sequence 1 opens the session. */
   readonly sequence: number;
   /** The client has received the results of all sequences up to this one. */
@@ -35,7 +35,7 @@ interface Sequenced {
  * A session header that identifies the session by id. It is always valid, and the only form that can open a
  * session.
  */
-export interface IdSessionHeader extends Sequenced {
+export interface IdSessionHeader extends SequenceFields {
   readonly sessionId: SessionId;
   /**
    * The cluster time at which the client chose the id, in milliseconds. The client learns cluster time in the
@@ -82,7 +82,7 @@ export function createSlotClaim(id: SessionId, slot: number, { epochIndex, epoch
 }
 
 /** A session header that identifies the session by slot. Never used with sequence 1. */
-export interface SlotSessionHeader extends SlotClaim, Sequenced {}
+export interface SlotSessionHeader extends SlotClaim, SequenceFields {}
 
 /**
  * The session header of a write. It identifies retries of the same write (Raft dissertation §6.3), even if
@@ -452,7 +452,7 @@ export type RejectionCode = Extract<
  * The result of one command. Sessions store it as is, so it is limited to 64 bytes. `revision` is the store's
  * revision after the command; for a conflict, the revision at which the condition was evaluated.
  */
-export interface ResultOf<C extends CachedCode | RejectionCode> {
+export interface ResultWithCode<C extends CachedCode | RejectionCode> {
   readonly code: C;
   readonly revision: Revision;
   /**
@@ -470,8 +470,8 @@ export interface ResultOf<C extends CachedCode | RejectionCode> {
 }
 
 /** The result of an executed command. Its session caches it for retries. */
-export type CachedResult = ResultOf<CachedCode>;
-export type CommandResult = CachedResult | ResultOf<RejectionCode>;
+export type CachedResult = ResultWithCode<CachedCode>;
+export type CommandResult = CachedResult | ResultWithCode<RejectionCode>;
 
 /** One version of one key. */
 export interface KeyRecord {

@@ -8,7 +8,7 @@ import { sliceKeysMax } from './reading/pages.js';
 import type { Head } from './records/schema.js';
 import { putSize, readSavedSize, sizeKey, type ContentHashFields } from './records/size-record.js';
 import type { OrderedStore, StoreOperation } from './store.js';
-import { scan, type Throttle, type ScanSource, type Visit } from './reading/scan.js';
+import { scan, type Throttle, type ScanSource, type RecordVisitor } from './reading/scan.js';
 
 /** Bytes charged for a key's metadata, so that many small keys count too. */
 const keyOverheadBytes = 64;
@@ -61,16 +61,16 @@ export class DataSize {
   }
 
   /** Scans the keys at the current revision. Fails like a range read. */
-  measure(source: ScanSource, pace: Throttle, done: Done): void {
+  measure(source: ScanSource, throttle: Throttle, done: Done): void {
     let baseBytes = -this.growthBytes;
-    const visit: Visit = (key, { valueBytes }) => {
+    const visit: RecordVisitor = (key, { valueBytes }) => {
       baseBytes += entryDataBytes(key, valueBytes);
       return true;
     };
     const span = { start: '', end: undefined };
     const revision = source.newestRevision();
     const limits = { sliceKeys: sliceKeysMax, batchBytes: scanBatchBytes };
-    scan(source, { span, reverse: false, revision, requiredData: 'heads', ...limits, pace }, visit, (error) => {
+    scan(source, { span, reverse: false, revision, requiredData: 'heads', ...limits, throttle }, visit, (error) => {
       if (error === undefined) {
         this.baseBytes = baseBytes;
         this.isUnsaved = true;

@@ -81,7 +81,7 @@ export class Executor {
       else isHeld = this.isGuardHeld(command);
       if (verdict === 'execute' && isHeld && !this.isPrefetched(context, operation, rule)) return undefined;
     }
-    const epoch = header.sequence === 1 ? this.epochOf(context) : undefined;
+    const epoch = header.sequence === 1 ? this.currentEpoch(context) : undefined;
     const session = isValid
       ? sessions.recordArrival(header, context.clusterTimeMs, verdict, context.principal, epoch)
       : undefined;
@@ -138,7 +138,7 @@ export class Executor {
    * `undefined` if the format level has no session slots, the short numbers by which commands can name a
    * session.
    */
-  private epochOf(context: ApplyContext): Epoch | undefined {
+  private currentEpoch(context: ApplyContext): Epoch | undefined {
     if (!this.isEnabled(context, 'sessionSlot')) return undefined;
     return { epochIndex: context.index, epochPosition: context.results.length };
   }
@@ -167,8 +167,8 @@ export class Executor {
     operation: ClientOperation,
     rule: OperationRule<ClientOperation>,
   ): boolean {
-    if (rule.needs === undefined) return true;
-    const needed = rule.needs(this.scope, context, operation);
+    if (rule.neededRange === undefined) return true;
+    const needed = rule.neededRange(this.scope, context, operation);
     context.neededRange = needed === 'nextTick' ? undefined : needed;
     return needed === undefined;
   }

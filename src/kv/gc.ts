@@ -52,7 +52,7 @@ export class GarbageCollector {
   private collectedThrough: Revision = 0;
   /** The next batch, ready to be written. */
   private slice: Slice | undefined;
-  private isGathering = false;
+  private isReadingSlice = false;
   /** The compacted revision when the current pass began. A pass ends when no garbage is left. */
   private passTargetRevision: Revision | undefined;
 
@@ -63,7 +63,7 @@ export class GarbageCollector {
   }
 
   /** Resumes from the stored progress. The last batch may have been interrupted, so it is repeated. */
-  begin(stored: GcProgress): void {
+  beginPass(stored: GcProgress): void {
     this.storedProgress = stored;
     this.collectedThrough = stored.doneThroughRevision;
   }
@@ -75,7 +75,7 @@ export class GarbageCollector {
 
   /** Whether there is work to do and no batch is in progress. */
   get isDue(): boolean {
-    if (this.isGathering || this.slice !== undefined) return false;
+    if (this.isReadingSlice || this.slice !== undefined) return false;
     return (
       this.collectedThrough < this.compactedRevision() ||
       this.storedProgress.doneThroughRevision !== this.storedProgress.startedThroughRevision
@@ -88,9 +88,9 @@ export class GarbageCollector {
   }
 
   /** Collects the next batch. `done` gets CORRUPT or a store error. */
-  gather(done: Done): void {
+  readSlice(done: Done): void {
     assert(this.isDue, 'garbage collection is not due');
-    this.isGathering = true;
+    this.isReadingSlice = true;
     this.passTargetRevision ??= this.compactedRevision();
     const slice: Slice = {
       throughRevision: this.collectedThrough,
@@ -99,7 +99,7 @@ export class GarbageCollector {
       supersededKeys: [],
     };
     this.readSuperseded(slice, this.compactedRevision(), (error) => {
-      this.isGathering = false;
+      this.isReadingSlice = false;
       if (error === undefined) this.slice = slice;
       done(error);
     });
@@ -109,7 +109,7 @@ export class GarbageCollector {
    * Returns the collected batch. It must be written unchanged, with no other batch between this call and its
    * completion.
    */
-  take(): Iterable<StoreOperation> {
+  takeDeletions(): Iterable<StoreOperation> {
     const { slice, collectedThrough } = this;
     assert(slice !== undefined, 'no garbage collection batch was gathered');
     const isEmpty = slice.supersededPositions.length === 0 && slice.deletions.length === 0;
@@ -140,7 +140,7 @@ export class GarbageCollector {
       if (error !== undefined) return done(error);
       let listedFrom: Revision = Infinity;
       const corruption = catchKvorumError(() => {
-        if (record !== undefined) listedFrom = takeSuperseded(slice, record, compacted);
+        if (record !== undefined) listedFrom = addSupersededToSlice(slice, record, compacted);
       });
       if (corruption !== undefined) return done(corruption);
       // Earlier revisions have no `G/` record: an older release wrote them, or they came with a snapshot.
@@ -164,7 +164,7 @@ export class GarbageCollector {
           next = here;
           const { revision, sub } = here;
           const { deleted, previousRevision, previousSub } = decodeVersion(value, undefined, revision, sub);
-          takeVersion(slice, { revision, sub, deleted, previousRevision, previousSub });
+          addVersionToSlice(slice, { revision, sub, deleted, previousRevision, previousSub });
         }
       });
       if (corruption !== undefined) return done(corruption);
@@ -179,18 +179,18 @@ function sliceSize({ supersededPositions, deletions }: Slice): number {
   return supersededPositions.length + deletions.length;
 }
 
-function takeVersion(slice: Slice, version: PredecessorLink): void {
+function addVersionToSlice(slice: Slice, version: PredecessorLink): void {
   const { revision, sub, deleted, previousRevision, previousSub } = version;
   if (previousRevision !== 0) slice.supersededPositions.push({ revision: previousRevision, sub: previousSub });
   if (deleted) slice.deletions.push({ revision, sub });
 }
 
 /** Adds a `G/` record to the slice unless there is a gap before it. Returns the record's first revision. */
-function takeSuperseded(slice: Slice, { key, value }: StoreRecord, compacted: Revision): Revision {
+function addSupersededToSlice(slice: Slice, { key, value }: StoreRecord, compacted: Revision): Revision {
   const { firstRevision, lastRevision, versions } = decodeSuperseded(key, value);
   if (firstRevision > slice.throughRevision + 1) return firstRevision;
   for (const version of versions) {
-    if (version.revision > slice.throughRevision && version.revision <= compacted) takeVersion(slice, version);
+    if (version.revision > slice.throughRevision && version.revision <= compacted) addVersionToSlice(slice, version);
   }
   if (lastRevision <= compacted) slice.supersededKeys.push(key);
   slice.throughRevision = Math.min(lastRevision, compacted);

@@ -48,8 +48,8 @@ export function growthBound(operation: ClientOperation): number {
 /** Reads the heads of the keys that the operation names. A range deletion counts as freeing nothing. */
 export function estimateGrowth(operation: PutOperation | TransactionOperation, source: GrowthSource): Growth {
   const selected = new GrowthEstimator(source, 'selected');
-  const bytes = selected.step(operation);
-  const worstCaseBytes = new GrowthEstimator(source, 'all').step(operation);
+  const bytes = selected.estimateStep(operation);
+  const worstCaseBytes = new GrowthEstimator(source, 'all').estimateStep(operation);
   const { hasDeletes, isLeased, fenceKeys, writtenKeys } = selected;
   return { bytes, worstCaseBytes, hasDeletes, isLeased, isFenced: fenceKeys.some((key) => !writtenKeys.has(key)) };
 }
@@ -63,7 +63,7 @@ function stepBound(step: TransactionStep): number {
     case 'mutate':
       return entryDataBytes(step.key, step.how === 'append' ? step.operand.length : integerBytesMax);
     case 'transaction':
-      return Math.max(sum(step.success, stepBound), sum(step.failure, stepBound));
+      return Math.max(addGrowth(step.success, stepBound), addGrowth(step.failure, stepBound));
     case 'delete':
     case 'deleteRange':
     case 'get':
@@ -75,7 +75,7 @@ function stepBound(step: TransactionStep): number {
   }
 }
 
-function sum(steps: readonly TransactionStep[], measure: (step: TransactionStep) => number): number {
+function addGrowth(steps: readonly TransactionStep[], measure: (step: TransactionStep) => number): number {
   return steps.reduce((bytes, step) => bytes + measure(step), 0);
 }
 
@@ -95,19 +95,19 @@ class GrowthEstimator {
     this.branches = branches;
   }
 
-  readonly step = (step: TransactionStep): number =>
-    step.kind === 'transaction' ? this.transaction(step) : this.plainStep(step);
+  readonly estimateStep = (step: TransactionStep): number =>
+    step.kind === 'transaction' ? this.estimateTransaction(step) : this.estimatePlainStep(step);
 
-  private transaction({ compare, success, failure }: TransactionOperation): number {
+  private estimateTransaction({ compare, success, failure }: TransactionOperation): number {
     const outcomes = this.branches === 'all' ? [undefined] : compare.map((one) => this.evaluate(one));
-    if (outcomes.includes(false)) return sum(failure, this.step);
-    if (!outcomes.includes(undefined)) return sum(success, this.step);
+    if (outcomes.includes(false)) return addGrowth(failure, this.estimateStep);
+    if (!outcomes.includes(undefined)) return addGrowth(success, this.estimateStep);
     const before = failure.length === 0 ? undefined : new Set(this.freedKeys);
-    const successBytes = sum(success, this.step);
+    const successBytes = addGrowth(success, this.estimateStep);
     if (before === undefined) return Math.max(successBytes, 0);
     const afterSuccess = this.freedKeys;
     this.freedKeys = before;
-    const failureBytes = sum(failure, this.step);
+    const failureBytes = addGrowth(failure, this.estimateStep);
     for (const key of afterSuccess) this.freedKeys.add(key);
     return Math.max(successBytes, failureBytes);
   }
@@ -121,17 +121,17 @@ class GrowthEstimator {
     return isTrue;
   }
 
-  private plainStep(step: PlainStep): number {
+  private estimatePlainStep(step: PlainStep): number {
     switch (step.kind) {
       case 'put':
-        return this.put(step);
+        return this.estimatePut(step);
       case 'putStamped':
         this.isLeased &&= step.leaseId !== undefined;
         return stepBound(step);
       case 'mutate':
-        return this.mutate(step);
+        return this.estimateMutation(step);
       case 'delete':
-        return this.delete(step.key);
+        return this.estimateDelete(step.key);
       case 'deleteRange':
         this.hasDeletes = true;
         return 0;
@@ -144,7 +144,7 @@ class GrowthEstimator {
     }
   }
 
-  private put(step: PutOperation): number {
+  private estimatePut(step: PutOperation): number {
     const head = this.source.liveHead(step.key);
     this.writtenKeys.add(step.key);
     this.isLeased &&= step.leaseId !== undefined;
@@ -152,7 +152,7 @@ class GrowthEstimator {
     return head === undefined ? stepBound(step) : step.value.length - head.valueBytes;
   }
 
-  private mutate(step: MutateStep): number {
+  private estimateMutation(step: MutateStep): number {
     const head = this.source.liveHead(step.key);
     this.writtenKeys.add(step.key);
     this.isLeased = false;
@@ -164,7 +164,7 @@ class GrowthEstimator {
     return after === undefined ? 0 : after.length - head.valueBytes;
   }
 
-  private delete(key: ByteString): number {
+  private estimateDelete(key: ByteString): number {
     const head = this.source.liveHead(key);
     this.writtenKeys.add(key);
     if (head === undefined) return 0;

@@ -60,12 +60,12 @@ const secondChanceBytesMax = 8_192;
 
 export class KeyCache {
   private readonly bytesMax: number;
-  private ring: Ring;
+  private ring: RingBuffer;
 
   /** `bytesMax` covers records and index together. 0 disables the cache. */
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax;
-    this.ring = new Ring(Math.min(bytesMax, initialBytesMax));
+    this.ring = new RingBuffer(Math.min(bytesMax, initialBytesMax));
   }
 
   /** The size of the index plus the part of the ring that has been written. */
@@ -109,7 +109,7 @@ export class KeyCache {
   }
 
   private grow(): void {
-    if (this.ring.capacityBytes < this.bytesMax) this.ring = new Ring(this.bytesMax);
+    if (this.ring.capacityBytes < this.bytesMax) this.ring = new RingBuffer(this.bytesMax);
   }
 
   private write(key: ByteString, head: Head, value: Uint8Array | undefined): void {
@@ -124,7 +124,7 @@ export class KeyCache {
 }
 
 /** The ring of records and its index. A record is live as long as its slot points to it. */
-class Ring {
+class RingBuffer {
   readonly capacityBytes: number;
   readonly records: Buffer;
   /** Once the ring is full, each new record evicts others. */

@@ -83,7 +83,7 @@ export class Memtable {
   /** Must be called only on the active memtable. */
   add(version: Version): void {
     const { key, valueBytes } = version;
-    const stored = valueBytes > packedValueBytesMax ? version : this.pack(version);
+    const stored = valueBytes > packedValueBytesMax ? version : this.packVersion(version);
     this.revisions.push(version.modRevision);
     this.subRevisions.push(version.sub);
     this.versions.push(stored);
@@ -190,7 +190,7 @@ export class Memtable {
     }
   }
 
-  private pack(version: Version): number {
+  private packVersion(version: Version): number {
     const versionAt = headOffset + headBytes(version) + checksumBytes;
     const length = versionAt + versionRecordBytes(version);
     if (this.usedBytes + length > blockBytes) {

@@ -73,14 +73,14 @@ export class Memtables {
    * both to plan and to write it, and each miss costs two store reads.
    */
   private readonly absentKeys = new Set<ByteString>();
-  private readonly absentMax: number;
+  private readonly absentKeyLimit: number;
 
   /** `cacheBytesMax` is the memory budget for cached keys and values. */
   constructor(store: OrderedStore, cacheBytesMax: number) {
     this.store = store;
     this.keyCache = new KeyCache(cacheBytesMax);
     this.prefixCache = new PrefixCache(cacheBytesMax);
-    this.absentMax = cacheBytesMax === 0 ? 0 : absentKeysMax;
+    this.absentKeyLimit = cacheBytesMax === 0 ? 0 : absentKeysMax;
   }
 
   get active(): Memtable {
@@ -160,8 +160,8 @@ export class Memtables {
     if (this.absentKeys.has(key)) return undefined;
     const head = this.headInMemory(key) ?? this.headInStore(key);
     if (head !== undefined) this.keyCache.set(key, head);
-    else if (this.absentMax > 0) {
-      if (this.absentKeys.size === this.absentMax) this.absentKeys.clear();
+    else if (this.absentKeyLimit > 0) {
+      if (this.absentKeys.size === this.absentKeyLimit) this.absentKeys.clear();
       this.absentKeys.add(key);
     }
     return head;

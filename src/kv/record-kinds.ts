@@ -113,6 +113,6 @@ export const recordKinds = {
 const allKinds: readonly RecordKind<unknown>[] = Object.values<RecordKind<unknown>>(recordKinds);
 
 /** The kind of a record; `undefined` for one that no store should hold. */
-export function recordKindOf(storeKey: ByteString): RecordKind<unknown> | undefined {
+export function findRecordKind(storeKey: ByteString): RecordKind<unknown> | undefined {
   return allKinds.find((kind) => isRecordOfKind(kind, storeKey));
 }

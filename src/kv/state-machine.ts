@@ -47,7 +47,7 @@ import {
   encodeApplied,
   historyEnd,
   parseHistoryKey,
-  prunedRevisionOf,
+  computePrunedRevision,
   gcProgressKey,
   firstStateRecordRange,
   subRevisionMax,
@@ -121,7 +121,7 @@ export class StateMachine {
   private readonly dataSize = new DataSize();
   private readonly scanSource: ScanSource;
   /** The default pace: continues as soon as possible, but asynchronously. */
-  private readonly defaultPace: Throttle = (proceed) => this.store.fetchMany([], (error) => proceed(error));
+  private readonly defaultThrottle: Throttle = (proceed) => this.store.fetchMany([], (error) => proceed(error));
   private context: ApplyContext | undefined;
   private isLoaded = false;
   /** What readers see: the state after the last entry that was applied in full. */
@@ -370,9 +370,9 @@ export class StateMachine {
    * A session's slot, the short number by which later commands can name the session. It is for the responses
    * to the last applied entry. `undefined` if the session has none.
    */
-  slotOf(sessionId: SessionId): SessionSlot | undefined {
+  findSessionSlot(sessionId: SessionId): SessionSlot | undefined {
     assert(this.context === undefined, 'cannot look up a slot while an entry is partly applied');
-    return this.tables.sessions.slotOf(sessionId);
+    return this.tables.sessions.findSlot(sessionId);
   }
 
   /** Whether the command was applied and its result is still cached, so that a retry has no effect. */
@@ -399,7 +399,7 @@ export class StateMachine {
    * The record of a key at a revision, where 0 means the current one. Throws FUTURE_REVISION and COMPACTED.
    */
   getAt(key: ByteString, revision: Revision): KeyRecord | undefined {
-    this.expectReadable(revision);
+    this.assertReadable(revision);
     return readAt(this.memtables, key, revision === 0 ? this.appliedState.revision : revision);
   }
 
@@ -408,7 +408,7 @@ export class StateMachine {
    * versions. The caller can then try `getCached`, and otherwise read the key with `range`.
    */
   getWithinBudget(key: ByteString, revision: Revision, bytesMax: number): KeyRecord | undefined | HeavyRead {
-    this.expectReadable(revision);
+    this.assertReadable(revision);
     return readWithinBudget(this.memtables, key, revision === 0 ? this.appliedState.revision : revision, bytesMax);
   }
 
@@ -431,7 +431,7 @@ export class StateMachine {
   range(
     query: RangeQuery,
     done: (error: Error | undefined, page: RangePage) => void,
-    pace: Throttle = this.defaultPace,
+    pace: Throttle = this.defaultThrottle,
   ): void {
     readPage(this.scanSource, query, pace, done);
   }
@@ -440,7 +440,7 @@ export class StateMachine {
   count(
     query: CountQuery,
     done: (error: Error | undefined, counted: CountResult) => void,
-    pace: Throttle = this.defaultPace,
+    pace: Throttle = this.defaultThrottle,
   ): void {
     countKeys(this.scanSource, query, pace, done);
   }
@@ -449,7 +449,7 @@ export class StateMachine {
   keyHistory(
     query: KeyHistoryQuery,
     done: (error: Error | undefined, page: ChangesPage) => void,
-    pace: Throttle = this.defaultPace,
+    pace: Throttle = this.defaultThrottle,
   ): void {
     readKeyHistory(this.scanSource, query, pace, done);
   }
@@ -458,7 +458,7 @@ export class StateMachine {
   changes(
     query: ChangesQuery,
     done: (error: Error | undefined, page: ChangesPage) => void,
-    pace: Throttle = this.defaultPace,
+    pace: Throttle = this.defaultThrottle,
   ): void {
     readChanges(this.scanSource, query, pace, done);
   }
@@ -524,7 +524,7 @@ export class StateMachine {
     this.durableState = this.frozenState;
   }
 
-  private expectReadable(revision: Revision): void {
+  private assertReadable(revision: Revision): void {
     if (revision === 0) return;
     const rejection = revisionError(revision, this.appliedState.revision, this.appliedState.compactedRevision);
     if (rejection !== undefined) throw rejection;
@@ -537,13 +537,13 @@ export class StateMachine {
       if (hasState) throw corruptRecordError(appliedKey, 'is missing although the store is not empty');
     } else {
       checkKnownLevel(applied.formatLevel, this.software, 'the store has');
-      this.appliedState = { ...applied, prunedRevision: prunedRevisionOf(applied) };
+      this.appliedState = { ...applied, prunedRevision: computePrunedRevision(applied) };
       this.txn.prunedRevision = this.appliedState.prunedRevision;
       this.txn.hasLargeValues = applied.hasLargeValues === true;
       this.txn.revision = applied.revision;
       this.txn.compactedRevision = applied.compactedRevision;
       this.txn.supersededBytes = applied.supersededBytes;
-      this.gc.begin(decodeGcProgress(this.store.getSync(gcProgressKey)));
+      this.gc.beginPass(decodeGcProgress(this.store.getSync(gcProgressKey)));
       this.txn.contentHash.set(applied.contentHashHigh, applied.contentHashLow);
     }
     this.dataSize.load(this.store, applied);

@@ -9,7 +9,7 @@
 
 import type { ByteString } from '../base/bytes.js';
 import { Hash64 } from '../base/hash.js';
-import type { CommandResult, LeaseId, ResultOf, Revision } from './commands.js';
+import type { CommandResult, LeaseId, ResultWithCode, Revision } from './commands.js';
 import { entryDataBytes } from './data-size.js';
 import { isLarge } from './format-level.js';
 import type { Memtables } from './memtables.js';
@@ -20,7 +20,7 @@ import { ContentHash, hashDeletion, hashRecord } from './state-hash.js';
 import type { LeaseTable } from './tables/leases.js';
 import type { RevisionTimeTable } from './tables/revision-times.js';
 
-const noBytes = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 /**
  * Bytes charged for a version in history, in addition to its key and value. Part of the format: replicas must
  * agree.
@@ -98,7 +98,7 @@ export class WriteTxn {
   put(key: ByteString, value: Uint8Array, known: Head | undefined, leaseId: LeaseId): void {
     const previous = this.isCompactedTombstone(known) ? undefined : known;
     const existing = previous === undefined || previous.deleted ? undefined : previous;
-    const sub = this.nextSub();
+    const sub = this.nextSubRevision();
     const { revision } = this;
     const createRevision = existing === undefined ? revision : existing.createRevision;
     const version = existing === undefined ? 1 : existing.version + 1;
@@ -138,7 +138,7 @@ export class WriteTxn {
 
   /** Writes the tombstone of a key that exists. */
   delete(key: ByteString, existing: Head): void {
-    const sub = this.nextSub();
+    const sub = this.nextSubRevision();
     const { revision } = this;
     const headLinks = this.validHeadLinks(existing);
     const historyLength = existing.historyLength + 1;
@@ -152,7 +152,7 @@ export class WriteTxn {
     this.context.effectsHash.number(hashHigh >>> 0).number(hashLow >>> 0);
     this.memtables.add({
       key,
-      value: noBytes,
+      value: emptyBytes,
       deleted: true,
       modRevision: revision,
       sub,
@@ -172,12 +172,12 @@ export class WriteTxn {
   }
 
   /** Builds the command's result at the current revision. */
-  result<C extends CommandResult['code']>(code: C, count: number, path?: ByteString): ResultOf<C> {
+  result<C extends CommandResult['code']>(code: C, count: number, path?: ByteString): ResultWithCode<C> {
     const { revision } = this;
     return path === undefined ? { code, revision, count } : { code, revision, count, path };
   }
 
-  private nextSub(): number {
+  private nextSubRevision(): number {
     if (this.versionsWritten === 0) {
       this.recordRevisionTime();
       this.revision++;

@@ -33,9 +33,9 @@ export function isLegacyDirectory(dataDirectory: string): boolean {
 export function readLegacyMember(dataDirectory: string): LegacyMember {
   const disk = readOnlyDisk(new NodeDisk(dataDirectory));
   const nodeId = readJsonFile(disk, 'identity.json', fileFormatVersion)?.['nodeId'];
-  if (typeof nodeId !== 'string') throw missingFile(dataDirectory, 'identity.json');
+  if (typeof nodeId !== 'string') throw missingFileError(dataDirectory, 'identity.json');
   const record = readJsonFile(disk, 'cluster.json', fileFormatVersion);
-  if (record === undefined && disk.existsSync('current.json')) throw missingFile(dataDirectory, 'cluster.json');
+  if (record === undefined && disk.existsSync('current.json')) throw missingFileError(dataDirectory, 'cluster.json');
   if (record?.['state'] !== 'formed') {
     throw new KvorumError(
       'CONFIG',
@@ -45,7 +45,7 @@ export function readLegacyMember(dataDirectory: string): LegacyMember {
   // Without `current.json`, an old store that a snapshot has replaced could be mistaken for the current
   // store.
   if (record['namesPair'] === true && !disk.existsSync('current.json')) {
-    throw missingFile(dataDirectory, 'current.json');
+    throw missingFileError(dataDirectory, 'current.json');
   }
   const { clusterId } = record['formation'] as { readonly clusterId: string };
   return { nodeId, clusterId };
@@ -71,7 +71,7 @@ export function rejectLegacyDirectory(dataDirectory: string): void {
   });
 }
 
-function missingFile(dataDirectory: string, name: string): KvorumError {
+function missingFileError(dataDirectory: string, name: string): KvorumError {
   return new KvorumError('CORRUPT', `${join(dataDirectory, name)} is missing: use another node's data directory`, {
     details: { path: name },
   });

@@ -26,7 +26,7 @@ const checksumBytes = 4;
 
 /** u32 format, u64 index, u64 term, u64 state hash, u64 content hash, u64 revision, u64 and u64 times. */
 export function decodeApplied(record: Buffer): LegacyApplied {
-  if (record.length !== 64 || !hasValidChecksum(record)) throw corruptRecord(appliedKey);
+  if (record.length !== 64 || !hasValidChecksum(record)) throw corruptRecordError(appliedKey);
   const format = record.readUInt32BE(0);
   if (format !== storeFormatVersion) {
     throw new KvorumError('FORMAT', `the store has format ${format}; only format 2 can be migrated`);
@@ -46,7 +46,7 @@ export function decodeApplied(record: Buffer): LegacyApplied {
  * sub, u64 createRevision, u64 version, u64 leaseId (always 0), u16 key length, u32 check, key, value.
  */
 export function decodeVersion(storeKey: Buffer, record: Buffer): SavedVersion {
-  if (storeKey.length !== 14 || record.length < 43) throw corruptRecord(storeKey.toString('latin1'));
+  if (storeKey.length !== 14 || record.length < 43) throw corruptRecordError(storeKey.toString('latin1'));
   const [revision, sub] = [uint64At(storeKey, 2), storeKey.readUInt32BE(10)];
   const valueAt = 43 + record.readUInt16BE(37);
   const key = record.toString('latin1', 43, valueAt);
@@ -60,7 +60,7 @@ export function decodeVersion(storeKey: Buffer, record: Buffer): SavedVersion {
     .number(uint64At(record, 1))
     .number(record.readUInt32BE(9))
     .number(deleted ? -key.length - 1 : key.length);
-  if (check.words()[1] !== record.readUInt32BE(39)) throw corruptRecord(`V/${revision}.${sub}`);
+  if (check.words()[1] !== record.readUInt32BE(39)) throw corruptRecordError(`V/${revision}.${sub}`);
   return { revision, sub, key, deleted, value, createRevision, version, leaseId: 0 };
 }
 
@@ -69,7 +69,7 @@ export function decodeVersion(storeKey: Buffer, record: Buffer): SavedVersion {
  * begin with its sequence as a u16 above acknowledgedThrough.
  */
 export function decodeSession(storeKey: ByteString, record: Buffer): LegacySession {
-  if (record.length < 29 + checksumBytes || !hasValidChecksum(record)) throw corruptRecord(storeKey);
+  if (record.length < 29 + checksumBytes || !hasValidChecksum(record)) throw corruptRecordError(storeKey);
   const acknowledgedThrough = uint64At(record, 16);
   const executedSequences = new Set<number>();
   for (let at = 29; at < record.length - checksumBytes; at += 15) {
@@ -89,6 +89,6 @@ function hasValidChecksum(record: Buffer): boolean {
   return record.readUInt32BE(end) === new Hash64().bytes(record.subarray(0, end)).words()[1];
 }
 
-function corruptRecord(name: ByteString): KvorumError {
+function corruptRecordError(name: ByteString): KvorumError {
   return new KvorumError('CORRUPT', `the record ${JSON.stringify(name)} does not match its checksum`);
 }

@@ -62,7 +62,7 @@ interface RunningNode {
   readonly child: ChildProcess;
   readonly exitPromise: Promise<NodeExit>;
   readonly lastLines: string[];
-  expected: boolean;
+  isExitExpected: boolean;
 }
 
 /**
@@ -107,7 +107,7 @@ export class LocalCluster {
     if (addressSeenBy !== undefined) {
       for (const { id } of this.nodes) {
         const seen = (other: LocalNode): string => (other.id === id ? other.address : addressSeenBy(id, other));
-        this.writeClusterFile(this.clusterFileOf(id), seen);
+        this.writeClusterFile(this.clusterFilePathFor(id), seen);
       }
     }
     process.on('exit', this.killOnExit);
@@ -125,7 +125,7 @@ export class LocalCluster {
   start(nodeId: string): void {
     const node = this.node(nodeId);
     if (this.stopping || this.runningById.has(nodeId)) return;
-    const flags = ['--cluster', this.clusterFileOf(nodeId), '--node', node.id, '--data-dir', node.dataDirectory];
+    const flags = ['--cluster', this.clusterFilePathFor(nodeId), '--node', node.id, '--data-dir', node.dataDirectory];
     flags.push(...(this.options.extraFlags?.(nodeId) ?? []));
     const child = spawn(
       process.execPath,
@@ -140,7 +140,7 @@ export class LocalCluster {
     const exitPromise = new Promise<NodeExit>((finish) => {
       const end = (code: number | null, signal: NodeJS.Signals | null): void => {
         if (this.runningById.get(nodeId)?.child === child) this.runningById.delete(nodeId);
-        const exit = { code, signal, expected: entry.expected, lastLines };
+        const exit = { code, signal, expected: entry.isExitExpected, lastLines };
         finish(exit);
         this.options.onExit?.(nodeId, exit);
       };
@@ -150,7 +150,7 @@ export class LocalCluster {
         if (child.pid === undefined) end(1, null);
       });
     });
-    const entry: RunningNode = { child, exitPromise, lastLines, expected: false };
+    const entry: RunningNode = { child, exitPromise, lastLines, isExitExpected: false };
     this.runningById.set(nodeId, entry);
     if (child.stderr !== null) this.readLines(nodeId, child.stderr, lastLines);
     child.on('message', (message) => this.options.onMessage?.(nodeId, message));
@@ -177,27 +177,27 @@ export class LocalCluster {
   signal(nodeId: string, signal: NodeJS.Signals): void {
     const entry = this.runningById.get(nodeId);
     if (entry === undefined) return;
-    if (signal !== 'SIGSTOP' && signal !== 'SIGCONT') entry.expected = true;
+    if (signal !== 'SIGSTOP' && signal !== 'SIGCONT') entry.isExitExpected = true;
     const { child } = entry;
     if (hasSignals || (signal !== 'SIGTERM' && signal !== 'SIGCONT')) child.kill(signal);
     else if (signal === 'SIGTERM' && child.connected) child.disconnect();
   }
 
   /** Waits for the node's current process to exit. Returns `undefined` if it is not running. */
-  async ended(nodeId: string): Promise<NodeExit | undefined> {
+  async waitForExit(nodeId: string): Promise<NodeExit | undefined> {
     return this.runningById.get(nodeId)?.exitPromise;
   }
 
   /** Sends SIGKILL and waits for the exit. */
   async kill(nodeId: string): Promise<void> {
-    const ended = this.ended(nodeId);
+    const ended = this.waitForExit(nodeId);
     this.signal(nodeId, 'SIGKILL');
     await ended;
   }
 
   /** Sends SIGTERM, then SIGKILL after 8 s. Resolves when the node has exited. */
   async stop(nodeId: string): Promise<void> {
-    const ended = this.ended(nodeId);
+    const ended = this.waitForExit(nodeId);
     this.signal(nodeId, 'SIGTERM');
     // A process paused by SIGSTOP would never handle the SIGTERM.
     this.signal(nodeId, 'SIGCONT');
@@ -219,7 +219,7 @@ export class LocalCluster {
     for (const node of this.nodes) this.signal(node.id, 'SIGKILL');
   }
 
-  private clusterFileOf(nodeId: string): string {
+  private clusterFilePathFor(nodeId: string): string {
     if (this.options.addressSeenBy === undefined) return this.clusterFile;
     return join(this.directory, `cluster-${nodeId}.json`);
   }

@@ -98,7 +98,7 @@ export class Mirror {
   async run(): Promise<void> {
     const { switchOver } = this.options;
     if (switchOver && (await this.isSwitchedOver())) return;
-    const record = await this.begin();
+    const record = await this.beginMirroring();
     try {
       if (record.phase === 'copying') await this.copy(record);
       await this.follow(switchOver ? await this.newestRevision() : undefined);
@@ -119,16 +119,16 @@ export class Mirror {
     // Pauses are counted instead of the time, because no writer can show itself while the source is unavailable.
     for (let leftMs = quietMs; leftMs > 0; leftMs -= quietPollMs) {
       await env.pause(Math.min(leftMs, quietPollMs));
-      quietRevision = await this.expectQuietSince(quietRevision, stillWrittenError);
+      quietRevision = await this.checkSourceQuietSince(quietRevision, stillWrittenError);
     }
     const revision = takeoverRevision(quietRevision);
     this.warning = await this.outages.retry('target', () => bumpRevisionOrWarn(target, revision, { signal }));
-    await this.expectQuietSince(quietRevision, stillWrittenError);
+    await this.checkSourceQuietSince(quietRevision, stillWrittenError);
     await this.target.release();
   }
 
   /** Returns the source's newest revision. Throws if a mirrored key was written after `revision`. */
-  private async expectQuietSince(revision: number, createError: (key: Uint8Array) => Error): Promise<number> {
+  private async checkSourceQuietSince(revision: number, createError: (key: Uint8Array) => Error): Promise<number> {
     const newest = await this.newestRevision();
     await expectNoSourceWrites({ ...this.options, outages: this.outages, createError }, revision, newest);
     return Math.max(newest, revision);
@@ -142,7 +142,7 @@ export class Mirror {
     const wanted = { source: await this.sourceId(), range: rangeText(range) };
     if (findResumeError(record, wanted) !== undefined) return false;
     try {
-      await this.expectQuietSince(record.revision, (key) => lateWriteError(key, record));
+      await this.checkSourceQuietSince(record.revision, (key) => lateWriteError(key, record));
     } catch (error) {
       if (KvorumError.is(error, 'COMPACTED')) return false;
       throw error;
@@ -151,7 +151,7 @@ export class Mirror {
     return true;
   }
 
-  private async begin(): Promise<MirrorRecord> {
+  private async beginMirroring(): Promise<MirrorRecord> {
     const { range, overwrite, writer } = this.options;
     const value = await this.target.read();
     const found = value && parseRecord(value);
@@ -160,11 +160,11 @@ export class Mirror {
     if (value !== undefined && !overwrite) {
       const rejection = findResumeError(found, wanted);
       if (rejection !== undefined || found === undefined) throw rejection;
-      await this.expectNoOtherWrites();
+      await this.checkNoOtherWrites();
       this.record = { ...found, writer };
       return this.record;
     }
-    if (!overwrite) await this.expectEmpty();
+    if (!overwrite) await this.checkTargetEmpty();
     const revision = await this.newestRevision();
     const record: MirrorRecord = { ...wanted, phase: 'copying', revision, through: undefined, writer };
     await this.commit([], record);
@@ -192,7 +192,7 @@ export class Mirror {
     return sourceId;
   }
 
-  private async expectEmpty(): Promise<void> {
+  private async checkTargetEmpty(): Promise<void> {
     const { target, range, signal } = this.options;
     for await (const entry of scanWithRetries(this.outages, 'target', target, {
       ...range,
@@ -211,7 +211,7 @@ export class Mirror {
    * Throws `CONFLICT` if a client has written a mirrored key in the target since the mirror stopped. Clients
    * may have switched to the target meanwhile, and resuming could overwrite their acknowledged writes.
    */
-  private async expectNoOtherWrites(): Promise<void> {
+  private async checkNoOtherWrites(): Promise<void> {
     const { target, range, signal } = this.options;
     const { recordModRevision: recordRevision, lastReadRevision: revision } = this.target;
     if (revision === recordRevision) return;

@@ -102,7 +102,7 @@ function appendNew(state: RaftState, entries: readonly LogEntry[]): void {
     // entry and all that follow it".
     assert(firstIndex > state.commitIndex, () => `the leader's entry ${firstIndex} conflicts with a committed one`);
     log.truncateSuffix(firstIndex);
-    state.persistQueue.truncatedTo(firstIndex - 1);
+    state.persistQueue.onTruncated(firstIndex - 1);
     noteTruncated(state, firstIndex);
     output.truncateSuffix = firstIndex;
   }

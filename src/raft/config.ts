@@ -8,7 +8,7 @@ import {
   kibibyte,
   mebibyte,
   type Settings,
-  type ValuesOf,
+  type SettingValues,
 } from '../base/settings.js';
 
 const timeMsMax = 60_000;
@@ -125,7 +125,7 @@ export const raftSettings = {
 } as const satisfies Settings;
 
 /** Integers within the bounds of `raftSettings`. */
-export type RaftConfig = ValuesOf<typeof raftSettings>;
+export type RaftConfig = SettingValues<typeof raftSettings>;
 
 export const defaultRaftConfig: RaftConfig = defaultValues(raftSettings);
 

@@ -14,7 +14,7 @@
 // after the entry was lost, so the majority's history continues.
 
 import type { AppendEntries, HeartbeatResult, DivergenceNotice } from './messages.js';
-import { leaderIdOf } from './roles.js';
+import { findLeaderId } from './roles.js';
 import type { RaftState } from './state.js';
 import type { LogIndex, NodeId, Term } from './types.js';
 
@@ -76,7 +76,7 @@ export function reportDivergence(
  */
 export function handleDivergenceNotice(state: RaftState, message: DivergenceNotice): void {
   const { index, leaderTerm, from } = message;
-  if (leaderIdOf(state) !== from || index > state.commitIndex) return;
+  if (findLeaderId(state) !== from || index > state.commitIndex) return;
   const memberTerm = state.log.termAt(index);
   if (memberTerm === leaderTerm) return;
   state.output.divergence = {

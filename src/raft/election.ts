@@ -7,7 +7,7 @@ import { assert } from '../base/assert.js';
 import type { PreVote, PreVoteResult, RequestVote, RequestVoteResult, VoteRejection } from './messages.js';
 import { isBoundByLease } from './lease.js';
 import { sendResult } from './output.js';
-import { isMember, isVoter, peersOf, voteResult } from './quorum.js';
+import { isMember, isVoter, listPeers, voteResult } from './quorum.js';
 import { appendAsLeader } from './replication.js';
 import {
   becomeCandidate,
@@ -68,7 +68,7 @@ function defersCampaign(state: RaftState): boolean {
 /** Asks all voters whether they would vote for this member in the next term. */
 function startPreVote(state: RaftState): void {
   const precandidate = becomePreCandidate(state);
-  for (const to of peersOf(state.configuration, state.nodeId)) {
+  for (const to of listPeers(state.configuration, state.nodeId)) {
     if (isVoter(state.configuration, to)) preVote(state, to);
   }
   countPreVotes(state, precandidate);
@@ -82,7 +82,7 @@ export function campaign(state: RaftState, options: { leadershipTransfer: boolea
   assert(canCampaign(state), 'only a voter may campaign');
   assert(isDiskIdle(state), 'a member with a pending WAL write must not campaign');
   const candidate = becomeCandidate(state, options.leadershipTransfer);
-  for (const to of peersOf(state.configuration, state.nodeId)) {
+  for (const to of listPeers(state.configuration, state.nodeId)) {
     if (isVoter(state.configuration, to)) requestVote(state, candidate, to);
   }
 }
@@ -260,7 +260,7 @@ function logRejection({ isCatchingUp }: RaftState): VoteRejection {
 }
 
 function preVote(state: RaftState, to: NodeId): void {
-  state.voteRejections.requested(to);
+  state.voteRejections.onRequested(to);
   state.output.send({
     kind: 'preVote',
     from: state.nodeId,
@@ -288,7 +288,7 @@ function requestVote(state: RaftState, { leadershipTransfer }: Candidate, to: No
  * current term.
  */
 function recordVote(state: RaftState, role: PreCandidate | Candidate, result: PreVoteResult | RequestVoteResult): void {
-  state.voteRejections.responded(result.from, result.voteGranted, result.refusal);
+  state.voteRejections.onResponse(result.from, result.voteGranted, result.refusal);
   if (result.voteGranted || !role.votes.has(result.from)) role.votes.set(result.from, result.voteGranted);
 }
 

@@ -123,7 +123,7 @@ export function handleHeartbeatResult(
 ): void {
   // A diverged follower's response acknowledges nothing.
   if (resultDiverges(state, message)) return;
-  progress.roundTrip.responded(message.round, state.now);
+  progress.roundTrip.onResponse(message.round, state.now);
   progress.acknowledgedRound = Math.max(progress.acknowledgedRound, message.round);
   const { promisedMs = 0 } = message;
   if (promisedMs >= state.config.electionTimeoutMsMin) progress.leaseAcks.recordPromise(message.round);
@@ -214,8 +214,8 @@ function sendHeartbeatResult(state: RaftState, to: NodeId, round: number, promis
 function sendHeartbeat(state: RaftState, leader: Leader, progress: Progress): void {
   const leaderCommit = Math.min(state.commitIndex, progress.matchIndex);
   progress.commitIndexSent = Math.max(progress.commitIndexSent, leaderCommit);
-  progress.roundTrip.sent(leader.heartbeatRound, state.now);
-  progress.leaseAcks.sent(leader.heartbeatRound, state.now);
+  progress.roundTrip.onHeartbeatSent(leader.heartbeatRound, state.now);
+  progress.leaseAcks.onHeartbeatSent(leader.heartbeatRound, state.now);
   state.output.send({
     kind: 'heartbeat',
     from: state.nodeId,

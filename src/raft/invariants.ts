@@ -65,32 +65,44 @@ export function checkInvariants(before: RaftSnapshot, after: RaftSnapshot): void
 }
 
 function checkState(now: RaftSnapshot): void {
-  check(now, now.appliedIndex <= now.applyingIndex, 'appliedIndex must not exceed applyingIndex');
-  check(now, now.applyingIndex <= now.commitIndex, 'entries handed to the state machine must be committed');
-  check(now, now.applyingIndex <= now.durableIndex, 'entries handed to the state machine must be durable on this node');
-  check(now, now.commitIndex <= now.lastIndex, 'commitIndex must not exceed the last log index');
-  check(now, now.durableIndex <= now.lastIndex, 'durableIndex must not exceed the last log index');
-  check(now, now.lastTerm <= now.currentTerm, 'no log entry may have a term above currentTerm');
-  check(now, Number.isFinite(now.raft.deadlineMs), 'a next timeout must always be scheduled');
+  assertInvariant(now, now.appliedIndex <= now.applyingIndex, 'appliedIndex must not exceed applyingIndex');
+  assertInvariant(now, now.applyingIndex <= now.commitIndex, 'entries handed to the state machine must be committed');
+  assertInvariant(
+    now,
+    now.applyingIndex <= now.durableIndex,
+    'entries handed to the state machine must be durable on this node',
+  );
+  assertInvariant(now, now.commitIndex <= now.lastIndex, 'commitIndex must not exceed the last log index');
+  assertInvariant(now, now.durableIndex <= now.lastIndex, 'durableIndex must not exceed the last log index');
+  assertInvariant(now, now.lastTerm <= now.currentTerm, 'no log entry may have a term above currentTerm');
+  assertInvariant(now, Number.isFinite(now.raft.deadlineMs), 'a next timeout must always be scheduled');
   const follows = now.role === 'follower';
-  check(now, !now.isCatchingUp || follows, 'a member that is recovering from corruption must not campaign');
+  assertInvariant(now, !now.isCatchingUp || follows, 'a member that is recovering from corruption must not campaign');
   const campaigns = now.role === 'candidate' || now.role === 'leader';
-  check(now, !campaigns || now.votedFor === now.raft.nodeId, 'a candidate or leader must have voted for itself');
+  assertInvariant(
+    now,
+    !campaigns || now.votedFor === now.raft.nodeId,
+    'a candidate or leader must have voted for itself',
+  );
 }
 
 /** Checks the log only at its ends and at the applied and commit indexes. A full scan would be too slow. */
 function checkLogEnds(now: RaftSnapshot): void {
   const { raft, baseIndex, baseTerm, lastIndex } = now;
-  check(now, baseIndex <= now.appliedIndex, 'the log must not be compacted beyond appliedIndex');
-  check(now, baseIndex <= now.durableIndex, 'the log must not be compacted beyond durableIndex');
-  check(now, raft.termAt(baseIndex) === baseTerm, 'the term at baseIndex must be known');
-  check(now, raft.termAt(lastIndex) === now.lastTerm, 'lastTerm must be the term of the last entry');
-  check(now, raft.termAt(baseIndex - 1) === undefined, 'the log must have no terms for indexes below baseIndex');
+  assertInvariant(now, baseIndex <= now.appliedIndex, 'the log must not be compacted beyond appliedIndex');
+  assertInvariant(now, baseIndex <= now.durableIndex, 'the log must not be compacted beyond durableIndex');
+  assertInvariant(now, raft.termAt(baseIndex) === baseTerm, 'the term at baseIndex must be known');
+  assertInvariant(now, raft.termAt(lastIndex) === now.lastTerm, 'lastTerm must be the term of the last entry');
+  assertInvariant(
+    now,
+    raft.termAt(baseIndex - 1) === undefined,
+    'the log must have no terms for indexes below baseIndex',
+  );
   let previous = baseTerm;
   for (const index of [baseIndex + 1, now.appliedIndex, now.commitIndex, lastIndex]) {
     if (index > lastIndex || index <= baseIndex) continue;
     const term = raft.termAt(index);
-    check(
+    assertInvariant(
       now,
       term !== undefined && term >= previous,
       `entry ${index} must have a term at least as high as earlier entries`,
@@ -100,7 +112,7 @@ function checkLogEnds(now: RaftSnapshot): void {
 }
 
 function checkLeader(now: RaftSnapshot): void {
-  check(now, now.leaderId === now.raft.nodeId, "a leader's leaderId must be its own ID");
+  assertInvariant(now, now.leaderId === now.raft.nodeId, "a leader's leaderId must be its own ID");
   for (const { peer, mode, matchIndex, nextIndex, inFlightMessages } of now.progress) {
     checkPeer(now, matchIndex >= 0 && matchIndex < nextIndex, '0 <= matchIndex < nextIndex', peer);
     checkPeer(now, nextIndex <= now.lastIndex + 1, 'nextIndex must not exceed the last log index plus one', peer);
@@ -117,54 +129,66 @@ function checkLeader(now: RaftSnapshot): void {
 }
 
 function checkChange(before: RaftSnapshot, after: RaftSnapshot): void {
-  check(after, before.raft === after.raft, 'both state snapshots must belong to the same member');
+  assertInvariant(after, before.raft === after.raft, 'both state snapshots must belong to the same member');
   // "latest term server has seen (…increases monotonically)"; "index of highest log entry known to be
   // committed (…increases monotonically)"; "…applied to state machine (…increases monotonically)" (Figure 2).
-  check(after, after.currentTerm >= before.currentTerm, 'currentTerm must not decrease');
-  check(after, after.commitIndex >= before.commitIndex, 'commitIndex must not decrease');
-  check(after, after.applyingIndex >= before.applyingIndex, 'no entry may be handed to the state machine twice');
-  check(after, after.appliedIndex >= before.appliedIndex, 'appliedIndex must not decrease');
+  assertInvariant(after, after.currentTerm >= before.currentTerm, 'currentTerm must not decrease');
+  assertInvariant(after, after.commitIndex >= before.commitIndex, 'commitIndex must not decrease');
+  assertInvariant(
+    after,
+    after.applyingIndex >= before.applyingIndex,
+    'no entry may be handed to the state machine twice',
+  );
+  assertInvariant(after, after.appliedIndex >= before.appliedIndex, 'appliedIndex must not decrease');
   const committedTerm = after.raft.termAt(before.commitIndex);
-  check(after, committedTerm === before.commitTerm, 'a committed entry must not be replaced');
+  assertInvariant(after, committedTerm === before.commitTerm, 'a committed entry must not be replaced');
   if (after.currentTerm === before.currentTerm) {
     const isVoteFree = !after.isCatchingUp || after.votedFor === before.votedFor;
-    check(after, isVoteFree, 'a member that is recovering from corruption must not vote');
+    assertInvariant(after, isVoteFree, 'a member that is recovering from corruption must not vote');
     const keepsVote = before.votedFor === undefined || after.votedFor === before.votedFor;
-    check(after, keepsVote, 'votedFor may change only when the term changes');
+    assertInvariant(after, keepsVote, 'votedFor may change only when the term changes');
     const keepsLeader =
       before.leaderId === undefined || after.leaderId === undefined || after.leaderId === before.leaderId;
-    check(after, keepsLeader, 'the leader of a term must not change');
-    check(
+    assertInvariant(after, keepsLeader, 'the leader of a term must not change');
+    assertInvariant(
       after,
       before.role === 'leader' || after.role !== 'leader' || before.role === 'candidate',
       'only a candidate may become leader',
     );
   } else {
     const isVoteFree = !after.isCatchingUp || after.votedFor === undefined;
-    check(after, isVoteFree, 'a member that is recovering from corruption must not vote in a new term');
-    check(after, after.role !== 'leader', 'a leader must have been a candidate in the same term');
+    assertInvariant(after, isVoteFree, 'a member that is recovering from corruption must not vote in a new term');
+    assertInvariant(after, after.role !== 'leader', 'a leader must have been a candidate in the same term');
   }
 }
 
 function checkBaseChange(before: RaftSnapshot, after: RaftSnapshot): void {
-  check(after, before.isCatchingUp || !after.isCatchingUp, 'a running member must not lose its log');
-  check(after, after.baseIndex >= before.baseIndex, 'baseIndex must not decrease');
+  assertInvariant(after, before.isCatchingUp || !after.isCatchingUp, 'a running member must not lose its log');
+  assertInvariant(after, after.baseIndex >= before.baseIndex, 'baseIndex must not decrease');
   const known = [
     [before.baseIndex, before.baseTerm],
     [before.appliedIndex, before.appliedTerm],
   ] as const;
   for (const [index, term] of known) {
     if (after.baseIndex === index)
-      check(after, after.baseTerm === term, 'compaction must preserve the term at baseIndex');
+      assertInvariant(after, after.baseTerm === term, 'compaction must preserve the term at baseIndex');
   }
 }
 
 function checkLeaderChange(before: RaftSnapshot, after: RaftSnapshot): void {
   // "Leader Append-Only: a leader never overwrites or deletes entries in its log; it only appends new
   // entries".
-  check(after, after.lastIndex >= before.lastIndex, 'a leader must not truncate its log');
-  check(after, after.raft.termAt(before.lastIndex) === before.lastTerm, 'a leader must not overwrite its log');
-  check(after, after.role === 'leader' || after.role === 'follower', 'a leader that steps down must become a follower');
+  assertInvariant(after, after.lastIndex >= before.lastIndex, 'a leader must not truncate its log');
+  assertInvariant(
+    after,
+    after.raft.termAt(before.lastIndex) === before.lastTerm,
+    'a leader must not overwrite its log',
+  );
+  assertInvariant(
+    after,
+    after.role === 'leader' || after.role === 'follower',
+    'a leader that steps down must become a follower',
+  );
   if (after.role !== 'leader') return;
   for (const [position, { peer, matchIndex, resetCount }] of before.progress.entries()) {
     // Peers keep their order unless the configuration changes.
@@ -185,19 +209,19 @@ function checkLeaderChange(before: RaftSnapshot, after: RaftSnapshot): void {
     else checkPeer(after, now.matchIndex >= matchIndex, 'matchIndex must not decrease', peer);
   }
   if (after.commitIndex === before.commitIndex) return;
-  check(
+  assertInvariant(
     after,
     after.commitTerm === after.currentTerm,
     'a leader may commit by counting replicas only for entries of its own term (§3.6.2)',
   );
 }
 
-/** Like `check`, but formats the message only on failure. */
+/** Like `assertInvariant`, but formats the message only on failure. */
 function checkPeer(now: RaftSnapshot, condition: boolean, rule: string, peer: NodeId): void {
-  if (!condition) check(now, false, `${rule}, for peer ${peer}`);
+  if (!condition) assertInvariant(now, false, `${rule}, for peer ${peer}`);
 }
 
-function check(now: RaftSnapshot, condition: boolean, rule: string): void {
+function assertInvariant(now: RaftSnapshot, condition: boolean, rule: string): void {
   if (condition) return;
   const { nodeId, role, currentTerm, lastIndex, commitIndex } = now.raft;
   const where = `${nodeId}, ${role} in term ${currentTerm}, log to ${lastIndex}, committed to ${commitIndex}`;

@@ -17,7 +17,7 @@ export class LeaseAcks {
   private sentMs = 0;
   private isAckAwaited = false;
 
-  sent(round: number, nowMs: number): void {
+  onHeartbeatSent(round: number, nowMs: number): void {
     if (this.isAckAwaited || round <= this.heartbeatRound) return;
     this.heartbeatRound = round;
     this.sentMs = nowMs;

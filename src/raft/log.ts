@@ -22,7 +22,7 @@ export class Log {
   private cacheHead = 0;
   private cachedBytes = 0;
   private last: LogIndex;
-  private durable: LogIndex;
+  private lastDurableIndex: LogIndex;
 
   /** Takes the recovered log, all of which is durable. Throws `AssertionError` if it is inconsistent. */
   constructor(recovered: RecoveredLog) {
@@ -30,7 +30,7 @@ export class Log {
     this.termRuns = [...recovered.termRuns];
     this.cache = [...recovered.recentEntries];
     this.last = recovered.lastIndex;
-    this.durable = recovered.lastIndex;
+    this.lastDurableIndex = recovered.lastIndex;
     for (const entry of recovered.recentEntries) this.cachedBytes += entry.payload.length;
     this.checkRecovered(recovered);
   }
@@ -58,7 +58,7 @@ export class Log {
 
   /** The log on disk matches this one through this index. durableIndex <= lastIndex. */
   get durableIndex(): LogIndex {
-    return this.durable;
+    return this.lastDurableIndex;
   }
 
   /** The first entry whose payload is in memory; lastIndex + 1 when none is. */
@@ -134,7 +134,7 @@ export class Log {
     this.cache.length = this.cacheHead + kept;
     while ((this.termRuns.at(-1)?.firstIndex ?? 0) >= firstIndex) this.termRuns.pop();
     this.last = firstIndex - 1;
-    this.durable = Math.min(this.durable, this.last);
+    this.lastDurableIndex = Math.min(this.lastDurableIndex, this.last);
   }
 
   /**
@@ -144,8 +144,8 @@ export class Log {
   truncatePrefix(index: LogIndex): void {
     if (index <= this.base.index) return;
     assert(
-      index <= this.durable,
-      () => `cannot compact the log through ${index}: it is durable only through ${this.durable}`,
+      index <= this.lastDurableIndex,
+      () => `cannot compact the log through ${index}: it is durable only through ${this.lastDurableIndex}`,
     );
     const term = this.termAt(index) as Term;
     const kept = index === this.last ? [] : this.termRuns.slice(this.findRun(index + 1));
@@ -165,7 +165,7 @@ export class Log {
    */
   markDurable(index: LogIndex): void {
     assert(index <= this.last, () => `index ${index} cannot be durable in a log that ends at ${this.last}`);
-    this.durable = Math.max(this.durable, index);
+    this.lastDurableIndex = Math.max(this.lastDurableIndex, index);
   }
 
   /**
@@ -190,7 +190,7 @@ export class Log {
     if (this.cachedBytes <= bytesMax) return;
     while (this.cachedBytes > bytesMax) {
       const first = this.cache[this.cacheHead];
-      if (first === undefined || first.index > this.durable || first.index > through) break;
+      if (first === undefined || first.index > this.lastDurableIndex || first.index > through) break;
       this.dropFirstPayload();
     }
     this.compactCache();

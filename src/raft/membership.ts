@@ -5,7 +5,7 @@
 // membership-change.ts completes a change. Source: Raft dissertation §4.1, §4.3.
 
 import { Progress } from './progress.js';
-import { isMember, peersOf } from './quorum.js';
+import { isMember, listPeers } from './quorum.js';
 import { hasCommittedInTerm } from './roles.js';
 import type { Leader, RaftState } from './state.js';
 import type { LogEntry, LogIndex, NodeId } from './types.js';
@@ -63,7 +63,7 @@ function adoptLatestConfiguration(state: RaftState): void {
  * their removal.
  */
 function syncProgress(state: RaftState, { progress, removedPeers }: Leader): void {
-  for (const peer of peersOf(state.configuration, state.nodeId)) {
+  for (const peer of listPeers(state.configuration, state.nodeId)) {
     removedPeers.delete(peer);
     if (!progress.has(peer)) progress.set(peer, new Progress(peer, state.log, state.now));
   }

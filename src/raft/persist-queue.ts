@@ -24,13 +24,13 @@ export class PersistQueue {
   private readonly pendingWrites: PendingWrite[] = [];
   /** The sequence of the latest write; 0 before the first. */
   lastSequence = 0;
-  private durable: Term;
+  private persistedTerm: Term;
   /** When the disk last finished a WAL write. */
   private idleSinceMs = -Infinity;
 
   /** `durableTerm`: the currentTerm that recovery found. */
   constructor(durableTerm: Term) {
-    this.durable = durableTerm;
+    this.persistedTerm = durableTerm;
   }
 
   /** The sequence that the next write will have. */
@@ -44,7 +44,7 @@ export class PersistQueue {
 
   /** The largest currentTerm known to be on disk. */
   get durableTerm(): Term {
-    return this.durable;
+    return this.persistedTerm;
   }
 
   /**
@@ -57,7 +57,7 @@ export class PersistQueue {
   }
 
   /** Queues a write that ends at `index`. Returns what the loop feeds back when it is durable. */
-  put(term: Term, index: LogIndex, nowMs: number): WalWriteId {
+  addWrite(term: Term, index: LogIndex, nowMs: number): WalWriteId {
     const sequence = ++this.lastSequence;
     this.pendingWrites.push({ sequence, term, index, coveredIndex: index, issuedMs: nowMs });
     return { term, index, sequence };
@@ -69,7 +69,7 @@ export class PersistQueue {
   }
 
   /** Caps the pending writes at `lastIndex`. Call it after a truncation, before the log grows again. */
-  truncatedTo(lastIndex: LogIndex): void {
+  onTruncated(lastIndex: LogIndex): void {
     for (const write of this.pendingWrites) write.coveredIndex = Math.min(write.coveredIndex, lastIndex);
   }
 
@@ -87,7 +87,7 @@ export class PersistQueue {
         assert(first.term === persisted.term, () => `WAL write ${first.sequence} completed with a different term`);
         assert(first.index === persisted.index, () => `WAL write ${first.sequence} completed with a different index`);
       }
-      this.durable = first.term;
+      this.persistedTerm = first.term;
       this.idleSinceMs = nowMs;
       coveredIndex = first.coveredIndex;
       this.pendingWrites.shift();

@@ -102,7 +102,7 @@ export class Progress {
   }
 
   /** Records that entries through `lastIndex` were sent. */
-  sent(lastIndex: LogIndex, bytes: number): void {
+  onEntriesSent(lastIndex: LogIndex, bytes: number): void {
     assert(this.currentMode !== 'snapshot', () => `entries sent to ${this.peer}, which needs a snapshot first`);
     assert(lastIndex >= this.next, () => `entries through ${lastIndex} were sent, but nextIndex is ${this.next}`);
     if (this.currentMode === 'probe') {
@@ -114,7 +114,7 @@ export class Progress {
   }
 
   /** Records that an empty probe was sent. */
-  sentProbe(): void {
+  onProbeSent(): void {
     this.isProbePending = true;
   }
 
@@ -122,7 +122,7 @@ export class Progress {
    * Records an acknowledgement through `matchIndex`, and returns whether it advanced the match. Stale and
    * duplicate ones are harmless.
    */
-  acknowledged(matchIndex: LogIndex): boolean {
+  onAcknowledged(matchIndex: LogIndex): boolean {
     const isNew = matchIndex > this.match;
     if (isNew) {
       this.match = matchIndex;
@@ -142,12 +142,12 @@ export class Progress {
    * fails because of log inconsistency: decrement nextIndex and retry" (Figure 2), but never to matchIndex or
    * below. Enters mode `snapshot` if the needed entry was truncated. Returns false for a stale rejection.
    */
-  rejected(rejectedIndex: LogIndex, agreeIndex: LogIndex): boolean {
+  onRejected(rejectedIndex: LogIndex, agreeIndex: LogIndex): boolean {
     if (this.currentMode === 'snapshot' || rejectedIndex <= this.match) return false;
     if (this.currentMode === 'probe' && rejectedIndex !== this.next - 1) return false;
     const neededIndex = Math.max(Math.min(rejectedIndex, agreeIndex + 1), this.match + 1);
-    if (neededIndex > this.log.baseIndex) this.enter('probe', neededIndex);
-    else this.enter('snapshot', neededIndex);
+    if (neededIndex > this.log.baseIndex) this.enterMode('probe', neededIndex);
+    else this.enterMode('snapshot', neededIndex);
     return true;
   }
 
@@ -156,7 +156,7 @@ export class Progress {
    * still have more, so this probes at the end of the log, as a new leader does.
    */
   becomeProbe(): void {
-    this.enter('probe', this.match >= this.log.baseIndex ? this.match + 1 : this.log.lastIndex + 1);
+    this.enterMode('probe', this.match >= this.log.baseIndex ? this.match + 1 : this.log.lastIndex + 1);
   }
 
   /** Stops sending until the peer responds again. A snapshot transfer continues. */
@@ -172,11 +172,11 @@ export class Progress {
   }
 
   /** Handles a move of the log's base. If nextIndex was truncated, probes the peer again. */
-  logTruncated(): void {
+  onLogTruncated(): void {
     if (this.currentMode === 'snapshot' || this.next > this.log.baseIndex) return;
     // A silent peer stays paused.
     const isWaiting = this.currentMode === 'probe' && this.isProbePending;
-    this.enter('probe', this.log.lastIndex + 1);
+    this.enterMode('probe', this.log.lastIndex + 1);
     this.isProbePending = isWaiting;
   }
 
@@ -184,7 +184,7 @@ export class Progress {
    * Probes the peer after a snapshot transfer: immediately if it succeeded, and otherwise when the peer next
    * responds.
    */
-  snapshotEnded(installed: boolean): void {
+  onSnapshotEnded(installed: boolean): void {
     if (this.currentMode !== 'snapshot') return;
     this.becomeProbe();
     this.isProbePending = !installed;
@@ -199,14 +199,14 @@ export class Progress {
     this.match = 0;
     this.commitIndexSent = 0;
     this.appliedIndex = 0;
-    this.enter('probe', this.log.lastIndex + 1);
+    this.enterMode('probe', this.log.lastIndex + 1);
   }
 
   private becomeReplicate(): void {
-    this.enter('replicate', this.match + 1);
+    this.enterMode('replicate', this.match + 1);
   }
 
-  private enter(mode: ProgressMode, nextIndex: LogIndex): void {
+  private enterMode(mode: ProgressMode, nextIndex: LogIndex): void {
     this.currentMode = mode;
     this.next = nextIndex;
     this.isProbePending = false;

@@ -21,7 +21,7 @@ export function isMember(configuration: Configuration, node: NodeId): boolean {
 }
 
 /** All members but `node`, each once, in the order of the configuration. */
-export function peersOf(configuration: Configuration, node: NodeId): NodeId[] {
+export function listPeers(configuration: Configuration, node: NodeId): NodeId[] {
   const members = new Set<NodeId>(configuration.voters);
   for (const voter of configuration.outgoingVoters ?? []) members.add(voter);
   for (const learner of configuration.learners) members.add(learner);

@@ -17,12 +17,12 @@ import { noteAppended } from './membership.js';
 import { continueChange } from './membership-change.js';
 import { OutputCollector } from './output.js';
 import type { ProgressMode } from './progress.js';
-import { peersOf } from './quorum.js';
+import { listPeers } from './quorum.js';
 import { readIndex } from './reads.js';
 import { VoteRejections, type VoterResponse } from './vote-rejections.js';
 import { receive } from './receive.js';
 import { advanceCommitIndex, propose, receiveEntriesToSend, sendAppends } from './replication.js';
-import { canCampaign, leaderIdOf, firstElectionDeadlineMs } from './roles.js';
+import { canCampaign, findLeaderId, firstElectionDeadlineMs } from './roles.js';
 import { resetPeer, snapshotEnded, truncatePrefix } from './snapshot.js';
 import type { RaftState, Role } from './state.js';
 import { notePeerApplied, resumeTimeoutNow, startTransfer } from './transfer.js';
@@ -156,7 +156,7 @@ export class Raft {
     noteAppended(this.state, later ?? []);
     this.state.configurations.commitThrough(commitIndex);
     // The only member of a cluster campaigns immediately.
-    const isAlone = canCampaign(this.state) && peersOf(this.state.configuration, nodeId).length === 0;
+    const isAlone = canCampaign(this.state) && listPeers(this.state.configuration, nodeId).length === 0;
     if (!isAlone) role.electionDeadlineMs = firstElectionDeadlineMs(this.state);
     log.evict(config.entryCacheBytesMax);
   }
@@ -238,7 +238,7 @@ export class Raft {
 
   /** The leader of currentTerm, if known. It may be this node. */
   get leaderId(): NodeId | undefined {
-    return leaderIdOf(this.state);
+    return findLeaderId(this.state);
   }
 
   /** When a follower last heard from its leader; -Infinity in other roles. */
@@ -451,7 +451,7 @@ export class Raft {
     };
     state.hardStateChanged = false;
     state.lastOutputCommitIndex = state.commitIndex;
-    const persist = state.persistQueue.put(state.currentTerm, state.log.lastIndex, state.now);
+    const persist = state.persistQueue.addWrite(state.currentTerm, state.log.lastIndex, state.now);
     return output.take(persist, isHardStateNew ? hardState : undefined, this.deadlineMs);
   }
 }

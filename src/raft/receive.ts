@@ -19,7 +19,7 @@ import type { AppendEntries, Heartbeat, Message } from './messages.js';
 import { isMember, isVoter } from './quorum.js';
 import { handleReadIndexRequest, handleReadIndexResult } from './reads.js';
 import { handleAppendEntriesResult } from './replication.js';
-import { becomeFollower, leaderIdOf } from './roles.js';
+import { becomeFollower, findLeaderId } from './roles.js';
 import type { Leader, RaftState } from './state.js';
 import { continueTransfer, handleTimeoutNow } from './transfer.js';
 import type { NodeId } from './types.js';
@@ -163,7 +163,7 @@ function isAcceptedSender(state: RaftState, message: Message): boolean {
     case 'historyDiffers':
     case 'readIndexResult':
     case 'timeoutNow':
-      return isMember(state.configuration, message.from) || leaderIdOf(state) === message.from;
+      return isMember(state.configuration, message.from) || findLeaderId(state) === message.from;
     case 'preVoteResult':
     case 'requestVoteResult':
       return isVoter(state.configuration, message.from);
@@ -183,11 +183,14 @@ function isRemovedPeer({ role }: RaftState, node: NodeId): boolean {
 
 function checkMessage(state: RaftState, message: Message): void {
   if (message.to !== state.nodeId || message.from === state.nodeId) {
-    throw malformed(message, `is addressed from ${message.from} to ${message.to}, but arrived at ${state.nodeId}`);
+    throw malformedMessageError(
+      message,
+      `is addressed from ${message.from} to ${message.to}, but arrived at ${state.nodeId}`,
+    );
   }
   // The bound is absolute. With a bound on the difference, two members whose terms were far apart could never
   // reconverge.
-  if (message.term > termMax) throw malformed(message, `has a term above the limit of ${termMax}`);
+  if (message.term > termMax) throw malformedMessageError(message, `has a term above the limit of ${termMax}`);
   if (message.kind === 'appendEntries') checkEntries(message);
   if (message.kind === 'appendEntries' || message.kind === 'heartbeat') checkLeader(state, message);
   if (state.role.name === 'leader') checkResult(state, state.role, message);
@@ -201,15 +204,15 @@ function checkLeader(state: RaftState, message: AppendEntries | Heartbeat): void
   // This also applies to a higher term: had this member acknowledged anything in that term, it would have
   // persisted the term.
   if (message.kind === 'heartbeat' && message.leaderCommit > state.log.lastIndex) {
-    throw malformed(
+    throw malformedMessageError(
       message,
       `says that entry ${message.leaderCommit} was acknowledged, but the local log ends at ${state.log.lastIndex}, as if the disk had been rolled back`,
     );
   }
   if (message.term > state.currentTerm) return;
-  const leaderId = leaderIdOf(state);
+  const leaderId = findLeaderId(state);
   if (leaderId !== undefined && leaderId !== message.from) {
-    throw malformed(message, `claims leadership of a term whose leader is ${leaderId}`);
+    throw malformedMessageError(message, `claims leadership of a term whose leader is ${leaderId}`);
   }
 }
 
@@ -222,11 +225,13 @@ function checkEntries(message: AppendEntries): void {
   let term = message.prevLogTerm;
   for (const entry of message.entries) {
     index++;
-    if (entry.index !== index) throw malformed(message, `has entry ${entry.index} where ${index} was expected`);
-    if (entry.term < term) throw malformed(message, `has entry ${index} of term ${entry.term} after term ${term}`);
+    if (entry.index !== index)
+      throw malformedMessageError(message, `has entry ${entry.index} where ${index} was expected`);
+    if (entry.term < term)
+      throw malformedMessageError(message, `has entry ${index} of term ${entry.term} after term ${term}`);
     term = entry.term;
   }
-  if (term > message.term) throw malformed(message, `has an entry of term ${term}, above its own term`);
+  if (term > message.term) throw malformedMessageError(message, `has an entry of term ${term}, above its own term`);
 }
 
 /**
@@ -236,14 +241,14 @@ function checkEntries(message: AppendEntries): void {
 function checkResult(state: RaftState, leader: Leader, message: Message): void {
   if (message.term !== state.currentTerm) return;
   if (message.kind === 'heartbeatResult' && message.round > leader.heartbeatRound) {
-    throw malformed(
+    throw malformedMessageError(
       message,
       `acknowledges heartbeat round ${message.round}, but the last round sent was ${leader.heartbeatRound}`,
     );
   }
 }
 
-function malformed(message: Message, what: string): KvorumError {
+function malformedMessageError(message: Message, what: string): KvorumError {
   const text = `${message.kind} from ${message.from} in term ${message.term} ${what}; close the link to it`;
   return new KvorumError('PROTOCOL', text, { details: { from: message.from, kind: message.kind } });
 }

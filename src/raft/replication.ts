@@ -73,7 +73,7 @@ export function handleAppendEntriesResult(
   }
   if (message.success) {
     // "If successful: update nextIndex and matchIndex for follower" (Figure 2).
-    if (progress.acknowledged(message.matchIndex)) advanceCommitIndex(state, leader);
+    if (progress.onAcknowledged(message.matchIndex)) advanceCommitIndex(state, leader);
     return;
   }
   handleRejection(state, leader, progress, message);
@@ -86,7 +86,7 @@ export function handleAppendEntriesResult(
  */
 function handleRejection(state: RaftState, leader: Leader, progress: Progress, message: AppendEntriesResult): void {
   const agreeIndex = state.log.lastIndexAtOrBelow(message.hintIndex, message.hintTerm);
-  const isNew = progress.rejected(message.matchIndex, agreeIndex);
+  const isNew = progress.onRejected(message.matchIndex, agreeIndex);
   if (isNew && progress.mode === 'snapshot') requestSnapshot(state, leader, progress.peer);
 }
 
@@ -146,7 +146,7 @@ export function receiveEntriesToSend(
   // The in-flight window was checked before the disk read. One large entry may exceed the window, just as one
   // may when nothing is in flight.
   transmit(state, progress, entries.slice(0, count));
-  progress.sent(firstIndex + count - 1, bytes);
+  progress.onEntriesSent(firstIndex + count - 1, bytes);
 }
 
 /** Sends one message to the peer if allowed. Returns whether another may follow. */
@@ -161,7 +161,7 @@ function sendAppend(state: RaftState, progress: Progress): boolean {
   if (isProbe && !inMemory) {
     // A probe needs no entries, and reading them from disk would often be wasted.
     transmit(state, progress, []);
-    progress.sentProbe();
+    progress.onProbeSent();
     return false;
   }
   if (firstIndex > log.lastIndex) return false;
@@ -175,7 +175,7 @@ function sendAppend(state: RaftState, progress: Progress): boolean {
   let bytes = 0;
   for (const entry of entries) bytes += entry.payload.length;
   transmit(state, progress, entries);
-  progress.sent(firstIndex + entries.length - 1, bytes);
+  progress.onEntriesSent(firstIndex + entries.length - 1, bytes);
   return !isProbe;
 }
 

@@ -4,7 +4,7 @@
 import { assert, assertNever } from '../base/assert.js';
 import { ByteWindow } from './byte-window.js';
 import { Progress } from './progress.js';
-import { peersOf } from './quorum.js';
+import { listPeers } from './quorum.js';
 import { ReadRounds } from './read-rounds.js';
 import type { Candidate, Follower, Leader, PreCandidate, RaftState } from './state.js';
 import type { NodeId, Term } from './types.js';
@@ -86,7 +86,7 @@ export function becomeLeader(state: RaftState): Leader {
   leaveRole(state);
   state.voteRejections.forget();
   const progress = new Map<NodeId, Progress>();
-  for (const peer of peersOf(state.configuration, state.nodeId)) {
+  for (const peer of listPeers(state.configuration, state.nodeId)) {
     // Peers count as active from now, which gives a new leader one full check-quorum period.
     progress.set(peer, new Progress(peer, state.log, state.now));
   }
@@ -120,7 +120,7 @@ export function firstElectionDeadlineMs(state: RaftState): number {
 }
 
 /** The member that leads currentTerm as far as this one knows. */
-export function leaderIdOf(state: RaftState): NodeId | undefined {
+export function findLeaderId(state: RaftState): NodeId | undefined {
   if (state.role.name === 'leader') return state.nodeId;
   return state.role.name === 'follower' ? state.role.leaderId : undefined;
 }

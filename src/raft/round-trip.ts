@@ -12,14 +12,14 @@ export class RoundTrip {
   private sentMs = 0;
 
   /** Records that a heartbeat was sent. Rounds start at 1. */
-  sent(round: number, nowMs: number): void {
+  onHeartbeatSent(round: number, nowMs: number): void {
     if (this.heartbeatRound !== 0) return;
     this.heartbeatRound = round;
     this.sentMs = nowMs;
   }
 
   /** Records a heartbeat response. Round 0 is ignored. */
-  responded(round: number, nowMs: number): void {
+  onResponse(round: number, nowMs: number): void {
     if (this.heartbeatRound === 0 || round < this.heartbeatRound) return;
     // A response to a later round means that the timed heartbeat was lost, so there is no sample.
     if (round === this.heartbeatRound) {

@@ -19,7 +19,7 @@ export function truncatePrefix(state: RaftState, index: LogIndex): void {
   );
   log.truncatePrefix(index);
   if (role.name !== 'leader') return;
-  for (const progress of role.progress.values()) progress.logTruncated();
+  for (const progress of role.progress.values()) progress.onLogTruncated();
 }
 
 /**
@@ -34,7 +34,7 @@ export function requestSnapshot(state: RaftState, leader: Leader, peer: NodeId):
 
 /** Handles the end of a transfer requested by `sendSnapshots`. */
 export function snapshotEnded(state: RaftState, peer: NodeId, installed: boolean): void {
-  if (state.role.name === 'leader') state.role.progress.get(peer)?.snapshotEnded(installed);
+  if (state.role.name === 'leader') state.role.progress.get(peer)?.onSnapshotEnded(installed);
 }
 
 /** Resets the progress of a peer that lost acknowledged entries. */

@@ -10,11 +10,11 @@ export class VoteRejections {
   private readonly responsesByVoter = new Map<NodeId, VoterResponse>();
 
   /** Records a request. The voter's previous response is kept until a new one arrives. */
-  requested(peer: NodeId): void {
+  onRequested(peer: NodeId): void {
     if (!this.responsesByVoter.has(peer)) this.responsesByVoter.set(peer, 'silent');
   }
 
-  responded(peer: NodeId, isGranted: boolean, rejection: VoteRejection | undefined): void {
+  onResponse(peer: NodeId, isGranted: boolean, rejection: VoteRejection | undefined): void {
     this.responsesByVoter.set(peer, isGranted ? 'granted' : (rejection ?? 'termOver'));
   }
 

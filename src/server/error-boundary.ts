@@ -19,13 +19,13 @@ export function guardTimers(timers: NodeTimers, runGuarded: ErrorBoundary): Node
 
 export function guardNetwork(handler: NetworkHandler, runGuarded: ErrorBoundary): NetworkHandler {
   return {
-    onPeerDialed: guarded(runGuarded, (link, peer) => handler.onPeerDialed(link, peer)),
-    onPeerUnreachable: guarded(runGuarded, (peer) => handler.onPeerUnreachable(peer)),
-    onPeerAccepted: guarded(runGuarded, (link) => handler.onPeerAccepted(link)),
-    onClientAccepted: guarded(runGuarded, (link) => handler.onClientAccepted(link)),
-    onClientDrained: guarded(runGuarded, (link) => handler.onClientDrained(link)),
-    onMessage: guarded(runGuarded, (link, message) => handler.onMessage(link, message)),
-    onClosed: guarded(runGuarded, (link) => handler.onClosed(link)),
+    onPeerDialed: withErrorBoundary(runGuarded, (link, peer) => handler.onPeerDialed(link, peer)),
+    onPeerUnreachable: withErrorBoundary(runGuarded, (peer) => handler.onPeerUnreachable(peer)),
+    onPeerAccepted: withErrorBoundary(runGuarded, (link) => handler.onPeerAccepted(link)),
+    onClientAccepted: withErrorBoundary(runGuarded, (link) => handler.onClientAccepted(link)),
+    onClientDrained: withErrorBoundary(runGuarded, (link) => handler.onClientDrained(link)),
+    onMessage: withErrorBoundary(runGuarded, (link, message) => handler.onMessage(link, message)),
+    onClosed: withErrorBoundary(runGuarded, (link) => handler.onClosed(link)),
   };
 }
 
@@ -36,21 +36,22 @@ export function guardStores(stores: Stores, runGuarded: ErrorBoundary): Stores {
         runGuarded(() => done(error, store === undefined ? undefined : guardStore(store, runGuarded)));
       });
     },
-    list: (done) => stores.list(guarded(runGuarded, done)),
-    remove: (name, done) => stores.remove(name, guarded(runGuarded, done)),
+    list: (done) => stores.list(withErrorBoundary(runGuarded, done)),
+    remove: (name, done) => stores.remove(name, withErrorBoundary(runGuarded, done)),
   };
 }
 
 function guardStore(store: OpenStore, runGuarded: ErrorBoundary): OpenStore {
   return {
     getSync: (key) => store.getSync(key),
-    fetchRange: (range, done) => store.fetchRange(range, guarded(runGuarded, done)),
-    fetchMany: (keys, done) => store.fetchMany(keys, guarded(runGuarded, done)),
-    writeBatch: (operations, done, isAwaited) => store.writeBatch(operations, guarded(runGuarded, done), isAwaited),
+    fetchRange: (range, done) => store.fetchRange(range, withErrorBoundary(runGuarded, done)),
+    fetchMany: (keys, done) => store.fetchMany(keys, withErrorBoundary(runGuarded, done)),
+    writeBatch: (operations, done, isAwaited) =>
+      store.writeBatch(operations, withErrorBoundary(runGuarded, done), isAwaited),
     needsRebuild: store.needsRebuild === true,
     reclaimSpace: (freeBytes) => store.reclaimSpace?.(freeBytes),
     bytesOnDisk: () => store.bytesOnDisk(),
-    close: (done) => store.close(guarded(runGuarded, done)),
+    close: (done) => store.close(withErrorBoundary(runGuarded, done)),
   };
 }
 
@@ -68,8 +69,8 @@ export function guardDisk(disk: Disk, runGuarded: ErrorBoundary): Disk {
     renameSync: (from, to) => disk.renameSync(from, to),
     removeSync: (path, options) => disk.removeSync(path, options),
     syncDirectorySync: (directory) => disk.syncDirectorySync(directory),
-    syncDirectory: (directory, done) => disk.syncDirectory(directory, guarded(runGuarded, done)),
-    freeBytes: (done) => disk.freeBytes(guarded(runGuarded, done)),
+    syncDirectory: (directory, done) => disk.syncDirectory(directory, withErrorBoundary(runGuarded, done)),
+    freeBytes: (done) => disk.freeBytes(withErrorBoundary(runGuarded, done)),
   };
 }
 
@@ -78,15 +79,18 @@ function guardFile(file: DiskFile, runGuarded: ErrorBoundary): DiskFile {
     path: file.path,
     sizeSync: () => file.sizeSync(),
     readSync: (offset, length) => file.readSync(offset, length),
-    read: (offset, length, done) => file.read(offset, length, guarded(runGuarded, done)),
-    write: (offset, parts, done: Done) => file.write(offset, parts, guarded(runGuarded, done)),
+    read: (offset, length, done) => file.read(offset, length, withErrorBoundary(runGuarded, done)),
+    write: (offset, parts, done: Done) => file.write(offset, parts, withErrorBoundary(runGuarded, done)),
     writeSync: (offset, bytes) => file.writeSync(offset, bytes),
-    sync: (done: Done) => file.sync(guarded(runGuarded, done)),
+    sync: (done: Done) => file.sync(withErrorBoundary(runGuarded, done)),
     syncSync: () => file.syncSync(),
     closeSync: () => file.closeSync(),
   };
 }
 
-function guarded<A extends unknown[]>(runGuarded: ErrorBoundary, done: (...values: A) => void): (...values: A) => void {
+function withErrorBoundary<A extends unknown[]>(
+  runGuarded: ErrorBoundary,
+  done: (...values: A) => void,
+): (...values: A) => void {
   return (...values) => runGuarded(() => done(...values));
 }

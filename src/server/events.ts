@@ -400,7 +400,7 @@ export type NodeEvent =
 export type NodeEventKind = NodeEvent['kind'];
 
 /** The event of one kind. */
-export type EventOf<K extends NodeEventKind> = Extract<NodeEvent, { readonly kind: K }>;
+export type NodeEventByKind<K extends NodeEventKind> = Extract<NodeEvent, { readonly kind: K }>;
 
 /** A node's environment: its access to the outside world and the sink for its events. */
 export interface ServerEnv extends NodeEnv<NodeEvent> {

@@ -33,7 +33,7 @@ import type { AddressState } from './cluster/address-rule.js';
 import type { ClusterView } from './cluster/cluster-view.js';
 import { removedError } from './cluster/identity.js';
 import { Lifecycle } from './lifecycle/lifecycle.js';
-import { bootstrapOf, storeOf } from './lifecycle/state.js';
+import { findBootstrapRecord, findOpenStore } from './lifecycle/state.js';
 import { partBytesMax, type MemoryPart } from './config/memory-budget.js';
 import type { NodeConfig } from './config/node-config.js';
 import { PeerDialer } from './peers/dialing.js';
@@ -199,7 +199,7 @@ export class ServerNode {
    * state machine.
    */
   get stateMachine(): StateMachine | undefined {
-    return storeOf(this.lifecycle.state)?.stateMachine;
+    return findOpenStore(this.lifecycle.state)?.stateMachine;
   }
 
   /** Whether the node is empty, and waits to become a member. */
@@ -209,7 +209,7 @@ export class ServerNode {
 
   /** `undefined` while the node is opening its data or belongs to no cluster. */
   get bootstrap(): BootstrapRecord | undefined {
-    return bootstrapOf(this.lifecycle.state);
+    return findBootstrapRecord(this.lifecycle.state);
   }
 
   /** The store in use. */

@@ -53,7 +53,7 @@ import { ServerNode, type NodeOptions } from './node.js';
 import { systemClock, systemEntropy, systemTimers } from './platform.js';
 import { nodeScrubber } from './scrub/node-scrubber.js';
 import { planDescriptors, type DescriptorPlan } from './resources/descriptor-plan.js';
-import { openFilesOfProcess } from './resources/open-files.js';
+import { readOpenFileLimit } from './resources/open-files.js';
 import { packageVersion } from './version.js';
 
 /** Options of `startServer`. */
@@ -240,7 +240,7 @@ interface NodeLogs {
 
 /** Divides the process's file descriptors and logs the result. Throws `CONFIG`. */
 function allocateDescriptors({ members, node }: ClusterConfig, report: Report<NodeEvent>): DescriptorPlan {
-  const openFiles = openFilesOfProcess();
+  const openFiles = readOpenFileLimit();
   const plan = planDescriptors({
     openFiles,
     peerCount: members.length - 1,

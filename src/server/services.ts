@@ -92,7 +92,7 @@ export class Services implements ReplicaServices {
 
   stateAdvanced(index: LogIndex): void {
     this.access.stateAdvanced();
-    this.api.reads.reached(index);
+    this.api.reads.onIndexApplied(index);
     this.watches.applied();
   }
 
@@ -160,7 +160,7 @@ function createGate(
     certifiedCluster,
     jwts,
     accessMarker,
-    observe: observeAccess,
+    observer: observeAccess,
     extendLogins,
     mayHaveMissedEnable: () => raft.isCatchingUp && context.formatLevel >= accessLevel,
     isLaggingLeader: () =>

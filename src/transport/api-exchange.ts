@@ -23,7 +23,7 @@ const bodyProgressBytesMin = 64 * 1_024;
 const lingerMs = 2_000;
 /** Longer text is converted to a Buffer first, because a socket would hold both the string and its bytes. */
 const textLengthMax = 16 * 1_024;
-const noBytes = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 const lineEnd = Buffer.from('\r\n');
 
 export class ApiExchange implements ApiRequest {
@@ -83,8 +83,8 @@ export class ApiExchange implements ApiRequest {
   }
 
   body(bytesMax: number): Promise<Uint8Array> {
-    if (!this.hasBody) return Promise.resolve(noBytes);
-    if (Number(this.headers['content-length']) > bytesMax) return Promise.reject(tooLarge(bytesMax));
+    if (!this.hasBody) return Promise.resolve(emptyBytes);
+    if (Number(this.headers['content-length']) > bytesMax) return Promise.reject(bodyTooLargeError(bytesMax));
     if (this.request.destroyed) return Promise.reject(disconnectedError());
     if (this.headers['expect'] !== undefined && this.request.httpVersion === '1.1') this.response.writeContinue();
     return new Promise((resolve, reject) => this.readBody(bytesMax, resolve, reject));
@@ -141,13 +141,13 @@ export class ApiExchange implements ApiRequest {
       reject(error);
     };
     const timer = setTimeout(() => {
-      if (bytes - checkedBytes < bodyProgressBytesMin) return fail(tooSlow(apiBodyTimeoutMs));
+      if (bytes - checkedBytes < bodyProgressBytesMin) return fail(bodyTimeoutError(apiBodyTimeoutMs));
       checkedBytes = bytes;
       timer.refresh();
     }, apiBodyTimeoutMs);
     // Parts are copied into one buffer, because a list of one-byte chunks would take a hundred times their size.
     const onData = (part: Buffer): void => {
-      if (bytes + part.length > bytesMax) return fail(tooLarge(bytesMax));
+      if (bytes + part.length > bytesMax) return fail(bodyTooLargeError(bytesMax));
       buffer = buffer === undefined ? part : appendPart(buffer, bytes, part, bytesMax);
       bytes += part.length;
       this.bodyBytes = buffer.length;
@@ -253,12 +253,12 @@ function appendPart(buffer: Buffer, used: number, part: Buffer, bytesMax: number
   return target;
 }
 
-function tooLarge(bytesMax: number): KvorumError {
+function bodyTooLargeError(bytesMax: number): KvorumError {
   const message = `the request body is over the limit of ${bytesMax} bytes; send less in one request`;
   return new KvorumError('TOO_LARGE', message, { details: { bytesMax } });
 }
 
-function tooSlow(timeoutMs: number): KvorumError {
+function bodyTimeoutError(timeoutMs: number): KvorumError {
   const message = `the request body arrived too slowly (under ${bodyProgressBytesMin} bytes in ${timeoutMs} ms); retry`;
   return new KvorumError('TIMEOUT', message, { details: { timeoutMs, part: 'body' } });
 }

@@ -18,7 +18,7 @@ export interface Binding {
 /** Rejects with `CONFIG`, naming the address and a remedy, if it cannot be bound. */
 export function listenOn(server: Server, { host, port, report }: Binding): Promise<{ port: number }> {
   return new Promise((resolve, reject) => {
-    const onError = (error: NodeJS.ErrnoException): void => reject(cannotListen(host, port, error));
+    const onError = (error: NodeJS.ErrnoException): void => reject(listenError(host, port, error));
     server.once('error', onError);
     server.listen({ host, port, backlog }, () => {
       server.off('error', onError);
@@ -28,7 +28,7 @@ export function listenOn(server: Server, { host, port, report }: Binding): Promi
   });
 }
 
-function cannotListen(host: string, port: number, error: NodeJS.ErrnoException): KvorumError {
+function listenError(host: string, port: number, error: NodeJS.ErrnoException): KvorumError {
   const message = `cannot listen on ${host}:${port}: ${describeBindError(error)}`;
   return new KvorumError('CONFIG', message, { cause: error, details: { host, port, errno: error.code } });
 }

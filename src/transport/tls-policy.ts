@@ -78,7 +78,7 @@ export class TlsAuthenticator {
    */
   verifyInbound(socket: TLSSocket): VerifiedPeer {
     const kind = socket.alpnProtocol === alpnProtocols.member ? 'member' : 'client';
-    const leaf = this.certificateOf(socket);
+    const leaf = this.peerCertificate(socket);
     if (socket.isSessionReused()) throw certificateRejection(leaf, 'TLS session resumption is not allowed');
     if (leaf === undefined) {
       if (kind === 'client' && this.policy.clients === 'none') return { kind, identity: undefined };
@@ -126,7 +126,7 @@ export class TlsAuthenticator {
    * `peerId`, or any node if that is `undefined`.
    */
   verifyOutbound(socket: TLSSocket, peerId: NodeId | undefined): Identity {
-    const leaf = this.certificateOf(socket);
+    const leaf = this.peerCertificate(socket);
     if (leaf === undefined)
       throw certificateRejection(leaf, `node ${peerId ?? 'at this address'} must present a certificate`);
     if (socket.isSessionReused()) throw certificateRejection(leaf, 'TLS session resumption is not allowed');
@@ -143,7 +143,7 @@ export class TlsAuthenticator {
    */
   isStillTrusted(socket: TLSSocket): boolean {
     const { rules, clients } = this.policy;
-    const leaf = this.certificateOf(socket);
+    const leaf = this.peerCertificate(socket);
     if (leaf === undefined) return clients === 'none';
     try {
       const chain = this.chainFor(leaf);
@@ -158,7 +158,7 @@ export class TlsAuthenticator {
    * Returns the remote certificate. The result is cached, because on Node 20 a client gets the server's
    * certificate only once: each later call returns the next one in the chain.
    */
-  private certificateOf(socket: TLSSocket): X509Certificate | undefined {
+  private peerCertificate(socket: TLSSocket): X509Certificate | undefined {
     const certificate = this.certificates.get(socket) ?? socket.getPeerX509Certificate();
     if (certificate !== undefined) this.certificates.set(socket, certificate);
     return certificate;

@@ -27,9 +27,9 @@ export interface Row<T> {
 }
 
 export type Fields = Readonly<Record<string, Field<unknown>>>;
-export type ValueOf<F> = F extends Field<infer T> ? T : never;
+export type FieldValue<F> = F extends Field<infer T> ? T : never;
 /** The object type described by the fields. */
-export type ValuesOf<F extends Fields> = { readonly [N in keyof F]: ValueOf<F[N]> };
+export type FieldValues<F extends Fields> = { readonly [N in keyof F]: FieldValue<F[N]> };
 
 const passThrough = <T extends WireValue>(value: T): WireValue => value;
 
@@ -110,7 +110,7 @@ export function enumField<W extends string>(numbers: Readonly<Record<W, number>>
 }
 
 /** Consecutive fields. A non-empty `label` prefixes their names in errors. */
-export function row<F extends Fields>(label: string, fields: F): Row<ValuesOf<F>> {
+export function row<F extends Fields>(label: string, fields: F): Row<FieldValues<F>> {
   const read = createRowReader(label, fields);
   const entries = Object.entries(fields);
   return {
@@ -118,7 +118,7 @@ export function row<F extends Fields>(label: string, fields: F): Row<ValuesOf<F>
     push: (into, values: Readonly<Record<string, unknown>>) => {
       for (const [name, field] of entries) into.push(field.write(values[name]));
     },
-    read: (list, first) => read({}, list, first) as ValuesOf<F>,
+    read: (list, first) => read({}, list, first) as FieldValues<F>,
   };
 }
 

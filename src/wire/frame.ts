@@ -7,7 +7,7 @@
 import { assert } from '../base/assert.js';
 import { checkArity } from './checks.js';
 import { count, optional, createRowReader, row } from './fields.js';
-import type { Field, Fields, ValueOf, ValuesOf } from './fields.js';
+import type { Field, Fields, FieldValue, FieldValues } from './fields.js';
 import { readHello, type Versions } from './versions.js';
 import type { MessageReader } from './message-reader.js';
 import type { MessageWriter } from './message-writer.js';
@@ -46,7 +46,7 @@ export interface HasKind {
 
 /** Flattens an intersection into one object type, keeping the fields' doc comments. */
 type Flatten<T> = { readonly [N in keyof T]: T[N] };
-type DeclaredFrame<K extends string, F extends Fields> = Flatten<{ readonly kind: K } & ValuesOf<F>>;
+type DeclaredFrame<K extends string, F extends Fields> = Flatten<{ readonly kind: K } & FieldValues<F>>;
 
 /** The type that a declaration stands for. */
 export type FrameOf<D> = D extends Frame<infer T> ? T : never;
@@ -65,7 +65,7 @@ export function frame<K extends string, F extends Fields>(
     arity,
     encode: (given) => {
       const positions: WireValue[] = [number];
-      push(positions, given as unknown as ValuesOf<F>);
+      push(positions, given as unknown as FieldValues<F>);
       return positions;
     },
     decode: (positions) => {
@@ -75,7 +75,7 @@ export function frame<K extends string, F extends Fields>(
   };
 }
 
-type Extended<T, L extends Fields> = Flatten<T & { readonly [N in keyof L]?: ValueOf<L[N]> | undefined }>;
+type Extended<T, L extends Fields> = Flatten<T & { readonly [N in keyof L]?: FieldValue<L[N]> | undefined }>;
 
 /**
  * Extends a frame with optional trailing fields from a later format level. They are sent only if one is set,
@@ -143,8 +143,8 @@ export function hello<F extends Fields, L extends Fields = Record<never, never>>
   number: number,
   fields: F,
   later?: L,
-): Frame<Flatten<{ readonly kind: 'hello' } & Versions & ValuesOf<F> & Partial<ValuesOf<L>>>> {
-  type Hello = Flatten<{ readonly kind: 'hello' } & Versions & ValuesOf<F> & Partial<ValuesOf<L>>>;
+): Frame<Flatten<{ readonly kind: 'hello' } & Versions & FieldValues<F> & Partial<FieldValues<L>>>> {
+  type Hello = Flatten<{ readonly kind: 'hello' } & Versions & FieldValues<F> & Partial<FieldValues<L>>>;
   const { arity, encode } = frame(number, 'hello', { ...versionFields, ...fields });
   const read = createRowReader('', fields);
   const first = arity - Object.keys(fields).length;
@@ -238,14 +238,14 @@ export function frameCodec<T extends HasKind>(table: FrameTable<T>): FrameCodec<
     writeFast: (into, given) => {
       const { fastPath, arity, number } = byKind[given.kind] as Frame<T>;
       if (fastPath === undefined || fastPath.supports?.(given) === false) return false;
-      into.array(arity);
-      into.uint(number);
+      into.writeArrayHeader(arity);
+      into.writeUint(number);
       fastPath.write(into, given);
       return true;
     },
     readFast: (from) => {
-      const arity = from.array();
-      const declared = byNumber[from.uint()];
+      const arity = from.readArrayHeader();
+      const declared = byNumber[from.readUint()];
       if (declared?.fastPath === undefined || declared.arity !== arity) return undefined;
       const found = declared.fastPath.read(from);
       return from.needsFallback ? undefined : found;

@@ -31,13 +31,13 @@ export class MessageReader {
   }
 
   /** The length of an array, whose values follow. */
-  array(): number {
+  readArrayHeader(): number {
     const length = this.arrayLength();
     this.elementCount += length;
     return this.elementCount <= wireLimits.elementsMax ? length : this.fallBack();
   }
 
-  boolean(): boolean {
+  readBoolean(): boolean {
     const token = this.bytes[this.offset++];
     if (token !== 0xc2 && token !== 0xc3) this.fallBack();
     return token === 0xc3;
@@ -51,18 +51,18 @@ export class MessageReader {
   }
 
   /** An integer `min` .. `max`; without bounds 0 .. 2^53-1. */
-  uint(max: number = Number.MAX_SAFE_INTEGER, min = 0): number {
-    const value = this.anyUint();
+  readUint(max: number = Number.MAX_SAFE_INTEGER, min = 0): number {
+    const value = this.readAnyUint();
     return value >= min && value <= max ? value : this.fallBack();
   }
 
   /** `min` .. `max` bytes; a view into the message. */
-  binary(max: number, min = 0): Uint8Array {
+  readBinary(max: number, min = 0): Uint8Array {
     const length = this.binaryLength(max, min);
     return this.bytes.subarray(this.offset, (this.offset += length));
   }
 
-  byteString(max: number, min = 0): ByteString {
+  readByteString(max: number, min = 0): ByteString {
     const length = this.binaryLength(max, min);
     return this.bytes.toString('latin1', this.offset, (this.offset += length));
   }
@@ -75,17 +75,17 @@ export class MessageReader {
   private arrayLength(): number {
     const token = this.bytes[this.offset++] ?? 0;
     if (token >= 0x90 && token < 0xa0) return token - 0x90;
-    if (token === 0xdc) return this.number(2);
-    return token === 0xdd ? this.number(4) : this.fallBack();
+    if (token === 0xdc) return this.readNumber(2);
+    return token === 0xdd ? this.readNumber(4) : this.fallBack();
   }
 
-  private anyUint(): number {
+  private readAnyUint(): number {
     // Treat the end of the input as nil, which fails like any other non-number.
     const token = this.bytes[this.offset++] ?? 0xc0;
     if (token < 0x80) return token;
-    if (token === 0xcc) return this.number(1);
-    if (token === 0xcd) return this.number(2);
-    if (token === 0xce) return this.number(4);
+    if (token === 0xcc) return this.readNumber(1);
+    if (token === 0xcd) return this.readNumber(2);
+    if (token === 0xce) return this.readNumber(4);
     if (token !== 0xcb || this.offset + 8 > this.bytes.length) return this.fallBack();
     const value = this.bytes.readDoubleBE(this.offset);
     this.offset += 8;
@@ -96,14 +96,14 @@ export class MessageReader {
   private binaryLength(max: number, min: number): number {
     const token = this.bytes[this.offset++];
     let length = 0;
-    if (token === 0xc4) length = this.number(1);
-    else if (token === 0xc5) length = this.number(2);
-    else if (token === 0xc6) length = this.number(4);
+    if (token === 0xc4) length = this.readNumber(1);
+    else if (token === 0xc5) length = this.readNumber(2);
+    else if (token === 0xc6) length = this.readNumber(4);
     else return this.fallBack();
     return length >= min && length <= max && this.offset + length <= this.bytes.length ? length : this.fallBack();
   }
 
-  private number(size: 1 | 2 | 4): number {
+  private readNumber(size: 1 | 2 | 4): number {
     const { bytes, offset } = this;
     if (offset + size > bytes.length) return this.fallBack();
     this.offset += size;

@@ -73,7 +73,7 @@ export class MessageWriter {
   }
 
   /** Writes an array header. The values follow. */
-  array(length: number): void {
+  writeArrayHeader(length: number): void {
     this.reserve(headerBytesMax);
     const { buffer } = this;
     if (length < 16) {
@@ -87,18 +87,18 @@ export class MessageWriter {
     }
   }
 
-  boolean(value: boolean): void {
+  writeBoolean(value: boolean): void {
     this.reserve(1);
     this.buffer[this.end++] = value ? 0xc3 : 0xc2;
   }
 
-  nil(): void {
+  writeNil(): void {
     this.reserve(1);
     this.buffer[this.end++] = 0xc0;
   }
 
   /** An integer 0 .. 2^53-1. */
-  uint(value: number): void {
+  writeUint(value: number): void {
     this.reserve(9);
     const { buffer } = this;
     if (value < 0x80) {
@@ -120,9 +120,9 @@ export class MessageWriter {
   }
 
   /** The caller must not modify `value` until its message is taken. */
-  binary(value: Uint8Array): void {
+  writeBinary(value: Uint8Array): void {
     if (value.length > inlineBytesMax) {
-      this.lazyBinary(value, value.length, writeBytes);
+      this.writeLazyBinary(value, value.length, writeBytes);
       return;
     }
     this.beginBinary(value.length);
@@ -135,13 +135,13 @@ export class MessageWriter {
    * Writes a binary of `length` bytes lazily: `write` encodes it into the message during `take`. The caller
    * must not modify `source` until then.
    */
-  lazyBinary<Source>(source: Source, length: number, write: WriteBytes<Source>): void {
+  writeLazyBinary<Source>(source: Source, length: number, write: WriteBytes<Source>): void {
     this.beginBinary(length);
     this.externalBinaries.push({ offset: this.end, length, source, write });
     this.externalBytes += length;
   }
 
-  byteString(value: ByteString): void {
+  writeByteString(value: ByteString): void {
     this.beginBinary(value.length);
     this.reserve(value.length);
     this.end = writeByteString(this.buffer, this.end, value);

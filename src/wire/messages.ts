@@ -73,7 +73,7 @@ function writeMessages<T extends HasKind>(
 /** Returns `undefined` if any part of the message needs the generic decoder. */
 function readMessage<T extends HasKind>(bytes: Uint8Array, codec: FrameCodec<T>): T[] | undefined {
   reader.begin(bytes);
-  const count = reader.array();
+  const count = reader.readArrayHeader();
   const frames: T[] = [];
   for (let i = 0; i < count && count <= framesMax; i++) {
     const frame = codec.readFast(reader);

@@ -4,14 +4,14 @@
 
 import { fieldLimits } from './limits.js';
 
-const pattern = new RegExp(`^[A-Za-z0-9][A-Za-z0-9._-]{0,${fieldLimits.nodeIdLengthMax - 1}}$`);
+const nodeIdPattern = new RegExp(`^[A-Za-z0-9][A-Za-z0-9._-]{0,${fieldLimits.nodeIdLengthMax - 1}}$`);
 
 /** The rule for error messages, worded to follow "must be". */
 export const nodeIdRule: string =
   `1 to ${fieldLimits.nodeIdLengthMax} letters, digits, ".", "_" or "-", ` + 'the first one a letter or a digit';
 
 export function isNodeId(text: string): boolean {
-  return pattern.test(text);
+  return nodeIdPattern.test(text);
 }
 
 const digitsLength = 8;

@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import type { KvorumClient } from '../../src/client/index.js';
-import { anonymous, type Principal } from '../../src/server/api/caller.js';
+import { anonymousPrincipal, type Principal } from '../../src/server/api/caller.js';
 import { defaultNodeConfig } from '../../src/server/config/node-config.js';
 import { backendOf } from '../gateway/backends.js';
 import { isolate } from '../gateway/http/caller.js';
@@ -165,7 +165,10 @@ test.each(Array.from({ length: seeds }, (_, at) => at + 1))(
         run.work(kv, ada, kind),
         run.work(guestClient, guest, kind),
       ]),
-      ...cluster.nodes.flatMap((node) => [run.readOn(node, principal, ada), run.readOn(node, anonymous, guest)]),
+      ...cluster.nodes.flatMap((node) => [
+        run.readOn(node, principal, ada),
+        run.readOn(node, anonymousPrincipal, guest),
+      ]),
     ]);
     await changeAccess(run, ada, guest, id).finally(() => (run.isOver = true));
     await background;

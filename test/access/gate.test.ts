@@ -44,7 +44,7 @@ function gateOf(changes: readonly AccessChange[], isCatchingUp = false, isLaggin
     electionTimeoutMs: 500,
     certifiedCluster: 'c',
     accessMarker: { isSet: false, update: () => undefined },
-    observe: (decision) => decisions.push(decision),
+    observer: (decision) => decisions.push(decision),
     mayHaveMissedEnable: () => isCatchingUp,
     isLaggingLeader: () => isLaggingLeader,
     serve: (_caller, frame) => served.push(frame),
@@ -73,12 +73,12 @@ function gateOf(changes: readonly AccessChange[], isCatchingUp = false, isLaggin
       only: 'all',
       ...flags,
     });
-    const out = { wake: () => undefined, end: (code: string) => void events.push(code) };
+    const sink = { wake: () => undefined, end: (code: string) => void events.push(code) };
     const open = () => {
       events.push('opened');
       return { next: () => undefined, close: () => undefined };
     };
-    gate.openStream({ kind: 'openStream', topic: watchTopic, argument, caller, out, open });
+    gate.openStream({ kind: 'openStream', topic: watchTopic, argument, caller, sink, open });
     return events;
   };
   return { bench, gate, caller, served, decisions, confirm, advance, watch };

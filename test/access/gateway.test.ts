@@ -5,7 +5,7 @@ import type { Rights } from '../../src/gateway/backend.js';
 import { PrincipalCaller } from '../../src/gateway/local-callers.js';
 import type { ClientOperation, TransactionStep } from '../../src/kv/commands.js';
 import { Authorizer } from '../../src/server/access/authorizer.js';
-import { anonymous, type ResponseFrame } from '../../src/server/api/caller.js';
+import { anonymousPrincipal, type ResponseFrame } from '../../src/server/api/caller.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { backendOf, followerOf } from '../gateway/backends.js';
 import { EtcdNode } from '../gateway/etcd/harness.js';
@@ -27,7 +27,7 @@ test('a follower logs in, and the leader authorizes forwarded writes by user and
   expect(await codeOf(backend.readIndex({ principal }))).toBe('OK');
   const rights: Rights = { operation: 'metrics', privilege: 'user', keys: [] };
   expect(await codeOf(backend.authorize({ principal, address: '' }, rights))).toBe('OK');
-  expect(await codeOf(backend.authorize({ principal: anonymous, address: '' }, rights))).toBe('DENIED');
+  expect(await codeOf(backend.authorize({ principal: anonymousPrincipal, address: '' }, rights))).toBe('DENIED');
 
   const borrowed = { name: (await admin.access.whoami()).principal, tokenId: principal.tokenId };
   expect(await codeOf(backend.execute(put('b/1'), { principal: borrowed }))).toBe('DENIED');

@@ -4,7 +4,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { AccessChange, Grant } from '../../src/kv/access/model.js';
-import { missingRight } from '../../src/server/access/denials.js';
+import { findMissingRight } from '../../src/server/access/denials.js';
 import { iterations } from '../iterations.js';
 import { AccessBench, principalNamed } from './bench.js';
 
@@ -89,7 +89,7 @@ test('a range is allowed exactly if every key in it has a grant', () => {
       if (one.kind === 'putRole') roles.set(one.name, one.grants);
       if (one.kind === 'putUser' && one.roles.every((name) => roles.has(name))) assigned = one.roles;
       if (one.kind === 'removeRole' && roles.delete(one.name)) assigned = assigned?.filter((name) => name !== one.name);
-      const permissions = bench.machine.access.permissions.of(principalNamed('ada'));
+      const permissions = bench.machine.access.permissions.forPrincipal(principalNamed('ada'));
       expect(permissions?.user.roles).toEqual(assigned);
       if (permissions === undefined) continue;
       const grants = (assigned ?? []).flatMap((name) => roles.get(name) ?? []);
@@ -101,7 +101,7 @@ test('a range is allowed exactly if every key in it has a grant', () => {
         );
         for (const start of bounds) {
           for (const stop of [...bounds, `${start}\0`, undefined]) {
-            const rejection = missingRight(permissions, {
+            const rejection = findMissingRight(permissions, {
               operation: 'range',
               privilege: 'user',
               keys: [{ right, start, end: stop, isKey: stop === `${start}\0` }],

@@ -1,7 +1,7 @@
 // A node that replays the log passes through states from before `enable`. It must serve nothing by them.
 
 import { expect, test } from 'vitest';
-import { anonymous } from '../../src/server/api/caller.js';
+import { anonymousPrincipal } from '../../src/server/api/caller.js';
 import type { ServerNode } from '../../src/server/node.js';
 import { createRoutes } from '../../src/server/observability/http.js';
 import type { Metrics } from '../../src/server/observability/metrics.js';
@@ -22,7 +22,7 @@ async function metricsStatus(cluster: Cluster, node: ServerNode): Promise<number
 /** The results of a stale read and of a request for metrics, both without credentials. */
 async function probe(cluster: Cluster, name: string): Promise<[string, number]> {
   const get = { kind: 'get', key: 'secret', consistency: { kind: 'serializable' } } as const;
-  const read = backendOf(cluster, name).query(get, { principal: anonymous, timeoutMs: 500 });
+  const read = backendOf(cluster, name).query(get, { principal: anonymousPrincipal, timeoutMs: 500 });
   return [await codeOf(read), await metricsStatus(cluster, nodeOf(cluster, name))];
 }
 

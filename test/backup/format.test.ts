@@ -17,7 +17,7 @@ async function packedOf(plain: Buffer, sliceBytes = Infinity): Promise<Buffer> {
   const packed: Uint8Array[] = [];
   for (let at = 0; at < plain.length; at += sliceBytes) {
     for (const { frame } of decoder.read(plain.subarray(at, at + sliceBytes)))
-      packed.push(...(await packer.pack(frame)));
+      packed.push(...(await packer.compressFrame(frame)));
   }
   return Buffer.concat(packed);
 }

@@ -65,7 +65,11 @@ export const emptyHeader: BackupHeader = { ...header, revision: 7, contentHash: 
 
 export function backupOf(parts: readonly SavedPart[], given = header): Buffer {
   const encoder = new BackupEncoder();
-  return Buffer.concat([encoder.begin(given), ...parts.flatMap((part) => encoder.part(part)), encoder.end()]);
+  return Buffer.concat([
+    encoder.encodePreamble(given),
+    ...parts.flatMap((part) => encoder.encodePart(part)),
+    encoder.end(),
+  ]);
 }
 
 /** Decodes all parts of a backup, or throws. */

@@ -36,7 +36,7 @@ async function verdict({ state, parts }: Saved, options?: VerifierOptions): Prom
 function restore({ state, parts }: Saved): FakeStore {
   const store = new FakeStore();
   const writer = new RestoreWriter(store, state, 0, currentFormatSupport);
-  for (const part of parts) writer.take(part);
+  for (const part of parts) writer.addPart(part);
   while (writer.endLeases()) writeTo(store, writer.takeBatch());
   writer.end();
   writeTo(store, writer.takeBatch());
@@ -117,9 +117,9 @@ test('backups verify after any mix of leases, skipped revisions, compactions and
       }
       bench.write();
       for (let left = collections; left > 0 && machine.gc.isDue; left--) {
-        machine.gc.gather((error) => expect(error).toBeUndefined());
+        machine.gc.readSlice((error) => expect(error).toBeUndefined());
         store.drain();
-        writeTo(store, [...machine.gc.take()]);
+        writeTo(store, [...machine.gc.takeDeletions()]);
         machine.gc.onBatchWritten();
       }
       const saved = save(store, currentOnly);

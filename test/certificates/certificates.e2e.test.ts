@@ -8,12 +8,12 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { buildChain } from '../../src/certificates/chain.js';
 import { Credentials } from '../../src/certificates/credentials.js';
-import { bitString, parseElements, objectId, sequence } from '../../src/certificates/der.js';
+import { encodeBitString, parseElements, encodeObjectId, encodeSequence } from '../../src/certificates/der.js';
 import type { Identity } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import { parseIdentityUri, isName, matchesMemberId, identityUri } from '../../src/certificates/identity.js';
-import { issue, createCa, generateKey, type SigningCa } from '../../src/certificates/issue.js';
+import { issueCertificate, createCa, generateKey, type SigningCa } from '../../src/certificates/issue.js';
 import {
   certificateFingerprint,
   verifyCertificate,
@@ -33,7 +33,7 @@ function leafOf(
   identity: Identity,
   { key = generateKey(), hosts = [] as string[], by = authority as SigningCa, during = validity } = {},
 ): { readonly pem: string; readonly key: KeyObject; readonly certificate: X509Certificate } {
-  const pem = issue(by, { identity, hosts, publicKey: createPublicKey(key), validity: during });
+  const pem = issueCertificate(by, { identity, hosts, publicKey: createPublicKey(key), validity: during });
   return { pem, key, certificate: new X509Certificate(pem) };
 }
 
@@ -82,10 +82,10 @@ describe('an issued certificate', () => {
 function withoutSubject({ certificate }: { readonly certificate: X509Certificate }): X509Certificate {
   const [content, algorithm] = parseElements(parseElements(certificate.raw)[0]?.content ?? certificate.raw);
   const fields = parseElements(content?.content ?? certificate.raw).map(({ bytes }) => bytes);
-  fields[5] = sequence();
-  const signed = sequence(...fields);
-  const signature = bitString(sign('sha256', signed, authority.key));
-  return new X509Certificate(sequence(signed, algorithm?.bytes ?? signature, signature));
+  fields[5] = encodeSequence();
+  const signed = encodeSequence(...fields);
+  const signature = encodeBitString(sign('sha256', signed, authority.key));
+  return new X509Certificate(encodeSequence(signed, algorithm?.bytes ?? signature, signature));
 }
 
 test('a certificate without a subject is accepted, and can be described in errors', () => {
@@ -262,7 +262,7 @@ test('the DER parser does not read past the end of malformed input', () => {
     if (length > 0) expect(() => parseElements(cut)).toThrow('a field is truncated');
   }
   expect(() => parseElements(Buffer.of(0x30, 0x80))).toThrow('a field is truncated');
-  expect(Buffer.from(objectId('1.2.840.113549.1.1.11')).toString('hex')).toBe('06092a864886f70d01010b');
+  expect(Buffer.from(encodeObjectId('1.2.840.113549.1.1.11')).toString('hex')).toBe('06092a864886f70d01010b');
 });
 
 test('altered certificates match no CA, or are rejected with an error', () => {

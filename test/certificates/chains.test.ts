@@ -5,7 +5,7 @@ import { Duplex, PassThrough } from 'node:stream';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 import { describe, expect, test } from 'vitest';
 import type { Credentials, TlsMaterial } from '../../src/certificates/credentials.js';
-import { sequence } from '../../src/certificates/der.js';
+import { encodeSequence } from '../../src/certificates/der.js';
 import { extensionIds } from '../../src/certificates/x509.js';
 import { early, expired } from './helpers.js';
 import * as pki from './pki.js';
@@ -127,7 +127,7 @@ describe('an intermediate that is trusted without its root', () => {
 
 describe('constraints on the certificate of a node', () => {
   const { bits, dns, ip, nameConstraints, uri, usage } = pki;
-  const unknown = (isCritical: boolean): Uint8Array => pki.extension('1.2.3.4', sequence(), isCritical);
+  const unknown = (isCritical: boolean): Uint8Array => pki.extension('1.2.3.4', encodeSequence(), isCritical);
   const ofLeaf =
     (...extensions: Uint8Array[]) =>
     (): pki.Issued[] => [makeNode('n1', root, { extensions })];

@@ -2,8 +2,21 @@
 
 import { createPublicKey, sign, X509Certificate } from 'node:crypto';
 import type { Identity } from '../../src/base/env.js';
-import { bitString, element, parseElements, objectId, sequence, tags } from '../../src/certificates/der.js';
-import { issue, createCa, generateKey, type SigningCa, type Validity } from '../../src/certificates/issue.js';
+import {
+  encodeBitString,
+  encodeElement,
+  parseElements,
+  encodeObjectId,
+  encodeSequence,
+  derTags,
+} from '../../src/certificates/der.js';
+import {
+  issueCertificate,
+  createCa,
+  generateKey,
+  type SigningCa,
+  type Validity,
+} from '../../src/certificates/issue.js';
 import { extensionIds, fieldTags, nameTags, rawSubject } from '../../src/certificates/x509.js';
 
 const dayMs = 86_400_000;
@@ -39,7 +52,7 @@ export function issued(
 ): TestLeaf {
   const [kind, name] = path.split('/') as [Identity['kind'], string];
   const identity = { cluster, kind, name };
-  const cert = issue(by, { identity, hosts, publicKey: createPublicKey(key), validity: during });
+  const cert = issueCertificate(by, { identity, hosts, publicKey: createPublicKey(key), validity: during });
   return { ca: by.pem, cert, key: key.export({ type: 'pkcs8', format: 'pem' }).toString() };
 }
 
@@ -51,21 +64,21 @@ export function foreign(commonName: string, by?: TestCa, uri?: string): TestCa {
   const { key, certificate: model } = caOf();
   const inside = (bytes: Uint8Array | undefined): Uint8Array[] =>
     parseElements(bytes ?? new Uint8Array()).flatMap(({ content }) => parseElements(content).map((one) => one.bytes));
-  const text = element(tags.utf8String, Buffer.from(commonName));
-  const subject = sequence(element(tags.set, sequence(objectId('2.5.4.3'), text)));
+  const text = encodeElement(derTags.utf8String, Buffer.from(commonName));
+  const subject = encodeSequence(encodeElement(derTags.set, encodeSequence(encodeObjectId('2.5.4.3'), text)));
   const [id, value] =
     uri === undefined
-      ? [extensionIds.basicConstraints, element(tags.boolean, Buffer.of(0xff))]
-      : [extensionIds.subjectNames, element(nameTags.uri, Buffer.from(uri))];
-  const extension = sequence(objectId(id), element(tags.octetString, sequence(value)));
+      ? [extensionIds.basicConstraints, encodeElement(derTags.boolean, Buffer.of(0xff))]
+      : [extensionIds.subjectNames, encodeElement(nameTags.uri, Buffer.from(uri))];
+  const extension = encodeSequence(encodeObjectId(id), encodeElement(derTags.octetString, encodeSequence(value)));
   // Version, serial number, algorithm, issuer, validity, subject, key, extensions.
   const fields = inside(inside(model.raw)[0]);
   fields[3] = by === undefined ? subject : rawSubject(by.certificate);
   fields[5] = subject;
-  fields[7] = element(fieldTags.extensions, sequence(extension));
-  const content = sequence(...fields);
-  const signature = bitString(sign('sha256', content, by?.key ?? key));
-  const certificate = new X509Certificate(Buffer.from(sequence(content, ...fields.slice(2, 3), signature)));
+  fields[7] = encodeElement(fieldTags.extensions, encodeSequence(extension));
+  const content = encodeSequence(...fields);
+  const signature = encodeBitString(sign('sha256', content, by?.key ?? key));
+  const certificate = new X509Certificate(Buffer.from(encodeSequence(content, ...fields.slice(2, 3), signature)));
   return { key, certificate, pem: certificate.toString() };
 }
 

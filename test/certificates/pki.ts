@@ -2,7 +2,7 @@
 
 import { createPublicKey, randomBytes, sign, X509Certificate, type KeyObject } from 'node:crypto';
 import { Credentials } from '../../src/certificates/credentials.js';
-import { bitString, element, objectId, sequence, tags } from '../../src/certificates/der.js';
+import { encodeBitString, encodeElement, encodeObjectId, encodeSequence, derTags } from '../../src/certificates/der.js';
 import { parseIpAddress } from '../../src/certificates/hosts.js';
 import { generateKey, type Validity } from '../../src/certificates/issue.js';
 import { extensionIds, fieldTags, nameTags, purposeOids, rawSubject } from '../../src/certificates/x509.js';
@@ -21,54 +21,54 @@ export interface Profile {
   readonly extensions?: readonly Uint8Array[];
 }
 
-const yes = element(tags.boolean, Buffer.of(0xff));
+const yes = encodeElement(derTags.boolean, Buffer.of(0xff));
 
 export function extension(id: string, value: Uint8Array, isCritical = false): Uint8Array {
-  return sequence(objectId(id), ...(isCritical ? [yes] : []), element(tags.octetString, value));
+  return encodeSequence(encodeObjectId(id), ...(isCritical ? [yes] : []), encodeElement(derTags.octetString, value));
 }
 
 export const usage = (...names: (keyof typeof purposeOids)[]): Uint8Array =>
-  extension(extensionIds.extendedKeyUsage, sequence(...names.map((name) => objectId(purposeOids[name]))));
-export const bits = (id: string, byte: number): Uint8Array => extension(id, bitString(Buffer.of(byte)));
-export const dns = (name: string): Uint8Array => element(nameTags.dns, Buffer.from(name));
-export const uri = (name: string): Uint8Array => element(nameTags.uri, Buffer.from(name));
+  extension(extensionIds.extendedKeyUsage, encodeSequence(...names.map((name) => encodeObjectId(purposeOids[name]))));
+export const bits = (id: string, byte: number): Uint8Array => extension(id, encodeBitString(Buffer.of(byte)));
+export const dns = (name: string): Uint8Array => encodeElement(nameTags.dns, Buffer.from(name));
+export const uri = (name: string): Uint8Array => encodeElement(nameTags.uri, Buffer.from(name));
 /** An address, or in a name constraint an address and its mask. */
-export const ip = (...parts: string[]): Uint8Array => element(nameTags.address, ...parts.map(parseIpAddress));
+export const ip = (...parts: string[]): Uint8Array => encodeElement(nameTags.address, ...parts.map(parseIpAddress));
 export const altNames = (...names: Uint8Array[]): Uint8Array =>
-  extension(extensionIds.subjectNames, sequence(...names));
+  extension(extensionIds.subjectNames, encodeSequence(...names));
 
 export function nameConstraints(kind: 'permitted' | 'excluded', ...bases: Uint8Array[]): Uint8Array {
-  const subtrees = element(kind === 'permitted' ? 0xa0 : 0xa1, ...bases.map((base) => sequence(base)));
-  return extension('2.5.29.30', sequence(subtrees), true);
+  const subtrees = encodeElement(kind === 'permitted' ? 0xa0 : 0xa1, ...bases.map((base) => encodeSequence(base)));
+  return extension('2.5.29.30', encodeSequence(subtrees), true);
 }
 
 export function certify(commonName: string, profile: Profile = {}): Issued {
   const { by, key = generateKey(), during = validity, extensions = [] } = profile;
-  const text = element(tags.utf8String, Buffer.from(commonName));
-  const subject = sequence(element(tags.set, sequence(objectId('2.5.4.3'), text)));
-  const algorithm = sequence(objectId('1.2.840.10045.4.3.2'));
+  const text = encodeElement(derTags.utf8String, Buffer.from(commonName));
+  const subject = encodeSequence(encodeElement(derTags.set, encodeSequence(encodeObjectId('2.5.4.3'), text)));
+  const algorithm = encodeSequence(encodeObjectId('1.2.840.10045.4.3.2'));
   const time = (ms: number): Uint8Array =>
-    element(tags.generalizedTime, Buffer.from(new Date(ms).toISOString().replace(/\.\d+|[-:T]/g, '')));
+    encodeElement(derTags.generalizedTime, Buffer.from(new Date(ms).toISOString().replace(/\.\d+|[-:T]/g, '')));
   const ifVersion3 = (field: Uint8Array): Uint8Array[] => (extensions.length > 0 ? [field] : []);
-  const content = sequence(
-    ...ifVersion3(element(fieldTags.version, element(tags.integer, Buffer.of(2)))),
-    element(tags.integer, Buffer.of(1), randomBytes(8)),
+  const content = encodeSequence(
+    ...ifVersion3(encodeElement(fieldTags.version, encodeElement(derTags.integer, Buffer.of(2)))),
+    encodeElement(derTags.integer, Buffer.of(1), randomBytes(8)),
     algorithm,
     by === undefined ? subject : rawSubject(by.certificate),
-    sequence(time(during.fromMs), time(during.toMs)),
+    encodeSequence(time(during.fromMs), time(during.toMs)),
     subject,
     createPublicKey(key).export({ type: 'spki', format: 'der' }),
-    ...ifVersion3(element(fieldTags.extensions, sequence(...extensions))),
+    ...ifVersion3(encodeElement(fieldTags.extensions, encodeSequence(...extensions))),
   );
-  const signature = bitString(sign('sha256', content, by?.key ?? key));
-  const certificate = new X509Certificate(Buffer.from(sequence(content, algorithm, signature)));
+  const signature = encodeBitString(sign('sha256', content, by?.key ?? key));
+  const certificate = new X509Certificate(Buffer.from(encodeSequence(content, algorithm, signature)));
   const keyPem = key.export({ type: 'pkcs8', format: 'pem' }).toString();
   return { key, keyPem, certificate, pem: certificate.toString() };
 }
 
 export function makeCa(name: string, profile: Profile & { readonly pathLength?: number } = {}): Issued {
-  const limit = profile.pathLength === undefined ? [] : [element(tags.integer, Buffer.of(profile.pathLength))];
-  const isCa = extension(extensionIds.basicConstraints, sequence(yes, ...limit), true);
+  const limit = profile.pathLength === undefined ? [] : [encodeElement(derTags.integer, Buffer.of(profile.pathLength))];
+  const isCa = extension(extensionIds.basicConstraints, encodeSequence(yes, ...limit), true);
   return certify(name, { ...profile, extensions: [isCa, ...(profile.extensions ?? [])] });
 }
 

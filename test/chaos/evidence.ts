@@ -20,30 +20,30 @@ const soundOrders: readonly OrderRecord[] = [
 ];
 
 const soundWatched: readonly WatcherRecord[] = [
-  { kind: 'begun', c: 'c1.watcher', rev: 0 },
+  { kind: 'begun', clientId: 'c1.watcher', revision: 0 },
   ...[...'abxe'].map((v, i) => {
     const at = loadFromNs + 7 * second;
     return {
       kind: 'change',
-      c: 'c1.watcher',
-      rev: i + 1,
-      k: 'chaos/x/0/1',
-      v: v === 'x' ? null : v,
-      at,
+      clientId: 'c1.watcher',
+      revision: i + 1,
+      key: 'chaos/x/0/1',
+      value: v === 'x' ? null : v,
+      atNs: at,
     } as const;
   }),
-  { kind: 'ended', c: 'c1.watcher', rev: 4 },
+  { kind: 'ended', clientId: 'c1.watcher', revision: 4 },
 ];
 
 /** One acquisition and release of the lock. It uses two revisions that are not in the history. */
 const validLockRecords: readonly LockRecord[] = [
   {
     kind: 'held',
-    c: 'c1.holder',
+    clientId: 'c1.holder',
     token: 5,
-    from: loadFromNs + 7 * second,
-    until: loadFromNs + 7.5 * second,
-    tries: 1,
+    fromNs: loadFromNs + 7 * second,
+    untilNs: loadFromNs + 7.5 * second,
+    attemptCount: 1,
     released: true,
     isElected: false,
   },

@@ -29,8 +29,8 @@ describe('the lease check', () => {
       problems: [],
       revokedCount: 2,
       abandonedCount: 2,
-      reads: 3,
-      deletions: 1,
+      readCount: 3,
+      deletionCount: 1,
     });
     expect(leaseRevisionBounds(sound)).toEqual({ min: 6, max: 10 });
   });

@@ -3,29 +3,29 @@
 import { describe, expect, it } from 'vitest';
 import { checkLockRecords, lockRevisionBounds, type LockRecord } from '../../src/chaos/lock-check.js';
 
-const held = (c: string, token: number, from: number, until: number, released = true): LockRecord => {
+const held = (clientId: string, token: number, from: number, until: number, released = true): LockRecord => {
   return {
     kind: 'held',
-    c,
+    clientId,
     token,
-    from: from * 1e6,
-    until: until * 1e6,
-    tries: 1,
+    fromNs: from * 1e6,
+    untilNs: until * 1e6,
+    attemptCount: 1,
     released,
     isElected: false,
   };
 };
-const write = (c: string, token: number, rev: number): LockRecord => {
-  return { kind: 'write', c, token, out: 'ok', rev };
+const write = (clientId: string, token: number, revision: number): LockRecord => {
+  return { kind: 'write', clientId, token, outcome: 'ok', revision };
 };
 const sound: readonly LockRecord[] = [
   held('a', 10, 100, 200),
   write('a', 10, 11),
-  { kind: 'missed', c: 'c', tries: 2 },
+  { kind: 'missed', clientId: 'c', attemptCount: 2 },
   held('b', 13, 210, 300, false),
   write('b', 13, 14),
-  { kind: 'write', c: 'a', token: 10, out: 'fail' },
-  { kind: 'write', c: 'b', token: 13, out: 'unknown' },
+  { kind: 'write', clientId: 'a', token: 10, outcome: 'fail' },
+  { kind: 'write', clientId: 'b', token: 13, outcome: 'unknown' },
 ];
 
 describe('the lock check', () => {

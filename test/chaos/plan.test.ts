@@ -3,7 +3,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
-import { networkFault, type NetworkFault } from '../../src/chaos/faults/network-faults.js';
+import { planNetworkFault, type NetworkFault } from '../../src/chaos/faults/network-faults.js';
 import { defaultFaults, faultKinds, faultNames, fatalFaults, makePlan } from '../../src/chaos/plan.js';
 
 const seeds = fc.integer({ min: 0, max: 2 ** 32 - 1 });
@@ -68,7 +68,7 @@ describe('a network fault', () => {
         const nodes = Array.from({ length: size }, (_, index) => `n${index + 1}`);
         const victim = nodes[pick % size] ?? 'n1';
         const prng = new Prng(seed);
-        const { rule, words: message } = networkFault(kind, { nodes, clients, victims: [victim], prng });
+        const { rule, description: message } = planNetworkFault(kind, { nodes, clients, victims: [victim], prng });
         const cut = (from: string, to: string): boolean => rule.flow?.(from, to)?.mode === 'hold';
         const pairs = nodes.flatMap((from) => nodes.filter((to) => to !== from).map((to) => [from, to] as const));
         expect(message.length).toBeGreaterThan(5);

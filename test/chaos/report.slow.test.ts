@@ -1,7 +1,7 @@
 // The HTML of the chaos report: its content, that it is self-contained, and that outside text stays text.
 
 import { describe, expect, test } from 'vitest';
-import { escapeHtml, scriptJson } from '../../src/chaos/report/html.js';
+import { escapeHtml, toScriptSafeJson } from '../../src/chaos/report/html.js';
 import { formatDuration, formatNumber } from '../../src/chaos/format.js';
 import { renderReport } from '../../src/chaos/report/report.js';
 import { samplingNote, timelineData } from '../../src/chaos/report/data.js';
@@ -198,5 +198,5 @@ test('numbers, durations and HTML text are formatted for display', () => {
     '10 min',
   ]);
   expect(escapeHtml(`<a b="c">'&\u0007`)).toBe('&lt;a b=&quot;c&quot;&gt;&#39;&amp;\\u0007');
-  expect(scriptJson({ a: '</script>' })).toBe('{"a":"\\u003c/script>"}');
+  expect(toScriptSafeJson({ a: '</script>' })).toBe('{"a":"\\u003c/script>"}');
 });

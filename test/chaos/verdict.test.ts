@@ -105,7 +105,10 @@ describe('a verdict', () => {
   test('two simultaneous lock holders are found', () => {
     const [first] = evidence().lockRecords;
     if (first?.kind !== 'held') throw new Error('the evidence has no lock holder');
-    const lockRecords = [first, { ...first, c: 'c2.holder', token: first.token + 2, from: first.until - 1e6 }];
+    const lockRecords = [
+      first,
+      { ...first, clientId: 'c2.holder', token: first.token + 2, fromNs: first.untilNs - 1e6 },
+    ];
     const verdict = verdictOf({ lockRecords, finalRevision: 10 });
     expect(named(verdict, 'violated')).toEqual(['locks']);
     expect(verdict.checks.find(({ name }) => name === 'locks')?.words).toMatch(/c2\.holder acquired the lock/);

@@ -24,15 +24,15 @@ describe('the watch check', () => {
     expect(problemsOf([begun, one, ...rest])).toBe('c1.watcher missed revision 2 (cas chaos/x/0/1)');
     expect(problemsOf([begun, one, two, two, ...rest])).toMatch(/received revision 2 of \S+ twice/);
     expect(problemsOf([begun, two, one, ...rest])).toMatch(/received revision 1 of chaos\/x\/0\/1 after revision 2/);
-    const other = { ...two, v: 'z' } as WatcherRecord;
+    const other = { ...two, value: 'z' } as WatcherRecord;
     expect(problemsOf([begun, one, other, ...rest])).toMatch(/value z for chaos\/x\/0\/1 at revision 2, expected b/);
   });
 
   it('does not require writes from before the start, after the end, or in a compacted range', () => {
     const [begun, one, two, three, four] = watcherRecords as WatcherRecord[];
-    expect(problemsOf([{ ...begun, rev: 2 }, three, four] as WatcherRecord[])).toBe('');
+    expect(problemsOf([{ ...begun, revision: 2 }, three, four] as WatcherRecord[])).toBe('');
     expect(problemsOf([begun, one, two] as WatcherRecord[])).toBe('');
-    const gone: WatcherRecord = { kind: 'gone', c: 'c1.watcher', rev: 3 };
+    const gone: WatcherRecord = { kind: 'gone', clientId: 'c1.watcher', revision: 3 };
     expect(problemsOf([begun, one, gone, four] as WatcherRecord[])).toBe('');
   });
 });

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
-import { keyChooser, keyDistributions } from '../../src/cli/bench/keys.js';
+import { createKeyChooser, keyDistributions } from '../../src/cli/bench/keys.js';
 import { runLoad, type LoadResult, type Workload } from '../../src/cli/bench/load.js';
 import { compareReports, setupDifferences, readReport, reportLines } from '../../src/cli/bench/report.js';
 import type { BenchReport, BenchResult } from '../../src/cli/bench/report.js';
@@ -16,7 +16,7 @@ afterAll(cleanUpAll);
 /** How often each key was chosen, most often first. */
 function counts(distribution: (typeof keyDistributions)[number], keys: number, requests: number): number[] {
   const prng = new Prng(7);
-  const choose = keyChooser(distribution, keys, () => prng.fraction());
+  const choose = createKeyChooser(distribution, keys, () => prng.fraction());
   const chosen = new Map<number, number>();
   for (let request = 0; request < requests; request++) {
     const key = choose(request);

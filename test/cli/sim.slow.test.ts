@@ -8,7 +8,7 @@ import { classifyFailure, type RunReport } from '../../src/cli/sim/jobs.js';
 import { keptFailuresMax, SimReport } from '../../src/cli/sim/report.js';
 import { coverageLines } from '../../src/cli/sim/coverage.js';
 import { planOf } from '../../src/sim/plan/generate.js';
-import { coveragePoints, groupCounts, seedsForAllFloors } from '../../src/sim/run/coverage.js';
+import { coveragePoints, groupCounts, seedsForAllMinimums } from '../../src/sim/run/coverage.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 import type { InvariantId, Violation } from '../../src/sim/checkers/violations.js';
 
@@ -59,12 +59,12 @@ describe('the report', () => {
     const report = new SimReport(1);
     report.enforcesMinCoverage = true;
     const coverage = Object.fromEntries(coveragePoints.map(({ name }) => [name, 1]));
-    for (let seed = 1; seed < seedsForAllFloors; seed++) report.add({ ...run(seed), coverage }, false);
+    for (let seed = 1; seed < seedsForAllMinimums; seed++) report.add({ ...run(seed), coverage }, false);
     expect(report.exitCode).toBe(exitCodes.ok);
-    report.add({ ...run(seedsForAllFloors), coverage: {} }, false);
+    report.add({ ...run(seedsForAllMinimums), coverage: {} }, false);
     expect(report.exitCode).toBe(exitCodes.ok);
     const poor = new SimReport(1);
-    for (let seed = 1; seed <= seedsForAllFloors; seed++) poor.add({ ...run(seed), coverage: {} }, false);
+    for (let seed = 1; seed <= seedsForAllMinimums; seed++) poor.add({ ...run(seed), coverage: {} }, false);
     expect(poor.exitCode).toBe(exitCodes.ok);
     poor.enforcesMinCoverage = true;
     expect(poor.exitCode).toBe(exitCodes.failure);

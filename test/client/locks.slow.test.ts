@@ -112,7 +112,7 @@ describe('a lock', () => {
       const drawn = { id, ttlMs, signal: controller.signal, isAlive: true, remainingMs: ttlMs };
       const rejection = new KvorumError('CONFLICT', 'the id is taken');
       const timeout = new WaitScope();
-      timeout.endWith(drawn.signal, () => rejection);
+      timeout.endOnAbort(drawn.signal, () => rejection);
       let refuse = (): void => undefined;
       const answered = new Promise<void>((resolve) => (refuse = resolve));
       const waiting = errorOf(new WaitQueue(kv, 'jobs', drawn, answered).wait(atOnce, timeout));

@@ -358,9 +358,9 @@ describe('a function that gives credentials', () => {
     expect(await clusterAt(59_999)).toBe('0');
     expect(await clusterAt(60_000)).toBe('1');
     expect(await clusterAt(119_999)).toBe('1');
-    source.failed(named('0'));
+    source.onHandshakeFailed(named('0'));
     expect(await clusterAt(119_999)).toBe('2');
-    source.failed(named('0'));
+    source.onHandshakeFailed(named('0'));
     expect(await clusterAt(120_998)).toBe('2');
     expect(await clusterAt(120_999)).toBe('3');
     expect(await clusterAt(180_998)).toBe('3');
@@ -383,7 +383,7 @@ describe('a function that gives credentials', () => {
     nowMs = 60_000;
     // Waits briefly, then continues with the current credentials.
     expect(await current()).toBe('old');
-    source.failed(named('0'));
+    source.onHandshakeFailed(named('0'));
     nowMs = 119_999;
     expect(await current()).toBe('old');
     expect(responses).toHaveLength(1);

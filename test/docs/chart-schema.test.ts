@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Settings } from '../../src/base/settings.js';
-import { clusterFile } from '../../src/server/config/cluster-file.js';
+import { clusterFileSchema } from '../../src/server/config/cluster-file.js';
 import { nodeSettings } from '../../src/server/config/node-config.js';
 import { root } from './markdown.js';
 
@@ -16,7 +16,7 @@ interface Schema {
 
 function settingsSchema(): Schema {
   const options = { target: 'draft-7', io: 'input' } as const;
-  const schema = z.toJSONSchema(clusterFile.partial(), options) as Schema;
+  const schema = z.toJSONSchema(clusterFileSchema.partial(), options) as Schema;
   delete schema.$schema;
   // The templates reject these fields, with a message that names the values to set instead.
   for (const field of ['name', 'members', 'tls']) schema.properties[field] = {};

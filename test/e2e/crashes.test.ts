@@ -97,7 +97,7 @@ describe('three processes', () => {
       }
     });
     await until(() => written > 50, 'writes before');
-    const ended = cluster.ended(leader);
+    const ended = cluster.waitForExit(leader);
     cluster.signal(leader, 'SIGTERM');
     expect(await ended).toMatchObject({ code: 0, signal: null });
     const before = written;

@@ -61,10 +61,12 @@ async function interrupt(start: readonly string[], cwd: string): Promise<void> {
   await using pipe = await open(join(cwd, 'endless.backup'), 'w');
   const encoder = new BackupEncoder();
   const more = (): Promise<void> => {
-    const frames = Array.from({ length: 10_000 }, () => encoder.part({ kind: 'revisionTimes', revisionTimes: [] }));
+    const frames = Array.from({ length: 10_000 }, () =>
+      encoder.encodePart({ kind: 'revisionTimes', revisionTimes: [] }),
+    );
     return pipe.writeFile(Buffer.concat(frames.flat()));
   };
-  await pipe.writeFile(encoder.begin(header));
+  await pipe.writeFile(encoder.encodePreamble(header));
   // This is more than a pipe buffers, so the restore has begun.
   await more();
   child.kill('SIGINT');

@@ -4,17 +4,17 @@ import { afterEach, describe, expect, test } from 'vitest';
 import type { KvorumError } from '../../src/base/errors.js';
 import type { Backend, Call, Command, WatchEvent, WatchRequest } from '../../src/gateway/backend.js';
 import { engineIdleMs, enginesMax } from '../../src/gateway/engine-pool.js';
-import { anonymous } from '../../src/server/api/caller.js';
+import { anonymousPrincipal } from '../../src/server/api/caller.js';
 import { testCluster, type TestCluster } from '../../src/sim/testing/test-cluster.js';
 import { subRevisionMax } from '../../src/wire/limits.js';
 import { backendOf, followerOf } from './backends.js';
 
-const call: Call = { principal: anonymous };
+const call: Call = { principal: anonymousPrincipal };
 const user = (name: string): Call => ({ principal: { name: `kvorum://test/user/${name}` } });
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const put = (key: string, value = bytes('v')) => ({ kind: 'write', operation: { kind: 'put', key, value } }) as const;
 const increment = (backend: Backend, key: string, timeoutMs = 10_000) =>
-  backend.withClient(anonymous, (kv) => kv.increment(key, 1, { timeoutMs }));
+  backend.withClient(anonymousPrincipal, (kv) => kv.increment(key, 1, { timeoutMs }));
 const failure = (promise: Promise<unknown>): Promise<KvorumError> =>
   promise.then(
     () => Promise.reject(new Error('the call succeeded')),
@@ -94,7 +94,7 @@ describe('commands', () => {
 
   test('an anonymous lease that was granted through a follower has no owner', async () => {
     const { backend } = await start();
-    const leaseId = await backend.withClient({ ...anonymous }, (kv) => kv.grantLease({ ttlMs: 60_000 }));
+    const leaseId = await backend.withClient({ ...anonymousPrincipal }, (kv) => kv.grantLease({ ttlMs: 60_000 }));
     expect(await cluster.client().revokeLease(leaseId)).toBe(0);
   });
 
@@ -192,7 +192,7 @@ describe('queries', () => {
     expect(backend.cluster()).toMatchObject({ nodeId: follower, leaderId: leader, revision });
     const { members } = await backend.query({ kind: 'members' }, call);
     expect(members.filter(({ isLeader }) => isLeader).map(({ nodeId }) => nodeId)).toEqual([leader]);
-    const status = await backend.withClient(anonymous, (kv) => kv.status());
+    const status = await backend.withClient(anonymousPrincipal, (kv) => kv.status());
     expect([status.leader, status.nodes.map(({ reachable }) => reachable)]).toEqual([leader, [true, true, true]]);
   });
 });
@@ -216,7 +216,7 @@ describe('watches', () => {
     const events: WatchEvent[] = [];
     let [heldBytes, isReading] = [0, false];
     let end: KvorumError | undefined;
-    const watch = backend.watch(everything, anonymous, 1, {
+    const watch = backend.watch(everything, anonymousPrincipal, 1, {
       events: (next, size) => {
         events.push(...next);
         if (isReading) watch.consumed(size);

@@ -54,12 +54,12 @@ class TimeDriver implements WaitTracker {
     this.close = close;
   }
 
-  begin(): void {
+  beginWait(): void {
     this.pending++;
     if (!this.isDriving) void this.drive();
   }
 
-  end(): void {
+  endWait(): void {
     this.pending--;
     this.steps++;
   }

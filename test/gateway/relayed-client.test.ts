@@ -3,7 +3,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ClientEngine } from '../../src/client/engine/engine.js';
 import { formatLevels } from '../../src/kv/format-level.js';
-import { anonymous } from '../../src/server/api/caller.js';
+import { anonymousPrincipal } from '../../src/server/api/caller.js';
 import { Peers } from '../../src/server/peers/peers.js';
 import { testCluster, type TestCluster } from '../../src/sim/testing/test-cluster.js';
 import { FakeCluster } from '../client/fake-cluster.js';
@@ -75,7 +75,7 @@ describe('a client that reaches one follower', () => {
 
   test('learns that the leader runs a version without the relay, as does a caller of the backend', async () => {
     await using cluster = await testCluster();
-    const relayState = vi.spyOn(Peers.prototype, 'relayStateOf').mockReturnValue('unsupported');
+    const relayState = vi.spyOn(Peers.prototype, 'forwardingStateFor').mockReturnValue('unsupported');
     onTestFinished(() => relayState.mockRestore());
     const { kv, follower } = confinedClient(cluster);
     const expected = {
@@ -85,9 +85,9 @@ describe('a client that reaches one follower', () => {
     };
     await expect(kv.put('a', '1', { timeoutMs: 1_000 })).rejects.toMatchObject(expected);
     const beforeMs = cluster.now;
-    const forwarded = backendOf(cluster, follower).withClient(anonymous, (client) => client.put('a', '1'));
+    const forwarded = backendOf(cluster, follower).withClient(anonymousPrincipal, (client) => client.put('a', '1'));
     await expect(forwarded).rejects.toMatchObject(expected);
-    const withTtl = backendOf(cluster, follower).withClient(anonymous, (client) =>
+    const withTtl = backendOf(cluster, follower).withClient(anonymousPrincipal, (client) =>
       client.put('a', '1', { ttlMs: 60_000, timeoutMs: 2_000 }),
     );
     await expect(withTtl).rejects.toMatchObject(expected);

@@ -418,7 +418,7 @@ describe('a log with keepMs', () => {
       await old.publish(added(2));
       await trim(kv, keys);
       await old.publish(added(3));
-      await kv.put(keys.cursor('f'), JSON.stringify({ kind: 'follow', position, types: ['Added'] }));
+      await kv.put(keys.cursorKey('f'), JSON.stringify({ kind: 'follow', position, types: ['Added'] }));
       const follower = old.follow('f', record);
       const errors = errorsOf(follower);
       await cluster.advance(500);

@@ -25,7 +25,7 @@ function restore({ state, parts }: Saved, batchBytes = 1_000): { store: FakeStor
     const pieces: SavedPart[] =
       part.kind === 'versions' ? part.versions.map((version) => ({ kind: 'versions', versions: [version] })) : [part];
     for (const piece of pieces) {
-      writer.take(piece);
+      writer.addPart(piece);
       if (writer.batchBytes >= batchBytes) writeTo(store, writer.takeBatch());
     }
   }
@@ -155,9 +155,9 @@ describe('a restored store', () => {
     bench.write();
     const { gc } = bench.machine;
     while (gc.isDue) {
-      gc.gather((error) => expect(error).toBeUndefined());
+      gc.readSlice((error) => expect(error).toBeUndefined());
       store.drain();
-      store.writeBatch(gc.take(), () => gc.onBatchWritten());
+      store.writeBatch(gc.takeDeletions(), () => gc.onBatchWritten());
       store.drain();
     }
     const other = new FakeStore();

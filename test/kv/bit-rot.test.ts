@@ -68,8 +68,8 @@ describe('a snapshot of a corrupt store', () => {
       const reader = readerOf(bench.store, { bytesMax: 1_000_000, recordsMax: 100 });
       let corruption: Error | undefined;
       reader.beginHistory({ revision: 0, sub: 0 });
-      while (corruption === undefined && reader.take() === 'fill') {
-        reader.fill((error) => (corruption = error));
+      while (corruption === undefined && reader.takeChunk() === 'fill') {
+        reader.fillBuffer((error) => (corruption = error));
         bench.store.drain();
       }
       expect(KvorumError.is(corruption, 'CORRUPT')).toBe(revision !== undefined);

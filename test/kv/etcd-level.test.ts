@@ -30,9 +30,9 @@ function transaction(...success: TransactionStep[]): Extract<ClientOperation, { 
 
 function collectGarbage(store: FakeStore, { gc }: StateMachine): void {
   while (gc.isDue) {
-    gc.gather((error) => expect(error).toBeUndefined());
+    gc.readSlice((error) => expect(error).toBeUndefined());
     store.drain();
-    store.writeBatch(gc.take(), () => gc.onBatchWritten());
+    store.writeBatch(gc.takeDeletions(), () => gc.onBatchWritten());
     store.drain();
   }
 }
@@ -61,7 +61,7 @@ function restoreOf(source: FakeStore): FakeStore {
   const { state, parts } = save(source);
   const store = new FakeStore();
   const writer = new RestoreWriter(store, state, 0, currentFormatSupport);
-  for (const part of parts) writer.take(part);
+  for (const part of parts) writer.addPart(part);
   writer.endLeases();
   writer.end();
   writeTo(store, writer.takeBatch());
@@ -153,8 +153,8 @@ test('a backup has version 2 only if its store has had a large value', () => {
       source: 'member' as const,
     };
     const encoder = new BackupEncoder();
-    const header = encoder.begin({ ...state, ...origin, commitIndex: 1, currentOnly: false, savedMs: 0 });
-    const file = Buffer.concat([header, ...parts.flatMap((part) => encoder.part(part)), encoder.end()]);
+    const header = encoder.encodePreamble({ ...state, ...origin, commitIndex: 1, currentOnly: false, savedMs: 0 });
+    const file = Buffer.concat([header, ...parts.flatMap((part) => encoder.encodePart(part)), encoder.end()]);
     expect([...new BackupDecoder().push(file)].at(-1)?.kind).toBe('end');
     return file.readUInt32BE(8);
   };

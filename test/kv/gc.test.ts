@@ -6,9 +6,9 @@ import { Bench, del, put } from './helpers.js';
 
 /** Collects everything that is due, in one slice. */
 function remove({ machine: { gc }, store }: Bench): void {
-  gc.gather((error) => expect(error).toBeUndefined());
+  gc.readSlice((error) => expect(error).toBeUndefined());
   store.drain();
-  store.writeBatch([...gc.take()], () => gc.onBatchWritten());
+  store.writeBatch([...gc.takeDeletions()], () => gc.onBatchWritten());
   store.drain();
 }
 
@@ -37,7 +37,7 @@ it('a slice never lowers the revision through which history may be missing', () 
   bench.write();
   const { gc } = bench.machine;
   // As a restore leaves it: any record through the compacted revision may be missing already.
-  gc.begin({ startedThroughRevision: 8_302, doneThroughRevision: 0 });
+  gc.beginPass({ startedThroughRevision: 8_302, doneThroughRevision: 0 });
   const begun: number[] = [];
   while (gc.isDue && begun.length < 10) {
     remove(bench);

@@ -7,9 +7,9 @@ import { Bench, deleteRange, put } from './helpers.js';
 function removeAll(bench: Bench): void {
   const { gc } = bench.machine;
   while (gc.isDue) {
-    gc.gather((error) => expect(error).toBeUndefined());
+    gc.readSlice((error) => expect(error).toBeUndefined());
     bench.store.drain();
-    bench.store.writeBatch(gc.take(), () => gc.onBatchWritten());
+    bench.store.writeBatch(gc.takeDeletions(), () => gc.onBatchWritten());
     bench.store.drain();
   }
 }

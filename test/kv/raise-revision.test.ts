@@ -74,9 +74,9 @@ function perform(bench: Bench, model: Model, action: Action): void {
     if (action.kind === 'restart') bench.restart();
     const { gc } = bench.machine;
     while (action.kind === 'remove' && gc.isDue) {
-      gc.gather((error) => expect(error).toBeUndefined());
+      gc.readSlice((error) => expect(error).toBeUndefined());
       bench.store.drain();
-      bench.store.writeBatch(gc.take(), () => gc.onBatchWritten());
+      bench.store.writeBatch(gc.takeDeletions(), () => gc.onBatchWritten());
       bench.store.drain();
     }
   }
@@ -96,7 +96,7 @@ function restored(source: FakeStore): FakeStore {
   const { state, parts } = save(source);
   const store = new FakeStore();
   const writer = new RestoreWriter(store, state, 0, currentFormatSupport);
-  for (const part of parts) writer.take(part);
+  for (const part of parts) writer.addPart(part);
   expect(writer.endLeases()).toBe(false);
   writer.end();
   writeTo(store, writer.takeBatch());
@@ -127,7 +127,7 @@ test('a snapshot that lacks the first revision after a raise is refused', () => 
   bench.write();
   const records = historyOf(bench.store).filter(({ key }) => key !== versionKey(step + 1, 0));
   expect(records).toHaveLength(2);
-  expect(() => prepared(new FakeStore()).takeHistory(records)).toThrow('does not directly follow 1.0');
+  expect(() => prepared(new FakeStore()).addHistory(records)).toThrow('does not directly follow 1.0');
 });
 
 test('a raise has no effect below format level 7', () => {

@@ -4,15 +4,15 @@
 import { describe, expect, it } from 'vitest';
 import type { ClientOperation } from '../../src/kv/commands.js';
 import { commandLevels, formatLevels, currentFormatSupport } from '../../src/kv/format-level.js';
-import { leaderCommandRules, operationRules, soleKeyOf, visitTouches } from '../../src/kv/operations/index.js';
-import { recordKindOf, recordKinds } from '../../src/kv/record-kinds.js';
+import { leaderCommandRules, operationRules, findSoleKey, visitTouchedKeys } from '../../src/kv/operations/index.js';
+import { findRecordKind, recordKinds } from '../../src/kv/record-kinds.js';
 import { liveKey, sessionKey, tombstoneKey, versionKey } from '../../src/kv/records/schema.js';
 import { orderedKinds, tableKinds } from '../../src/kv/tables/index.js';
 import { Bench, closeSession, command, del, deleteRange, ifRevision, put } from './helpers.js';
 
 function touchesOf(operation: ClientOperation): string[] {
   const touches: string[] = [];
-  visitTouches(operation, {
+  visitTouchedKeys(operation, {
     key: (access, key) => touches.push(`${access} ${key}`),
     range: (access, start, end) => touches.push(`${access} ${start}..${end ?? ''}`),
   });
@@ -29,7 +29,7 @@ describe('operations', () => {
     [closeSession, [], undefined],
   ])('%j touch what they write', (operation, touches, soleKey) => {
     expect(touchesOf(operation)).toEqual(touches);
-    expect(soleKeyOf(operation)).toBe(soleKey);
+    expect(findSoleKey(operation)).toBe(soleKey);
   });
 
   it('write no key that they do not touch', () => {
@@ -40,7 +40,7 @@ describe('operations', () => {
       bench.run(operation);
       const touched = new Set<string>();
       const names = ['a', 'b', 'c', 'd'];
-      visitTouches(operation, {
+      visitTouchedKeys(operation, {
         key: (_access, key) => touched.add(key),
         range: (_access, start, end) => {
           for (const name of names) if (name >= start && (end === undefined || name < end)) touched.add(name);
@@ -113,11 +113,11 @@ describe('records', () => {
       staging: 'M/staging',
     };
     for (const [name, key] of Object.entries(keys)) {
-      expect(recordKindOf(key)).toBe(recordKinds[name as keyof typeof keys]);
+      expect(findRecordKind(key)).toBe(recordKinds[name as keyof typeof keys]);
     }
     expect(Object.keys(keys).sort()).toEqual(Object.keys(recordKinds).sort());
-    expect(recordKindOf('X/1')).toBeUndefined();
-    expect(recordKindOf('M/applied2')).toBeUndefined();
+    expect(findRecordKind('X/1')).toBeUndefined();
+    expect(findRecordKind('M/applied2')).toBeUndefined();
   });
 
   it('in a store all have a kind, decode, and encode to the same bytes', () => {
@@ -131,7 +131,7 @@ describe('records', () => {
     bench.write();
     const seen = new Set<string>();
     for (const [key, value] of bench.store.records) {
-      const kind = recordKindOf(key) ?? expect.fail(key);
+      const kind = findRecordKind(key) ?? expect.fail(key);
       seen.add(kind.keyOrPrefix);
       expect(Buffer.compare(kind.encode(kind.decode(key, value)), value)).toBe(0);
       const flipped = Uint8Array.from(value);

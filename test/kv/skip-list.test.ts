@@ -62,7 +62,7 @@ describe('a key with a long history', () => {
     const writer = prepared(staging);
     const history = historyOf(bench.store);
     for (let at = 0; at < history.length; at += 90) {
-      writeTo(staging, writer.takeHistory(history.slice(at, at + 90)));
+      writeTo(staging, writer.addHistory(history.slice(at, at + 90)));
     }
     for (const [key, value] of staging.records) {
       if (key.startsWith('M/')) continue;
@@ -74,7 +74,7 @@ describe('a key with a long history', () => {
       const skipLinks = version.skipLinks.map((skip) => ({ ...skip, revision: skip.revision + 1 }));
       return { key, value: encodeVersion({ ...version, skipLinks }) };
     });
-    expect(() => prepared(new FakeStore()).takeHistory(wrong)).toThrow(/is damaged/);
+    expect(() => prepared(new FakeStore()).addHistory(wrong)).toThrow(/is damaged/);
   });
 
   test('is read at any revision with few reads of the store, also after a restart', () => {

@@ -24,7 +24,7 @@ const write = put('k', 'v');
 
 /** The claim that a client sends once it knows its session's slot. */
 function claimIn({ machine }: Bench, session: string): SlotClaim {
-  const reported = defined(machine.slotOf(sessionId(session)), `the slot of ${session}`);
+  const reported = defined(machine.findSessionSlot(sessionId(session)), `the slot of ${session}`);
   return createSlotClaim(sessionId(session), reported.slot, reported);
 }
 
@@ -45,7 +45,7 @@ describe('a slot', () => {
     bench.entry();
     bench.entry(...['a', 'a', 'b'].map((session) => command(write, 1, { session })));
     bench.entry(command(write, 1, { session: 'a' }), command(write, 2, { session: 'c' }));
-    expect(['a', 'b', 'c'].map((session) => bench.machine.slotOf(sessionId(session)))).toEqual([
+    expect(['a', 'b', 'c'].map((session) => bench.machine.findSessionSlot(sessionId(session)))).toEqual([
       { slot: 0, epochIndex: 2, epochPosition: 0 },
       { slot: 1, epochIndex: 2, epochPosition: 2 },
       undefined,
@@ -196,7 +196,7 @@ describe('the format level of slots', () => {
     for (const sequence of [1, 2]) {
       expect(bench.one(command(write, sequence, { session: 'old' }))).toMatchObject({ revision: sequence });
     }
-    expect(bench.machine.slotOf(sessionId('old'))).toBeUndefined();
+    expect(bench.machine.findSessionSlot(sessionId('old'))).toBeUndefined();
     expect(open(bench, 'new').slot).toBe(0);
   });
 });

@@ -110,9 +110,9 @@ export function storeOf(
     writeGroup();
     const { gc } = machine;
     for (let left = removals(machine.appliedIndex); left > 0 && gc.isDue; left--) {
-      gc.gather((error) => expect(error).toBeUndefined());
+      gc.readSlice((error) => expect(error).toBeUndefined());
       store.drain();
-      store.writeBatch(gc.take(), () => gc.onBatchWritten());
+      store.writeBatch(gc.takeDeletions(), () => gc.onBatchWritten());
       store.drain();
     }
   };
@@ -181,14 +181,14 @@ export function eachChunk(
   take: (records: readonly StoreRecord[]) => boolean,
 ): boolean {
   for (;;) {
-    const taken = reader.take();
+    const taken = reader.takeChunk();
     if (taken === 'end') return true;
     if (taken !== 'fill') {
       if (!take(taken)) return false;
       continue;
     }
     let failure: Error | undefined;
-    reader.fill((error) => (failure = error));
+    reader.fillBuffer((error) => (failure = error));
     source.drain();
     if (failure !== undefined) throw failure;
   }
@@ -234,12 +234,12 @@ export function runTransfer(staging: FakeStore, { source, chunksMax, limits }: T
     writeTo(staging, operations);
     return true;
   };
-  const isHistorySent = eachChunk(source, reader, (records) => write(writer.takeHistory(records)));
+  const isHistorySent = eachChunk(source, reader, (records) => write(writer.addHistory(records)));
   if (!isHistorySent) return false;
   reader.beginTables();
-  if (!eachChunk(source, reader, (records) => write(writer.takeTables(records)))) return false;
+  if (!eachChunk(source, reader, (records) => write(writer.addTables(records)))) return false;
   try {
-    if (!write(writer.takeEnd([record]).operations)) return false;
+    if (!write(writer.addEnd([record]).operations)) return false;
   } catch (error) {
     // This source has compacted less than an earlier sender, so it also waits.
     if (KvorumError.is(error, 'PROTOCOL') && error.message.includes('but the history already received is compacted'))

@@ -148,7 +148,7 @@ describe('a snapshot', () => {
     bench.runAll(versions);
     bench.write();
     const staging = new FakeStore();
-    writeTo(staging, prepared(staging).takeHistory(historyOf(bench.store).slice(0, 1)));
+    writeTo(staging, prepared(staging).addHistory(historyOf(bench.store).slice(0, 1)));
     const source = compactedSource();
     expect(runTransfer(staging, { source, chunksMax: Infinity, limits: wide })).toBe(true);
     expect(historyOf(staging)).toEqual(historyOf(source));
@@ -164,21 +164,21 @@ describe('a snapshot', () => {
         const oldReader = readerOf(first, limits);
         oldReader.beginHistory(writer.position);
         eachChunk(first, oldReader, (records) => {
-          writeTo(staging, writer.takeHistory(records));
+          writeTo(staging, writer.addHistory(records));
           return true;
         });
         const reader = readerOf(newest, limits);
         reader.beginHistory(writer.position);
         eachChunk(newest, reader, (records) => {
-          writeTo(staging, writer.takeHistory(records));
+          writeTo(staging, writer.addHistory(records));
           return true;
         });
         reader.beginTables();
         eachChunk(newest, reader, (records) => {
-          writeTo(staging, writer.takeTables(records));
+          writeTo(staging, writer.addTables(records));
           return true;
         });
-        writeTo(staging, writer.takeEnd([appliedOf(newest)]).operations);
+        writeTo(staging, writer.addEnd([appliedOf(newest)]).operations);
         expect(dump(staging)).toEqual(dump(newest));
       }),
       { numRuns: iterations(80) },
@@ -225,13 +225,13 @@ describe('the writer rejects', () => {
     const staging = new FakeStore();
     const writer = prepared(staging);
     const records = change(historyOf(sampleStore()));
-    const error = errorOf(() => writer.takeHistory(records));
+    const error = errorOf(() => writer.addHistory(records));
     // Nothing has changed, so the correct records are still accepted.
     expect(writer.position).toEqual({ revision: 0, sub: 0 });
-    writeTo(staging, writer.takeHistory(historyOf(sampleStore())));
-    expect(errorOf(() => writer.takeEnd([])).code).toBe('PROTOCOL');
-    writeTo(staging, writer.takeTables(tablesOf(sampleStore())));
-    writer.takeEnd([appliedOf(sampleStore())]);
+    writeTo(staging, writer.addHistory(historyOf(sampleStore())));
+    expect(errorOf(() => writer.addEnd([])).code).toBe('PROTOCOL');
+    writeTo(staging, writer.addTables(tablesOf(sampleStore())));
+    writer.addEnd([appliedOf(sampleStore())]);
     return error;
   };
 
@@ -311,7 +311,7 @@ describe('the writer rejects', () => {
     };
     const refused = (...records: StoreRecord[]): KvorumError => {
       const writer = prepared(new FakeStore());
-      return errorOf(() => writer.takeHistory(records));
+      return errorOf(() => writer.addHistory(records));
     };
     // Within one batch, and a tombstone for a missing key.
     expect(refused(record(1, 0), record(2, 0)).message).toMatch(/replaces 0\.0, but .* is 1\.0/);
@@ -323,11 +323,11 @@ describe('the writer rejects', () => {
     // In the store.
     const staging = new FakeStore();
     const writer = prepared(staging);
-    writeTo(staging, writer.takeHistory([record(1, 0), record(2, 1)]));
-    const error = errorOf(() => writer.takeHistory([record(3, 1)]));
+    writeTo(staging, writer.addHistory([record(1, 0), record(2, 1)]));
+    const error = errorOf(() => writer.addHistory([record(3, 1)]));
     expect(error.code).toBe('CORRUPT');
     expect(error.message).toMatch(/replaces 1\.0, but .* is 2\.0/);
-    writer.takeHistory([record(3, 2)]);
+    writer.addHistory([record(3, 2)]);
   });
 
   it('sessions in the wrong order, of the wrong kind or malformed, and history after them', () => {
@@ -343,14 +343,14 @@ describe('the writer rejects', () => {
       compactedRevision: 0,
     };
     const writer = new SnapshotWriter(new FakeStore(), nothing, false, currentFormatSupport, tableKinds);
-    expect(errorOf(() => writer.takeTables(sessions.toReversed())).message).toMatch(/is out of order/);
+    expect(errorOf(() => writer.addTables(sessions.toReversed())).message).toMatch(/is out of order/);
     const other = [{ key: 'T/x', value: bytes('') }];
-    expect(errorOf(() => writer.takeTables(other)).message).toMatch(/"T\/x" belongs to no table/);
+    expect(errorOf(() => writer.addTables(other)).message).toMatch(/"T\/x" belongs to no table/);
     const damaged = [{ key: sessionKey(sessionId('x')), value: bytes('short') }];
-    expect(errorOf(() => writer.takeTables(damaged)).message).toMatch(/cannot be read: .* only 5 bytes/);
-    writer.takeTables(sessions);
-    expect(errorOf(() => writer.takeTables(sessions)).code).toBe('PROTOCOL');
-    expect(errorOf(() => writer.takeHistory(historyOf(source))).message).toMatch(
+    expect(errorOf(() => writer.addTables(damaged)).message).toMatch(/cannot be read: .* only 5 bytes/);
+    writer.addTables(sessions);
+    expect(errorOf(() => writer.addTables(sessions)).code).toBe('PROTOCOL');
+    expect(errorOf(() => writer.addHistory(historyOf(source))).message).toMatch(
       /arrived after the table records, but history must come first/,
     );
   });
@@ -366,33 +366,33 @@ describe('the writer rejects', () => {
       value: encodeApplied({ ...rest, contentHashHigh, revision: rest.revision + 1 }),
     };
     const writer = prepared(new FakeStore());
-    writer.takeHistory(history);
+    writer.addHistory(history);
     const [first, ...others] = tablesOf(source);
-    writer.takeTables([defined(first, 'a record of a table')]);
+    writer.addTables([defined(first, 'a record of a table')]);
     // One table record is still missing.
-    const missing = errorOf(() => writer.takeEnd([applied]));
+    const missing = errorOf(() => writer.addEnd([applied]));
     expect(missing.code).toBe('CORRUPT');
     expect(missing.message).toMatch(/revision 13 and table hash [0-9a-f]{16}, but its records have/);
-    writer.takeTables(others);
+    writer.addTables(others);
     const tooHigh = { key: appliedKey, value: encodeApplied({ ...rest, contentHashHigh, formatLevel: 99 }) };
-    const format = errorOf(() => writer.takeEnd([tooHigh]));
+    const format = errorOf(() => writer.addEnd([tooHigh]));
     expect(format.code).toBe('FORMAT');
     expect(format.message).toMatch(/format level 99; .* upgrade this node/);
-    const error = errorOf(() => writer.takeEnd([otherHash]));
+    const error = errorOf(() => writer.addEnd([otherHash]));
     const { expected, found } = error.details as { expected: string; found: string };
     expect(error.code).toBe('CORRUPT');
     expect(expected).not.toBe(found);
     expect(error.message).toContain(expected);
     expect(error.message).toContain(found);
-    expect(errorOf(() => writer.takeEnd([otherRevision])).message).toMatch(/declares revision 14 .* have revision 13/);
+    expect(errorOf(() => writer.addEnd([otherRevision])).message).toMatch(/declares revision 14 .* have revision 13/);
     for (const records of [[], [applied, applied], history.slice(0, 1)]) {
-      expect(errorOf(() => writer.takeEnd(records)).code).toBe('PROTOCOL');
+      expect(errorOf(() => writer.addEnd(records)).code).toBe('PROTOCOL');
     }
     const newer = Uint8Array.from(applied.value);
     newer[3] = 9;
     writeChecksum(Buffer.from(newer.buffer));
-    expect(errorOf(() => writer.takeEnd([{ key: appliedKey, value: newer }])).message).toMatch(/newer kvorum/);
-    expect(writer.takeEnd([applied]).applied.appliedIndex).toBe(rest.appliedIndex);
+    expect(errorOf(() => writer.addEnd([{ key: appliedKey, value: newer }])).message).toMatch(/newer kvorum/);
+    expect(writer.addEnd([applied]).applied.appliedIndex).toBe(rest.appliedIndex);
   });
 
   it('a change to any value of any record, at the end at the latest', () => {
@@ -411,14 +411,14 @@ describe('the writer rejects', () => {
         const writer = prepared(new FakeStore());
         const records = history.with(at, { key, value: changed });
         try {
-          writer.takeHistory(records);
+          writer.addHistory(records);
         } catch (error) {
           if (!KvorumError.is(error)) throw error;
           atOnce++;
           continue;
         }
         // Superseded values are not in the content hash. The chunk's hash protects those.
-        if (!isReplaced(key)) expect(errorOf(() => writer.takeEnd([appliedOf(source)])).code).toBe('CORRUPT');
+        if (!isReplaced(key)) expect(errorOf(() => writer.addEnd([appliedOf(source)])).code).toBe('CORRUPT');
       }
     }
     expect(atOnce).toBeGreaterThan(100);

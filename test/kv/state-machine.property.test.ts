@@ -102,13 +102,13 @@ class World {
     if (this.isGathered && !this.writing) {
       this.isGathered = false;
       this.writing = true;
-      this.store.writeBatch(gc.take(), () => {
+      this.store.writeBatch(gc.takeDeletions(), () => {
         if (generation !== this.generation) return;
         this.writing = false;
         gc.onBatchWritten();
       });
     } else if (gc.isDue) {
-      gc.gather((error) => {
+      gc.readSlice((error) => {
         if (generation !== this.generation) return;
         expect(error).toBeUndefined();
         this.isGathered = true;

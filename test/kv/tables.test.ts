@@ -247,7 +247,7 @@ describe('a table of the registry', () => {
     staging.drain();
     const taken = defined(writer, 'the writer');
     expect(staging.records.has(keyOf(77))).toBe(false);
-    writeTo(staging, taken.takeHistory(historyOf(source)));
+    writeTo(staging, taken.addHistory(historyOf(source)));
     const reader = readerOf(source, { bytesMax: 60, recordsMax: 2 }, kinds);
     reader.beginHistory(taken.position);
     eachChunk(source, reader, () => true);
@@ -256,13 +256,13 @@ describe('a table of the registry', () => {
     let first = true;
     eachChunk(source, reader, (records) => {
       for (const { key } of records) directories.push(key.slice(0, 2));
-      if (!first) expect(errorOf(() => taken.takeEnd([appliedOf(source)])).code).toBe('CORRUPT');
+      if (!first) expect(errorOf(() => taken.addEnd([appliedOf(source)])).code).toBe('CORRUPT');
       first = false;
-      writeTo(staging, taken.takeTables(records));
+      writeTo(staging, taken.addTables(records));
       return true;
     });
     expect(directories.join('')).toBe('Q/Q/Q/S/S/S/S/S/');
-    writeTo(staging, taken.takeEnd([appliedOf(source)]).operations);
+    writeTo(staging, taken.addEnd([appliedOf(source)]).operations);
     const dump = (store: FakeStore): unknown =>
       [...store.records]
         .filter(([key]) => !key.startsWith('G/'))
@@ -281,11 +281,11 @@ describe('a table of the registry', () => {
       store.drain();
       return defined(writer, 'the writer');
     };
-    const rejection = errorOf(() => writerFor(tableKinds).takeTables([record]));
+    const rejection = errorOf(() => writerFor(tableKinds).addTables([record]));
     expect(rejection.code).toBe('PROTOCOL');
     expect(rejection.message).toMatch(/"Q\/000001" belongs to no table that this version knows/);
     const damaged = { ...record, value: new Uint8Array(8) };
-    const error = errorOf(() => writerFor(withTicks().kinds).takeTables([damaged]));
+    const error = errorOf(() => writerFor(withTicks().kinds).addTables([damaged]));
     expect(error.message).toMatch(/cannot be read: .* is no tick/);
   });
 

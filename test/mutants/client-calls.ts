@@ -45,7 +45,7 @@ export const clientCallMutants: readonly Mutant[] = [
     edits: [
       {
         file: engine,
-        find: 'this.abandonedFirstWrite.await({ session, connection, requestId })',
+        find: 'this.abandonedFirstWrite.trackWrite({ session, connection, requestId })',
         replace: 'this.sessions.firstWriteEnded(session, true)',
       },
     ],
@@ -60,7 +60,7 @@ export const clientCallMutants: readonly Mutant[] = [
     id: 'CC5',
     name: 'transact commits before the promise callbacks of its function have run',
     test: { file: atomicity, name: 'commits nothing while a write is a few promise callbacks away' },
-    edits: [{ file: attempt, find: '    await nextTick(this.call.engine);\n', replace: '' }],
+    edits: [{ file: attempt, find: '    await nextTick(this.context.engine);\n', replace: '' }],
   },
   {
     id: 'CC6',
@@ -69,7 +69,7 @@ export const clientCallMutants: readonly Mutant[] = [
       file: atomicity,
       name: 'a function that blocks the event loop beyond the deadline commits nothing',
     },
-    edits: [{ file: attempt, find: 'if (leftMs <= 0) waitScope.stop(this.call.timeoutError());', replace: '' }],
+    edits: [{ file: attempt, find: 'if (leftMs <= 0) waitScope.stop(this.context.timeoutError());', replace: '' }],
   },
   {
     id: 'CC7',

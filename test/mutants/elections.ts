@@ -36,15 +36,15 @@ export const electionMutants: readonly Mutant[] = [
         file: 'storage/wal/writer.ts',
         find: '    if (write.hardState !== undefined) {\n      const { currentTerm } = write.hardState;',
         replace:
-          '    if (this.lateVote !== undefined) encoder.hardState(this.lateVote, this.commitIndex);\n' +
+          '    if (this.lateVote !== undefined) encoder.addHardState(this.lateVote, this.commitIndex);\n' +
           '    this.lateVote = undefined;\n' +
           '    if (write.hardState !== undefined) {\n      const { currentTerm } = write.hardState;',
       },
       {
         file: 'storage/wal/writer.ts',
-        find: 'encoder.hardState(write.hardState, this.commitIndex);\n      this.hardState = write.hardState;',
+        find: 'encoder.addHardState(write.hardState, this.commitIndex);\n      this.hardState = write.hardState;',
         replace:
-          'encoder.hardState({ ...write.hardState, votedFor: undefined }, this.commitIndex);\n' +
+          'encoder.addHardState({ ...write.hardState, votedFor: undefined }, this.commitIndex);\n' +
           '      this.hardState = { ...write.hardState, votedFor: undefined };\n' +
           '      this.lateVote = write.hardState;',
       },

@@ -114,7 +114,7 @@ export const etcdApiMutants: readonly Mutant[] = [
     [
       'a stream that is not read keeps getting credit',
       'watch/watcher.ts',
-      'if (!out.isWritable) return this.owner.awaitWritable(this);',
+      'if (!responses.isWritable) return this.owner.awaitWritable(this);',
       '',
       'a stream that is not read gets no more than its credit, and later everything once and in order',
     ],

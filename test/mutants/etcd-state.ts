@@ -44,8 +44,8 @@ export const etcdStateMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/state-machine.ts',
-        find: 'prunedRevision: prunedRevisionOf(applied)',
-        replace: 'prunedRevision: Math.max(prunedRevisionOf(applied), applied.compactedRevision)',
+        find: 'prunedRevision: computePrunedRevision(applied)',
+        replace: 'prunedRevision: Math.max(computePrunedRevision(applied), applied.compactedRevision)',
       },
     ],
   },
@@ -157,7 +157,7 @@ export const etcdStateMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'gateway/etcd/auth/caller.ts',
-        find: 'if (principal === anonymous || localServicePattern.test(name))',
+        find: 'if (principal === anonymousPrincipal || localServicePattern.test(name))',
         replace: 'if (!localServicePattern.test(name))',
       },
     ],

@@ -57,7 +57,13 @@ const rows: readonly Row[] = [
     '?.passwordHash; const digest',
     '?.passwordHash ?? this.verifiedByUser.get(user)?.stored; const digest',
   ],
-  ['a guess counts only once it is hashed', 'guesses', checks, 'if (isKnown) this.backOff.failed(address, user);', ''],
+  [
+    'a guess counts only once it is hashed',
+    'guesses',
+    checks,
+    'if (isKnown) this.backOff.recordFailure(address, user);',
+    '',
+  ],
   [
     'a shared engine writes without the token',
     'tokens',

@@ -205,7 +205,7 @@ export const memberMutants: readonly Mutant[] = [
     edits: [
       {
         file: clusterView,
-        find: 'for (const members of [this.effectiveMembers, this.isReportedNewer ? this.reported?.members : undefined]) {',
+        find: 'for (const members of [this.effectiveMembers, this.isReportedNewer ? this.reportedMembers?.members : undefined]) {',
         replace: 'for (const members of [this.effectiveMembers]) {',
       },
     ],
@@ -247,7 +247,7 @@ export const memberMutants: readonly Mutant[] = [
       file: 'test/sim/members.slow.test.ts',
       name: 'a lagging node finds a leader that has moved twice meanwhile',
     },
-    edits: [{ file: 'server/peers/dialing.ts', find: 'this.peers.leave(nodeId);', replace: '' }],
+    edits: [{ file: 'server/peers/dialing.ts', find: 'this.peers.closeOutboundLink(nodeId);', replace: '' }],
   },
   {
     id: 'MB12',

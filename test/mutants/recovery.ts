@@ -66,7 +66,7 @@ export const recoveryMutants: readonly Mutant[] = [
     id: 'DR8',
     name: 'a mirror resumes over writes of clients of the target',
     test: mirror('does not resume over what clients wrote to the target while it was stopped'),
-    edits: [{ file: 'mirror/mirror.ts', find: 'await this.expectNoOtherWrites();', replace: '' }],
+    edits: [{ file: 'mirror/mirror.ts', find: 'await this.checkNoOtherWrites();', replace: '' }],
   },
   {
     id: 'DR9',

@@ -160,8 +160,8 @@ export const replicationMutants: readonly Mutant[] = [
       },
       {
         file: 'raft/log.ts',
-        find: 'this.durable = Math.max(this.durable, index);',
-        replace: 'this.durable = Math.max(this.durable, Math.min(index, this.last));',
+        find: 'this.lastDurableIndex = Math.max(this.lastDurableIndex, index);',
+        replace: 'this.lastDurableIndex = Math.max(this.lastDurableIndex, Math.min(index, this.last));',
       },
       {
         file: 'raft/log.ts',

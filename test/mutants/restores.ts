@@ -50,7 +50,7 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'BR3',
     name: 'a leased key outlives its lease through a restore',
     test: saved('has no sessions or leases, and deletes leased keys at restore time, lease by lease'),
-    edits: [{ file: writer, find: 'if (leaseId !== 0) this.attach(leaseId, key);', replace: '' }],
+    edits: [{ file: writer, find: 'if (leaseId !== 0) this.attachToLease(leaseId, key);', replace: '' }],
   },
   {
     id: 'BR4',

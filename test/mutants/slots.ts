@@ -45,8 +45,8 @@ export const slotMutants: readonly Mutant[] = [
     edits: [
       {
         file: sessions,
-        find: '    this.bytes += bytesOfOutcomes(session);',
-        replace: 'if (slot !== undefined) this.slots.mark(slot, false);\nthis.bytes += bytesOfOutcomes(session);',
+        find: '    this.bytes += outcomesSizeBytes(session);',
+        replace: 'if (slot !== undefined) this.slots.mark(slot, false);\nthis.bytes += outcomesSizeBytes(session);',
       },
     ],
   },

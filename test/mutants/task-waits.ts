@@ -37,7 +37,7 @@ export const taskWaitMutants: readonly Mutant[] = [
   mutant(
     ['WT5', 'a send does not compare the id of its message'],
     'that is overtaken by its own repeat is stored once',
-    ['send', '{ key: mailbox.messageId(message.id), exists: false },', ''],
+    ['send', '{ key: mailbox.messageIdKey(message.id), exists: false },', ''],
   ),
   mutant(
     ['WT6', 'concurrent sends overfill a mailbox'],
@@ -52,12 +52,16 @@ export const taskWaitMutants: readonly Mutant[] = [
   mutant(
     ['WT8', 'a parent suspends although its last child has ended'],
     'that end just before their parent suspends again are noticed',
-    ['children', "starts === undefined ? [{ key: mailbox.openChildren, value: { '!=': '0' } }] : []", '[] as never[]'],
+    [
+      'children',
+      "starts === undefined ? [{ key: mailbox.openChildrenKey, value: { '!=': '0' } }] : []",
+      '[] as never[]',
+    ],
   ),
   mutant(
     ['WT9', 'a child wakes its parent from a key that the parent has left'],
     'wake a parent that has suspended again since they read its state',
-    ['child-report', 'compare: [{ key: mailbox.wake, modRevision: entry.modRevision }],', 'compare: [],'],
+    ['child-report', 'compare: [{ key: mailbox.wakeKey, modRevision: entry.modRevision }],', 'compare: [],'],
   ),
   mutant(['WT10', 'a child wakes a parent that is already ready'], 'do not make a parent ready twice', [
     'child-report',

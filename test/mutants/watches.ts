@@ -160,7 +160,7 @@ export const watchMutants: readonly Mutant[] = [
       {
         file: hub,
         find: 'watcher.cancelStart = this.options.awaitReadBarrier(() => {',
-        replace: '((begin: () => void) => begin())(() => {',
+        replace: '((beginWatch: () => void) => beginWatch())(() => {',
       },
     ],
   },

@@ -183,13 +183,13 @@ describe('a member that has heard from a leader', () => {
 
 test('a promise in response to a resent heartbeat counts from the first copy', () => {
   const times = new LeaseAcks();
-  times.sent(1, 100);
+  times.onHeartbeatSent(1, 100);
   times.recordPromise(1);
-  times.sent(1, 150);
+  times.onHeartbeatSent(1, 150);
   times.recordPromise(1);
   expect(times.promiseStartMs).toBe(100);
-  times.sent(2, 200);
-  times.sent(3, 250);
+  times.onHeartbeatSent(2, 200);
+  times.onHeartbeatSent(3, 250);
   times.recordPromise(3);
   expect(times.promiseStartMs).toBe(200);
 });

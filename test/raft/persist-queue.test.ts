@@ -8,8 +8,8 @@ describe('the disk', () => {
   test('is not busy with a write that is queued after another', () => {
     const writes = new PersistQueue(1);
     expect(writes.busySinceMs).toBe(Infinity);
-    const first = writes.put(1, 1, 1_000);
-    const second = writes.put(1, 2, 1_100);
+    const first = writes.addWrite(1, 1, 1_000);
+    const second = writes.addWrite(1, 2, 1_100);
     expect(writes.busySinceMs).toBe(1_000);
     writes.complete(first, 4_000);
     expect(writes.busySinceMs).toBe(4_000);
@@ -20,7 +20,7 @@ describe('the disk', () => {
 
   test('is not busy with a write that is queued after an internal WAL write', () => {
     const writes = new PersistQueue(1);
-    const write = writes.put(1, 1, 1_000);
+    const write = writes.addWrite(1, 1, 1_000);
     writes.noteInternalWrite(3_500);
     expect(writes.busySinceMs).toBe(3_500);
     writes.complete(write, 6_100);
@@ -38,9 +38,9 @@ describe('the disk', () => {
 
   test('reports its slowest write of the last few seconds, and then forgets it', () => {
     const writes = new PersistQueue(1);
-    writes.complete(writes.put(1, 1, 10_000), 12_000);
+    writes.complete(writes.addWrite(1, 1, 10_000), 12_000);
     expect(writes.slowestSync.recentMs(16_000)).toBe(2_000);
-    for (const nowMs of [17_000, 18_000, 19_000]) writes.complete(writes.put(1, 1, nowMs), nowMs + 10);
+    for (const nowMs of [17_000, 18_000, 19_000]) writes.complete(writes.addWrite(1, 1, nowMs), nowMs + 10);
     expect(writes.slowestSync.recentMs(21_000)).toBe(2_000);
     expect(writes.slowestSync.recentMs(23_000)).toBe(10);
     expect(writes.slowestSync.recentMs(60_000)).toBe(0);

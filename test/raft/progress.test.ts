@@ -74,14 +74,14 @@ class Exchange {
 
   private truncate(index: number): void {
     this.log.baseIndex = Math.max(this.log.baseIndex, Math.min(index, this.log.lastIndex));
-    this.progress.logTruncated();
+    this.progress.onLogTruncated();
   }
 
   private snapshotEnds(installed: boolean): void {
     const wasSnapshot = this.progress.mode === 'snapshot';
     if (installed && wasSnapshot) this.matches = Math.max(this.matches, this.log.baseIndex);
     const { mode, nextIndex } = this.progress;
-    this.progress.snapshotEnded(installed);
+    this.progress.onSnapshotEnded(installed);
     if (!wasSnapshot) expect([this.progress.mode, this.progress.nextIndex]).toEqual([mode, nextIndex]);
     else expect(this.progress.canSend(1, limits), 'asks at once, or when heard').toBe(installed);
   }
@@ -116,7 +116,7 @@ class Exchange {
     const index = progress.nextIndex;
     this.log.lastIndex = Math.max(this.log.lastIndex, index);
     this.network.push({ prev: index - 1, last: index });
-    progress.sent(index, bytes);
+    progress.onEntriesSent(index, bytes);
   }
 
   private response(position: number, keep: boolean): void {
@@ -125,11 +125,11 @@ class Exchange {
     if (message === undefined) return;
     if (!keep) this.network.splice(at, 1);
     if (message.prev > this.matches) {
-      this.progress.rejected(message.prev, this.matches);
+      this.progress.onRejected(message.prev, this.matches);
       return;
     }
     this.matches = Math.max(this.matches, message.last);
-    this.progress.acknowledged(message.last);
+    this.progress.onAcknowledged(message.last);
   }
 
   private check(): void {
@@ -168,36 +168,36 @@ describe('progress', () => {
   it('sends one message while probing, and more when the logs are known to agree', () => {
     const progress = new Progress('n2', { baseIndex: 0, lastIndex: 4 }, 0);
     expect(progress.canSend(1, limits)).toBe(true);
-    progress.sent(5, 1);
+    progress.onEntriesSent(5, 1);
     expect(progress.canSend(1, limits)).toBe(false);
-    progress.acknowledged(5);
+    progress.onAcknowledged(5);
     expect(progress.mode).toBe('replicate');
-    progress.sent(6, 10);
-    progress.sent(7, 10);
+    progress.onEntriesSent(6, 10);
+    progress.onEntriesSent(7, 10);
     expect(progress.canSend(11, limits), 'bytes in flight').toBe(false);
-    progress.sent(8, 10);
+    progress.onEntriesSent(8, 10);
     expect(progress.canSend(0, limits), 'messages in flight').toBe(false);
-    progress.acknowledged(7);
+    progress.onAcknowledged(7);
     expect(progress.inFlight.count).toBe(1);
     expect(progress.canSend(20, limits)).toBe(true);
   });
 
   it('sends one entry larger than the window when nothing is in flight', () => {
     const progress = new Progress('n2', { baseIndex: 0, lastIndex: 0 }, 0);
-    progress.acknowledged(0);
+    progress.onAcknowledged(0);
     expect(progress.canSend(1_000, limits)).toBe(true);
   });
 
   it('ignores a stale rejection', () => {
     const progress = new Progress('n2', { baseIndex: 0, lastIndex: 9 }, 0);
-    expect(progress.rejected(5, 4), 'another probe').toBe(false);
-    expect(progress.rejected(9, 6)).toBe(true);
+    expect(progress.onRejected(5, 4), 'another probe').toBe(false);
+    expect(progress.onRejected(9, 6)).toBe(true);
     expect(progress.nextIndex).toBe(7);
-    progress.acknowledged(8);
-    expect(progress.rejected(8, 2), 'acknowledged').toBe(false);
+    progress.onAcknowledged(8);
+    expect(progress.onRejected(8, 2), 'acknowledged').toBe(false);
     expect(progress.mode).toBe('replicate');
-    progress.sent(9, 1);
-    expect(progress.rejected(9, 2)).toBe(true);
+    progress.onEntriesSent(9, 1);
+    expect(progress.onRejected(9, 2)).toBe(true);
     expect(progress.nextIndex, 'never to or below what it acknowledged').toBe(9);
   });
 });
@@ -205,7 +205,7 @@ describe('progress', () => {
 describe('progress of a peer that needs a snapshot', () => {
   function needing(log = { baseIndex: 5, lastIndex: 9 }): Progress {
     const progress = new Progress('n2', log, 0);
-    expect(progress.rejected(9, 3)).toBe(true);
+    expect(progress.onRejected(9, 3)).toBe(true);
     expect([progress.mode, progress.nextIndex]).toEqual(['snapshot', 4]);
     return progress;
   }
@@ -213,27 +213,27 @@ describe('progress of a peer that needs a snapshot', () => {
   it('starts with its rejection, even if the needed entry is the base itself', () => {
     needing();
     const progress = new Progress('n2', { baseIndex: 5, lastIndex: 9 }, 0);
-    expect(progress.rejected(9, 5)).toBe(true);
+    expect(progress.onRejected(9, 5)).toBe(true);
     expect([progress.mode, progress.nextIndex], 'the entry after the base is there').toEqual(['probe', 6]);
-    expect(progress.rejected(5, 4)).toBe(true);
+    expect(progress.onRejected(5, 4)).toBe(true);
     expect([progress.mode, progress.nextIndex]).toEqual(['snapshot', 5]);
   });
 
   it('is not changed by late rejections, heartbeats or low acknowledgements', () => {
     const progress = needing();
-    expect(progress.rejected(9, 2)).toBe(false);
-    expect(progress.rejected(8, 7)).toBe(false);
+    expect(progress.onRejected(9, 2)).toBe(false);
+    expect(progress.onRejected(8, 7)).toBe(false);
     progress.resumeProbe();
     progress.pause();
-    expect(progress.acknowledged(4)).toBe(true);
+    expect(progress.onAcknowledged(4)).toBe(true);
     expect([progress.mode, progress.matchIndex, progress.nextIndex]).toEqual(['snapshot', 4, 5]);
     expect([progress.canSend(1, limits), progress.hasUnacknowledged]).toEqual([false, false]);
-    expect(() => progress.sent(6, 1)).toThrow(/needs a snapshot first/);
+    expect(() => progress.onEntriesSent(6, 1)).toThrow(/needs a snapshot first/);
   });
 
   it('resumes replication once the peer acknowledges the base', () => {
     const progress = needing();
-    progress.acknowledged(5);
+    progress.onAcknowledged(5);
     expect([progress.mode, progress.nextIndex]).toEqual(['replicate', 6]);
   });
 
@@ -242,7 +242,7 @@ describe('progress of a peer that needs a snapshot', () => {
       const log = { baseIndex: 5, lastIndex: 9 };
       const progress = needing(log);
       log.lastIndex = 12;
-      progress.snapshotEnded(installed);
+      progress.onSnapshotEnded(installed);
       expect([progress.mode, progress.nextIndex]).toEqual(['probe', 13]);
       expect(progress.canSend(1, limits)).toBe(installed);
       progress.resumeProbe();

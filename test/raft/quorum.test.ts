@@ -3,7 +3,7 @@
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { isMember, isVoter, peersOf, quorumValue, voteResult } from '../../src/raft/quorum.js';
+import { isMember, isVoter, listPeers, quorumValue, voteResult } from '../../src/raft/quorum.js';
 import type { Configuration, NodeId } from '../../src/raft/types.js';
 
 const nodeIds = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
@@ -67,7 +67,7 @@ describe('quorum', () => {
 
   it('classifies voters, learners and peers', () => {
     const configuration = { voters: ['a', 'b'], outgoingVoters: ['b', 'c'], learners: ['l'] };
-    expect(peersOf(configuration, 'b')).toEqual(['a', 'c', 'l']);
+    expect(listPeers(configuration, 'b')).toEqual(['a', 'c', 'l']);
     expect(['a', 'b', 'c', 'l', 'x'].map((node) => isVoter(configuration, node))).toEqual([
       true,
       true,

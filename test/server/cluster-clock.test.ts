@@ -30,7 +30,7 @@ describe('cluster time', () => {
     cluster.recordAppended(2, { clusterTimeMs: 300, wallTimeMs: 0 });
     cluster.startLeading();
     clock.now += 100;
-    expect(cluster.stamp().clusterTimeMs).toBe(800);
+    expect(cluster.nextEntryTimes().clusterTimeMs).toBe(800);
   });
 
   // A leader whose log had an earlier time has renewed leases since. They must not expire early.
@@ -43,7 +43,7 @@ describe('cluster time', () => {
     cluster.commitThrough(1);
     cluster.truncateFrom(2);
     cluster.startLeading();
-    expect(cluster.stamp().clusterTimeMs).toBe(700);
+    expect(cluster.nextEntryTimes().clusterTimeMs).toBe(700);
     cluster.truncateFrom(1);
     expect(cluster.unloggedMs).toBe(0);
   });
@@ -62,7 +62,7 @@ describe('cluster time', () => {
     cluster.advance(lastContactMs);
     expect(cluster.timeMs).toBe(700);
     cluster.startLeading();
-    expect(cluster.stamp().clusterTimeMs).toBe(840);
+    expect(cluster.nextEntryTimes().clusterTimeMs).toBe(840);
   });
 
   test('a re-elected leader keeps its unlogged time, but not the time between its terms', () => {
@@ -96,7 +96,7 @@ describe('cluster time', () => {
     const cluster = new ClusterClock(clock, 150, beginning);
     cluster.startLeading();
     clock.now += 60_000;
-    expect(cluster.stamp().clusterTimeMs).toBe(150);
+    expect(cluster.nextEntryTimes().clusterTimeMs).toBe(150);
   });
 
   test('never runs faster than the monotonic clock, however often it is read', () => {
@@ -106,7 +106,7 @@ describe('cluster time', () => {
     for (let step = 0; step < 1_000; step++) {
       clock.now += 0.5;
       cluster.advance();
-      cluster.stamp();
+      cluster.nextEntryTimes();
     }
     expect(cluster.timeMs).toBe(500);
   });
@@ -114,10 +114,10 @@ describe('cluster time', () => {
   test('wall time never goes back, also when the clock does', () => {
     const clock = new ManualClock();
     const cluster = new ClusterClock(clock, 150, { clusterTimeMs: 0, wallTimeMs: 9_000 });
-    expect(cluster.stamp().wallTimeMs).toBe(9_000);
+    expect(cluster.nextEntryTimes().wallTimeMs).toBe(9_000);
     clock.wall = 9_500.7;
-    expect(cluster.stamp().wallTimeMs).toBe(9_500);
+    expect(cluster.nextEntryTimes().wallTimeMs).toBe(9_500);
     clock.wall = 1;
-    expect(cluster.stamp().wallTimeMs).toBe(9_500);
+    expect(cluster.nextEntryTimes().wallTimeMs).toBe(9_500);
   });
 });

@@ -3,7 +3,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { planDescriptors, type DescriptorPlan } from '../../src/server/resources/descriptor-plan.js';
-import { openFilesOfProcess, parseSoftLimit } from '../../src/server/resources/open-files.js';
+import { readOpenFileLimit, parseSoftLimit } from '../../src/server/resources/open-files.js';
 
 const plan = (limit: number, openCount = 20, peerCount = 2, clientsMax = 10_000) =>
   planDescriptors({ openFiles: { limit, source: 'the system', openCount }, peerCount, clientsMax });
@@ -74,7 +74,7 @@ describe('the limit of open files', () => {
   });
 
   it('is known for this process', () => {
-    const { limit, openCount } = openFilesOfProcess();
+    const { limit, openCount } = readOpenFileLimit();
     expect(limit).toBeGreaterThan(openCount ?? 0);
   });
 });

@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { pino } from 'pino';
 import type { Logger } from '../../src/base/env.js';
 import { raftSettings } from '../../src/raft/config.js';
-import type { EventOf } from '../../src/server/events.js';
+import type { NodeEventByKind } from '../../src/server/events.js';
 import { EventLog } from '../../src/server/observability/event-log.js';
 import { nodeEventKinds, type UnauthenticatedEventKind } from '../../src/server/observability/log-messages.js';
 import { VirtualTime } from './snapshot-world.js';
@@ -165,7 +165,7 @@ describe('the log', () => {
 describe('log output caused by unauthenticated connections', () => {
   const message = 'x'.repeat(1_000);
   /** One event of each kind, at its maximum length. */
-  const worst: { readonly [K in UnauthenticatedEventKind]: (i: number) => EventOf<K> } = {
+  const worst: { readonly [K in UnauthenticatedEventKind]: (i: number) => NodeEventByKind<K> } = {
     peerLinkClosed: (link) => ({ kind: 'peerLinkClosed', link, code: 'PROTOCOL', message }),
     buffersFull: (closed: number) => ({
       kind: 'buffersFull' as const,

@@ -57,9 +57,9 @@ class Bench {
       software,
       raft: this.raft,
       loop: { step: step as never },
-      peers: { formatLevelMaxOf: (peer: string) => this.known.get(peer) },
+      peers: { peerFormatLevelMax: (peer: string) => this.known.get(peer) },
     };
-    this.raise = new FormatUpgrade(context, { stamp: () => times });
+    this.raise = new FormatUpgrade(context, { nextEntryTimes: () => times });
   }
 
   request(level: number): void {
@@ -262,7 +262,7 @@ describe('a command of a higher level', () => {
         return state.formatLevel;
       },
     };
-    const deadlines = new Expiry(context, { timeMs: 5, unloggedMs: 0, stamp: () => times });
+    const deadlines = new Expiry(context, { timeMs: 5, unloggedMs: 0, nextEntryTimes: () => times });
     deadlines.check();
     expect(levels).toEqual([]);
     state.formatLevel = 2;

@@ -29,7 +29,7 @@ function world() {
     config: { raft },
     peers: {
       isUp: (peer: string) => !state.down.has(peer),
-      remoteHostOf: (peer: string) => state.from.get(peer),
+      peerRemoteHost: (peer: string) => state.from.get(peer),
     },
     view: {
       members: ['n1', 'n2', 'n3'].map((nodeId) => ({ nodeId })),
@@ -153,15 +153,15 @@ describe('the health monitor', () => {
 
 test('a round trip is the time from a heartbeat to its own response', () => {
   const roundTrip = new RoundTrip();
-  roundTrip.sent(1, 100);
-  roundTrip.sent(2, 200);
-  roundTrip.responded(1, 600);
+  roundTrip.onHeartbeatSent(1, 100);
+  roundTrip.onHeartbeatSent(2, 200);
+  roundTrip.onResponse(1, 600);
   expect(roundTrip.smoothedMs).toBe(500);
-  roundTrip.sent(3, 700);
+  roundTrip.onHeartbeatSent(3, 700);
   // The timed heartbeat was lost, so there is no measurement.
-  roundTrip.responded(4, 9_000);
+  roundTrip.onResponse(4, 9_000);
   expect(roundTrip.smoothedMs).toBe(500);
-  roundTrip.sent(5, 9_100);
-  roundTrip.responded(5, 9_110);
+  roundTrip.onHeartbeatSent(5, 9_100);
+  roundTrip.onResponse(5, 9_110);
   expect(roundTrip.smoothedMs).toBe(402);
 });

@@ -87,7 +87,7 @@ export class HeavyWorld {
       clock: this.time.clock,
       sessionLimiter: new SessionLimiter({ clock: this.time.clock, addressPercent: 25 }),
       checkWrite: () => undefined,
-      slotOf: () => undefined,
+      findSessionSlot: () => undefined,
       upgradeFormat: (caller, { requestId }) => {
         this.raises++;
         caller.respond({ kind: 'formatRaised', requestId, formatLevel: 1 });

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { joinCluster, readLocalMember } from '../../src/server/lifecycle/join.js';
-import { JoinHandshake, hasValidProof, sealFor } from '../../src/server/members/join-handshake.js';
+import { JoinHandshake, hasValidProof, encryptMembershipFor } from '../../src/server/members/join-handshake.js';
 import { makeToken, readToken, tokenKey } from '../../src/server/members/token.js';
 import { ClusterSecret } from '../../src/server/peers/secret.js';
 import { encodeMembers, initialMembers } from '../../src/wire/commands/members.js';
@@ -42,7 +42,7 @@ function introduced(): { introduction: JoinHandshake; key: Uint8Array } {
 test('a node with the token is admitted and receives the cluster record and secret', () => {
   const { introduction, key } = introduced();
   expect(hasValidProof(introduction.request, key)).toBe(true);
-  const response = sealFor(introduction.request, key, entropy)(membership);
+  const response = encryptMembershipFor(introduction.request, key, entropy)(membership);
   const got = introduction.open(response);
   expect({ ...got, secret: got.secret.forRecord() }).toEqual({ ...membership, secret: secret.forRecord() });
   // The secret is never sent in plain text.
@@ -58,11 +58,11 @@ test('a modified message or a different secret fails authentication', () => {
   }
   const other = tokenKey(new ClusterSecret(new Uint8Array(32).fill(8)), request.tokenId, request.expiresMs);
   expect(hasValidProof(request, other)).toBe(false);
-  const forged = sealFor(request, other, entropy)(membership);
+  const forged = encryptMembershipFor(request, other, entropy)(membership);
   expect(() => introduction.open(forged)).toThrow(
     /could not prove that it belongs to the cluster that issued the token/,
   );
-  const response = sealFor(request, key, entropy)(membership);
+  const response = encryptMembershipFor(request, key, entropy)(membership);
   response.sealed[20] = (response.sealed[20] ?? 0) ^ 1;
   expect(() => introduction.open(response)).toThrow(/could not prove/);
   const weak = { ...response, publicKey: new Uint8Array(32) };
@@ -87,7 +87,7 @@ test('a joined node learns its assigned id, which may differ from its name', asy
     token,
     isLearner: false,
     replaces: 'n2',
-    ask: async (request) => sealFor(request, key, entropy)({ ...membership, memberId: 'n2.01234567' }),
+    ask: async (request) => encryptMembershipFor(request, key, entropy)({ ...membership, memberId: 'n2.01234567' }),
     joined: (nodeId) => void ids.push(nodeId),
   });
   expect(ids).toEqual(['n2.01234567']);

@@ -25,7 +25,7 @@ import { hashChunk } from '../../src/wire/snapshots/codec.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
 import { encodeMembers, initialMembers } from '../../src/wire/commands/members.js';
-import { storeOf } from '../../src/server/lifecycle/state.js';
+import { findOpenStore } from '../../src/server/lifecycle/state.js';
 import { command, put } from '../kv/helpers.js';
 import { FakeCaller } from './websocket-world.js';
 import { appliedAt, MemoryStores, StorageBench } from './storage-world.js';
@@ -70,7 +70,7 @@ class Bench {
     const nothing = (): void => undefined;
     const peers = {
       isUp: () => false,
-      remoteHostOf: () => undefined,
+      peerRemoteHost: () => undefined,
       send: nothing,
       sendSnapshot: (_peer: string, frame: SnapshotFrame) => this.sent.push(frame) > 0,
       reconnectAll: nothing,
@@ -477,7 +477,7 @@ describe('a node whose software is below the level of the cluster', () => {
     bench.open();
     const { replica } = bench.lifecycle.running ?? expect.unreachable();
     // The test store represents one that has not applied it.
-    expect(storeOf(bench.lifecycle.state)?.stateMachine.formatLevel).toBe(1);
+    expect(findOpenStore(bench.lifecycle.state)?.stateMachine.formatLevel).toBe(1);
     replica.receive({ kind: 'timeoutNow', from: 'n2', to: 'n1', term: 4 });
     bench.run();
     const { currentTerm: term } = replica.raft;

@@ -72,7 +72,7 @@ class World {
         raft: { electionTimeoutMsMin: 1_000, electionTimeoutMsMax: 2_000, heartbeatIntervalMs: 100 },
       },
       peers: {
-        formatLevelMaxOf: () => 5,
+        peerFormatLevelMax: () => 5,
         isCatchingUp: (peer: string) => this.catchingUp.has(peer),
         isUp: () => true,
         sendStateHash: () => undefined,

@@ -2,7 +2,7 @@
 
 import type { AccessChecks } from '../../src/server/api/access-checks.js';
 import { mayUse } from '../../src/kv/tables/owner.js';
-import { anonymous } from '../../src/server/api/caller.js';
+import { anonymousPrincipal } from '../../src/server/api/caller.js';
 
 export function unexpected(): never {
   throw new Error('access control is off in this test');
@@ -13,6 +13,6 @@ export const openAccess: AccessChecks = {
   allows: () => true,
   request: unexpected,
   writeApplied: () => undefined,
-  maySee: (principal, { owner }) => mayUse(owner, principal === anonymous ? undefined : principal.name),
+  maySee: (principal, { owner }) => mayUse(owner, principal === anonymousPrincipal ? undefined : principal.name),
   query: unexpected,
 };

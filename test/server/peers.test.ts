@@ -281,13 +281,13 @@ describe('a member', () => {
 
   test('has a known format level and source host while only one of its processes is connected', () => {
     const bench = new Bench();
-    expect(bench.peers.formatLevelMaxOf('n2')).toBeUndefined();
+    expect(bench.peers.peerFormatLevelMax('n2')).toBeUndefined();
     bench.dial(1, memberSide('n2', { formatLevelMax: 2 }));
-    expect([bench.peers.formatLevelMaxOf('n2'), bench.peers.remoteHostOf('n2')]).toEqual([2, undefined]);
+    expect([bench.peers.peerFormatLevelMax('n2'), bench.peers.peerRemoteHost('n2')]).toEqual([2, undefined]);
     bench.accept(2, memberSide('n2', { formatLevelMax: 2 }));
-    expect([bench.peers.formatLevelMaxOf('n2'), bench.peers.remoteHostOf('n2')]).toEqual([2, '10.0.0.2']);
+    expect([bench.peers.peerFormatLevelMax('n2'), bench.peers.peerRemoteHost('n2')]).toEqual([2, '10.0.0.2']);
     bench.accept(3, claims('d'));
-    expect(bench.peers.formatLevelMaxOf('n2')).toBeUndefined();
+    expect(bench.peers.peerFormatLevelMax('n2')).toBeUndefined();
   });
 
   test('must repeat the handshake when it is unreachable, since it may have moved', () => {

@@ -6,7 +6,7 @@ import { KvorumError } from '../../src/base/errors.js';
 import type { ClientOperation, CommandResult } from '../../src/kv/commands.js';
 import { commandLevels, currentFormatSupport } from '../../src/kv/format-level.js';
 import { LeaseTable } from '../../src/kv/tables/leases.js';
-import { anonymous, toPrincipal, type Principal } from '../../src/server/api/caller.js';
+import { anonymousPrincipal, toPrincipal, type Principal } from '../../src/server/api/caller.js';
 import { leaseKeysResponse, leasesResponse, type LeaseSource } from '../../src/server/api/lease-responses.js';
 import { checkPrincipalLevel } from '../../src/server/api/level-check.js';
 import { Proposals, type Batch, type PendingWrite } from '../../src/server/api/proposals.js';
@@ -42,7 +42,7 @@ function batchesOf(formatLevel: number, writes: readonly PendingWrite[]): Batch[
 
 describe('proposed writes', () => {
   test('carry the principal of their caller, identically on the leader and in the log', () => {
-    const [batch] = batchesOf(level, [writeOf(anonymous), writeOf(ada)]);
+    const [batch] = batchesOf(level, [writeOf(anonymousPrincipal), writeOf(ada)]);
     const own = batch?.writes.map((write) => write.command);
     expect(own?.map(({ principal }) => principal)).toEqual([undefined, 'kvorum://shop/user/ada']);
     const read = decodeEntryPayload(batch?.payload ?? new Uint8Array(), currentFormatSupport).commands;
@@ -57,7 +57,7 @@ describe('proposed writes', () => {
   });
 
   test('are unchanged and not copied for anonymous callers', () => {
-    const write = writeOf(anonymous);
+    const write = writeOf(anonymousPrincipal);
     const [batch] = batchesOf(level, [write]);
     expect(batch?.writes[0]).toBe(write);
     expect(batch?.payload).toEqual(encodeEntryPayload(times, level, [write.bytes]));
@@ -70,7 +70,7 @@ describe('proposed writes', () => {
       Array.from({ length: 8 }, () => writeOf(principal, put('a', value)));
     const sizes = (principal: Principal): number[] =>
       batchesOf(level, writes(principal)).map((batch) => batch.writes.length);
-    expect(sizes(anonymous)).toEqual([4, 4]);
+    expect(sizes(anonymousPrincipal)).toEqual([4, 4]);
     const long = toPrincipal({ cluster: 'c'.repeat(64), kind: 'user', name: 'u'.repeat(64) });
     expect(sizes(long)).toEqual([3, 3, 2]);
   });
@@ -84,7 +84,7 @@ describe('a new leader that has not applied all that was committed', () => {
     expect(rejection(ada, level - 1, false)).toBe('UNAVAILABLE');
     expect(rejection(ada, level - 1, true)).toBeUndefined();
     expect(rejection(ada, level, false)).toBeUndefined();
-    expect(rejection(anonymous, level - 1, false)).toBeUndefined();
+    expect(rejection(anonymousPrincipal, level - 1, false)).toBeUndefined();
   });
 });
 
@@ -125,10 +125,11 @@ describe('a write that is denied', () => {
 describe('leases', () => {
   const table = new LeaseTable();
   const bob = toPrincipal({ cluster: 'shop', kind: 'user', name: 'bob' });
-  const ownerOf = (principal: Principal): string | undefined => (principal === anonymous ? undefined : principal.name);
+  const ownerOf = (principal: Principal): string | undefined =>
+    principal === anonymousPrincipal ? undefined : principal.name;
   // Interleaved with more leases of other principals than fit in one batch.
   for (let id = 1; id <= 3_000; id++) {
-    const owner = id % 1_500 === 0 ? ada : id % 1_000 === 0 ? anonymous : bob;
+    const owner = id % 1_500 === 0 ? ada : id % 1_000 === 0 ? anonymousPrincipal : bob;
     table.grant(id, 1_000, 0, ownerOf(owner));
   }
   table.attach(1_000, 'k');
@@ -151,7 +152,7 @@ describe('leases', () => {
   test('are listed for the principals that may use them, at any page size', () => {
     for (const limit of [1, 2, 10_000]) {
       expect(listed(ada, limit)).toEqual([1_000, 1_500, 2_000, 3_000]);
-      expect(listed(anonymous, limit)).toEqual([1_000, 2_000]);
+      expect(listed(anonymousPrincipal, limit)).toEqual([1_000, 2_000]);
     }
     expect(listed(bob, 10_000)).toHaveLength(2_998);
   });
@@ -161,7 +162,7 @@ describe('leases', () => {
       leaseKeysResponse(state, { leaseId, after: '', limit: 9 } as LeaseKeysRequest, principal)?.keys;
     expect(keysOf(1_500, ada)).toEqual([{ key: 'k' }]);
     expect(keysOf(1_000, bob)).toEqual([{ key: 'k' }]);
-    for (const principal of [bob, anonymous]) {
+    for (const principal of [bob, anonymousPrincipal]) {
       expect(() => keysOf(1_500, principal)).toThrow('lease 1500 belongs to another client identity');
     }
   });

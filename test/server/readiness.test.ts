@@ -76,10 +76,10 @@ describe('a node is ready', () => {
     confirm(9);
     expect(reported).toEqual([]);
     state.appliedIndex = 8;
-    readBarrier.reached(8);
+    readBarrier.onIndexApplied(8);
     expect(reported).toEqual([]);
     state.appliedIndex = 9;
-    readBarrier.reached(9);
+    readBarrier.onIndexApplied(9);
     expect(reported).toEqual([undefined]);
   });
 });

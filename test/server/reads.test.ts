@@ -117,7 +117,7 @@ describe('reads', () => {
     settle();
     expect(answered.map(({ requestId }) => requestId)).toEqual(Array.from({ length: 44 }, (_, i) => 257 + i));
     // They are rechecked, and their number does not grow.
-    reads.reached(1);
+    reads.onIndexApplied(1);
     settle();
     expect(answered.length).toBe(44);
   });
@@ -193,7 +193,7 @@ describe('reads', () => {
     settle();
     expect(answered.length).toBe(76);
     advance(1_001);
-    reads.reached(1);
+    reads.onIndexApplied(1);
     settle();
     expect(answered.length).toBe(1_100);
     expect(reads.pendingReads).toBe(0);
@@ -246,10 +246,10 @@ describe('reads', () => {
       reads.submit(newCaller(), byLease(1));
       reads.flush();
       settle();
-      reads.reached(4);
+      reads.onIndexApplied(4);
       settle();
       expect(open.length).toBe(0);
-      reads.reached(5);
+      reads.onIndexApplied(5);
       settle();
       expect(open.length).toBe(1);
     });

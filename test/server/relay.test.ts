@@ -53,7 +53,7 @@ class Pair {
       timers,
       limits,
       entropy: { bytes: (length) => random.bytes(length) },
-      links: { relayStateOf: () => this.state, sendRelay },
+      links: { forwardingStateFor: () => this.state, sendRelay },
       callers: { request: (caller, frame) => this.served.push({ caller, frame }), release: () => undefined },
       leaderId: () => 'l',
       leaderTimeMs: () => undefined,

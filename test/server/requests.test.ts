@@ -33,7 +33,7 @@ function world(getAt: (key: string) => undefined) {
     clock: new VirtualTime().clock,
     sessionLimiter: new SessionLimiter({ clock: new VirtualTime().clock, addressPercent: 25 }),
     checkWrite: () => undefined,
-    slotOf: () => sessionSlot,
+    findSessionSlot: () => sessionSlot,
     statuses: {} as StatusRequests,
     upgradeFormat: () => undefined,
     handleMemberRequest: () => undefined,

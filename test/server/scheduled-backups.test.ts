@@ -27,7 +27,7 @@ afterAll(() => rmSync(root, { recursive: true }));
 
 function framesOf(fields: Partial<BackupHeader>): Uint8Array[] {
   const encoder = new BackupEncoder();
-  return [encoder.begin({ ...header, ...fields }), encoder.end()];
+  return [encoder.encodePreamble({ ...header, ...fields }), encoder.end()];
 }
 
 function directoryAt(directory: string, given: Partial<BackupDirectoryOptions> = {}) {

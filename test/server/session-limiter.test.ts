@@ -18,7 +18,7 @@ function world() {
     let opened = 0;
     for (let count = 0; count < tries; count++) {
       try {
-        openings.claim(caller, `session ${++drawn}`);
+        openings.admitSession(caller, `session ${++drawn}`);
         opened++;
       } catch (error) {
         expect(error).toMatchObject({ code: 'OVERLOADED' });

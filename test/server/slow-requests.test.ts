@@ -1,12 +1,12 @@
 // The phases that the slow-request log attributes to writes and reads.
 
 import { expect, test } from 'vitest';
-import { anonymous } from '../../src/server/api/caller.js';
+import { anonymousPrincipal } from '../../src/server/api/caller.js';
 import type { Batch } from '../../src/server/api/proposals.js';
 import { SlowRequests, type ReadIndexTimes, type TimedRead } from '../../src/server/api/slow-requests.js';
 import type { NodeEvent } from '../../src/server/events.js';
 
-const caller = { principal: anonymous };
+const caller = { principal: anonymousPrincipal };
 
 function batchOf(count: number): Batch {
   const write = { caller, command: { operation: { kind: 'put', key: 'a-key', value: 'a-value' } } };

@@ -321,7 +321,7 @@ export class Machine {
       },
       durableAppliedIndex: () => this.stateMachine.durableAppliedIndex,
       appliedIndex: () => this.stateMachine.appliedIndex,
-      matchIndexOf: () => this.matchIndex,
+      matchIndexFor: () => this.matchIndex,
       send,
       corrupted: (error) => this.damage.push(error),
       ended: (peer, installed) => this.ended.push({ peer, installed }),

@@ -25,7 +25,7 @@ function history(compacts: boolean): { early: Records; final: Records } {
   bench.write();
   const { gc } = bench.machine;
   while (gc.isDue) {
-    gc.gather(() => bench.store.writeBatch(gc.take(), () => gc.onBatchWritten()));
+    gc.readSlice(() => bench.store.writeBatch(gc.takeDeletions(), () => gc.onBatchWritten()));
     bench.store.drain();
   }
   return { early, final: bench.store.records };

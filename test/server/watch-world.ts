@@ -87,11 +87,11 @@ export class WatchWorld {
     this.bench.write();
     const { gc } = this.bench.machine;
     while (gc.isDue) {
-      gc.gather((error) => {
+      gc.readSlice((error) => {
         if (error !== undefined) throw error;
       });
       this.bench.store.drain();
-      this.bench.store.writeBatch(gc.take(), () => gc.onBatchWritten());
+      this.bench.store.writeBatch(gc.takeDeletions(), () => gc.onBatchWritten());
       this.bench.store.drain();
     }
   }

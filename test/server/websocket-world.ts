@@ -3,7 +3,7 @@
 
 import type { Identity, LinkId, Network } from '../../src/base/env.js';
 import type { KvorumError } from '../../src/base/errors.js';
-import { anonymous, type ResponseFrame, type Caller, type Principal } from '../../src/server/api/caller.js';
+import { anonymousPrincipal, type ResponseFrame, type Caller, type Principal } from '../../src/server/api/caller.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { ClientConnections, type ClientConnectionsOptions } from '../../src/server/api/client-connections.js';
 import type { RequestFrame } from '../../src/server/api/dispatcher.js';
@@ -19,7 +19,7 @@ import { unexpected } from './open-access.js';
 
 /** Records its responses. */
 export class FakeCaller implements Caller {
-  principal: Principal = anonymous;
+  principal: Principal = anonymousPrincipal;
   readonly limits = { requestsMax: 1_000, streamsMax: 10 };
   address = '';
   supportsSlots = false;

@@ -151,11 +151,11 @@ describe('routes', () => {
     const { scheduler, network, begin } = build();
     const worse = { loss: 0.5, duplication: 0, reordering: 0, latencyFactor: 10 };
     begin(1_000, (atMs, untilMs) => ({ kind: 'conditions', atMs, untilMs, ways: [there], ...worse }));
-    expect(network.routeOf(...there).conditions).toMatchObject({ loss: 0.5, latencyUsMin: 1_000 });
-    expect(network.routeOf(...back).conditions).toBeUndefined();
+    expect(network.routeBetween(...there).conditions).toMatchObject({ loss: 0.5, latencyUsMin: 1_000 });
+    expect(network.routeBetween(...back).conditions).toBeUndefined();
     expect(network.conditions.loss).toBe(0);
     runFor(scheduler, 1_000_000);
-    expect(network.routeOf(...there).conditions).toBeUndefined();
+    expect(network.routeBetween(...there).conditions).toBeUndefined();
   });
 
   it('that flap alternate between cut and open, and end open', () => {

@@ -2,7 +2,7 @@
 // it.
 
 import { describe, expect, it } from 'vitest';
-import { anonymous } from '../../src/server/api/caller.js';
+import { anonymousPrincipal } from '../../src/server/api/caller.js';
 import { checkHijackResponse } from '../../src/sim/checkers/clients/session-hijack.js';
 import { Violations } from '../../src/sim/checkers/violations.js';
 import type { Fault } from '../../src/sim/plan/faults.js';
@@ -96,12 +96,12 @@ describe('a leader whose cluster may not support principals', () => {
   it('accepts authenticated writes only once it knows the level, and others immediately', () => {
     // In a mixed-version run, principals belong to the newer version.
     expect(responsesFor(newerLevel - 1, ada)).toEqual(['UNAVAILABLE', undefined]);
-    expect(responsesFor(newerLevel - 1, { principal: anonymous })).toEqual([undefined, undefined]);
+    expect(responsesFor(newerLevel - 1, { principal: anonymousPrincipal })).toEqual([undefined, undefined]);
     expect(responsesFor(newerLevel, ada)).toEqual([undefined, undefined]);
   });
 
   it('makes the client retry a write by slot until it has applied the upgrade', () => {
-    const caller = { principal: anonymous };
+    const caller = { principal: anonymousPrincipal };
     expect(responsesFor(newerLevel - 1, caller, { slot: 0 })).toEqual(['UNAVAILABLE', 'UNAVAILABLE']);
     expect(responsesFor(newerLevel, caller, { slot: 0 })).toEqual([undefined, undefined]);
   });

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Streams } from '../../src/server/api/streams.js';
 import { WatchHub } from '../../src/server/watch/hub.js';
 import type { Plan, PlannedOperation } from '../../src/sim/plan/plan.js';
-import { ordinaryReplication } from '../../src/sim/plan/timings.js';
+import { defaultReplicationSettings } from '../../src/sim/plan/timings.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 import { planWith } from './regressions.js';
 
@@ -24,7 +24,7 @@ function farAway(windowBytes: number, healMs = generousMs): Plan {
     ...plan,
     healMs,
     conditions: { loss: 0, duplication: 0, reordering: 0, latencyUsMin: 250_000, latencyUsMean: 0 },
-    knobs: { ...plan.knobs, ...ordinaryReplication, ...timing },
+    knobs: { ...plan.knobs, ...defaultReplicationSettings, ...timing },
     clients: [{ name: 'c1', concurrency: 50, timeoutMs: 20_000 }],
     operations,
     watchers: [{ ...watcher, previous: false, windowBytes, readsEveryMs: 7_000, restartsEveryMs: 0 }],

@@ -19,7 +19,7 @@ import {
   writeCorruptionMarker,
 } from '../../src/storage/data-dir/corruption-marker.js';
 import { writeJsonFile } from '../../src/storage/data-dir/json-file.js';
-import { corruptLog } from '../../src/storage/wal/recovery.js';
+import { corruptLogError } from '../../src/storage/wal/recovery.js';
 import { FaultDisk } from './fault-disk.js';
 
 const none = (): void => undefined;
@@ -163,17 +163,17 @@ describe('the corruption marker', () => {
   });
 
   it('is produced only for errors about the store or log in use', () => {
-    const log = corruptLog('wal/0000000003.wal', 5_000, 'bad frame');
+    const log = corruptLogError('wal/0000000003.wal', 5_000, 'bad frame');
     expect(corruptionFromError(log, first)).toEqual({ what: 'log', name: 'wal', message: log.message });
     expect(corruptionFromError(log, second)).toBeUndefined();
-    expect(corruptionFromError(corruptLog('wal', 0, 'no segment'), first)?.what).toBe('log');
+    expect(corruptionFromError(corruptLogError('wal', 0, 'no segment'), first)?.what).toBe('log');
     const store = new KvorumError('CORRUPT', 'bad block', { details: { store: 'db' } });
     expect(corruptionFromError(store, first)).toEqual({ what: 'store', name: 'db', message: 'bad block' });
     expect(corruptionFromError(store, second)).toBeUndefined();
     const record = new KvorumError('CORRUPT', 'bad record', { details: { record: 'L/a' } });
     expect(corruptionFromError(record, second)).toEqual({ what: 'store', name: 'db-2', message: 'bad record' });
     // A newer format is not corruption, and removing the data would destroy it.
-    expect(corruptionFromError(corruptLog('wal/0000000001.wal', 0, 'format 9', true), first)).toBeUndefined();
+    expect(corruptionFromError(corruptLogError('wal/0000000001.wal', 0, 'format 9', true), first)).toBeUndefined();
     expect(corruptionFromError(new KvorumError('CORRUPT', 'an unreadable entry'), first)).toBeUndefined();
     expect(corruptionFromError(new KvorumError('DISK', 'EIO', { details: { file: 'wal/1' } }), first)).toBeUndefined();
   });

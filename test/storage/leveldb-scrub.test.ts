@@ -83,7 +83,7 @@ test('tables that a compaction deletes during a scrub are not corruption, and th
   const seen = new Set<string>();
   let compacted: Promise<void> | undefined;
   const problem = await scrubStore(directory, {
-    pace: () => (compacted ??= compact()),
+    throttle: () => (compacted ??= compact()),
     findRecordProblem: (key) => void seen.add(key),
   });
   expect(before).toHaveLength(3);

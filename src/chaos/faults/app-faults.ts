@@ -11,11 +11,11 @@ const signalByFault = { 'app-kill': 'SIGKILL', 'app-restart': 'SIGTERM', 'app-pa
 /** The first allowance for the startup of a service. It doubles whenever it has proved too short. */
 const startupMsMin = 2_000;
 
-/** A restart by a fault. The service counts as running once it dials a node, or after `allowanceMs`. */
-interface Startup {
+/** A restart by a fault. The service counts as running once it dials a node, or after `startupTimeoutMs`. */
+interface AppStartup {
   readonly atNs: number;
   readonly dialCount: number;
-  readonly allowanceMs: number;
+  readonly startupTimeoutMs: number;
 }
 
 export class AppFaults {
@@ -23,7 +23,7 @@ export class AppFaults {
   private readonly links: Pick<Links, 'dialCount'>;
   private readonly clock: Pick<RunClock, 'nowNs'>;
   private readonly busyIds = new Set<string>();
-  private readonly startupById = new Map<string, Startup>();
+  private readonly startupById = new Map<string, AppStartup>();
   /** The services that have had no fault in this round. */
   private waitingIds: string[] = [];
 
@@ -53,18 +53,18 @@ export class AppFaults {
   }
 
   private async restart(id: string, signal: 'SIGKILL' | 'SIGTERM', wait: () => Promise<void>): Promise<void> {
-    const before = this.startupById.get(id)?.allowanceMs;
-    const allowanceMs = before === undefined ? startupMsMin : before * (this.hasDialed(id) ? 1 : 2);
+    const before = this.startupById.get(id)?.startupTimeoutMs;
+    const startupTimeoutMs = before === undefined ? startupMsMin : before * (this.hasDialed(id) ? 1 : 2);
     await this.apps.stopApp(id, signal);
     await wait();
-    this.startupById.set(id, { atNs: this.clock.nowNs(), dialCount: this.links.dialCount(id), allowanceMs });
+    this.startupById.set(id, { atNs: this.clock.nowNs(), dialCount: this.links.dialCount(id), startupTimeoutMs });
     this.apps.startApp(id);
   }
 
   private hasStarted(id: string): boolean {
     const startup = this.startupById.get(id);
     return (
-      startup === undefined || this.hasDialed(id) || this.clock.nowNs() >= startup.atNs + startup.allowanceMs * 1e6
+      startup === undefined || this.hasDialed(id) || this.clock.nowNs() >= startup.atNs + startup.startupTimeoutMs * 1e6
     );
   }
 

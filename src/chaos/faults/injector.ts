@@ -11,7 +11,7 @@ import type { ChaosNode, NodeControl } from '../control.js';
 import { corruptLog, setSyncsBlocked, corruptTable, setDiskFull, tearTail } from './disk-faults.js';
 import type { LinkRule, Links } from '../links.js';
 import { loseAllNodes, loseMajority, type ClusterLoss, type ClusterLossContext } from './cluster-loss.js';
-import { networkFault, type NetworkFault } from './network-faults.js';
+import { planNetworkFault, type NetworkFault } from './network-faults.js';
 import type { AppControl } from '../programs.js';
 import { AppFaults } from './app-faults.js';
 import { appFaults, faultKinds, fatalFaults, type FaultName, type PlannedFault, type FaultScope } from '../plan.js';
@@ -306,7 +306,7 @@ export class FaultInjector {
     durationMs: number,
   ): Promise<FaultEffect> {
     const { nodeIds: nodes, clientIds: clients, links, clock } = this.options;
-    const { rule, words: description } = networkFault(kind, { nodes, clients, victims, prng });
+    const { rule, description } = planNetworkFault(kind, { nodes, clients, victims, prng });
     const pairs = this.affectedPairs((from, to) => rule.flow?.(from, to) !== undefined);
     const { signal } = this.stopController;
     if (kind !== 'flapping') {

@@ -24,12 +24,12 @@ export interface NetworkFaultContext {
 /** A link rule and its description. */
 export interface NetworkFaultEffect {
   readonly rule: LinkRule;
-  readonly words: string;
+  readonly description: string;
 }
 
 const cutFlow = { mode: 'hold' } as const;
 
-export function networkFault(kind: NetworkFault, situation: NetworkFaultContext): NetworkFaultEffect {
+export function planNetworkFault(kind: NetworkFault, situation: NetworkFaultContext): NetworkFaultEffect {
   const { nodes, victims, prng } = situation;
   const isNode = (id: string): boolean => nodes.includes(id);
   const isVictim = (id: string): boolean => victims.includes(id);
@@ -41,7 +41,7 @@ export function networkFault(kind: NetworkFault, situation: NetworkFaultContext)
         rule: {
           flow: (from, to) => (isNode(from) && isNode(to) && isVictim(isInboundCut ? to : from) ? cutFlow : undefined),
         },
-        words: isInboundCut
+        description: isInboundCut
           ? `${names} can send to the other nodes but not receive from them`
           : `${names} can receive from the other nodes but not send to them`,
       };
@@ -52,12 +52,12 @@ export function networkFault(kind: NetworkFault, situation: NetworkFaultContext)
         rule: {
           flow: (from, to) => (isNode(from) && isNode(to) && isVictim(from) !== isVictim(to) ? cutFlow : undefined),
         },
-        words: `${names} cut off from the other nodes${kind === 'flapping' ? ', intermittently' : ''}`,
+        description: `${names} cut off from the other nodes${kind === 'flapping' ? ', intermittently' : ''}`,
       };
     case 'split':
       return splitNetwork(situation);
     case 'ring':
-      return ringNetwork(situation);
+      return partitionAsRing(situation);
     case 'slow':
     case 'lossy':
     case 'drop':
@@ -77,11 +77,11 @@ function splitNetwork({ nodes, clients, prng }: NetworkFaultContext): NetworkFau
   const side = (first: boolean): string => [...nodes, ...clients].filter((id) => inFirst.has(id) === first).join(', ');
   return {
     rule: { flow: (from, to) => (inFirst.has(from) === inFirst.has(to) ? undefined : cutFlow) },
-    words: `${side(true)} | ${side(false)}`,
+    description: `${side(true)} | ${side(false)}`,
   };
 }
 
-function ringNetwork({ nodes, prng }: NetworkFaultContext): NetworkFaultEffect {
+function partitionAsRing({ nodes, prng }: NetworkFaultContext): NetworkFaultEffect {
   const order = prng.shuffle(nodes);
   const distance = (from: string, to: string): number =>
     (order.indexOf(to) - order.indexOf(from) + order.length) % order.length;
@@ -92,7 +92,7 @@ function ringNetwork({ nodes, prng }: NetworkFaultContext): NetworkFaultEffect {
     rule: {
       flow: (from, to) => (isNode(from) && isNode(to) && !reaches(distance(from, to)) ? cutFlow : undefined),
     },
-    words: `${[...order, order[0]].join(order.length > 3 ? ' – ' : ' → ')}, all other links cut`,
+    description: `${[...order, order[0]].join(order.length > 3 ? ' – ' : ' → ')}, all other links cut`,
   };
 }
 
@@ -109,27 +109,27 @@ function impairNetwork(
       rule: {
         flow: (from, to) => (touches(from, to) && victims.includes(from) ? { mode: 'drop' } : undefined),
       },
-      words: `traffic from ${victims.join(', ')} dropped${withClients ? ', including to clients' : ''}`,
+      description: `traffic from ${victims.join(', ')} dropped${withClients ? ', including to clients' : ''}`,
     };
   }
   if (kind === 'lossy') {
     const lossProbability = prng.integer(2, 20) / 100;
     return {
       rule: { flow: (from, to) => (touches(from, to) ? { lossProbability } : undefined) },
-      words: `${where}: ${Math.round(lossProbability * 100)} % packet loss, with retransmission`,
+      description: `${where}: ${Math.round(lossProbability * 100)} % packet loss, with retransmission`,
     };
   }
   if (prng.chance(0.5)) {
     const delayMs = prng.integer(5, 150);
     return {
       rule: { flow: (from, to) => (touches(from, to) ? { delayMs } : undefined) },
-      words: `${where}: ${delayMs} to ${2 * delayMs} ms delay`,
+      description: `${where}: ${delayMs} to ${2 * delayMs} ms delay`,
     };
   }
   const bytesPerSecond = prng.integer(10_000, 200_000);
   return {
     rule: { flow: (from, to) => (touches(from, to) ? { bytesPerSecond } : undefined) },
-    words: `${where}: ${Math.round(bytesPerSecond / 1_000)} kB per second`,
+    description: `${where}: ${Math.round(bytesPerSecond / 1_000)} kB per second`,
   };
 }
 
@@ -140,17 +140,17 @@ function partitionClients({ clients, victims, prng }: NetworkFaultContext): Netw
     case 0:
       return {
         rule: { flow: (from, to) => (between(from, to) || between(to, from) ? cutFlow : undefined) },
-        words: `clients cut off from ${names}`,
+        description: `clients cut off from ${names}`,
       };
     case 1:
       return {
         rule: { flow: (from, to) => (between(to, from) ? cutFlow : undefined) },
-        words: `requests reach ${names}, but its responses are blocked`,
+        description: `requests reach ${names}, but its responses are blocked`,
       };
     default:
       return {
         rule: { refuses: (from, to) => between(from, to) },
-        words: `${names} refuses new client connections`,
+        description: `${names} refuses new client connections`,
       };
   }
 }

@@ -6,7 +6,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Prng } from '../../base/prng.js';
 
 /** What happens to the bytes that flow in one direction of a link. */
-export interface Flow {
+export interface TrafficShape {
   /** `hold` silently buffers the bytes. `drop` discards them. */
   readonly mode: 'pass' | 'hold' | 'drop';
   /** The delay of each chunk, plus random jitter of up to the same amount. */
@@ -19,14 +19,14 @@ export interface Flow {
   readonly bytesPerSecond: number;
 }
 
-export const unimpairedFlow: Flow = {
+export const unimpairedFlow: TrafficShape = {
   mode: 'pass',
   delayMs: 0,
   lossProbability: 0,
   bytesPerSecond: Number.POSITIVE_INFINITY,
 };
 
-function isSameFlow(a: Flow, b: Flow): boolean {
+function isSameFlow(a: TrafficShape, b: TrafficShape): boolean {
   const isSamePace = a.delayMs === b.delayMs && a.bytesPerSecond === b.bytesPerSecond;
   return isSamePace && a.mode === b.mode && a.lossProbability === b.lossProbability;
 }
@@ -75,7 +75,7 @@ export class Proxy {
     return this.connections.size;
   }
 
-  setFlows(forward: Flow, backward: Flow): void {
+  setFlows(forward: TrafficShape, backward: TrafficShape): void {
     this.forwardFlow = forward;
     this.backwardFlow = backward;
     for (const connection of this.connections) connection.setFlows(forward, backward);
@@ -101,7 +101,7 @@ export class Proxy {
     this.dialCount += 1;
     if (this.isRefusing) {
       dialer.on('error', () => undefined);
-      reset(dialer);
+      resetSocket(dialer);
       return;
     }
     const node = connect({ ...this.target, allowHalfOpen: true, noDelay: true });
@@ -130,7 +130,7 @@ class ProxiedConnection {
     node.once('close', closed);
   }
 
-  setFlows(forward: Flow, backward: Flow): void {
+  setFlows(forward: TrafficShape, backward: TrafficShape): void {
     this.forwardPipe.setFlow(forward);
     this.backwardPipe.setFlow(backward);
   }
@@ -189,7 +189,7 @@ class Pipe {
     sink.once('close', () => this.stop());
   }
 
-  setFlow(flow: Flow): void {
+  setFlow(flow: TrafficShape): void {
     if (this.flow.mode === 'drop' && flow.mode !== 'drop' && this.hasDropped) {
       this.onBroken();
       return;
@@ -206,7 +206,7 @@ class Pipe {
 
   destroy(): void {
     this.stop();
-    reset(this.source);
+    resetSocket(this.source);
   }
 
   private stop(): void {
@@ -246,14 +246,14 @@ class Pipe {
     for (let chunk = this.chunks[0]; chunk !== undefined; chunk = this.chunks[0]) {
       const waitMs = chunk.dueMs - performance.now();
       if (waitMs > 0) {
-        this.wakeIn(waitMs);
+        this.schedulePump(waitMs);
         return;
       }
       this.chunks.shift();
       if (chunk.content === 'end') {
         this.sink.end();
       } else if (chunk.content === 'reset') {
-        reset(this.sink);
+        resetSocket(this.sink);
       } else {
         this.bufferedBytes -= chunk.content.length;
         if (this.bufferedBytes < bufferedBytesMax / 2) this.source.resume();
@@ -265,7 +265,7 @@ class Pipe {
     }
   }
 
-  private wakeIn(delayMs: number): void {
+  private schedulePump(delayMs: number): void {
     if (this.timer !== undefined) return;
     this.timer = setTimeout(() => {
       this.timer = undefined;
@@ -278,7 +278,7 @@ class Pipe {
  * Resets a socket, or destroys it if a reset is not possible. After `end()` libuv refuses the reset, and the
  * handle would leak.
  */
-function reset(socket: Socket): void {
+function resetSocket(socket: Socket): void {
   if (socket.connecting || socket.writableEnded || socket.writableLength > 0) socket.destroy();
   else socket.resetAndDestroy();
 }

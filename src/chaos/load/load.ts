@@ -36,7 +36,7 @@ const httpBackOffMs = 100;
 type PendingOperation = Omit<HistoryOperation, 'c' | 'call' | 'ret' | 'out'>;
 
 /** `run` resolves after `stop`, once everything is reported and the client is closed. */
-export class Load {
+export class LoadGenerator {
   private readonly settings: LoadSettings;
   private readonly report: (report: LoadReport) => void;
   private readonly clock: RunClock;
@@ -66,7 +66,7 @@ export class Load {
       const loops = names.map((name, index) => {
         const prng = new Prng(seeds.uint32());
         const usesHttp = this.settings.http !== undefined && index % 4 === 1;
-        return usesHttp ? this.httpLoop(`${name}.http`, prng) : this.loop(client, name, prng);
+        return usesHttp ? this.httpLoop(`${name}.http`, prng) : this.runClientLoop(client, name, prng);
       });
       const shop = this.runShopClient(client, new Prng(seeds.uint32()));
       const watching = this.runWatcher(new Prng(seeds.uint32()));
@@ -103,12 +103,12 @@ export class Load {
     if (leaseRecords.length > 0) this.report({ kind: 'leased', leaseRecords });
   }
 
-  private async loop(client: KvorumClient, name: string, prng: Prng): Promise<void> {
+  private async runClientLoop(client: KvorumClient, name: string, prng: Prng): Promise<void> {
     const logical = new LogicalClient(client, name, prng, {
       signal: this.abortController.signal,
       timeoutsMs: this.timeoutsMs,
       key: () => this.drawKey(prng),
-      perform: (operation, run) => this.perform(name, operation, run),
+      performAndRecord: (operation, run) => this.performAndRecord(name, operation, run),
     });
     await this.repeat(logical, prng);
   }
@@ -193,7 +193,7 @@ export class Load {
     return `${keyPrefix}${generation}/${prng.integer(1, keys)}`;
   }
 
-  private async perform<T>(
+  private async performAndRecord<T>(
     c: string,
     operation: PendingOperation,
     run: () => Promise<{ readonly out: HistoryOutcome; readonly value: T }>,
@@ -216,7 +216,7 @@ interface LogicalContext {
   readonly signal: AbortSignal;
   readonly timeoutsMs: readonly number[];
   key(): string;
-  perform<T>(
+  performAndRecord<T>(
     operation: PendingOperation,
     run: () => Promise<{ readonly out: HistoryOutcome; readonly value: T }>,
   ): Promise<T | undefined>;
@@ -266,7 +266,7 @@ class LogicalClient {
 
   private async get(key: string): Promise<void> {
     const readFrom = this.prng.chance(0.4) ? 'nearest' : undefined;
-    const entry = await this.context.perform({ op: 'get', k: key }, async () => {
+    const entry = await this.context.performAndRecord({ op: 'get', k: key }, async () => {
       const found = await this.client.get(key, { ...this.options, readFrom });
       return { out: { st: 'ok', ...toOutcomeFields(found) }, value: found };
     });
@@ -275,7 +275,7 @@ class LogicalClient {
 
   private async put(key: string): Promise<void> {
     const v = this.nextValue;
-    await this.context.perform({ op: 'put', k: key, v }, async () => {
+    await this.context.performAndRecord({ op: 'put', k: key, v }, async () => {
       const { revision } = await this.client.put(key, v, this.options);
       return { out: { st: 'ok', rev: revision }, value: undefined };
     });
@@ -285,7 +285,7 @@ class LogicalClient {
   private async putIf(key: string, entry: Entry | undefined): Promise<void> {
     const v = this.nextValue;
     const exp = entry?.text() ?? null;
-    await this.context.perform({ op: 'cas', k: key, v, exp }, () =>
+    await this.context.performAndRecord({ op: 'cas', k: key, v, exp }, () =>
       this.recordConflict(async () => {
         const condition = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.modRevision };
         const { revision } = await this.client.put(key, v, { ...this.options, ...condition });
@@ -295,7 +295,7 @@ class LogicalClient {
   }
 
   private async deleteIf(key: string, entry: Entry): Promise<void> {
-    await this.context.perform({ op: 'cas', k: key, v: null, exp: entry.text() }, () =>
+    await this.context.performAndRecord({ op: 'cas', k: key, v: null, exp: entry.text() }, () =>
       this.recordConflict(async () => {
         const options = { ...this.options, ifRevision: entry.modRevision };
         const { revision } = await this.client.delete(key, options);
@@ -305,7 +305,7 @@ class LogicalClient {
   }
 
   private async delete(key: string): Promise<void> {
-    await this.context.perform({ op: 'delete', k: key }, async () => {
+    await this.context.performAndRecord({ op: 'delete', k: key }, async () => {
       const { deleted, revision } = await this.client.delete(key, this.options);
       return { out: { st: 'ok', rev: revision, n: deleted }, value: undefined };
     });

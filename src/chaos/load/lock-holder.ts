@@ -49,7 +49,7 @@ export class LockHolder {
     const client = await connect({ endpoints, tls: reloadingTls(tls), endpointsOnly: true, lazy: true });
     try {
       while (!stopping.aborted) {
-        await this.hold(client, stopping);
+        await this.holdLockOnce(client, stopping);
         await pause(this.prng.fraction() * holdMsMax, stopping);
       }
     } finally {
@@ -57,19 +57,19 @@ export class LockHolder {
     }
   }
 
-  private async hold(client: KvorumClient, stopping: AbortSignal): Promise<void> {
-    const { name: c } = this.settings;
+  private async holdLockOnce(client: KvorumClient, stopping: AbortSignal): Promise<void> {
+    const { name: clientId } = this.settings;
     const ttlMs = this.prng.pick(leaseTtlsMs);
     const began = this.clock.nowNs();
     const tries = (): number => 1 + Math.ceil((this.clock.nowNs() - began) / 1e6 / (ttlMs / 2));
     const isElected = this.prng.chance(0.4);
     let held: Omit<Extract<LockRecord, { kind: 'held' }>, 'released'> | undefined;
     const use = async (term: Term): Promise<void> => {
-      const [from, needed] = [this.clock.nowNs(), tries()];
+      const [fromNs, needed] = [this.clock.nowNs(), tries()];
       // Check after reading the clock: the process may have stalled since it acquired the lock.
       if (!term.isHeld) return;
-      const until = await this.work(client, term, from, stopping);
-      held = { kind: 'held', c, token: term.token, from, until, tries: needed, isElected };
+      const untilNs = await this.writeWhileHeld(client, term, fromNs, stopping);
+      held = { kind: 'held', clientId, token: term.token, fromNs, untilNs, attemptCount: needed, isElected };
     };
     let released = false;
     try {
@@ -78,7 +78,7 @@ export class LockHolder {
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
     }
-    this.report(held === undefined ? { kind: 'missed', c, tries: tries() } : { ...held, released });
+    this.report(held === undefined ? { kind: 'missed', clientId, attemptCount: tries() } : { ...held, released });
   }
 
   /** Returns whether the cluster acknowledged the release. */
@@ -114,8 +114,8 @@ export class LockHolder {
   }
 
   /** Writes for a random time. Returns the last time at which the lock was known to be held. */
-  private async work(client: KvorumClient, lock: Term, from: number, stopping: AbortSignal): Promise<number> {
-    const { name: c, keyPrefix } = this.settings;
+  private async writeWhileHeld(client: KvorumClient, lock: Term, from: number, stopping: AbortSignal): Promise<number> {
+    const { name: clientId, keyPrefix } = this.settings;
     const { token } = lock;
     const endNs = from + this.prng.fraction() * holdMsMax * 1e6;
     let until = from;
@@ -129,10 +129,10 @@ export class LockHolder {
           guard: lock,
           timeoutMs: 2_000,
         });
-        this.report({ kind: 'write', c, token, out: 'ok', rev: revision });
+        this.report({ kind: 'write', clientId, token, outcome: 'ok', revision });
       } catch (error) {
         if (!KvorumError.is(error)) throw error;
-        this.report({ kind: 'write', c, token, out: error.outcome === 'unknown' ? 'unknown' : 'fail' });
+        this.report({ kind: 'write', clientId, token, outcome: error.outcome === 'unknown' ? 'unknown' : 'fail' });
       }
       await pause(writeEveryMs, stopping);
     }

@@ -62,15 +62,19 @@ export class ShopClient {
 
   /** Performs one operation. Errors from the cluster never make it reject. */
   async step(): Promise<void> {
-    if (!this.isOpen) return this.open();
+    if (!this.isOpen) return this.openShop();
     const roll = this.prng.fraction();
     if (roll < 0.1) return this.audit();
-    if (roll < 0.25) return this.move();
+    if (roll < 0.25) return this.moveStock();
     if (roll < 0.5) return this.cancel();
     return this.order();
   }
 
-  private async perform(op: OrderRecord['op'], id: string | undefined, run: () => Promise<Outcome>): Promise<Outcome> {
+  private async performAndRecord(
+    op: OrderRecord['op'],
+    id: string | undefined,
+    run: () => Promise<Outcome>,
+  ): Promise<Outcome> {
     const call = this.clock.nowNs();
     let outcome: Outcome;
     try {
@@ -84,8 +88,8 @@ export class ShopClient {
     return outcome;
   }
 
-  private async open(): Promise<void> {
-    const { out } = await this.perform('open', undefined, async () => {
+  private async openShop(): Promise<void> {
+    const { out } = await this.performAndRecord('open', undefined, async () => {
       const { succeeded } = await this.client.txn(
         {
           compare: [{ key: this.stockKey(products[0]), exists: false }],
@@ -102,7 +106,7 @@ export class ShopClient {
   private async order(): Promise<void> {
     const good = this.prng.pick(products);
     const id = `${this.settings.name}/${++this.orderCount}`;
-    const { out } = await this.perform('order', id, async () => {
+    const { out } = await this.performAndRecord('order', id, async () => {
       const isDone = await (this.prng.chance(0.5) ? this.orderByTxn(id, good) : this.orderByReading(id, good));
       return isDone ? doneOutcome : refusedOutcome;
     });
@@ -133,7 +137,7 @@ export class ShopClient {
     const [id] = this.orderIds.splice(this.prng.integer(0, this.orderIds.length), 1);
     if (id === undefined) return;
     const key = this.orderKey(id);
-    await this.perform('cancel', id, async () => {
+    await this.performAndRecord('cancel', id, async () => {
       const { succeeded } = await this.client.txn(
         {
           compare: [{ key, exists: true }],
@@ -145,16 +149,16 @@ export class ShopClient {
     });
   }
 
-  private async move(): Promise<void> {
+  private async moveStock(): Promise<void> {
     const from = this.prng.pick(products);
     const to = this.prng.pick(products.filter((good) => good !== from));
-    await this.perform('move', undefined, async () =>
+    await this.performAndRecord('move', undefined, async () =>
       (await this.decrementStock(from, [{ increment: this.stockKey(to) }])) ? doneOutcome : refusedOutcome,
     );
   }
 
   private async audit(): Promise<void> {
-    await this.perform('look', undefined, async () => {
+    await this.performAndRecord('look', undefined, async () => {
       const { lastRead, revision } = await audit(this.client, this.settings.keyPrefix, this.callOptions());
       if (this.settings.compacts && revision > retainedRevisionCount && this.prng.chance(0.1)) {
         await this.client.compact(revision - retainedRevisionCount, this.callOptions());

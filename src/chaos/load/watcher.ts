@@ -53,7 +53,7 @@ export class Watcher {
   async run(stopping: AbortSignal, giveUp: AbortSignal): Promise<void> {
     while (!stopping.aborted) {
       await this.withClient(async (client) => {
-        this.position ??= await this.begin(client, stopping);
+        this.position ??= await this.openWatch(client, stopping);
         const lifetime = AbortSignal.any([stopping, AbortSignal.timeout(this.prng.integer(1, clientLifetimeMsMax))]);
         await this.read(client, lifetime);
       });
@@ -64,7 +64,7 @@ export class Watcher {
       const { revision } = await client.getWithRevision(this.settings.keyPrefix, { signal: last });
       await this.read(client, last, revision);
     });
-    this.report({ kind: 'ended', c: this.settings.name, rev: this.lastReadRevision });
+    this.report({ kind: 'ended', clientId: this.settings.name, revision: this.lastReadRevision });
   }
 
   /** Runs `use` with a new client. An error from the cluster ends only that client. */
@@ -81,11 +81,11 @@ export class Watcher {
     }
   }
 
-  private async begin(client: KvorumClient, signal: AbortSignal): Promise<WatchPosition> {
+  private async openWatch(client: KvorumClient, signal: AbortSignal): Promise<WatchPosition> {
     const { name, keyPrefix } = this.settings;
     const { revision } = await client.getWithRevision(keyPrefix, { signal });
     this.lastReadRevision = revision;
-    this.report({ kind: 'begun', c: name, rev: revision });
+    this.report({ kind: 'begun', clientId: name, revision });
     return { revision };
   }
 
@@ -112,16 +112,16 @@ export class Watcher {
   }
 
   private recordBatch({ kind, revision, events, more, position }: WatchBatch): void {
-    const c = this.settings.name;
-    const at = this.clock.nowNs();
+    const clientId = this.settings.name;
+    const atNs = this.clock.nowNs();
     this.position = position;
     if (!more) this.lastReadRevision = revision;
     if (kind === 'resync') {
-      if (!more) this.report({ kind: 'gone', c, rev: revision });
+      if (!more) this.report({ kind: 'gone', clientId, revision });
       return;
     }
-    for (const { keyText: k, entry } of events) {
-      this.report({ kind: 'change', c, rev: revision, k, v: entry?.text() ?? null, at });
+    for (const { keyText: key, entry } of events) {
+      this.report({ kind: 'change', clientId, revision, key, value: entry?.text() ?? null, atNs });
     }
   }
 }

@@ -11,8 +11,8 @@ import { shortLabels } from './labels.js';
 import { faultKinds } from '../plan.js';
 
 /** The SVG view box, which is stretched to the page. */
-const width = 1_000;
-const height = 160;
+const chartWidth = 1_000;
+const chartHeight = 160;
 const binsMax = 300;
 
 interface Bin {
@@ -72,14 +72,14 @@ function throughputChart(evidence: ChaosEvidence, { bins, binMs, totalMs }: Binn
   const perSecond = (count: number): number => (count / binMs) * 1_000;
   const most = Math.max(1, ...bins.map((bin) => perSecond(bin.writes + bin.reads)));
   const top = roundAxisMax(most);
-  const y = (value: number): number => height - (value / top) * height;
+  const y = (value: number): number => chartHeight - (value / top) * chartHeight;
   const reads = bins.map((bin) => y(perSecond(bin.writes + bin.reads)));
   const writes = bins.map((bin) => y(perSecond(bin.writes)));
   const unknown = bins
     .map((bin, index) => {
       if (bin.unknownCount === 0) return '';
-      const x = ((index + 0.5) * width) / bins.length;
-      return `<path class="s-unknown" d="M${round(x)} ${height}V${height - 14}"/>`;
+      const x = ((index + 0.5) * chartWidth) / bins.length;
+      return `<path class="s-unknown" d="M${roundCoordinate(x)} ${chartHeight}V${chartHeight - 14}"/>`;
     })
     .join('');
   const shapes =
@@ -108,7 +108,7 @@ function latencyChart(evidence: ChaosEvidence, { bins, totalMs }: BinnedOperatio
   const bottom = -1;
   const positionOf = (ms: number): number => {
     const exponent = Math.min(decades, Math.max(bottom, Math.log10(Math.max(ms, 1e-6))));
-    return height - ((exponent - bottom) / (decades - bottom)) * height;
+    return chartHeight - ((exponent - bottom) / (decades - bottom)) * chartHeight;
   };
   const line = (share: number): string =>
     stepPath(all.map((sorted) => (sorted.length === 0 ? undefined : positionOf(percentile(sorted, share)))));
@@ -136,15 +136,15 @@ function latencyChart(evidence: ChaosEvidence, { bins, totalMs }: BinnedOperatio
 function leaderChart(evidence: ChaosEvidence): string {
   const { leaderships, loadFromNs, loadToNs, phases } = evidence;
   const nodes = [...new Set(phases.map(({ node }) => node))].sort();
-  const rowHeight = height / Math.max(1, nodes.length);
+  const rowHeight = chartHeight / Math.max(1, nodes.length);
   const totalMs = Math.max(1, (loadToNs - loadFromNs) / 1e6);
-  const x = (ns: number): number => Math.min(width, Math.max(0, ((ns - loadFromNs) / 1e6 / totalMs) * width));
+  const x = (ns: number): number => Math.min(chartWidth, Math.max(0, ((ns - loadFromNs) / 1e6 / totalMs) * chartWidth));
   const row = (node: string): number => nodes.indexOf(node) * rowHeight;
   const bar = (type: string, node: string, fromNs: number, toNs: number, title: string): string => {
     const [left, right] = [x(fromNs), x(toNs)];
     if (toNs < loadFromNs || fromNs > loadToNs) return '';
-    const positionOf = `x="${round(left)}" y="${round(row(node) + 3)}"`;
-    const size = `width="${round(Math.max(1.5, right - left))}" height="${round(rowHeight - 6)}"`;
+    const positionOf = `x="${roundCoordinate(left)}" y="${roundCoordinate(row(node) + 3)}"`;
+    const size = `width="${roundCoordinate(Math.max(1.5, right - left))}" height="${roundCoordinate(rowHeight - 6)}"`;
     return `<rect class="${type}" ${positionOf} ${size}><title>${escapeHtml(title)}</title></rect>`;
   };
   const away = phases
@@ -187,16 +187,20 @@ interface Figure {
 }
 
 function renderFigure({ title, legend, label, evidence, totalMs, shapes, yAxisLabels }: Figure): string {
-  const grid = yAxisLabels.map(([share]) => `<path class="grid" d="M0 ${round(share * height)}H${width}"/>`).join('');
+  const grid = yAxisLabels
+    .map(([share]) => `<path class="grid" d="M0 ${roundCoordinate(share * chartHeight)}H${chartWidth}"/>`)
+    .join('');
   const ticks = timeTicks(totalMs).map(
-    (ms) => `<span style="left:${percent(ms / totalMs)}">${formatRunTime(ms)}</span>`,
+    (ms) => `<span style="left:${formatPercentPosition(ms / totalMs)}">${formatRunTime(ms)}</span>`,
   );
-  const sides = yAxisLabels.map(([share, text]) => `<span style="top:${percent(share)}">${escapeHtml(text)}</span>`);
+  const sides = yAxisLabels.map(
+    ([share, text]) => `<span style="top:${formatPercentPosition(share)}">${escapeHtml(text)}</span>`,
+  );
   const keys = legend.map(([type, text]) => `<li><i class="key k-${type}"></i>${escapeHtml(text)}</li>`);
   return `<figure class="chart">
 <figcaption><h3>${escapeHtml(title)}</h3><ul class="legend">${keys.join('')}</ul></figcaption>
 <div class="plot"><div class="side" aria-hidden="true">${sides.join('')}</div>
-<svg viewBox="0 0 ${width} ${height}" preserveAspectRatio="none" role="img" aria-label="${escapeHtml(label)}">
+<svg viewBox="0 0 ${chartWidth} ${chartHeight}" preserveAspectRatio="none" role="img" aria-label="${escapeHtml(label)}">
 ${faultBands(evidence, totalMs)}${grid}${shapes}</svg>
 <div class="time" aria-hidden="true">${ticks.join('')}</div></div></figure>`;
 }
@@ -205,10 +209,10 @@ function faultBands({ faults, loadFromNs }: ChaosEvidence, totalMs: number): str
   return faults
     .filter(({ done }) => done === 'done')
     .map(({ kind, words: text, fromNs, toNs }) => {
-      const left = ((fromNs - loadFromNs) / 1e6 / totalMs) * width;
-      const wide = Math.max(1.5, ((toNs - fromNs) / 1e6 / totalMs) * width);
+      const left = ((fromNs - loadFromNs) / 1e6 / totalMs) * chartWidth;
+      const wide = Math.max(1.5, ((toNs - fromNs) / 1e6 / totalMs) * chartWidth);
       const title = escapeHtml(`${kind}: ${text}`);
-      const positionOf = `x="${round(left)}" y="0" width="${round(wide)}" height="${height}"`;
+      const positionOf = `x="${roundCoordinate(left)}" y="0" width="${roundCoordinate(wide)}" height="${chartHeight}"`;
       return `<rect class="band g-${faultKinds[kind].group}" ${positionOf}><title>${title}</title></rect>`;
     })
     .join('');
@@ -229,12 +233,12 @@ function roundAxisMax(value: number): number {
 
 /** The path of the filled area under a step line. */
 function areaPath(heights: readonly number[]): string {
-  return `M0 ${height}${stepPath(heights).replace(/M/g, 'L')}L${width} ${height}Z`;
+  return `M0 ${chartHeight}${stepPath(heights).replace(/M/g, 'L')}L${chartWidth} ${chartHeight}Z`;
 }
 
 /** The path of a step line with one step per bin, and a gap for each empty bin. */
 function stepPath(heights: readonly (number | undefined)[]): string {
-  const wide = width / heights.length;
+  const wide = chartWidth / heights.length;
   let broken = true;
   let path = '';
   heights.forEach((level, index) => {
@@ -242,16 +246,16 @@ function stepPath(heights: readonly (number | undefined)[]): string {
       broken = true;
       return;
     }
-    path += `${broken ? 'M' : 'L'}${round(index * wide)} ${round(level)}H${round((index + 1) * wide)}`;
+    path += `${broken ? 'M' : 'L'}${roundCoordinate(index * wide)} ${roundCoordinate(level)}H${roundCoordinate((index + 1) * wide)}`;
     broken = false;
   });
   return path;
 }
 
-function round(value: number): number {
+function roundCoordinate(value: number): number {
   return Math.round(value * 10) / 10;
 }
 
-function percent(share: number): string {
+function formatPercentPosition(share: number): string {
   return `${Math.round(share * 10_000) / 100}%`;
 }

@@ -13,33 +13,33 @@ export function renderCoverage(tested: Coverage, stats: ChaosStats, loadFromNs: 
   const { leaderChanges, gaps, nodes, ledShare, measures } = tested;
   const unexplained = leaderChanges.filter(({ faults }) => faults.length === 0);
   const explained = leaderChanges.filter(({ faults }) => faults.length > 0);
-  const change = ({ atNs, from, to, reason }: LeaderChange): string => row(`${at(atNs)} ${from} → ${to}`, reason);
+  const change = ({ atNs, from, to, reason }: LeaderChange): string => renderRow(`${at(atNs)} ${from} → ${to}`, reason);
   const gap = ({ fromNs, toNs, reason }: LeaderGap): string =>
-    row(`${at(fromNs)} for ${formatDuration((toNs - fromNs) / 1e6)}`, reason);
+    renderRow(`${at(fromNs)} for ${formatDuration((toNs - fromNs) / 1e6)}`, reason);
   return `<section aria-label="How much was tested"><h2>How much was tested</h2>
 <ul class="checks">${[
     ...measures.map(renderMeasure),
-    row('acknowledged operations', describeKinds(stats)),
-    row('contention', describeContention(stats)),
-    row('had a leader', `${formatPercent(ledShare)} of the time`),
+    renderRow('acknowledged operations', describeKinds(stats)),
+    renderRow('contention', describeContention(stats)),
+    renderRow('had a leader', `${formatPercent(ledShare)} of the time`),
     ...nodes.map(renderNode),
   ].join('\n')}</ul>
-${list('Leader changes not explained by a fault', unexplained.map(change), 'open')}
-${list('Leader changes caused by faults', explained.map(change))}
-${list('Periods without a leader', gaps.map(gap))}</section>`;
+${formatList('Leader changes not explained by a fault', unexplained.map(change), 'open')}
+${formatList('Leader changes caused by faults', explained.map(change))}
+${formatList('Periods without a leader', gaps.map(gap))}</section>`;
 }
 
 function renderMeasure({ name, found, least }: CoverageMeasure): string {
   const isEnough = found >= least;
   const minimumNote = least === 0 ? '' : `; at least ${formatNumber(least)} expected for this duration and plan`;
   const description = `${formatNumber(found)}${minimumNote}`;
-  return row(name, description, isEnough ? 'holds' : 'undecided', isEnough ? '✓' : '–');
+  return renderRow(name, description, isEnough ? 'holds' : 'undecided', isEnough ? '✓' : '–');
 }
 
 function renderNode({ id, faults, heldMs, words: description }: NodeCoverage): string {
   const held = heldMs === 0 ? '' : `, which made it unresponsive for ${formatDuration(heldMs)}`;
   const about = `${formatCount(faults, 'fault')} on this node or its links${held}`;
-  return row(id, description === '' ? about : `${about}; ${description}`);
+  return renderRow(id, description === '' ? about : `${about}; ${description}`);
 }
 
 function describeKinds({ acknowledgedByKind }: ChaosStats): string {
@@ -51,12 +51,12 @@ function describeContention({ conflicts, unknown, carriedOver }: ChaosStats): st
   return `${formatCount(conflicts, 'conditional write')} failed because another client had written; ${formatCount(unknown, 'operation')} had an unknown outcome; ${formatCount(carriedOver, 'write')} succeeded across a leader change`;
 }
 
-function row(name: string, description: string, type = '', sign = ''): string {
+function renderRow(name: string, description: string, type = '', sign = ''): string {
   const mark = sign === '' ? '' : `<span>${sign}</span>`;
   return `<li class="${type}"><b>${mark}${escapeHtml(name)}</b><p>${escapeHtml(description)}</p></li>`;
 }
 
-function list(title: string, rows: readonly string[], state: 'open' | '' = ''): string {
+function formatList(title: string, rows: readonly string[], state: 'open' | '' = ''): string {
   if (rows.length === 0) return '';
   return `<details ${state}><summary>${escapeHtml(title)}: ${rows.length}</summary>
 <ul class="checks">${rows.join('\n')}</ul></details>`;

@@ -35,7 +35,7 @@ export function timelineData(evidence: ChaosEvidence, proof: ReadonlySet<History
     keys: withoutCommonPrefix(keys),
     nodes,
     nodeLabels: shortLabels(nodes),
-    operations: encode(evidence, lanes, keys, proof),
+    operations: encodeOperations(evidence, lanes, keys, proof),
     ...sampling,
     faults: evidence.faults
       .filter(({ done }) => done === 'done')
@@ -112,7 +112,7 @@ function groupIntoLanes(
   return new Map(names.map((name) => [name, (byClient.get(name) ?? []).sort((a, b) => a.call - b.call)]));
 }
 
-function encode(
+function encodeOperations(
   { loadFromNs, endNs }: ChaosEvidence,
   lanes: ReadonlyMap<string, readonly HistoryOperation[]>,
   keys: readonly string[],

@@ -1,7 +1,7 @@
 // HTML escaping. Keys, values, names and messages are untrusted, so all text in the report must pass through
 // here.
 
-const entities: Readonly<Record<string, string>> = {
+const htmlEntities: Readonly<Record<string, string>> = {
   '&': '&amp;',
   '<': '&lt;',
   '>': '&gt;',
@@ -11,11 +11,11 @@ const entities: Readonly<Record<string, string>> = {
 
 /** Escapes text for an element or a quoted attribute, and makes invisible characters visible. */
 export function escapeHtml(text: string): string {
-  return escapeControls(text).replace(/[&<>"']/g, (character) => entities[character] ?? '');
+  return escapeControls(text).replace(/[&<>"']/g, (character) => htmlEntities[character] ?? '');
 }
 
 /** Serializes JSON for a script element, escaped so that it cannot close the element. */
-export function scriptJson(value: unknown): string {
+export function toScriptSafeJson(value: unknown): string {
   return JSON.stringify(value, (_key, part: unknown) =>
     typeof part === 'string' ? escapeControls(part) : part,
   ).replace(/</g, '\\u003c');

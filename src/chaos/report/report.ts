@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { assertNever } from '../../base/assert.js';
 import { computeStats, type ChaosStats } from './stats.js';
 import { formatCount, formatDuration, formatNumber, formatRunTime } from '../format.js';
-import { escapeHtml, scriptJson } from './html.js';
+import { escapeHtml, toScriptSafeJson } from './html.js';
 import type { FaultRecord } from '../faults/injector.js';
 import { faultKinds } from '../plan.js';
 import { renderCharts } from './charts.js';
@@ -50,7 +50,7 @@ ${verdict.checks
 ${renderFaults(evidence, stats)}
 ${renderFooter(evidence)}
 </main>
-<script type="application/json" id="timeline-data">${scriptJson(data)}</script>
+<script type="application/json" id="timeline-data">${toScriptSafeJson(data)}</script>
 <script type="module">${readFileSync(new URL('timeline.js', import.meta.url), 'utf8')}</script>
 </body></html>
 `;

@@ -79,7 +79,7 @@ export class ClusterRestore {
   }
 
   /** From now on, starting the first node restores the backup. */
-  begin(): void {
+  beginRestore(): void {
     this.isLost = true;
   }
 }

@@ -239,7 +239,7 @@ export class ChaosProcesses implements NodeControl {
   }
 
   async restore(): Promise<void> {
-    this.clusterRestore.begin();
+    this.clusterRestore.beginRestore();
     await Promise.all(this.nodes.map(({ id }) => this.churn.join(id)));
   }
 

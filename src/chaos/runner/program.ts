@@ -28,12 +28,12 @@ export interface ProgramOptions extends Pick<ProgramRecord, 'id' | 'role' | 'com
   onEnd(process: ProgramProcess, isMissing: boolean): void;
 }
 
-type Ending = Pick<ProgramProcess, 'outcome' | 'description'>;
+type ProgramEnding = Pick<ProgramProcess, 'outcome' | 'description'>;
 
 interface RunningProgram {
   readonly child: ChildProcess;
   /** Set if the run ends the program. It is recorded in place of the exit code. */
-  forcedEnding?: Ending;
+  forcedEnding?: ProgramEnding;
 }
 
 export class Program {
@@ -69,7 +69,7 @@ export class Program {
     const [program = '', ...args] = words ?? [commandLine];
     const shell = words === undefined;
     this.running = { child: supervisor.spawn(program, args, { env, shell, stdio: ['ignore', 'pipe', 'pipe'] }) };
-    this.ended = this.follow(this.running);
+    this.ended = this.trackProcess(this.running);
   }
 
   signal(signal: NodeJS.Signals): void {
@@ -77,7 +77,7 @@ export class Program {
   }
 
   /** Ends all its processes, with SIGKILL after `graceMs`. */
-  async stop(ending: Ending, graceMs = stopGraceMs): Promise<void> {
+  async stop(ending: ProgramEnding, graceMs = stopGraceMs): Promise<void> {
     const { running, ended } = this;
     if (running === undefined) return;
     running.forcedEnding ??= ending;
@@ -89,7 +89,7 @@ export class Program {
     return this.options.output.close();
   }
 
-  private async follow(running: RunningProgram): Promise<void> {
+  private async trackProcess(running: RunningProgram): Promise<void> {
     const { role, output, supervisor, nowNs, onEnd } = this.options;
     const { child } = running;
     const fromNs = nowNs();

@@ -31,12 +31,12 @@ export class AtomicFile {
   }
 
   async write(bytes: Uint8Array): Promise<void> {
-    await this.#attempt(() => this.#handle.writeFile(bytes));
+    await this.#withFileError(() => this.#handle.writeFile(bytes));
   }
 
   /** Syncs the file and durably renames it to its final name. */
   async finish(): Promise<void> {
-    await this.#attempt(async () => {
+    await this.#withFileError(async () => {
       await this.#handle.sync();
       if (!(await this.#ownsTemporaryPath())) throw new Error('another process has started writing the same file');
       await rename(temporaryPathFor(this.#path), this.#path);
@@ -58,7 +58,7 @@ export class AtomicFile {
     return own.ino === found.ino;
   }
 
-  async #attempt(action: () => Promise<void>): Promise<void> {
+  async #withFileError(action: () => Promise<void>): Promise<void> {
     try {
       await action();
     } catch (cause) {

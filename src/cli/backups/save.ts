@@ -47,7 +47,7 @@ export async function save(source: BackupSource, options: SaveOptions): Promise<
   const target = isFile ? await AtomicFile.create(path) : undefined;
   const write = (bytes: Uint8Array): Promise<void> => target?.write(bytes) ?? writeData(bytes);
   const directory = isFile ? dirname(path) : undefined;
-  const verifier = new BackupVerifier({ directory, step: () => nextTick(undefined, { signal }) });
+  const verifier = new BackupVerifier({ directory, yieldToEventLoop: () => nextTick(undefined, { signal }) });
   let bytes = 0;
   try {
     const backup = verifyAndCompress(source, verifier, options);
@@ -125,7 +125,7 @@ async function* verifyAndCompress(
     for await (const given of source) {
       // A source that reads a data directory does not observe the signal itself.
       signal.throwIfAborted();
-      for await (const frame of verifier.check(given)) yield* await packer.pack(frame);
+      for await (const frame of verifier.check(given)) yield* await packer.compressFrame(frame);
       if (rateLimit === undefined) continue;
       const aheadMs = (1_000 * read.bytesRead) / rateLimit - (performance.now() - startedMs);
       if (aheadMs > 1) await sleep(aheadMs, undefined, { signal });

@@ -53,7 +53,7 @@ export async function runFailover(
       await sleep(observeMs);
       const stats = await writers.stop();
       results.push({ round, event, leader, ...stats });
-      await cluster.ended(leader);
+      await cluster.waitForExit(leader);
       cluster.start(leader);
     }
   }

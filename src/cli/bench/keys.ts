@@ -14,7 +14,7 @@ const zipfianExponent = 0.99;
  * A prime multiplier that spreads the hot keys over the key space. It fails only if the number of keys is a
  * multiple of this prime.
  */
-const stride = 1_000_003;
+const keyScatterStride = 1_000_003;
 
 /** The key for an index. The etcd comparison in test/bench uses the same keys. */
 export function benchKey(index: number): string {
@@ -25,7 +25,7 @@ export function benchKey(index: number): string {
  * Returns a function that maps a request number to a key index in [0, `keys`). `random` returns numbers in
  * [0, 1).
  */
-export function keyChooser(
+export function createKeyChooser(
   distribution: KeyDistribution,
   keys: number,
   random: () => number = Math.random,
@@ -37,7 +37,7 @@ export function keyChooser(
       return () => Math.floor(random() * keys);
     case 'zipfian': {
       const rank = zipfianRank(keys, zipfianExponent, random);
-      const step = keys % stride === 0 ? 1 : stride;
+      const step = keys % keyScatterStride === 0 ? 1 : keyScatterStride;
       return () => ((rank() - 1) * step) % keys;
     }
     default:

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { createHistogram } from 'node:perf_hooks';
 import { assertNever, defined } from '../../base/assert.js';
 import { KvorumError, type KvorumClient, type TransactionFunction } from '../../client/index.js';
-import { benchKey, keyChooser, type KeyDistribution } from './keys.js';
+import { benchKey, createKeyChooser, type KeyDistribution } from './keys.js';
 
 /**
  * `get` is linearizable, `lease` is a `leaderLease` read, and `stale` is a serializable read from any node.
@@ -94,17 +94,17 @@ export async function runLoad(
   options: LoadOptions,
   counter: LoadCounter = { operations: 0 },
 ): Promise<LoadResult> {
-  const load = new Load(workload, options, counter);
+  const load = new LoadGenerator(workload, options, counter);
   const loops: Promise<void>[] = [];
   for (let index = 0; index < workload.clients; index++) {
     const client = connections[index % connections.length];
-    if (client !== undefined) loops.push(load.loop(client));
+    if (client !== undefined) loops.push(load.runClientLoop(client));
   }
   await Promise.all(loops);
   return load.result();
 }
 
-class Load {
+class LoadGenerator {
   private readonly workload: Workload;
   private readonly options: LoadOptions;
   private readonly counter: LoadCounter;
@@ -125,12 +125,12 @@ class Load {
     this.options = options;
     this.counter = counter;
     this.value = 'x'.repeat(workload.valueBytes);
-    this.chooseKey = keyChooser(workload.distribution, options.keys);
+    this.chooseKey = createKeyChooser(workload.distribution, options.keys);
     this.endAtMs = this.startedAtMs + options.durationMs;
   }
 
   /** One simulated client, until the load ends. */
-  async loop(client: LoadClient): Promise<void> {
+  async runClientLoop(client: LoadClient): Promise<void> {
     while (!this.hasGivenUp && this.nextRequestNumber < this.options.operationsMax) {
       const request = this.nextRequestNumber;
       const dueAt = this.dueAtMs(request);
@@ -208,7 +208,7 @@ class Load {
     this.latencyHistogram.record(Math.max(1, Math.round(milliseconds * 1_000)));
   }
 
-  private otherKey(): string {
+  private chooseOtherKey(): string {
     return benchKey(Math.floor(Math.random() * this.options.keys));
   }
 
@@ -247,9 +247,9 @@ class Load {
         if (Math.random() * 100 < readPercent) return client.get(key, { timeoutMs });
         return client.put(key, this.value, { timeoutMs });
       case 'txn':
-        return this.txn(client, key, this.otherKey());
+        return this.txn(client, key, this.chooseOtherKey());
       case 'transact':
-        return this.transact(client, key, this.otherKey());
+        return this.transact(client, key, this.chooseOtherKey());
       default:
         return assertNever(operation);
     }

@@ -76,9 +76,9 @@ export function compareReports(before: BaselineReport, now: BenchReport): Compar
       {
         ...pickWorkloadFields(result),
         before: earlier,
-        rateRatio: ratio(result.operationsPerSecond, earlier.operationsPerSecond),
-        p99Ratio: ratio(result.p99Ms, earlier.p99Ms),
-        processorRatio: ratio(result.processorMicroseconds, earlier.processorMicroseconds),
+        rateRatio: formatRatio(result.operationsPerSecond, earlier.operationsPerSecond),
+        p99Ratio: formatRatio(result.p99Ms, earlier.p99Ms),
+        processorRatio: formatRatio(result.processorMicroseconds, earlier.processorMicroseconds),
       },
     ];
   });
@@ -116,7 +116,7 @@ function resultLines(results: readonly BenchResult[]): string[] {
     String(result.operationsPerSecond),
     ...[result.p50Ms, result.p99Ms, result.p999Ms, result.maxMs].map((value) => value.toFixed(2)),
     String(result.failed),
-    cpuCell(result),
+    formatCpuCell(result),
   ]);
   const lines = alignColumns([[...head, 'CPU µs per operation'], ...rows], [1, 2, 3, 4, 5, 6, 7, 8]);
   for (const result of results.filter(({ unsent }) => unsent > 0)) {
@@ -175,10 +175,10 @@ function pickWorkloadFields({ operation, clients, valueBytes, distribution, read
 
 const workloadKey = (workload: Workload): string => JSON.stringify(pickWorkloadFields(workload));
 
-const ratio = (now: number, before: number): number => Number((now / before).toFixed(3));
+const formatRatio = (now: number, before: number): number => Number((now / before).toFixed(3));
 
 /** For example `412 = bench 80 + n1 150 + …`. */
-function cpuCell({ processorMicroseconds, processorMicrosecondsOf: readCpuMicroseconds }: BenchResult): string {
+function formatCpuCell({ processorMicroseconds, processorMicrosecondsOf: readCpuMicroseconds }: BenchResult): string {
   const parts = Object.entries(readCpuMicroseconds).map(([id, one]) => `${id} ${one.toFixed(0)}`);
   return [processorMicroseconds.toFixed(0), ...(parts.length === 0 ? [] : [parts.join(' + ')])].join(' = ');
 }

@@ -73,7 +73,7 @@ export async function renew(
     if (json) await writeJson(renewalToJson(renewal));
     else await writeLine(describeRenewal(renewal));
   }
-  const made = renewals.flatMap((renewal) => (renewal.kind === 'kept' ? [] : renewal.made));
+  const made = renewals.flatMap((renewal) => (renewal.kind === 'kept' ? [] : renewal.issued));
   if (!json) await printNextSteps(directory, made);
 }
 
@@ -200,7 +200,7 @@ async function printNextSteps(directory: string, all: readonly IssuedFile[]): Pr
 function renewalToJson(renewal: Renewal): Record<string, unknown> {
   const { kind } = renewal;
   if (kind === 'kept') return { kind, certificate: renewal.file, reason: renewal.reason };
-  return { kind, ...issuedToJson(renewal.made) };
+  return { kind, ...issuedToJson(renewal.issued) };
 }
 
 function describeRenewal(renewal: Renewal): string {
@@ -209,7 +209,7 @@ function describeRenewal(renewal: Renewal): string {
       return `kept       ${renewal.file}: ${renewal.reason}`;
     case 'renewed':
     case 'requested':
-      return `${renewal.kind.padEnd(9)}  ${describeIssued(renewal.made)}`;
+      return `${renewal.kind.padEnd(9)}  ${describeIssued(renewal.issued)}`;
     default:
       return assertNever(renewal);
   }

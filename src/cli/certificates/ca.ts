@@ -8,7 +8,7 @@ import { commonFiles } from '../../certificates/file-names.js';
 import { isName, nameRuleText, identityUri } from '../../certificates/identity.js';
 import {
   caClusterName,
-  issue,
+  issueCertificate,
   createCa,
   generateKey,
   type SigningCa,
@@ -142,6 +142,6 @@ export class Signer {
 
   /** Returns the certificate as PEM. */
   sign(subject: Subject, validity: Validity): string {
-    return issue(this.ca, { ...subject, validity });
+    return issueCertificate(this.ca, { ...subject, validity });
   }
 }

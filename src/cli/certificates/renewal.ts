@@ -27,7 +27,7 @@ export interface LeafFile {
 
 /** The result for one certificate: renewed, a signing request created, or kept with a reason. */
 export type Renewal =
-  | { readonly kind: 'renewed' | 'requested'; readonly made: IssuedFile }
+  | { readonly kind: 'renewed' | 'requested'; readonly issued: IssuedFile }
   | { readonly kind: 'kept'; readonly file: string; readonly reason: string };
 
 export interface RenewalSelection {
@@ -72,8 +72,8 @@ export function renewCertificates(
       return keep(found);
     }
     const subject = hosts === undefined ? found : withHosts(hosts, found);
-    if (signer === undefined) return () => ({ kind: 'requested', made: requestRenewal(directory, subject) });
-    return () => ({ kind: 'renewed', made: reissue(signer, leaf, subject, nowMs) });
+    if (signer === undefined) return () => ({ kind: 'requested', issued: requestRenewal(directory, subject) });
+    return () => ({ kind: 'renewed', issued: reissue(signer, leaf, subject, nowMs) });
   });
   return steps.map((step) => step());
 }

@@ -25,7 +25,7 @@ import {
   type BenchResult,
 } from '../bench/report.js';
 
-const unlimited = Number.POSITIVE_INFINITY;
+const unlimitedOperations = Number.POSITIVE_INFINITY;
 /** Limit on the bytes of values in flight while the key space is filled. */
 const fillBytesMax = 8 * 1_048_576;
 
@@ -87,19 +87,19 @@ async function measureLoads(
   for (const valueBytes of flags.valueBytes) {
     const clients = Math.max(1, Math.min(256, Math.floor(fillBytesMax / valueBytes)));
     const fill = { operation: 'put', clients, valueBytes, distribution: 'sequential' } as const;
-    const once = { ...options, operationsMax: flags.keys, durationMs: unlimited };
+    const once = { ...options, operationsMax: flags.keys, durationMs: unlimitedOperations };
     await runWithProgress(`fill ${flags.keys} keys`, connections, fill, once);
     const processes = await localProcesses(first);
     if (memory.length === 0) memory = measureMemory(processes);
     for (const workload of workloadsFromFlags(flags, valueBytes)) {
       const name = workloadName(workload);
-      const warmUp = { ...options, operationsMax: unlimited, durationMs: flags.warmUp * 1_000 };
+      const warmUp = { ...options, operationsMax: unlimitedOperations, durationMs: flags.warmUp * 1_000 };
       if (flags.warmUp > 0) await runWithProgress(`${name}, warm-up`, connections, workload, warmUp);
       const meter = new CpuMeter(processes);
       const result = await runWithProgress(name, connections, workload, {
         ...options,
-        operationsMax: flags.total ?? unlimited,
-        durationMs: flags.total === undefined ? flags.seconds * 1_000 : unlimited,
+        operationsMax: flags.total ?? unlimitedOperations,
+        durationMs: flags.total === undefined ? flags.seconds * 1_000 : unlimitedOperations,
       });
       results.push({ ...result, ...meter.read(result.operations) });
     }

@@ -3,7 +3,7 @@
 
 import type { Command } from 'commander';
 import { assertNever } from '../../base/assert.js';
-import { Load } from '../../chaos/load/load.js';
+import { LoadGenerator } from '../../chaos/load/load.js';
 import type { LoadCommand, LoadReport } from '../../chaos/load/messages.js';
 import { loadCommandName } from '../../chaos/runner/processes.js';
 import { UsageError } from '../terminal/exit-codes.js';
@@ -30,7 +30,7 @@ async function runLoadProcess(): Promise<void> {
     void accepted.then(() => sent.splice(sent.indexOf(accepted), 1));
   };
   await new Promise<void>((resolve) => {
-    let load: Load | undefined;
+    let load: LoadGenerator | undefined;
     process.on('message', (message) => {
       const command = message as LoadCommand;
       switch (command.kind) {
@@ -42,7 +42,7 @@ async function runLoadProcess(): Promise<void> {
           load?.stop(command.abort);
           return;
         case 'start':
-          load = new Load(command.settings, report);
+          load = new LoadGenerator(command.settings, report);
           load.run().then(resolve, (error: unknown) => {
             report({ kind: 'failed', message: error instanceof Error ? (error.stack ?? '') : String(error) });
             resolve();

@@ -75,16 +75,16 @@ export class DevFaults implements FaultControls {
     }
   }
 
-  started(nodeId: string): void {
+  onNodeStarted(nodeId: string): void {
     this.record(nodeId, { role: 'starting' });
   }
 
   /** Records that the node's process exited, which also ends any partition of that node. */
-  exited(nodeId: string): void {
+  onNodeExited(nodeId: string): void {
     this.record(nodeId, { role: 'stopped', isPartitioned: false });
   }
 
-  reported(nodeId: string, { term, leaderId }: DevReport): void {
+  onStatusReported(nodeId: string, { term, leaderId }: DevReport): void {
     const before = this.latestSampleByNode.get(nodeId);
     // Send the partition state again, because a node that was still starting may have missed it.
     if (before?.role === 'starting') this.send(nodeId, before.isPartitioned);

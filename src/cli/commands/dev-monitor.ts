@@ -36,7 +36,7 @@ export class DevMonitor {
       const leader = await this.poll(async () => {
         // A linearizable read proves that the leader has a quorum and has applied all committed entries.
         await this.client.get('kvorum dev', { timeoutMs: callTimeoutMs });
-        return this.localLeader(await this.client.status({ timeoutMs: callTimeoutMs }));
+        return this.findLocalLeader(await this.client.status({ timeoutMs: callTimeoutMs }));
       });
       if (leader === undefined) continue;
       this.leader = leader;
@@ -69,7 +69,7 @@ export class DevMonitor {
       const leader = await this.poll(async () => {
         const status = await this.client.status({ timeoutMs: callTimeoutMs });
         const own = status.nodes.find(({ id }) => id === nodeId);
-        const leading = status.nodes.find(({ id }) => id === this.localLeader(status));
+        const leading = status.nodes.find(({ id }) => id === this.findLocalLeader(status));
         const isNew = own?.pid === this.cluster.pid(nodeId) && own?.state === 'running';
         const isCaughtUp = (own?.appliedIndex ?? 0) >= (leading?.commitIndex ?? Number.POSITIVE_INFINITY);
         return isNew && isCaughtUp ? leading?.id : undefined;
@@ -97,7 +97,7 @@ export class DevMonitor {
    * The leader, if it is one of our processes. Another cluster may hold the ports, in which case our nodes
    * are about to exit with an error.
    */
-  private localLeader({ leader, nodes }: ClusterStatus): string | undefined {
+  private findLocalLeader({ leader, nodes }: ClusterStatus): string | undefined {
     const isOurs = nodes.some(({ id, pid }) => id === leader && pid === this.cluster.pid(id));
     return isOurs ? leader : undefined;
   }

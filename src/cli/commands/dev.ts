@@ -140,8 +140,8 @@ class DevSession {
       certificates: tls ? localCertificates : undefined,
       onLine: (nodeId, line) => this.onLine(nodeId, line),
       onExit: (nodeId, exit) => this.onExit(nodeId, exit),
-      onStart: (nodeId) => this.faults.started(nodeId),
-      onMessage: (nodeId, message) => this.faults.reported(nodeId, message as DevReport),
+      onStart: (nodeId) => this.faults.onNodeStarted(nodeId),
+      onMessage: (nodeId, message) => this.faults.onStatusReported(nodeId, message as DevReport),
       extraFlags: () => ['--dev-origin', this.localConsole?.origin ?? ''],
     });
     this.faults = new DevFaults(this.cluster, (nodeId) => this.restart(nodeId), printMessage);
@@ -263,7 +263,7 @@ class DevSession {
   }
 
   private onExit(nodeId: string, exit: NodeExit): void {
-    this.faults.exited(nodeId);
+    this.faults.onNodeExited(nodeId);
     if (this.exitCode !== undefined) return;
     const how = exit.signal === null ? `with code ${exit.code}` : `by ${exit.signal}`;
     if (!this.isReady) {

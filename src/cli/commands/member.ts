@@ -21,7 +21,7 @@ export function addMemberCommands(program: Command): void {
   const member = program
     .command('member')
     .description('list and change the members of a cluster; a new node joins with `kvorum start --join`');
-  addList(member);
+  addListCommand(member);
   addTokenCommand(member);
   addChangeCommand(member, 'promote', 'promote a learner to voter now, even if that makes the number of voters even');
   addReplaceCommand(member);
@@ -31,7 +31,7 @@ export function addMemberCommands(program: Command): void {
   addCheckRolloutCommand(member);
 }
 
-function addList(member: Command): void {
+function addListCommand(member: Command): void {
   addClientFlags(member.command('list'))
     .description('list the members as the leader sees them')
     .action(async (flags: ClientFlags) => {

@@ -90,7 +90,7 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
     const mirrorTo = async (target: Kvorum): Promise<void> => {
       const warning = await accessWarning(source, target);
       if (warning !== undefined) printMessage(warning);
-      await follow(new Mirror({ ...options, target }), flags, signal);
+      await followSource(new Mirror({ ...options, target }), flags, signal);
     };
     return withClient(targetFlags, mirrorTo, { needsLeader: true });
   };
@@ -129,7 +129,7 @@ function targetClientFlags({ to, toCa, toCert, toKey, timeout }: MirrorFlags): C
   return { endpoints: [...endpoints], ...tls, tokenVariable: 'KVORUM_TO_TOKEN', timeout };
 }
 
-async function follow(
+async function followSource(
   mirror: MirrorModule.Mirror,
   { json, overwrite, switchOver }: MirrorFlags,
   signal: AbortSignal,

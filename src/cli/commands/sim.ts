@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { decodeFileText } from '../../base/text.js';
 import { membersMax } from '../../server/config/node-config.js';
-import { seedsForAllFloors } from '../../sim/run/coverage.js';
+import { seedsForAllMinimums } from '../../sim/run/coverage.js';
 import { streamIdFor } from '../../sim/world/hash-rng.js';
 import { readPlan, writePlan } from '../../sim/plan/file.js';
 import { familyNames } from '../../sim/plan/families.js';
@@ -72,7 +72,7 @@ export function addSimCommand(program: Command): void {
       aliasedOption(
         '--floors',
         '--min-coverage',
-        `also fail if rare events occurred in too few seeds; needs at least ${seedsForAllFloors} seeds`,
+        `also fail if rare events occurred in too few seeds; needs at least ${seedsForAllMinimums} seeds`,
       ),
     )
     .option('--out <directory>', `directory for failing plans and their traces (default: "${defaultDirectory}")`)

@@ -10,7 +10,7 @@ import type { ClusterConfig } from '../../server/config/cluster-file.js';
 import type { RunningServer } from '../../server/server.js';
 import { limitBufferPool } from '../../server/resources/buffer-pool.js';
 import { limitHeapGrowth } from '../../server/resources/heap-growth.js';
-import { openFilesOfProcess, describeLowFileLimit } from '../../server/resources/open-files.js';
+import { readOpenFileLimit, describeLowFileLimit } from '../../server/resources/open-files.js';
 import { escapeControls } from '../../base/escapes.js';
 import { exitCodeForError, exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { parseSize } from '../terminal/options.js';
@@ -201,7 +201,7 @@ async function runStart(flags: StartFlags): Promise<void> {
       void endProcess(exitCodes.failure);
     }, stopTimeoutMs).unref();
   });
-  const tooFew = describeLowFileLimit(openFilesOfProcess());
+  const tooFew = describeLowFileLimit(readOpenFileLimit());
   if (tooFew !== undefined) throw new UsageError(tooFew);
   const { startServer } = await loadServer(flags.devOrigin);
   const config = await resolveStartConfig(flags, stopping.signal);

@@ -6,7 +6,7 @@ import type { Entry } from '../../client/index.js';
 import type { Supervisor } from '../../local/children/supervisor.js';
 import { decodeText, escapeKey, toJsonLine } from '../../base/escapes.js';
 import { exitCodes, ResultError } from '../terminal/exit-codes.js';
-import { noticeToJson, type Notice } from './watch-notices.js';
+import { noticeToJson, type WatchNotice } from './watch-notices.js';
 
 /**
  * The largest value that is passed in an environment variable. Operating systems limit the size of a
@@ -29,7 +29,7 @@ interface Variables {
  * because the change is then unprocessed.
  */
 export async function runCommandFor(
-  notice: Notice,
+  notice: WatchNotice,
   command: string,
   connection: NodeJS.ProcessEnv,
   supervisor: Supervisor,
@@ -57,7 +57,7 @@ export async function runCommandFor(
   );
 }
 
-function buildEnvironment(notice: Notice): Variables {
+function buildEnvironment(notice: WatchNotice): Variables {
   if ('boundary' in notice) {
     const none = { KVORUM_KEY: undefined, KVORUM_VALUE: undefined, KVORUM_PREVIOUS: undefined };
     return { KVORUM_KIND: notice.boundary, KVORUM_REVISION: String(notice.revision), ...none };

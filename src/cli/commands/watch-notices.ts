@@ -14,9 +14,9 @@ interface ResyncBoundary {
 }
 
 /** `more` is true if further events of the same revision follow. */
-export type Notice = ResyncBoundary | { readonly event: WatchEvent; readonly more: boolean };
+export type WatchNotice = ResyncBoundary | { readonly event: WatchEvent; readonly more: boolean };
 
-export function* toNotices(batch: WatchBatch): Generator<Notice> {
+export function* toNotices(batch: WatchBatch): Generator<WatchNotice> {
   const { kind, isFirst, more, reason, revision, events } = batch;
   if (kind === 'resync' && isFirst) yield { boundary: 'resync', revision, reason };
   const last = events.at(-1);
@@ -25,7 +25,7 @@ export function* toNotices(batch: WatchBatch): Generator<Notice> {
 }
 
 /** A change has the fields that `get --json` prints. */
-export function noticeToJson(notice: Notice): Record<string, unknown> {
+export function noticeToJson(notice: WatchNotice): Record<string, unknown> {
   if ('boundary' in notice) {
     const { boundary: kind, ...rest } = notice;
     return { kind, ...rest };
@@ -45,7 +45,7 @@ export function noticeToJson(notice: Notice): Record<string, unknown> {
  * A boundary cannot be confused with a key: in an escaped key, a backslash is followed by another backslash
  * or by x.
  */
-export function formatNotice(notice: Notice): string {
+export function formatNotice(notice: WatchNotice): string {
   if ('boundary' in notice) {
     const { revision, boundary, reason } = notice;
     return [revision, `\\${boundary}`, ...(reason === undefined ? [] : [reason])].join('\t');

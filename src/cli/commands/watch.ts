@@ -17,7 +17,7 @@ import { exitCodeOfSignal } from '../terminal/interruption.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { addRangeFlags, keyHelp, rangeFromFlags, type RangeFlags } from './keys.js';
 import { runCommandFor } from './watch-exec.js';
-import { formatNotice, toNotices, noticeToJson, type Notice } from './watch-notices.js';
+import { formatNotice, toNotices, noticeToJson, type WatchNotice } from './watch-notices.js';
 
 interface WatchFlags extends ClientFlags, RangeFlags {
   readonly from?: number;
@@ -36,7 +36,7 @@ export function addWatchCommand(program: Command): void {
     .option('--exec <command>', 'run this shell command for each change, one at a time, instead of printing')
     .action(async (key: Uint8Array | undefined, flags: WatchFlags) => {
       const options = watchOptionsFromFlags(key, flags);
-      await withClient(flags, (client) => follow(client, options, flags), { needsLeader: true });
+      await withClient(flags, (client) => followWatch(client, options, flags), { needsLeader: true });
     });
 }
 
@@ -51,7 +51,7 @@ function watchOptionsFromFlags(key: Uint8Array | undefined, flags: WatchFlags): 
   return { key, ...range, startRevision: from, current, previous };
 }
 
-async function follow(client: KvorumClient, options: WatchOptions, flags: WatchFlags): Promise<void> {
+async function followWatch(client: KvorumClient, options: WatchOptions, flags: WatchFlags): Promise<void> {
   const watch = client.watch(options);
   await using supervisor = flags.exec === undefined ? undefined : new Supervisor();
   let endedBy: NodeJS.Signals | undefined;
@@ -68,7 +68,7 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
     for (const signal of ['SIGUSR1', 'SIGUSR2'] as const) process.on(signal, () => supervisor.forward(signal));
   }
   // With --json, stderr carries only JSON.
-  const stalls = flags.json ? undefined : setInterval(stallReporter(watch), pollMs);
+  const stalls = flags.json ? undefined : setInterval(createStallReporter(watch), pollMs);
   /**
    * The first revision that has not been fully delivered, or `undefined` until there is a position to resume
    * from.
@@ -89,7 +89,7 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
       for (const notice of toNotices(batch)) {
         await supervisor?.ready();
         if (endedBy !== undefined) return;
-        await deliver(notice, flags, supervisor);
+        await deliverNotice(notice, flags, supervisor);
       }
       if (!batch.more) next = batch.revision + 1;
     }
@@ -104,7 +104,11 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
   }
 }
 
-async function deliver(notice: Notice, flags: WatchFlags, supervisor: Supervisor | undefined): Promise<void> {
+async function deliverNotice(
+  notice: WatchNotice,
+  flags: WatchFlags,
+  supervisor: Supervisor | undefined,
+): Promise<void> {
   const { exec, json } = flags;
   if (exec !== undefined && supervisor !== undefined)
     await runCommandFor(notice, exec, connectionVariables(flags), supervisor);
@@ -117,7 +121,7 @@ const pollMs = 1_000;
 const stalledPollsMin = 3;
 
 /** Returns a function to call periodically, which reports when the watch stalls and when it resumes. */
-function stallReporter(watch: Watch): () => void {
+function createStallReporter(watch: Watch): () => void {
   let polls = 0;
   return () => {
     if (watch.status.state === 'stalled') {

@@ -3,7 +3,7 @@
 
 import { describeOtherClusters } from '../other-clusters.js';
 import type { NodeObservation, Observation } from './observation.js';
-import { checkEach, critical, warning, type CheckResult, type Problem } from './results.js';
+import { checkEach, criticalProblem, warningProblem, type CheckResult, type Problem } from './results.js';
 
 /** Prefers the cluster's view, because this machine may reach only some of the members. */
 function isAvailable({ status, nodes }: Observation, id: string): boolean {
@@ -18,7 +18,7 @@ export function checkMembers(observation: Observation): CheckResult {
     problems: memberProblems(observation, node),
   }));
   const notJoined = (observation.status.notJoined ?? []).map((node) => ({
-    ...warning(
+    ...warningProblem(
       'it has not joined since the restore',
       'Start it with an empty data directory. Move any old one aside: it may hold the only copy of later writes.',
     ),
@@ -35,11 +35,11 @@ function otherClusterProblems({ status, nodes, otherClusters = [] }: Observation
   const advice =
     'Both clusters may accept writes. Stop the nodes of one, and keep their data directories: they may hold the only copy of those writes (kvorum backup save --data-dir).';
   const fromNodes = nodes.filter(seesOtherCluster).map(({ id, difference }) => ({
-    ...critical(difference ?? "two cluster ids: another cluster runs at a member's address", advice),
+    ...criticalProblem(difference ?? "two cluster ids: another cluster runs at a member's address", advice),
     node: id,
   }));
   if (otherClusters.length === 0) return fromNodes;
-  return [critical(describeOtherClusters(status, otherClusters), advice), ...fromNodes];
+  return [criticalProblem(describeOtherClusters(status, otherClusters), advice), ...fromNodes];
 }
 
 /** The member list is not available before the bootstrap, so only the given endpoints can be named. */
@@ -57,7 +57,9 @@ function checkBootstrap({ nodes }: Observation): CheckResult {
     'For a new cluster, start every member of the cluster file, because a majority is not enough to bootstrap. Each running node logs the members that it waits for (formingWaits). If the cluster has run before, the responding nodes have lost their data: check their --data-dir and volumes first.';
   return {
     summary,
-    problems: [critical(`the responding nodes have no cluster data, and their bootstrap waits for ${awaited}`, advice)],
+    problems: [
+      criticalProblem(`the responding nodes have no cluster data, and their bootstrap waits for ${awaited}`, advice),
+    ],
   };
 }
 
@@ -67,26 +69,31 @@ function memberProblems(observation: Observation, node: NodeObservation): Proble
   if (!reachable) {
     if (isAvailable(observation, id))
       return [
-        warning(`it is unreachable from this machine, but the cluster counts it as available: ${reason}`, reachAdvice),
+        warningProblem(
+          `it is unreachable from this machine, but the cluster counts it as available: ${reason}`,
+          reachAdvice,
+        ),
       ];
     if (observation.nodes.every((other) => !other.reachable))
-      return [critical(`no response: ${reason}`, 'Check --endpoints and the TLS options, and that the node runs.')];
+      return [
+        criticalProblem(`no response: ${reason}`, 'Check --endpoints and the TLS options, and that the node runs.'),
+      ];
     const advice = `Read its log and start it again. If its machine or disk is lost, start a new node with --join and --replace ${id}.`;
-    return [warning(`the member is down or unreachable: ${reason}`, advice)];
+    return [warningProblem(`the member is down or unreachable: ${reason}`, advice)];
   }
   const problems: Problem[] = [];
   if (state === 'forming') {
-    problems.push(warning('it waits for the cluster to bootstrap', 'Start every member of the cluster file.'));
+    problems.push(warningProblem('it waits for the cluster to bootstrap', 'Start every member of the cluster file.'));
   } else if (state !== 'running') {
     const advice = 'Keep the other members running until it has caught up, and check its disk.';
-    problems.push(warning('it is repairing its data from the other members and does not vote', advice));
+    problems.push(warningProblem('it is repairing its data from the other members and does not vote', advice));
   } else if (!isAvailable(observation, id)) {
     const advice = 'Check its disk, and the network and certificates between it and the other members.';
-    problems.push(warning('it runs, but the cluster counts it as unavailable', advice));
+    problems.push(warningProblem('it runs, but the cluster counts it as unavailable', advice));
   }
   if (metricsError !== undefined)
     problems.push(
-      warning(`most checks were skipped, because its metrics cannot be read: ${metricsError}`, reachAdvice),
+      warningProblem(`most checks were skipped, because its metrics cannot be read: ${metricsError}`, reachAdvice),
     );
   return problems;
 }
@@ -103,23 +110,23 @@ export function checkFailureTolerance(observation: Observation): CheckResult {
   const problems: Problem[] = [];
   if (spare < 0) {
     const advice = `${restore}. If a majority is lost for good, run kvorum backup save --data-dir on a survivor and restore that backup.`;
-    problems.push(critical(`there is no quorum: ${available}`, advice));
+    problems.push(criticalProblem(`there is no quorum: ${available}`, advice));
   } else if (status.leader === undefined && status.hasQuorum !== true) {
     problems.push(
-      critical('there is no leader', "Repeat the check. If it persists, the nodes' warnings give the reason."),
+      criticalProblem('there is no leader', "Repeat the check. If it persists, the nodes' warnings give the reason."),
     );
   } else if (tolerated === 0 && voters.length > 2 && missing.length > 0) {
     problems.push(
-      critical(`one more failure stops the cluster: ${available}`, `${restore} before any other maintenance.`),
+      criticalProblem(`one more failure stops the cluster: ${available}`, `${restore} before any other maintenance.`),
     );
   } else if (voters.length < 3) {
     const message = `a cluster with fewer than three voters tolerates no failure`;
-    problems.push(warning(message, 'Start more nodes with --join until there are three.'));
+    problems.push(warningProblem(message, 'Start more nodes with --join until there are three.'));
   }
   // DENIED and UNSUPPORTED mean only that the test write was not allowed, not that the cluster is unhealthy.
   if (probe.error !== undefined && !['DENIED', 'UNSUPPORTED'].includes(probe.error.code)) {
     const advice = 'Resolve the other findings first. If there are none, look for slowWrite in the log of the leader.';
-    problems.push(critical(`a test write failed with ${probe.error.code}: ${probe.error.message}`, advice));
+    problems.push(criticalProblem(`a test write failed with ${probe.error.code}: ${probe.error.message}`, advice));
   }
   return { summary: `${available}, failures tolerated: ${tolerated}`, problems };
 }
@@ -135,7 +142,7 @@ export function checkVersions({ nodes }: Observation): CheckResult {
     const advice = 'Finish the rolling upgrade: install the same version on every node, one at a time.';
     return {
       summary,
-      problems: [warning(`the nodes run different versions: ${[...builds].join(', ')}`, advice)],
+      problems: [warningProblem(`the nodes run different versions: ${[...builds].join(', ')}`, advice)],
     };
   }
   // An unreachable member may run an older version.
@@ -145,7 +152,7 @@ export function checkVersions({ nodes }: Observation): CheckResult {
   const message = `the cluster is at format level ${level}, but all nodes support ${supported}`;
   return {
     summary,
-    problems: [warning(message, 'Run kvorum upgrade once you no longer need to downgrade.')],
+    problems: [warningProblem(message, 'Run kvorum upgrade once you no longer need to downgrade.')],
   };
 }
 
@@ -156,10 +163,12 @@ export function checkWarnings({ nodes }: Observation): CheckResult {
     const problems: Problem[] = [];
     if (difference !== undefined && !seesOtherCluster(node)) {
       const advice = 'Keep a copy of every data directory, then replace the member that differs from the majority.';
-      problems.push(critical(`the members have diverged: ${difference}`, advice));
+      problems.push(criticalProblem(`the members have diverged: ${difference}`, advice));
     }
     if (trouble !== '')
-      problems.push(warning(`it reports: ${trouble}`, "If no other finding explains this, read the node's log."));
+      problems.push(
+        warningProblem(`it reports: ${trouble}`, "If no other finding explains this, read the node's log."),
+      );
     return { measurement: problems.length === 0 ? 'none' : 'some', problems };
   });
 }

@@ -3,7 +3,15 @@
 
 import { distanceMs, midpointMs, type ClockOffset } from './clock-offset.js';
 import type { Observation } from './observation.js';
-import { checkEach, critical, dayMs, formatDuration, warning, type CheckResult, type Problem } from './results.js';
+import {
+  checkEach,
+  criticalProblem,
+  dayMs,
+  formatDuration,
+  warningProblem,
+  type CheckResult,
+  type Problem,
+} from './results.js';
 
 /** The default of `raft.electionTimeoutMsMin`, for older nodes, which do not export the setting. */
 const defaultElectionTimeoutMs = 1_000;
@@ -21,7 +29,7 @@ export function checkRoundTrips({ nodes, status }: Observation): CheckResult {
     const measurement = formatDuration(1_000 * seconds);
     const message = `a round trip from the leader takes ${measurement}, more than a third of the election timeout (${timeoutMs} ms)`;
     const advice = `Check the network and the CPU of both nodes. If the latency is normal for this link, set raft.electionTimeoutMsMin to ${Math.round(10_000 * seconds)} and raft.electionTimeoutMsMax to twice that on all nodes.`;
-    return { measurement, problems: 1_000 * seconds > timeoutMs / 3 ? [warning(message, advice)] : [] };
+    return { measurement, problems: 1_000 * seconds > timeoutMs / 3 ? [warningProblem(message, advice)] : [] };
   });
   const local = checkEach(nodes, ({ roundTripMs }) =>
     roundTripMs === undefined ? undefined : { measurement: formatDuration(roundTripMs), problems: [] },
@@ -47,7 +55,7 @@ export function checkClocks({ nodes }: Observation): CheckResult {
     const message = `${name} is ${formatDuration(Math.abs(offsetMs))} ${offsetMs > 0 ? 'ahead of' : 'behind'} the others`;
     const advice =
       'Enable NTP on that machine, and check it with timedatectl. Certificates, token expiry and revision-at depend on the wall clock.';
-    return [warning(message, advice)];
+    return [warningProblem(message, advice)];
   };
   const { summary, problems } = checkEach(nodes, ({ clock }) => {
     if (clock === undefined) return undefined;
@@ -74,7 +82,7 @@ export function checkCertificates({ nodes }: Observation): CheckResult {
       .flatMap(([label, seconds]) => expiryProblems(label, 1_000 * seconds));
     if (metrics.value('kvorum_open_to_anyone') === 1) {
       const message = 'it listens on a non-loopback address without client authentication';
-      problems.push(warning(message, 'Set up TLS with kvorum cert init, or run kvorum access enable.'));
+      problems.push(warningProblem(message, 'Set up TLS with kvorum cert init, or run kvorum access enable.'));
     }
     const seconds = metrics.value('kvorum_certificate_left_seconds', 'node');
     if (seconds === undefined) return { measurement: 'no TLS', problems };
@@ -86,7 +94,7 @@ export function checkCertificates({ nodes }: Observation): CheckResult {
 function expiryProblems(label: string, leftMs: number): Problem[] {
   if (leftMs >= certificateWarningMs) return [];
   const when = leftMs < 0 ? `expired ${formatDuration(-leftMs)} ago` : `expires in ${formatDuration(leftMs)}`;
-  const problem = leftMs < certificateCriticalMs ? critical : warning;
+  const problem = leftMs < certificateCriticalMs ? criticalProblem : warningProblem;
   if (label === 'node') {
     const advice =
       'Run kvorum cert renew where the CA key is, or renew it with your own CA, and copy the new file to the node. It needs no restart.';

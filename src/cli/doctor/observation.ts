@@ -61,7 +61,7 @@ export async function observe(client: KvorumClient, options: HttpOptions, mayPro
     const [probe, voters, nodes] = await Promise.all([
       probing,
       fetchVoters(client, status),
-      Promise.all(started.map(({ node, http }) => measure(node, http, probing))),
+      Promise.all(started.map(({ node, http }) => measureNode(node, http, probing))),
     ]);
     return { status, nodes, voters, probe };
   } finally {
@@ -76,7 +76,7 @@ async function observeUnreachable(node: NodeReport, options: HttpOptions): Promi
     timeoutMs: Math.min(options.timeoutMs, measurementMs),
   });
   try {
-    return { ...node, isBootstrapping: isBootstrapping(await scrape(http)) };
+    return { ...node, isBootstrapping: isBootstrapping(await scrapeMetrics(http)) };
   } catch {
     // The reason from the status request already describes the failure.
     return node;
@@ -93,31 +93,31 @@ export function isBootstrapping(metrics: MetricSamples): boolean {
 async function beginObservation(node: NodeReport, http: NodeHttp): Promise<NodeObservation> {
   if (!node.reachable) return node;
   try {
-    return { ...node, earlierMetrics: await scrape(http) };
+    return { ...node, earlierMetrics: await scrapeMetrics(http) };
   } catch (error) {
     return { ...node, metricsError: (error as Error).message };
   }
 }
 
-async function measure(node: NodeObservation, http: NodeHttp, probing: Promise<unknown>): Promise<NodeObservation> {
+async function measureNode(node: NodeObservation, http: NodeHttp, probing: Promise<unknown>): Promise<NodeObservation> {
   if (node.earlierMetrics === undefined) return node;
   try {
     const samples: DateSample[] = [];
     let roundTripMs = Infinity;
-    await repeat(async () => {
+    await repeatMeasurement(async () => {
       const [sentMs, startedMs] = [Date.now(), performance.now()];
       const { dateMs } = await http.get('/livez');
       samples.push({ sentMs, dateMs, receivedMs: Date.now() });
       roundTripMs = Math.min(roundTripMs, performance.now() - startedMs);
     });
     await probing;
-    return { ...node, clock: estimateClockOffset(samples), roundTripMs, metrics: await scrape(http) };
+    return { ...node, clock: estimateClockOffset(samples), roundTripMs, metrics: await scrapeMetrics(http) };
   } catch (error) {
     return { ...node, metricsError: (error as Error).message };
   }
 }
 
-async function scrape(http: NodeHttp): Promise<MetricSamples> {
+async function scrapeMetrics(http: NodeHttp): Promise<MetricSamples> {
   const samples = new MetricSamples((await http.get('/metrics')).body);
   if (samples.value('kvorum_raft_term') === undefined) throw new Error('the response has no kvorum metrics');
   return samples;
@@ -131,7 +131,7 @@ async function scrape(http: NodeHttp): Promise<MetricSamples> {
 async function probeLog(client: KvorumClient): Promise<WriteProbeResult> {
   let writes = 0;
   try {
-    await repeat(async () => {
+    await repeatMeasurement(async () => {
       await client.keepLeaseAlive(absentLeaseId).catch((error: unknown) => {
         if (!KvorumError.is(error, 'LEASE_NOT_FOUND')) throw error;
       });
@@ -144,7 +144,7 @@ async function probeLog(client: KvorumClient): Promise<WriteProbeResult> {
   }
 }
 
-async function repeat(action: () => Promise<void>): Promise<void> {
+async function repeatMeasurement(action: () => Promise<void>): Promise<void> {
   const endMs = performance.now() + measurementMs;
   do {
     await action();

@@ -2,7 +2,14 @@
 
 import { formatBytes } from '../terminal/output.js';
 import type { NodeObservation, Observation } from './observation.js';
-import { checkEach, critical, formatDuration, warning, type CheckResult, type Problem } from './results.js';
+import {
+  checkEach,
+  criticalProblem,
+  formatDuration,
+  warningProblem,
+  type CheckResult,
+  type Problem,
+} from './results.js';
 import type { MetricSamples } from './samples.js';
 
 const syncMetric = 'kvorum_log_sync_duration_seconds';
@@ -60,7 +67,7 @@ export function checkFsync({ nodes, probe }: Observation): CheckResult {
         starvation === undefined
           ? `${slowDiskAdvice} If the disk is idle, check the network to the leader.`
           : starvationAdvice;
-      return { measurement: 'stalled', problems: [critical(message, advice)] };
+      return { measurement: 'stalled', problems: [criticalProblem(message, advice)] };
     }
     const isRecent = recent.count >= (probe.writes > 0 ? 1 : syncsMinWithoutProbe);
     const { count, slowCount, totalMs } = isRecent ? recent : syncsBetween(metrics);
@@ -72,7 +79,7 @@ export function checkFsync({ nodes, probe }: Observation): CheckResult {
     const syncs = `the mean fsync takes ${measurement}, and ${slowCount} of ${count} took more than ${slowSyncMs} ms`;
     // The event-loop delay is recent, so it cannot explain the fsyncs since the start.
     const starvation = isRecent ? describeCpuStarvation(metrics, Math.max(meanMs, slowSyncMs)) : undefined;
-    const problem = meanMs > meanSyncMsCritical ? critical : warning;
+    const problem = meanMs > meanSyncMsCritical ? criticalProblem : warningProblem;
     if (starvation === undefined)
       return { measurement, problems: [problem(`the disk is slow: ${syncs}`, slowDiskAdvice)] };
     return { measurement, problems: [problem(`${syncs}: ${starvation}`, starvationAdvice)] };
@@ -96,10 +103,10 @@ export function checkDiskSpace({ nodes }: Observation): CheckResult {
     if (spaceShortage !== undefined && !isAtQuota(node)) {
       const message = `${spaceShortage} (${measurement}): the node rejects puts while it leads`;
       const logAdvice = 'Compare the size of the log in kvorum status with wal.quotaBytes, and raise the quota.';
-      return { measurement, problems: [critical(message, isLow ? advice : logAdvice)] };
+      return { measurement, problems: [criticalProblem(message, isLow ? advice : logAdvice)] };
     }
     const message = `the disk is nearly full: ${measurement}, but the log and a snapshot may need ${formatBytes(neededBytes)}`;
-    return { measurement, problems: isLow ? [warning(message, advice)] : [] };
+    return { measurement, problems: isLow ? [warningProblem(message, advice)] : [] };
   });
 }
 
@@ -119,7 +126,7 @@ export function checkFileLimits({ nodes }: Observation): CheckResult {
       ...(open > openFilesShareMax * limit ? [`${open} of ${limit} file descriptors are in use`] : []),
       ...(shortages > 0 ? [`opening a file had to wait for a free descriptor ${shortages} times`] : []),
     ];
-    return { measurement: `${open} of ${limit}`, problems: messages.map((message) => warning(message, advice)) };
+    return { measurement: `${open} of ${limit}`, problems: messages.map((message) => warningProblem(message, advice)) };
   });
 }
 
@@ -135,12 +142,12 @@ export function checkQuota({ nodes }: Observation): CheckResult {
     const advice = 'Delete keys, or raise store.quotaBytes on every node.';
     if (isAtQuota(node)) {
       const message = `the store is at its quota (${measurement}): the node rejects puts while it leads`;
-      return { measurement, problems: [critical(message, advice)] };
+      return { measurement, problems: [criticalProblem(message, advice)] };
     }
     const isNear = quota.dataBytes >= quota.warningBytes;
     return {
       measurement,
-      problems: isNear ? [warning(`the store is near its quota (${measurement})`, advice)] : [],
+      problems: isNear ? [warningProblem(`the store is near its quota (${measurement})`, advice)] : [],
     };
   });
 }
@@ -152,7 +159,7 @@ export function checkBackups({ nodes }: Observation): CheckResult {
   if (isScheduled || result.summary === undefined) return result;
   const where = nodes.every(({ metrics }) => metrics !== undefined) ? 'any node' : 'the nodes that responded';
   const advice = 'Set backup.directory in the cluster file, unless another job runs kvorum backup save.';
-  return { ...result, problems: [{ ...warning(`no backup is scheduled on ${where}`, advice), advisory: true }] };
+  return { ...result, problems: [{ ...warningProblem(`no backup is scheduled on ${where}`, advice), advisory: true }] };
 }
 
 function checkScheduledBackups(nodes: readonly NodeObservation[]): CheckResult {
@@ -166,10 +173,10 @@ function checkScheduledBackups(nodes: readonly NodeObservation[]): CheckResult {
       "Check that the backup directory is writable and has free space; the node's log has the cause. Meanwhile, run kvorum backup save.";
     const problems: Problem[] = [];
     if (metrics.value('kvorum_backup_failing') === 1)
-      problems.push(warning('the last scheduled backup failed', advice));
+      problems.push(warningProblem('the last scheduled backup failed', advice));
     if (ageMs > 2 * intervalMs) {
       const message = `no backup has succeeded for ${formatDuration(ageMs)}, although one is due every ${formatDuration(intervalMs)}`;
-      problems.push(critical(message, advice));
+      problems.push(criticalProblem(message, advice));
     }
     return { measurement: hasBackup ? `${formatDuration(ageMs)} old` : 'none yet', problems };
   });

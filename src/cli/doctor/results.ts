@@ -41,11 +41,11 @@ export function checkEach(
   };
 }
 
-export function warning(message: string, advice: string): Problem {
+export function warningProblem(message: string, advice: string): Problem {
   return { severity: 'warning', message, advice };
 }
 
-export function critical(message: string, advice: string): Problem {
+export function criticalProblem(message: string, advice: string): Problem {
   return { severity: 'critical', message, advice };
 }
 

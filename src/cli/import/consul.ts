@@ -1,7 +1,7 @@
 // Reads the output of `consul kv export`: a JSON list of keys with their flags and base64 values. Consul's HTTP API
 // returns the same fields with capital letters.
 
-import { FileError, quote, type FileEntry, type Warn } from './entries.js';
+import { FileError, quote, type FileEntry, type WarnFunction } from './entries.js';
 import type { Tree } from './tree.js';
 
 /** Requires `flags`, because in any other list of keys and values the values may be plain text. */
@@ -10,7 +10,7 @@ export function isConsulExport(root: Tree): boolean {
   return root.kind === 'list' && root.items.slice(0, 1).every(hasFields);
 }
 
-export function* readConsul(root: Tree, warn: Warn): Generator<FileEntry, void> {
+export function* readConsul(root: Tree, warn: WarnFunction): Generator<FileEntry, void> {
   if (root.kind !== 'list') throw new FileError(root.lineNumber, 'expected the list that consul kv export writes');
   let flaggedCount = 0;
   for (const item of root.items) {

@@ -2,7 +2,7 @@
 // first row that names that column, which also reveals the delimiter and any title above the table.
 
 import { CsvError, parse } from 'csv-parse/sync';
-import { FileError, quote, type FileEntry, type Warn } from './entries.js';
+import { FileError, quote, type FileEntry, type WarnFunction } from './entries.js';
 
 export interface CsvOptions {
   readonly keyColumn?: string | undefined;
@@ -31,7 +31,7 @@ const isBlank = (cell: string): boolean => cell.trim() === '';
 const countFilled = ({ cells }: Row): number => cells.filter((cell) => !isBlank(cell)).length;
 const normalizeName = (name: string): string => name.trim().normalize().toLowerCase();
 
-export function* readCsv(text: string, options: CsvOptions, warn: Warn): Generator<FileEntry, void> {
+export function* readCsv(text: string, options: CsvOptions, warn: WarnFunction): Generator<FileEntry, void> {
   if (isBlank(text)) return;
   const { keyColumn = '' } = options;
   const header = findHeader(text, options);

@@ -8,7 +8,7 @@ import type { NumberedLine } from '../import/entry-lines.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { isConsulExport, readConsul } from './consul.js';
 import { readCsv, type CsvOptions } from './csv.js';
-import { FileError, quote, type FileEntry, type Warn } from './entries.js';
+import { FileError, quote, type FileEntry, type WarnFunction } from './entries.js';
 import { readEnv } from './env.js';
 import type { ImportFormat } from './formats.js';
 import { parseJsonTree } from './json.js';
@@ -23,7 +23,7 @@ export interface DocumentOptions extends CsvOptions {
   readonly isGuessed: boolean;
   /** Put before every key. */
   readonly prefix: Uint8Array;
-  readonly warn: Warn;
+  readonly warn: WarnFunction;
 }
 
 /** Throws `UsageError`. */

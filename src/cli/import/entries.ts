@@ -19,7 +19,7 @@ export class FileError extends Error {
 }
 
 /** Reports something that was left out of the import. */
-export type Warn = (message: string) => void;
+export type WarnFunction = (message: string) => void;
 
 /** Quotes text from a file for a message. */
 export function quote(text: string): string {

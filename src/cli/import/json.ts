@@ -6,13 +6,13 @@ import { FileError, quote } from './entries.js';
 import { checkDepth, checkUniqueNames, type Field, type Tree } from './tree.js';
 
 /** An object or list whose end has not been reached. */
-type OpenTree =
+type UnclosedTree =
   | { readonly kind: 'object'; readonly lineNumber: number; readonly fields: Field[] }
   | { readonly kind: 'list'; readonly lineNumber: number; readonly items: Tree[] };
 
 /** Returns `undefined` for a file without data. */
 export function parseJsonTree(text: string): Tree | undefined {
-  const open: OpenTree[] = [];
+  const open: UnclosedTree[] = [];
   let root: Tree | undefined;
   let property = { name: '', lineNumber: 0 };
   const add = (value: Tree): void => {
@@ -21,7 +21,7 @@ export function parseJsonTree(text: string): Tree | undefined {
     else if (parent.kind === 'list') parent.items.push(value);
     else parent.fields.push({ ...property, value });
   };
-  const begin = (tree: OpenTree): void => {
+  const begin = (tree: UnclosedTree): void => {
     add(tree);
     checkDepth(open.push(tree), tree.lineNumber);
   };

@@ -31,8 +31,12 @@ export function coverageLines(counts: ReadonlyMap<string, CoverageCount>, seeds:
       `${indent}${colorize('bold', title)}`,
       ...marks.flatMap(({ name, description: message, floor }) => {
         const { sum, seeds: within } = counts.get(name) ?? { sum: 0, seeds: 0 };
-        const start = numberCells(String(sum), percent(within / seeds), floor === undefined ? '' : percent(floor));
-        return wrap(`${name}: ${message}`, descriptionWidth).map(
+        const start = numberCells(
+          String(sum),
+          formatPercent(within / seeds),
+          floor === undefined ? '' : formatPercent(floor),
+        );
+        return wrapText(`${name}: ${message}`, descriptionWidth).map(
           (line, i) => `${i === 0 ? start : `${indent}  `}${line}`,
         );
       }),
@@ -40,13 +44,13 @@ export function coverageLines(counts: ReadonlyMap<string, CoverageCount>, seeds:
   ];
 }
 
-function percent(share: number): string {
+function formatPercent(share: number): string {
   const value = 100 * share;
   return `${value > 0 && value < 1 ? value.toFixed(1) : value.toFixed(0)} %`;
 }
 
 /** Wraps text to `width`, and continuation lines to 2 less. A longer word gets its own line. */
-function wrap(text: string, width: number): string[] {
+function wrapText(text: string, width: number): string[] {
   const lines: string[] = [];
   let line = '';
   for (const word of text.split(' ')) {

@@ -1,7 +1,7 @@
 // Validates combinations of `kvorum sim` options. An option that would have no effect is rejected rather than
 // ignored.
 
-import { seedsForAllFloors } from '../../sim/run/coverage.js';
+import { seedsForAllMinimums } from '../../sim/run/coverage.js';
 import { UsageError } from '../terminal/exit-codes.js';
 
 export interface SimFlags {
@@ -48,8 +48,8 @@ export function checkFlagCombinations(
       '--floors (--min-coverage) needs unrestricted seeds, so it cannot be used with --faults, --nodes, --shape or --replay',
     );
   }
-  if (flags.floors === true && flags.minutes === undefined && (flags.seeds ?? seedsDefault) < seedsForAllFloors) {
-    throw new UsageError(`--floors needs --seeds ${seedsForAllFloors} or more: fewer seeds may miss rare events`);
+  if (flags.floors === true && flags.minutes === undefined && (flags.seeds ?? seedsDefault) < seedsForAllMinimums) {
+    throw new UsageError(`--floors needs --seeds ${seedsForAllMinimums} or more: fewer seeds may miss rare events`);
   }
   const ofSeeds = (['seeds', 'seed', 'minutes'] as const).find(isGiven);
   if (flags.replay !== undefined && ofSeeds !== undefined) {

@@ -1,7 +1,7 @@
 // Aggregates the results of `kvorum sim` over all seeds: totals, coverage, failures and the exit code.
 
 import { exitCodes } from '../terminal/exit-codes.js';
-import { seedsForAllFloors, missedCoverage } from '../../sim/run/coverage.js';
+import { seedsForAllMinimums, missedCoverage } from '../../sim/run/coverage.js';
 import { colorize } from '../terminal/output.js';
 import { coverageLines } from './coverage.js';
 import { classifyFailure, failureKinds, type FailureKind, type RunReport } from './jobs.js';
@@ -37,7 +37,7 @@ export class SimReport {
   interrupted = false;
   /** Requested output could not be written. */
   isIncomplete = false;
-  /** Whether insufficient coverage is a failure. Checked only with at least `seedsForAllFloors` seeds. */
+  /** Whether insufficient coverage is a failure. Checked only with at least `seedsForAllMinimums` seeds. */
   enforcesMinCoverage = false;
   readonly failures: Failure[] = [];
   /** For each coverage point, its total count and the number of seeds in which it occurred. */
@@ -95,7 +95,7 @@ export class SimReport {
 
   /** The coverage points that occurred in too few seeds, or `undefined` if coverage was not checked. */
   private get missedCoveragePoints(): ReturnType<typeof missedCoverage> | undefined {
-    if (!this.enforcesMinCoverage || this.seeds < seedsForAllFloors) return undefined;
+    if (!this.enforcesMinCoverage || this.seeds < seedsForAllMinimums) return undefined;
     return missedCoverage(this.seeds, (mark) => this.seedsReaching(mark));
   }
 
@@ -130,7 +130,7 @@ export class SimReport {
     if (this.failedSeeds > this.failures.length)
       lines.push(`… ${this.failedSeeds - this.failures.length} more failures`);
     if (this.enforcesMinCoverage && this.missedCoveragePoints === undefined)
-      lines.push(`minimum coverage was not checked: only ${this.seeds} of ${seedsForAllFloors} seeds ran`);
+      lines.push(`minimum coverage was not checked: only ${this.seeds} of ${seedsForAllMinimums} seeds ran`);
     for (const { name, seedsMin } of this.missedCoveragePoints ?? []) {
       lines.push(
         `${colorize('red', 'too rare')}: ${name}: occurred in ${this.seedsReaching(name)} of ${this.seeds} seeds, expected at least ${seedsMin}`,

@@ -17,12 +17,12 @@ const traceChunkLength = 1_048_576;
 /** Interval between progress reports while shrinking. */
 const progressMs = 100;
 
-const port = parentPort;
-port?.on('message', (job: Job) => {
+const parentMessagePort = parentPort;
+parentMessagePort?.on('message', (job: Job) => {
   try {
-    port.postMessage(run(job));
+    parentMessagePort.postMessage(run(job));
   } catch (error) {
-    port.postMessage({ kind: 'error', message: describeError(error) } satisfies WorkerResponse);
+    parentMessagePort.postMessage({ kind: 'error', message: describeError(error) } satisfies WorkerResponse);
   }
 });
 
@@ -92,7 +92,7 @@ function shrink(plan: Plan, secondsMax: number): WorkerResponse {
     onProgress: (progress) => {
       if (performance.now() - reportedAtMs < progressMs) return;
       reportedAtMs = performance.now();
-      port?.postMessage({ kind: 'shrinking', progress } satisfies WorkerResponse);
+      parentMessagePort?.postMessage({ kind: 'shrinking', progress } satisfies WorkerResponse);
     },
   });
   const result = runSimulation(small, { trace: 'full' });

@@ -89,7 +89,7 @@ export const examplesByCommand: Readonly<Record<string, readonly string[]>> = {
 const headings = [...Object.keys(summariesByHeading), ownOptionsHeading, sharedOptionsHeading];
 const commandOrder = Object.values(summariesByHeading).flatMap((summaries) => Object.keys(summaries));
 
-function rank(order: readonly string[], name: string): number {
+function commandRank(order: readonly string[], name: string): number {
   return order.includes(name) ? order.indexOf(name) : order.length;
 }
 
@@ -100,12 +100,12 @@ export function configureHelpLayout(program: Command): void {
   program.configureHelp({
     groupItems<T extends Command | Option>(all: T[], visible: T[], findHeading: (item: T) => string) {
       const groups = [...standard.groupItems(all, visible, findHeading)];
-      return new Map(groups.sort(([a], [b]) => rank(headings, a) - rank(headings, b)));
+      return new Map(groups.sort(([a], [b]) => commandRank(headings, a) - commandRank(headings, b)));
     },
     visibleCommands(command) {
       const commands = standard.visibleCommands(command);
       if (command !== program) return commands;
-      return commands.sort((a, b) => rank(commandOrder, a.name()) - rank(commandOrder, b.name()));
+      return commands.sort((a, b) => commandRank(commandOrder, a.name()) - commandRank(commandOrder, b.name()));
     },
     // Without their arguments, the commands fit on one line each.
     subcommandTerm: (command) => (isTopLevel(command) ? command.name() : standard.subcommandTerm(command)),

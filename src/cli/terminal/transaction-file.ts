@@ -6,7 +6,7 @@ import { toTransactionOperation } from '../../client/transactions/operations.js'
 import { keepTextAsWritten } from './transaction-yaml.js';
 import { findOffset, parseYamlFile, toPlainValue, type Path } from './yaml-file.js';
 
-const branches = ['compare', 'success', 'failure'];
+const branchNames = ['compare', 'success', 'failure'];
 
 /** `name` is the file name for error messages. Binary data is written as `!!binary` with base64. */
 export function parseTransaction(bytes: Uint8Array, name: string): Transaction {
@@ -33,9 +33,9 @@ function findTransactionError(given: unknown): KvorumError | undefined {
 /** The path of the smallest part of a transaction that is invalid on its own. */
 function findInvalidPath(given: unknown, path: Path): Path {
   if (typeof given !== 'object' || given === null) return path;
-  const unknownField = Object.keys(given).find((name) => !branches.includes(name));
+  const unknownField = Object.keys(given).find((name) => !branchNames.includes(name));
   if (unknownField !== undefined) return [...path, unknownField];
-  for (const branch of branches) {
+  for (const branch of branchNames) {
     const steps = (given as Record<string, unknown>)[branch];
     if (!Array.isArray(steps)) continue;
     for (const [at, step] of steps.entries()) {

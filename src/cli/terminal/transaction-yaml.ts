@@ -16,7 +16,7 @@ import {
 } from 'yaml';
 
 /** Throws an error for the given offset in the file. */
-export type Reject = (offset: number, message: string) => never;
+export type RejectFunction = (offset: number, message: string) => never;
 
 /** Fields that hold a key or a part of one. */
 const keyFields = new Set([
@@ -47,7 +47,7 @@ export const quotingAdvice = 'if this is text, put it in quotes';
  * Rejects YAML tags, anchors and aliases that were probably meant as the first word of a value, such as
  * `!urgent`.
  */
-export function checkSyntax(document: Document, reject: Reject): void {
+export function checkSyntax(document: Document, reject: RejectFunction): void {
   const unusedAnchors = new Set<Node>();
   visit(document, {
     Node(_key, node, ancestors) {
@@ -72,7 +72,7 @@ export function checkSyntax(document: Document, reject: Reject): void {
 }
 
 /** Keeps `007`, `1.10` and `true` as text where text is expected, and integers above 2^53 exact. */
-export function keepTextAsWritten(document: Document, reject: Reject): void {
+export function keepTextAsWritten(document: Document, reject: RejectFunction): void {
   visit(document, {
     Pair(_key, pair, ancestors) {
       const node = isAlias(pair.value) ? pair.value.resolve(document) : pair.value;

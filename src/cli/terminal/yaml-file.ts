@@ -3,7 +3,7 @@
 import { isNode, LineCounter, parseDocument, type Document, type ErrorCode } from 'yaml';
 import { decodeFileText } from '../../base/text.js';
 import { UsageError } from './exit-codes.js';
-import { checkSyntax, quotingAdvice, type Reject } from './transaction-yaml.js';
+import { checkSyntax, quotingAdvice, type RejectFunction } from './transaction-yaml.js';
 
 export type Path = readonly (string | number)[];
 
@@ -11,7 +11,7 @@ export interface YamlFile {
   readonly document: Document;
   readonly lines: LineCounter;
   /** Throws a `UsageError` that names the file, line and column. */
-  readonly reject: Reject;
+  readonly reject: RejectFunction;
 }
 
 /** The errors that unquoted text causes when it starts with, or contains, YAML punctuation. */
@@ -29,7 +29,7 @@ export function parseYamlFile(bytes: Uint8Array, name: string, { uniqueKeys = tr
   const options = { lineCounter: lines, customTags: ['binary' as const], prettyErrors: false, uniqueKeys };
   const text = decodeYamlText(bytes, name);
   const document = parseDocument(text, options);
-  const reject: Reject = (offset, message) => {
+  const reject: RejectFunction = (offset, message) => {
     const { line, col } = lines.linePos(offset);
     throw new UsageError(`${name}, line ${line}, column ${col}: ${message}`);
   };

@@ -6,7 +6,7 @@ import { prefixEnd, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { hashPassword, saltBytes } from '../../certificates/passwords.js';
 import { mintToken, parseTokenId } from '../../certificates/tokens.js';
-import { userNameOf, type AccessChange, type Role } from '../../kv/access/model.js';
+import { principalToUserName, type AccessChange, type Role } from '../../kv/access/model.js';
 import { checkAccessChange } from '../../kv/access/validation.js';
 import { kvLimits, type ChangeAccessOperation, type KeySpan } from '../../kv/commands.js';
 import type { AccessPage } from '../../wire/clients/responses.js';
@@ -42,7 +42,7 @@ import type {
 } from './types.js';
 
 /** One public call. Its requests share a deadline. */
-interface Call<Options = AccessChangeOptions> {
+interface AccessCall<Options = AccessChangeOptions> {
   readonly name: string;
   readonly options: Options;
   readonly deadlineMs: number;
@@ -93,7 +93,7 @@ export class AccessClient implements Access {
     const fields = given.checkObject(user, ['name', 'roles', 'limits', 'password', 'hasPassword'], 'a user');
     const put = { kind: 'putUser', ...given.parseUser(fields) } as const;
     if (fields.password === undefined) return this.#change(call, [put]);
-    const passwordHash = await this.#hash(fields.password);
+    const passwordHash = await this.#hashPassword(fields.password);
     return this.#change(call, [put, { kind: 'setPassword', name: put.name, passwordHash }]);
   }
 
@@ -105,12 +105,12 @@ export class AccessClient implements Access {
   async setPassword(name: string, password: string | null, options?: AccessChangeOptions): Promise<AccessVersion> {
     const call = this.#beginChange('setPassword', options);
     given.checkName(name, 'user');
-    const passwordHash = password === null ? undefined : await this.#hash(password);
+    const passwordHash = password === null ? undefined : await this.#hashPassword(password);
     return this.#change(call, [{ kind: 'setPassword', name, passwordHash }]);
   }
 
   async users(options?: CallOptions): Promise<readonly AccessUser[]> {
-    return (await this.#list(this.#begin('users', options), ['users'])).users;
+    return (await this.#list(this.#beginCall('users', options), ['users'])).users;
   }
 
   async putRole(role: AccessRoleDefinition, options?: AccessChangeOptions): Promise<AccessVersion> {
@@ -123,11 +123,11 @@ export class AccessClient implements Access {
   }
 
   async roles(options?: CallOptions): Promise<readonly AccessRole[]> {
-    return (await this.#list(this.#begin('roles', options), ['roles'])).roles.map(toPublicRole);
+    return (await this.#list(this.#beginCall('roles', options), ['roles'])).roles.map(toPublicRole);
   }
 
   async createToken(user: string, options?: CreateTokenOptions): Promise<NewToken> {
-    const call = this.#begin('createToken', options, ['ttlMs', 'note']);
+    const call = this.#beginCall('createToken', options, ['ttlMs', 'note']);
     const { ttlMs, note = '' } = call.options;
     if (ttlMs !== undefined) given.checkInteger(ttlMs, 'ttlMs', tokenTtlMsMin, tokenTtlMsMax);
     const { text, id, sha256 } = mintToken({ bytes: (length) => this.#clock.randomBytes(length) });
@@ -143,29 +143,29 @@ export class AccessClient implements Access {
 
   async revokeToken(id: string, options?: CallOptions): Promise<void> {
     const change = { kind: 'revokeToken', id: given.checkText(id, 'a token id') } as const;
-    await this.#change(this.#begin('revokeToken', options), [change]);
+    await this.#change(this.#beginCall('revokeToken', options), [change]);
   }
 
   async tokens(options?: ListTokensOptions): Promise<readonly AccessToken[]> {
-    const call = this.#begin('tokens', options, ['user']);
+    const call = this.#beginCall('tokens', options, ['user']);
     const { user } = call.options;
     const { tokens } = await this.#list(call, ['tokens'], user === undefined ? user : given.checkName(user, 'user'));
     return tokens.map((token) => ({ ...token, expiresMs: optionalExpiryMs(token) }));
   }
 
   async login(user: string, password: string, options?: CallOptions): Promise<NewToken> {
-    const call = this.#begin('login', options);
+    const call = this.#beginCall('login', options);
     const credentials = { user: given.checkName(user, 'user'), password: given.checkPassword(password) };
     const { token, expiresMs } = await this.#send<'login'>(call, { kind: 'login', ...credentials });
     return { token, id: parseTokenId(token) ?? '', user, expiresMs };
   }
 
   async logout(id: string, options?: CallOptions): Promise<void> {
-    await this.#change(this.#begin('logout', options), [{ kind: 'logout', id: given.checkText(id, 'a token id') }]);
+    await this.#change(this.#beginCall('logout', options), [{ kind: 'logout', id: given.checkText(id, 'a token id') }]);
   }
 
   async explain(question: AccessQuestion, options?: CallOptions): Promise<AccessExplanation> {
-    const call = this.#begin('explain', options);
+    const call = this.#beginCall('explain', options);
     const fields = given.checkObject(question, ['user', 'right', ...given.selectionNames], 'the question');
     const user = fields.user === undefined ? undefined : given.checkName(fields.user, 'user');
     const request = {
@@ -185,7 +185,7 @@ export class AccessClient implements Access {
   }
 
   async whoami(options?: CallOptions): Promise<AccessIdentity> {
-    const found = await this.#send<'whoami'>(this.#begin('whoami', options), {
+    const found = await this.#send<'whoami'>(this.#beginCall('whoami', options), {
       kind: 'whoami',
       ...readAtRevision(0),
     });
@@ -194,23 +194,26 @@ export class AccessClient implements Access {
   }
 
   async [nodeWallMsSymbol](): Promise<number> {
-    const call = this.#begin('whoami', undefined);
+    const call = this.#beginCall('whoami', undefined);
     return (await this.#send<'whoami'>(call, { kind: 'whoami', ...readAtRevision(0) })).wallTimeMs;
   }
 
   async unknownCallers(options?: CallOptions): Promise<readonly AccessUnknownCaller[]> {
-    const { callers } = await this.#send<'listAccess'>(this.#begin('unknownCallers', options), {
+    const { callers } = await this.#send<'listAccess'>(this.#beginCall('unknownCallers', options), {
       kind: 'listAccess',
       section: 'callers',
       after: undefined,
       user: undefined,
       ...readAtRevision(0),
     });
-    return callers.map(({ principal, idleMs }) => ({ principal, user: userNameOf(principal), idleMs }));
+    return callers.map(({ principal, idleMs }) => ({ principal, user: principalToUserName(principal), idleMs }));
   }
 
   async table(options?: CallOptions): Promise<AccessTable> {
-    const { version, isEnabled, users, roles } = await this.#list(this.#begin('table', options), ['users', 'roles']);
+    const { version, isEnabled, users, roles } = await this.#list(this.#beginCall('table', options), [
+      'users',
+      'roles',
+    ]);
     return { version, isEnabled, users, roles: roles.map(toPublicRole) };
   }
 
@@ -226,11 +229,11 @@ export class AccessClient implements Access {
       : this.#change({ ...call, options: { ...call.options, ifVersion } }, changes);
   }
 
-  #begin<Options extends CallOptions>(
+  #beginCall<Options extends CallOptions>(
     name: string,
     options: Options | undefined,
     extra: readonly string[] = [],
-  ): Call<Partial<Options>> {
+  ): AccessCall<Partial<Options>> {
     const known = ['timeoutMs', 'signal', ...extra];
     const fields: Partial<Options> =
       options === undefined ? {} : given.checkObject(options, known, `the options object of ${name}`);
@@ -238,14 +241,14 @@ export class AccessClient implements Access {
     return { name: `access.${name}`, options: fields, deadlineMs };
   }
 
-  #beginChange(name: string, options: AccessChangeOptions | undefined): Call {
-    const call = this.#begin(name, options, ['ifVersion']);
+  #beginChange(name: string, options: AccessChangeOptions | undefined): AccessCall {
+    const call = this.#beginCall(name, options, ['ifVersion']);
     if (call.options.ifVersion !== undefined) given.checkInteger(call.options.ifVersion, 'ifVersion', 0);
     return call;
   }
 
   async #send<Kind extends RequestKind>(
-    { name, options, deadlineMs }: Call,
+    { name, options, deadlineMs }: AccessCall,
     request: EngineRequest & { readonly kind: Kind },
   ): Promise<EngineResponses[Kind]> {
     const timeoutMs = timeLeftMs(deadlineMs, this.#clock.nowMs());
@@ -254,7 +257,7 @@ export class AccessClient implements Access {
     return response;
   }
 
-  async #change(call: Call, changes: readonly AccessChange[]): Promise<AccessVersion> {
+  async #change(call: AccessCall, changes: readonly AccessChange[]): Promise<AccessVersion> {
     changes.forEach(checkAccessChange);
     const { ifVersion } = call.options;
     const operation: ChangeAccessOperation = {
@@ -274,7 +277,7 @@ export class AccessClient implements Access {
 
   /** Reads all pages of the sections. Users and roles are read again if the table changes in between. */
   async #list(
-    call: Call,
+    call: AccessCall,
     sections: readonly EngineRead<'listAccess'>['section'][],
     user?: string,
   ): Promise<AccessListing> {
@@ -309,7 +312,7 @@ export class AccessClient implements Access {
     }
   }
 
-  #hash(password: unknown): Promise<ByteString> {
+  #hashPassword(password: unknown): Promise<ByteString> {
     return hashPassword(given.checkPassword(password), this.#clock.randomBytes(saltBytes));
   }
 }
@@ -333,7 +336,7 @@ function selectedSpan(question: AccessQuestion): KeySpan {
   return { start, end: form === 'key' ? `${start}\0` : prefixEnd(start) };
 }
 
-function conflictError({ name }: Call, expected: number | undefined, version: number): KvorumError {
+function conflictError({ name }: AccessCall, expected: number | undefined, version: number): KvorumError {
   const message = `${name}: the access table is at version ${version}, not ${expected}; nothing was changed, so read it again`;
   return new KvorumError('CONFLICT', message, { details: { operation: name, version } });
 }

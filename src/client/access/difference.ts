@@ -37,7 +37,7 @@ export function parseDefinitions(definitions: AccessDefinitions): Definitions {
  */
 export function changesBetween(before: Definitions, after: Definitions): AccessChange[] {
   const users = diffByName(before.users, after.users, (user) => new AccessWriter().user(user).bytes);
-  const roles = diffByName(before.roles, after.roles, (role) => new AccessWriter().role(role).bytes);
+  const roles = diffByName(before.roles, after.roles, (role) => new AccessWriter().writeRole(role).bytes);
   return [
     ...users.removed.map((name) => ({ kind: 'removeUser', name }) as const),
     ...roles.removed.map((name) => ({ kind: 'removeRole', name }) as const),

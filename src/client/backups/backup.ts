@@ -37,7 +37,7 @@ export function openBackup(
   const isVerified = verify === undefined || checkFlag(verify, 'verify');
   return new Promise((resolve, reject) => {
     const opened = (backup: Backup): void => resolve(isVerified ? new VerifiedBackup(backup) : backup);
-    new OpenBackup(engine, request, { resolve: opened, reject }).begin();
+    new OpenBackup(engine, request, { resolve: opened, reject }).beginStream();
   });
 }
 
@@ -91,7 +91,7 @@ class OpenBackup implements Backup {
     return this.#header as BackupHeader;
   }
 
-  begin(): void {
+  beginStream(): void {
     const { signal } = this.#request;
     if (signal !== undefined) cancelOnAbort(signal, this.#abortListener);
     this.#engine.beginWait();

@@ -33,7 +33,7 @@ export class AbandonedFirstWrite {
     this.timer = new Timer(context.timerQueue, () => this.end(false));
   }
 
-  await(awaited: AwaitedWrite): void {
+  trackWrite(awaited: AwaitedWrite): void {
     this.end(false);
     this.awaitedWrite = awaited;
     this.timer.set(this.context.env.clock.nowMs() + waitMsMax);

@@ -234,7 +234,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.outbox.add(request.frame(requestId, nowMs), request, request.bytes);
   }
 
-  forget(request: SentRequest, isSilent: boolean): void {
+  forgetRequest(request: SentRequest, isSilent: boolean): void {
     const isOutstanding = this.requestsInFlight.delete(request.requestId);
     if (!request.isWrite) this.readsOutstanding--;
     if (!isOutstanding || isSilent) return;
@@ -244,9 +244,9 @@ export class Connection implements LinkOwner, RequestConnection {
   /**
    * Removes and returns the outstanding requests that `choose` selects, so that they can be sent elsewhere.
    */
-  withdraw(choose: (request: SentRequest) => boolean): SentRequest[] {
+  withdrawRequest(choose: (request: SentRequest) => boolean): SentRequest[] {
     const taken = this.requestsInFlight.values().filter(choose);
-    for (const request of taken) this.forget(request, true);
+    for (const request of taken) this.forgetRequest(request, true);
     return taken;
   }
 
@@ -357,7 +357,7 @@ export class Connection implements LinkOwner, RequestConnection {
 
   linkClosed(reason: string, isDenied: boolean): void {
     this.link = undefined;
-    this.lost(mismatchInCloseReason(reason) ?? new KvorumError(isDenied ? 'DENIED' : 'UNAVAILABLE', reason));
+    this.handleLoss(mismatchInCloseReason(reason) ?? new KvorumError(isDenied ? 'DENIED' : 'UNAVAILABLE', reason));
   }
 
   private receiveFirstFrame(frame: ServerFrame, nowMs: number): void {
@@ -412,7 +412,7 @@ export class Connection implements LinkOwner, RequestConnection {
     }
     this.requestsInFlight.delete(frame.requestId);
     if (!request.isWrite) this.readsOutstanding--;
-    if (frame.kind === 'getResponse') this.reads.measure(request, nowMs);
+    if (frame.kind === 'getResponse') this.reads.recordLatency(request, nowMs);
     this.events.onResponse(this, request, frame);
   }
 
@@ -437,7 +437,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.readyAtMs = nowMs;
     this.lastError = undefined;
     this.dialTimer.clear();
-    this.liveness.begin(nowMs);
+    this.liveness.startMonitoring(nowMs);
     this.leaderId = hello.leaderId;
     this.leaderTerm = hello.term;
     this.noLeaderReason = '';
@@ -473,7 +473,7 @@ export class Connection implements LinkOwner, RequestConnection {
   /** Closes the link after an error or a timeout. */
   private fail(error: KvorumError): void {
     this.closeLink(`${error.code}: ${error.message}`.slice(0, 120));
-    this.lost(error);
+    this.handleLoss(error);
   }
 
   private closeLink(reason: string): void {
@@ -481,7 +481,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.link = undefined;
   }
 
-  private lost(error: KvorumError): void {
+  private handleLoss(error: KvorumError): void {
     const nowMs = this.context.env.clock.nowMs();
     const wasStable = this.state === 'ready' && nowMs - this.readyAtMs >= stableAfterMs;
     this.wasReady = this.state === 'ready';

@@ -153,7 +153,7 @@ export class Connections {
     const nearest = request.readFrom === 'nearest';
     if (!nearest && leader !== undefined) {
       const isFree = request.readFrom === 'leaderOrFaster' && request.needsLatestState;
-      const first = isFree ? this.readRoute.first(request, leader, nowMs) : leader;
+      const first = isFree ? this.readRoute.preferredNode(request, leader, nowMs) : leader;
       if (this.isFirstChoice(first, request, nowMs)) return first;
       if (first !== leader && this.isFirstChoice(leader, request, nowMs)) return leader;
     }

@@ -316,7 +316,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     return wasExecuted(response);
   }
 
-  protected rejection(request: PendingRequest): KvorumError | undefined {
+  protected findRejection(request: PendingRequest): KvorumError | undefined {
     const closed = this.closedError();
     if (closed !== undefined) return closed;
     const tooLarge = tooLargeError(request.request);
@@ -343,7 +343,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   private accept(request: PendingRequest): void {
-    const rejection = this.rejection(request);
+    const rejection = this.findRejection(request);
     if (rejection === undefined) this.admit(request);
     else this.rejectLater(request, rejection);
   }
@@ -413,7 +413,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     if (this.connections.isLeaderMissing) return;
     // The caller did not choose this silent node and the leader is responsive, so resend these reads
     // elsewhere without waiting for the timeout.
-    this.rerouteRequests(connection.withdraw(({ readFrom }) => readFrom === 'leaderOrFaster'));
+    this.rerouteRequests(connection.withdrawRequest(({ readFrom }) => readFrom === 'leaderOrFaster'));
     this.sender.schedule();
   }
 
@@ -491,7 +491,9 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     for (const connection of this.connections.all) {
       if (connection === leader) continue;
       const isFormer = connection === former;
-      this.rerouteRequests(connection.withdraw((sent) => sent.needsLeader || (isFormer && sent.lane !== 'status')));
+      this.rerouteRequests(
+        connection.withdrawRequest((sent) => sent.needsLeader || (isFormer && sent.lane !== 'status')),
+      );
     }
     for (const request of this.queues.delayedRequests) {
       if (request.cause?.code !== 'OVERLOADED') this.onRetry(request);
@@ -543,11 +545,11 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
           request.retry();
           this.enqueue(request);
         } else {
-          this.delay(request);
+          this.scheduleRetry(request);
         }
         return;
       case 'backOff':
-        this.delay(request);
+        this.scheduleRetry(request);
         return;
       case 'fail': {
         const error = errorFromResponse(code, response.message, request.outcomeForError(code));
@@ -564,7 +566,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     return request.needsLeader ? this.connections.leader !== rejectedBy : true;
   }
 
-  private delay(request: PendingRequest): void {
+  private scheduleRetry(request: PendingRequest): void {
     const { limits, env, timerQueue } = this.context;
     const backOffMs = this.context.backOffMs(request.rejections, limits.retryMsMin, limits.retryMsMax);
     request.delay(timerQueue, env.clock.nowMs() + backOffMs);
@@ -597,9 +599,9 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       // session.
       const { session, connection, requestId } = request;
       const opens = session?.state === 'opening';
-      connection.forget(request, opens);
+      connection.forgetRequest(request, opens);
       if (request.isWrite && request.isTransmitted) end = 'abandonedInFlight';
-      if (opens && request.isTransmitted) this.abandonedFirstWrite.await({ session, connection, requestId });
+      if (opens && request.isTransmitted) this.abandonedFirstWrite.trackWrite({ session, connection, requestId });
       this.sender.schedule();
     }
     this.complete(request, end, error);

@@ -33,7 +33,7 @@ export class Liveness {
     this.checkTimer = new Timer(context.timerQueue, (nowMs, dueMs) => this.check(nowMs, dueMs));
   }
 
-  begin(nowMs: number): void {
+  startMonitoring(nowMs: number): void {
     const { pingAfterMs, idlePingMs } = this.context.limits;
     this.checkTimer.set(nowMs + (this.owner.expectsPushes ? pingAfterMs : idlePingMs));
   }

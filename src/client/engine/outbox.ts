@@ -54,7 +54,7 @@ export class Outbox {
   /** Sends all frames. Returns false if the link rejects a message; unsent frames stay buffered. */
   flush(nowMs: number): boolean {
     if (this.frames.length === 0) return true;
-    this.retain(isWanted);
+    this.retainWhere(isWanted);
     const { frames, requests, frameSizes } = this;
     let first = 0;
     let bytes = 0;
@@ -84,7 +84,7 @@ export class Outbox {
   takeRequests(): SentRequest[] {
     const taken: SentRequest[] = [];
     for (const request of this.requests) if (request?.state === 'sent') taken.push(request);
-    this.retain((request) => request === undefined);
+    this.retainWhere((request) => request === undefined);
     return taken;
   }
 
@@ -101,7 +101,7 @@ export class Outbox {
     for (const size of this.frameSizes.splice(0, count)) this.totalBytes -= size;
   }
 
-  private retain(keeps: (request: PendingRequest | undefined) => boolean): void {
+  private retainWhere(keeps: (request: PendingRequest | undefined) => boolean): void {
     if (this.requests.every(keeps)) return;
     const { frames, requests, frameSizes } = this;
     this.clear();

@@ -34,7 +34,7 @@ export interface FailureCause {
 export interface RequestConnection {
   readonly address: string;
   /** Stops waiting for the request, and sends a cancel to the node unless `isSilent`. */
-  forget(request: SentRequest, isSilent: boolean): void;
+  forgetRequest(request: SentRequest, isSilent: boolean): void;
 }
 
 /** Callbacks from a request to its engine. */
@@ -234,11 +234,11 @@ class RequestRecord implements RequestBase {
   frame(requestId: number, nowMs: number): RequestFrame {
     // The node gets the caller's remaining time.
     const timeoutMs = Math.max(1, Math.ceil(this.atMs - nowMs));
-    return this.rule.frame(this.request, requestId, timeoutMs, this.session?.stamp(this.sequence));
+    return this.rule.frame(this.request, requestId, timeoutMs, this.session?.buildWriteHeader(this.sequence));
   }
 
   stamp(session: Session, sequence: number): void {
-    this.expect('queued', 'stamped');
+    this.assertState('queued', 'stamped');
     assert(
       this.isWrite && this.session === undefined,
       'a session stamp was assigned to a request that does not take one',
@@ -248,7 +248,7 @@ class RequestRecord implements RequestBase {
   }
 
   unstamp(): void {
-    this.expect('queued', 'unstamped');
+    this.assertState('queued', 'unstamped');
     assert(
       this.attemptsInDoubt === 0,
       'the session stamp of a write was cleared while an earlier attempt may still be applied',
@@ -258,7 +258,7 @@ class RequestRecord implements RequestBase {
   }
 
   send(connection: RequestConnection, requestId: number): void {
-    this.expect('queued', 'sent');
+    this.assertState('queued', 'sent');
     assert(!this.isWrite || this.session !== undefined, 'a write was sent without a session stamp');
     this.state = 'sent';
     this.connection = connection;
@@ -268,7 +268,7 @@ class RequestRecord implements RequestBase {
   }
 
   markTransmitted(nowMs: number): void {
-    this.expect('sent', 'marked as sent');
+    this.assertState('sent', 'marked as sent');
     assert(!this.isTransmitted, 'one attempt of a request was sent twice');
     this.isTransmitted = true;
     this.sentAtMs = nowMs;
@@ -276,24 +276,24 @@ class RequestRecord implements RequestBase {
   }
 
   unsent(): void {
-    this.expect('sent', 'returned');
+    this.assertState('sent', 'returned');
     assert(!this.isTransmitted, 'a request that was already sent was marked as unsent');
     this.toQueued();
   }
 
   lost(cause: FailureCause): void {
-    this.expectInFlight('lost');
+    this.assertInFlight('lost');
     this.cause = cause;
     this.toQueued();
   }
 
   markWithdrawn(): void {
-    this.expectInFlight('taken back');
+    this.assertInFlight('taken back');
     this.toQueued();
   }
 
   rejected(connection: RequestConnection, response: ErrorResponse): void {
-    this.expectInFlight('refused');
+    this.assertInFlight('refused');
     this.isRejected = true;
     if (this.isWrite && provesNoEffect(response)) this.attemptsInDoubt = 0;
     else if (this.rule.isMutation && cannotTakeEffect(response)) this.attemptsInDoubt--;
@@ -316,7 +316,7 @@ class RequestRecord implements RequestBase {
   }
 
   wake(): void {
-    this.expect('delayed', 'woken');
+    this.assertState('delayed', 'woken');
     this.retryTimer?.clear();
     this.toQueued();
   }
@@ -343,15 +343,15 @@ class RequestRecord implements RequestBase {
     this.connection = undefined;
   }
 
-  private expectInFlight(what: string): void {
-    this.expect('sent', what);
+  private assertInFlight(what: string): void {
+    this.assertState('sent', what);
     assert(
       this.isTransmitted && !this.isRejected,
       'a response or a lost connection was reported for a request that is not in flight',
     );
   }
 
-  private expect(state: PendingRequest['state'], what: string): void {
+  private assertState(state: PendingRequest['state'], what: string): void {
     if (this.state !== state) assert(false, `a request was ${what} while ${this.state}`);
   }
 }

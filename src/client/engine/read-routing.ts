@@ -44,7 +44,7 @@ export class ReadStats {
    * Records the latency of a get. Takes one sample per round trip, because gets in one message take the same
    * time.
    */
-  measure(request: SentRequest, nowMs: number): void {
+  recordLatency(request: SentRequest, nowMs: number): void {
     if (request.sentAtMs < this.sampledAtMs || !isMeasured(request)) return;
     const tookMs = nowMs - request.sentAtMs;
     this.readLatencyMs = this.sampleCount++ === 0 ? tookMs : 0.75 * this.readLatencyMs + 0.25 * tookMs;
@@ -143,7 +143,7 @@ export class ReadRoute<Node extends ReadCandidate> {
     this.trialNode = undefined;
   }
 
-  first(request: PendingRequest, leader: Node, nowMs: number): Node {
+  preferredNode(request: PendingRequest, leader: Node, nowMs: number): Node {
     const { follower } = this;
     if (follower !== undefined) {
       const isQuicker =
@@ -186,7 +186,7 @@ export class ReadRoute<Node extends ReadCandidate> {
     if (node === undefined || !node.hasReceivedSince(this.trialAtMs) || !isEligible(node, request, nowMs))
       return undefined;
     if (node === leader) {
-      // One read on the leader is enough, because `first` compares its latency with the follower's.
+      // One read on the leader is enough, because `preferredNode` compares its latency with the follower's.
       this.trialNode = undefined;
       return leader;
     }

@@ -162,7 +162,7 @@ const readRule = {
 } as const;
 
 /** The rule of a read that needs format level `level`. `bytes` is the size of its keys. */
-function read<Response extends ResponseFrame['kind'], Request = unknown>(
+function baseReadRule<Response extends ResponseFrame['kind'], Request = unknown>(
   responseKind: Response,
   level: number,
   bytes: (request: Request) => number = () => 0,
@@ -221,7 +221,7 @@ const requestRules = {
     }),
   },
   get: {
-    ...read('getResponse', formatLevels.min, keyBytes),
+    ...baseReadRule('getResponse', formatLevels.min, keyBytes),
     // Written out, because copying with a spread is slower.
     frame: ({ consistency, revision, minRevision, key }, requestId, timeoutMs) => ({
       kind: 'get',
@@ -233,17 +233,17 @@ const requestRules = {
       key,
     }),
   },
-  range: read('page', formatLevels.min, rangeBytes),
-  count: read('counted', formatLevels.min, rangeBytes),
+  range: baseReadRule('page', formatLevels.min, rangeBytes),
+  count: baseReadRule('counted', formatLevels.min, rangeBytes),
   // History came with the format level of compaction.
-  history: read('changesResponse', commandLevels.compact, keyBytes),
-  changes: read('changesResponse', commandLevels.compact, rangeBytes),
-  revisionAt: read('revisionAtResponse', commandLevels.compact),
-  leases: read('leases', commandLevels.grantLease),
-  leaseKeys: read('leaseKeys', commandLevels.grantLease, ({ after }: EngineRead<'leaseKeys'>) => after.length),
-  listAccess: read('accessPage', commandLevels.changeAccess),
-  explainAccess: read('accessExplained', commandLevels.changeAccess),
-  whoami: read('identity', commandLevels.changeAccess),
+  history: baseReadRule('changesResponse', commandLevels.compact, keyBytes),
+  changes: baseReadRule('changesResponse', commandLevels.compact, rangeBytes),
+  revisionAt: baseReadRule('revisionAtResponse', commandLevels.compact),
+  leases: baseReadRule('leases', commandLevels.grantLease),
+  leaseKeys: baseReadRule('leaseKeys', commandLevels.grantLease, ({ after }: EngineRead<'leaseKeys'>) => after.length),
+  listAccess: baseReadRule('accessPage', commandLevels.changeAccess),
+  explainAccess: baseReadRule('accessExplained', commandLevels.changeAccess),
+  whoami: baseReadRule('identity', commandLevels.changeAccess),
   status: {
     ...statusRule,
     responseKind: 'status',

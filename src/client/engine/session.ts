@@ -32,7 +32,7 @@ export class Session {
    * The session's slot, once a node has reported it. A slot is a short id that replaces the full session id
    * in later writes.
    */
-  private claim: SlotClaim | undefined = undefined;
+  private slotClaim: SlotClaim | undefined = undefined;
   /** The sequence number for the next write. */
   private nextSequence = 1;
   /** All sequences up to this one are settled: their outcome is known, or their caller has given up. */
@@ -85,27 +85,27 @@ export class Session {
 
   /** Records the slot reported in a write response. */
   recordSlot(reported: SessionSlot): void {
-    this.claim = createSlotClaim(this.id, reported.slot, reported);
+    this.slotClaim = createSlotClaim(this.id, reported.slot, reported);
   }
 
   /** Identifies the session by its id again, until a response reports its slot. */
   forgetSlot(): void {
-    this.claim = undefined;
+    this.slotClaim = undefined;
   }
 
   /**
    * The session header for one attempt of a write. Attempts of one write may use the id or the slot; the
    * cluster treats both as the same session.
    */
-  stamp(sequence: number): SessionHeader {
-    const { claim } = this;
-    if (claim !== undefined && sequence !== 1) {
+  buildWriteHeader(sequence: number): SessionHeader {
+    const { slotClaim } = this;
+    if (slotClaim !== undefined && sequence !== 1) {
       return {
-        slot: claim.slot,
-        epochIndex: claim.epochIndex,
-        epochPosition: claim.epochPosition,
-        firstIdWord: claim.firstIdWord,
-        secondIdWord: claim.secondIdWord,
+        slot: slotClaim.slot,
+        epochIndex: slotClaim.epochIndex,
+        epochPosition: slotClaim.epochPosition,
+        firstIdWord: slotClaim.firstIdWord,
+        secondIdWord: slotClaim.secondIdWord,
         sequence,
         acknowledgedThrough: this.acknowledgedThrough,
       };

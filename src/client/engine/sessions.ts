@@ -61,7 +61,7 @@ export class Sessions {
     const { session } = request;
     if (session === undefined) return true;
     if (session.state !== 'dead' && !this.isIdle(session, nowMs)) return false;
-    if (session.state !== 'open') this.kill(session);
+    if (session.state !== 'open') this.markExpired(session);
     this.settle(session, request.sequence);
     request.unstamp();
     return true;
@@ -75,7 +75,7 @@ export class Sessions {
 
   /** Drops the request's session, which the cluster does not know. */
   onExpired(request: PendingRequest): void {
-    if (request.session !== undefined) this.kill(request.session);
+    if (request.session !== undefined) this.markExpired(request.session);
   }
 
   /** Ages all sessions by the time for which the machine was suspended. */
@@ -107,7 +107,7 @@ export class Sessions {
         // A session in the state `opening` stays in that state until `firstWriteEnded` is called.
         break;
       case 'dropped':
-        if (session.state === 'opening') this.kill(session);
+        if (session.state === 'opening') this.markExpired(session);
         break;
       default:
         assertNever(how);
@@ -122,7 +122,7 @@ export class Sessions {
   firstWriteEnded(session: Session, isOpen: boolean): void {
     if (session.state !== 'opening') return;
     if (isOpen) session.state = 'open';
-    else this.kill(session);
+    else this.markExpired(session);
   }
 
   /** The session to close when the client is closed: the current one, if the cluster may know it. */
@@ -158,7 +158,7 @@ export class Sessions {
     if (session.unsettledCount > 0) this.retiredSessions.add(session);
   }
 
-  private kill(session: Session): void {
+  private markExpired(session: Session): void {
     session.state = 'dead';
     if (this.current === session) this.current = undefined;
     this.retiredSessions.delete(session);

@@ -38,7 +38,7 @@ export function historyCalls(requester: Requester, options: WriteOptions): Histo
   return {
     keyHistory: (key, revision, limit) => send<'history'>({ kind: 'history', key, limit, ...newest, revision }),
     changes: (span, after, revision) => {
-      const position = { afterRevision: after.revision, afterSub: after.sub, limit: changesPageMax };
+      const position = { afterRevision: after.revision, afterSub: after.subRevision, limit: changesPageMax };
       return send<'changes'>({ kind: 'changes', ...span, ...position, ...newest, revision });
     },
     get: (key, revision) => send<'get'>(getAtRevision(key, revision)),

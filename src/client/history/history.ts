@@ -23,7 +23,7 @@ export interface HistoryCalls {
 
 interface Position {
   readonly revision: Revision;
-  readonly sub: number;
+  readonly subRevision: number;
 }
 
 /** The maximum number of changed keys that `diff` and `undo` handle. */
@@ -149,7 +149,7 @@ async function lastChanges(
   to: Revision,
 ): Promise<Map<ByteString, ChangeRecord>> {
   const last = new Map<ByteString, ChangeRecord>();
-  let after: Position = { revision: from, sub: subRevisionMax };
+  let after: Position = { revision: from, subRevision: subRevisionMax };
   let through = to;
   for (;;) {
     const { changes, more, revision } = await calls.changes(span, after, through);
@@ -164,7 +164,7 @@ async function lastChanges(
     }
     const newest = changes.at(-1);
     if (!more || newest === undefined) return last;
-    after = { revision: newest.modRevision, sub: newest.sub };
+    after = { revision: newest.modRevision, subRevision: newest.sub };
   }
 }
 

@@ -112,7 +112,7 @@ export class Leases {
    * Requests a lease and returns it before the response arrives, so that writes under it can be pipelined.
    * The lease's `grantError` reports whether the grant failed.
    */
-  begin(ttlMs: number, options: TimedOptions): OpenLease {
+  beginCall(ttlMs: number, options: TimedOptions): OpenLease {
     if (this.#closedError !== undefined) throw this.#closedError;
     const [id, sent] = [this.#engine.randomId(), this.#engine.readClocks()];
     const granting = this.#calls.write({ kind: 'grantLease', leaseId: id, ttlMs }, options);
@@ -274,7 +274,7 @@ class RenewedRegistration implements Registration {
   readonly #engine: ClientEngine;
   readonly #register: RegisterFunction;
   readonly #grant: () => Promise<OpenLease>;
-  readonly #leaseLostListener = { cancel: (): void => void this.#begin() };
+  readonly #leaseLostListener = { cancel: (): void => void this.#registerWithNewLease() };
   #lease: OpenLease | undefined;
   /** The replacement lease, while the `register` function is writing its keys. */
   #nextLease: OpenLease | undefined;
@@ -285,7 +285,7 @@ class RenewedRegistration implements Registration {
     this.#engine = engine;
     this.#register = register;
     this.#grant = grant;
-    this.#hold(lease);
+    this.#adoptLease(lease);
   }
 
   get lease(): Lease | undefined {
@@ -305,7 +305,7 @@ class RenewedRegistration implements Registration {
     await this.close();
   }
 
-  #hold(lease: OpenLease): void {
+  #adoptLease(lease: OpenLease): void {
     this.#lease = lease;
     this.#failureCount = 0;
     const { signal } = lease;
@@ -314,7 +314,7 @@ class RenewedRegistration implements Registration {
   }
 
   /** Grants a new lease and registers under it, retrying until both succeed. */
-  async #begin(): Promise<void> {
+  async #registerWithNewLease(): Promise<void> {
     // The lease ended because the client was closed.
     if (KvorumError.is(this.#lease?.end, 'CLOSED')) this.#isClosed = true;
     this.#lease = undefined;
@@ -326,7 +326,7 @@ class RenewedRegistration implements Registration {
       if (!this.#isClosed) await this.#register(lease);
       if (lease.isAlive && !this.#isClosed) {
         this.#nextLease = undefined;
-        this.#hold(lease);
+        this.#adoptLease(lease);
         return;
       }
     } catch (error) {
@@ -337,7 +337,7 @@ class RenewedRegistration implements Registration {
     }
     await lease?.[Symbol.asyncDispose]();
     const retryMs = Math.min(retryMsMin * 2 ** this.#failureCount++, retryMsMax);
-    this.#engine.pause(retryMs / 2, retryMs, () => void this.#begin());
+    this.#engine.pause(retryMs / 2, retryMs, () => void this.#registerWithNewLease());
   }
 
   static {

@@ -60,14 +60,14 @@ export class TtlKeys {
     // The signal cancels this call's wait for a lease, but not the grant, because other calls may be waiting
     // for the same lease.
     const scope = new WaitScope();
-    scope.endWith(timed.signal, abortedError);
+    scope.endOnAbort(timed.signal, abortedError);
     let retries = 0;
     try {
       for (;;) {
         if (scope.end !== undefined) throw timed.describe(scope.end);
         const { leaseByTtl, leases, release } = this.#sharedLeases.reserve(timed.ttlsMs, untilMs);
         try {
-          if (!(await this.#ready(leases, timed, untilMs, scope))) continue;
+          if (!(await this.#waitForLeases(leases, timed, untilMs, scope))) continue;
           return await write(
             (ttlMs) => defined(leaseByTtl.get(ttlMs)?.id, 'the lease for a put with ttlMs'),
             remainingMs(),
@@ -112,7 +112,12 @@ export class TtlKeys {
    * Waits until all the leases are granted or renewed. Returns false if one failed, a retry with another
    * lease may succeed, and the deadline has not passed. Throws on any other failure.
    */
-  async #ready(leases: readonly SharedLease[], timed: TtlWrite, untilMs: number, scope: WaitScope): Promise<boolean> {
+  async #waitForLeases(
+    leases: readonly SharedLease[],
+    timed: TtlWrite,
+    untilMs: number,
+    scope: WaitScope,
+  ): Promise<boolean> {
     // The pending grant or renewal may come from another call with a later deadline. This call then needs its
     // own timer.
     const cancelTimeout = leases.some(({ pendingUntilMs }) => pendingUntilMs > untilMs)

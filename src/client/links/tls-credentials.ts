@@ -44,7 +44,7 @@ export interface TlsCredentials {
 }
 
 const fileBytesMax = 1_048_576;
-const anonymous = 'anonymous';
+const anonymousPrincipal = 'anonymous';
 const minVersion = 'TLSv1.2';
 
 /**
@@ -63,7 +63,7 @@ export async function readCredentials(given: TlsInput, earlyMs = 0): Promise<Tls
     return {
       context: createSecureContext({ minVersion }),
       cluster: undefined,
-      principal: anonymous,
+      principal: anonymousPrincipal,
       servername,
     };
   }
@@ -71,7 +71,7 @@ export async function readCredentials(given: TlsInput, earlyMs = 0): Promise<Tls
   if (certificate !== undefined) credentials.checkUsableAs(['client'], certificate.source);
   const uris = credentials.certificate === undefined ? [] : parseSubjectNames(credentials.certificate).uris;
   const [identity] = uris.flatMap((uri) => parseIdentityUri(uri) ?? []);
-  const principal = certificate === undefined ? anonymous : identity && identityUri(identity);
+  const principal = certificate === undefined ? anonymousPrincipal : identity && identityUri(identity);
   try {
     // Bun ignores the trust settings by which `toTlsMaterial` marks an intermediate CA as a trust anchor.
     const partial = credentials.hasIntermediateAnchor ? { allowPartialTrustChain: true } : {};
@@ -173,7 +173,7 @@ export class CredentialSource {
    * The handshake failed or the node rejected the credentials. Returns whether the next connection may use
    * different ones.
    */
-  failed(used: TlsCredentials): boolean {
+  onHandshakeFailed(used: TlsCredentials): boolean {
     this.#hasFailed = true;
     return this.#load !== undefined && (used !== this.#credentials || !this.#isRetryAfterReload);
   }

@@ -47,7 +47,7 @@ export class TlsDial {
    */
   open(target: Target, callback: SocketCallback): void {
     void this.#source.current().then((credentials) => {
-      if (!this.#hasEnded) this.#begin(credentials, target, callback);
+      if (!this.#hasEnded) this.#startHandshake(credentials, target, callback);
     });
   }
 
@@ -60,10 +60,10 @@ export class TlsDial {
     this.#socket?.destroy();
     if (isOpen) this.#source.onConnectionLost();
     if (isOpen || !this.#isConnected || this.#usedCredentials === undefined) return false;
-    return this.#source.failed(this.#usedCredentials);
+    return this.#source.onHandshakeFailed(this.#usedCredentials);
   }
 
-  #begin(credentials: TlsCredentials, { host, port }: Target, callback: SocketCallback): void {
+  #startHandshake(credentials: TlsCredentials, { host, port }: Target, callback: SocketCallback): void {
     this.#usedCredentials = credentials;
     const expected = credentials.servername ?? host;
     let peerCertificate: X509Certificate | undefined;

@@ -18,7 +18,7 @@ export interface BarrierParticipant {
   readonly name: string;
   readonly parties: number;
   /** Fail unless this arrival completes the barrier. */
-  readonly once: boolean;
+  readonly requestOnce: boolean;
   /** The lease of the party's key. */
   readonly lease: LeaseState;
   readonly waitScope: WaitScope;
@@ -31,7 +31,7 @@ export async function awaitParties(party: BarrierParticipant): Promise<void> {
   const { contenders, revision } = await scope.race(arrive(kv, prefix, lease));
   const present = new Set(contenders.map(({ key }) => key));
   if (present.size >= parties) return;
-  if (party.once) {
+  if (party.requestOnce) {
     throw new KvorumError(
       'TIMEOUT',
       `barrier ${name}: ${present.size} of ${parties} parties have arrived, and waitMs is 0`,

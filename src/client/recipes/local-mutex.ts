@@ -11,8 +11,8 @@ export class LocalMutex {
     return this.#waiters.has(name);
   }
 
-  /** Resolves when the caller holds the mutex. The caller holds it until it calls `leave`. */
-  async take(name: string, scope: WaitScope): Promise<void> {
+  /** Resolves when the caller holds the mutex. The caller holds it until it calls `release`. */
+  async acquire(name: string, scope: WaitScope): Promise<void> {
     const waiters = this.#waiters.get(name);
     if (waiters === undefined) {
       this.#waiters.set(name, []);
@@ -29,12 +29,12 @@ export class LocalMutex {
       const at = waiters.indexOf(next);
       if (at >= 0) waiters.splice(at, 1);
       // The mutex was handed over just as the wait was cancelled.
-      else this.leave(name);
+      else this.release(name);
       throw error;
     }
   }
 
-  leave(name: string): void {
+  release(name: string): void {
     const next = this.#waiters.get(name)?.shift();
     if (next === undefined) this.#waiters.delete(name);
     else next();

@@ -41,7 +41,7 @@ export interface LocksCalls {
   /** The client's default call timeout. */
   readonly timeoutMs: number;
   /** Starts granting a lease and returns it immediately. */
-  begin(ttlMs: number): OpenLease;
+  beginCall(ttlMs: number): OpenLease;
 }
 
 /**
@@ -95,7 +95,7 @@ export class Locks {
     const { name, waitMs, signal } = request;
     const scope = new WaitScope();
     try {
-      scope.endWith(signal, (cause) => new KvorumError('ABORTED', `lock ${name} was aborted`, { cause }));
+      scope.endOnAbort(signal, (cause) => new KvorumError('ABORTED', `lock ${name} was aborted`, { cause }));
       if (waitMs !== undefined && waitMs > 0) {
         scope.endAfter(this.#engine, waitMs, () =>
           heldError(name, `it was not released within ${waitMs} ms`, { waitMs }),
@@ -106,7 +106,7 @@ export class Locks {
       let hasQueued = isRetry;
       for (;;) {
         // Do not wait for the lease grant: the write of the contender's key is pipelined after it.
-        const lease = this.#calls.begin(request.ttlMs);
+        const lease = this.#calls.beginCall(request.ttlMs);
         try {
           return await this.#acquireWith(lease, request, scope, lease);
         } catch (error) {
@@ -140,7 +140,7 @@ export class Locks {
       return new KvorumError('LEASE_NOT_FOUND', `lease ${lease.id} has ended`, { cause });
     };
     try {
-      scope.endWith(lease.signal, lost);
+      scope.endOnAbort(lease.signal, lost);
       if (waitMs === 0 && this.#mutex.isTaken(waitQueue.key) && lease.isAlive) {
         throw heldError(name, 'another caller with the same lease already holds it or waits for it', {
           waitMs,
@@ -155,7 +155,7 @@ export class Locks {
       }
       const awaited = this.#acquireSerialized(waitQueue, request, scope);
       const token = await waiting.race(awaited, () => scope.stop(waiting.end ?? lost(undefined)));
-      const releaseLocalMutex = (): void => this.#mutex.leave(waitQueue.key);
+      const releaseLocalMutex = (): void => this.#mutex.release(waitQueue.key);
       const onEnded = (): void => void this.#heldLocksByKey.delete(waitQueue.key);
       const lock = new OpenLock(this.#engine, waitQueue, {
         name,
@@ -176,7 +176,7 @@ export class Locks {
   async #acquireSerialized(waitQueue: WaitQueue, request: ContenderRequest, scope: WaitScope): Promise<Revision> {
     const { key } = waitQueue;
     if (this.#mutex.isTaken(key)) warnIfNested(request.name);
-    await this.#mutex.take(key, scope);
+    await this.#mutex.acquire(key, scope);
     try {
       // An abandoned attempt does not hold the mutex, or `tryLock` would mistake it for a task that wants the
       // lock.
@@ -187,7 +187,7 @@ export class Locks {
       const forget = (): void => void this.#abandonedWritesByKey.delete(key);
       if (waitQueue.pendingEnqueue !== undefined)
         this.#abandonedWritesByKey.set(key, waitQueue.pendingEnqueue.then(forget, forget));
-      this.#mutex.leave(key);
+      this.#mutex.release(key);
       throw error;
     }
   }

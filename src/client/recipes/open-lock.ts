@@ -89,7 +89,7 @@ export class OpenLock implements Lock {
     const { timeoutMs = defaultReleaseTimeoutMs, signal } = options;
     try {
       const message = `release of lock ${this.name}`;
-      scope.endWith(signal, (cause) => releasePendingError('ABORTED', `${message} was aborted`, cause));
+      scope.endOnAbort(signal, (cause) => releasePendingError('ABORTED', `${message} was aborted`, cause));
       scope.endAfter(this.#engine, timeoutMs, () =>
         releasePendingError('TIMEOUT', `${message}: no response before the timeout`),
       );

@@ -54,7 +54,7 @@ export class Recipes {
     this.#locks = new Locks(engine, {
       kv,
       timeoutMs,
-      begin: (ttlMs) => leases.begin(ttlMs, grantOptions(ttlMs)),
+      beginCall: (ttlMs) => leases.beginCall(ttlMs, grantOptions(ttlMs)),
     });
   }
 
@@ -110,14 +110,14 @@ export class Recipes {
           () => undefined,
         );
       await using lease = await scope.race(granting, revokeLate);
-      scope.endWith(lease.signal, () => lease.end ?? new KvorumError('CLOSED', 'the client was closed'));
-      const once = given.waitMs === 0;
+      scope.endOnAbort(lease.signal, () => lease.end ?? new KvorumError('CLOSED', 'the client was closed'));
+      const requestOnce = given.waitMs === 0;
       await awaitParties({
         kv: this.#kv,
         engine: this.#engine,
         name: barrierName,
         parties,
-        once,
+        requestOnce,
         lease,
         waitScope: scope,
       });

@@ -84,7 +84,7 @@ export class Waiter {
         await scope.race(this.#lowerFloor(mayUseHistory));
         mayUseHistory = false;
       }
-      hasOlder = this.#confirmedRevision === undefined && (await scope.race(this.#confirm()));
+      hasOlder = this.#confirmedRevision === undefined && (await scope.race(this.#confirmBlockers()));
       const nearest = this.#blockers.slice(-this.#permits);
       if (nearest[0] !== undefined && nearest.length === this.#permits) {
         onBlocked(nearest[0]);
@@ -118,17 +118,17 @@ export class Waiter {
       };
       const arrived = await contendersBetween(kv, this.#prefix, window, changesMax);
       if (arrived === undefined) break;
-      this.#prepend(arrived, window.from === 1 ? 0 : window.from);
+      this.#prependBlockers(arrived, window.from === 1 ? 0 : window.from);
       if (this.#isComplete || this.#blockers.length >= this.#permits) return;
     }
-    this.#prepend(await contendersBelow(kv, this.#prefix, this.#floorRevision), 0);
+    this.#prependBlockers(await contendersBelow(kv, this.#prefix, this.#floorRevision), 0);
   }
 
   /**
    * Adds earlier blockers and keeps only the nearest ones. `contenders` must include every contender with a
    * token between the new `floor` and the current floor.
    */
-  #prepend(contenders: readonly Contender[], floor: Revision): void {
+  #prependBlockers(contenders: readonly Contender[], floor: Revision): void {
     const { name, mode } = this.#options;
     const all = [...findConflicting(name, mode, contenders), ...this.#blockers];
     this.#blockers = all.slice(-this.#permits);
@@ -139,7 +139,7 @@ export class Waiter {
    * Drops the blockers that have left, and verifies that the waiter's own key exists. If fewer than `permits`
    * blockers are known, it also checks for keys below the floor, and returns true if such a key may exist.
    */
-  async #confirm(): Promise<boolean> {
+  async #confirmBlockers(): Promise<boolean> {
     const needsRevisionBelow = !this.#isComplete && this.#blockers.length < this.#permits;
     try {
       const below = await this.#read(needsRevisionBelow ? [this.#noKeyBelowFloorStep()] : []);

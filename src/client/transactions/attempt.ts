@@ -84,7 +84,7 @@ type AttemptState = 'running' | 'returned' | 'finished' | 'failed' | 'unawaited'
 const emptyTransaction: TransactionOperation = { kind: 'transaction', compare: [], success: [], failure: [] };
 
 export class Attempt implements TransactionScope {
-  private readonly call: TransactContext;
+  private readonly context: TransactContext;
   /** The revision of all reads; set by the first response. */
   private pinnedRevision: Revision | undefined;
   /** The modRevision of each key as it was read; 0: it did not exist. */
@@ -105,7 +105,7 @@ export class Attempt implements TransactionScope {
   private isCompacted = false;
 
   constructor(call: TransactContext) {
-    this.call = call;
+    this.context = call;
   }
 
   get [scopeControl](): ScopeControl {
@@ -156,39 +156,39 @@ export class Attempt implements TransactionScope {
     let result: T;
     try {
       this.timeLeftMs();
-      result = await this.call.waitScope.race(Promise.resolve(fn(this)));
+      result = await this.context.waitScope.race(Promise.resolve(fn(this)));
     } catch (error) {
       this.state = 'failed';
-      this.hasLeftoverWork = this.isReading && this.call.waitScope.end === undefined;
+      this.hasLeftoverWork = this.isReading && this.context.waitScope.end === undefined;
       if (isLast || !this.isCompacted) throw error;
       return undefined;
     }
     this.state = this.isReading ? 'unawaited' : 'returned';
     // Wait one tick to detect unawaited work: a read may have just finished, and a write that depends on it
     // may follow a few promise callbacks later.
-    await nextTick(this.call.engine);
-    if (this.commitPrerequisites.length > 0) await this.call.waitScope.race(Promise.all(this.commitPrerequisites));
+    await nextTick(this.context.engine);
+    if (this.commitPrerequisites.length > 0) await this.context.waitScope.race(Promise.all(this.commitPrerequisites));
     if (this.isUnawaited) throw unawaitedError();
     this.state = this.isCompacted ? 'failed' : 'finished';
     return this.isCompacted ? undefined : { result };
   }
 
   get(key: BytesLike): Promise<Entry | undefined> {
-    return this.track(() => this.getEntry(key));
+    return this.trackRead(() => this.getEntry(key));
   }
 
   range(selection: RangeStep['range'] = {}): Promise<Entry[]> {
-    return this.track(() => this.getEntries(selection));
+    return this.trackRead(() => this.getEntries(selection));
   }
 
   /**
    * Runs a read and counts it as pending. In an `unawaited` attempt, new reads and failed reads never settle:
    * `transact` already reports the mistake, and an unhandled rejection would end the process.
    */
-  private async track<T>(read: () => Promise<T>): Promise<T> {
+  private async trackRead<T>(read: () => Promise<T>): Promise<T> {
     this.recordScopeUse();
     if (this.isUnawaited) return neverSettles();
-    if (this.state === 'failed' && !this.hasLeftoverWork) throw this.call.waitScope.end ?? scopeClosedError();
+    if (this.state === 'failed' && !this.hasLeftoverWork) throw this.context.waitScope.end ?? scopeClosedError();
     let failure: unknown;
     this.pendingReadCount++;
     try {
@@ -199,7 +199,7 @@ export class Attempt implements TransactionScope {
       throw error;
     } finally {
       this.pendingReadCount--;
-      if (this.isExpired) this.call.waitScope.stop(isTransient(failure) ? failure : this.call.timeoutError());
+      if (this.isExpired) this.context.waitScope.stop(isTransient(failure) ? failure : this.context.timeoutError());
     }
   }
 
@@ -274,8 +274,8 @@ export class Attempt implements TransactionScope {
     const candidates = [...this.keysRead].slice(0, namedKeysMax);
     const withKeyReads = { ...plain, failure: revisionReadSteps(candidates.map(([key]) => key)) };
     // Omit the reads that identify changed keys if they would push the transaction over a limit.
-    const named = candidates.length > 0 && this.call.calls.isWithinLimits(withKeyReads) ? candidates : [];
-    const response = await this.call.calls.commit(named.length > 0 ? withKeyReads : plain, timeLeftMs);
+    const named = candidates.length > 0 && this.context.calls.isWithinLimits(withKeyReads) ? candidates : [];
+    const response = await this.context.calls.commit(named.length > 0 ? withKeyReads : plain, timeLeftMs);
     const failedExpectation = this.failedExpectation(response);
     if (response.path.charCodeAt(0) === 1 && !failedExpectation) return { revision: response.revision };
     this.state = 'failed';
@@ -317,7 +317,7 @@ export class Attempt implements TransactionScope {
       if (this.state !== 'finished') throw unawaitedError();
       const extra = toTransactionOperation(given);
       const operation = this.buildCommit(extra);
-      const response = await this.call.calls.commitDetached(operation, timeoutMs);
+      const response = await this.context.calls.commitDetached(operation, timeoutMs);
       const unmet = this.failedExpectation(response);
       const succeeded = response.path.charCodeAt(0) === 1 && !unmet;
       const isNested = this.buffer.expectations.length > 0;
@@ -337,7 +337,7 @@ export class Attempt implements TransactionScope {
 
   private async read(key: ByteString): Promise<KeyRecord | undefined> {
     const response = await this.readAtPinnedRevision(
-      (revision) => this.call.calls.get(key, revision, this.timeLeftMs()),
+      (revision) => this.context.calls.get(key, revision, this.timeLeftMs()),
       ({ revision, record }, pinned) => revision > pinned && record !== undefined && record.modRevision <= pinned,
     );
     const record = response?.record;
@@ -351,7 +351,7 @@ export class Attempt implements TransactionScope {
     for (;;) {
       const left = { ...query, start, end, limit: query.limit - records.length };
       const page = await this.readAtPinnedRevision((revision) =>
-        this.call.calls.range(left, revision, this.timeLeftMs()),
+        this.context.calls.range(left, revision, this.timeLeftMs()),
       );
       for (const record of page?.records ?? []) records.push(record);
       const last = records.at(-1)?.key;
@@ -400,9 +400,9 @@ export class Attempt implements TransactionScope {
    * a busy transaction function delays the deadline's timer.
    */
   private timeLeftMs(): number {
-    const { engine, waitScope, deadlineMs } = this.call;
+    const { engine, waitScope, deadlineMs } = this.context;
     const leftMs = deadlineMs - engine.nowMs();
-    if (leftMs <= 0) waitScope.stop(this.call.timeoutError());
+    if (leftMs <= 0) waitScope.stop(this.context.timeoutError());
     if (waitScope.end !== undefined) throw waitScope.end;
     return Math.max(1, leftMs);
   }

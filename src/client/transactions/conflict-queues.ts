@@ -12,7 +12,7 @@ const waitersMax = 10_000;
 /** After this many commits in a row the queue pauses, or other clients would rarely get a commit in. */
 const burstCommitsMax = 16;
 /** A transaction that conflicts this often in one turn goes to the back, because it may never succeed. */
-const turnConflictsMax = 8;
+const permitConflictsMax = 8;
 /** An attempt loses its turn if it takes this much longer than twice the previous attempt. */
 const attemptSlackMs = 100;
 const pauseMsMax = 200;
@@ -49,7 +49,7 @@ export class ConflictQueues {
    * Waits for the turn of one of `keys`, preferring a key that has a queue. Rejects if `scope` ends first. Returns
    * `undefined` if the caller must retry without a turn. `attemptMs` is the duration of the caller's latest attempt.
    */
-  async acquire(keys: readonly ByteString[], attemptMs: number, scope: WaitScope): Promise<Turn | undefined> {
+  async acquire(keys: readonly ByteString[], attemptMs: number, scope: WaitScope): Promise<QueuePermit | undefined> {
     const key = keys.find((candidate) => this.#queues.has(candidate)) ?? keys[0];
     if (key === undefined || isNested() || this.#waiterCount >= waitersMax) return undefined;
     const existing = this.#queues.get(key);
@@ -67,7 +67,7 @@ export class ConflictQueues {
     } else {
       await this.#wait(queue, attemptMs, scope);
     }
-    return new Turn(this.#engine, queue, () => this.#handOver(queue));
+    return new QueuePermit(this.#engine, queue, () => this.#handOver(queue));
   }
 
   /**
@@ -131,7 +131,7 @@ function promoteQuickerWaiters({ waiters }: Queue, attemptMs: number): boolean {
 }
 
 /** The right to be this client's only retrying transaction on a key. */
-export class Turn {
+export class QueuePermit {
   readonly #engine: ClientEngine;
   readonly #queue: Queue;
   readonly #handOver: () => void;
@@ -183,7 +183,7 @@ export class Turn {
     this.#queue.conflictCount++;
     this.#queue.attemptMs = attemptMs;
     const hasQuickerWaiters = promoteQuickerWaiters(this.#queue, attemptMs);
-    if (hasQuickerWaiters || ++this.#conflictCount >= turnConflictsMax || !keys.includes(this.#queue.key))
+    if (hasQuickerWaiters || ++this.#conflictCount >= permitConflictsMax || !keys.includes(this.#queue.key))
       this.release();
     return this.#isHeld;
   }

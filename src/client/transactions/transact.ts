@@ -7,7 +7,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { WaitScope } from '../wait-scope.js';
 import { Attempt, isTransient, type Conflict, type TransactCalls, type TransactContext } from './attempt.js';
-import type { ConflictQueues, Turn } from './conflict-queues.js';
+import type { ConflictQueues, QueuePermit } from './conflict-queues.js';
 import type { TransactionFunction, TransactResult } from './types.js';
 
 export interface TransactBounds {
@@ -42,7 +42,7 @@ class TransactCall<T> implements TransactContext {
   readonly #queues: ConflictQueues;
   readonly #bounds: TransactBounds;
   #attempt: Attempt | undefined;
-  #turn: Turn | undefined;
+  #queuePermit: QueuePermit | undefined;
   #conflict: Conflict | undefined;
   #conflictCount = 0;
   /** The durations of the latest attempt, without its wait for another transaction, and of the latest commit. */
@@ -70,7 +70,7 @@ class TransactCall<T> implements TransactContext {
 
   async run(): Promise<TransactResult<T>> {
     const { engine, waitScope, deadlineMs } = this;
-    waitScope.endWith(this.#bounds.signal, (cause) => uncommittedError('ABORTED', 'the call was aborted', cause));
+    waitScope.endOnAbort(this.#bounds.signal, (cause) => uncommittedError('ABORTED', 'the call was aborted', cause));
     const cancelDeadline = engine.setDeadline(deadlineMs, (isClosed) => {
       if (isClosed) waitScope.stop(uncommittedError('CLOSED', 'the client was closed'));
       // If a read is pending, let it end the call: it has the same deadline, and its error says why the cluster
@@ -85,7 +85,7 @@ class TransactCall<T> implements TransactContext {
       if (!isExpired || this.#conflict === undefined) throw error;
       throw this.#conflictError(this.#conflictCount, error);
     } finally {
-      this.#turn?.release();
+      this.#queuePermit?.release();
       cancelDeadline();
       waitScope.close();
     }
@@ -94,9 +94,10 @@ class TransactCall<T> implements TransactContext {
   async #retry(): Promise<TransactResult<T>> {
     for (let attempts = 1; ; attempts++) {
       const isLast = attempts >= this.#bounds.attemptsMax;
-      const done = await (this.#turn?.run(this.#attemptMs, () => this.#runAttempt(isLast)) ?? this.#runAttempt(isLast));
+      const done = await (this.#queuePermit?.run(this.#attemptMs, () => this.#runAttempt(isLast)) ??
+        this.#runAttempt(isLast));
       if (done !== undefined) {
-        this.#turn?.releaseAfterCommit(this.#attemptMs);
+        this.#queuePermit?.releaseAfterCommit(this.#attemptMs);
         return done;
       }
       if (isLast) throw this.#conflictError(attempts);
@@ -132,7 +133,7 @@ class TransactCall<T> implements TransactContext {
       const neededMs = Math.min(2 * this.#commitMs, this.#bounds.timeoutMs / 20);
       if (leftMs > 0 && leftMs < neededMs) return randomPause(this.engine, leftMs + 1, leftMs + 1);
     }
-    if (this.#turn !== undefined || isLast) return undefined;
+    if (this.#queuePermit !== undefined || isLast) return undefined;
     const attemptEnd = this.#queues.findAttemptEnd(() => attempt.modifiedKeys());
     if (attemptEnd === undefined) return undefined;
     this.engine.beginWait();
@@ -141,9 +142,9 @@ class TransactCall<T> implements TransactContext {
 
   async #waitToRetry(attempts: number): Promise<void> {
     const keys = this.#conflict?.contendedKeys ?? [];
-    if (this.#turn?.keepAfterConflict(keys, this.#attemptMs) !== true)
-      this.#turn = await this.#queues.acquire(keys, this.#attemptMs, this.waitScope);
-    const { conflictCount, attemptMs } = this.#turn?.conflicts ?? {
+    if (this.#queuePermit?.keepAfterConflict(keys, this.#attemptMs) !== true)
+      this.#queuePermit = await this.#queues.acquire(keys, this.#attemptMs, this.waitScope);
+    const { conflictCount, attemptMs } = this.#queuePermit?.conflicts ?? {
       conflictCount: attempts,
       attemptMs: this.#attemptMs,
     };

@@ -28,7 +28,7 @@ export class OpenLiveView implements LiveView {
   readonly #engine: ClientEngine;
   readonly #subscription: Subscription;
   readonly #timeoutMs: number;
-  readonly #feeds = new Set<ChangeIterator>();
+  readonly #changeIterators = new Set<ChangeIterator>();
   readonly #waiters = new Set<Waiter>();
   #entries = new Map<ByteString, Entry>();
   /** Sorted by key; built on demand. */
@@ -46,9 +46,9 @@ export class OpenLiveView implements LiveView {
     this.#engine = engine;
     this.#timeoutMs = timeoutMs;
     this.#subscription = new Subscription(engine, query, {
-      onBatch: (arrived) => this.#take(arrived),
+      onBatch: (arrived) => this.#applyBatch(arrived),
       onStart: () => undefined,
-      onProgress: (revision) => this.#moveTo(revision),
+      onProgress: (revision) => this.#advanceToRevision(revision),
       hasUnread: () => false,
       onEnd: (error) => this.#end(error),
     });
@@ -137,9 +137,9 @@ export class OpenLiveView implements LiveView {
     const feed = new ChangeIterator(
       this.#engine,
       (before) => this.#changesSince(before),
-      () => this.#feeds.delete(feed),
+      () => this.#changeIterators.delete(feed),
     );
-    this.#feeds.add(feed);
+    this.#changeIterators.add(feed);
     if (this.#error !== undefined) feed.end(this.#error);
     return feed;
   }
@@ -154,7 +154,7 @@ export class OpenLiveView implements LiveView {
     return Promise.resolve();
   }
 
-  #take({ batch, bytes, sourceStream }: ReceivedBatch): void {
+  #applyBatch({ batch, bytes, sourceStream }: ReceivedBatch): void {
     sourceStream.consumed(bytes);
     if (batch.isFirst) this.#incompleteEvents = [];
     for (const event of batch.events) this.#incompleteEvents.push(event);
@@ -175,11 +175,11 @@ export class OpenLiveView implements LiveView {
     this.#entries = entries;
     this.#sortedEntries = undefined;
     this.#hasSnapshot = true;
-    this.#moveTo(revision);
-    for (const feed of this.#feeds) feed.recordChanges(before, entries);
+    this.#advanceToRevision(revision);
+    for (const feed of this.#changeIterators) feed.recordChanges(before, entries);
   }
 
-  #moveTo(revision: Revision): void {
+  #advanceToRevision(revision: Revision): void {
     this.#revision = revision;
     for (const waiter of [...this.#waiters]) if (waiter.revision <= revision) waiter.onDone(undefined);
   }
@@ -200,7 +200,7 @@ export class OpenLiveView implements LiveView {
     if (this.#error !== undefined) return;
     this.#error = error;
     for (const waiter of [...this.#waiters]) waiter.onDone(error);
-    for (const feed of [...this.#feeds]) feed.end(error);
+    for (const feed of [...this.#changeIterators]) feed.end(error);
   }
 
   static {

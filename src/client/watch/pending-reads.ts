@@ -15,7 +15,7 @@ export const doneResult: IteratorResult<never, undefined> = { done: true, value:
 export class PendingReads<T> {
   readonly #engine: ClientEngine;
   readonly #reads: PendingRead<T>[] = [];
-  #isOver = false;
+  #hasEnded = false;
   /** The error that ended the iterator. Only the first `next` call receives it. */
   #error: KvorumError | undefined;
 
@@ -32,7 +32,7 @@ export class PendingReads<T> {
     const error = this.#error;
     this.#error = undefined;
     if (error !== undefined) return Promise.reject(error);
-    if (this.#isOver) return Promise.resolve(doneResult);
+    if (this.#hasEnded) return Promise.resolve(doneResult);
     this.#engine.beginWait();
     return new Promise((resolve, reject) => this.#reads.push({ resolve, reject }));
   }
@@ -48,8 +48,8 @@ export class PendingReads<T> {
 
   /** Ends the iterator. CLOSED counts as a normal end. */
   end(error: KvorumError | undefined): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     this.#error = error?.code === 'CLOSED' ? undefined : error;
     for (const pending of this.#reads.splice(0)) {
       this.#engine.endWait();

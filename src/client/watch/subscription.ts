@@ -221,7 +221,7 @@ export class Subscription {
     const requested = this.cursor;
     let batch: WatchBatch | undefined;
     for (const frame of decodeWatchFrames(payload)) {
-      const next = this.take(frame);
+      const next = this.handleFrame(frame);
       if (next === undefined) continue;
       if (batch !== undefined) this.sink.onBatch({ batch, bytes: 0, sourceStream });
       batch = next;
@@ -234,10 +234,10 @@ export class Subscription {
     else this.sink.onBatch({ batch, bytes: payload.length, sourceStream });
   }
 
-  private take(frame: WatchFrame): WatchBatch | undefined {
+  private handleFrame(frame: WatchFrame): WatchBatch | undefined {
     switch (frame.kind) {
       case 'begun':
-        this.begin(frame.revision);
+        this.handleStart(frame.revision);
         return undefined;
       case 'mark':
         this.state = frame.state;
@@ -249,7 +249,7 @@ export class Subscription {
         if (frame.state === 'stalled') this.switchNode();
         return undefined;
       case 'changes':
-        return this.takeChanges(frame);
+        return this.handleChanges(frame);
       case 'resync':
         this.snapshot = { revision: frame.revision, isFirst: true };
         // An interrupted snapshot is requested again, and keeps its original reason.
@@ -258,18 +258,18 @@ export class Subscription {
         this.sink.onStart(frame.revision);
         return undefined;
       case 'entries':
-        return this.takeEntries(frame);
+        return this.handleEntries(frame);
       default:
         return assertNever(frame);
     }
   }
 
-  private begin(revision: Revision): void {
+  private handleStart(revision: Revision): void {
     this.cursor ??= { revision };
     this.sink.onStart(revision);
   }
 
-  private takeChanges({ revision, more, changes }: ChangesFrame): WatchBatch {
+  private handleChanges({ revision, more, changes }: ChangesFrame): WatchBatch {
     const { revision: lastRevision, sub: lastSub } = this.cursor ?? { revision: 0 };
     const isFirst = revision > lastRevision;
     const first = changes[0];
@@ -283,7 +283,7 @@ export class Subscription {
     return { kind: 'changes', revision, events, more, isFirst, reason: undefined, position };
   }
 
-  private takeEntries({ records, more }: EntriesFrame): WatchBatch {
+  private handleEntries({ records, more }: EntriesFrame): WatchBatch {
     const { snapshot, snapshotReason: reason } = this;
     if (snapshot === undefined) throw new KvorumError('PROTOCOL', 'the node sent entries outside a resync');
     const { revision, isFirst } = snapshot;

@@ -32,7 +32,7 @@ export class OpenWatch implements Watch {
    * received.
    */
   #hasDroppedBatches = false;
-  #isOver = false;
+  #hasEnded = false;
   #endError: KvorumError | undefined;
   /** The start revision; `undefined` until a node reports it. */
   #startRevision: Revision | undefined;
@@ -61,7 +61,7 @@ export class OpenWatch implements Watch {
   }
 
   get started(): Promise<Revision> {
-    this.#started ??= this.#awaitBegin();
+    this.#started ??= this.#awaitStart();
     return this.#started;
   }
 
@@ -125,14 +125,14 @@ export class OpenWatch implements Watch {
     sourceStream.consumed(bytes);
   }
 
-  #awaitBegin(): Promise<Revision> {
+  #awaitStart(): Promise<Revision> {
     const promise = new Promise<Revision>((resolve, reject) => {
       const settle = (): void => {
         this.#settleStarted = undefined;
         if (this.#startRevision !== undefined) resolve(this.#startRevision);
         else reject(this.#endError ?? new KvorumError('CLOSED', 'the watch was closed before it began'));
       };
-      if (this.#startRevision !== undefined || this.#isOver) return settle();
+      if (this.#startRevision !== undefined || this.#hasEnded) return settle();
       this.#engine.beginWait();
       this.#settleStarted = () => {
         this.#engine.endWait();
@@ -154,8 +154,8 @@ export class OpenWatch implements Watch {
   }
 
   #end(error: KvorumError | undefined): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     this.#endError = error;
     this.#subscription.close();
     if (this.#signal !== undefined) stopListening(this.#signal, this.#abortListener);

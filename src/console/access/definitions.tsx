@@ -7,7 +7,7 @@ import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { encode, readBytesField, showKey } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
-import { propose } from '../ui/action.js';
+import { proposeAction } from '../ui/action.js';
 import { Badge, Card, Empty, Notice, Result, Table, WriteButton } from '../ui/parts.js';
 import { DiffView } from '../ui/values.js';
 
@@ -108,7 +108,7 @@ function DocumentEditor({
     }
     setProblem('');
     const call = jsonCall('PUT', '/v1/access', {});
-    propose({
+    proposeAction({
       title: 'Save users and roles',
       details: <DiffView before={encode(formatDocument(table))} after={encode(text)} />,
       call: { ...call, headers: { ...call.headers, 'If-Match': `"${table.version}"` }, body: encode(text) },

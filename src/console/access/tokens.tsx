@@ -8,7 +8,7 @@ import { isReadOnly } from '../data/session.js';
 import { toPrintableLines } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
 import { formatDuration, formatTime } from '../text/format.js';
-import { propose } from '../ui/action.js';
+import { proposeAction } from '../ui/action.js';
 import { Card, Form, Name, Notice, Result, Table, WriteButton } from '../ui/parts.js';
 
 interface Token {
@@ -48,7 +48,7 @@ export function Tokens(): VNode {
 
 function TokenRow({ token: { id, user, note, isLogin, createdMs, expiresMs } }: { readonly token: Token }): VNode {
   const revoke = (): void =>
-    propose({
+    proposeAction({
       title: 'Revoke token',
       details: (
         <p>
@@ -82,7 +82,7 @@ function NewToken(): VNode {
   const [secret, setSecret] = useState('');
   const create = (field: (name: string) => string): void => {
     const [user, note, ttlMs] = [field('user'), field('note'), Number(field('days')) * dayMs || undefined];
-    propose({
+    proposeAction({
       title: 'Create token',
       details: (
         <p>

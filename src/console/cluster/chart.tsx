@@ -17,7 +17,7 @@ interface ChartProps {
 const height = 130;
 const windowSecondsMin = 30;
 
-function optionsFor(box: HTMLElement, onCursor: (index: number | undefined) => void): uPlot.Options {
+function buildChartOptions(box: HTMLElement, onCursor: (index: number | undefined) => void): uPlot.Options {
   const colour = (name: string): string => getComputedStyle(box).getPropertyValue(name);
   const axis = { stroke: colour('--muted'), font: '11px system-ui, sans-serif', ticks: { show: false } };
   const clock = (seconds: number): string => new Date(seconds * 1_000).toLocaleTimeString('sv-SE');
@@ -47,7 +47,7 @@ export function Chart({ title, times, values }: ChartProps): VNode {
   useEffect(() => {
     const element = box.current;
     if (element === null) return undefined;
-    const created = new uPlot(optionsFor(element, setCursor), [[], []], element);
+    const created = new uPlot(buildChartOptions(element, setCursor), [[], []], element);
     const observer = new ResizeObserver(() => created.setSize({ width: element.clientWidth, height }));
     observer.observe(element);
     setPlot(created);

@@ -14,7 +14,7 @@ const windowMsMin = 10_000;
 const windowMsMax = 120_000;
 const eventsMax = 50;
 
-function inject(fault: string, node: string): void {
+function injectFault(fault: string, node: string): void {
   const base = config.value.devOrigin ?? '';
   send(jsonCall('POST', '/console/dev', { fault, node }), { base, token: '' }).then(reloadAll, (error) =>
     showToast(`Cannot ${fault} ${node}: ${asApiError(error).message}`),
@@ -25,13 +25,13 @@ export function FaultButtons({ sample: { node, role, isPartitioned } }: { readon
   const isStopped = role === 'stopped';
   return (
     <footer>
-      <button class={isStopped ? 'primary' : ''} onClick={() => inject(isStopped ? 'restart' : 'kill', node)}>
+      <button class={isStopped ? 'primary' : ''} onClick={() => injectFault(isStopped ? 'restart' : 'kill', node)}>
         {isStopped ? 'Restart' : 'Kill'}
       </button>
       <button
         class={isPartitioned ? 'primary' : ''}
         disabled={isStopped}
-        onClick={() => inject(isPartitioned ? 'heal' : 'partition', node)}
+        onClick={() => injectFault(isPartitioned ? 'heal' : 'partition', node)}
       >
         {isPartitioned ? 'Heal' : 'Partition'}
       </button>

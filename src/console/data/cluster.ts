@@ -74,17 +74,17 @@ export function nodeLag({ nodes }: Status, { appliedIndex }: NodeReport): number
 }
 
 export function startPolling(): void {
-  pollWhileVisible(readSelf, ({ data }) => (currentUser.value = data), { everyMs: 5_000 });
+  pollWhileVisible(readCurrentUser, ({ data }) => (currentUser.value = data), { everyMs: 5_000 });
   const readStatus = (stop: AbortSignal): Promise<Status> => getJson('/v1/status', { timeoutMs: 1_000 }, stop);
   pollWhileVisible(readStatus, showStatus, { everyMs: 1_000 });
   const { devOrigin } = config.value;
   if (devOrigin === undefined) return;
   const readDev = (stop: AbortSignal): Promise<DevState> =>
     fetchJson({ path: '/console/dev' }, { base: devOrigin, signal: stop, token: '' });
-  pollWhileVisible(readDev, showDev, { everyMs: 400 });
+  pollWhileVisible(readDev, showDevState, { everyMs: 400 });
 }
 
-async function readSelf(stop: AbortSignal): Promise<CurrentUser> {
+async function readCurrentUser(stop: AbortSignal): Promise<CurrentUser> {
   const found = await getJson<CurrentUser>('/v1/access/self', {}, stop);
   const readable = found.readable.map((span) => ({
     start: readBytesField(span, 'start') ?? '',
@@ -105,7 +105,7 @@ function showStatus(result: LoadResult<Status>): void {
 }
 
 /** While the page's node is down or cut off, requests go through `kvorum dev` to another node. */
-function showDev(result: LoadResult<DevState>): void {
+function showDevState(result: LoadResult<DevState>): void {
   devClusterState.value = result;
   const { nodeId, devOrigin = ownBaseUrl } = config.value;
   const own = result.error ? undefined : result.data?.nodes.find(({ node }) => node === nodeId);

@@ -8,7 +8,7 @@ import { setParameters } from '../data/route.js';
 import { parseKey, showKey, toHex, type Bytes } from '../text/bytes.js';
 import { describeLayout, findJsonError, plainLayout, toEditable } from '../text/editable.js';
 import { formatCount } from '../text/format.js';
-import { propose } from '../ui/action.js';
+import { proposeAction } from '../ui/action.js';
 import { Badge, Notice, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';
 import { dropSavedDraft, newKeyId, setDraft, parseDraft, type Draft } from './drafts.js';
@@ -121,7 +121,7 @@ function proposeSave(id: Bytes, draft: Draft, base: Entry | null): string | unde
     return `The value has ${formatCount(value.length)} bytes, over the limit of ${formatCount(valueBytesMax)}.`;
   const condition = base === null ? 'it does not exist' : `it is still at revision ${formatCount(base.modRevision)}`;
   const jsonError = findJsonError((base ?? draft.base)?.value, value);
-  propose({
+  proposeAction({
     title: 'Save key',
     details: (
       <>

@@ -8,7 +8,7 @@ import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
 import { showKey, type Bytes } from '../text/bytes.js';
 import { formatBytes, formatCount, formatTime } from '../text/format.js';
-import { CurlButton, propose } from '../ui/action.js';
+import { CurlButton, proposeAction } from '../ui/action.js';
 import { Badge, Empty, PropertyList, Result, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';
 import { drafts, startEdit, startNewKey } from './drafts.js';
@@ -60,7 +60,7 @@ function CurrentValue({ name, entry }: { readonly name: Bytes; readonly entry: E
     );
   }
   const remove = (): void =>
-    propose({
+    proposeAction({
       title: 'Delete key',
       details: (
         <p>
@@ -150,7 +150,7 @@ function Versions({ name, current }: { readonly name: Bytes; readonly current: E
 }
 
 function proposeRestore(old: Entry, current: Entry | null): void {
-  propose({
+  proposeAction({
     title: 'Restore version',
     details: (
       <>

@@ -11,7 +11,7 @@ import { showKey, toField, type Bytes } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
 import { formatCount, plural } from '../text/format.js';
 import { readablePart, type Span } from '../text/spans.js';
-import { propose, showToast } from '../ui/action.js';
+import { proposeAction, showToast } from '../ui/action.js';
 import { Badge, Card, Empty, Heading, Notice, Result, WriteButton } from '../ui/parts.js';
 import { DiffView } from '../ui/values.js';
 import { Grants, PrefixField } from './screen.js';
@@ -39,7 +39,7 @@ const keysMax = 1_000;
 const shownDifferencesMax = 50;
 const slidingPauseMs = 120;
 
-async function compare(span: Span, revision: number, stop: AbortSignal): Promise<Comparison> {
+async function compareWithRevision(span: Span, revision: number, stop: AbortSignal): Promise<Comparison> {
   const read = async (at: number | undefined): Promise<{ entries: Map<Bytes, Entry>; last: Bytes | undefined }> => {
     if (at === 0) return { entries: new Map(), last: undefined };
     const query = { ...span, revision: at, limit: keysMax };
@@ -124,7 +124,7 @@ function Slider({ range, chosen }: { readonly range: RevisionRange; readonly cho
 }
 
 function Changes({ span, revision }: { readonly span: Span; readonly revision: number }): VNode {
-  const comparison = useLoad((stop) => compare(span, revision, stop), [revision], { keepsPrevious: true });
+  const comparison = useLoad((stop) => compareWithRevision(span, revision, stop), [revision], { keepsPrevious: true });
   return <Result of={comparison}>{(data) => <Differences {...data} />}</Result>;
 }
 
@@ -177,7 +177,7 @@ function proposeRestore(differences: readonly Difference[], revision: number): v
   );
   const deleted = differences.filter(({ past }) => past === undefined).length;
   const leased = differences.filter(({ past, now }) => past?.leaseId && now === undefined).length;
-  propose({
+  proposeAction({
     title: `Restore to revision ${formatCount(revision)}`,
     details: (
       <p>

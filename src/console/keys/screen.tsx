@@ -10,7 +10,7 @@ import { parseKey, showKey, toField, type Bytes } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
 import { plural } from '../text/format.js';
 import { contains, describeSpan, readablePart, type Span } from '../text/spans.js';
-import { propose, showToast } from '../ui/action.js';
+import { proposeAction, showToast } from '../ui/action.js';
 import { Badge, Empty, Form, Heading, WriteButton } from '../ui/parts.js';
 import { drafts, newKeyId, startNewKey } from './drafts.js';
 import { Editor } from './editor.js';
@@ -158,7 +158,7 @@ function DirectoryPane({ prefix }: { readonly prefix: Bytes }): VNode {
 
 async function proposeDeletion(prefix: Bytes): Promise<void> {
   const { count } = await getJson<{ count: number }>('/v1/count', { prefix });
-  propose({
+  proposeAction({
     title: 'Delete prefix',
     details: (
       <p>

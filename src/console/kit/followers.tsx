@@ -6,7 +6,7 @@ import { useLoad } from '../data/load.js';
 import { decode, showKey, toPrintableLines, type Bytes } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
 import { formatTime, plural } from '../text/format.js';
-import { propose } from '../ui/action.js';
+import { proposeAction } from '../ui/action.js';
 import { Badge, Card, Empty, Name, Notice, Result, Table, WriteButton } from '../ui/parts.js';
 import type { KitError } from './model.js';
 
@@ -49,13 +49,13 @@ export function Followers({ prefix }: { readonly prefix: Bytes }): VNode {
         }
       </Result>
       {loaded.data?.followers.map((follower) => (
-        <Blocker prefix={prefix} follower={follower} />
+        <BlockingEventNotice prefix={prefix} follower={follower} />
       ))}
     </Card>
   );
 }
 
-function Blocker({
+function BlockingEventNotice({
   prefix,
   follower: { name, blocked },
 }: {
@@ -65,7 +65,7 @@ function Blocker({
   if (blocked === undefined) return null;
   const { id, type, error, attempts, sinceMs } = blocked;
   const skip = (): void =>
-    propose({
+    proposeAction({
       title: 'Skip event',
       details: (
         <p>

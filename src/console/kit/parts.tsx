@@ -4,7 +4,7 @@ import type { VNode } from 'preact';
 import { decode, toPrintableLines, type Bytes } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
 import { formatBytes, formatTime, indentJson, plural } from '../text/format.js';
-import { propose } from '../ui/action.js';
+import { proposeAction } from '../ui/action.js';
 import { Name, WriteButton } from '../ui/parts.js';
 import type { Task, TaskState, TaskWait, ValuePreview } from './model.js';
 
@@ -70,7 +70,7 @@ function listActions(state: TaskState): (keyof typeof actions)[] {
 
 export function TaskActions({ prefix, task: { id, state } }: { readonly prefix: Bytes; readonly task: Task }): VNode {
   const change = (action: keyof typeof actions): void =>
-    propose({
+    proposeAction({
       title: `${actions[action].verb.split(' ')[0]} task`,
       details: (
         <p>

@@ -28,12 +28,12 @@ interface KitItems {
   readonly more: boolean;
 }
 
-const kinds = {
+const viewsByKind = {
   log: { title: 'Logs', View: LogView },
   queue: { title: 'Task queues', View: QueueView },
   service: { title: 'Services', View: Instances },
 } as const;
-const kindNames = Object.keys(kinds) as KitKind[];
+const kindNames = Object.keys(viewsByKind) as KitKind[];
 
 export function KitScreen(): VNode {
   const readable = currentUser.value?.readable ?? [];
@@ -42,7 +42,7 @@ export function KitScreen(): VNode {
   const kind = kindNames.find((one) => one === parameters['kind']);
   const { prefix } = parameters;
   const selected = kind !== undefined && prefix ? { kind, prefix } : items.data?.items[0];
-  const View = selected && kinds[selected.kind].View;
+  const View = selected && viewsByKind[selected.kind].View;
   const open = (field: (name: string) => string): void =>
     void (location.hash = linkTo('kit', { kind: field('kind'), prefix: parseKey(field('prefix')) }));
   return (
@@ -51,7 +51,7 @@ export function KitScreen(): VNode {
       <div class="split kit">
         <section class="card" aria-label="Found">
           <Result of={items}>
-            {(found) => kindNames.map((one) => <Items kind={one} found={found.items} selected={selected} />)}
+            {(found) => kindNames.map((one) => <KitItemList kind={one} found={found.items} selected={selected} />)}
           </Result>
           {items.data?.more && <p class="muted">Some directories were not searched.</p>}
           <Form onSubmit={open}>
@@ -83,7 +83,7 @@ export function KitScreen(): VNode {
   );
 }
 
-function Items(props: {
+function KitItemList(props: {
   readonly kind: KitKind;
   readonly found: readonly KitItem[];
   readonly selected: KitItem | undefined;
@@ -93,7 +93,7 @@ function Items(props: {
   if (selected?.kind === kind && !items.some(({ prefix }) => prefix === selected.prefix)) items.push(selected);
   return (
     <div class="list">
-      <h3>{kinds[kind].title}</h3>
+      <h3>{viewsByKind[kind].title}</h3>
       {items.length === 0 && <span class="muted">None found</span>}
       {items.map(({ prefix }) => (
         <a href={linkTo('kit', { kind, prefix })} aria-current={kind === selected?.kind && prefix === selected.prefix}>

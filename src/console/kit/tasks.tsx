@@ -8,7 +8,7 @@ import { route, setParameters } from '../data/route.js';
 import { decode, encode, parseKey, showKey, toPrintableLines, type Bytes } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
 import { formatCount, formatTime, plural } from '../text/format.js';
-import { propose, showToast } from '../ui/action.js';
+import { proposeAction, showToast } from '../ui/action.js';
 import { Badge, Card, Empty, Form, Name, Result, Table, Tabs, WriteButton } from '../ui/parts.js';
 import { linkToTask, taskStates, type Task, type TaskState } from './model.js';
 import { Pager, TaskActions, WaitDescription } from './parts.js';
@@ -114,7 +114,7 @@ function BulkRetry({ prefix }: { readonly prefix: Bytes }): VNode {
     setAfter(next);
   };
   const retry = (): void =>
-    propose({
+    proposeAction({
       title: 'Retry dead letters',
       details: (
         <p>

@@ -36,13 +36,13 @@ export function diffLines(before: string | undefined, after: string | undefined)
   while (head < shorter && a[head] === b[head]) head++;
   while (head + tail < shorter && a.at(-1 - tail) === b.at(-1 - tail)) tail++;
   const same = (text: string): DiffLine => ({ kind: 'same', text });
-  const changed = align(a.slice(head, a.length - tail), b.slice(head, b.length - tail));
-  const lines = shorten([...a.slice(0, head).map(same), ...changed, ...a.slice(a.length - tail).map(same)]);
-  return lines.map((line, at) => clip(line, lines[line.kind === 'removed' ? at + 1 : at - 1]));
+  const changed = alignLines(a.slice(head, a.length - tail), b.slice(head, b.length - tail));
+  const lines = collapseLongRuns([...a.slice(0, head).map(same), ...changed, ...a.slice(a.length - tail).map(same)]);
+  return lines.map((line, at) => clipLongLine(line, lines[line.kind === 'removed' ? at + 1 : at - 1]));
 }
 
 /** Aligns the lines along their longest common subsequence. */
-function align(a: readonly string[], b: readonly string[]): DiffLine[] {
+function alignLines(a: readonly string[], b: readonly string[]): DiffLine[] {
   const width = b.length + 1;
   const isSmall = a.length * b.length <= cellsMax;
   const lengths = new Uint16Array(isSmall ? (a.length + 1) * width : 0);
@@ -70,7 +70,7 @@ function align(a: readonly string[], b: readonly string[]): DiffLine[] {
 }
 
 /** Replaces the middle of each long run of one kind with a gap. */
-function shorten(lines: readonly DiffLine[]): DiffLine[] {
+function collapseLongRuns(lines: readonly DiffLine[]): DiffLine[] {
   const result: DiffLine[] = [];
   const gap = (count: number, what: string): DiffLine => ({ kind: 'gap', text: `${count} ${what} lines` });
   for (let start = 0, end = 0; start < lines.length; start = end) {
@@ -89,7 +89,7 @@ function shorten(lines: readonly DiffLine[]): DiffLine[] {
 }
 
 /** Cuts a long line down to the part where it starts to differ from the line that it replaces. */
-function clip(line: DiffLine, neighbour: DiffLine | undefined): DiffLine {
+function clipLongLine(line: DiffLine, neighbour: DiffLine | undefined): DiffLine {
   const { kind, text } = line;
   if (text.length <= lineLengthMax) return line;
   const isPair = neighbour?.kind === (kind === 'removed' ? 'added' : 'removed') && kind !== 'same';

@@ -33,7 +33,7 @@ let proposalCount = 0;
 const toast = signal('');
 let toastTimer: number | undefined;
 
-export function propose(action: Action): void {
+export function proposeAction(action: Action): void {
   proposalCount++;
   proposedAction.value = action;
 }

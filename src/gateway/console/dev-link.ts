@@ -24,10 +24,10 @@ export interface DevExtension {
 const reportIntervalMs = 50;
 
 export function devExtension(origin: string): DevExtension {
-  return { origin, mount: linkToParent };
+  return { origin, mount: connectToDevProcess };
 }
 
-function linkToParent(backend: Backend, network: WebSocketNetwork): { stop(): void } {
+function connectToDevProcess(backend: Backend, network: WebSocketNetwork): { stop(): void } {
   const obey = (command: DevCommand): void => network.setIsolated(command.isIsolated);
   process.on('message', obey);
   process.channel?.unref();

@@ -68,17 +68,17 @@ export class Upstream {
     const reasons: string[] = [];
     for (const address of this.addressesToTry()) {
       const socket = await this.dial(address).catch((error: Error) => {
-        this.avoid(address);
+        this.markAddressFailed(address);
         reasons.push(`${address}: ${error.message}`);
       });
       if (socket === undefined) continue;
       try {
-        const reply = await this.exchange(socket, address, request, body, token);
-        if (reply.status === 503 || reply.status === 504) this.avoid(address);
+        const reply = await this.sendRequest(socket, address, request, body, token);
+        if (reply.status === 503 || reply.status === 504) this.markAddressFailed(address);
         return reply;
       } catch (error) {
         socket.destroy();
-        if (!request.signal.aborted) this.avoid(address);
+        if (!request.signal.aborted) this.markAddressFailed(address);
         const outcome = request.method === 'GET' || request.method === 'HEAD' ? 'none' : 'unknown';
         const message = `the connection to ${address} was lost: ${(error as Error).message}`;
         throw new KvorumError('UNAVAILABLE', message, { outcome });
@@ -93,7 +93,7 @@ export class Upstream {
     );
   }
 
-  private avoid(address: string): void {
+  private markAddressFailed(address: string): void {
     this.failedAddresses = [...this.failedAddresses.filter((other) => other !== address), address];
   }
 
@@ -115,7 +115,7 @@ export class Upstream {
     });
   }
 
-  private async exchange(
+  private async sendRequest(
     socket: Socket,
     address: string,
     request: ApiRequest,

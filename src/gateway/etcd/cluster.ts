@@ -7,7 +7,7 @@ import { EtcdError, etcdErrors, grpcCodes, serverError } from './errors.js';
 import type { MessageInit } from './proto/schema.js';
 import type { EtcdCall, Handlers } from './service.js';
 
-const notLearner = serverError('FAILED_PRECONDITION', 'can only promote a learner member');
+const notLearnerError = serverError('FAILED_PRECONDITION', 'can only promote a learner member');
 
 export function clusterService(context: EtcdContext): Handlers {
   const listing = () => ({ header: context.header(), members: listMembers(context) });
@@ -27,20 +27,20 @@ export function clusterService(context: EtcdContext): Handlers {
     'Cluster.MemberRemove': async ({ ID }, call) => change('remove', await findNodeId(context, call, ID), call),
     'Cluster.MemberPromote': async ({ ID }, call) => {
       const nodeId = await findNodeId(context, call, ID);
-      if (!isLearner(context, nodeId)) throw notLearner;
+      if (!isLearner(context, nodeId)) throw notLearnerError;
       return change('promote', nodeId, call);
     },
     'Cluster.MemberAdd': () => {
-      throw useCommandError('MemberAdd', 'kvorum member token and kvorum start --join');
+      throw useCliInsteadError('MemberAdd', 'kvorum member token and kvorum start --join');
     },
     'Cluster.MemberUpdate': () => {
-      throw useCommandError('MemberUpdate', 'kvorum member move');
+      throw useCliInsteadError('MemberUpdate', 'kvorum member move');
     },
   };
 }
 
 /** The error for a call that only a kvorum command can replace. */
-export function useCommandError(call: string, command: string): EtcdError {
+export function useCliInsteadError(call: string, command: string): EtcdError {
   return new EtcdError(grpcCodes.UNIMPLEMENTED, `kvorum: ${call} is not supported; use ${command}`);
 }
 

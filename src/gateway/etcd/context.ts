@@ -31,7 +31,7 @@ export const etcdVersion = '3.5.30';
 export const stepTimeoutMs = 7_000;
 
 const responseBytesMax = 64 * 1_048_576;
-const responseTooLarge = new EtcdError(
+const responseTooLargeError = new EtcdError(
   grpcCodes.RESOURCE_EXHAUSTED,
   `kvorum: the response is over the limit of ${responseBytesMax} bytes; read the range in pages, with a limit`,
 );
@@ -106,14 +106,14 @@ export class EtcdContext {
 
   /** Accounts for memory that the call's response takes; negative if it shrinks. Throws above the limits. */
   reserveBytes(call: EtcdCall, bytes: number): void {
-    if (call.heldBytes + bytes > responseBytesMax) throw responseTooLarge;
+    if (call.heldBytes + bytes > responseBytesMax) throw responseTooLargeError;
     if (bytes > 0 && this.heldBytes + bytes > this.settings.bufferedBytesMax) throw etcdErrors.tooManyRequests;
     call.heldBytes += bytes;
     this.heldBytes += bytes;
   }
 
   /** Called when a unary call's handler has finished, and its transport takes over the response. */
-  release(call: EtcdCall): void {
+  releaseBytes(call: EtcdCall): void {
     this.heldBytes -= call.heldBytes;
   }
 

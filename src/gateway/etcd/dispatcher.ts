@@ -8,7 +8,7 @@ import { hasLostToken } from './auth/caller.js';
 import { ConnectionSlots } from './auth/connection-slots.js';
 import type { EtcdContext } from './context.js';
 import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from './errors.js';
-import { grpcPath, methods, type MethodName, type RequestOf, type ResponseOf } from './proto/methods.js';
+import { grpcPath, methods, type MethodName, type MethodRequest, type MethodResponse } from './proto/methods.js';
 import type { EtcdCall, EtcdServer, Handlers, ResponseStream, UnaryResult } from './service.js';
 
 export interface EtcdDispatcherOptions {
@@ -36,7 +36,7 @@ export class EtcdDispatcher implements EtcdServer {
 
   async unary<Name extends MethodName>(
     name: Name,
-    request: RequestOf<Name>,
+    request: MethodRequest<Name>,
     call: EtcdCall,
   ): Promise<UnaryResult<Name>> {
     const slots = call.connection ?? new ConnectionSlots();
@@ -47,16 +47,16 @@ export class EtcdDispatcher implements EtcdServer {
     } catch (error) {
       throw await this.explainFailure(name, call, error);
     } finally {
-      this.options.context.release(call);
+      this.options.context.releaseBytes(call);
       if (call.connection === undefined) slots.close();
     }
   }
 
   async stream<Name extends MethodName>(
     name: Name,
-    requests: AsyncIterable<RequestOf<Name>>,
+    requests: AsyncIterable<MethodRequest<Name>>,
     call: EtcdCall,
-    out: ResponseStream<ResponseOf<Name>>,
+    out: ResponseStream<MethodResponse<Name>>,
   ): Promise<void> {
     let fail: (error: EtcdError) => void = () => undefined;
     const stopped = new Promise<never>((_resolve, reject) => this.streams.add((fail = reject)));

@@ -4,7 +4,7 @@ import type { EtcdContext } from './context.js';
 import { EtcdError, grpcCodes } from './errors.js';
 import type { Handlers } from './service.js';
 
-const unknownService = new EtcdError(grpcCodes.NOT_FOUND, 'unknown service');
+const unknownServiceError = new EtcdError(grpcCodes.NOT_FOUND, 'unknown service');
 const pollMs = 1_000;
 
 /** As in etcd, only the empty service name, which stands for the whole server, is known. */
@@ -12,7 +12,7 @@ export function healthService(context: EtcdContext): Handlers {
   const servingStatus = async () => ((await context.backend.readiness()) === undefined ? 'SERVING' : 'NOT_SERVING');
   return {
     'Health.Check': async ({ service }) => {
-      if (service !== '') throw unknownService;
+      if (service !== '') throw unknownServiceError;
       return { status: await servingStatus() };
     },
     'Health.Watch': async ({ service }, call, out) => {

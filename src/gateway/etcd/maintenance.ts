@@ -1,11 +1,11 @@
 // etcd's Maintenance service: status, alarms, hashes, snapshots and leadership transfer.
 
 import { ContentHash, hashRecord } from '../../kv/state-hash.js';
-import { changeMember, isLearner, findNodeId, useCommandError } from './cluster.js';
+import { changeMember, isLearner, findNodeId, useCliInsteadError } from './cluster.js';
 import { etcdVersion, type EtcdContext } from './context.js';
 import { etcdErrors } from './errors.js';
 import { readLatest, ReadView } from './kv/view.js';
-import type { ResponseOf } from './proto/methods.js';
+import type { MethodResponse } from './proto/methods.js';
 import type { MessageInit } from './proto/schema.js';
 import type { EtcdCall, Handlers } from './service.js';
 import { sendSnapshot } from './snapshot.js';
@@ -16,7 +16,7 @@ export function maintenanceService(context: EtcdContext): Handlers {
   return {
     'Maintenance.Status': () => buildStatus(context),
     'Maintenance.Alarm': ({ action }) => {
-      if (action === 'ACTIVATE') throw useCommandError('raising an alarm', 'kvorum status to see why writes fail');
+      if (action === 'ACTIVATE') throw useCliInsteadError('raising an alarm', 'kvorum status to see why writes fail');
       // The alarm ends by itself once there is space, so there is nothing to disarm.
       return { header: context.header(), alarms: action === 'GET' ? listAlarms(context) : [] };
     },
@@ -37,12 +37,12 @@ export function maintenanceService(context: EtcdContext): Handlers {
     },
     'Maintenance.Snapshot': (_request, call, out) => sendSnapshot(context, call, out),
     'Maintenance.Downgrade': () => {
-      throw useCommandError('Downgrade', 'kvorum upgrade to see the format level, which cannot be lowered');
+      throw useCliInsteadError('Downgrade', 'kvorum upgrade to see the format level, which cannot be lowered');
     },
   };
 }
 
-function buildStatus(context: EtcdContext): ResponseOf<'Maintenance.Status'> {
+function buildStatus(context: EtcdContext): MethodResponse<'Maintenance.Status'> {
   const { status, health } = context.backend.status();
   const header = context.header();
   const alarms = listAlarms(context).map(({ memberID, alarm }) => `memberID:${memberID} alarm:${alarm} `);
@@ -70,7 +70,7 @@ function listAlarms(context: EtcdContext): MessageInit<'AlarmMember'>[] {
 }
 
 /** The content hash of the keys at a revision, or at the latest one for 0, folded to 32 bits. */
-function hashAt(context: EtcdContext, call: EtcdCall, revision: number): Promise<ResponseOf<'Maintenance.HashKV'>> {
+function hashAt(context: EtcdContext, call: EtcdCall, revision: number): Promise<MethodResponse<'Maintenance.HashKV'>> {
   const isLocal = revision <= context.cluster().revision;
   return readLatest(context, call, isLocal, async (latest) => {
     if (revision > latest.revision) throw etcdErrors.futureRevision;

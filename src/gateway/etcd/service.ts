@@ -4,7 +4,7 @@
 import type { Millis } from '../../base/env.js';
 import type { Principal } from '../backend.js';
 import type { ConnectionSlots } from './auth/connection-slots.js';
-import type { MethodName, methods, RequestOf, ResponseOf } from './proto/methods.js';
+import type { MethodName, methods, MethodRequest, MethodResponse } from './proto/methods.js';
 
 /** The largest encoded request, as in etcd. */
 export const requestBytesMax = 1_572_864;
@@ -92,19 +92,23 @@ export class ChunkedResponse<Response> {
   }
 }
 
-export type UnaryResult<Name extends MethodName> = ResponseOf<Name> | ChunkedResponse<ResponseOf<Name>>;
+export type UnaryResult<Name extends MethodName> = MethodResponse<Name> | ChunkedResponse<MethodResponse<Name>>;
 
 /**
  * The handler of a method. A call ends when its promise settles; a rejection goes through `toEtcdError`. The
  * requests of a bidirectional call end when the client half-closes or the call is cancelled.
  */
 export type Handler<Name extends MethodName> = {
-  unary: (request: RequestOf<Name>, call: EtcdCall) => UnaryResult<Name> | Promise<UnaryResult<Name>>;
-  serverStream: (request: RequestOf<Name>, call: EtcdCall, out: ResponseStream<ResponseOf<Name>>) => Promise<void>;
-  bidi: (
-    requests: AsyncIterable<RequestOf<Name>>,
+  unary: (request: MethodRequest<Name>, call: EtcdCall) => UnaryResult<Name> | Promise<UnaryResult<Name>>;
+  serverStream: (
+    request: MethodRequest<Name>,
     call: EtcdCall,
-    out: ResponseStream<ResponseOf<Name>>,
+    out: ResponseStream<MethodResponse<Name>>,
+  ) => Promise<void>;
+  bidi: (
+    requests: AsyncIterable<MethodRequest<Name>>,
+    call: EtcdCall,
+    out: ResponseStream<MethodResponse<Name>>,
   ) => Promise<void>;
 }[(typeof methods)[Name]['kind']];
 
@@ -113,12 +117,12 @@ export type Handlers = { readonly [Name in MethodName]?: Handler<Name> };
 
 /** What a transport needs of the API. Both methods reject only with an `EtcdError`. */
 export interface EtcdServer {
-  unary<Name extends MethodName>(name: Name, request: RequestOf<Name>, call: EtcdCall): Promise<UnaryResult<Name>>;
+  unary<Name extends MethodName>(name: Name, request: MethodRequest<Name>, call: EtcdCall): Promise<UnaryResult<Name>>;
   /** Serves either kind of stream. A server-streaming method uses the first request. */
   stream<Name extends MethodName>(
     name: Name,
-    requests: AsyncIterable<RequestOf<Name>>,
+    requests: AsyncIterable<MethodRequest<Name>>,
     call: EtcdCall,
-    out: ResponseStream<ResponseOf<Name>>,
+    out: ResponseStream<MethodResponse<Name>>,
   ): Promise<void>;
 }

@@ -6,7 +6,7 @@ import { padEndBody } from '../../backup/padding.js';
 import { BackupVerifier } from '../../backup/verifier.js';
 import type { EtcdContext } from './context.js';
 import { etcdErrors } from './errors.js';
-import type { ResponseOf } from './proto/methods.js';
+import type { MethodResponse } from './proto/methods.js';
 import type { EtcdCall, ResponseStream } from './service.js';
 
 /** etcd's snapshots are whole sectors and a SHA-256 digest. Its clients discard a file of any other size. */
@@ -18,21 +18,21 @@ const chunkTimeoutMs = 15_000;
 export async function sendSnapshot(
   context: EtcdContext,
   call: EtcdCall,
-  out: ResponseStream<ResponseOf<'Maintenance.Snapshot'>>,
+  out: ResponseStream<MethodResponse<'Maintenance.Snapshot'>>,
 ): Promise<void> {
   // Lets the node serve other requests between the steps of the verification.
-  const step = async (): Promise<void> => {
+  const yieldToEventLoop = async (): Promise<void> => {
     await new Promise<void>((resolve) => context.backend.env.timers.defer(resolve));
     if (call.isCancelled) throw etcdErrors.cancelled;
   };
-  const verifier = new BackupVerifier({ step });
+  const verifier = new BackupVerifier({ yieldToEventLoop });
   const writer = new FrameWriter();
   try {
     for await (const chunk of context.backend.backup(context.backendCall(call, chunkTimeoutMs))) {
       for await (const frame of verifier.check(chunk)) {
         out.send({ header: context.header(), blob: encodeFrame(writer, frame) });
         await out.drained();
-        await step();
+        await yieldToEventLoop();
       }
     }
     verifier.end();

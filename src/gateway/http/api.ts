@@ -4,7 +4,7 @@
 import type { Report } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { clientAddress, parseBearerToken, type ApiHandler, type ApiRequest } from '../../base/http.js';
-import { anonymous, type Principal } from '../../server/api/caller.js';
+import { anonymousPrincipal, type Principal } from '../../server/api/caller.js';
 import type { HttpConfig } from '../../server/config/http.js';
 import type { NodeEvent } from '../../server/events.js';
 import type { Backend } from '../backend.js';
@@ -46,7 +46,7 @@ export interface HttpApi {
 
 const router = new Router(routes);
 const loginPaths = new Set(routes.filter(({ isLogin }) => isLogin === true).map(({ path }) => path));
-const noBytes = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 
 export function createHttpApi(options: HttpApiOptions): HttpApi {
   const { backend, config = {}, addresses = [], report, responses } = options;
@@ -97,7 +97,7 @@ async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest):
   const { isLogin, operationId, method } = match.endpoint.route;
   if (isLogin === true) {
     admitLogin(request);
-    return run(backend, parses, request, match, anonymous);
+    return run(backend, parses, request, match, anonymousPrincipal);
   }
   const principal = await authenticate(backend, request, operationId);
   request.admit(() => backend.classify(principal));
@@ -162,7 +162,7 @@ async function run(
   const { route } = endpoint;
   const parameters = endpoint.parser.parse(pathValue, request.query);
   checkHeaders(endpoint, request);
-  let bytes: Uint8Array = noBytes;
+  let bytes: Uint8Array = emptyBytes;
   if (route.body !== undefined) bytes = await request.body(route.body.bytesMax);
   else if ((request.headers['content-length'] ?? request.headers['transfer-encoding']) !== undefined)
     await rejectBody(route, request);

@@ -4,8 +4,8 @@
 import { KvorumError } from '../../base/errors.js';
 import { clientAddress, parseBearerToken, type ApiRequest } from '../../base/http.js';
 import { parseIdentityUri } from '../../certificates/identity.js';
-import { userNameOf } from '../../kv/access/model.js';
-import { anonymous, toPrincipal, type Principal } from '../../server/api/caller.js';
+import { principalToUserName } from '../../kv/access/model.js';
+import { anonymousPrincipal, toPrincipal, type Principal } from '../../server/api/caller.js';
 import type { Backend } from '../backend.js';
 import { HttpError } from './problem.js';
 
@@ -38,7 +38,7 @@ async function identify(backend: Backend, request: Request, operation: string): 
 
 /** Such a caller has proved its identity for the whole connection, so it never gets 401. */
 export function hasCertificateOnly(principal: Principal): boolean {
-  return principal !== anonymous && principal.tokenId === undefined;
+  return principal !== anonymousPrincipal && principal.tokenId === undefined;
 }
 
 /** Rethrows `DENIED` as 401, which asks the caller for other credentials. */
@@ -49,5 +49,5 @@ export function asUnauthenticated(error: unknown): never {
 /** A user's name, `anonymous`, or `node:<id>` for a node. It has no slash. */
 export function displayName({ name }: Principal): string {
   const identity = parseIdentityUri(name);
-  return identity?.kind === 'node' ? `node:${identity.name}` : (userNameOf(name) ?? name);
+  return identity?.kind === 'node' ? `node:${identity.name}` : (principalToUserName(name) ?? name);
 }

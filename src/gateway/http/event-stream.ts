@@ -49,7 +49,7 @@ export function errorEventReply(problem: Problem): Reply {
   return { status: 200, headers: { ...streamHeaders }, body: formatEvent('error', undefined, problem, true) };
 }
 
-type EventOf<Kind> = Extract<WatchEvent, { kind: Kind }>;
+type WatchEventByKind<Kind> = Extract<WatchEvent, { kind: Kind }>;
 /** Returns the text of one event. */
 type Format = () => string;
 
@@ -97,7 +97,7 @@ export class EventEncoder {
 
   /** Adds the last event of a stream. */
   addError(error: KvorumError): void {
-    this.addText(this.event('error', undefined, () => toProblem(error))());
+    this.addText(this.addEvent('error', undefined, () => toProblem(error))());
   }
 
   private addText(text: string | undefined): void {
@@ -108,33 +108,33 @@ export class EventEncoder {
   private advance(event: WatchEvent): Format | undefined {
     switch (event.kind) {
       case 'begun':
-        return this.progress(event.revision);
+        return this.addProgress(event.revision);
       case 'mark':
         if (event.state === 'stalled') throw stalledError();
         if (this.position === undefined || this.clock.nowMs() < this.progressDueMs) return undefined;
-        return this.progress(Math.max(this.position, event.revision));
+        return this.addProgress(Math.max(this.position, event.revision));
       case 'changes':
-        return this.changes(event);
+        return this.addChanges(event);
       case 'resync':
         this.position = undefined;
         this.resync = { revision: event.revision, reason: event.reason, isFirst: true };
         return undefined;
       case 'entries':
-        return this.entries(event);
+        return this.addEntries(event);
       default:
         return assertNever(event);
     }
   }
 
-  private progress(revision: Revision): Format {
+  private addProgress(revision: Revision): Format {
     this.position = revision;
     this.progressDueMs = this.clock.nowMs() + progressIntervalMs;
-    return this.event('progress', revision, () => ({ revision }));
+    return this.addEvent('progress', revision, () => ({ revision }));
   }
 
-  private changes({ revision, more, changes }: EventOf<'changes'>): Format {
+  private addChanges({ revision, more, changes }: WatchEventByKind<'changes'>): Format {
     this.position = more ? undefined : revision;
-    return this.event('changes', this.position, () => {
+    return this.addEvent('changes', this.position, () => {
       const events = changes.map(({ key, value, createRevision, version, leaseId, previous }) => {
         const record = { key, value, createRevision, modRevision: revision, version, leaseId };
         const json = eventToJson(record, this.keysOnly);
@@ -145,17 +145,17 @@ export class EventEncoder {
     });
   }
 
-  private entries({ records, more }: EventOf<'entries'>): Format {
+  private addEntries({ records, more }: WatchEventByKind<'entries'>): Format {
     const { revision, reason, isFirst } = defined(this.resync, 'the resync of a page of entries');
     this.resync = more ? { revision, reason, isFirst: false } : undefined;
     if (!more) this.position = revision;
-    return this.event('resync', this.position, () => {
+    return this.addEvent('resync', this.position, () => {
       const events = records.map((record) => eventToJson(record, this.keysOnly));
       return { revision, reason, isFirst, events, more };
     });
   }
 
-  private event(name: string, id: Revision | undefined, data: () => unknown): Format {
+  private addEvent(name: string, id: Revision | undefined, data: () => unknown): Format {
     const { isFirst } = this;
     this.isFirst = false;
     return () => formatEvent(name, id, data(), isFirst);

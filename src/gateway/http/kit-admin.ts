@@ -31,7 +31,7 @@ export async function skipBlockedEvent(
   kv: KvorumClient,
   given: { readonly prefix: string; readonly follower: string; readonly skip: string },
 ): Promise<object> {
-  await skipEvent(kv, new LogKeys(given.prefix).cursor(given.follower), given.skip);
+  await skipEvent(kv, new LogKeys(given.prefix).cursorKey(given.follower), given.skip);
   return {};
 }
 

@@ -11,7 +11,7 @@ import { invalid } from './problem.js';
 import { forEachParameter, percentDecode } from './target.js';
 
 export type ParameterSchemas = Readonly<Record<string, z.ZodType>>;
-export type ParametersOf<S extends ParameterSchemas> = { readonly [Name in keyof S]: z.output<S[Name]> };
+export type ParsedParameters<S extends ParameterSchemas> = { readonly [Name in keyof S]: z.output<S[Name]> };
 
 /** The longest wait of one request. Proxies commonly give up after 60 s. */
 export const waitMsMax = 50_000;
@@ -53,7 +53,7 @@ export const readParameters = {
   ...callParameters,
 };
 
-export function parseConsistency(given: ParametersOf<typeof readParameters>): Consistency | undefined {
+export function parseConsistency(given: ParsedParameters<typeof readParameters>): Consistency | undefined {
   const { consistency, maxStalenessMs } = given;
   if (maxStalenessMs === undefined) return consistency === undefined ? undefined : { kind: consistency };
   if (consistency === undefined) return { kind: 'bounded', maxStalenessMs };
@@ -61,7 +61,7 @@ export function parseConsistency(given: ParametersOf<typeof readParameters>): Co
 }
 
 /** The selected keys: all of them if nothing is given. */
-export function parseSpan(given: ParametersOf<typeof spanParameters> & { key?: ByteString | undefined }): KeySpan {
+export function parseSpan(given: ParsedParameters<typeof spanParameters> & { key?: ByteString | undefined }): KeySpan {
   const [prefix, start, end] = [given.prefix, given.start, given.end].map((bound) =>
     bound === undefined ? undefined : fromByteString(bound),
   );
@@ -82,10 +82,10 @@ function createConverter(name: string, schema: z.ZodType): Parameter['convert'] 
   const { type } = (schema instanceof z.ZodOptional ? (schema.unwrap() as z.ZodType) : schema).def;
   if (type === 'number') return (_, text) => (/^\d{1,16}$/.test(text) ? Number(text) : text);
   if (type === 'boolean') return (_, text) => (Object.hasOwn(booleansByText, text) ? booleansByText[text] : text);
-  return name === 'cursor' ? (_, text) => text : withinKeyLimit;
+  return name === 'cursor' ? (_, text) => text : checkKeyLength;
 }
 
-function withinKeyLimit(name: string, bytes: ByteString): ByteString {
+function checkKeyLength(name: string, bytes: ByteString): ByteString {
   const { keyBytesMax } = kvLimits;
   if (bytes.length <= keyBytesMax) return bytes;
   throw new KvorumError('TOO_LARGE', `${name} has ${bytes.length} bytes, over the limit of ${keyBytesMax}`);

@@ -78,16 +78,16 @@ export function invalid(message: string): KvorumError {
 }
 
 export function toProblem(error: KvorumError | HttpError): Problem {
-  if (error instanceof HttpError) return problem(error.status, error.code, error.message);
+  if (error instanceof HttpError) return createProblem(error.status, error.code, error.message);
   const { code, message, outcome, retryable, details } = error;
-  if (outcome !== 'none') return { ...problem(504, code, message), outcome };
-  if (gatewayCodes.includes(code)) return { ...problem(503, 'UNAVAILABLE', message), retryable: true };
+  if (outcome !== 'none') return { ...createProblem(504, code, message), outcome };
+  if (gatewayCodes.includes(code)) return { ...createProblem(503, 'UNAVAILABLE', message), retryable: true };
   const status = code === 'TIMEOUT' && details['part'] === 'body' ? 408 : (statusByErrorCode[code] ?? 500);
-  return { ...problem(status, code, message), retryable };
+  return { ...createProblem(status, code, message), retryable };
 }
 
 /** A problem with the outcome `none`, which a retry does not solve. */
-export function problem(status: number, code: string, message: string): Problem {
+export function createProblem(status: number, code: string, message: string): Problem {
   const title = titleByStatus[status] ?? 'Internal Server Error';
   const detail = message.slice(0, detailLengthMax);
   return { type: 'about:blank', title, status, detail, code, outcome: 'none', retryable: false };

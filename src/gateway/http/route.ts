@@ -5,7 +5,7 @@ import type { z } from 'zod';
 import type { ApiRequest } from '../../base/http.js';
 import type { Backend, Call } from '../backend.js';
 import type { HeaderName } from './headers.js';
-import type { ParametersOf, ParameterSchemas } from './parameters.js';
+import type { ParsedParameters, ParameterSchemas } from './parameters.js';
 import type { Reply } from './reply.js';
 
 /** A validated request. */
@@ -45,7 +45,7 @@ export interface Route<S extends ParameterSchemas = ParameterSchemas, Body = unk
   readonly body?: { readonly bytesMax: number; readonly schema?: z.ZodType<Body> };
   /** By status. Errors that any route can have are not listed. */
   readonly responses: Readonly<Record<number, ResponseSpec>>;
-  handle(context: Context<ParametersOf<S>, Body>): Promise<Reply>;
+  handle(context: Context<ParsedParameters<S>, Body>): Promise<Reply>;
 }
 
 /** Infers the types of the handler's parameters and body from the schemas. */

@@ -3,7 +3,7 @@
 
 import { kitLimits } from './limits.js';
 
-const brand = Symbol.for('kvorum.fatal');
+const fatalBrandSymbol = Symbol.for('kvorum.fatal');
 
 /**
  * Throw this from a handler or step when a retry cannot help. The task fails at once, whatever its `attempts`.
@@ -20,13 +20,13 @@ export class Fatal extends Error {
 
   constructor(message?: string, options?: ErrorOptions) {
     super(message, options);
-    Object.defineProperty(this, brand, { value: true });
+    Object.defineProperty(this, fatalBrandSymbol, { value: true });
   }
 }
 
 /** Also recognizes a `Fatal` from another copy of the package. */
 export function isFatal(error: unknown): boolean {
-  return error instanceof Error && brand in error;
+  return error instanceof Error && fatalBrandSymbol in error;
 }
 
 /** An error as it is stored with a task or follower, where any process can read it. */

@@ -63,7 +63,7 @@ export function createFormat<Value = unknown>(
     const format = createValueFormat(schema, options);
     const { version = 1 } = options;
     return {
-      encode: (operation, key, value) => withinLimit(operation, toBytes(format.encode(operation, key, value))),
+      encode: (operation, key, value) => checkValueSize(operation, toBytes(format.encode(operation, key, value))),
       decode: (key, value) => format.decode({ key: toBytes(key), value } as Entry) as Value,
       isNewer: (bytes) => readVersionMarker(bytes) > version,
     };
@@ -86,7 +86,7 @@ function hasVersionMarker(bytes: Uint8Array): boolean {
   return bytes.length > 3 && bytes[0] === 0 && bytes[1] === 0x6b && bytes[2] === 0x76;
 }
 
-function withinLimit(operation: string, bytes: Uint8Array): Uint8Array {
+function checkValueSize(operation: string, bytes: Uint8Array): Uint8Array {
   const bytesMax = kitLimits.valueBytesMax;
   if (bytes.length <= bytesMax) return bytes;
   const message = `${operation}: the value has ${bytes.length} bytes, but the limit is ${bytesMax}; store large data under its own key and pass that key`;

@@ -10,7 +10,7 @@ import type { HandlerContext } from '../common/context.js';
 import { toErrorRecord } from '../common/errors.js';
 import { deriveIdsFrom } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
-import { cursorMove, isSamePosition, readCursor, writeCursor, type CursorState } from './cursors.js';
+import { buildCursorUpdate, isSamePosition, readCursor, writeCursor, type CursorState } from './cursors.js';
 import type { PageEvent } from './event-reader.js';
 import { HandlerScope, unawaitedError } from './handler-scope.js';
 import type { Cursor, EventRecord } from './layout.js';
@@ -109,7 +109,7 @@ export class Batch {
       // The revision that the handlers read was compacted meanwhile.
       return KvorumError.is(error, 'CONFLICT') ? this.#onConflict(error) : this.#onRejected(error);
     }
-    if (this.#eventCount === 0 && this.#failure !== undefined) return this.#block(this.#failure.error);
+    if (this.#eventCount === 0 && this.#failure !== undefined) return this.#markBlocked(this.#failure.error);
     if (this.#eventCount === 0) return { kind: 'stalled', outage: this.#outageError };
     const limit = { clock: kv.clock, label: 'flush', timeoutMs, signal };
     try {
@@ -117,10 +117,10 @@ export class Batch {
         await runWithTimeLimit(limit, (controller) => flush({ signal: controller.signal }));
     } catch (error) {
       signal.throwIfAborted();
-      return this.#eventCount > 1 ? { kind: 'retry', size: 1 } : this.#block(error);
+      return this.#eventCount > 1 ? { kind: 'retry', size: 1 } : this.#markBlocked(error);
     }
     const [late] = [...this.#scopesByEventIndex].find(([, scope]) => scope.isUsedLate) ?? [];
-    if (late !== undefined) return late > 0 ? { kind: 'retry', size: late } : this.#block(unawaitedError());
+    if (late !== undefined) return late > 0 ? { kind: 'retry', size: late } : this.#markBlocked(unawaitedError());
     return this.#commit(commit);
   }
 
@@ -213,7 +213,7 @@ export class Batch {
       const { kind, types, position } = state.cursor;
       const moved = { kind, types, position: this.#events[this.#eventCount - 1]?.position ?? position };
       const cursor = failure === undefined ? moved : blockedCursor(moved, failure, kv.clock.wallMs());
-      const move = cursorMove(state, cursor);
+      const move = buildCursorUpdate(state, cursor);
       const { response } = await retryUntilKnown(kv, () => commit(move), signal);
       if (response.succeeded) return { kind: 'moved', cursor, failure, revision: response.revision };
       if (response.unmet) return 'unmet';
@@ -229,13 +229,13 @@ export class Batch {
     this.#signal.throwIfAborted();
     const isUnknown = KvorumError.is(error) && error.outcome !== 'none';
     if (isUnknown || isTransient(error) || KvorumError.is(error, 'CLOSED')) throw error;
-    return this.#eventCount > 1 ? this.#halveBatch() : this.#block(error);
+    return this.#eventCount > 1 ? this.#halveBatch() : this.#markBlocked(error);
   }
 
   /** What the handlers read has changed. `error` is recorded if that keeps happening to one event. */
   async #onConflict(error: unknown): Promise<BatchOutcome> {
     if (this.#eventCount > 1) return this.#halveBatch();
-    return this.#conditions.isStalledTooLong ? this.#block(error) : { kind: 'stalled' };
+    return this.#conditions.isStalledTooLong ? this.#markBlocked(error) : { kind: 'stalled' };
   }
 
   #halveBatch(): BatchOutcome {
@@ -243,7 +243,7 @@ export class Batch {
   }
 
   /** Records the failure of the first event, without any handler's writes. */
-  async #block(error: unknown): Promise<BatchOutcome> {
+  async #markBlocked(error: unknown): Promise<BatchOutcome> {
     const { kv } = this.#work;
     const failure = { event: this.#events[0], error };
     const cursor = blockedCursor(this.#state.cursor, failure, kv.clock.wallMs());

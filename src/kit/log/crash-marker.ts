@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
 import { retryUntilKnown } from '../common/commit.js';
 import { blockedCursor } from './batch.js';
-import { cursorMove, type CursorState } from './cursors.js';
+import { buildCursorUpdate, type CursorState } from './cursors.js';
 import type { PageEvent } from './event-reader.js';
 
 /**
@@ -32,7 +32,7 @@ export class CrashMarker {
     const message = `${starts} processes in a row ended or lost their lock while handling this event`;
     const failure = { event, error: new KvorumError('LOCK_LOST', message) };
     const cursor = starts < 2 ? state.cursor : blockedCursor(state.cursor, failure, kv.clock.wallMs());
-    const move = cursorMove(state, { ...cursor, starts: starts + 1 });
+    const move = buildCursorUpdate(state, { ...cursor, starts: starts + 1 });
     const { response } = await retryUntilKnown(kv, () => kv.txn(move, { signal }), signal);
     if (response.succeeded) this.#cursorBeforeMark = { ...state, modRevision: response.revision };
   }
@@ -49,10 +49,10 @@ export class CrashMarker {
   }
 
   /** Takes the count back, unless the cursor has changed since. It may be called again after an error. */
-  async withdraw(options: { readonly timeoutMs?: number; readonly signal?: AbortSignal }): Promise<void> {
+  async clearMark(options: { readonly timeoutMs?: number; readonly signal?: AbortSignal }): Promise<void> {
     const state = this.#cursorBeforeMark;
     if (state === undefined) return;
-    await this.#kv.txn(cursorMove(state, state.cursor), options);
+    await this.#kv.txn(buildCursorUpdate(state, state.cursor), options);
     if (this.#cursorBeforeMark === state) this.#cursorBeforeMark = undefined;
   }
 }

@@ -23,10 +23,14 @@ export async function readCursor(
   options?: CallOptions,
 ): Promise<CursorState<Cursor | undefined>> {
   const { entry, revision } = await kv.getWithRevision(key, options);
-  return cursorState(key, entry, revision);
+  return toCursorState(key, entry, revision);
 }
 
-export function cursorState(key: string, entry: Entry | undefined, revision: number): CursorState<Cursor | undefined> {
+export function toCursorState(
+  key: string,
+  entry: Entry | undefined,
+  revision: number,
+): CursorState<Cursor | undefined> {
   const { modRevision = 0, createRevision = 0 } = entry ?? {};
   return { key, cursor: entry && parseCursor(entry), modRevision, createRevision, revision };
 }
@@ -45,7 +49,7 @@ export function isSamePosition(before: CursorState, after: CursorState<Cursor | 
 }
 
 /** The transaction that replaces a cursor, unless it has changed since it was read. */
-export function cursorMove({ key, modRevision }: CursorState<unknown>, next: Cursor): Transaction {
+export function buildCursorUpdate({ key, modRevision }: CursorState<unknown>, next: Cursor): Transaction {
   return { compare: [{ key, modRevision }], success: [{ put: key, value: JSON.stringify(next) }] };
 }
 
@@ -56,7 +60,7 @@ export async function writeCursor(
   next: Cursor,
   signal?: AbortSignal,
 ): Promise<boolean> {
-  const { response } = await retryUntilKnown(kv, () => kv.txn(cursorMove(state, next), { signal }), signal);
+  const { response } = await retryUntilKnown(kv, () => kv.txn(buildCursorUpdate(state, next), { signal }), signal);
   return response.succeeded;
 }
 
@@ -75,7 +79,7 @@ export async function listCursors(
     if (first === undefined) return cursors;
     revision = range.revision;
     const [name = '', rest] = first.keyText.slice(keys.followersPrefix.length).split('/');
-    const entry = await kv.get(keys.cursor(name), { ...options, revision });
+    const entry = await kv.get(keys.cursorKey(name), { ...options, revision });
     if (entry !== undefined) cursors.set(name, parseCursor(entry));
     from = { start: rest === undefined ? keys.followersPrefix : `${keys.followersPrefix}${name}0`, after: first.key };
   }

@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Entry } from '../../client/index.js';
 import { checkNotAhead, extractStamp } from '../common/stamps.js';
-import { cursorState, type CursorState } from './cursors.js';
+import { toCursorState, type CursorState } from './cursors.js';
 import {
   parseLogSettings,
   parseCursor,
@@ -76,7 +76,7 @@ export class EventReader {
   async readAhead(position: string, limit: number, signal: AbortSignal): Promise<PrefetchedPage | undefined> {
     const { kv, keys } = this.#store;
     const range = { ...keys.eventsAfter(position), limit };
-    const steps = [{ get: keys.cursor(this.#name) }, { get: keys.settingsKey }, { range }];
+    const steps = [{ get: keys.cursorKey(this.#name) }, { get: keys.settingsKey }, { range }];
     try {
       const { results, revision } = await kv.txn({ success: steps }, { signal });
       const [cursor, about] = results.map(({ entry }) => entry);
@@ -91,13 +91,13 @@ export class EventReader {
   /** Returns `undefined` if the cursor was not where it was expected. */
   async #tryRead(limit: number, signal: AbortSignal): Promise<Page | undefined> {
     const { kv, keys } = this.#store;
-    const key = keys.cursor(this.#name);
+    const key = keys.cursorKey(this.#name);
     const expected = this.#expectedPosition;
     const rangeSteps = expected === undefined ? [] : [{ range: { ...keys.eventsAfter(expected), limit } }];
     const steps = [{ get: key }, { get: keys.settingsKey }, ...rangeSteps];
     const { results, revision } = await kv.txn({ success: steps }, { signal });
     const [cursorEntry, aboutEntry] = results.map(({ entry }) => entry);
-    const state = cursorState(key, cursorEntry, revision);
+    const state = toCursorState(key, cursorEntry, revision);
     const { cursor } = state;
     if (cursor === undefined || cursor.kind === 'forgotten') return { state, events: [] };
     const about = aboutEntry && parseLogSettings(aboutEntry);
@@ -129,7 +129,7 @@ export class EventReader {
     const { kv, keys } = this.#store;
     const parsed = entries.map((entry) => ({ position: extractStamp(entry.keyText), found: tryParse(entry) }));
     const streamKeyOf = ({ type, stream, version = 0 }: EventHeader): string | undefined =>
-      stream !== undefined && types.includes(type) ? keys.streamEvent(stream, version) : undefined;
+      stream !== undefined && types.includes(type) ? keys.streamEventKey(stream, version) : undefined;
     const wanted = parsed.flatMap(({ found }) =>
       found instanceof KvorumError ? [] : (streamKeyOf(found.header) ?? []),
     );

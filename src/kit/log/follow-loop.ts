@@ -14,7 +14,7 @@ import { mismatchError, wantedTypes, type FollowerPlan } from './plan.js';
 import { fenceTrims, startTrimming } from './retention.js';
 import type { Shutdown } from './shutdown.js';
 
-const retryMsFirst = 100;
+const firstRetryDelayMs = 100;
 const retryMsMax = 30_000;
 /** Conflicts and outages become a failure of the event once they have recurred this often and lasted this long. */
 const stallsMin = 3;
@@ -186,7 +186,7 @@ export class FollowLoop {
     // A `skip` changes the cursor, and ends the wait.
     const { entry, revision } = await kv.getWithRevision(key, { signal: this.#signal });
     if (entry?.text() !== JSON.stringify(cursor)) return;
-    const delayMs = backoffMs(kv.clock, cursor.blocked?.attempts ?? 1, retryMsFirst, retryMsMax);
+    const delayMs = backoffMs(kv.clock, cursor.blocked?.attempts ?? 1, firstRetryDelayMs, retryMsMax);
     await waitForChange(kv, [singleKeyRange(key)], revision, this.#signal, delayMs);
   }
 }

@@ -50,7 +50,7 @@ export class OpenFollower implements Follower {
 
   constructor(plan: FollowerPlan) {
     this.#plan = plan;
-    this.#key = plan.store.keys.cursor(plan.name);
+    this.#key = plan.store.keys.cursorKey(plan.name);
     this.#errors = new ErrorListeners(`follower ${plan.name} of ${plan.store.keys.prefix}`);
     this.#marker = new CrashMarker(plan.store.kv);
     const signal = this.#shutdown.endSignal;
@@ -155,7 +155,7 @@ export class OpenFollower implements Follower {
       const startMs = kv.clock.nowMs();
       try {
         await (registering ?? this.#register());
-        await this.#marker.withdraw({ signal });
+        await this.#marker.clearMark({ signal });
         const mismatch = await this.#follow();
         if (mismatch !== undefined) await this.#standBy(mismatch);
       } catch (error) {
@@ -208,12 +208,12 @@ export class OpenFollower implements Follower {
   async #follow(): Promise<Mismatch | undefined> {
     const { store, name, ttlMs } = this.#plan;
     const marker = this.#marker;
-    const lock = await store.kv.lock(store.keys.lock(name), { ttlMs, signal: this.#shutdown.drainSignal });
+    const lock = await store.kv.lock(store.keys.lockName(name), { ttlMs, signal: this.#shutdown.drainSignal });
     const shutdown = new Shutdown();
-    const unlink = shutdown.link(this.#shutdown);
+    const unlink = shutdown.linkToSignal(this.#shutdown);
     let withdrawing: Promise<void> | undefined;
     const withdraw = (): Promise<void> =>
-      (withdrawing ??= marker.withdraw({ timeoutMs: releaseMsMax }).catch(() => undefined));
+      (withdrawing ??= marker.clearMark({ timeoutMs: releaseMsMax }).catch(() => undefined));
     const onLost = (): void => {
       if (!KvorumError.is(lock.signal.reason, 'CLOSED')) marker.onLockLost();
       // A closing client accepts requests only until it has revoked its leases, so this cannot wait.

@@ -32,7 +32,7 @@ export class EventFormats {
     if (!isObject(event)) throw invalid(`an event must be { type, data }, not ${describeArgument(event)}`);
     const { type, data } = event as { readonly type: string; readonly data: unknown };
     const format = this.#formats.get(type);
-    if (format === undefined) throw invalid(`${operation}: ${this.#unknown(type)}`);
+    if (format === undefined) throw invalid(`${operation}: ${this.#describeUnknownType(type)}`);
     return { type, body: format.encode(operation, this.#prefix + type, data) };
   }
 
@@ -40,7 +40,9 @@ export class EventFormats {
   decode({ header: { id, type }, body }: EventRecord): unknown {
     const format = this.#formats.get(type);
     if (format !== undefined) return format.decode(`${this.#prefix}${type}/${id}`, body);
-    throw new KvorumError('INVALID_VALUE', `event ${id}: ${this.#unknown(type)}`, { details: { id, type } });
+    throw new KvorumError('INVALID_VALUE', `event ${id}: ${this.#describeUnknownType(type)}`, {
+      details: { id, type },
+    });
   }
 
   decodeEvent(record: EventRecord, position: string): LogEvent {
@@ -60,7 +62,8 @@ export class EventFormats {
     }
     const handlers = new Map<string, Handler<Context> | undefined>();
     for (const [type, handler] of Object.entries(given) as [string, Handler<Context> | undefined][]) {
-      if (handler !== undefined && !this.#formats.has(type)) throw invalid(`handlers: ${this.#unknown(type)}`);
+      if (handler !== undefined && !this.#formats.has(type))
+        throw invalid(`handlers: ${this.#describeUnknownType(type)}`);
       handlers.set(
         type,
         handler === undefined ? undefined : checkFunction(handler, `the handler of ${type}`).bind(given),
@@ -70,7 +73,7 @@ export class EventFormats {
     return handlers;
   }
 
-  #unknown(type: unknown): string {
+  #describeUnknownType(type: unknown): string {
     const known = [...this.#formats.keys()].join(', ');
     return `the log ${this.#prefix} has no schema for the type ${describeArgument(type)}; its types are ${known}`;
   }

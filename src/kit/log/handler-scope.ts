@@ -43,7 +43,7 @@ export class HandlerScope extends ForwardingScope {
   }
 
   override async get(key: BytesLike): Promise<Entry | undefined> {
-    const entry = await this.#track(() => super.get(key));
+    const entry = await this.#trackRead(() => super.get(key));
     if (this.#keysRead.length < namedKeysMax) this.#keysRead.push(key);
     else this.#hasUnlistedReads = true;
     return entry;
@@ -51,7 +51,7 @@ export class HandlerScope extends ForwardingScope {
 
   override range(selection?: RangeStep['range']): Promise<Entry[]> {
     this.#hasUnlistedReads = true;
-    return this.#track(() => super.range(selection));
+    return this.#trackRead(() => super.range(selection));
   }
 
   /** Rejects further calls, and resolves when the pending reads have finished. */
@@ -67,7 +67,7 @@ export class HandlerScope extends ForwardingScope {
    * Tracks a read. If the handler returns while the read is pending, the returned promise never settles. If
    * it were rejected instead, nothing would catch the rejection, and the process would exit.
    */
-  async #track<T>(start: () => Promise<T>): Promise<T> {
+  async #trackRead<T>(start: () => Promise<T>): Promise<T> {
     const read = new Promise<T>((resolve) => resolve(start()));
     this.#reads.add(read);
     await Promise.allSettled([read]);

@@ -36,14 +36,14 @@ export async function* listEvents(
   const keys = new LogKeys(prefix);
   const floor = await readFloor(kv, keys, call);
   const range =
-    stream === undefined ? keys.eventsAfter(after > floor ? after : floor) : { prefix: keys.stream(stream) };
-  const lastKey = before && (stream === undefined ? keys.eventsPrefix : keys.stream(stream)) + before;
+    stream === undefined ? keys.eventsAfter(after > floor ? after : floor) : { prefix: keys.streamPrefix(stream) };
+  const lastKey = before && (stream === undefined ? keys.eventsPrefix : keys.streamPrefix(stream)) + before;
   for await (const page of readPages(kv, { ...range, after: lastKey, reverse, limit: pageSize, ...call })) {
     for (const entry of page) {
       const found = parseEvent(entry);
       const { stream: homeStream, version = 0 } = found.header;
       const isHeaderOnly = stream === undefined && homeStream !== undefined;
-      const stored = isHeaderOnly ? await kv.get(keys.streamEvent(homeStream, version), call) : undefined;
+      const stored = isHeaderOnly ? await kv.get(keys.streamEventKey(homeStream, version), call) : undefined;
       const { header, body } = stored === undefined ? found : parseEvent(stored);
       yield { position: stream === undefined ? extractStamp(entry.keyText) : undefined, ...header, body };
     }
@@ -70,7 +70,7 @@ export async function readFollowerReport(
   const after = position === '' ? await readFloor(kv, keys, call) : position;
   const [lag, contenders] = await Promise.all([
     kv.count({ ...keys.eventsAfter(after), ...call }),
-    kv.count({ prefix: `${keys.lock(name)}/`, ...call }),
+    kv.count({ prefix: `${keys.lockName(name)}/`, ...call }),
   ]);
   return { name, kind, position, lag, types, isActive: contenders > 0, blocked };
 }

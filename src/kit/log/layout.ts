@@ -31,25 +31,25 @@ export class LogKeys {
     return { start: `${this.eventsPrefix}${position}\0`, end: `${this.prefix}e0` };
   }
 
-  stream(stream: string): string {
+  streamPrefix(stream: string): string {
     return `${this.prefix}s/${stream}\0`;
   }
 
   /** An appended event. */
-  streamEvent(stream: string, version: number): string {
-    return this.stream(stream) + formatStreamVersion(version);
+  streamEventKey(stream: string, version: number): string {
+    return this.streamPrefix(stream) + formatStreamVersion(version);
   }
 
-  follower(name: string): string {
+  followerPrefix(name: string): string {
     return `${this.followersPrefix}${name}/`;
   }
 
-  cursor(name: string): string {
-    return `${this.follower(name)}cursor`;
+  cursorKey(name: string): string {
+    return `${this.followerPrefix(name)}cursor`;
   }
 
-  lock(name: string): string {
-    return `${this.follower(name)}lock`;
+  lockName(name: string): string {
+    return `${this.followerPrefix(name)}lock`;
   }
 }
 

@@ -55,7 +55,7 @@ export function createLog<Schemas extends EventSchemas>(store: LogStore): Log<Sc
     append: (stream, events, given) => append(store, stream, events, given),
     read: (stream, given = {}) => readStream(store, stream, given) as AsyncIterable<Recorded<Schemas>>,
     erase: (stream) => eraseStream(store, stream),
-    forget: async (name) => forgetFollower(kv, keys.cursor(checkFollowerName(name))),
+    forget: async (name) => forgetFollower(kv, keys.cursorKey(checkFollowerName(name))),
     in: (tx) => ({
       publish: (event) => publishInScope(store, tx, event),
       append: (stream, events, given) => appendInScope(store, tx, stream, events, given),
@@ -68,7 +68,7 @@ export function createLog<Schemas extends EventSchemas>(store: LogStore): Log<Sc
 
 function follow(store: LogStore, name: string, given: unknown, options: FollowOptions): Follower {
   const { kv, keys, formats } = store;
-  const idPrefix = keys.follower(checkFollowerName(name));
+  const idPrefix = keys.followerPrefix(checkFollowerName(name));
   const handlers = formats.checkHandlers<HandlerContext>(given);
   const { flush, timeoutMs, ...rest } = checkOptions(options, 'follow', [
     'from',

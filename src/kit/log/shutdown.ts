@@ -31,7 +31,7 @@ export class Shutdown {
   }
 
   /** Makes this shutdown reach each stage with `parent`, until the returned function is called. */
-  link(parent: Shutdown): () => void {
+  linkToSignal(parent: Shutdown): () => void {
     const unlinks = [parent.drainSignal, parent.handlerAbortSignal, parent.endSignal].map((signal, at) => {
       const follow = (): void => this.#stages[at]?.abort(signal.reason);
       signal.addEventListener('abort', follow);

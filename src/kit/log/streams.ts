@@ -17,8 +17,8 @@ export function readStream(store: LogStore, stream: string, options: ReadStreamO
   const { kv, keys, formats } = store;
   checkName(stream, 'stream');
   const { from = 1, ...call } = checkOptions(options, 'read', ['from', 'signal', 'timeoutMs']);
-  const start = keys.streamEvent(stream, checkInteger(from, 'from', 0, streamVersionMax));
-  const end = keys.streamEvent(stream, streamVersionMax + 1);
+  const start = keys.streamEventKey(stream, checkInteger(from, 'from', 0, streamVersionMax));
+  const end = keys.streamEventKey(stream, streamVersionMax + 1);
   return {
     async *[Symbol.asyncIterator]() {
       for await (const page of readPages(kv, { start, end, ...call })) {
@@ -35,7 +35,7 @@ export function readStream(store: LogStore, stream: string, options: ReadStreamO
 }
 
 export async function eraseStream({ kv, keys }: LogStore, stream: string): Promise<number> {
-  const range = { prefix: keys.stream(checkName(stream, 'stream')), limit: erasePageMax };
+  const range = { prefix: keys.streamPrefix(checkName(stream, 'stream')), limit: erasePageMax };
   let count = 0;
   for (let isDone = false; !isDone;) {
     isDone = true;

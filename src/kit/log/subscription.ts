@@ -36,7 +36,7 @@ function openEventTask(
   isKnown: (type: string) => boolean,
 ): EventTask {
   const { kv, keys, formats } = store;
-  const prefix = keys.follower(checkFollowerName(name));
+  const prefix = keys.followerPrefix(checkFollowerName(name));
   const input: Format = {
     encode: () => {
       throw new TypeError('the tasks of log.on are started by its events');

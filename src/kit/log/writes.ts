@@ -85,7 +85,7 @@ export function prepareAppend(
   const records = Array.from(events, (event, at) => {
     const { type, body } = formats.encode('append', event);
     const header = { id: newId(kv, tx), type, timeMs, stream, version: expected + at + 1 };
-    const key = keys.streamEvent(stream, header.version);
+    const key = keys.streamEventKey(stream, header.version);
     return { id: header.id, key, value: encodeEvent(header, body), header: encodeEvent(header) };
   });
   return {
@@ -93,8 +93,8 @@ export function prepareAppend(
     expected,
     version: expected + records.length,
     ids: records.map(({ id }) => id),
-    lastKey: expected === 0 ? undefined : keys.streamEvent(stream, expected),
-    nextKey: keys.streamEvent(stream, expected + 1),
+    lastKey: expected === 0 ? undefined : keys.streamEventKey(stream, expected),
+    nextKey: keys.streamEventKey(stream, expected + 1),
     records,
   };
 }
@@ -118,7 +118,7 @@ export async function commitAppend(store: LogStore, prepared: Append): ReturnTyp
     ? extractStamp(defined(response.results.at(-1)?.entry, 'the appended event').keyText)
     : isRepeat && (await positionOfEarlierCopy(store, prepared).catch(throwUnknownOutcome));
   if (typeof position === 'string') return { version, position, ids };
-  const newest = { prefix: keys.stream(prepared.stream), reverse: true, limit: 1, keysOnly: true };
+  const newest = { prefix: keys.streamPrefix(prepared.stream), reverse: true, limit: 1, keysOnly: true };
   const [last] = await kv.range(newest).all();
   throw versionConflict(prepared, last?.keyText);
 }
@@ -126,7 +126,7 @@ export async function commitAppend(store: LogStore, prepared: Append): ReturnTyp
 /** Finds the last event of an append whose response was lost; `undefined` if that append was not applied. */
 async function positionOfEarlierCopy({ kv, keys }: LogStore, sent: Append): Promise<string | undefined> {
   const id = sent.ids.at(-1);
-  const entry = await kv.get(keys.streamEvent(sent.stream, sent.version));
+  const entry = await kv.get(keys.streamEventKey(sent.stream, sent.version));
   if (entry === undefined || parseEvent(entry).header.id !== id) return undefined;
   // An event's position starts with the revision of its commit. That is normally `createRevision`, but a
   // restore renumbers the key to a higher revision, so search backwards from there.
@@ -158,7 +158,7 @@ export async function appendInScope(
   // A concurrent append in the same transaction may have buffered this version during the reads.
   if (next !== undefined || last === undefined || requireScopeControl(tx).hasWritten(nextKey)) {
     const [newest] = await tx.range({
-      prefix: store.keys.stream(stream),
+      prefix: store.keys.streamPrefix(stream),
       reverse: true,
       limit: 1,
       keysOnly: true,

@@ -9,17 +9,17 @@ export class MigrationKeys {
   /** Followed by the index in the list: an `AppliedMigration`. */
   readonly appliedPrefix: string;
   /** The `Progress` of the next migration. */
-  readonly progress: string;
+  readonly progressKey: string;
   /** The `MigrationFailure` of the next migration. */
-  readonly failure: string;
-  readonly lock: string;
+  readonly failureKey: string;
+  readonly lockName: string;
 
   constructor(prefix: string) {
     this.prefix = prefix;
     this.appliedPrefix = `${prefix}applied/`;
-    this.progress = `${prefix}progress`;
-    this.failure = `${prefix}failure`;
-    this.lock = `${prefix}lock`;
+    this.progressKey = `${prefix}progress`;
+    this.failureKey = `${prefix}failure`;
+    this.lockName = `${prefix}lock`;
   }
 
   appliedKey(index: number): string {
@@ -75,12 +75,12 @@ export function parseProgress(entry: Parameters<typeof parseRecord>[0]): Progres
 /** Reads the status at one revision. */
 export async function migrationStatus(kv: Kvorum, prefix: string, call: CallOptions = {}): Promise<MigrationStatus> {
   const keys = new MigrationKeys(prefix);
-  const { entry: progress, revision } = await kv.getWithRevision(keys.progress, call);
+  const { entry: progress, revision } = await kv.getWithRevision(keys.progressKey, call);
   if (revision === 0) return { applied: [], progress: undefined, failure: undefined, isRunning: false };
   const [applied, failure, contenders] = await Promise.all([
     kv.range({ prefix: keys.appliedPrefix, revision, ...call }).all(),
-    kv.get(keys.failure, { revision, ...call }),
-    kv.count({ prefix: `${keys.lock}/`, revision, ...call }),
+    kv.get(keys.failureKey, { revision, ...call }),
+    kv.count({ prefix: `${keys.lockName}/`, revision, ...call }),
   ]);
   const dated = { id: 'string', timeMs: 'number' } as const;
   return {

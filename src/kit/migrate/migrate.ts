@@ -92,7 +92,7 @@ async function lockUnlessApplied(
     if (exists) waiting.abort();
   });
   try {
-    return await kv.lock(keys.lock, { ttlMs, signal: waiting.signal });
+    return await kv.lock(keys.lockName, { ttlMs, signal: waiting.signal });
   } catch (error) {
     if (!isRecorded) throw error;
   } finally {
@@ -166,7 +166,7 @@ async function recordFailure({ kv, keys, lock }: MigrationLockContext, id: strin
     error: toErrorRecord(error),
     timeMs: Math.floor(kv.clock.wallMs()),
   };
-  await kv.put(keys.failure, JSON.stringify(failure), { guard: lock }).catch(() => undefined);
+  await kv.put(keys.failureKey, JSON.stringify(failure), { guard: lock }).catch(() => undefined);
 }
 
 /** Returns how many migrations are applied. Throws CONFLICT if the list disagrees with them. */

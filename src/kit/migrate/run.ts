@@ -67,7 +67,7 @@ export class MigrationRun {
     } catch (error) {
       if (!this.#hasChanged || this.#migration.ifChanged !== 'restart') throw error;
       const { guard, signal } = this.#options;
-      await this.#kv.delete(this.#keys.progress, { guard, signal });
+      await this.#kv.delete(this.#keys.progressKey, { guard, signal });
       this.#hasChanged = false;
       await this.#apply(index);
     }
@@ -81,16 +81,16 @@ export class MigrationRun {
       // A read would fix the transaction's snapshot now. An expectation lets the first read in `up` fix it.
       own.expect({ key, exists: false });
       this.isCommitting = false;
-      await this.#up(own);
+      await this.#runUpFunction(own);
       this.isCommitting = true;
       const record: AppliedMigration = { id, checksum, timeMs: Math.floor(this.#kv.clock.wallMs()) };
       own.put(key, JSON.stringify(record));
-      own.delete(keys.progress);
-      own.delete(keys.failure);
+      own.delete(keys.progressKey);
+      own.delete(keys.failureKey);
     }, this.#options);
   }
 
-  async #up(own: TransactionScope): Promise<void> {
+  async #runUpFunction(own: TransactionScope): Promise<void> {
     const id = this.#keys.prefix + this.#migration.id;
     // Inside `each()`, the migration's `tx` forwards to the current page's transaction. A write buffered for
     // the final commit would be lost if the migration resumed after a crash.
@@ -123,10 +123,11 @@ export class MigrationRun {
   #verifySkippedCalls(): void {
     const [progress, call] = [this.#skippingProgress, this.#lastCall];
     if (progress === undefined || call === undefined) return;
-    if (progress.calls !== call.index + 1 || !hasSameFinishedCalls(progress, call.rangesHashAfter)) this.#refuse();
+    if (progress.calls !== call.index + 1 || !hasSameFinishedCalls(progress, call.rangesHashAfter))
+      this.#throwChangedError();
   }
 
-  #refuse(): never {
+  #throwChangedError(): never {
     this.#hasChanged = true;
     throw changedRangesError(this.#migration.id);
   }
@@ -161,12 +162,12 @@ export class MigrationRun {
   async #processPage(call: EachCall, limit: number, tx: TransactionScope, outer: TransactionScope): Promise<boolean> {
     const keys = this.#keys;
     const { id, checksum, ifChanged } = this.#migration;
-    const stored = await tx.get(keys.progress);
+    const stored = await tx.get(keys.progressKey);
     const progress: Progress = stored === undefined ? { id, calls: 0, entries: 0 } : parseProgress(stored);
-    if (ifChanged === 'restart' && hasOtherChecksum(progress, this.#migration)) this.#refuse();
+    if (ifChanged === 'restart' && hasOtherChecksum(progress, this.#migration)) this.#throwChangedError();
     this.#skippingProgress = progress.calls > call.index ? progress : undefined;
     if (progress.calls > call.index) return true;
-    if (!canContinue(progress, call)) this.#refuse();
+    if (!canContinue(progress, call)) this.#throwChangedError();
     const rest = rangeAfter(call.range, progress.after);
     const page = rest === undefined ? [] : await tx.range({ ...rest, limit });
     let { entries } = progress;
@@ -197,7 +198,7 @@ export class MigrationRun {
             finished: call.rangesHashBefore,
             begun: call.rangesHashAfter,
           };
-    tx.put(keys.progress, JSON.stringify({ ...next, checksum }));
+    tx.put(keys.progressKey, JSON.stringify({ ...next, checksum }));
     return isDone;
   }
 }

@@ -10,7 +10,7 @@ import { retryUntilKnown } from '../common/commit.js';
 import { buildOutcome, noReport, planReport } from './child-report.js';
 import { changeDeadLetters, readDeadLetters, selectionNames } from './dead-letters.js';
 import { inspectTask } from './details.js';
-import { unwrap } from './envelope.js';
+import { unwrapEnvelope } from './envelope.js';
 import { hasNeverRun } from './first-run.js';
 import { currentHistory } from './history.js';
 import { firstDependentStep } from './journal.js';
@@ -221,7 +221,7 @@ export class TaskAdmin {
     const layout = this.#layout;
     const { id, holdsKey, waitedAt, code } = place.ticket;
     const { hash, key, createdMs, decision, round = 0 } = record.header;
-    const { envelope } = unwrap(record);
+    const { envelope } = unwrapEnvelope(record);
     const history = currentHistory(layout, id, record.header, envelope);
     const isKept = history !== undefined && envelope?.history !== undefined;
     const repeatFrom = isKept ? await this.#firstRepeatedStep(id, history, steps) : undefined;
@@ -275,7 +275,7 @@ export class TaskAdmin {
     const clock = ClusterClock.for(this.#kv);
     await clock.sync();
     const nowMs = clock.wallMs();
-    const { envelope } = unwrap(record);
+    const { envelope } = unwrapEnvelope(record);
     const parent = envelope?.parent;
     if (state === 'ready' && (ticket.holdsKey === true || parent?.prefix === layout.prefix)) {
       // The next task with this ordering key, or the parent, may join the lane that this task leaves. One transaction

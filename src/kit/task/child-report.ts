@@ -37,13 +37,13 @@ export function buildReportStep(
   { header, payload }: StoredRecord<StoredOutcome>,
   ifStored: readonly Step[],
 ): Step {
-  const key = mailbox.outcome(childId);
+  const key = mailbox.outcomeKey(childId);
   return {
     transaction: {
       compare: [{ key, exists: false }],
       success: [
         { put: key, value: encodeStored(header, payload) },
-        { increment: mailbox.openChildren, by: -1 },
+        { increment: mailbox.openChildrenKey, by: -1 },
         ...ifStored,
       ],
     },
@@ -59,7 +59,7 @@ export async function planReport(
 ): Promise<KeyRelease> {
   const layout = new Layout(parent.prefix);
   const mailbox = new Mailbox(layout, parent.id, parent.createdMs);
-  const entry = await kv.get(mailbox.wake).catch((error: unknown) => {
+  const entry = await kv.get(mailbox.wakeKey).catch((error: unknown) => {
     // The child can still end, and the parent finds that out at its next check.
     if (KvorumError.is(error, 'DENIED')) return undefined;
     throw error;
@@ -70,13 +70,13 @@ export async function planReport(
   if (!childId.startsWith(idPrefix)) return noReport;
   const wake = {
     compare: [
-      { key: mailbox.openChildren, value: '1' },
+      { key: mailbox.openChildrenKey, value: '1' },
       { key, value: ticket },
     ],
     success: [{ delete: key }, toReady(layout, JSON.parse(ticket) as Ticket)],
   };
   return {
-    compare: [{ key: mailbox.wake, modRevision: entry.modRevision }],
+    compare: [{ key: mailbox.wakeKey, modRevision: entry.modRevision }],
     success: [buildReportStep(mailbox, childId, outcome, [{ transaction: wake }])],
     expectedState: `${entry.modRevision}`,
   };

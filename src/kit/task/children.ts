@@ -12,7 +12,7 @@ import { schemalessFormat } from '../common/values.js';
 import { TaskAdmin } from './admin.js';
 import { buildOutcome, buildReportStep, type WakePlan } from './child-report.js';
 import type { Claim } from './claim.js';
-import { taskFormat, wrap } from './envelope.js';
+import { taskFormat, wrapInEnvelope } from './envelope.js';
 import { checkOrFatal, JournalMismatch } from './errors.js';
 import { Layout, timedKey } from './layout.js';
 import { parseCounter } from './mailbox.js';
@@ -20,7 +20,7 @@ import { encodeTicket, noPayload, parseOutcome, parseRecord, type StoredOutcome 
 import type { Queue } from './settings.js';
 import { startersByTask, type NewTask, type Starter } from './starter.js';
 import type { ChildrenOptions, ChildTasks, TaskWait } from './types.js';
-import type { StepSite, WaitDefinition } from './waits.js';
+import type { StepEnvironment, WaitDefinition } from './waits.js';
 
 const childrenMax = 500;
 /** Leaves space in the transaction for the parent's record, and the keys and envelopes of the children. */
@@ -33,7 +33,7 @@ const recheckIntervalMs = 300_000;
 const concurrency = 32;
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-type Parent = Pick<StepSite, 'queue' | 'claim' | 'index'>;
+type Parent = Pick<StepEnvironment, 'queue' | 'claim' | 'index'>;
 type ChildWait = TaskWait & { readonly children: ChildTasks };
 type Options = ChildrenOptions<unknown, unknown>;
 
@@ -77,11 +77,16 @@ export async function cancelChildren(queue: Queue, claim: Claim): Promise<void> 
   const wait = claim.journal.openWait(index);
   if (wait?.children === undefined) return;
   const admin = new TaskAdmin(queue.kv, wait.children.prefix);
-  const cancel = (ids: readonly string[]): Promise<void> => inGroups(ids, (id) => admin.cancel(id));
+  const cancel = (ids: readonly string[]): Promise<void> => mapInGroups(ids, (id) => admin.cancel(id));
   await collectOutcomes({ queue, claim, index }, { ...wait, children: wait.children }, cancel);
 }
 
-async function startChildren(site: StepSite, starter: Starter, inputs: unknown[], key: Options['key']): Promise<void> {
+async function startChildren(
+  site: StepEnvironment,
+  starter: Starter,
+  inputs: unknown[],
+  key: Options['key'],
+): Promise<void> {
   const { queue, claim, index, name } = site;
   const { prefix } = starter.queue.layout;
   const { createdMs, round = 0 } = claim.record;
@@ -97,13 +102,13 @@ async function startChildren(site: StepSite, starter: Starter, inputs: unknown[]
   });
   const wrapped = tasks.map((task) => {
     const record = { header: { hash: task.hash, createdMs }, payload: task.input };
-    return { ...task, input: wrap(record, { format: taskFormat, parent }) };
+    return { ...task, input: wrapInEnvelope(record, { format: taskFormat, parent }) };
   });
-  const starts = await claim.retrying(() => starter.planStarts(wrapped));
+  const starts = await claim.withRetries(() => starter.planStarts(wrapped));
   const wait = { kind: 'children', name, sinceMs: queue.clusterClock.wallMs(), children } as const;
   site.run.throwIfAborted();
   if (tasks.length === 0) await claim.append({ kind: 'run', step: index, name, wait }, encodeOutcomes([]));
-  else await suspend(site, wait, [...starts, { put: claim.mailbox.openChildren, value: `${tasks.length}` }]);
+  else await suspend(site, wait, [...starts, { put: claim.mailbox.openChildrenKey, value: `${tasks.length}` }]);
 }
 
 function checkChildren(tasks: readonly NewTask[], parentKey: string | undefined): void {
@@ -127,8 +132,8 @@ function suspend({ queue, claim, index }: Parent, wait: ChildWait, starts?: read
     key: timedKey(queue.layout.delayed, dueMs, ticket.id),
     ticket: encodeTicket(claim.suspendedTicket),
   };
-  const compare = starts === undefined ? [{ key: mailbox.openChildren, value: { '!=': '0' } }] : [];
-  const success = [...(starts ?? []), { put: mailbox.wake, value: JSON.stringify(plan) }];
+  const compare = starts === undefined ? [{ key: mailbox.openChildrenKey, value: { '!=': '0' } }] : [];
+  const success = [...(starts ?? []), { put: mailbox.wakeKey, value: JSON.stringify(plan) }];
   return claim.suspend({ step: index, wait, dueMs, compare, success });
 }
 
@@ -144,24 +149,26 @@ async function collectOutcomes(
   const { queue, claim, index } = parent;
   const { mailbox } = claim;
   const ids = Array.from({ length: wait.children.count }, (_, at) => wait.children.idPrefix + at);
-  if (parseCounter(await claim.retrying(() => queue.kv.get(mailbox.openChildren))) > 0) {
-    const stored = await claim.retrying(() => queue.kv.range({ prefix: mailbox.outcomes, keysOnly: true }).all());
+  if (parseCounter(await claim.withRetries(() => queue.kv.get(mailbox.openChildrenKey))) > 0) {
+    const stored = await claim.withRetries(() =>
+      queue.kv.range({ prefix: mailbox.outcomesPrefix, keysOnly: true }).all(),
+    );
     const keys = new Set(stored.map(({ keyText }) => keyText));
-    const open = ids.filter((id) => !keys.has(mailbox.outcome(id)));
+    const open = ids.filter((id) => !keys.has(mailbox.outcomeKey(id)));
     await onOpen(open);
-    await inGroups(open, (id) => reportIfEnded(parent, new Layout(wait.children.prefix), id));
-    await claim.retrying(() => queue.clusterClock.sync());
+    await mapInGroups(open, (id) => reportIfEnded(parent, new Layout(wait.children.prefix), id));
+    await claim.withRetries(() => queue.clusterClock.sync());
     if (await suspend(parent, wait)) return true;
   }
-  const result = await claim.retrying(() => readOutcomes(parent, wait.children.idPrefix, ids));
-  const cleanUp = { compare: [], success: [{ delete: { prefix: mailbox.children } }] };
+  const result = await claim.withRetries(() => readOutcomes(parent, wait.children.idPrefix, ids));
+  const cleanUp = { compare: [], success: [{ delete: { prefix: mailbox.childrenPrefix } }] };
   if (result === undefined) return false;
   return claim.append({ kind: 'run', step: index, name: wait.name }, result, undefined, cleanUp);
 }
 
 /** Stores the outcome of a child that has ended, or is gone, without reporting. */
 async function reportIfEnded({ queue, claim }: Parent, layout: Layout, id: string): Promise<void> {
-  const entry = await claim.retrying(() => queue.kv.get(layout.recordPrefix + id));
+  const entry = await claim.withRetries(() => queue.kv.get(layout.recordPrefix + id));
   const record = entry && parseRecord(entry);
   const state = record === undefined ? 'missing' : record.header.outcome;
   if (state === undefined) return;
@@ -178,13 +185,13 @@ async function readOutcomes(
 ): Promise<Uint8Array | undefined> {
   const outcomes = new Map<string, Omit<RecordedOutcome, 'id'>>();
   let bytes = 0;
-  for await (const entry of queue.kv.range({ prefix: claim.mailbox.outcome(idPrefix) })) {
+  for await (const entry of queue.kv.range({ prefix: claim.mailbox.outcomeKey(idPrefix) })) {
     if ((bytes += entry.value.length) > kitLimits.valueBytesMax) return undefined;
     const { header, payload } = parseOutcome(entry);
     outcomes.set(entry.keyText, { ...header, ...(payload.length > 0 && { result: toTextIfValid(payload) }) });
   }
   try {
-    return encodeOutcomes(ids.map((id) => ({ id, state: 'missing', ...outcomes.get(claim.mailbox.outcome(id)) })));
+    return encodeOutcomes(ids.map((id) => ({ id, state: 'missing', ...outcomes.get(claim.mailbox.outcomeKey(id)) })));
   } catch (error) {
     if (KvorumError.is(error, 'TOO_LARGE')) return undefined;
     throw error;
@@ -215,6 +222,6 @@ function decodeOutcomes({ layout, output }: Queue, stepId: string, recorded: Uin
   }
 }
 
-async function inGroups(ids: readonly string[], action: (id: string) => Promise<unknown>): Promise<void> {
+async function mapInGroups(ids: readonly string[], action: (id: string) => Promise<unknown>): Promise<void> {
   for (let at = 0; at < ids.length; at += concurrency) await Promise.all(ids.slice(at, at + concurrency).map(action));
 }

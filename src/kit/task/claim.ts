@@ -10,7 +10,7 @@ import { backoffMs, pause } from '../common/backoff.js';
 import { isTransient } from '../common/commit.js';
 import { wasGeneratedAt } from '../common/ids.js';
 import { buildOutcome, noReport, planReport } from './child-report.js';
-import { taskFormat, unwrap, wrap, type Envelope, type ParentLink } from './envelope.js';
+import { taskFormat, unwrapEnvelope, wrapInEnvelope, type Envelope, type ParentLink } from './envelope.js';
 import { interruptedError } from './errors.js';
 import { needsOtherCodeVersion } from './first-run.js';
 import { currentHistory, historyWrites } from './history.js';
@@ -117,7 +117,7 @@ export class Claim {
 
   constructor(queue: Queue, members: Members, claimed: ClaimedTask, signal: AbortSignal) {
     const { ticket, record, revision, isCancelled } = claimed;
-    const { envelope: stored, input } = unwrap(record);
+    const { envelope: stored, input } = unwrapEnvelope(record);
     // A child's first envelope only names its parent. The child gets its code and nonce like any other task.
     const isLinkOnly = stored?.format === taskFormat && stored.parent !== undefined && stored.code === undefined;
     const envelope = isLinkOnly ? undefined : stored;
@@ -190,7 +190,7 @@ export class Claim {
     const { kv, layout } = this.#queue;
     if (this.hasNewerFormat) return;
     const read = (prefix: string | undefined): Promise<Entry[]> =>
-      prefix === undefined ? Promise.resolve([]) : this.retrying(() => kv.range({ prefix }).all());
+      prefix === undefined ? Promise.resolve([]) : this.withRetries(() => kv.range({ prefix }).all());
     const [history, entries] = await Promise.all([
       read(currentHistory(layout, this.ticket.id, this.record, this.#envelope)),
       read(layout.journalPrefix(this.ticket.id)),
@@ -274,7 +274,7 @@ export class Claim {
   }
 
   /** Writes the decision of a saga. It comes before the first confirm or undo, and is never changed. */
-  async decide(decision: 'confirm' | 'undo', payload: Uint8Array, error: Failure | undefined): Promise<void> {
+  async recordDecision(decision: 'confirm' | 'undo', payload: Uint8Array, error: Failure | undefined): Promise<void> {
     const record = { ...this.record, decision, error };
     const write = {
       put: this.#queue.layout.recordPrefix + this.ticket.id,
@@ -326,7 +326,7 @@ export class Claim {
     error: Failure,
     { isCounted, isStuck }: { readonly isCounted: boolean; readonly isStuck: boolean },
   ): Promise<void> {
-    await this.#wait({ ...this.#nextTicket(isCounted), stuckAt: this.#stuckAt(isStuck) }, error, delayMs);
+    await this.#wait({ ...this.#nextTicket(isCounted), stuckAt: this.#findStuckIndex(isStuck) }, error, delayMs);
   }
 
   /** Leaves a task that this worker cannot run to the others, without counting the attempt. */
@@ -338,13 +338,13 @@ export class Claim {
       ...ticket,
       declinedBy: this.ticket.declinedBy,
     });
-    const declined = { ...ticket, declinedBy, stuckAt: this.#stuckAt(isStuck) };
+    const declined = { ...ticket, declinedBy, stuckAt: this.#findStuckIndex(isStuck) };
     await this.#wait(declined, error, isHandedOn ? undefined : incompatibleDelayMs);
   }
 
   /** Returns the task to the ready queue without counting the attempt. */
   async requeue(): Promise<void> {
-    await this.#releaseWith([toReady(this.#queue.layout, this.#nextTicket(false))], false);
+    await this.#commitWithKeyRelease([toReady(this.#queue.layout, this.#nextTicket(false))], false);
   }
 
   /** Records the error, and delays the task or, without `delayMs`, makes it ready. */
@@ -355,10 +355,10 @@ export class Claim {
       delayMs === undefined
         ? [{ put: layout.recordPrefix + ticket.id, value: encodeStored(header, payload) }, toReady(layout, ticket)]
         : toDelayed(layout, ticket, { header, payload }, clusterClock.wallMs() + 1 + delayMs);
-    await this.#releaseWith(steps, !this.isCancelled && this.record.decision === undefined);
+    await this.#commitWithKeyRelease(steps, !this.isCancelled && this.record.decision === undefined);
   }
 
-  #stuckAt(isStuck: boolean): number | undefined {
+  #findStuckIndex(isStuck: boolean): number | undefined {
     return isStuck ? this.journal.length : undefined;
   }
 
@@ -370,14 +370,14 @@ export class Claim {
 
   #setEnvelope(history: number | undefined): void {
     this.#envelope = { format: taskFormat, nonce: this.nonce, code: this.codeVersion, history, parent: this.#parent };
-    this.#payload = wrap({ header: this.record, payload: this.input }, this.#envelope);
+    this.#payload = wrapInEnvelope({ header: this.record, payload: this.input }, this.#envelope);
   }
 
   async #planReport(state: Outcome, error: Failure | undefined, payload: Uint8Array): Promise<KeyRelease> {
     const parent = this.#parent;
     if (parent === undefined) return noReport;
     const outcome = { header: buildOutcome(state, error), payload };
-    return this.retrying(() => planReport(this.#queue.kv, parent, this.ticket.id, outcome));
+    return this.withRetries(() => planReport(this.#queue.kv, parent, this.ticket.id, outcome));
   }
 
   #journalDeletes(): Step[] {
@@ -387,7 +387,7 @@ export class Claim {
     return Array.from({ length: this.journal.length }, (_, at) => ({ delete: layout.journalEntry(id, at) }));
   }
 
-  async #releaseWith(steps: readonly Step[], unlessCancelled: boolean): Promise<void> {
+  async #commitWithKeyRelease(steps: readonly Step[], unlessCancelled: boolean): Promise<void> {
     const success = [{ delete: this.#queue.layout.running + this.ticket.id }, ...steps];
     await this.#commit({ compare: [], success, unlessCancelled });
   }
@@ -408,7 +408,7 @@ export class Claim {
       ...(this.journal.usesMailbox || outcome === 'cancelled' ? [{ delete: { prefix: this.mailbox.prefix } }] : []),
       ...this.#journalDeletes(),
     ];
-    const plan = (): ReturnType<typeof planRelease> => this.retrying(() => planRelease(kv, layout, ticket));
+    const plan = (): ReturnType<typeof planRelease> => this.withRetries(() => planRelease(kv, layout, ticket));
     // If this task had to wait for its ordering key, others probably wait too, so read the waiters first.
     let release = ticket.waitedAt === undefined ? releaseIfNoWaiters(layout, ticket) : await plan();
     // A task without a parent sends its commit in this tick, ahead of the next claim.
@@ -448,10 +448,10 @@ export class Claim {
       ],
       success,
     };
-    const response = await this.retrying(() => (draft === undefined ? kv.txn(transaction) : draft(transaction)));
+    const response = await this.withRetries(() => (draft === undefined ? kv.txn(transaction) : draft(transaction)));
     if (response.succeeded) return true;
     const keys = [claimKey, cancelKey, ...(marker === undefined ? [] : [marker.put])];
-    const [claim, cancel, written] = await this.retrying(() => kv.getMany(keys));
+    const [claim, cancel, written] = await this.withRetries(() => kv.getMany(keys));
     if (claim?.modRevision !== this.revision) throw this.#markLost();
     if (marker !== undefined && written !== undefined) {
       if (isSameBytes(written.value, toBytes(marker.value))) return true;
@@ -470,7 +470,7 @@ export class Claim {
   }
 
   /** Every write is idempotent or makes one of its own compares false, so it is safe to retry whatever its outcome was. */
-  async retrying<T>(call: () => Promise<T>): Promise<T> {
+  async withRetries<T>(call: () => Promise<T>): Promise<T> {
     const { clock } = this.#queue.kv;
     for (let failures = 1; ; failures++) {
       try {

@@ -176,7 +176,7 @@ export class Claimer {
       this.#tasksPerClaimMax = Math.min(batchMax, this.#tasksPerClaimMax + 1);
       const lost = batch.filter((entry, at) => {
         const [outcome, behind = []] = [results[at]?.transaction, followers[at]];
-        const hasMoved = outcome?.succeeded === true || wasParked(outcome);
+        const hasMoved = outcome?.succeeded === true || wasQueuedBehindKey(outcome);
         // If a follower had left, the entry itself may still be in its lane.
         if (hasMoved || behind.length === 0) for (const gone of [entry, ...behind]) this.lanes.remove(gone);
         if (outcome?.succeeded !== true) return !hasMoved;
@@ -281,6 +281,6 @@ function claimedTicket(ticket: Ticket, ownCodeVersion: number): ClaimedTask['tic
   };
 }
 
-function wasParked(outcome: TransactionOutcome | undefined): boolean {
+function wasQueuedBehindKey(outcome: TransactionOutcome | undefined): boolean {
   return outcome?.results[0]?.transaction?.succeeded === true;
 }

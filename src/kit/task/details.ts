@@ -4,7 +4,7 @@ import { decodeMsgpack } from '../../client/internal.js';
 import { checkInteger, checkOptions } from '../common/arguments.js';
 import { tryParseRecord } from '../common/json-record.js';
 import { msgpackTag, splitVersion } from '../common/values.js';
-import { unwrap, valueOffset } from './envelope.js';
+import { unwrapEnvelope, valueOffset } from './envelope.js';
 import { currentHistory } from './history.js';
 import { Journal, stepId } from './journal.js';
 import type { Layout } from './layout.js';
@@ -31,7 +31,7 @@ export async function inspectTask(
   if (found.location === undefined) {
     return { ...status, ...(payload.length > 0 && { result: previewValue(payload, charactersMax) }), steps: [] };
   }
-  const { input } = unwrap(found.record);
+  const { input } = unwrapEnvelope(found.record);
   const start = valueOffset(found.record);
   const event = tryParseRecord<{ type: string }>(input.subarray(0, start), { type: 'string' });
   return {
@@ -52,7 +52,7 @@ async function readSteps(
   const journal = new Journal<ValuePreview | undefined>(record.header);
   const shorten = (bytes: Uint8Array): ValuePreview | undefined =>
     bytes.length === 0 ? undefined : previewValue(bytes, stepCharactersMax);
-  const history = currentHistory(layout, id, record.header, unwrap(record).envelope);
+  const history = currentHistory(layout, id, record.header, unwrapEnvelope(record).envelope);
   for await (const entry of history === undefined ? [] : kv.range({ prefix: history, revision })) {
     const { header, payload } = parseHistoryEntry(entry);
     journal.inherit(header, shorten(payload));
@@ -78,19 +78,19 @@ function listTimes({ wait, startedMs = wait?.sinceMs, endedMs, settledMs }: Step
 
 export function previewValue(stored: Uint8Array, charactersMax: number): ValuePreview {
   const { version, body } = splitVersion(stored);
-  const [format, whole] = render(body);
+  const [format, whole] = renderAsText(body);
   // A slice would keep the whole string in memory, and could end in half a character.
   const text = Buffer.from(whole.slice(0, charactersMax).replace(/\p{Surrogate}$/u, '')).toString();
   return { format, text, isTruncated: whole.length > charactersMax, bytes: stored.length, version };
 }
 
 /** The codec is not stored, so the format is the first that fits. */
-function render(body: Uint8Array): [ValuePreview['format'], string] {
-  const text = attempt(() => decoder.decode(body));
-  if (text !== undefined && attempt(() => JSON.parse(text) as unknown) !== undefined) return ['json', text];
+function renderAsText(body: Uint8Array): [ValuePreview['format'], string] {
+  const text = tryConvert(() => decoder.decode(body));
+  if (text !== undefined && tryConvert(() => JSON.parse(text) as unknown) !== undefined) return ['json', text];
   if (text !== undefined && !/[^\P{Cc}\t\n\r]/u.test(text)) return ['text', text];
   const packed = body[0] === msgpackTag && body.length > 1 ? body.subarray(1) : body;
-  const json = attempt(() => JSON.stringify(decodeMsgpack(packed), toJson));
+  const json = tryConvert(() => JSON.stringify(decodeMsgpack(packed), toJson));
   return json === undefined ? ['base64', Buffer.from(body).toString('base64')] : ['msgpack', json];
 }
 
@@ -101,7 +101,7 @@ function toJson(this: Record<string, unknown>, name: string, value: unknown): un
   return typeof value === 'bigint' ? String(value) : value;
 }
 
-function attempt<T>(convert: () => T): T | undefined {
+function tryConvert<T>(convert: () => T): T | undefined {
   try {
     return convert();
   } catch {

@@ -32,7 +32,7 @@ export interface EnvelopeContent {
   readonly input: Uint8Array;
 }
 
-const marker = Uint8Array.of(0, 0x6b, 0x76, 0xff);
+const envelopeMarker = Uint8Array.of(0, 0x6b, 0x76, 0xff);
 const newline = 10;
 
 /**
@@ -44,21 +44,21 @@ export function valueOffset({ header, payload }: StoredRecord<TaskRecord>): numb
 }
 
 /** An envelope that cannot be parsed counts as one of a later format. */
-export function unwrap(record: StoredRecord<TaskRecord>): EnvelopeContent {
+export function unwrapEnvelope(record: StoredRecord<TaskRecord>): EnvelopeContent {
   const { payload } = record;
   const start = valueOffset(record);
-  if (marker.some((byte, at) => payload[start + at] !== byte)) return { envelope: undefined, input: payload };
+  if (envelopeMarker.some((byte, at) => payload[start + at] !== byte)) return { envelope: undefined, input: payload };
   const end = payload.indexOf(newline, start);
-  const line = payload.subarray(start + marker.length, Math.max(end, 0));
+  const line = payload.subarray(start + envelopeMarker.length, Math.max(end, 0));
   const envelope = tryParseRecord<Envelope>(line, { format: 'number' });
   if (envelope === undefined) return { envelope: { format: Infinity }, input: payload };
   return { envelope, input: concatBytes([payload.subarray(0, start), payload.subarray(end + 1)]) };
 }
 
 /** Returns the payload for a record whose payload is the bare input. */
-export function wrap(record: StoredRecord<TaskRecord>, envelope: Envelope): Uint8Array {
+export function wrapInEnvelope(record: StoredRecord<TaskRecord>, envelope: Envelope): Uint8Array {
   const { payload } = record;
   const start = valueOffset(record);
   const line = toBytes(`${JSON.stringify(envelope)}\n`);
-  return concatBytes([payload.subarray(0, start), marker, line, payload.subarray(start)]);
+  return concatBytes([payload.subarray(0, start), envelopeMarker, line, payload.subarray(start)]);
 }

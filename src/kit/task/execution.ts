@@ -87,7 +87,7 @@ export class Execution {
       if (claim.attempt > this.#host.queue.attempts) return await this.#giveUp(this.#attemptsExhaustedError());
       // Workers of 0.2.0 know no `code`, so only the envelope keeps them from continuing the task.
       if (claim.codeVersion > 1) await claim.ensureEnvelope();
-      return await this.#runForward().catch((error: unknown) => this.#afterFailure(error));
+      return await this.#runForward().catch((error: unknown) => this.#handleFailure(error));
     } catch (error) {
       // The last transaction found a cancellation request.
       if (claim.isCancelled && !claim.isLost) return this.#giveUp(claim.record.error);
@@ -97,7 +97,7 @@ export class Execution {
 
   async #runForward(): Promise<boolean> {
     const { claim } = this;
-    const run = this.#begin('the handler');
+    const run = this.#beginRun('the handler');
     const steps = this.#createSteps(run);
     const isContinued = claim.journal.length > 0;
     const commit = async (value: unknown, draft: DetachedCommit, canConflict: boolean): Promise<boolean> => {
@@ -112,7 +112,7 @@ export class Execution {
       }
       this.#steps = steps.reachedSteps;
       if (steps.reachedSteps.every(({ confirm }) => confirm === undefined)) return claim.succeed(result);
-      await claim.decide('confirm', result, undefined);
+      await claim.recordDecision('confirm', result, undefined);
       return true;
     };
     try {
@@ -168,7 +168,7 @@ export class Execution {
     });
   }
 
-  async #afterFailure(error: unknown): Promise<boolean> {
+  async #handleFailure(error: unknown): Promise<boolean> {
     const { claim } = this;
     if (claim.isSuspended || (await this.#leaveIfInterrupted(error))) return false;
     if (claim.isCancelled) return this.#giveUp(claim.record.error);
@@ -192,7 +192,7 @@ export class Execution {
       await this.#endWithoutResult(error, []);
       return false;
     }
-    await claim.decide('undo', schemalessFormat.encode('undo', this.#id, error), error);
+    await claim.recordDecision('undo', schemalessFormat.encode('undo', this.#id, error), error);
     return true;
   }
 
@@ -237,11 +237,11 @@ export class Execution {
     }
     const { decision = noPayload } = claim.journal;
     if (kind === 'confirm') await claim.succeed(decision);
-    else await this.#endWithoutResult(decodeUndoCause(decision), this.#history(this.#steps));
+    else await this.#endWithoutResult(decodeUndoCause(decision), this.#buildHistory(this.#steps));
   }
 
   /** The steps that the dead letter of an undone saga keeps. */
-  #history(reached: readonly ReachedStep[]): StepState[] {
+  #buildHistory(reached: readonly ReachedStep[]): StepState[] {
     const { journal, ticket } = this.claim;
     const steps = journal.all();
     // A worker of 0.2.0 may have begun the next step without recording that.
@@ -252,10 +252,10 @@ export class Execution {
 
   /** Runs the handler only to learn its steps. It stops at the first step that is not recorded. */
   async #replay(): Promise<readonly ReachedStep[]> {
-    const run = this.#begin('the handler');
+    const run = this.#beginRun('the handler');
     const steps = this.#createSteps(run);
     try {
-      await run.draft(this.#id, (tx) => this.#callHandler(tx, run, steps));
+      await run.draftCommit(this.#id, (tx) => this.#callHandler(tx, run, steps));
       steps.checkReturn();
     } catch (error) {
       run.abort(error);
@@ -273,7 +273,7 @@ export class Execution {
     const { id, name } = step;
     const recorded = claim.journal.step(index)?.result;
     const done = recorded !== undefined;
-    const run = this.#begin(`the ${kind} of step ${JSON.stringify(name)}`);
+    const run = this.#beginRun(`the ${kind} of step ${JSON.stringify(name)}`);
     const call = (tx: TransactionScope): unknown => {
       const result = done ? step.decode(id, recorded) : undefined;
       const context = { tx, id, attempt: claim.attempt, signal: run.signal, done, result };
@@ -291,7 +291,7 @@ export class Execution {
     }
   }
 
-  #begin(what: string): Run {
+  #beginRun(what: string): Run {
     this.#throwIfStopping();
     this.#run = new Run(this.#host.queue, this.#calls, this.claim);
     this.#run.startTimer(what);

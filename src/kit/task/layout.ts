@@ -41,14 +41,14 @@ export const stampDigits = 20;
 const timeDigits = 12;
 export const timeMsMax = 16 ** timeDigits - 1;
 
-const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, '0');
+const toPaddedHex = (value: number, digits: number): string => value.toString(16).padStart(digits, '0');
 
 /**
  * The smallest stamp of a revision. A stamp is the suffix of a sequential key (`putStamped`), and starts with
  * the revision of the commit.
  */
 export function firstStampAt(revision: number): string {
-  return hex(revision, stampDigits - 4).padEnd(stampDigits, '0');
+  return toPaddedHex(revision, stampDigits - 4).padEnd(stampDigits, '0');
 }
 
 /** The exclusive end of the keys below a prefix that ends in an ASCII character. */
@@ -58,7 +58,7 @@ export function prefixRangeEnd(prefix: string): string {
 
 /** The key `<directory><time><id>` of a delayed or ended task. */
 export function timedKey(directory: string, timeMs: number, id = ''): string {
-  return directory + hex(Math.min(Math.max(0, Math.floor(timeMs)), timeMsMax), timeDigits) + id;
+  return directory + toPaddedHex(Math.min(Math.max(0, Math.floor(timeMs)), timeMsMax), timeDigits) + id;
 }
 
 export function parseTimedKey(directory: string, key: string): { timeMs: number; id: string } {
@@ -111,14 +111,14 @@ export class Layout {
   }
 
   lane(index: number): string {
-    return `${this.ready}${hex(index, 1)}/`;
+    return `${this.ready}${toPaddedHex(index, 1)}/`;
   }
 
   /**
    * The ready queue is split into partitions (lanes). All tasks with one ordering key share a lane, which
    * keeps them in order.
    */
-  laneOf({ id, key }: { readonly id: string; readonly key?: string | undefined }): string {
+  lanePrefixFor({ id, key }: { readonly id: string; readonly key?: string | undefined }): string {
     return this.lane(new Hash64().text(key ?? id).lowWord() & (laneCount - 1));
   }
 
@@ -131,7 +131,7 @@ export class Layout {
   }
 
   journalEntry(id: string, index: number): string {
-    return this.journalPrefix(id) + hex(index, 4);
+    return this.journalPrefix(id) + toPaddedHex(index, 4);
   }
 
   /** The prefix of every history under an id. */
@@ -145,6 +145,6 @@ export class Layout {
   }
 
   historyEntry(history: string, index: number): string {
-    return history + hex(index, 4);
+    return history + toPaddedHex(index, 4);
   }
 }

@@ -3,7 +3,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum } from '../../client/index.js';
 import { summarizeError } from '../common/errors.js';
-import { unwrap } from './envelope.js';
+import { unwrapEnvelope } from './envelope.js';
 import { hasNeverRun } from './first-run.js';
 import { prefixRangeEnd, firstStampAt, timedKey, type Layout } from './layout.js';
 import { parseRecord, parseTicket, type StoredRecord, type TaskRecord, type Ticket } from './records.js';
@@ -65,7 +65,7 @@ function spansToSearch(
   key: string | undefined,
   revision: number,
 ): [TaskLocation['state'], string, string][] {
-  const lane = layout.laneOf({ id, key });
+  const lane = layout.lanePrefixFor({ id, key });
   const [written, later] = [lane + firstStampAt(revision), lane + firstStampAt(revision + 1)];
   const waiters = key === undefined ? [] : [layout.waitersPrefix(key)];
   return [
@@ -112,5 +112,5 @@ export function buildStatus(id: string, stored: StoredRecord<TaskRecord>, place:
 }
 
 function taskCodeVersion(record: StoredRecord<TaskRecord>, ticket: Ticket): number | undefined {
-  return unwrap(record).envelope?.code ?? ticket.code ?? (hasNeverRun(ticket, record.header) ? undefined : 1);
+  return unwrapEnvelope(record).envelope?.code ?? ticket.code ?? (hasNeverRun(ticket, record.header) ? undefined : 1);
 }

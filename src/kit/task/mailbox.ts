@@ -15,34 +15,34 @@ import { parseRecord } from './records.js';
 
 export class Mailbox {
   readonly prefix: string;
-  readonly sent: string;
-  readonly taken: string;
-  readonly children: string;
-  readonly openChildren: string;
-  readonly wake: string;
-  readonly outcomes: string;
+  readonly sentCountKey: string;
+  readonly receivedCountKey: string;
+  readonly childrenPrefix: string;
+  readonly openChildrenKey: string;
+  readonly wakeKey: string;
+  readonly outcomesPrefix: string;
 
   /** The creation time separates tasks that have had the same id. */
   constructor(layout: Layout, id: string, createdMs: number) {
     this.prefix = `${layout.mailboxes}${id}\0${createdMs}/`;
-    this.sent = `${this.prefix}sent`;
-    this.taken = `${this.prefix}taken`;
-    this.children = `${this.prefix}c/`;
-    this.openChildren = `${this.children}open`;
-    this.wake = `${this.children}wake`;
-    this.outcomes = `${this.children}o/`;
+    this.sentCountKey = `${this.prefix}sent`;
+    this.receivedCountKey = `${this.prefix}taken`;
+    this.childrenPrefix = `${this.prefix}c/`;
+    this.openChildrenKey = `${this.childrenPrefix}open`;
+    this.wakeKey = `${this.childrenPrefix}wake`;
+    this.outcomesPrefix = `${this.childrenPrefix}o/`;
   }
 
-  messages(name: string): string {
+  messagesPrefix(name: string): string {
     return `${this.prefix}q/${name}\0`;
   }
 
-  messageId(id: string): string {
+  messageIdKey(id: string): string {
     return `${this.prefix}i/${id}`;
   }
 
-  outcome(childId: string): string {
-    return this.outcomes + childId;
+  outcomeKey(childId: string): string {
+    return this.outcomesPrefix + childId;
   }
 }
 

@@ -66,7 +66,7 @@ export class Members {
    * Whether this worker makes delayed tasks ready and deletes expired records; two at once would only waste
    * work. Workers of 0.2.0 are not relied on for it, because they go by their own clocks.
    */
-  get isFirst(): boolean {
+  get runsTimers(): boolean {
     return this.#all.find(({ registration }) => registration !== undefined)?.id === this.ownId;
   }
 

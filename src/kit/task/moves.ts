@@ -25,7 +25,7 @@ export interface TaskTransition {
 }
 
 export function toReady(layout: Layout, ticket: Ticket): PutStampedStep {
-  return { putStamped: layout.laneOf(ticket), value: encodeTicket({ ...ticket, worker: undefined }) };
+  return { putStamped: layout.lanePrefixFor(ticket), value: encodeTicket({ ...ticket, worker: undefined }) };
 }
 
 /** The record keeps `dueMs`, so that the key of a delayed task can be found from its id. */

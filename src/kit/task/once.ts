@@ -54,7 +54,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
   const layout = new Layout(checkPrefix(prefix));
   const keepMs = checkKeepMs(checkOptions(options, 'once', ['keepMs']).keepMs ?? kitLimits.keepMsDefault);
   const time = ClusterClock.for(kv);
-  const sweepIfDue = backgroundSweeps(kv, new Sweeper(kv, layout, () => keepMs));
+  const sweepIfDue = createBackgroundSweeper(kv, new Sweeper(kv, layout, () => keepMs));
 
   async function apply(
     tx: TransactionScope,
@@ -94,7 +94,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
 }
 
 /** Returns a function that sweeps in the background, unless a sweep is running or not yet due. */
-function backgroundSweeps(kv: Kvorum, sweeper: Sweeper): () => void {
+function createBackgroundSweeper(kv: Kvorum, sweeper: Sweeper): () => void {
   let dueMs = 0;
   const sweep = async (): Promise<void> => {
     let waitMs = 0;

@@ -36,7 +36,7 @@ export class Results {
     const waiter = { wakeup: new Wakeup(kv.clock), scope: new WaitScope() };
     const { scope } = waiter;
     const name = `task ${layout.prefix}${id}`;
-    scope.endWith(
+    scope.endOnAbort(
       checkSignal(given.signal),
       (cause) => new KvorumError('ABORTED', `the wait for ${name} was aborted`, { cause }),
     );

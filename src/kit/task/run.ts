@@ -89,7 +89,7 @@ export class Run {
   }
 
   /** Calls `fn` with a new scope. Fails as soon as the run is aborted, even if `fn` has not returned. */
-  async draft<T>(id: string, fn: (tx: TransactionScope) => T | Promise<T>): Promise<DraftedCommit<T>> {
+  async draftCommit<T>(id: string, fn: (tx: TransactionScope) => T | Promise<T>): Promise<DraftedCommit<T>> {
     const call = async (tx: TransactionScope): Promise<DraftedCommit<T>> => {
       const { nonce } = this.#ids;
       if (nonce === undefined) deriveIdsFrom(tx, id);
@@ -125,7 +125,7 @@ export class Run {
   ): Promise<void> {
     const { clock } = this.#queue.kv;
     for (let conflicts = 1; ; conflicts++) {
-      const { result, draft, canConflict } = await this.draft(id, fn);
+      const { result, draft, canConflict } = await this.draftCommit(id, fn);
       this.throwIfAborted();
       this.stopTimer();
       if (await commit(result, draft, canConflict)) return;

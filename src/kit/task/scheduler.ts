@@ -73,7 +73,7 @@ export async function makeReady({ kv, layout }: Queue, due: readonly Entry[]): P
 
 function findLane(layout: Layout, entry: Entry): string {
   try {
-    return layout.laneOf(parseTicket(entry));
+    return layout.lanePrefixFor(parseTicket(entry));
   } catch {
     // An entry that cannot be parsed must not block those after it, so it goes to the first partition
     // (lane) of the ready queue. Workers report it when they read that lane.

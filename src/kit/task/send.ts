@@ -71,14 +71,14 @@ export async function send(
     const { mailbox, record, sent, freeCount, suspended } = delivery;
     const compare = [
       { key: record.keyText, modRevision: record.modRevision },
-      { key: mailbox.messageId(message.id), exists: false },
+      { key: mailbox.messageIdKey(message.id), exists: false },
       // Each send adds one version, so concurrent senders conflict only when the mailbox is about to be full.
-      { key: mailbox.sent, version: { '<': (sent?.version ?? 0) + freeCount } },
+      { key: mailbox.sentCountKey, version: { '<': (sent?.version ?? 0) + freeCount } },
     ];
     const success: Step[] = [
-      { putStamped: mailbox.messages(message.name), value: message.data },
-      { put: mailbox.messageId(message.id), value: '' },
-      { increment: mailbox.sent },
+      { putStamped: mailbox.messagesPrefix(message.name), value: message.data },
+      { put: mailbox.messageIdKey(message.id), value: '' },
+      { increment: mailbox.sentCountKey },
       ...(suspended === undefined ? [] : [buildWakeStep(layout, suspended)]),
     ];
     const { response, isRepeat } = await retryUntilKnown(kv, () => kv.txn({ compare, success }));
@@ -95,9 +95,9 @@ export function sendIn(tx: TransactionScope, layout: Layout, message: Message): 
     const delivery = await readDelivery((keys) => Promise.all(keys.map((key) => tx.get(key))), layout, message, false);
     if (delivery === undefined) return false;
     const { mailbox, sent, suspended } = delivery;
-    tx.putStamped(mailbox.messages(message.name), message.data);
-    if (message.id !== undefined) tx.put(mailbox.messageId(message.id), '');
-    tx.put(mailbox.sent, `${parseCounter(sent) + 1}`);
+    tx.putStamped(mailbox.messagesPrefix(message.name), message.data);
+    if (message.id !== undefined) tx.put(mailbox.messageIdKey(message.id), '');
+    tx.put(mailbox.sentCountKey, `${parseCounter(sent) + 1}`);
     if (suspended === undefined) return true;
     const ready = toReady(layout, parseTicket(suspended));
     tx.delete(suspended.keyText);
@@ -133,9 +133,9 @@ async function readDelivery(
   const { waitingFor, dueMs = 0 } = header;
   const isAwaited = waitingFor?.kind === 'receive' && waitingFor.name === name;
   const [sent, taken, known, suspended] = await read([
-    mailbox.sent,
-    mailbox.taken,
-    mailbox.messageId(id ?? ''),
+    mailbox.sentCountKey,
+    mailbox.receivedCountKey,
+    mailbox.messageIdKey(id ?? ''),
     ...(isAwaited ? [timedKey(layout.delayed, dueMs, taskId)] : []),
   ]);
   if (known !== undefined) return undefined;

@@ -196,7 +196,7 @@ export class Session {
     const ifFirst =
       (job: LoopIteration): LoopIteration =>
       () =>
-        this.#members.isFirst ? job() : undefined;
+        this.#members.runsTimers ? job() : undefined;
     void this.#repeat(members, () => this.#updateMembers());
     void this.#repeat(clock, () => clusterClock.sync().then(() => clockSyncIntervalMs));
     void this.#repeat(
@@ -302,7 +302,7 @@ export class Session {
       this.end(leaseLostError());
       return undefined;
     }
-    const wasFirst = this.#members.isFirst;
+    const wasFirst = this.#members.runsTimers;
     this.#members.update(workers);
     this.#claimer.noteMembers();
     for (const name of ['claim', 'delayed', 'schedules', 'sweep'] as const) this.#wakeups[name].notify();

@@ -6,7 +6,7 @@ import { ClusterClock } from '../common/cluster-clock.js';
 import type { Running } from '../common/running.js';
 import { createFormat, schemalessFormat, type SpecInput, type SpecValue, type ValueSpec } from '../common/values.js';
 import { TaskAdmin } from './admin.js';
-import { unwrap } from './envelope.js';
+import { unwrapEnvelope } from './envelope.js';
 import { Layout } from './layout.js';
 import { parseRecord } from './records.js';
 import { Results } from './results.js';
@@ -215,6 +215,6 @@ export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output =
     const entry = await kv.get(layout.recordPrefix + id);
     const record = entry && parseRecord(entry);
     if (record === undefined || (record.header.outcome ?? 'dead') !== 'dead') return undefined;
-    return input.decode(layout.prefix + id, unwrap(record).input) as Value;
+    return input.decode(layout.prefix + id, unwrapEnvelope(record).input) as Value;
   }
 }

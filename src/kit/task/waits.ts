@@ -19,7 +19,7 @@ const waitMsMax = 36_500 * 86_400_000;
 const clockErrorMsMax = 2_000;
 
 /** The step that a handler has reached, and what it needs to run. */
-export interface StepSite {
+export interface StepEnvironment {
   readonly queue: Queue;
   readonly claim: Claim;
   readonly run: Run;
@@ -32,7 +32,7 @@ export interface StepSite {
 export interface WaitDefinition {
   readonly kind: TaskWait['kind'];
   /** Resolves once the step's result is recorded or the task is suspended. */
-  readonly execute: (site: StepSite) => Promise<void>;
+  readonly execute: (site: StepEnvironment) => Promise<void>;
   /** Converts the recorded result to what the handler receives. */
   readonly decode: (id: string, result: Uint8Array) => unknown;
 }
@@ -72,25 +72,27 @@ export function defineReceive(options: ReceiveOptions): WaitDefinition {
   };
 }
 
-async function receive(site: StepSite, schema: StandardSchema | undefined, timeoutMs: number): Promise<void> {
+async function receive(site: StepEnvironment, schema: StandardSchema | undefined, timeoutMs: number): Promise<void> {
   const { queue, claim, run, index: step, name } = site;
   const { mailbox } = claim;
   const wait = await beginWait(site, 'receive', (nowMs) => nowMs + timeoutMs);
   const entry = { kind: 'run', step, name, wait } as const;
-  const read = { success: [{ get: mailbox.sent }, { range: { prefix: mailbox.messages(name), limit: 1 } }] };
+  const read = {
+    success: [{ get: mailbox.sentCountKey }, { range: { prefix: mailbox.messagesPrefix(name), limit: 1 } }],
+  };
   let error: Failure | undefined;
   for (let isDone = false; !isDone;) {
-    const { results } = await claim.retrying(() => queue.kv.txn(read));
+    const { results } = await claim.withRetries(() => queue.kv.txn(read));
     const message = results[1]?.entries?.[0];
     run.throwIfAborted();
     if (message === undefined) {
-      const compare = [{ key: mailbox.sent, modRevision: results[0]?.entry?.modRevision ?? 0 }];
+      const compare = [{ key: mailbox.sentCountKey, modRevision: results[0]?.entry?.modRevision ?? 0 }];
       isDone = (await hasExpired(site, wait))
         ? await claim.append(entry, noPayload, undefined, { compare, success: [] })
         : await claim.suspend({ step, wait, dueMs: wait.untilMs, compare, error });
       continue;
     }
-    const success = [{ delete: message.keyText }, { increment: mailbox.taken }];
+    const success = [{ delete: message.keyText }, { increment: mailbox.receivedCountKey }];
     const parsed = await parseMessage(schema, name, message.value);
     if ('value' in parsed) {
       isDone = await claim.append(entry, message.value, undefined, { compare: [], success });
@@ -121,16 +123,16 @@ async function parseMessage(
 
 /** Returns the wait that the journal has for this step, or else a new one. */
 async function beginWait(
-  { queue, claim, index, name }: StepSite,
+  { queue, claim, index, name }: StepEnvironment,
   kind: TaskWait['kind'],
   deadline: (nowMs: number) => number,
 ): Promise<TaskWait & { readonly untilMs: number }> {
-  await claim.retrying(() => queue.clusterClock.sync());
+  await claim.withRetries(() => queue.clusterClock.sync());
   const { sinceMs = queue.clusterClock.wallMs(), untilMs = deadline(sinceMs) } = claim.journal.openWait(index) ?? {};
   return { kind, name, sinceMs, untilMs };
 }
 
-async function hasExpired({ queue, claim, run, index }: StepSite, { untilMs = 0 }: TaskWait): Promise<boolean> {
+async function hasExpired({ queue, claim, run, index }: StepEnvironment, { untilMs = 0 }: TaskWait): Promise<boolean> {
   const leftMs = untilMs - queue.clusterClock.wallMs();
   if (leftMs <= 0) return true;
   if (leftMs > clockErrorMsMax || claim.journal.openWait(index) === undefined) return false;

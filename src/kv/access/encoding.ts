@@ -26,7 +26,7 @@ import {
 } from './model.js';
 import { checkAccessChange, checkRole, checkToken, checkUser } from './validation.js';
 
-const changeNumbers: Readonly<Record<AccessChange['kind'], number>> = {
+const changeKindCodes: Readonly<Record<AccessChange['kind'], number>> = {
   enable: 0,
   disable: 1,
   putUser: 2,
@@ -39,7 +39,7 @@ const changeNumbers: Readonly<Record<AccessChange['kind'], number>> = {
   logout: 9,
   extendLogin: 10,
 };
-const changeKinds = namesByCode(changeNumbers);
+const changeKinds = namesByCode(changeKindCodes);
 const grantForms: readonly Grant['form'][] = ['key', 'prefix', 'range'];
 /** A verb's bit is 2 to the power of its position. */
 const verbs: readonly Verb[] = ['backup', 'operate'];
@@ -52,51 +52,51 @@ export class AccessWriter {
     return this.parts.join('');
   }
 
-  uint(value: number, width: 1 | 2 | 8): this {
+  writeUint(value: number, width: 1 | 2 | 8): this {
     let text = '';
     for (let left = value; text.length < width; left = Math.floor(left / 256)) {
       text += String.fromCharCode(left % 256);
     }
-    return this.fixed(text);
+    return this.writeFixed(text);
   }
 
-  fixed(bytes: ByteString): this {
+  writeFixed(bytes: ByteString): this {
     this.parts.push(bytes);
     return this;
   }
 
   user({ name, roles, limits }: Omit<User, 'passwordHash'>): this {
-    this.lengthPrefixed(name, 1).uint(roles.length, 2);
-    for (const role of roles) this.lengthPrefixed(role, 1);
-    for (const limit of userLimitNames) this.uint(limits[limit] ?? 0, 8);
+    this.writeLengthPrefixed(name, 1).writeUint(roles.length, 2);
+    for (const role of roles) this.writeLengthPrefixed(role, 1);
+    for (const limit of userLimitNames) this.writeUint(limits[limit] ?? 0, 8);
     return this;
   }
 
-  passwordHash(hash: ByteString | undefined): this {
-    return hash === undefined ? this.uint(0, 1) : this.uint(1, 1).fixed(hash);
+  writePasswordHash(hash: ByteString | undefined): this {
+    return hash === undefined ? this.writeUint(0, 1) : this.writeUint(1, 1).writeFixed(hash);
   }
 
-  role(role: Role): this {
+  writeRole(role: Role): this {
     const verbBits = verbs.reduce((bits, verb, at) => bits + (role.verbs.includes(verb) ? 2 ** at : 0), 0);
-    this.lengthPrefixed(role.name, 1).uint(verbBits, 1).uint(role.grants.length, 1);
+    this.writeLengthPrefixed(role.name, 1).writeUint(verbBits, 1).writeUint(role.grants.length, 1);
     for (const { form, start, end, read, write } of role.grants) {
       const bits = (read ? 1 : 0) | (write ? 2 : 0) | (end === undefined ? 0 : 4);
-      this.uint(grantForms.indexOf(form), 1).uint(bits, 1).lengthPrefixed(start, 2);
-      if (end !== undefined) this.lengthPrefixed(end, 2);
+      this.writeUint(grantForms.indexOf(form), 1).writeUint(bits, 1).writeLengthPrefixed(start, 2);
+      if (end !== undefined) this.writeLengthPrefixed(end, 2);
     }
     return this;
   }
 
-  token({ id, user, sha256, createdMs, expiresMs, isLogin, isSliding, note }: Token): this {
-    this.fixed(id).lengthPrefixed(user, 1).fixed(sha256).uint(createdMs, 8).uint(expiresMs, 8);
-    return this.uint(isSliding === true ? 2 : isLogin ? 1 : 0, 1).lengthPrefixed(
+  writeToken({ id, user, sha256, createdMs, expiresMs, isLogin, isSliding, note }: Token): this {
+    this.writeFixed(id).writeLengthPrefixed(user, 1).writeFixed(sha256).writeUint(createdMs, 8).writeUint(expiresMs, 8);
+    return this.writeUint(isSliding === true ? 2 : isLogin ? 1 : 0, 1).writeLengthPrefixed(
       Buffer.from(note).toString('latin1'),
       1,
     );
   }
 
-  change(change: AccessChange): this {
-    this.uint(changeNumbers[change.kind], 1);
+  writeChange(change: AccessChange): this {
+    this.writeUint(changeKindCodes[change.kind], 1);
     switch (change.kind) {
       case 'enable':
       case 'disable':
@@ -105,25 +105,25 @@ export class AccessWriter {
         return this.user(change);
       case 'removeUser':
       case 'removeRole':
-        return this.lengthPrefixed(change.name, 1);
+        return this.writeLengthPrefixed(change.name, 1);
       case 'setPassword':
-        return this.lengthPrefixed(change.name, 1).passwordHash(change.passwordHash);
+        return this.writeLengthPrefixed(change.name, 1).writePasswordHash(change.passwordHash);
       case 'putRole':
-        return this.role(change);
+        return this.writeRole(change);
       case 'createToken':
-        return this.token(change.token);
+        return this.writeToken(change.token);
       case 'revokeToken':
       case 'logout':
-        return this.fixed(change.id);
+        return this.writeFixed(change.id);
       case 'extendLogin':
-        return this.fixed(change.id).uint(change.expiresMs, 8);
+        return this.writeFixed(change.id).writeUint(change.expiresMs, 8);
       default:
         return assertNever(change);
     }
   }
 
-  private lengthPrefixed(bytes: ByteString, lengthWidth: 1 | 2): this {
-    return this.uint(bytes.length, lengthWidth).fixed(bytes);
+  private writeLengthPrefixed(bytes: ByteString, lengthWidth: 1 | 2): this {
+    return this.writeUint(bytes.length, lengthWidth).writeFixed(bytes);
   }
 }
 
@@ -140,58 +140,58 @@ export class AccessReader {
     this.end = end;
   }
 
-  uint(width: 1 | 2 | 8, max: number = Number.MAX_SAFE_INTEGER): number {
+  readUint(width: 1 | 2 | 8, max: number = Number.MAX_SAFE_INTEGER): number {
     const first = this.take(width);
     let value = 0;
     for (let at = first + width - 1; at >= first; at--) value = value * 256 + (this.bytes[at] as number);
-    return value <= max ? value : malformed(`the number at byte ${first} is above ${max}`);
+    return value <= max ? value : malformedError(`the number at byte ${first} is above ${max}`);
   }
 
-  fixed(length: number): ByteString {
+  readFixed(length: number): ByteString {
     return this.bytes.toString('latin1', this.take(length), this.offset);
   }
 
   user(): Omit<User, 'passwordHash'> {
-    const name = this.lengthPrefixed(1);
-    const roles = Array.from({ length: this.uint(2) }, () => this.lengthPrefixed(1));
+    const name = this.readLengthPrefixed(1);
+    const roles = Array.from({ length: this.readUint(2) }, () => this.readLengthPrefixed(1));
     const limits: Record<string, number> = {};
     for (const limit of userLimitNames) {
-      const value = this.uint(8);
+      const value = this.readUint(8);
       if (value > 0) limits[limit] = value;
     }
     checkUser({ name, roles });
     return { name, roles, limits };
   }
 
-  passwordHash(): ByteString | undefined {
-    return this.uint(1, 1) === 0 ? undefined : this.fixed(accessLimits.passwordHashBytes);
+  readPasswordHash(): ByteString | undefined {
+    return this.readUint(1, 1) === 0 ? undefined : this.readFixed(accessLimits.passwordHashBytes);
   }
 
-  role(): Role {
-    const name = this.lengthPrefixed(1);
-    const verbBits = this.uint(1, 2 ** verbs.length - 1);
-    const grants = Array.from({ length: this.uint(1) }, () => this.grant());
+  readRole(): Role {
+    const name = this.readLengthPrefixed(1);
+    const verbBits = this.readUint(1, 2 ** verbs.length - 1);
+    const grants = Array.from({ length: this.readUint(1) }, () => this.readGrant());
     const role = { name, grants, verbs: verbs.filter((_, at) => (verbBits & (2 ** at)) !== 0) };
     checkRole(role);
     return role;
   }
 
-  token(): Token {
+  readToken(): Token {
     const fields = {
-      id: this.fixed(accessLimits.tokenIdDigits),
-      user: this.lengthPrefixed(1),
-      sha256: this.fixed(accessLimits.tokenHashBytes),
-      createdMs: this.uint(8),
-      expiresMs: this.uint(8),
+      id: this.readFixed(accessLimits.tokenIdDigits),
+      user: this.readLengthPrefixed(1),
+      sha256: this.readFixed(accessLimits.tokenHashBytes),
+      createdMs: this.readUint(8),
+      expiresMs: this.readUint(8),
     };
-    const kind = this.uint(1, 2);
+    const kind = this.readUint(1, 2);
     const token = { ...fields, isLogin: kind > 0, note: this.note() };
     checkToken(token);
     return kind === 2 ? { ...token, isSliding: true } : token;
   }
 
-  change(): AccessChange {
-    const change = this.readChange(changeKinds[this.uint(1, changeKinds.length - 1)] as AccessChange['kind']);
+  readCheckedChange(): AccessChange {
+    const change = this.readChange(changeKinds[this.readUint(1, changeKinds.length - 1)] as AccessChange['kind']);
     checkAccessChange(change);
     return change;
   }
@@ -205,49 +205,49 @@ export class AccessReader {
         return { kind, ...this.user() };
       case 'removeUser':
       case 'removeRole':
-        return { kind, name: this.lengthPrefixed(1) };
+        return { kind, name: this.readLengthPrefixed(1) };
       case 'setPassword':
-        return { kind, name: this.lengthPrefixed(1), passwordHash: this.passwordHash() };
+        return { kind, name: this.readLengthPrefixed(1), passwordHash: this.readPasswordHash() };
       case 'putRole':
-        return { kind, ...this.role() };
+        return { kind, ...this.readRole() };
       case 'createToken':
-        return { kind, token: this.token() };
+        return { kind, token: this.readToken() };
       case 'revokeToken':
       case 'logout':
-        return { kind, id: this.fixed(accessLimits.tokenIdDigits) };
+        return { kind, id: this.readFixed(accessLimits.tokenIdDigits) };
       case 'extendLogin':
-        return { kind, id: this.fixed(accessLimits.tokenIdDigits), expiresMs: this.uint(8) };
+        return { kind, id: this.readFixed(accessLimits.tokenIdDigits), expiresMs: this.readUint(8) };
       default:
         return assertNever(kind);
     }
   }
 
-  private grant(): Grant {
-    const form = grantForms[this.uint(1, grantForms.length - 1)] as Grant['form'];
-    const bits = this.uint(1, 7);
-    const start = this.lengthPrefixed(2);
-    const end = (bits & 4) === 0 ? undefined : this.lengthPrefixed(2);
+  private readGrant(): Grant {
+    const form = grantForms[this.readUint(1, grantForms.length - 1)] as Grant['form'];
+    const bits = this.readUint(1, 7);
+    const start = this.readLengthPrefixed(2);
+    const end = (bits & 4) === 0 ? undefined : this.readLengthPrefixed(2);
     return { form, start, end, read: (bits & 1) !== 0, write: (bits & 2) !== 0 };
   }
 
   private note(): string {
-    const bytes = Buffer.from(this.lengthPrefixed(1), 'latin1');
+    const bytes = Buffer.from(this.readLengthPrefixed(1), 'latin1');
     const note = bytes.toString();
-    return bytes.equals(Buffer.from(note)) ? note : malformed('the note of a token is not UTF-8');
+    return bytes.equals(Buffer.from(note)) ? note : malformedError('the note of a token is not UTF-8');
   }
 
-  private lengthPrefixed(lengthWidth: 1 | 2): ByteString {
-    return this.fixed(this.uint(lengthWidth));
+  private readLengthPrefixed(lengthWidth: 1 | 2): ByteString {
+    return this.readFixed(this.readUint(lengthWidth));
   }
 
   /** Returns the offset of the taken bytes. */
   private take(length: number): number {
-    if (this.offset + length > this.end) malformed('it ends too early');
+    if (this.offset + length > this.end) malformedError('it ends too early');
     this.offset += length;
     return this.offset - length;
   }
 }
 
-function malformed(what: string): never {
+function malformedError(what: string): never {
   throw new KvorumError('PROTOCOL', `malformed access data: ${what}`);
 }

@@ -71,7 +71,7 @@ export class Intervals {
 
   /** Whether every key of the range lies in the union. An empty range is always covered. */
   covers({ start, end }: KeySpan): boolean {
-    const at = this.lastStartingBy(start);
+    const at = this.findLastStartingAtOrBefore(start);
     if (at >= 0) {
       const coveredEnd = this.ends[at];
       if (coveredEnd === undefined || (end !== undefined && end <= coveredEnd)) return true;
@@ -83,7 +83,7 @@ export class Intervals {
   has(key: ByteString): boolean {
     // A service's keys mostly lie in one interval, so the last match usually saves the search.
     if (this.containsAt(this.lastMatchIndex, key)) return true;
-    this.lastMatchIndex = this.lastStartingBy(key);
+    this.lastMatchIndex = this.findLastStartingAtOrBefore(key);
     return this.containsAt(this.lastMatchIndex, key) || key === '';
   }
 
@@ -94,7 +94,7 @@ export class Intervals {
   }
 
   /** The position of the last interval that starts at or before the key, or -1. */
-  private lastStartingBy(key: ByteString): number {
+  private findLastStartingAtOrBefore(key: ByteString): number {
     const { starts } = this;
     let low = 0;
     let high = starts.length;

@@ -177,7 +177,7 @@ export function isExpired({ expiresMs }: Pick<Token, 'expiresMs'>, wallMs: numbe
  * The user that a principal acts as; `undefined` for a principal that is no user, such as a node. A command
  * without a principal belongs to `anonymous`.
  */
-export function userNameOf(principal: ByteString | undefined): string | undefined {
+export function principalToUserName(principal: ByteString | undefined): string | undefined {
   if (principal === undefined || principal === anonymousUser) return anonymousUser;
   const nameAt = principal.lastIndexOf('/') + 1;
   return principal.endsWith('/user/', nameAt) ? principal.slice(nameAt) : undefined;

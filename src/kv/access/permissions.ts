@@ -3,7 +3,15 @@
 
 import type { KeySpan, PrincipalName } from '../commands.js';
 import { Intervals, idempotencyRecordSpan, coveredSpans } from './intervals.js';
-import { accessLimits, rootRole, userNameOf, type AccessView, type Role, type User, type Verb } from './model.js';
+import {
+  accessLimits,
+  rootRole,
+  principalToUserName,
+  type AccessView,
+  type Role,
+  type User,
+  type Verb,
+} from './model.js';
 
 /** The union of a user's roles. */
 export interface UserPermissions {
@@ -60,13 +68,13 @@ export class Permissions {
   }
 
   /** `undefined` if the principal is not an existing user. */
-  of(principal: PrincipalName | undefined): UserPermissions | undefined {
+  forPrincipal(principal: PrincipalName | undefined): UserPermissions | undefined {
     const { version } = this.table.state;
     const cached = this.cache.get(principal);
     if (cached?.version === version) return cached;
     if (principal === requestSweeperPrincipal) return sweeperPermissions;
     if (principal === gatewayPrincipalName) return gatewayPermissions;
-    const user = this.table.users.get(userNameOf(principal) ?? '');
+    const user = this.table.users.get(principalToUserName(principal) ?? '');
     // Users and roles are immutable objects, so comparing them by identity shows whether the cached
     // permissions still hold. A change to another user or role then causes no recompilation.
     const isCurrent =
@@ -79,13 +87,13 @@ export class Permissions {
     }
     if (cached !== undefined) this.cachedIntervalCount -= cached.read.size + cached.write.size;
     this.cache.delete(principal);
-    return user === undefined ? undefined : this.remember(principal, this.compile(user));
+    return user === undefined ? undefined : this.addToCache(principal, this.compile(user));
   }
 
   /** `user` must be in the table. */
-  ofUser(user: User): UserPermissions {
+  forUser(user: User): UserPermissions {
     // The cache is keyed by principal, and `/user/<name>` is the shortest principal that stands for the user.
-    return this.of(`/user/${user.name}`) ?? this.compile(user);
+    return this.forPrincipal(`/user/${user.name}`) ?? this.compile(user);
   }
 
   private compile(user: User): CompiledPermissions {
@@ -101,7 +109,7 @@ export class Permissions {
     return { user, isRoot, verbs, read: intervalsOf('read'), write: intervalsOf('write'), roles, version };
   }
 
-  private remember(principal: PrincipalName | undefined, compiled: CompiledPermissions): CompiledPermissions {
+  private addToCache(principal: PrincipalName | undefined, compiled: CompiledPermissions): CompiledPermissions {
     if (this.cachedIntervalCount >= cachedIntervalsMax || this.cache.size >= 2 * accessLimits.usersMax) {
       this.cache.clear();
       this.cachedIntervalCount = 0;

@@ -15,7 +15,7 @@ export type VersionLink = Pick<SavedVersion, 'deleted' | 'createRevision' | 'ver
 /** Throws `CORRUPT` unless a cluster can start from the state once its revisions are raised by `revisionOffset`. */
 export function checkState({ index, revision }: SavedState, revisionOffset: number): void {
   if (revision + revisionOffset + revisionMarginMin > Number.MAX_SAFE_INTEGER || index === 0) {
-    throw incompleteBackup(`entry ${index} and revision ${revision} are not valid`);
+    throw incompleteBackupError(`entry ${index} and revision ${revision} are not valid`);
   }
 }
 
@@ -43,14 +43,14 @@ export function followsVersion(
 export function checkContent(saved: SavedState, lastRevision: Revision, content: ContentHash): void {
   const { revision, compactedRevision, contentHash } = saved;
   if (lastRevision !== revision && revision > compactedRevision && !mayFollowGap(revision)) {
-    throw incompleteBackup(`it ends at revision ${lastRevision}, expected ${revision}`);
+    throw incompleteBackupError(`it ends at revision ${lastRevision}, expected ${revision}`);
   }
   const found = hashHex(content.high, content.low);
   if (found !== contentHash) {
-    throw incompleteBackup(`its keys have content hash ${found}, expected ${contentHash}`);
+    throw incompleteBackupError(`its keys have content hash ${found}, expected ${contentHash}`);
   }
 }
 
-export function incompleteBackup(what: string): KvorumError {
+export function incompleteBackupError(what: string): KvorumError {
   return new KvorumError('CORRUPT', `the backup is incomplete or corrupt: ${what}`);
 }

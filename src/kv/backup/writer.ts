@@ -36,7 +36,7 @@ import { revisionTimeKey, revisionTimeRecord, type RevisionTime } from '../table
 import { hashTableRecord } from '../tables/table.js';
 import { restoredAccessRecord } from './access.js';
 import { withInitialAccess } from './initial-access.js';
-import { checkContent, checkState, followsVersion, hashSavedVersion, incompleteBackup } from './integrity.js';
+import { checkContent, checkState, followsVersion, hashSavedVersion, incompleteBackupError } from './integrity.js';
 import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
@@ -65,7 +65,7 @@ interface RestoredChange extends KeyChange {
 }
 
 /**
- * Call `take` for each part in order, then `endLeases` until it returns false, then `end`. `takeBatch` may be
+ * Call `addPart` for each part in order, then `endLeases` until it returns false, then `end`. `takeBatch` may be
  * called after any of these calls, and its batch must then be written before the next call. Every call throws
  * `CORRUPT` if the backup is incomplete.
  */
@@ -148,10 +148,10 @@ export class RestoreWriter {
     return operations;
   }
 
-  take(part: SavedPart): void {
+  addPart(part: SavedPart): void {
     switch (part.kind) {
       case 'versions':
-        for (const version of part.versions) this.takeVersion(version);
+        for (const version of part.versions) this.addVersion(version);
         return;
       case 'access':
         for (const item of part.items) {
@@ -214,7 +214,7 @@ export class RestoreWriter {
     return { index, term, revision, formatLevel, clusterTimeMs };
   }
 
-  private takeVersion(saved: SavedVersion): void {
+  private addVersion(saved: SavedVersion): void {
     const { revision, sub, key, deleted, value, createRevision, version, leaseId } = saved;
     this.lastRevision = revision;
     // The fields are listed one by one, because object spread is ten times slower and this runs for every
@@ -242,7 +242,7 @@ export class RestoreWriter {
     const previousHead = known === undefined ? this.storedHead(saved) : known.previousHead;
     const replaced = known === undefined ? previousHead : known.head;
     if (!followsVersion(saved, replaced, this.compactedRevision))
-      throw incompleteBackup(`a version of key ${formatKey(key)} is missing`);
+      throw incompleteBackupError(`a version of key ${formatKey(key)} is missing`);
     if (replaced?.deleted === false) this.replace(key, replaced, known?.savedHash);
     const historyLength = (replaced?.historyLength ?? 0) + 1;
     const headLinks = replaced?.headLinks ?? noSkipLinks;
@@ -271,7 +271,7 @@ export class RestoreWriter {
     if (!deleted) {
       this.contentHash.add(hashHigh, hashLow);
       this.savedContentHash.add(...savedHash);
-      if (leaseId !== 0) this.attach(leaseId, key);
+      if (leaseId !== 0) this.attachToLease(leaseId, key);
     }
     this.dataBytes += headGrowth(key, replaced, next);
     const record = encodeVersion(next);
@@ -302,7 +302,7 @@ export class RestoreWriter {
     );
   }
 
-  private attach(id: LeaseId, key: ByteString): void {
+  private attachToLease(id: LeaseId, key: ByteString): void {
     const keys = this.keysByLease.get(id) ?? new Set();
     this.keysByLease.set(id, keys.add(key));
   }

@@ -51,15 +51,15 @@ export const operationRules: Readonly<Record<OperationKind, OperationRule<Client
 export const leaderCommandRules: Readonly<Record<LeaderCommandKind, LeaderCommandRule<LeaderCommand>>> = leaderCommands;
 
 /** Visits every key and range that an operation may read or write. */
-export function visitTouches(operation: ClientOperation, visitor: TouchVisitor): void {
-  operationRules[operation.kind].touches(operation, visitor);
+export function visitTouchedKeys(operation: ClientOperation, visitor: TouchVisitor): void {
+  operationRules[operation.kind].visitKeys(operation, visitor);
 }
 
 /** The one key that an operation touches; `undefined` when it touches more, a range, or nothing. */
-export function soleKeyOf(operation: ClientOperation): ByteString | undefined {
+export function findSoleKey(operation: ClientOperation): ByteString | undefined {
   let onlyKey: ByteString | undefined;
   let touched = 0;
-  visitTouches(operation, {
+  visitTouchedKeys(operation, {
     key: (_access, key) => {
       onlyKey = key;
       touched++;

@@ -63,7 +63,7 @@ function mayControlLease(tables: Tables, lease: Lease, principal: PrincipalName 
 
 /** A user may delete its own request records without a grant. */
 function mayWriteKeys({ access, leases }: Tables, lease: Lease, principal: PrincipalName | undefined): boolean {
-  const permissions = access.permissions.of(principal);
+  const permissions = access.permissions.forPrincipal(principal);
   if (permissions === undefined) return false;
   return leases.checkKeys(lease, permissions, () => {
     const records = idempotencyRecordSpan(permissions.user.name).start;

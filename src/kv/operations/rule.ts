@@ -7,7 +7,7 @@ import type { ClientOperation, CachedResult, LeaderCommand } from '../commands.j
 import type { FormatSupport } from '../format-level.js';
 import type { Memtables } from '../memtables.js';
 import type { ApplyContext } from '../apply-context.js';
-import type { PendingNeed } from './prefetch.js';
+import type { PendingFetch } from './prefetch.js';
 import type { Tables } from '../tables/index.js';
 import type { Session } from '../tables/sessions.js';
 
@@ -40,13 +40,13 @@ export interface OperationRule<O extends ClientOperation> {
    * Visits every key and range that the operation may read or write in any state, with bounds as decoded. A
    * written key is not also reported as read, even if a condition examines it.
    */
-  touches(operation: O, visitor: TouchVisitor): void;
+  visitKeys(operation: O, visitor: TouchVisitor): void;
   /**
    * Returns what the operation must wait for, or `undefined` if it can be applied. Called again after each
    * fetch or tick. Changes only `context.load`. Operations that read only single keys need no fetch and omit
    * this method.
    */
-  needs?(scope: Scope, context: ApplyContext, operation: O): PendingNeed | undefined;
+  neededRange?(scope: Scope, context: ApplyContext, operation: O): PendingFetch | undefined;
   /**
    * Applies the operation, writing only through `scope.txn`. Returns `undefined` to yield; it is then
    * called again on a later tick, and its writes stay invisible meanwhile.

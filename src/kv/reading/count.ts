@@ -53,13 +53,13 @@ class KeyCounter {
   count = 0;
   private readonly source: ScanSource;
   private readonly revision: Revision;
-  private readonly pace: Throttle;
+  private readonly throttle: Throttle;
   private readonly done: Done;
 
   constructor(source: ScanSource, revision: Revision, pace: Throttle, done: Done) {
     this.source = source;
     this.revision = revision;
-    this.pace = pace;
+    this.throttle = pace;
     this.done = done;
   }
 
@@ -68,7 +68,7 @@ class KeyCounter {
     const { source, revision } = this;
     const { store, memtables } = source;
     const isRecent = revision === source.newestRevision() || revision + 1 >= (memtables.unflushedFrom ?? Infinity);
-    if (!isRecent || isEmpty(span) || isOneKey(span) || this.rejection() !== undefined) return this.scan(span);
+    if (!isRecent || isEmpty(span) || isOneKey(span) || this.findRejection() !== undefined) return this.scan(span);
     const hold = memtables.openHold();
     const range = {
       ...liveRange(span.start, span.end, keysPerSliceMax, false),
@@ -77,11 +77,12 @@ class KeyCounter {
     };
     store.fetchRange(range, (error, stored) => {
       let next: ByteString | undefined;
-      const failure = error ?? this.rejection() ?? catchKvorumError(() => void (next = this.addSlice(span, stored)));
+      const failure =
+        error ?? this.findRejection() ?? catchKvorumError(() => void (next = this.addSlice(span, stored)));
       memtables.closeHold(hold);
       if (failure !== undefined || next === undefined) return this.done(failure);
       const rest = { start: next, end: span.end };
-      this.pace((aborted) => (aborted === undefined ? this.add(rest) : this.done(aborted)), 0);
+      this.throttle((aborted) => (aborted === undefined ? this.add(rest) : this.done(aborted)), 0);
     });
   }
 
@@ -103,16 +104,16 @@ class KeyCounter {
   }
 
   private scan(span: KeySpan): void {
-    const { source, revision, pace } = this;
+    const { source, revision, throttle } = this;
     const limits = { sliceKeys: sliceKeysMax, batchBytes: scanBatchBytes };
     const visit = (): boolean => {
       this.count++;
       return true;
     };
-    scan(source, { span, reverse: false, revision, requiredData: 'nothing', ...limits, pace }, visit, this.done);
+    scan(source, { span, reverse: false, revision, requiredData: 'nothing', ...limits, throttle }, visit, this.done);
   }
 
-  private rejection(): Error | undefined {
+  private findRejection(): Error | undefined {
     return revisionError(this.revision, this.source.newestRevision(), this.source.compactedRevision());
   }
 }

@@ -76,8 +76,8 @@ export function readKeyHistory(source: ScanSource, query: KeyHistoryQuery, pace:
     page.end();
   };
   const proceed = (error: Error | undefined): void => {
-    const failure = error ?? page.rejection() ?? catchKvorumError(read);
-    if (failure !== undefined || page.isOver) page.finish(failure, done);
+    const failure = error ?? page.findRejection() ?? catchKvorumError(read);
+    if (failure !== undefined || page.hasEnded) page.finish(failure, done);
     else pace(proceed, nextBytes);
   };
   pace(proceed, 0);
@@ -114,8 +114,8 @@ export function readChanges(source: ScanSource, query: ChangesQuery, pace: Throt
   const proceed = (error: Error | undefined): void => {
     const { revision, sub } = query.after;
     // Tombstones of the compacted revision itself may be gone, so that revision cannot be read in part.
-    const failure = error ?? page.rejection(sub === subRevisionMax ? revision : revision - 1);
-    if (failure !== undefined || page.isOver) return page.finish(failure, done);
+    const failure = error ?? page.findRejection(sub === subRevisionMax ? revision : revision - 1);
+    if (failure !== undefined || page.hasEnded) return page.finish(failure, done);
     readSlice(source, position, page.revision, (rejection, { versions, endPosition }) => {
       if (rejection !== undefined) return page.finish(rejection, done);
       position = endPosition;
@@ -165,12 +165,12 @@ class Page {
     this.isAtEnd = true;
   }
 
-  get isOver(): boolean {
+  get hasEnded(): boolean {
     return this.more || this.isAtEnd;
   }
 
   /** `from` is the oldest revision to be read. */
-  rejection(from: Revision = this.revision): KvorumError | undefined {
+  findRejection(from: Revision = this.revision): KvorumError | undefined {
     const { source, revision } = this;
     const newest = source.newestRevision();
     return revisionError(revision, newest, 0) ?? revisionError(from, newest, source.compactedRevision());

@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../commands.js';
 import { toKeyOnly } from './reads.js';
 import { toKeyRecord } from '../records/version-record.js';
-import { scan, type Throttle, type ScanPlan, type ScanSource, type Visit } from './scan.js';
+import { scan, type Throttle, type ScanPlan, type ScanSource, type RecordVisitor } from './scan.js';
 import type { Head, Version } from '../records/schema.js';
 
 export interface RangeQuery {
@@ -78,7 +78,7 @@ class Page {
     this.recordsMax = Math.min(query.limit, query.pageRecordsMax);
   }
 
-  plan(pace: Throttle): ScanPlan {
+  plan(throttle: Throttle): ScanPlan {
     const { start, end, reverse, keysOnly, pageBytesMax } = this.query;
     return {
       span: { start, end },
@@ -88,11 +88,11 @@ class Page {
       // One extra key shows whether there are more.
       sliceKeys: Math.min(this.recordsMax + 1, sliceKeysMax),
       batchBytes: pageBytesMax,
-      pace,
+      throttle,
     };
   }
 
-  readonly visit: Visit = (key: ByteString, head: Head, version: Version | undefined): boolean => {
+  readonly visit: RecordVisitor = (key: ByteString, head: Head, version: Version | undefined): boolean => {
     const { keysOnly, pageBytesMax } = this.query;
     const recordBytes = key.length + (keysOnly ? 0 : head.valueBytes);
     const fits = this.records.length < this.recordsMax && this.bytes + recordBytes <= pageBytesMax;

@@ -9,7 +9,7 @@ import type { Memtables } from '../memtables.js';
 import type { Head } from '../records/schema.js';
 import { firstLinkBack, nextLinkBack, toKeyRecord } from '../records/version-record.js';
 
-const noBytes = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 
 /** The record of `key` at `revision`, which must not be in the future. Throws CORRUPT. */
 export function readAt(memtables: Memtables, key: ByteString, revision: Revision): KeyRecord | undefined {
@@ -64,7 +64,7 @@ export function readWithinBudget(
 export function toKeyOnly(key: ByteString, head: Head): KeyRecord {
   return {
     key,
-    value: noBytes,
+    value: emptyBytes,
     createRevision: head.createRevision,
     modRevision: head.modRevision,
     version: head.version,
@@ -74,7 +74,7 @@ export function toKeyOnly(key: ByteString, head: Head): KeyRecord {
 
 /** The error for a future or compacted revision, or `undefined` if the revision is readable. */
 export function revisionError(revision: Revision, newest: Revision, compacted: Revision): KvorumError | undefined {
-  if (revision > newest) return futureRevision(revision, newest);
+  if (revision > newest) return futureRevisionError(revision, newest);
   return revision < compacted ? compactedError(revision, compacted) : undefined;
 }
 
@@ -86,7 +86,7 @@ function compactedError(requested: Revision, compacted: Revision): KvorumError {
   );
 }
 
-function futureRevision(requested: Revision, newest: Revision): KvorumError {
+function futureRevisionError(requested: Revision, newest: Revision): KvorumError {
   return new KvorumError(
     'FUTURE_REVISION',
     `revision ${requested} is in the future (the current revision is ${newest}): read without a revision, or wait for it`,

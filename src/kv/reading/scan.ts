@@ -33,7 +33,7 @@ export interface ScanPlan {
   readonly sliceKeys: number;
   /** Key and value bytes to read per slice. A single larger version is allowed. */
   readonly batchBytes: number;
-  readonly pace: Throttle;
+  readonly throttle: Throttle;
 }
 
 /** What a scan needs from the state machine. */
@@ -52,7 +52,7 @@ export interface ScanSource {
  * Called for each record in order. `version` is set if `ScanPlan.requiredData` is `'values'`. `head`, the key's
  * metadata, is meaningless if `requiredData` is `'emptySpan'`. Returning `false` ends the scan.
  */
-export type Visit = (key: ByteString, head: Head, version: Version | undefined) => boolean;
+export type RecordVisitor = (key: ByteString, head: Head, version: Version | undefined) => boolean;
 
 /** The progress of resolving one key to its version at the plan's revision. */
 interface KeyResolution {
@@ -85,14 +85,14 @@ const unpacedBytesMax = 65_536;
  * Visits the records of a span at a revision. `done` is never called before this returns. It gets
  * FUTURE_REVISION or COMPACTED if the revision is unreadable; a compaction during the scan also stops it.
  */
-export function scan(source: ScanSource, plan: ScanPlan, visit: Visit, done: Done): void {
-  new Scan(source, plan, visit, done).begin();
+export function scan(source: ScanSource, plan: ScanPlan, visit: RecordVisitor, done: Done): void {
+  new Scan(source, plan, visit, done).beginScan();
 }
 
 class Scan {
   private readonly source: ScanSource;
   private readonly plan: ScanPlan;
-  private readonly visit: Visit;
+  private readonly visit: RecordVisitor;
   private readonly done: Done;
   /** The part of the span that remains to be fetched. */
   private remainingSpan: KeySpan;
@@ -100,7 +100,7 @@ class Scan {
   private position = 0;
   private finished = false;
 
-  constructor(source: ScanSource, plan: ScanPlan, visit: Visit, done: Done) {
+  constructor(source: ScanSource, plan: ScanPlan, visit: RecordVisitor, done: Done) {
     this.source = source;
     this.plan = plan;
     this.visit = visit;
@@ -108,8 +108,8 @@ class Scan {
     this.remainingSpan = plan.span;
   }
 
-  begin(): void {
-    const rejection = this.rejection();
+  beginScan(): void {
+    const rejection = this.findRejection();
     if (rejection !== undefined || isEmpty(this.remainingSpan)) {
       // Go through the store so that the callback is asynchronous here too.
       this.source.store.fetchMany([], (error) => this.finish(error ?? rejection));
@@ -181,7 +181,7 @@ class Scan {
       const step = this.firstStep(this.candidates[this.position++] as Candidate);
       if (!step.isAbsent) batch.push(step);
     }
-    this.walkBack(batch);
+    this.findOlderVersion(batch);
   }
 
   private firstStep({ key, head, version }: Candidate): KeyResolution {
@@ -197,7 +197,7 @@ class Scan {
     if (head.modRevision > this.plan.revision) {
       const first = firstLinkBack(head, this.plan.revision);
       if (version === undefined || first.revision !== head.modRevision) setNextRead(step, first);
-      else this.take(step, version);
+      else this.visitResolved(step, version);
     } else if (head.deleted) {
       step.isAbsent = true;
     } else if (version !== undefined) {
@@ -209,7 +209,7 @@ class Scan {
   }
 
   /** Handles a version of the step's key: it is either the wanted one or points to an older one. */
-  private take(step: KeyResolution, version: Version): void {
+  private visitResolved(step: KeyResolution, version: Version): void {
     if (version.modRevision > this.plan.revision) {
       setNextRead(step, nextLinkBack(version, this.plan.revision));
       step.isAbsent = step.nextRevision === 0;
@@ -221,11 +221,11 @@ class Scan {
   }
 
   /** Follows the history of each key in the batch back until none is newer than the plan's revision. */
-  private walkBack(batch: readonly KeyResolution[]): void {
+  private findOlderVersion(batch: readonly KeyResolution[]): void {
     const newer = batch.filter(({ nextRevision }) => nextRevision > this.plan.revision);
     if (newer.length === 0) return this.readFrom(batch, 0);
     const chunk = newer.slice(0, this.countFitting(newer));
-    const proceed = (): void => this.walkBack(batch);
+    const proceed = (): void => this.findOlderVersion(batch);
     const bytes = bytesToRead(chunk);
     this.pause(() => {
       if (chunk.length > syncKeysMax) return this.fetchVersions(chunk, proceed);
@@ -281,7 +281,7 @@ class Scan {
   /** Only the current version can be verified against the head. Tombstones and older versions cannot. */
   private accept(step: KeyResolution, version: Version): void {
     const isCurrent = !step.head.deleted && version.modRevision === step.head.modRevision;
-    this.take(step, isCurrent ? verifyAgainstHead(step.head, version) : version);
+    this.visitResolved(step, isCurrent ? verifyAgainstHead(step.head, version) : version);
     // Range reads do not fill the cache, because one large scan would evict the working set.
     if (isCurrent && isOneKey(this.plan.span)) this.source.memtables.cacheFetched(version);
   }
@@ -327,13 +327,13 @@ class Scan {
   }
 
   private pause(next: () => void, bytes = 0): void {
-    this.plan.pace((error) => {
+    this.plan.throttle((error) => {
       if (error === undefined) this.resume(next);
       else this.finish(error);
     }, bytes);
   }
 
-  private rejection(): KvorumError | undefined {
+  private findRejection(): KvorumError | undefined {
     const { source, plan } = this;
     return revisionError(plan.revision, source.newestRevision(), source.compactedRevision());
   }
@@ -343,7 +343,7 @@ class Scan {
    * from what was just read.
    */
   private resume(work: () => void): void {
-    const rejection = this.rejection();
+    const rejection = this.findRejection();
     if (rejection === undefined) this.catchStoreErrors(work);
     else this.finish(rejection);
   }

@@ -114,8 +114,8 @@ class Budget {
   isReadingResults = false;
   private bytes = 0;
 
-  spend(record: KeyRecord): void {
-    this.count.use(record.key);
+  charge(record: KeyRecord): void {
+    this.count.countKey(record.key);
     if (this.isReadingResults) this.count.addReturned(1);
     this.bytes += record.key.length + record.value.length;
     const { commandKeysMax, transactionKeyUsesMax, transactionReadBytesMax } = kvLimits;
@@ -142,7 +142,7 @@ class Reader {
     const record = revision === 0 ? undefined : this.readNow(key, revision);
     if (record === undefined) return [];
     if (record !== 'heavy') {
-      this.budget?.spend(record);
+      this.budget?.charge(record);
       return [record];
     }
     const one = { start: key, end: `${key}\x00`, limit: 1, reverse: false, keysOnly };
@@ -166,7 +166,7 @@ class Reader {
       for (const record of page.records) {
         if (!isWanted(record.key, record)) continue;
         if (records.length === limit) return { records, more: true };
-        this.budget?.spend(record);
+        this.budget?.charge(record);
         records.push(record);
       }
       const last = page.records.at(-1)?.key;

@@ -45,30 +45,30 @@ export function itemStoreKey(item: AccessItem): ByteString {
 function writeItem(into: AccessWriter, item: AccessItem): AccessWriter {
   switch (item.kind) {
     case 'role':
-      return into.role(item.role);
+      return into.writeRole(item.role);
     case 'state': {
       const { isEnabled, version, accessRevision } = item.state;
-      into.uint(isEnabled ? 1 : 0, 1);
-      return into.uint(version, 8).uint(accessRevision, 8);
+      into.writeUint(isEnabled ? 1 : 0, 1);
+      return into.writeUint(version, 8).writeUint(accessRevision, 8);
     }
     case 'token':
-      return into.token(item.token);
+      return into.writeToken(item.token);
     case 'user':
-      return into.user(item.user).passwordHash(item.user.passwordHash);
+      return into.user(item.user).writePasswordHash(item.user.passwordHash);
     default:
       return assertNever(item);
   }
 }
 
 function readItem(from: AccessReader, letter: string | undefined): AccessItem | undefined {
-  if (letter === keyLetterByKind.role) return { kind: 'role', role: from.role() };
-  if (letter === keyLetterByKind.token) return { kind: 'token', token: from.token() };
+  if (letter === keyLetterByKind.role) return { kind: 'role', role: from.readRole() };
+  if (letter === keyLetterByKind.token) return { kind: 'token', token: from.readToken() };
   if (letter === keyLetterByKind.user) {
-    return { kind: 'user', user: { ...from.user(), passwordHash: from.passwordHash() } };
+    return { kind: 'user', user: { ...from.user(), passwordHash: from.readPasswordHash() } };
   }
   if (letter !== keyLetterByKind.state) return undefined;
-  const isEnabled = from.uint(1, 1) === 1;
-  return { kind: 'state', state: { isEnabled, version: from.uint(8), accessRevision: from.uint(8) } };
+  const isEnabled = from.readUint(1, 1) === 1;
+  return { kind: 'state', state: { isEnabled, version: from.readUint(8), accessRevision: from.readUint(8) } };
 }
 
 /** Throws CORRUPT. */

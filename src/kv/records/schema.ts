@@ -119,7 +119,7 @@ export interface AppliedRecord {
 }
 
 /** The revision through which changes may be removed from the store. */
-export function prunedRevisionOf({ compactedRevision, keepsCompactedChanges }: AppliedRecord): Revision {
+export function computePrunedRevision({ compactedRevision, keepsCompactedChanges }: AppliedRecord): Revision {
   return keepsCompactedChanges === true ? compactedRevision - 1 : compactedRevision;
 }
 

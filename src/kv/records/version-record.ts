@@ -37,12 +37,12 @@ import { hashDeletion, hashHex, hashRecord } from '../state-hash.js';
 //   13  8  createRevision     39  4  previousValueBytes
 //                             43  8  historyLength
 //                             51  4  checksum           55  key, skips, then value to the end
-const kindPut = 1;
-const kindDelete = 2;
+const putVersionTag = 1;
+const deleteVersionTag = 2;
 /** Length of a record without key, skips and value. */
 const versionHeaderBytes = 51 + checksumBytes;
 const versionChecksumOffset = 51;
-const noBytes = Buffer.alloc(0);
+const emptyBytes = Buffer.alloc(0);
 
 /** The key has at most 65,535 bytes, which `kvLimits` guarantees. The value is copied. */
 export function encodeVersion(version: Version): Uint8Array {
@@ -58,7 +58,7 @@ export function versionRecordBytes({ key, skipLinks, value }: Version): number {
 /** Like `encodeVersion`, into an existing buffer. */
 export function writeVersion(target: Buffer, version: Version, at: number): void {
   const { key, value, skipLinks } = version;
-  target[at] = version.deleted ? kindDelete : kindPut;
+  target[at] = version.deleted ? deleteVersionTag : putVersionTag;
   putUint64(target, version.previousRevision, at + 1);
   putUint32(target, version.previousSub, at + 9);
   putUint64(target, version.createRevision, at + 13);
@@ -95,7 +95,7 @@ export function readVersion(source: Buffer, at: number, head: Head): Version {
     historyLength,
     headLinks: head.headLinks,
     key: source.toString('latin1', at + versionHeaderBytes, skipsAt),
-    value: valueBytes === 0 ? noBytes : pooledCopy(source.subarray(valueAt, valueAt + valueBytes)),
+    value: valueBytes === 0 ? emptyBytes : pooledCopy(source.subarray(valueAt, valueAt + valueBytes)),
     previousRevision: uint64At(source, at + 1),
     previousSub: uint32At(source, at + 9),
     previousValueBytes: uint32At(source, at + 39),
@@ -105,7 +105,7 @@ export function readVersion(source: Buffer, at: number, head: Head): Version {
 
 /** Reads the predecessor link of a record that was just encoded, without verifying it. */
 export function readPredecessorLink(record: Uint8Array, revision: Revision, sub: number): PredecessorLink {
-  const deleted = record[0] === kindDelete;
+  const deleted = record[0] === deleteVersionTag;
   return { revision, sub, deleted, previousRevision: uint64At(record, 1), previousSub: uint32At(record, 9) };
 }
 
@@ -120,21 +120,21 @@ export function decodeVersion(
   revision: Revision,
   sub: number,
 ): Version {
-  const bytes = record === undefined ? noBytes : asBuffer(record);
+  const bytes = record === undefined ? emptyBytes : asBuffer(record);
   if (bytes.length < versionHeaderBytes) throw malformedVersionError(record, revision, sub);
   const kind = bytes[0];
   const skipsOffset = versionHeaderBytes + bytes.readUInt16BE(37);
   const historyLength = uint64At(bytes, 43);
   const skipsCount = skipLinkCount(historyLength);
   const valueOffset = skipsOffset + skipLinkBytes * skipsCount;
-  const isKnown = (kind === kindPut || kind === kindDelete) && valueOffset <= bytes.length;
+  const isKnown = (kind === putVersionTag || kind === deleteVersionTag) && valueOffset <= bytes.length;
   if (!isKnown) throw malformedVersionError(record, revision, sub);
   const key = bytes.toString('latin1', versionHeaderBytes, skipsOffset);
   if (soughtKey !== undefined && key !== soughtKey) {
     throw corruptRecordError(versionKey(revision, sub), 'belongs to a different key than the one that links to it');
   }
-  const deleted = kind === kindDelete;
-  const value = bytes.length === valueOffset ? noBytes : bytes.subarray(valueOffset);
+  const deleted = kind === deleteVersionTag;
+  const value = bytes.length === valueOffset ? emptyBytes : bytes.subarray(valueOffset);
   // Numbers of 2^53 or more are never written, so the checksum catches them too.
   const previousRevision = uint64At(bytes, 1);
   const previousSub = uint32At(bytes, 9);
@@ -244,7 +244,7 @@ function malformedVersionError(record: Uint8Array | undefined, revision: Revisio
   if (record === undefined) return corruptRecordError(storeKey, 'is missing');
   if (record.length < versionHeaderBytes) return corruptRecordError(storeKey, `has only ${record.length} bytes`);
   const kind = record[0];
-  const isKnown = kind === kindPut || kind === kindDelete;
+  const isKnown = kind === putVersionTag || kind === deleteVersionTag;
   return corruptRecordError(storeKey, isKnown ? 'is truncated inside its key' : `has unknown kind ${kind}`);
 }
 

@@ -8,7 +8,7 @@ import { checkKnownLevel, type FormatSupport } from '../format-level.js';
 import { tablePrefixes, openIdleStoreView } from '../pinned-view.js';
 import { catchKvorumError } from '../records/failure.js';
 import { recordKinds } from '../record-kinds.js';
-import { prunedRevisionOf, versionKey, type GcProgress, type Version } from '../records/schema.js';
+import { computePrunedRevision, versionKey, type GcProgress, type Version } from '../records/schema.js';
 import { CurrentVersions } from './current-versions.js';
 import type { OrderedStore, StoreOperation, StoreRecord, StoreView } from '../store.js';
 import type { TableKinds } from '../tables/index.js';
@@ -79,7 +79,7 @@ class StoreCopier {
 
   /** Decides which compacted history the copy omits, and returns the target's garbage collection progress. */
   private planGcProgress({ applied, gcProgress }: ViewState): GcProgress {
-    const pruned = prunedRevisionOf(applied);
+    const pruned = computePrunedRevision(applied);
     if (!this.plan.dropsCompacted || pruned === 0) return gcProgress;
     const current = new CurrentVersions(this.view, pruned);
     this.compactedHistory = { end: versionKey(pruned + 1, 0), current };
@@ -88,10 +88,10 @@ class StoreCopier {
 
   private readonly copyNextChunk: Done = (error) => {
     if (error !== undefined) return this.finish(error);
-    const chunk = this.reader.take();
-    if (chunk === 'fill') return this.reader.fill(this.copyNextChunk);
+    const chunk = this.reader.takeChunk();
+    if (chunk === 'fill') return this.reader.fillBuffer(this.copyNextChunk);
     if (chunk !== 'end' && this.part === 'history') return this.copyHistory(chunk);
-    if (chunk !== 'end') return this.write((writer) => writer.takeTables(chunk), this.copyNextChunk);
+    if (chunk !== 'end') return this.write((writer) => writer.addTables(chunk), this.copyNextChunk);
     if (this.part === 'history') {
       this.part = 'tables';
       this.reader.beginTables();
@@ -99,14 +99,14 @@ class StoreCopier {
     }
     const { record } = defined(this.state, 'the state of the source');
     this.write(
-      (writer) => writer.takeEnd([record]).operations,
+      (writer) => writer.addEnd([record]).operations,
       (failure) => this.finish(failure),
     );
   };
 
   private copyHistory(records: readonly StoreRecord[]): void {
     if (this.compactedHistory === undefined)
-      return this.write((writer) => writer.takeHistory(records), this.copyNextChunk);
+      return this.write((writer) => writer.addHistory(records), this.copyNextChunk);
     const { end, current } = this.compactedHistory;
     // The reader has verified these records, so decoding does not throw.
     const old = records
@@ -116,7 +116,7 @@ class StoreCopier {
       if (error !== undefined) return this.finish(error);
       const keptKeys = new Set(versions.map(({ modRevision, sub }) => versionKey(modRevision, sub)));
       const kept = records.filter(({ key }) => key >= end || keptKeys.has(key));
-      this.write((writer) => writer.takeHistory(kept), this.copyNextChunk);
+      this.write((writer) => writer.addHistory(kept), this.copyNextChunk);
     });
   }
 

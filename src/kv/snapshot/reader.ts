@@ -88,13 +88,13 @@ export class SnapshotReader {
 
   /** Starts reading the tables. History must have ended. */
   beginTables(): void {
-    assert(this.part === 'history' && this.take() === 'end', 'tables are read before the end of history');
+    assert(this.part === 'history' && this.takeChunk() === 'end', 'tables are read before the end of history');
     this.part = 'tables';
     this.atEnd = false;
   }
 
   /** Returns the next chunk of the current part, `'fill'` if more must be read first, or `'end'`. */
-  take(): readonly StoreRecord[] | 'fill' | 'end' {
+  takeChunk(): readonly StoreRecord[] | 'fill' | 'end' {
     const { bytesMax, recordsMax } = this.limits;
     const isFull = this.bufferedBytes >= bytesMax || this.bufferedRecords.length >= recordsMax;
     if (!isFull && !this.atEnd) return 'fill';
@@ -112,10 +112,10 @@ export class SnapshotReader {
   }
 
   /**
-   * Reads one page. Call only after `take` returned `'fill'`, and never concurrently. Fails with `CORRUPT` on
+   * Reads one page. Call only after `takeChunk` returned `'fill'`, and never concurrently. Fails with `CORRUPT` on
    * a bad checksum: otherwise the receiver would reject the record and this node would never notice.
    */
-  fill(done: Done): void {
+  fillBuffer(done: Done): void {
     assert(!this.fetching, 'a snapshot page was requested while another read was in progress');
     this.fetching = true;
     this.view.fetchRange(this.nextRange(), (error, records) => {
@@ -135,7 +135,7 @@ export class SnapshotReader {
     this.view.close();
   }
 
-  /** The range that completes the next chunk. Valid only after `take` returned `'fill'`. */
+  /** The range that completes the next chunk. Valid only after `takeChunk` returned `'fill'`. */
   private nextRange(): StoreRange {
     const limit = this.limits.recordsMax - this.bufferedRecords.length;
     const bytesMax = Math.min(this.limits.bytesMax - this.bufferedBytes, pageBytesMax);

@@ -72,7 +72,7 @@ export function prepareStaging(
       });
       if (found === undefined) done(corruption, undefined);
       else if (!canResume(found, plan.gcProgress)) done(undefined, undefined);
-      else begin(store, found, plan, done);
+      else beginStaging(store, found, plan, done);
     });
   });
 }
@@ -92,7 +92,7 @@ function canResume(
   return isSame || revision === 0 || Math.max(gcProgress.startedThroughRevision, startedThroughRevision) < revision;
 }
 
-function begin(
+function beginStaging(
   store: OrderedStore,
   staging: StagingRecord,
   { software, kinds }: StagingPlan,

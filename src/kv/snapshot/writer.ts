@@ -25,7 +25,7 @@ import {
   encodeTombstone,
   liveKey,
   parseHistoryKey,
-  prunedRevisionOf,
+  computePrunedRevision,
   gcProgressKey,
   stagingKey,
   tombstoneKey,
@@ -112,10 +112,13 @@ export class SnapshotWriter {
   }
 
   /** Accepts `V/` records in ascending order, starting directly after `position`. */
-  takeHistory(records: readonly StoreRecord[]): StoreOperation[] {
+  addHistory(records: readonly StoreRecord[]): StoreOperation[] {
     assert(!this.ended, 'history records arrived after the end of the snapshot');
     if (this.lastTableKey !== undefined)
-      throw unexpectedRecord(records[0]?.key ?? '', 'arrived after the table records, but history must come first');
+      throw unexpectedRecordError(
+        records[0]?.key ?? '',
+        'arrived after the table records, but history must come first',
+      );
     const operations: StoreOperation[] = [];
     const contentHash = new ContentHash();
     contentHash.set(this.contentHash.high, this.contentHash.low);
@@ -141,15 +144,15 @@ export class SnapshotWriter {
   }
 
   /** Accepts table records in ascending order. All must come from the same state of the sender's store. */
-  takeTables(records: readonly StoreRecord[]): StoreOperation[] {
+  addTables(records: readonly StoreRecord[]): StoreOperation[] {
     assert(!this.ended, 'table records arrived after the end of the snapshot');
     const operations: StoreOperation[] = [];
     const sum = new ContentHash();
     let last = this.lastTableKey ?? '';
     for (const { key, value } of records) {
       const kind = findTableKind(this.kinds, key);
-      if (kind === undefined) throw unexpectedRecord(key, 'belongs to no table that this version knows');
-      if (key <= last) throw unexpectedRecord(key, 'is out of order: table records must be ascending');
+      if (kind === undefined) throw unexpectedRecordError(key, 'belongs to no table that this version knows');
+      if (key <= last) throw unexpectedRecordError(key, 'is out of order: table records must be ascending');
       decodeReceived(key, () => kind.record.decode(key, value));
       sum.add(...hashTableRecord(key, value));
       operations.push({ type: 'put', key, value });
@@ -165,10 +168,10 @@ export class SnapshotWriter {
    * the end of history. Throws `CORRUPT`, with `details.expected` and `details.found`, if the received
    * records do not match the applied record, and `FORMAT` if its format level is unsupported.
    */
-  takeEnd(records: readonly StoreRecord[]): SnapshotEnd {
+  addEnd(records: readonly StoreRecord[]): SnapshotEnd {
     const [record] = records;
     if (record === undefined || records.length !== 1 || record.key !== appliedKey) {
-      throw unexpectedRecord(record?.key ?? '', 'cannot end a snapshot: expected exactly one applied record');
+      throw unexpectedRecordError(record?.key ?? '', 'cannot end a snapshot: expected exactly one applied record');
     }
     const applied = decodeReceived(appliedKey, () => decodeApplied(record.value));
     checkKnownLevel(applied.formatLevel, this.software, 'the snapshot has');
@@ -191,9 +194,12 @@ export class SnapshotWriter {
       );
     }
     const compacted = Math.max(this.compactedRevision, this.gcProgress.startedThroughRevision);
-    if (applied.compactedRevision < compacted || prunedRevisionOf(applied) < this.gcProgress.startedThroughRevision) {
+    if (
+      applied.compactedRevision < compacted ||
+      computePrunedRevision(applied) < this.gcProgress.startedThroughRevision
+    ) {
       // This sender lags behind an earlier sender of the history.
-      throw unexpectedRecord(
+      throw unexpectedRecordError(
         appliedKey,
         `is compacted through ${applied.compactedRevision}, but the history already received is compacted through ${compacted}`,
       );
@@ -319,16 +325,16 @@ function versionAfter(
   removedThrough: Revision,
 ): Version {
   const here = parseHistoryKey(storeKey);
-  if (here === undefined) throw unexpectedRecord(storeKey, 'is not a history record');
+  if (here === undefined) throw unexpectedRecordError(storeKey, 'is not a history record');
   if (!isNextPosition(position, here, removedThrough)) {
-    throw unexpectedRecord(storeKey, `does not directly follow ${position.revision}.${position.sub}`);
+    throw unexpectedRecordError(storeKey, `does not directly follow ${position.revision}.${position.sub}`);
   }
   const version = decodeReceived(storeKey, () => decodeVersion(value, undefined, here.revision, here.sub));
   if (version.key.length > kvLimits.keyBytesMax || version.valueBytes > kvLimits.largeValueBytesMax) {
-    throw unexpectedRecord(storeKey, `has ${version.key.length} bytes of key and ${version.valueBytes} of value`);
+    throw unexpectedRecordError(storeKey, `has ${version.key.length} bytes of key and ${version.valueBytes} of value`);
   }
   const isEmpty = version.valueBytes + version.createRevision + version.version + version.leaseId === 0;
-  if (version.deleted && !isEmpty) throw unexpectedRecord(storeKey, 'is a tombstone but has value fields');
+  if (version.deleted && !isEmpty) throw unexpectedRecordError(storeKey, 'is a tombstone but has value fields');
   return version;
 }
 
@@ -357,7 +363,7 @@ function decodeReceived<T>(storeKey: ByteString, decode: () => T): T {
   }
 }
 
-function unexpectedRecord(storeKey: ByteString, what: string): KvorumError {
+function unexpectedRecordError(storeKey: ByteString, what: string): KvorumError {
   return new KvorumError('PROTOCOL', `snapshot record ${formatStoreKey(storeKey)} ${what}`);
 }
 

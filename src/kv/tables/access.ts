@@ -6,7 +6,14 @@
 import { assertNever } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import type { Hash64 } from '../../base/hash.js';
-import { userNameOf, type AccessState, type AccessView, type Role, type Token, type User } from '../access/model.js';
+import {
+  principalToUserName,
+  type AccessState,
+  type AccessView,
+  type Role,
+  type Token,
+  type User,
+} from '../access/model.js';
 import { Permissions } from '../access/permissions.js';
 import { kvLimits, type PrincipalName } from '../commands.js';
 import { accessKey, accessRecord, itemStoreKey, type AccessItem } from '../records/access-record.js';
@@ -52,7 +59,7 @@ export class AccessTable implements ReplicatedTable, AccessView {
     return this.users.size;
   }
 
-  tokensOf(user: string): Token[] {
+  listTokens(user: string): Token[] {
     return [...(this.tokensByUser.get(user) ?? [])];
   }
 
@@ -62,7 +69,7 @@ export class AccessTable implements ReplicatedTable, AccessView {
    */
   userLimit(principal: PrincipalName | undefined, what: keyof typeof defaultUserLimits): number {
     if (!this.state.isEnabled) return Infinity;
-    return this.users.get(userNameOf(principal) ?? '')?.limits[what] ?? defaultUserLimits[what];
+    return this.users.get(principalToUserName(principal) ?? '')?.limits[what] ?? defaultUserLimits[what];
   }
 
   /** Adds or replaces an item. `commit` or `rollBack` must follow within the same command. */

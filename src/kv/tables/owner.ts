@@ -4,7 +4,7 @@
 // clients keep their sessions and leases through the upgrade.
 
 import type { ByteString } from '../../base/bytes.js';
-import { userNameOf } from '../access/model.js';
+import { principalToUserName } from '../access/model.js';
 import { kvLimits, type PrincipalName } from '../commands.js';
 import { corruptRecordError } from '../records/schema.js';
 
@@ -18,7 +18,7 @@ const anyClusterPrefix = 'kvorum://*/';
 
 /** The owner to record for a shared lease, so that the lease counts against the lease limit of `grantor`. */
 export function sharedOwner(grantor: PrincipalName | undefined): PrincipalName {
-  return grantor === undefined ? sharedOwnerPrefix : `${sharedOwnerPrefix}/user/${userNameOf(grantor) ?? ''}`;
+  return grantor === undefined ? sharedOwnerPrefix : `${sharedOwnerPrefix}/user/${principalToUserName(grantor) ?? ''}`;
 }
 
 export function isSharedOwner(owner: PrincipalName | undefined): boolean {
@@ -33,7 +33,7 @@ export function isOwner(owner: PrincipalName | undefined, principal: PrincipalNa
   if (owner === principal) return true;
   if (owner === undefined || principal === undefined) return false;
   const hasWildcard = owner.startsWith(anyClusterPrefix) || principal.startsWith(anyClusterPrefix);
-  return hasWildcard && userNameOf(owner) === userNameOf(principal);
+  return hasWildcard && principalToUserName(owner) === principalToUserName(principal);
 }
 
 /** An undefined `owner` allows all principals. An undefined `principal` is anonymous. */
@@ -57,7 +57,7 @@ export class OwnerCounts {
 }
 
 function quotaAccount(owner: PrincipalName | undefined): string | undefined {
-  return userNameOf(owner === sharedOwnerPrefix ? undefined : owner) ?? owner;
+  return principalToUserName(owner === sharedOwnerPrefix ? undefined : owner) ?? owner;
 }
 
 /** The encoded size of an owner, which also counts against a table's limit. */

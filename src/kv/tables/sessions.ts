@@ -149,7 +149,7 @@ export class SessionTable implements ReplicatedTable {
   }
 
   /** Returns `undefined` if the session does not exist or has no slot. */
-  slotOf(id: SessionId): SessionSlot | undefined {
+  findSlot(id: SessionId): SessionSlot | undefined {
     const claim = this.sessions.get(id)?.claim;
     return claim && { slot: claim.slot, epochIndex: claim.epochIndex, epochPosition: claim.epochPosition };
   }
@@ -213,7 +213,7 @@ export class SessionTable implements ReplicatedTable {
 
   /** Closes a session at the client's request. None of its commands is executed afterwards. */
   close(session: Session, nowMs: number): void {
-    this.bytes -= bytesOfOutcomes(session);
+    this.bytes -= outcomesSizeBytes(session);
     session.outcomesBySequence.clear();
     session.pathsBytes = 0;
     session.closed = true;
@@ -247,7 +247,7 @@ export class SessionTable implements ReplicatedTable {
       else if (session.deadlineMs < earliest) earliest = session.deadlineMs;
     }
     for (const session of expired) {
-      this.bytes -= bytesOfOutcomes(session);
+      this.bytes -= outcomesSizeBytes(session);
       if (!session.closed) this.countOpen(session, -1);
       this.freeSlot(session);
       this.remove(session);
@@ -281,12 +281,12 @@ export class SessionTable implements ReplicatedTable {
   restore(storeKey: ByteString, record: Uint8Array): void {
     const session = decodeSession(withoutPrefix(storeKey), record);
     const slot = session.claim?.slot;
-    if (slot !== undefined && this.slots.holderOf(slot) !== undefined) {
+    if (slot !== undefined && this.slots.findHolder(slot) !== undefined) {
       throw corruptRecordError(storeKey, `uses session slot ${slot}, which is already assigned to another session`);
     }
     this.markStored(session, storeKey, record);
     this.add(session);
-    this.bytes += bytesOfOutcomes(session);
+    this.bytes += outcomesSizeBytes(session);
     if (session.closed) this.countOpen(session, -1);
   }
 
@@ -296,7 +296,7 @@ export class SessionTable implements ReplicatedTable {
    */
   private find(header: SessionHeader): Session | undefined {
     if (!usesSlot(header)) return this.sessions.get(header.sessionId);
-    const holder = this.slots.holderOf(header.slot);
+    const holder = this.slots.findHolder(header.slot);
     return holder?.claim !== undefined && isSameClaim(holder.claim, header) ? holder : undefined;
   }
 
@@ -336,13 +336,13 @@ export class SessionTable implements ReplicatedTable {
     if (through <= before) return;
     session.acknowledgedThrough = through;
     const { outcomesBySequence } = session;
-    const bytesBefore = bytesOfOutcomes(session);
+    const bytesBefore = outcomesSizeBytes(session);
     if (through - before <= outcomesBySequence.size) {
       for (let sequence = before + 1; sequence <= through; sequence++) forgetOutcome(session, sequence);
     } else {
       for (const sequence of outcomesBySequence.keys()) if (sequence <= through) forgetOutcome(session, sequence);
     }
-    this.bytes -= bytesBefore - bytesOfOutcomes(session);
+    this.bytes -= bytesBefore - outcomesSizeBytes(session);
   }
 
   private add(session: Session): void {
@@ -424,7 +424,7 @@ function forgetOutcome(session: Session, sequence: number): void {
 }
 
 /** The bytes that a session's cached results count against the table's limit. */
-function bytesOfOutcomes({ outcomesBySequence, pathsBytes }: Session): number {
+function outcomesSizeBytes({ outcomesBySequence, pathsBytes }: Session): number {
   return outcomeBytes * outcomesBySequence.size + pathsBytes;
 }
 
@@ -489,7 +489,7 @@ function decodeSession(id: ByteString, record: Uint8Array): Session {
     offset += storedSlotBytes;
   }
   for (let i = 0; i < count; i++) {
-    if (offset + storedOutcomeBytes > end) throw lengthMismatch(storeKey, bytes.length, count);
+    if (offset + storedOutcomeBytes > end) throw lengthMismatchError(storeKey, bytes.length, count);
     const number = bytes[offset + 2] as number;
     const code = codesByNumber[number & ~hasPathFlag];
     if (code === undefined)
@@ -504,13 +504,13 @@ function decodeSession(id: ByteString, record: Uint8Array): Session {
       continue;
     }
     const pathEnd = offset + 1 + (bytes[offset] as number);
-    if (pathEnd > end) throw lengthMismatch(storeKey, bytes.length, count);
+    if (pathEnd > end) throw lengthMismatchError(storeKey, bytes.length, count);
     const path = bytes.toString('latin1', offset + 1, pathEnd);
     session.outcomesBySequence.set(sequence, { ...outcome, path });
     session.pathsBytes += pathEnd - offset;
     offset = pathEnd;
   }
-  if (offset !== end) throw lengthMismatch(storeKey, bytes.length, count);
+  if (offset !== end) throw lengthMismatchError(storeKey, bytes.length, count);
   if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
   return session;
 }
@@ -534,7 +534,7 @@ function readSlot(record: Buffer, at: number, end: number, id: SessionId): SlotC
   return createSlotClaim(id, slot, { epochIndex: readNumber(record, at + 8, storeKey), epochPosition });
 }
 
-function lengthMismatch(storeKey: ByteString, bytes: number, count: number): Error {
+function lengthMismatchError(storeKey: ByteString, bytes: number, count: number): Error {
   return corruptRecordError(storeKey, `has ${bytes} bytes, which is the wrong size for ${count} stored write outcomes`);
 }
 

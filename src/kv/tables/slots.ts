@@ -17,7 +17,7 @@ export class Slots<Holder> {
   private readonly fullWordBitmap = new Int32Array(Math.ceil(this.takenBitmap.length / wordBits));
 
   /** `slot` comes from a command and may be out of range. */
-  holderOf(slot: number): Holder | undefined {
+  findHolder(slot: number): Holder | undefined {
     return slot < this.holders.length ? this.holders[slot] : undefined;
   }
 
@@ -34,15 +34,15 @@ export class Slots<Holder> {
   take(slot: number, holder: Holder): void {
     while (this.holders.length <= slot) this.holders.push(undefined);
     this.holders[slot] = holder;
-    this.mark(slot, true);
+    this.setTaken(slot, true);
   }
 
   free(slot: number): void {
     this.holders[slot] = undefined;
-    this.mark(slot, false);
+    this.setTaken(slot, false);
   }
 
-  private mark(slot: number, isTaken: boolean): void {
+  private setTaken(slot: number, isTaken: boolean): void {
     const word = Math.floor(slot / wordBits);
     setBit(this.takenBitmap, slot, isTaken);
     setBit(this.fullWordBitmap, word, this.takenBitmap[word] === allBits);

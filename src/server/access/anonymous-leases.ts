@@ -16,7 +16,7 @@ import {
 } from '../../storage/data-dir/anonymous-marker.js';
 import { encodeCommand } from '../../wire/commands/command-codec.js';
 import type { NodeEvent } from '../events.js';
-import { anonymous, type Caller } from '../api/caller.js';
+import { anonymousPrincipal, type Caller } from '../api/caller.js';
 import type { ServerNode } from '../node.js';
 
 export interface AnonymousLeasesOptions {
@@ -39,7 +39,7 @@ const writeTimeoutMs = 10_000;
 
 /** A caller that discards responses. The next check finds any leases that remain. */
 const discardingCaller: Caller = {
-  principal: anonymous,
+  principal: anonymousPrincipal,
   limits: { requestsMax: Infinity, streamsMax: 0 },
   address: '',
   supportsSlots: false,

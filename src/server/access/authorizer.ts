@@ -3,14 +3,14 @@
 // whether that table is current (see freshness-guard.ts).
 
 import type { ClientKind, Clock } from '../../base/env.js';
-import { userNameOf, type AccessView } from '../../kv/access/model.js';
+import { principalToUserName, type AccessView } from '../../kv/access/model.js';
 import type { Permissions } from '../../kv/access/permissions.js';
 import type { Authorization, ClientCommand, CommandResult } from '../../kv/commands.js';
 import { coversKeys } from '../../kv/operations/lease-access.js';
 import type { Lease } from '../../kv/tables/leases.js';
 import { isOwner, isSharedOwner, mayUse } from '../../kv/tables/owner.js';
-import { anonymous, type Caller, type Principal } from '../api/caller.js';
-import { badTokenDenial, hasValidToken, missingRight, unknownUserDenial, type Denial } from './denials.js';
+import { anonymousPrincipal, type Caller, type Principal } from '../api/caller.js';
+import { badTokenDenial, hasValidToken, findMissingRight, unknownUserDenial, type Denial } from './denials.js';
 import type { Rights } from './rights.js';
 
 /** Who made a request. */
@@ -52,19 +52,19 @@ export interface AccessObserver {
 export interface AuthorizerOptions {
   readonly table: AccessView & { readonly permissions: Permissions };
   readonly clock: Pick<Clock, 'wallMs'>;
-  readonly observe: AccessObserver | undefined;
+  readonly observer: AccessObserver | undefined;
 }
 
 export class Authorizer {
   readonly table: AuthorizerOptions['table'];
-  readonly observe: AccessObserver | undefined;
+  readonly observer: AccessObserver | undefined;
   private readonly wallMs: () => number;
   /** The two results of `authorizationFor` for the current access revision, cached so that all writes share them. */
   private authorizations: readonly [user: Authorization, root: Authorization] | undefined;
 
-  constructor({ table, clock, observe }: AuthorizerOptions) {
+  constructor({ table, clock, observer }: AuthorizerOptions) {
     this.table = table;
-    this.observe = observe;
+    this.observer = observer;
     this.wallMs = () => clock.wallMs();
   }
 
@@ -81,15 +81,17 @@ export class Authorizer {
   classify(principal: Principal): ClientKind {
     const { state, permissions } = this.table;
     if (!state.isEnabled) return 'user';
-    if (!this.hasValidToken(principal) || permissions.of(principal.name) === undefined) return 'none';
-    return principal.name === anonymous.name ? 'anonymous' : 'user';
+    if (!this.hasValidToken(principal) || permissions.forPrincipal(principal.name) === undefined) return 'none';
+    return principal.name === anonymousPrincipal.name ? 'anonymous' : 'user';
   }
 
   findDenial(principal: Principal, rights: Rights): Denial | undefined {
     if (!this.hasValidToken(principal)) return badTokenDenial;
     if (!this.table.state.isEnabled || rights.privilege === 'anyone') return undefined;
-    const permissions = this.table.permissions.of(principal.name);
-    return permissions === undefined ? unknownUserDenial(principal) : missingRight(permissions, rights, this.wallMs);
+    const permissions = this.table.permissions.forPrincipal(principal.name);
+    return permissions === undefined
+      ? unknownUserDenial(principal)
+      : findMissingRight(permissions, rights, this.wallMs);
   }
 
   /**
@@ -105,7 +107,7 @@ export class Authorizer {
         { accessRevision, isRoot: true },
       ];
     }
-    return this.authorizations[this.table.permissions.of(principal.name)?.isRoot === true ? 1 : 0];
+    return this.authorizations[this.table.permissions.forPrincipal(principal.name)?.isRoot === true ? 1 : 0];
   }
 
   /**
@@ -113,35 +115,35 @@ export class Authorizer {
    * kv/operations/lease-access.ts.
    */
   maySee(principal: Principal, { owner, keys }: Lease, what: 'lease' | 'keys'): boolean {
-    const name = principal === anonymous ? undefined : principal.name;
+    const name = principal === anonymousPrincipal ? undefined : principal.name;
     if (!this.table.state.isEnabled) return mayUse(owner, name);
-    const permissions = this.table.permissions.of(name);
+    const permissions = this.table.permissions.forPrincipal(name);
     if (isSharedOwner(owner))
       return coversKeys(permissions?.read, keys) || (what === 'lease' && coversKeys(permissions?.write, keys));
     return isOwner(owner, name) || permissions?.isRoot === true;
   }
 
   reportDecision(requester: Requester, rights: Rights, denial: Denial | undefined): void {
-    if (this.observe === undefined) return;
-    if (denial !== undefined) this.observe({ ...describeRequester(requester), rights, outcome: 'denied', denial });
-    else if (this.table.state.isEnabled && this.observe.ignoresAllowed !== true)
-      this.observe({ ...describeRequester(requester), rights, outcome: 'allowed' });
+    if (this.observer === undefined) return;
+    if (denial !== undefined) this.observer({ ...describeRequester(requester), rights, outcome: 'denied', denial });
+    else if (this.table.state.isEnabled && this.observer.ignoresAllowed !== true)
+      this.observer({ ...describeRequester(requester), rights, outcome: 'allowed' });
   }
 
   reportApplied(requester: Requester, rights: Rights, { operation }: ClientCommand, result: CommandResult): void {
     const decision = { ...describeRequester(requester), rights, outcome: 'applied', result } as const;
     // Extensions of logins are routine, so they are reported like ordinary writes.
     if (operation.kind !== 'changeAccess' || operation.changes.every(({ kind }) => kind === 'extendLogin'))
-      return this.observe?.(decision);
+      return this.observer?.(decision);
     const changes = operation.changes.map((change) => {
       const subject = change.kind === 'createToken' ? change.token : change;
       const name = 'name' in subject ? subject.name : 'id' in subject ? subject.id : undefined;
       return { kind: change.kind, name };
     });
-    this.observe?.({ ...decision, changes });
+    this.observer?.({ ...decision, changes });
   }
 }
 
 function describeRequester({ principal, address }: Requester): Pick<AccessDecision, 'principal' | 'address' | 'user'> {
-  return { principal, address, user: userNameOf(principal.name) };
+  return { principal, address, user: principalToUserName(principal.name) };
 }

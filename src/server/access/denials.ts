@@ -3,7 +3,7 @@
 
 import { fromByteString, prefixEnd, type ByteString } from '../../base/bytes.js';
 import { escapeHiddenInJson } from '../../base/text.js';
-import { anonymousUser, isExpired, userNameOf, type AccessView, type Token } from '../../kv/access/model.js';
+import { anonymousUser, isExpired, principalToUserName, type AccessView, type Token } from '../../kv/access/model.js';
 import type { UserPermissions } from '../../kv/access/permissions.js';
 import type { KeySpan, PrincipalName } from '../../kv/commands.js';
 import { hasJwtEnded, type Principal } from '../api/caller.js';
@@ -45,14 +45,14 @@ const principalByToken = new WeakMap<Token, PrincipalName>();
 
 function tokenBelongsTo(token: Token, name: PrincipalName): boolean {
   if (principalByToken.get(token) === name) return true;
-  const isOwn = token.user === userNameOf(name);
+  const isOwn = token.user === principalToUserName(name);
   if (isOwn) principalByToken.set(token, name);
   return isOwn;
 }
 
 /** The refusal for a principal that is not a user. */
 export function unknownUserDenial({ name }: Pick<Principal, 'name'>): Denial {
-  const user = userNameOf(name);
+  const user = principalToUserName(name);
   const message =
     user === anonymousUser
       ? 'access control is on, and this client has no credentials; connect with a token or a client certificate'
@@ -61,7 +61,7 @@ export function unknownUserDenial({ name }: Pick<Principal, 'name'>): Denial {
 }
 
 /** The first right that the user lacks, or `undefined` if it has them all. Only request records need the time. */
-export function missingRight(
+export function findMissingRight(
   permissions: UserPermissions,
   rights: Rights,
   wallMs = (): number => 0,

@@ -134,10 +134,10 @@ export class AccessGate implements AccessChecks {
   }
 
   writeApplied(caller: Caller, command: ClientCommand, result: CommandResult): void {
-    const { observe } = this.authorizer;
-    if (observe === undefined) return;
+    const { observer } = this.authorizer;
+    if (observer === undefined) return;
     const isIgnored =
-      command.authorization === undefined || (observe.ignoresWrites === true && result.code !== 'DENIED');
+      command.authorization === undefined || (observer.ignoresWrites === true && result.code !== 'DENIED');
     if (isIgnored && command.operation.kind !== 'changeAccess') return;
     this.authorizer.reportApplied(caller, requiredRights(command), command, result);
   }

@@ -98,14 +98,14 @@ export class GuardedStreams {
   endUnconfirmed(): void {
     for (const stream of this.streams) {
       if (stream.source === undefined || !exposesKeys(rightsOfStream(stream))) continue;
-      stream.out.end('UNAVAILABLE', unconfirmedMessage);
+      stream.sink.end('UNAVAILABLE', unconfirmedMessage);
     }
   }
 
   /** A client gives up a denied stream, but resumes one whose connection closes, and then with a fresh token. */
   private deny(stream: GuardedStream, { message }: Denial): void {
     this.options.closeIfTokenInvalid(stream.caller.principal);
-    if (this.streams.has(stream)) stream.out.end('DENIED', message);
+    if (this.streams.has(stream)) stream.sink.end('DENIED', message);
   }
 
   private isAllowedNow(stream: GuardedStream): boolean {
@@ -122,9 +122,9 @@ export class GuardedStreams {
 
   private decide(stream: GuardedStream, isConfirmed: boolean): void {
     const { authorizer } = this.options;
-    const { caller, out } = stream;
+    const { caller, sink } = stream;
     if (!this.streams.has(stream)) return;
-    if (!isConfirmed) return out.end('UNAVAILABLE', unconfirmedMessage);
+    if (!isConfirmed) return sink.end('UNAVAILABLE', unconfirmedMessage);
     const rights = rightsOfStream(stream);
     const denial = authorizer.findDenial(caller.principal, rights);
     authorizer.reportDecision(caller, rights, denial);
@@ -134,10 +134,10 @@ export class GuardedStreams {
       // The source may have ended the stream while it opened.
       if (!this.streams.has(stream)) return source.close();
       stream.source = source;
-      out.wake();
+      sink.wake();
     } catch (error) {
       if (!KvorumError.is(error) || isStorageFailure(error)) throw error;
-      out.end(error.code, error.message);
+      sink.end(error.code, error.message);
     }
   }
 }

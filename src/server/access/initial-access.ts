@@ -27,7 +27,7 @@ export function checkInitialAccess(
   if (rejection !== undefined) reject(`exceeds a limit of the access table (${rejection})`);
   const jwtUsers = new Set(Object.values(jwt?.subjects ?? {}));
   const hasCredentials = (name: string): boolean =>
-    tls !== undefined || jwtUsers.has(name) || table.tokensOf(name).length > 0;
+    tls !== undefined || jwtUsers.has(name) || table.listTokens(name).length > 0;
   if ([...table.users.values()].some(({ name, roles }) => roles.includes(rootRole) && hasCredentials(name))) return;
   reject('gives no root user a way to authenticate: add a hash from kvorum access token generate to its tokenHashes');
 }

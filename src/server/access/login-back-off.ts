@@ -36,7 +36,7 @@ export class LoginBackOff {
     return new KvorumError('OVERLOADED', message);
   }
 
-  failed(address: string, user: string): void {
+  recordFailure(address: string, user: string): void {
     const key = failureKey(address, user);
     const lastFailureMs = this.clock.nowMs();
     const before = this.failures.get(key);
@@ -47,7 +47,7 @@ export class LoginBackOff {
     if (this.failures.size > entriesMax) this.failures.delete(oldest);
   }
 
-  succeeded(address: string, user: string): void {
+  recordSuccess(address: string, user: string): void {
     this.failures.delete(failureKey(address, user));
   }
 }

@@ -161,7 +161,7 @@ export class Logins {
     const { env, loop, formatLevel } = this.replica.context;
     const logins = this.waiting.take(entryLoginsMax).map((login) => this.addToken(login));
     const commands = logins.map(({ token, passwordHash }) => encodeCommand({ kind: 'login', token, passwordHash }));
-    const payload = encodeEntryPayload(this.replica.clusterClock.stamp(), formatLevel, commands);
+    const payload = encodeEntryPayload(this.replica.clusterClock.nextEntryTimes(), formatLevel, commands);
     const result = loop.step({ kind: 'propose', proposals: [{ kind: 'command', payload }] })?.proposal;
     if (result?.accepted === true) {
       this.entry = { index: result.firstIndex, term: result.term, proposedMs: env.clock.nowMs(), logins };
@@ -191,7 +191,7 @@ export class Logins {
     const { caller, frame, address, tokenText, token } = login;
     const principal = { name: caller.principal.name, tokenId: token.id };
     const rights = requiredRights(frame);
-    this.gate.authorizer.observe?.({
+    this.gate.authorizer.observer?.({
       principal,
       address,
       user: frame.user,
@@ -205,7 +205,7 @@ export class Logins {
   private deny(login: Login): void {
     const { caller, frame, address } = login;
     const { authorizer } = this.gate;
-    authorizer.observe?.({
+    authorizer.observer?.({
       principal: caller.principal,
       address,
       // A name that is not a user's may be a password that was typed into the wrong field.

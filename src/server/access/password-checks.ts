@@ -85,7 +85,7 @@ export class PasswordChecks {
     const isKnown = verified !== undefined && verified.stored === stored;
     if (isKnown && isSameHash(verified.digest, digest)) return this.succeed(attempt, stored);
     // The missing quick response already shows that this guess is wrong, so it counts even if it is never hashed.
-    if (isKnown) this.backOff.failed(address, user);
+    if (isKnown) this.backOff.recordFailure(address, user);
     if (isKnown && ++verified.wrongGuesses >= unhashedGuessesMax) this.verifiedByUser.delete(user);
     const shared = this.checksByDigest.get(digest);
     if (this.isFull(address, shared)) return attempt.done(queueFullError());
@@ -148,12 +148,12 @@ export class PasswordChecks {
     if (this.isHalted) return;
     const { user, digest, stored, isKnownWrong } = check;
     const isRight = hash !== undefined && stored !== undefined && isSameHash(stored, hash);
-    if (isRight) this.remember(user, { digest, stored, wrongGuesses: 0 });
+    if (isRight) this.cacheVerified(user, { digest, stored, wrongGuesses: 0 });
     for (const attempt of this.finish(check)) {
       if (hash === undefined) attempt.done(new KvorumError('UNAVAILABLE', 'cannot hash the password; retry'));
       else if (isRight) this.succeed(attempt, stored);
       else if (this.isStillAllowed(check, attempt)) {
-        if (!isKnownWrong) this.backOff.failed(attempt.address, user);
+        if (!isKnownWrong) this.backOff.recordFailure(attempt.address, user);
         attempt.done(undefined);
       }
     }
@@ -167,11 +167,11 @@ export class PasswordChecks {
   }
 
   private succeed(attempt: PasswordAttempt, stored: ByteString | undefined): void {
-    this.backOff.succeeded(attempt.address, attempt.user);
+    this.backOff.recordSuccess(attempt.address, attempt.user);
     attempt.done(stored);
   }
 
-  private remember(user: string, verified: VerifiedPassword): void {
+  private cacheVerified(user: string, verified: VerifiedPassword): void {
     this.verifiedByUser.delete(user);
     this.verifiedByUser.set(user, verified);
     const [oldest = user] = this.verifiedByUser.keys();

@@ -2,7 +2,7 @@
 
 import { assertNever } from '../../base/assert.js';
 import { overlaps, idempotencyRecordSpan, coveredSpans } from '../../kv/access/intervals.js';
-import { rootRole, userNameOf, type AccessView, type User } from '../../kv/access/model.js';
+import { rootRole, principalToUserName, type AccessView, type User } from '../../kv/access/model.js';
 import { explainedGrantsMax, listedCallersMax, type CallerSummary } from '../../wire/clients/access.js';
 import type { ExplainAccessRequest, ListAccessRequest, WhoamiRequest } from '../../wire/clients/requests.js';
 import type { AccessExplanation, AccessPage, IdentityResponse } from '../../wire/clients/responses.js';
@@ -10,7 +10,7 @@ import { wireLimits } from '../../wire/limits.js';
 import type { AccessQuery, AccessQueryResponse } from '../api/access-checks.js';
 import type { Principal } from '../api/caller.js';
 import type { AuthorizerOptions } from './authorizer.js';
-import { describeSpan, missingRight } from './denials.js';
+import { describeSpan, findMissingRight } from './denials.js';
 import type { Rights } from './rights.js';
 
 type AccessTableView = AuthorizerOptions['table'];
@@ -88,7 +88,8 @@ function buildPage(
       // The node's own principals have permissions without being users.
       const unknown = callers().filter(
         ({ principal }) =>
-          !table.users.has(userNameOf(principal) ?? '') && table.permissions.of(principal) === undefined,
+          !table.users.has(principalToUserName(principal) ?? '') &&
+          table.permissions.forPrincipal(principal) === undefined,
       );
       return { ...empty, callers: unknown.slice(0, listedCallersMax), more: false };
     }
@@ -121,7 +122,7 @@ function describeIdentity(
   principal: Principal,
 ): Omit<IdentityResponse, 'wallTimeMs'> {
   const { name, tokenId } = principal;
-  const user = userNameOf(name);
+  const user = principalToUserName(name);
   const found = table.users.get(user ?? '');
   return {
     kind: 'identity',
@@ -140,7 +141,7 @@ type Explanation = Omit<AccessExplanation, 'kind' | 'requestId'>;
 
 /** Explains what the table decides while access control is on, even if it is off now. */
 function explain(table: AccessTableView, frame: ExplainAccessRequest, principal: Principal): Explanation {
-  const name = frame.user ?? userNameOf(principal.name) ?? principal.name;
+  const name = frame.user ?? principalToUserName(principal.name) ?? principal.name;
   const user = table.users.get(name);
   const nothing = { roles: [], grants: [] };
   if (user === undefined) return { isAllowed: false, reason: `the user "${name}" does not exist`, ...nothing };
@@ -149,7 +150,7 @@ function explain(table: AccessTableView, frame: ExplainAccessRequest, principal:
   const rights: Rights = isOnKeys
     ? { operation: right, privilege: 'user', keys: [{ right, start, end }] }
     : { operation: 'the request', privilege: right, keys: [] };
-  const denial = missingRight(table.permissions.ofUser(user), rights);
+  const denial = findMissingRight(table.permissions.forUser(user), rights);
   if (denial !== undefined) return { isAllowed: false, reason: denial.message, ...nothing };
   if (user.roles.includes(rootRole)) {
     return {

@@ -4,7 +4,7 @@
 
 import type { ClientKind, Clock } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { userNameOf, type LoginExtension } from '../../kv/access/model.js';
+import { principalToUserName, type LoginExtension } from '../../kv/access/model.js';
 import type { UserPermissions } from '../../kv/access/permissions.js';
 import type { AccessMarker } from '../../storage/data-dir/access-marker.js';
 import type { Principal } from '../api/caller.js';
@@ -42,7 +42,7 @@ export class AccessService {
 
   /** As this node knows them; `undefined` without a replica, and for a principal that is not a user. */
   permissionsOf({ name }: Principal): UserPermissions | undefined {
-    return this.gate()?.authorizer.table.permissions.of(name);
+    return this.gate()?.authorizer.table.permissions.forPrincipal(name);
   }
 
   /** Without a replica, every caller counts as a user. */
@@ -70,10 +70,10 @@ export class AccessService {
 
   /** Reports to the observer that this node has created the principal's token to recover from a lock-out. */
   reportRecovery(principal: Principal): void {
-    this.gate()?.authorizer.observe?.({
+    this.gate()?.authorizer.observer?.({
       principal,
       address: '',
-      user: userNameOf(principal.name),
+      user: principalToUserName(principal.name),
       rights: { operation: 'recoverAccess', privilege: 'root', keys: [] },
       outcome: 'applied',
       changes: [{ kind: 'recoverAccess', name: principal.tokenId }],

@@ -5,8 +5,8 @@ import { KvorumError } from '../../base/errors.js';
 import { tokenWithoutBearer } from '../../base/http.js';
 import { tokenUri } from '../../certificates/identity.js';
 import { isJwt, parseTokenId, tokenMatches } from '../../certificates/tokens.js';
-import { userNameOf, type Token } from '../../kv/access/model.js';
-import { anonymous, type Principal } from '../api/caller.js';
+import { principalToUserName, type Token } from '../../kv/access/model.js';
+import { anonymousPrincipal, type Principal } from '../api/caller.js';
 import type { Authorizer } from './authorizer.js';
 import { unconfirmedMessage, type FreshnessGuard } from './freshness-guard.js';
 import { badTokenDenial, missingBearerDenial } from './denials.js';
@@ -59,7 +59,7 @@ export class Tokens {
     if (jwts !== undefined && isJwt(text)) return this.authenticateJwt(jwts, text, address, done);
     const deny = (): void => {
       const denial = text === tokenWithoutBearer ? missingBearerDenial : badTokenDenial;
-      authorizer.reportDecision({ principal: anonymous, address }, authenticateRights, denial);
+      authorizer.reportDecision({ principal: anonymousPrincipal, address }, authenticateRights, denial);
       done(new KvorumError('DENIED', denial.message, { details: { reason: denial.reason } }));
     };
     const id = parseTokenId(text);
@@ -107,10 +107,16 @@ export class Tokens {
     const finish: AuthenticateCallback = (result) => {
       if (!(result instanceof KvorumError)) {
         const rights = { ...authenticateRights, operation: 'login' } as const;
-        authorizer.observe?.({ principal: result, address, user: userNameOf(result.name), rights, outcome: 'applied' });
+        authorizer.observer?.({
+          principal: result,
+          address,
+          user: principalToUserName(result.name),
+          rights,
+          outcome: 'applied',
+        });
       } else if (result.code === 'DENIED') {
         const denial = { reason: 'token', message: result.message } as const;
-        authorizer.reportDecision({ principal: anonymous, address }, authenticateRights, denial);
+        authorizer.reportDecision({ principal: anonymousPrincipal, address }, authenticateRights, denial);
       }
       done(result);
     };

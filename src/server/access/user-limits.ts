@@ -3,7 +3,7 @@
 
 import type { Clock, Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { userNameOf, type User, type UserLimits } from '../../kv/access/model.js';
+import { principalToUserName, type User, type UserLimits } from '../../kv/access/model.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
 import type { Principal } from '../api/caller.js';
 import type { RequestFrame } from '../api/dispatcher.js';
@@ -32,7 +32,7 @@ export class UserSlots {
   /** Returns the function that frees the slot, which may be called repeatedly, or `OVERLOADED`. */
   take(principal: Principal): (() => void) | KvorumError {
     const { countsByUser, limitName } = this;
-    const name = userNameOf(principal.name);
+    const name = principalToUserName(principal.name);
     const count = countsByUser.get(name) ?? 0;
     const user = findLimitedUser(this.table, principal);
     if (user !== undefined && count >= (user.limits[limitName] ?? Infinity))
@@ -106,7 +106,7 @@ export class UserRates {
 
 function findLimitedUser(source: TableSource, { name }: Principal): User | undefined {
   const table = source();
-  return table?.state.isEnabled === true ? table.permissions.of(name)?.user : undefined;
+  return table?.state.isEnabled === true ? table.permissions.forPrincipal(name)?.user : undefined;
 }
 
 function rateLimitError(

@@ -13,19 +13,19 @@ export function accessChangeError({ changes }: ChangeAccessOperation, count: num
   const { usersMax, rolesMax, tokensMax, tableBytesMax } = accessLimits;
   switch (rejection) {
     case 'unknownUser':
-      return invalid(`the user "${name}" does not exist`);
+      return invalidError(`the user "${name}" does not exist`);
     case 'unknownRole':
       return change?.kind === 'putUser'
-        ? invalid(
+        ? invalidError(
             `a role of the user "${name}" does not exist (${change.roles.join(', ').slice(0, 400)}); create it first`,
           )
-        : invalid(`the role "${name}" does not exist`);
+        : invalidError(`the role "${name}" does not exist`);
     case 'unknownToken':
-      return invalid(`the ${change?.kind === 'logout' ? 'login ' : ''}token ${name} does not exist`);
+      return invalidError(`the ${change?.kind === 'logout' ? 'login ' : ''}token ${name} does not exist`);
     case 'tokenExists':
-      return invalid('a token with the same id exists; create the token again');
+      return invalidError('a token with the same id exists; create the token again');
     case 'lastRoot':
-      return invalid(
+      return invalidError(
         'the last root user cannot be removed or lose the role while access control is on; give "root" to another user first',
       );
     case 'senderNotRoot':
@@ -34,15 +34,15 @@ export function accessChangeError({ changes }: ChangeAccessOperation, count: num
         'only a root user can enable access control; create a user with the role "root" and connect as that user',
       );
     case 'tooManyUsers':
-      return tooLarge(`${usersMax} users`);
+      return tooLargeError(`${usersMax} users`);
     case 'tooManyRoles':
-      return tooLarge(`${rolesMax} roles`);
+      return tooLargeError(`${rolesMax} roles`);
     case 'tooManyTokens':
-      return tooLarge(`${tokensMax} tokens`);
+      return tooLargeError(`${tokensMax} tokens`);
     case 'tableFull':
-      return tooLarge(`${tableBytesMax} bytes of users and roles`);
+      return tooLargeError(`${tableBytesMax} bytes of users and roles`);
     case undefined:
-      return invalid('the access change was rejected');
+      return invalidError('the access change was rejected');
     default:
       return assertNever(rejection);
   }
@@ -54,10 +54,10 @@ function describeSubject(change: AccessChange | undefined): string {
   return 'name' in change ? change.name : 'id' in change ? change.id : '';
 }
 
-function invalid(what: string): KvorumError {
+function invalidError(what: string): KvorumError {
   return new KvorumError('INVALID_ARGUMENT', `${what}; nothing was changed`);
 }
 
-function tooLarge(limit: string): KvorumError {
+function tooLargeError(limit: string): KvorumError {
   return new KvorumError('TOO_LARGE', `the cluster has reached its limit of ${limit}; remove some first`);
 }

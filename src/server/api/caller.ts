@@ -26,21 +26,21 @@ export function hasJwtEnded({ jwt }: Principal, wallMs: number): boolean {
 }
 
 /** The principal of all unauthenticated callers. */
-export const anonymous: Principal = { name: 'anonymous' };
+export const anonymousPrincipal: Principal = { name: 'anonymous' };
 
 /** `identity` is `undefined` for an unauthenticated connection. */
 export function toPrincipal(identity: Identity | undefined): Principal {
-  return identity === undefined ? anonymous : { name: identityUri(identity) };
+  return identity === undefined ? anonymousPrincipal : { name: identityUri(identity) };
 }
 
 /** The name that the log records for the principal's commands. Anonymous commands have none. */
 export function loggedName(principal: Principal): Principal['name'] | undefined {
-  return principal === anonymous ? undefined : principal.name;
+  return principal === anonymousPrincipal ? undefined : principal.name;
 }
 
 /** The anonymous principal is recognized by its object identity, so a copy of it must be replaced by the original. */
 export function canonicalPrincipal(principal: Principal): Principal {
-  return principal.name === anonymous.name && principal.tokenId === undefined ? anonymous : principal;
+  return principal.name === anonymousPrincipal.name && principal.tokenId === undefined ? anonymousPrincipal : principal;
 }
 
 /** Per-caller resource limits. */

@@ -130,7 +130,7 @@ class Client implements StreamCaller {
   }
 
   get address(): string {
-    return this.clients.addressOf(this);
+    return this.clients.remoteAddressFor(this);
   }
 
   get writableBytes(): number {
@@ -429,7 +429,7 @@ export class ClientConnections {
   }
 
   /** The address for per-address limits. Empty for this machine, which is exempt from them. */
-  addressOf({ link }: Client): string {
+  remoteAddressFor({ link }: Client): string {
     const origin = this.options.network.originOf(link);
     return origin === undefined || origin.isLocal ? '' : origin.address;
   }

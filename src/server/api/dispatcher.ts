@@ -38,7 +38,7 @@ export type OpenStreams = Omit<Streams, 'open'>;
 /** A stream that waits to be authorized. */
 export interface PendingStreamOpen extends Pick<OpenStream, 'kind' | 'topic' | 'argument'> {
   readonly caller: Caller;
-  readonly out: StreamSink;
+  readonly sink: StreamSink;
   /** Opens the topic's source. Throws as `StreamTopic.open` does. */
   open(): StreamSource;
 }
@@ -98,15 +98,15 @@ export class RequestDispatcher {
 
   private guardTopic(topic: string, requireTopic: (services: DispatchTargets) => StreamTopic): StreamTopic {
     return {
-      open: (received, out, caller) => {
+      open: (received, sink, caller) => {
         const services = this.options.services();
         if (services === undefined) throw new KvorumError('UNAVAILABLE', notRunningMessage);
         const excess = this.options.chargeStream?.(caller.principal);
         if (excess !== undefined) throw excess;
         // The stream keeps its argument for later access checks, and a view would keep the whole message alive.
         const argument = copyBytes(received);
-        const open = (): StreamSource => requireTopic(services).open(argument, out, caller);
-        return services.access.openStream({ kind: 'openStream', topic, argument, caller, out, open });
+        const open = (): StreamSource => requireTopic(services).open(argument, sink, caller);
+        return services.access.openStream({ kind: 'openStream', topic, argument, caller, sink, open });
       },
     };
   }

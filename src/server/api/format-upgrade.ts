@@ -16,7 +16,7 @@ export interface FormatUpgradeContext extends Pick<ReplicaContext, 'nodeId' | 's
   readonly env: Pick<ReplicaContext['env'], 'report'>;
   readonly raft: Pick<ReplicaContext['raft'], 'role' | 'isTransferring' | 'leaderId'>;
   readonly loop: Pick<ReplicaContext['loop'], 'step'>;
-  readonly peers: Pick<ReplicaContext['peers'], 'formatLevelMaxOf'>;
+  readonly peers: Pick<ReplicaContext['peers'], 'peerFormatLevelMax'>;
   readonly view: Pick<ReplicaContext['view'], 'members'>;
 }
 
@@ -29,12 +29,12 @@ interface PendingUpgrade {
 
 export class FormatUpgrade {
   private readonly context: FormatUpgradeContext;
-  private readonly clusterClock: Pick<ClusterClock, 'stamp'>;
+  private readonly clusterClock: Pick<ClusterClock, 'nextEntryTimes'>;
   private pending: PendingUpgrade | undefined;
   /** The format level after the last applied entry. */
   private level: number;
 
-  constructor(context: FormatUpgradeContext, clusterClock: Pick<ClusterClock, 'stamp'>) {
+  constructor(context: FormatUpgradeContext, clusterClock: Pick<ClusterClock, 'nextEntryTimes'>) {
     this.context = context;
     this.clusterClock = clusterClock;
     this.level = context.formatLevel;
@@ -117,7 +117,7 @@ export class FormatUpgrade {
     const tooOld: string[] = [];
     for (const { nodeId: peer } of view.members) {
       if (peer === nodeId) continue;
-      const known = peers.formatLevelMaxOf(peer);
+      const known = peers.peerFormatLevelMax(peer);
       if (known === undefined) missing.push(peer);
       else if (known < level) tooOld.push(`${peer} (up to ${known})`);
     }
@@ -137,7 +137,7 @@ export class FormatUpgrade {
 
   private propose(level: number): { index: LogIndex; term: Term } {
     const command = encodeCommand({ kind: 'raiseFormat', level });
-    const payload = encodeEntryPayload(this.clusterClock.stamp(), level, [command]);
+    const payload = encodeEntryPayload(this.clusterClock.nextEntryTimes(), level, [command]);
     const proposals = [{ kind: 'command' as const, payload }];
     const result = this.context.loop.step({ kind: 'propose', proposals })?.proposal;
     if (result?.accepted !== true) {

@@ -48,7 +48,7 @@ const waitCheckMs = 50;
 interface ReadSlice {
   readonly read: HeavyRead;
   readonly bytes: number;
-  readonly proceed: Done;
+  readonly resume: Done;
 }
 
 /** One caller's queued and running reads. */
@@ -148,13 +148,13 @@ export class HeavyReads {
         // Move this caller to the end of the round-robin order.
         this.queuesByCaller.delete(queue.caller);
         this.queuesByCaller.set(queue.caller, queue);
-        this.begin(queue, read);
+        this.beginRead(queue, read);
         begun++;
       }
     } while (begun > 0);
   }
 
-  private begin(queue: CallerQueue, read: HeavyRead): void {
+  private beginRead(queue: CallerQueue, read: HeavyRead): void {
     queue.runningCount++;
     this.runningCount++;
     let readingBytes = 0;
@@ -171,7 +171,7 @@ export class HeavyReads {
         }
         proceed(error);
       };
-      this.slices.push({ read, bytes, proceed: begin });
+      this.slices.push({ read, bytes, resume: begin });
       releaseBytes();
     };
     read.begin(pace, () => {
@@ -188,12 +188,12 @@ export class HeavyReads {
     this.isSliceScheduled = true;
     this.options.timers.defer(() => {
       this.isSliceScheduled = false;
-      if (!this.halted) this.slice();
+      if (!this.halted) this.runSlice();
     });
   }
 
   /** Runs pieces in FIFO order. Each read has at most one piece queued, so the reads alternate. */
-  private slice(): void {
+  private runSlice(): void {
     const { clock, sliceMs } = this.options;
     const startedMs = clock.nowMs();
     const pieces = this.slices;
@@ -206,7 +206,7 @@ export class HeavyReads {
       // Only a zero-byte piece may overtake pieces that wait for the byte budget, so none starves.
       const isNext = piece.bytes === 0 || (kept.length === 0 && this.fitsBudget(piece.bytes));
       if (why === undefined && !isNext) kept.push(piece);
-      else piece.proceed(why);
+      else piece.resume(why);
     }
     const left = pieces.slice(at);
     this.slices = [...kept, ...left, ...this.slices];

@@ -9,7 +9,7 @@ import {
   type LevelGatedKind,
   type FormatSupport,
 } from '../../kv/format-level.js';
-import { anonymous, type Caller } from './caller.js';
+import { anonymousPrincipal, type Caller } from './caller.js';
 
 /**
  * Returns the error for a command that this format level does not support, or `undefined`. `isNewest` means
@@ -53,7 +53,7 @@ export function checkPrincipalLevel(
   isNewest: boolean,
   { commandLevels }: FormatSupport,
 ): KvorumError | undefined {
-  if (isNewest || principal === anonymous || commandLevels.principal <= formatLevel) return undefined;
+  if (isNewest || principal === anonymousPrincipal || commandLevels.principal <= formatLevel) return undefined;
   return new KvorumError('UNAVAILABLE', 'the new leader has not confirmed the format level yet; retry');
 }
 

@@ -252,7 +252,7 @@ export class Reads {
   }
 
   /** Called when the state machine has applied `index`. */
-  reached(index: LogIndex): void {
+  onIndexApplied(index: LogIndex): void {
     if (this.waitingForIndex.length > 0) {
       const waiting = this.waitingForIndex;
       this.waitingForIndex = [];
@@ -352,13 +352,13 @@ export class Reads {
     this.isSliceScheduled = true;
     const run = (): void => {
       this.isSliceScheduled = false;
-      if (!this.halted) this.slice();
+      if (!this.halted) this.runSlice();
     };
     if (isLong) this.options.timers.defer(run);
     else this.options.timers.atTickEnd(run);
   }
 
-  private slice(): void {
+  private runSlice(): void {
     const { clock, sliceMs } = this.options;
     const startedMs = clock.nowMs();
     for (let count = 1; this.readyPosition < this.readyReads.length; count++) {
@@ -558,7 +558,7 @@ export class Reads {
     this.waitingForRevision.push(read);
     this.revisionTimer ??= this.options.timers.set(waitCheckMs, () => {
       this.revisionTimer = undefined;
-      this.reached(this.options.stateMachine.appliedIndex);
+      this.onIndexApplied(this.options.stateMachine.appliedIndex);
     });
   }
 

@@ -58,7 +58,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
   private partialMessageCount = 0;
   private isSliceDue = false;
   /** Whether the next slice serves small messages before large ones. */
-  private isSmallNext = true;
+  private servesSmallMessagesNext = true;
 
   constructor(options: RequestSchedulerOptions<Connection>) {
     this.options = options;
@@ -119,7 +119,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
     this.options.timers.defer(() => {
       this.isSliceDue = false;
       this.frameBudget = tickFramesMax;
-      this.slice();
+      this.runSlice();
       this.scheduleSlice();
     });
   }
@@ -128,9 +128,9 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
    * Serves small and large messages in separate rounds, so small ones do not wait for large ones. The kind
    * that goes first alternates, because an endless flow of either could use up the whole budget.
    */
-  private slice(): void {
-    const isSmallFirst = this.isSmallNext;
-    this.isSmallNext = !isSmallFirst;
+  private runSlice(): void {
+    const isSmallFirst = this.servesSmallMessagesNext;
+    this.servesSmallMessagesNext = !isSmallFirst;
     let before: number;
     do {
       before = this.frameBudget;

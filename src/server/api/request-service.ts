@@ -51,7 +51,8 @@ export class RequestService {
       firstRequestId: replica.firstReadId,
       requestReadIndex: (requestId, mayUseLease) => context.loop.step({ kind: 'readIndex', requestId, mayUseLease }),
       holdsLease: replica.holdsLease,
-      leaderTimeMs: () => (context.raft.role === 'leader' ? replica.clusterClock.stamp().clusterTimeMs : undefined),
+      leaderTimeMs: () =>
+        context.raft.role === 'leader' ? replica.clusterClock.nextEntryTimes().clusterTimeMs : undefined,
       wake,
     });
     this.statuses = new StatusRequests({ status, health, wake });
@@ -64,7 +65,7 @@ export class RequestService {
       clock,
       statuses: this.statuses,
       sessionLimiter: new SessionLimiter({ clock, addressPercent: config.limits.addressClientsPercent }),
-      slotOf: (sessionId) => stateMachine.slotOf(sessionId),
+      findSessionSlot: (sessionId) => stateMachine.findSessionSlot(sessionId),
       upgradeFormat: (caller, frame) => this.formatUpgrade.request(caller, frame),
       handleMemberRequest,
       login,
@@ -110,7 +111,7 @@ export class RequestService {
 
   private propose(): void {
     const { formatLevel, loop } = this.replica.context;
-    const batches = this.proposals.takeBatches(formatLevel, () => this.replica.clusterClock.stamp());
+    const batches = this.proposals.takeBatches(formatLevel, () => this.replica.clusterClock.nextEntryTimes());
     const proposals = batches.map(({ payload }) => ({ kind: 'command' as const, payload }));
     const result = loop.step({ kind: 'propose', proposals })?.proposal;
     this.slowRequests?.proposed(batches, result?.accepted === true ? result.firstIndex : undefined);

@@ -22,7 +22,7 @@ import {
 } from '../../kv/commands.js';
 import { findNewestFeature } from '../../kv/format-level.js';
 import type { HeavyRead } from '../../kv/state-machine.js';
-import { soleKeyOf } from '../../kv/operations/index.js';
+import { findSoleKey } from '../../kv/operations/index.js';
 import { executedSteps } from '../../kv/operations/transactions/walk.js';
 import { findDuplicateWrite } from '../../kv/operations/transactions/duplicate-writes.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
@@ -63,7 +63,7 @@ export interface RequestsOptions {
    * The session's slot (a short id that replaces the session id in later writes) as of the last applied
    * entry, or `undefined` if it has none.
    */
-  slotOf(sessionId: SessionId): SessionSlot | undefined;
+  findSessionSlot(sessionId: SessionId): SessionSlot | undefined;
   /** Responds once the format level is upgraded, or with an error. */
   upgradeFormat(caller: Caller, frame: RaiseFormatRequest): void;
   /** Responds with the member list, or once the membership change is done. */
@@ -95,7 +95,7 @@ export class Requests {
   private readonly options: RequestsOptions;
   /** Writes refused for lack of capacity, by error code. */
   readonly rejectedWrites = { NO_SPACE: 0, OVERLOADED: 0 };
-  private upgradeCount = 0;
+  private formatUpgradesInWindow = 0;
   private upgradeWindowStartMs = -Infinity;
 
   constructor(options: RequestsOptions) {
@@ -141,7 +141,7 @@ export class Requests {
       return;
     }
     if (result !== undefined) this.options.access.writeApplied(write.caller, write.command, result);
-    const response = this.responseTo(write, result);
+    const response = this.buildResponse(write, result);
     if (response !== undefined) write.caller.respond(response);
   }
 
@@ -169,9 +169,9 @@ export class Requests {
     const nowMs = this.options.clock.nowMs();
     if (nowMs - this.upgradeWindowStartMs >= 1_000) {
       this.upgradeWindowStartMs = nowMs;
-      this.upgradeCount = 0;
+      this.formatUpgradesInWindow = 0;
     }
-    if (this.upgradeCount >= upgradesPerSecondMax) {
+    if (this.formatUpgradesInWindow >= upgradesPerSecondMax) {
       caller.respond(
         errorResponse(
           frame.requestId,
@@ -181,7 +181,7 @@ export class Requests {
       );
       return;
     }
-    this.upgradeCount++;
+    this.formatUpgradesInWindow++;
     this.options.upgradeFormat(caller, frame);
   }
 
@@ -192,7 +192,8 @@ export class Requests {
       const rejection = this.options.checkWrite(command, caller);
       if (rejection !== undefined) throw rejection;
       const { session } = command;
-      if (session.sequence === 1 && !usesSlot(session)) this.options.sessionLimiter.claim(caller, session.sessionId);
+      if (session.sequence === 1 && !usesSlot(session))
+        this.options.sessionLimiter.admitSession(caller, session.sessionId);
       const growthBytes = this.options.growthBound?.(command);
       const first = !this.options.proposals.hasQueued;
       if (
@@ -214,7 +215,7 @@ export class Requests {
   }
 
   /** Returns `undefined` if the response needs a heavy read and will be sent later. */
-  private responseTo(write: PendingWrite, result: CommandResult | undefined): ResponseFrame | undefined {
+  private buildResponse(write: PendingWrite, result: CommandResult | undefined): ResponseFrame | undefined {
     const { requestId } = write;
     if (result === undefined) {
       return errorResponse(requestId, 'NOT_LEADER', 'the write was not applied because the leader changed; retry');
@@ -234,7 +235,7 @@ export class Requests {
     const { session } = command;
     if (usesSlot(session) || !caller.supportsSlots) return response;
     if (response?.kind !== 'written' && response?.kind !== 'transacted') return response;
-    const sessionSlot = this.options.slotOf(session.sessionId);
+    const sessionSlot = this.options.findSessionSlot(session.sessionId);
     return sessionSlot === undefined ? response : { ...response, sessionSlot };
   }
 
@@ -255,7 +256,7 @@ export class Requests {
     const { operation } = command;
     // A write without a condition needs no right to read. It gets a conflict only by reusing the sequence
     // number of another write, and must then reveal nothing.
-    const key = 'condition' in operation ? soleKeyOf(operation) : undefined;
+    const key = 'condition' in operation ? findSoleKey(operation) : undefined;
     // The store was empty at revision 0, and a read at 0 would mean the latest revision.
     const isAbsent = key === undefined || revision === 0;
     const current = isAbsent ? undefined : this.readKeyAt(key, revision);

@@ -33,7 +33,7 @@ export class SessionLimiter {
    * Counts the session, unless this is a retry on the same connection. Throws `OVERLOADED`, without counting,
    * if a limit is reached.
    */
-  claim(caller: Caller, sessionId: SessionId): void {
+  admitSession(caller: Caller, sessionId: SessionId): void {
     const nowMs = this.clock.nowMs();
     if (nowMs - this.windowStartMs >= kvLimits.sessionTtlMs) {
       this.windowStartMs = nowMs;

@@ -4,14 +4,14 @@
 
 import type { Clock, Millis, Report } from '../../base/env.js';
 import type { LogIndex } from '../../raft/types.js';
-import type { EventOf } from '../events.js';
+import type { NodeEventByKind } from '../events.js';
 import type { Caller } from './caller.js';
 import type { Batch } from './proposals.js';
 
 export interface SlowRequestsOptions {
   readonly clock: Pick<Clock, 'nowMs'>;
   readonly thresholdMs: Millis;
-  readonly report: Report<EventOf<'slowWrite' | 'slowRead'>>;
+  readonly report: Report<NodeEventByKind<'slowWrite' | 'slowRead'>>;
 }
 
 /** A log entry that this node proposed and has not applied yet. */
@@ -102,11 +102,11 @@ export class SlowRequests {
     const nowMs = this.nowMs();
     this.lastSyncMs = nowMs - this.syncStartedMs;
     this.syncStartedMs = undefined;
-    this.stamp('syncedMs', Infinity, nowMs);
+    this.recordStageTime('syncedMs', Infinity, nowMs);
   }
 
   committed(index: LogIndex): void {
-    if (this.entries.length > 0) this.stamp('committedMs', index, this.nowMs());
+    if (this.entries.length > 0) this.recordStageTime('committedMs', index, this.nowMs());
   }
 
   applied(index: LogIndex): void {
@@ -156,7 +156,7 @@ export class SlowRequests {
   }
 
   /** Sets the time of a phase in the entries through `index` that lack it. Those are at the end of the list. */
-  private stamp(phase: 'syncedMs' | 'committedMs', index: LogIndex, nowMs: Millis): void {
+  private recordStageTime(phase: 'syncedMs' | 'committedMs', index: LogIndex, nowMs: Millis): void {
     for (let position = this.entries.length - 1; position >= 0; position--) {
       const entry = this.entries[position] as TimedEntry;
       if (entry[phase] !== undefined) return;

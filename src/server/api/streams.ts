@@ -278,7 +278,7 @@ export class Streams {
       if (served > 0 && this.isSliceOver(startedMs)) break;
       const stream = waiting[served] as Stream;
       stream.isQueued = false;
-      bytes += this.pull(stream, Math.min(streamSliceBytes, sliceBytes - bytes), startedMs, frames);
+      bytes += this.pullFrames(stream, Math.min(streamSliceBytes, sliceBytes - bytes), startedMs, frames);
       this.onChanged(stream);
     }
     if (served < waiting.length) reader.queue = [...waiting.slice(served), ...reader.queue];
@@ -288,7 +288,12 @@ export class Streams {
   }
 
   /** Pulls frames from one stream, at least one if available. Returns their size in bytes. */
-  private pull(stream: Stream, sliceBytes: number, startedMs: Millis, frames: (StreamData | StreamEnd)[]): number {
+  private pullFrames(
+    stream: Stream,
+    sliceBytes: number,
+    startedMs: Millis,
+    frames: (StreamData | StreamEnd)[],
+  ): number {
     let bytes = 0;
     while (stream.isReady && stream.pendingEnd === undefined && bytes < sliceBytes) {
       if (bytes > 0 && this.isSliceOver(startedMs)) break;

@@ -144,9 +144,9 @@ export class BackupDirectory {
     }
   }
 
-  private createVerifier(step: YieldPoint): BackupVerifier {
+  private createVerifier(yieldToEventLoop: YieldPoint): BackupVerifier {
     const { directory } = this.options;
-    return new BackupVerifier({ directory, step, checkFreeSpace: () => this.checkFreeSpace() });
+    return new BackupVerifier({ directory, yieldToEventLoop, checkFreeSpace: () => this.checkFreeSpace() });
   }
 
   private async writePlain(path: string, backup: AsyncIterable<Uint8Array>, step: YieldPoint): Promise<WrittenFile> {
@@ -243,7 +243,7 @@ async function* compress(source: AsyncIterable<Uint8Array>, step: YieldPoint): A
   const frames = new FrameReader();
   const compressor = new BackupCompressor(0);
   for await (const chunk of source) {
-    for (const frame of frames.push(chunk)) yield Buffer.concat(await compressor.pack(frame));
+    for (const frame of frames.push(chunk)) yield Buffer.concat(await compressor.compressFrame(frame));
     await step();
   }
 }

@@ -89,7 +89,7 @@ class OpenBackup implements StreamSource {
   private readonly context: BackupsContext;
   private readonly writer: Writer;
   private readonly options: BackupOptions;
-  private readonly out: StreamSink;
+  private readonly sink: StreamSink;
   private readonly onClosed: () => void;
   private readonly encoder = new BackupEncoder();
   private cancelStart: () => void = () => undefined;
@@ -106,7 +106,7 @@ class OpenBackup implements StreamSource {
     this.writer = writer;
     this.context = context;
     this.options = options;
-    this.out = out;
+    this.sink = out;
     this.onClosed = closed;
   }
 
@@ -122,7 +122,7 @@ class OpenBackup implements StreamSource {
   next(): Uint8Array | undefined {
     const frame = this.bufferedFrames.shift();
     this.readNext();
-    if (this.bufferedFrames.length === 0 && this.state === 'atEnd') this.out.end('OK', '');
+    if (this.bufferedFrames.length === 0 && this.state === 'atEnd') this.sink.end('OK', '');
     return frame;
   }
 
@@ -136,25 +136,25 @@ class OpenBackup implements StreamSource {
   }
 
   fail(error: KvorumError): void {
-    this.out.end(error.code, error.message);
+    this.sink.end(error.code, error.message);
   }
 
   onStoreWritten(): void {
     const { durableAppliedIndex } = this.context.stateMachine;
     if (this.awaitedIndex === undefined || this.awaitedIndex > durableAppliedIndex) return;
     this.awaitedIndex = undefined;
-    this.begin();
+    this.beginReading();
   }
 
-  private begin(): void {
+  private beginReading(): void {
     const reader = new BackupStateReader(this.writer.openView(backupTables), this.options.currentOnly);
     this.reader = reader;
     reader.readState((error, state) => {
       if (this.state === 'done') return;
       if (state === undefined) return this.failRead(error);
-      this.bufferedFrames.push(this.encoder.begin(this.buildHeader(state)));
+      this.bufferedFrames.push(this.encoder.encodePreamble(this.buildHeader(state)));
       this.state = 'idle';
-      this.out.wake();
+      this.sink.wake();
       this.readNext();
     });
   }
@@ -182,10 +182,10 @@ class OpenBackup implements StreamSource {
         this.bufferedFrames.push(this.encoder.end());
         this.state = 'atEnd';
       } else {
-        this.bufferedFrames.push(...this.encoder.part(part));
+        this.bufferedFrames.push(...this.encoder.encodePart(part));
         this.pauseAfter(clock.nowMs() - startedMs);
       }
-      if (this.bufferedFrames.length > 0) this.out.wake();
+      if (this.bufferedFrames.length > 0) this.sink.wake();
     });
   }
 

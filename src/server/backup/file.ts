@@ -4,7 +4,7 @@
 import { existsSync, rmdirSync } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
 import { decryptBackup } from '../../backup/encryption.js';
-import { corruptBackup, FrameReader } from '../../backup/frames.js';
+import { corruptBackupError, FrameReader } from '../../backup/frames.js';
 import { decodeHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
 import { checkKnownLevel, currentFormatSupport } from '../../kv/format-level.js';
@@ -87,7 +87,7 @@ async function checkFrames(chunks: AsyncIterable<Uint8Array>, acceptDataLoss: bo
     for (const { kind, compression, body, offset } of frames.push(chunk)) {
       if (kind !== 'header' || compression !== 'plain') continue;
       const header = decodeHeader(body);
-      if (typeof header === 'string') throw corruptBackup(offset, header);
+      if (typeof header === 'string') throw corruptBackupError(offset, header);
       checkKnownLevel(header.formatLevel, currentFormatSupport, 'the backup has');
       checkComplete(header, acceptDataLoss);
     }

@@ -254,7 +254,7 @@ export async function* encodeBackup(
   header: BackupHeader,
 ): AsyncGenerator<Uint8Array, void> {
   const encoder = new BackupEncoder();
-  yield encoder.begin(header);
-  for await (const part of parts) yield* encoder.part(part);
+  yield encoder.encodePreamble(header);
+  for await (const part of parts) yield* encoder.encodePart(part);
   yield encoder.end();
 }

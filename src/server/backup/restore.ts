@@ -79,32 +79,32 @@ class Restore {
   readNext(): void {
     this.options.read((error, bytes) => {
       if (error !== undefined) this.fail(error);
-      else if (bytes === undefined) this.attempt(() => this.end());
-      else this.takeAll(this.decoder.push(bytes));
+      else if (bytes === undefined) this.catchFailure(() => this.end());
+      else this.applyParts(this.decoder.push(bytes));
     });
   }
 
-  private takeAll(parts: Iterator<BackupPart>): void {
+  private applyParts(parts: Iterator<BackupPart>): void {
     const { batchBytesMax = batchBytesDefault } = this.options;
-    this.attempt(() => {
+    this.catchFailure(() => {
       for (let next = parts.next(); next.done !== true; next = parts.next()) {
-        this.take(next.value);
+        this.applyPart(next.value);
         if ((this.writer?.batchBytes ?? 0) < batchBytesMax) continue;
-        this.write(() => this.takeAll(parts));
+        this.write(() => this.applyParts(parts));
         return;
       }
       this.readNext();
     });
   }
 
-  private take(part: BackupPart): void {
+  private applyPart(part: BackupPart): void {
     if (part.kind === 'header') {
       const { wallTimeMs, software, initialAccess } = this.options;
       checkComplete(part.header, this.options.acceptDataLoss);
       this.header = part.header;
       this.writer = new RestoreWriter(this.store, part.header, wallTimeMs, software, initialAccess);
     } else if (part.kind !== 'end') {
-      this.writer?.take(part);
+      this.writer?.addPart(part);
     }
   }
 
@@ -113,7 +113,7 @@ class Restore {
     const { writer, header } = this;
     if (writer === undefined || header === undefined) throw new KvorumError('INTERNAL', 'the backup has no header');
     if (writer.endLeases()) {
-      this.write(() => this.attempt(() => this.end()));
+      this.write(() => this.catchFailure(() => this.end()));
       return;
     }
     const state = writer.end();
@@ -135,7 +135,7 @@ class Restore {
   /**
    * A `KvorumError` means a bad backup and fails the restore. Any other exception is a bug and propagates.
    */
-  private attempt(run: () => void): void {
+  private catchFailure(run: () => void): void {
     try {
       run();
     } catch (error) {

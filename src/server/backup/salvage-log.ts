@@ -1,7 +1,7 @@
 // Part of salvage, the offline backup of a corrupt data directory (salvage.ts). Decides which entries of a
 // corrupt log can be applied, and reports the others.
 
-import { visitTouches } from '../../kv/operations/index.js';
+import { visitTouchedKeys } from '../../kv/operations/index.js';
 import type { ByteString } from '../../base/bytes.js';
 import { currentFormatSupport } from '../../kv/format-level.js';
 import type { LogEntry, LogIndex } from '../../raft/types.js';
@@ -56,7 +56,7 @@ export function reportUnapplied(log: SalvagedLog, savedIndex: LogIndex, report: 
     for (const command of kind === 'command' ? decodeEntryPayload(payload, currentFormatSupport).commands : []) {
       if (command.kind !== 'client') continue;
       changesAccess ||= command.operation.kind === 'changeAccess';
-      visitTouches(command.operation, {
+      visitTouchedKeys(command.operation, {
         key: (access, key) => list(access, key, 'it'),
         range: (access, start) => list(access, start, 'a range that starts with it'),
       });

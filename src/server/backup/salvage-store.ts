@@ -11,7 +11,7 @@ import type { SavedState } from '../../kv/backup/state.js';
 import type { SavedPart, SavedVersion } from '../../kv/backup/types.js';
 import { accessLevel, checkKnownLevel, isLarge, currentFormatSupport } from '../../kv/format-level.js';
 import { tablePrefixes } from '../../kv/pinned-view.js';
-import { recordKindOf, recordKinds } from '../../kv/record-kinds.js';
+import { findRecordKind, recordKinds } from '../../kv/record-kinds.js';
 import {
   accessPrefix,
   appliedKey,
@@ -178,7 +178,7 @@ async function verifiedAccess(records: SalvagedRecords, applied: AppliedRecord):
   for (const prefix of tablePrefixes(tableKinds)) {
     for await (const record of records.scanPrefix(prefix.slice(0, 2))) {
       const { key, value } = record;
-      if (unlessCorrupt(() => recordKindOf(key)?.decode(key, value)) === undefined) return undefined;
+      if (unlessCorrupt(() => findRecordKind(key)?.decode(key, value)) === undefined) return undefined;
       hash.add(...hashTableRecord(key, value));
       if (prefix === accessPrefix) items.push(record);
     }

@@ -92,7 +92,7 @@ class Salvage {
     );
     const names = findStoreAndLog(dataDirectory);
     const log = await salvageLog(join(dataDirectory, names.log), 0);
-    const member = identify(dataDirectory, log);
+    const member = readMemberIdentity(dataDirectory, log);
     if (member === undefined) throw problem;
     await removeDirectory(scratchDirectory);
     this.report.corruptFiles([problem.message, ...log.problems]);
@@ -187,7 +187,7 @@ class Salvage {
  * Identifies the member from its JSON files, or else from the log's headers. The headers do not name the
  * clusters that the member's cluster was restored from.
  */
-function identify(dataDirectory: string, { owner }: SalvagedLog): Member | undefined {
+function readMemberIdentity(dataDirectory: string, { owner }: SalvagedLog): Member | undefined {
   try {
     return readMember(new NodeDisk(dataDirectory), dataDirectory);
   } catch (error) {

@@ -164,7 +164,7 @@ export class ClusterView {
   get others(): Member[] {
     const ids = new Set(this.members.map((member) => member.nodeId));
     for (const nodeId of this.admittedIds) if (!this.isRemoved(nodeId)) ids.add(nodeId);
-    for (const more of [this.appliedMembers, this.reported?.members]) {
+    for (const more of [this.appliedMembers, this.reportedMembers?.members]) {
       for (const { nodeId } of more?.members ?? []) if (!this.isRemoved(nodeId)) ids.add(nodeId);
     }
     ids.delete(this.nodeId);
@@ -175,7 +175,7 @@ export class ClusterView {
     });
     // A replacement often reuses the address of the lost member: dial only the newer of the two.
     const newest = new Map<string | undefined, NodeId>();
-    for (const members of [this.effectiveMembers, this.isReportedNewer ? this.reported?.members : undefined]) {
+    for (const members of [this.effectiveMembers, this.isReportedNewer ? this.reportedMembers?.members : undefined]) {
       for (const { nodeId } of members?.members ?? []) newest.set(this.addressOf(nodeId), nodeId);
     }
     return others.filter(({ nodeId, address }) => (newest.get(address) ?? nodeId) === nodeId);
@@ -259,20 +259,20 @@ export class ClusterView {
    * `CORRUPT`.
    */
   recordClaim(from: NodeId, claim: MembersClaim | undefined): boolean {
-    const before = this.reported;
+    const before = this.reportedMembers;
     if (claim === undefined) {
       // Stop dialing the addresses in the member's earlier report, but keep the report for `voters`. A member
       // with a corrupt log also reports no change, so a repair must still wait for the voters in that report.
       const earlier = this.uncommittedReportsByPeer.get(from);
       if (earlier !== undefined) earlier.isSuspect = true;
-      return this.reported !== before;
+      return this.reportedMembers !== before;
     }
     const reported = { index: claim.membersIndex, members: decodeMembers(claim.members), isSuspect: false };
     if (from === this.nodeId) this.recordedRemovals = reported.members.removed;
     this.uncommittedReportsByPeer.delete(from);
     if (!claim.areMembersDecided) this.uncommittedReportsByPeer.set(from, reported);
     else if (reported.index > (this.committedReport?.index ?? 0)) this.committedReport = reported;
-    return this.reported !== before;
+    return this.reportedMembers !== before;
   }
 
   /**
@@ -282,21 +282,21 @@ export class ClusterView {
    * the address changed.
    */
   markUnreachable(nodeId: NodeId): boolean {
-    if (this.suspectReported(nodeId)) return true;
+    if (this.markReportSuspect(nodeId)) return true;
     if (this.effectiveIndex <= this.appliedIndex) return false;
     const before = this.addressOf(nodeId);
     if (!this.unreachableIds.delete(nodeId)) this.unreachableIds.add(nodeId);
     return this.addressOf(nodeId) !== before;
   }
 
-  private suspectReported(nodeId: NodeId): boolean {
-    const { reported } = this;
-    if (reported === undefined || reported === this.committedReport) return false;
+  private markReportSuspect(nodeId: NodeId): boolean {
+    const { reportedMembers } = this;
+    if (reportedMembers === undefined || reportedMembers === this.committedReport) return false;
     const dialedAddress = (): string | undefined => this.others.find((other) => other.nodeId === nodeId)?.address;
     const before = dialedAddress();
-    reported.isSuspect = true;
+    reportedMembers.isSuspect = true;
     if (dialedAddress() !== before) return true;
-    reported.isSuspect = false;
+    reportedMembers.isSuspect = false;
     return false;
   }
 
@@ -314,7 +314,7 @@ export class ClusterView {
    * The membership that this node reports to peers, which may know an older one; `undefined` if it has not
    * changed since bootstrap.
    */
-  get claim(): MembersClaim | undefined {
+  get membersClaim(): MembersClaim | undefined {
     if (this.effectiveMembers === undefined || this.effectiveIndex === 0) return undefined;
     const areMembersDecided = this.appliedIndex >= this.effectiveIndex;
     return { members: encodeMembers(this.effectiveMembers), membersIndex: this.effectiveIndex, areMembersDecided };
@@ -370,7 +370,7 @@ export class ClusterView {
   }
 
   /** The newest membership reported by a member. It may contain members that this node does not know yet. */
-  private get reported(): ReportedMembers | undefined {
+  private get reportedMembers(): ReportedMembers | undefined {
     let newest = this.committedReport;
     for (const reported of this.uncommittedReportsByPeer.values()) {
       if (!reported.isSuspect && reported.index > (newest?.index ?? 0)) newest = reported;
@@ -380,7 +380,7 @@ export class ClusterView {
 
   /** Whether a reported membership is newer than the one in the local log. */
   private get isReportedNewer(): boolean {
-    return (this.reported?.index ?? 0) > this.effectiveIndex;
+    return (this.reportedMembers?.index ?? 0) > this.effectiveIndex;
   }
 
   /** The members of a cluster file, with this node's name replaced by its id. */
@@ -391,11 +391,11 @@ export class ClusterView {
 
   private newestWith(nodeId: NodeId): ClusterMembers | undefined {
     const newestFirst = [
-      this.isReportedNewer ? this.reported?.members : undefined,
+      this.isReportedNewer ? this.reportedMembers?.members : undefined,
       this.effectiveMembers,
       this.appliedMembers,
     ];
-    return [...newestFirst, this.reported?.members].find((members) => findMember(members, nodeId) !== undefined);
+    return [...newestFirst, this.reportedMembers?.members].find((members) => findMember(members, nodeId) !== undefined);
   }
 
   private toConfiguration(members: ClusterMembers): Configuration {

@@ -8,7 +8,7 @@ import { z } from 'zod';
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { parseJsonStrictly } from '../../base/json.js';
-import type { Settings, ValuesOf } from '../../base/settings.js';
+import type { Settings, SettingValues } from '../../base/settings.js';
 import { decodeFileText } from '../../base/text.js';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
 import { commonNamePrefix, parseIdentityPath, isName, nameRuleText } from '../../certificates/identity.js';
@@ -62,9 +62,9 @@ export interface ClusterConfig {
 }
 
 /** The schema of a settings group, with every setting optional. Bounds are checked later. */
-function settingsSchema<S extends Settings>(settings: S): z.ZodType<Partial<ValuesOf<S>>> {
+function settingsSchema<S extends Settings>(settings: S): z.ZodType<Partial<SettingValues<S>>> {
   const fields = Object.keys(settings).map((name) => [name, z.number().optional()] as const);
-  return z.strictObject(Object.fromEntries(fields)) as unknown as z.ZodType<Partial<ValuesOf<S>>>;
+  return z.strictObject(Object.fromEntries(fields)) as unknown as z.ZodType<Partial<SettingValues<S>>>;
 }
 
 const settingGroups = {
@@ -78,7 +78,7 @@ const settingGroups = {
   scrub: settingsSchema(nodeSettings.scrub).optional(),
 } satisfies Record<SettingGroup, z.ZodType>;
 
-const address = z.string().superRefine((text, context) => {
+const addressSchema = z.string().superRefine((text, context) => {
   const fault = addressProblem(text);
   if (fault !== undefined) context.addIssue({ code: 'custom', message: fault });
 });
@@ -99,16 +99,16 @@ const tlsFields = z.strictObject({
 });
 
 /** The shape of the file. The Helm chart derives the schema of its `settings` value from it. */
-export const clusterFile = z.strictObject({
+export const clusterFileSchema = z.strictObject({
   name: z.string().refine(isName, `must be ${nameRuleText}`).optional(),
   tls: tlsFields.optional(),
   members: z
     .array(
       z.strictObject({
         id: z.string().refine(isNodeId, `must be ${nodeIdRule}`),
-        address,
-        listen: address.optional(),
-        health: address.optional(),
+        address: addressSchema,
+        listen: addressSchema.optional(),
+        health: addressSchema.optional(),
       }),
     )
     .min(1)
@@ -151,8 +151,8 @@ function describeIssue(issue: z.core.$ZodRawIssue): string | undefined {
 /** The valid fields of the object at `path`. */
 function fieldsAt(path: readonly PropertyKey[]): string[] {
   const [part] = path;
-  if (part === undefined) return Object.keys(clusterFile.shape);
-  if (part === 'members') return Object.keys(clusterFile.shape.members.element.shape);
+  if (part === undefined) return Object.keys(clusterFileSchema.shape);
+  if (part === 'members') return Object.keys(clusterFileSchema.shape.members.element.shape);
   if (part === 'tls') return Object.keys(tlsFields.shape);
   if (part === 'etcd') return Object.keys(etcdFields.shape);
   if (part === 'jwt') return Object.keys(jwtFields.shape);
@@ -234,7 +234,7 @@ function withBackupDirectoryAt(base: string, config: ClusterConfig): ClusterConf
  * ```
  */
 export function parseClusterConfig(json: unknown, source: string, memoryBudgetBytes?: number): ClusterConfig {
-  const parsed = clusterFile.safeParse(json, { error: describeIssue });
+  const parsed = clusterFileSchema.safeParse(json, { error: describeIssue });
   if (!parsed.success) {
     const issue = parsed.error.issues[0];
     const field = issue === undefined || issue.path.length === 0 ? 'the file' : issue.path.join('.');
@@ -284,7 +284,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
 const memoryLimitBytes = cgroupMemoryLimit();
 
 /** Resolves each setting from the file, from related settings, or from its default. Throws `CONFIG`. */
-function resolveNodeConfig(file: z.infer<typeof clusterFile>, memoryBudgetBytes: number | undefined): NodeConfig {
+function resolveNodeConfig(file: z.infer<typeof clusterFileSchema>, memoryBudgetBytes: number | undefined): NodeConfig {
   const { leaderLease, raft, wal, limits, store, history, snapshot, memory, scrub } = file;
   const walConfig = { ...defaultNodeConfig.wal, ...wal };
   const logBytesMax = Math.min(defaultNodeConfig.snapshot.logBytesMax, Math.floor(walConfig.quotaBytes / 2));
@@ -314,7 +314,7 @@ function resolveNodeConfig(file: z.infer<typeof clusterFile>, memoryBudgetBytes:
   return node;
 }
 
-function resolveTlsConfig({ name, tls }: z.infer<typeof clusterFile>, source: string): TlsConfig | undefined {
+function resolveTlsConfig({ name, tls }: z.infer<typeof clusterFileSchema>, source: string): TlsConfig | undefined {
   if (tls === undefined) return undefined;
   if (name === undefined) {
     throw new KvorumError(

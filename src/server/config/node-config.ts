@@ -11,7 +11,7 @@ import {
   mebibyte,
   type Setting,
   type Settings,
-  type ValuesOf,
+  type SettingValues,
 } from '../../base/settings.js';
 import { raftSettings, validateRaftConfig } from '../../raft/config.js';
 
@@ -247,11 +247,11 @@ const sliceMs = {
   description: 'longest time spent applying or reading before yielding to the event loop',
 } as const satisfies Setting;
 
-export type WalConfig = ValuesOf<typeof walSettings>;
+export type WalConfig = SettingValues<typeof walSettings>;
 
 /** All settings of a node, by group. */
 export type NodeConfig = {
-  readonly [Group in SettingGroup]: ValuesOf<(typeof nodeSettings)[Group]>;
+  readonly [Group in SettingGroup]: SettingValues<(typeof nodeSettings)[Group]>;
 } & {
   /**
    * Lets the leader serve lease reads without contacting a quorum. The cost is that a dead leader is replaced
@@ -282,7 +282,7 @@ export const defaultNodeConfig: NodeConfig = {
 /** Throws `CONFIG` naming the first field out of its bounds. */
 export function validateNodeConfig(config: NodeConfig): void {
   for (const [group, settings] of Object.entries(nodeSettings)) {
-    checkSettings(`${group}.`, config[group as SettingGroup] as ValuesOf<Settings>, settings);
+    checkSettings(`${group}.`, config[group as SettingGroup] as SettingValues<Settings>, settings);
   }
   checkSettings('', { sliceMs: config.sliceMs }, { sliceMs });
   validateRaftConfig(config.raft);
@@ -295,7 +295,7 @@ export function validateNodeConfig(config: NodeConfig): void {
 /** The settings that differ between two configurations, by their names in the cluster file. */
 export function changedSettings(before: NodeConfig, after: NodeConfig): string[] {
   const ofGroups = (Object.keys(nodeSettings) as SettingGroup[]).flatMap((group) => {
-    const [old, now]: ValuesOf<Settings>[] = [before[group], after[group]];
+    const [old, now]: SettingValues<Settings>[] = [before[group], after[group]];
     const names = Object.keys(nodeSettings[group]).filter((name) => old?.[name] !== now?.[name]);
     return names.map((name) => `${group}.${name}`);
   });

@@ -77,7 +77,7 @@ export function loadTlsPolicy(
 ): TlsPolicy {
   const files = tlsFilePaths(tls, nodeId);
   const { cert: certificate } = files;
-  const text = (field: FileField): NamedText => read(files[field], field);
+  const text = (field: FileField): NamedText => readTlsFile(files[field], field);
   const texts = { ca: text('ca'), certificate: text('cert'), key: text('key'), passphrase };
   const credentials = new Credentials(texts, nowMs, earlyMs);
   checkOpenSslAccepts(credentials, certificate);
@@ -112,7 +112,7 @@ function readDenyList(tls: TlsConfig, nodeId: NodeId): NamedText {
   const path = tlsFilePaths(tls, nodeId).denied;
   // A mistyped name or a dangling link must not count as an empty list, or denied peers would be admitted.
   const isAbsent = tls.files?.denied === undefined && !lstatSync(path, { throwIfNoEntry: false });
-  return isAbsent ? { source: path, text: '' } : read(path, 'denied');
+  return isAbsent ? { source: path, text: '' } : readTlsFile(path, 'denied');
 }
 
 type FileField = keyof TlsFiles;
@@ -155,7 +155,7 @@ function checkOwnIdentity(chain: Chain, rules: IdentityRules, path: string): Ide
   }
 }
 
-function read(path: string, field: FileField): NamedText {
+function readTlsFile(path: string, field: FileField): NamedText {
   try {
     return { source: path, text: decodeText(readFileSync(path)) };
   } catch (cause) {

@@ -9,7 +9,7 @@ import type { ClusterView } from '../cluster/cluster-view.js';
 import type { Membership } from '../cluster/cluster-record.js';
 import type { LocalIdentity } from '../cluster/identity.js';
 import type { LocalPeerIdentity } from '../peers/local-identity.js';
-import { formatLevelOf, type Running } from './state.js';
+import { findFormatLevel, type Running } from './state.js';
 
 /** The handshake identity of a node that belongs to no cluster yet. */
 export function emptyIdentity({ nodeId, instanceId, memberIds, formatLevelMax }: LocalIdentity): LocalPeerIdentity {
@@ -36,7 +36,7 @@ export function bootstrapFrame(
   { bootstrap, secret }: Membership,
   formatLevel: number,
   echoes: readonly Uint8Array[],
-  claim: ClusterView['claim'],
+  claim: ClusterView['membersClaim'],
 ): PeerBootstrap {
   const bytes = encodeBootstrap(bootstrap);
   const members = claim && { members: claim.members, membersIndex: claim.membersIndex };
@@ -53,7 +53,7 @@ export function buildServerHello(view: ClusterView, running: Running): ServerHel
     kind: 'hello',
     ...localVersions,
     formatLevelMax: localIdentity.formatLevelMax,
-    formatLevel: formatLevelOf(running),
+    formatLevel: findFormatLevel(running),
     clusterId: bootstrap.clusterId,
     ...(earlierIds === undefined ? {} : { earlierIds, compactedRevision }),
     nodeId: localIdentity.nodeId,

@@ -204,12 +204,12 @@ export function installSnapshot(
     };
     // The replica kept running while the store was opened, and may have caught up.
     if (!replaced.isNeeded(index, term)) close(discardUnneeded);
-    else replace(options, replaced, staged, opened, done, () => close(() => discard('noSpace')));
+    else replaceStorage(options, replaced, staged, opened, done, () => close(() => discard('noSpace')));
   });
 }
 
 /** Calls `onNoSpace` if the disk is full. Nothing has changed then, and the replica continues. */
-function replace(
+function replaceStorage(
   options: StorageOptions,
   replaced: ReplacedReplica,
   { storeName, index, term }: StagedSnapshot,

@@ -57,9 +57,9 @@ import type { ExpectedNode } from '../members/auto-promotion.js';
 import { Replica, type ReplicaOptions } from '../replica/replica.js';
 import { reportCatchingUp, totalSent } from '../snapshots/stats.js';
 import {
-  formatLevelOf,
-  bootstrapOf,
-  storeOf,
+  findFormatLevel,
+  findBootstrapRecord,
+  findOpenStore,
   type Bootstrapping,
   type Recovering,
   type Running,
@@ -161,7 +161,7 @@ export class Lifecycle {
 
   /** Stops the replica, closes its log and the store, then calls `done`. */
   close(done: (error: Error | undefined) => void): void {
-    const opened = storeOf(this.currentState);
+    const opened = findOpenStore(this.currentState);
     const closeStore = (error: Error | undefined): void => {
       if (opened === undefined) done(error);
       else opened.store.close((closeError) => done(error ?? closeError));
@@ -172,7 +172,7 @@ export class Lifecycle {
 
   /** Writes a corruption marker, because the next start might not detect the corruption by itself. */
   markCorruption(error: Error): void {
-    const bootstrap = bootstrapOf(this.currentState);
+    const bootstrap = findBootstrapRecord(this.currentState);
     const { current } = this.currentState;
     const corruption = markerForError(error, current);
     const isAlone = this.options.view.others.length === 0;
@@ -220,7 +220,7 @@ export class Lifecycle {
     const state = this.currentState;
     if (state.kind === 'opening') throw stillOpeningError();
     const { view } = this.options;
-    return checkPeer(state.localIdentity, bootstrapOf(state), hello, view);
+    return checkPeer(state.localIdentity, findBootstrapRecord(state), hello, view);
   }
 
   /** Validates an authenticated member. */
@@ -230,8 +230,8 @@ export class Lifecycle {
     if (this.options.view.isRemoved(peer.nodeId)) return removedRejection(peer.nodeId);
     // Once the membership has changed, peers must support membership changes. Older software would ignore
     // them and use the bootstrap configuration.
-    const least = this.options.view.claim === undefined ? 0 : memberChangesLevel;
-    const rejection = checkPeerLevel(localIdentity, Math.max(least, formatLevelOf(state)), peer);
+    const least = this.options.view.membersClaim === undefined ? 0 : memberChangesLevel;
+    const rejection = checkPeerLevel(localIdentity, Math.max(least, findFormatLevel(state)), peer);
     if (rejection !== undefined) return rejection;
     const error = outdatedSoftwareError(localIdentity, peer);
     if (error === undefined) return undefined;
@@ -285,14 +285,14 @@ export class Lifecycle {
   bootstrapFrameFor(peer: NodeId, instanceId: string, echoes: readonly Uint8Array[]): PeerBootstrap | undefined {
     const state = this.memberState();
     const { view } = this.options;
-    const level = formatLevelOf(state);
+    const level = findFormatLevel(state);
     if (state.bootstrap.members.some((member) => member.instanceId === instanceId)) {
       return bootstrapFrame(this.recordWriter.membership, level, echoes, undefined);
     }
     if (view.hasApplied(instanceId)) {
       // The peer persists this membership and can never roll it back, so it must be committed.
-      if (view.claim?.areMembersDecided !== true) return undefined;
-      return bootstrapFrame(this.recordWriter.membership, level, echoes, view.claim);
+      if (view.membersClaim?.areMembersDecided !== true) return undefined;
+      return bootstrapFrame(this.recordWriter.membership, level, echoes, view.membersClaim);
     }
     const address = view.addressOf(peer);
     if (state.kind === 'running' && address !== undefined) {
@@ -323,8 +323,8 @@ export class Lifecycle {
     currentTerm: number | undefined,
     catchingUp: boolean,
   ): LocalPeerIdentity {
-    const { claim: members } = this.options.view;
-    const claim = { formatLevel: formatLevelOf(state), currentTerm, catchingUp, ...members };
+    const { membersClaim: members } = this.options.view;
+    const claim = { formatLevel: findFormatLevel(state), currentTerm, catchingUp, ...members };
     return memberIdentity(state.localIdentity, this.recordWriter.membership, claim);
   }
 

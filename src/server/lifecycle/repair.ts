@@ -40,9 +40,9 @@ export function repairStorage(
 ): void {
   const { current, opened } = request;
   if (opened !== undefined) {
-    const next = prepare(options, request, current.store, opened);
+    const next = prepareRepair(options, request, current.store, opened);
     if (next instanceof KvorumError) done(next, undefined);
-    else done(undefined, commit(options, request, next, opened));
+    else done(undefined, commitRepair(options, request, next, opened));
     return;
   }
   const { stores } = options;
@@ -58,15 +58,15 @@ export function repairStorage(
         done(error, undefined);
         return;
       }
-      const next = prepare(options, request, name, empty);
+      const next = prepareRepair(options, request, name, empty);
       if (next instanceof KvorumError) empty.store.close((closeError) => done(closeError ?? next, undefined));
-      else done(undefined, commit(options, request, next, empty));
+      else done(undefined, commitRepair(options, request, next, empty));
     });
   });
 }
 
 /** Allocates all disk space for the new storage, or returns the out-of-space error. */
-function prepare(
+function prepareRepair(
   options: StorageOptions,
   { bootstrap, current, termFloor }: RepairRequest,
   store: string,
@@ -90,7 +90,7 @@ function prepare(
 }
 
 /** Switches to the prepared storage. */
-function commit(
+function commitRepair(
   options: StorageOptions,
   { bootstrap }: RepairRequest,
   next: CurrentFile,

@@ -65,17 +65,17 @@ export interface Running {
 }
 
 /** The open store; `undefined` while it is being opened or is corrupt. */
-export function storeOf(state: LifecycleState): OpenedStore | undefined {
+export function findOpenStore(state: LifecycleState): OpenedStore | undefined {
   return state.kind === 'opening' ? undefined : state.opened;
 }
 
 /** The format level of this node's state, as far as it is known. */
-export function formatLevelOf({ bootstrap, opened }: Pick<Recovering, 'bootstrap' | 'opened'>): number {
+export function findFormatLevel({ bootstrap, opened }: Pick<Recovering, 'bootstrap' | 'opened'>): number {
   return stateFormatLevel(bootstrap, opened?.stateMachine);
 }
 
 /** The bootstrap configuration of the node's cluster; `undefined` if it belongs to none yet. */
-export function bootstrapOf(state: LifecycleState): BootstrapRecord | undefined {
+export function findBootstrapRecord(state: LifecycleState): BootstrapRecord | undefined {
   switch (state.kind) {
     case 'opening':
     case 'forming':

@@ -6,10 +6,10 @@ import type { FormatSupport } from '../../kv/format-level.js';
 import type { NodeStatus } from '../../wire/clients/status.js';
 import { fieldLimits } from '../../wire/limits.js';
 import { localVersions } from '../../wire/versions.js';
-import { formatLevelOf, bootstrapOf, storeOf, type LifecycleState } from './state.js';
+import { findFormatLevel, findBootstrapRecord, findOpenStore, type LifecycleState } from './state.js';
 
 /** The state hash of a node that has no state yet. */
-const noHash = '0'.repeat(fieldLimits.hashDigits);
+const emptyStateHash = '0'.repeat(fieldLimits.hashDigits);
 
 /** The status fields that come from the process rather than from the lifecycle state. */
 export interface ProcessInfo {
@@ -26,16 +26,16 @@ export interface ProcessInfo {
 
 export function buildStatus(info: ProcessInfo, state: LifecycleState): NodeStatus {
   const { nodeId, software, version, pid } = info;
-  const opened = storeOf(state);
+  const opened = findOpenStore(state);
   const stateMachine = opened?.stateMachine;
   const appliedIndex = stateMachine?.appliedIndex ?? 0;
   return {
-    clusterId: bootstrapOf(state)?.clusterId ?? '',
+    clusterId: findBootstrapRecord(state)?.clusterId ?? '',
     nodeId,
     ...raftStatusFields(state),
     appliedIndex,
     revision: stateMachine?.revision ?? 0,
-    stateHash: stateMachine?.stateHash ?? noHash,
+    stateHash: stateMachine?.stateHash ?? emptyStateHash,
     stateHashIndex: appliedIndex,
     stateHashes: stateMachine?.stateHashes(fieldLimits.stateHashesMax) ?? [],
     version,
@@ -64,7 +64,7 @@ function describeHashDifference(state: LifecycleState): string | undefined {
 }
 
 function statusFormatLevel(state: LifecycleState): number {
-  return state.kind === 'recovering' || state.kind === 'running' ? formatLevelOf(state) : 0;
+  return state.kind === 'recovering' || state.kind === 'running' ? findFormatLevel(state) : 0;
 }
 
 function raftStatusFields(

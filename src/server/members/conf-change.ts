@@ -143,7 +143,7 @@ function join(now: ClusterMembers, change: JoinChange, leaderView: LeaderView): 
   const staying = members.filter((other) => !isAbandoned(other));
   const abandoned = members.filter(isAbandoned).map((other) => other.nodeId);
   checkCanAdd(staying, { ...change, replaces });
-  const nodeId = idFor(name, instanceId, now);
+  const nodeId = chooseMemberId(name, instanceId, now);
   const role = isLearner ? 'learner' : 'newcomer';
   const member = { nodeId, instanceId, address, isMoved: true, role, replaces } as const;
   const next = {
@@ -207,7 +207,7 @@ function checkCanAdd(members: readonly ClusterMember[], { name, address, replace
  * The member id: the name, with a prefix of the instance id appended if the name was used before. This keeps
  * the votes and acknowledgements of the two nodes apart.
  */
-function idFor(name: string, instanceId: string, { members, removed }: ClusterMembers): NodeId {
+function chooseMemberId(name: string, instanceId: string, { members, removed }: ClusterMembers): NodeId {
   const isFree = !members.some((member) => member.nodeId === name) && !removed.includes(name);
   // Once the list of removed members is full, older ids have been forgotten and any name may have been used.
   if (isFree && removed.length < fieldLimits.removedMembersMax) return name;

@@ -10,7 +10,7 @@ export interface MemberChangesContext extends Pick<
 > {
   readonly env: Pick<ReplicaContext['env'], 'clock' | 'entropy' | 'report'>;
   readonly config: Pick<ReplicaContext['config'], 'raft'>;
-  readonly peers: Pick<ReplicaContext['peers'], 'formatLevelMaxOf' | 'isCatchingUp' | 'isUp' | 'sendStateHash'>;
+  readonly peers: Pick<ReplicaContext['peers'], 'peerFormatLevelMax' | 'isCatchingUp' | 'isUp' | 'sendStateHash'>;
   readonly stateMachine: Pick<ReplicaContext['stateMachine'], 'appliedIndex' | 'formatLevel' | 'stateHashAt'>;
   /** The membership recorded in this node's data directory. */
   membership(): Membership;

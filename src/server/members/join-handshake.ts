@@ -52,7 +52,7 @@ export class JoinHandshake {
     this.token = token;
     this.privateKey = privateKeyFromSeed(entropy.bytes(keyBytes));
     const { tokenId, expiresMs } = token;
-    const fields = { ...node, tokenId, expiresMs, publicKey: publicBytes(this.privateKey) };
+    const fields = { ...node, tokenId, expiresMs, publicKey: exportPublicKey(this.privateKey) };
     this.request = { ...fields, proof: computeProof(token.key, fields) };
   }
 
@@ -87,7 +87,7 @@ export function hasValidProof(request: JoinFields, key: Uint8Array): boolean {
  * Returns a function that encrypts the membership for the joining node. The key is derived first, so that an
  * unusable public key throws `IDENTITY` before the node is added.
  */
-export function sealFor(
+export function encryptMembershipFor(
   { publicKey }: Pick<JoinRequest, 'publicKey'>,
   tokenKey: Uint8Array,
   entropy: Entropy,
@@ -99,7 +99,7 @@ export function sealFor(
     const cipher = createCipheriv('aes-256-gcm', key, nonce);
     const secretPart = Buffer.concat([cipher.update(writeMembership(membership)), cipher.final()]);
     return {
-      publicKey: publicBytes(own),
+      publicKey: exportPublicKey(own),
       sealed: new Uint8Array(Buffer.concat([nonce, secretPart, cipher.getAuthTag()])),
     };
   };
@@ -137,7 +137,7 @@ function privateKeyFromSeed(seed: Uint8Array): KeyObject {
   return createPrivateKey({ key: Buffer.concat([privateKeyPrefix, seed]), format: 'der', type: 'pkcs8' });
 }
 
-function publicBytes(key: KeyObject): Uint8Array {
+function exportPublicKey(key: KeyObject): Uint8Array {
   const der = createPublicKey(key).export({ format: 'der', type: 'spki' });
   return new Uint8Array(der.subarray(publicKeyPrefix.length));
 }

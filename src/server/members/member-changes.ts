@@ -14,7 +14,7 @@ import { errorResponse, type ResponseFrame, type Caller } from '../api/caller.js
 import type { JoinedMembership } from '../cluster/cluster-record.js';
 import { removedError } from '../cluster/identity.js';
 import { recentlyActive, isLeading, isLastChangeApplied, type MemberChangesContext } from './context.js';
-import { hasValidProof, sealFor } from './join-handshake.js';
+import { hasValidProof, encryptMembershipFor } from './join-handshake.js';
 import { LeadershipTransfers } from './leadership-transfers.js';
 import { memberList } from './member-list.js';
 import { AutoPromoter, type ExpectedNode } from './auto-promotion.js';
@@ -166,7 +166,7 @@ export class MemberChanges {
         'the token was not issued by this cluster: create a new one on the machine of a member (kvorum member token)',
       );
     }
-    const seal = sealFor(frame, key, env.entropy);
+    const seal = encryptMembershipFor(frame, key, env.entropy);
     if (expiresMs <= env.clock.wallMs()) {
       throw new KvorumError(
         'DENIED',
@@ -268,7 +268,7 @@ export class MemberChanges {
    */
   private checkSoftware(): void {
     const { view, peers } = this.context;
-    const isOld = (peer: string): boolean => (peers.formatLevelMaxOf(peer) ?? Infinity) < memberChangesLevel;
+    const isOld = (peer: string): boolean => (peers.peerFormatLevelMax(peer) ?? Infinity) < memberChangesLevel;
     const tooOld = view.others.filter(({ nodeId }) => isOld(nodeId)).map(({ nodeId }) => nodeId);
     if (tooOld.length === 0) return;
     throw new KvorumError(

@@ -3,7 +3,7 @@
 import { KvorumError } from '../../base/errors.js';
 import { bootstrappingHeader, clientAddress, parseBearerToken } from '../../base/http.js';
 import type { HttpRequest, HttpResponse, HttpRoutes } from '../../transport/http.js';
-import { anonymous, toPrincipal, type Principal } from '../api/caller.js';
+import { anonymousPrincipal, toPrincipal, type Principal } from '../api/caller.js';
 import { lineagePath } from '../cluster/lineage.js';
 import type { ServerNode } from '../node.js';
 import type { Metrics } from './metrics.js';
@@ -21,7 +21,9 @@ export function createRoutes(
     [lineagePath]: {
       GET: () => {
         const description = lineage?.();
-        return description === undefined ? text(503, 'this node belongs to no cluster yet') : text(200, description);
+        return description === undefined
+          ? textResponse(503, 'this node belongs to no cluster yet')
+          : textResponse(200, description);
       },
     },
     '/metrics': {
@@ -56,12 +58,12 @@ async function denyMetrics(
       ? principal
       : await new Promise<KvorumError | undefined>((done) => access.authorize({ principal, address }, rights, done));
   if (error === undefined) return undefined;
-  if (isBootstrapping) return { ...text(503, error.message), headers: { [bootstrappingHeader]: 'true' } };
-  if (error.code !== 'DENIED') return text(503, error.message);
-  if (token === undefined && principal !== anonymous) return text(403, error.message);
-  return { ...text(401, error.message), headers: { 'www-authenticate': 'Bearer' } };
+  if (isBootstrapping) return { ...textResponse(503, error.message), headers: { [bootstrappingHeader]: 'true' } };
+  if (error.code !== 'DENIED') return textResponse(503, error.message);
+  if (token === undefined && principal !== anonymousPrincipal) return textResponse(403, error.message);
+  return { ...textResponse(401, error.message), headers: { 'www-authenticate': 'Bearer' } };
 }
 
-function text(status: number, body: string): HttpResponse {
+function textResponse(status: number, body: string): HttpResponse {
   return { status, contentType: 'text/plain', body: `${body}\n` };
 }

@@ -3,7 +3,7 @@
 
 import type { LogFields } from '../../base/env.js';
 import { raftSettings } from '../../raft/config.js';
-import type { EventOf, NodeEvent, NodeEventKind } from '../events.js';
+import type { NodeEventByKind, NodeEvent, NodeEventKind } from '../events.js';
 import { removalReasons } from '../snapshots/stats.js';
 
 export interface LogMessage<E extends NodeEvent> {
@@ -543,14 +543,14 @@ const logMessages = {
     source: diskSource,
   },
   tornTailCut: { level: 'warn', text: () => 'truncated a torn write left at the end of the log by a crash' },
-} satisfies { readonly [K in NodeEventKind]: LogMessage<EventOf<K>> };
+} satisfies { readonly [K in NodeEventKind]: LogMessage<NodeEventByKind<K>> };
 
 /** The event kinds that anyone who can reach the port can trigger. */
 export type UnauthenticatedEventKind = {
   [K in NodeEventKind]: (typeof logMessages)[K] extends { readonly isUnauthenticated: true } ? K : never;
 }[NodeEventKind];
 
-const messageByKind: { readonly [K in NodeEventKind]: LogMessage<EventOf<K>> } = logMessages;
+const messageByKind: { readonly [K in NodeEventKind]: LogMessage<NodeEventByKind<K>> } = logMessages;
 
 export const nodeEventKinds = Object.keys(logMessages) as readonly NodeEventKind[];
 

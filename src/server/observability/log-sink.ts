@@ -105,7 +105,7 @@ export class LogSink {
       sleep(inFlightWaitMs);
       this.chunk = undefined;
     }
-    const rest = Buffer.concat([this.chunk?.bytes ?? noBytes, Buffer.from(this.lines.join(''))]);
+    const rest = Buffer.concat([this.chunk?.bytes ?? emptyBytes, Buffer.from(this.lines.join(''))]);
     this.discardAll();
     for (let at = 0; at < rest.length && clock.nowMs() < endMs;) {
       try {
@@ -197,7 +197,7 @@ export class LogSink {
   }
 }
 
-const noBytes = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 
 /** Whether the error is transient and the write should be retried. */
 function isTransient({ code }: NodeJS.ErrnoException): boolean {

@@ -115,7 +115,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'raft',
     labelName: 'peer',
-    read: ({ node: { raft } }) => perFollower(raft, ({ matchIndex }, { lastIndex }) => lastIndex - matchIndex),
+    read: ({ node: { raft } }) => followerSeries(raft, ({ matchIndex }, { lastIndex }) => lastIndex - matchIndex),
   },
   kvorum_raft_follower_lag_seconds: {
     type: 'gauge',
@@ -124,7 +124,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     from: 'raft',
     labelName: 'peer',
     read: ({ node: { raft }, followerLag, clock }) =>
-      perFollower(raft, ({ matchIndex }) => followerLag.oldestAgeAbove(matchIndex, clock.nowMs()) / 1_000),
+      followerSeries(raft, ({ matchIndex }) => followerLag.oldestAgeAbove(matchIndex, clock.nowMs()) / 1_000),
   },
   kvorum_raft_follower_silence_seconds: {
     type: 'gauge',
@@ -133,7 +133,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     from: 'raft',
     labelName: 'peer',
     read: ({ node: { raft }, clock }) =>
-      perFollower(raft, ({ lastContactMs }) => Math.max(0, clock.nowMs() - lastContactMs) / 1_000),
+      followerSeries(raft, ({ lastContactMs }) => Math.max(0, clock.nowMs() - lastContactMs) / 1_000),
   },
   kvorum_raft_follower_round_trip_seconds: {
     type: 'gauge',
@@ -142,7 +142,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     from: 'raft',
     labelName: 'peer',
     read: ({ node: { raft } }) =>
-      perFollower(raft, ({ roundTripMs = NaN }) => roundTripMs / 1_000).filter(({ value }) => !Number.isNaN(value)),
+      followerSeries(raft, ({ roundTripMs = NaN }) => roundTripMs / 1_000).filter(({ value }) => !Number.isNaN(value)),
   },
   kvorum_raft_commit_index: {
     type: 'gauge',
@@ -629,7 +629,7 @@ type Raft = NonNullable<ServerNode['raft']>;
 type FollowerProgress = ReturnType<Raft['progress']>[number];
 
 /** Empty unless this node is the leader. */
-function perFollower(
+function followerSeries(
   raft: Raft | undefined,
   valueOf: (follower: FollowerProgress, raft: Raft) => number,
 ): LabelledValue[] {

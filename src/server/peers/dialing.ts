@@ -20,7 +20,7 @@ interface OtherMembers {
  * directly.
  */
 interface DialedPeers {
-  leave(nodeId: NodeId): void;
+  closeOutboundLink(nodeId: NodeId): void;
   forget(nodeId: NodeId): void;
 }
 
@@ -47,7 +47,7 @@ export class PeerDialer {
     const others = new Map(view.others.map(({ nodeId, address }) => [nodeId, address]));
     for (const [nodeId, address] of others) {
       if (this.addresses.get(nodeId) === address) continue;
-      if (this.addresses.has(nodeId)) this.peers.leave(nodeId);
+      if (this.addresses.has(nodeId)) this.peers.closeOutboundLink(nodeId);
       this.addresses.set(nodeId, address);
       network.dial(nodeId, address);
     }

@@ -47,7 +47,7 @@ export type ForwardingState = 'up' | 'down' | 'unsupported';
 
 /** The authenticated links between members. */
 export interface ForwardingLinks {
-  relayStateOf(peer: NodeId): ForwardingState;
+  forwardingStateFor(peer: NodeId): ForwardingState;
   /** Sends the frame unless the link is down or buffers at least `bufferedBytesMax`. */
   sendRelay(peer: NodeId, frame: RelayFrame, bufferedBytesMax: number): boolean;
 }

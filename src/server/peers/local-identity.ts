@@ -64,8 +64,8 @@ export function buildHandshakeContext(
     clusterId: bootstrap.clusterId,
     dialer,
     acceptor,
-    dialerInstanceId: instanceIdOf(bootstrap, dialer.nodeId),
-    acceptorInstanceId: instanceIdOf(bootstrap, acceptor.nodeId),
+    dialerInstanceId: findInstanceId(bootstrap, dialer.nodeId),
+    acceptorInstanceId: findInstanceId(bootstrap, acceptor.nodeId),
   };
 }
 
@@ -116,6 +116,6 @@ function authenticationError(who: string): KvorumError {
   );
 }
 
-function instanceIdOf({ members }: BootstrapRecord, nodeId: NodeId): string {
+function findInstanceId({ members }: BootstrapRecord, nodeId: NodeId): string {
   return members.find((member) => member.nodeId === nodeId)?.instanceId ?? '';
 }

@@ -56,7 +56,7 @@ import type { PeersOptions } from './options.js';
 export const handshakeTimeoutMs = 5_000;
 /** A peer that has an inbound link but is unreachable for this long must repeat its handshake. */
 const unreachableMsMax = 10_000;
-const handshakeTimedOut = 'the peer did not complete the handshake in time';
+const handshakeTimeoutError = 'the peer did not complete the handshake in time';
 /**
  * A bootstrap frame echoes the nonces of at most this many of the newest inbound links that claim the peer's
  * id.
@@ -99,7 +99,7 @@ export class Peers implements ForwardingLinks {
    * The highest format level that the process at the peer's address supports. `undefined` if it is not
    * connected, or if the inbound link belongs to a different process, since one of the two is then stale.
    */
-  formatLevelMaxOf(peer: NodeId): number | undefined {
+  peerFormatLevelMax(peer: NodeId): number | undefined {
     const outbound = this.outboundByPeer.get(peer);
     const inbound = this.inboundByPeer.get(peer);
     const isOther = inbound !== undefined && inbound.incarnation !== outbound?.incarnation;
@@ -112,7 +112,7 @@ export class Peers implements ForwardingLinks {
   }
 
   /** The source host of the peer's inbound link. For diagnostics only. */
-  remoteHostOf(peer: NodeId): string | undefined {
+  peerRemoteHost(peer: NodeId): string | undefined {
     const inbound = this.inboundByPeer.get(peer);
     return inbound === undefined ? undefined : this.options.network.originOf(inbound.link)?.address;
   }
@@ -153,7 +153,7 @@ export class Peers implements ForwardingLinks {
     this.options.network.send(link, encodePeerFrames([outbound.hello]));
     this.options.timers.set(handshakeTimeoutMs, () => {
       const isOver = outbound.stage === 'authenticated' || outbound.stage === 'empty';
-      if (!isOver && this.outboundByLink.get(link) === outbound) this.close(link, handshakeTimedOut);
+      if (!isOver && this.outboundByLink.get(link) === outbound) this.close(link, handshakeTimeoutError);
     });
   }
 
@@ -172,7 +172,7 @@ export class Peers implements ForwardingLinks {
     this.inboundByLink.set(link, inbound);
     this.options.timers.set(handshakeTimeoutMs, () => {
       const isOver = inbound.stage === 'authenticated' || this.isBetweenEmptyNodes(inbound);
-      if (!isOver && this.inboundByLink.get(link) === inbound) this.close(link, handshakeTimedOut);
+      if (!isOver && this.inboundByLink.get(link) === inbound) this.close(link, handshakeTimeoutError);
     });
   }
 
@@ -214,7 +214,7 @@ export class Peers implements ForwardingLinks {
     return this.options.network.send(outbound.link, encodePeerFrames([frame]));
   }
 
-  relayStateOf(peer: NodeId): ForwardingState {
+  forwardingStateFor(peer: NodeId): ForwardingState {
     const outbound = this.outboundByPeer.get(peer);
     if (outbound?.stage !== 'authenticated' || !this.inboundByPeer.has(peer)) return 'down';
     return outbound.handshake?.acceptor.relays === true ? 'up' : 'unsupported';
@@ -222,7 +222,7 @@ export class Peers implements ForwardingLinks {
 
   sendRelay(peer: NodeId, frame: RelayFrame, bufferedBytesMax: number): boolean {
     const { network } = this.options;
-    const link = this.relayStateOf(peer) === 'up' ? this.outboundByPeer.get(peer)?.link : undefined;
+    const link = this.forwardingStateFor(peer) === 'up' ? this.outboundByPeer.get(peer)?.link : undefined;
     if (link === undefined || network.bufferedBytes(link) >= bufferedBytesMax) return false;
     return network.send(link, encodePeerFrames([frame]));
   }
@@ -262,14 +262,14 @@ export class Peers implements ForwardingLinks {
   }
 
   /** Closes the outbound link because the peer's address has changed. */
-  leave(peer: NodeId): void {
+  closeOutboundLink(peer: NodeId): void {
     const outbound = this.outboundByPeer.get(peer);
     if (outbound !== undefined) this.close(outbound.link, "the peer's address has changed");
   }
 
   /** Closes both links of a peer that is no longer a member. */
   forget(peer: NodeId): void {
-    this.leave(peer);
+    this.closeOutboundLink(peer);
     this.catchingUpPeers.delete(peer);
     const inbound = this.inboundByPeer.get(peer);
     if (inbound !== undefined) this.close(inbound.link, 'this node is no longer a member');

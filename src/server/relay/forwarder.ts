@@ -68,7 +68,7 @@ export class Forwarder {
   forward(peer: NodeId, caller: ForwardedCaller, frame: ForwardedRequest, respond: PendingForward['respond']): void {
     const { kind, requestId } = frame;
     const bytes = frameSize(frame);
-    const rejection = this.rejection(peer, bytes);
+    const rejection = this.findRejection(peer, bytes);
     if (rejection !== undefined) {
       respond(errorResponse(requestId, rejection.code, rejection.message));
       return;
@@ -84,7 +84,7 @@ export class Forwarder {
   /** Why nothing can be forwarded to the peer now, or `undefined`. */
   unavailableReason(peer: NodeId): string | undefined {
     const { nodeId, links } = this.options;
-    const state = links.relayStateOf(peer);
+    const state = links.forwardingStateFor(peer);
     if (state === 'up') return undefined;
     return state === 'down'
       ? `node ${nodeId} cannot forward the request: it is not connected to node ${peer}`
@@ -152,7 +152,7 @@ export class Forwarder {
     this.fail(() => true, 'UNAVAILABLE', reason);
   }
 
-  private rejection(peer: NodeId, bytes: number): { code: string; message: string } | undefined {
+  private findRejection(peer: NodeId, bytes: number): { code: string; message: string } | undefined {
     const obstacle = this.unavailableReason(peer);
     if (obstacle !== undefined) return { code: 'UNAVAILABLE', message: obstacle };
     const { requestsMax, bytesMax } = forwarderLimits;

@@ -26,7 +26,7 @@ export class RequestForwarding {
   /** Why writes cannot be forwarded until the leader is upgraded, or `undefined`. */
   get versionMismatch(): string | undefined {
     const leaderId = this.options.leaderId();
-    if (leaderId === undefined || this.options.links.relayStateOf(leaderId) !== 'unsupported') return undefined;
+    if (leaderId === undefined || this.options.links.forwardingStateFor(leaderId) !== 'unsupported') return undefined;
     return this.forwarder.unavailableReason(leaderId);
   }
 

@@ -104,13 +104,13 @@ export class Applier {
     this.isSliceScheduled = true;
     const run = (): void => {
       this.isSliceScheduled = false;
-      if (!this.halted) this.slice();
+      if (!this.halted) this.runSlice();
     };
     if (isLong) this.context.env.timers.defer(run);
     else this.context.env.timers.atTickEnd(run);
   }
 
-  private slice(): void {
+  private runSlice(): void {
     const { stateMachine, config } = this.context;
     const { clock } = this.context.env;
     const startedMs = clock.nowMs();

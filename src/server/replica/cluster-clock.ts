@@ -103,7 +103,7 @@ export class ClusterClock {
   }
 
   /** The timestamps for an entry that is about to be proposed. */
-  stamp(): { clusterTimeMs: Millis; wallTimeMs: Millis } {
+  nextEntryTimes(): { clusterTimeMs: Millis; wallTimeMs: Millis } {
     this.advance();
     this.lastWallMs = Math.max(this.lastWallMs, Math.floor(this.clock.wallMs()));
     return { clusterTimeMs: this.timeMs, wallTimeMs: this.lastWallMs };

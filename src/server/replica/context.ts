@@ -32,7 +32,7 @@ export interface ReplicaDependencies {
   readonly clients: { notifyLeader(notice: LeaderNotice): void; resendHello(): void };
   readonly peers: Pick<
     Peers,
-    'send' | 'isUp' | 'remoteHostOf' | 'sendSnapshot' | 'sendStateHash' | 'formatLevelMaxOf' | 'isCatchingUp'
+    'send' | 'isUp' | 'peerRemoteHost' | 'sendSnapshot' | 'sendStateHash' | 'peerFormatLevelMax' | 'isCatchingUp'
   >;
   /** The members and their addresses. The replica updates it from the log. */
   readonly view: ClusterView;

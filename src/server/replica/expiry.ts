@@ -33,14 +33,14 @@ const unloggedFractionMax = 1 / 60;
 
 export class Expiry {
   private readonly context: ExpiryContext;
-  private readonly clusterClock: Pick<ClusterClock, 'timeMs' | 'unloggedMs' | 'stamp'>;
+  private readonly clusterClock: Pick<ClusterClock, 'timeMs' | 'unloggedMs' | 'nextEntryTimes'>;
   /** An entry is in flight. */
   private isProposalInFlight = false;
   /** This leader has logged a timestamp in its term. */
   private hasLoggedTime = false;
   private halted = false;
 
-  constructor(context: ExpiryContext, clusterClock: Pick<ClusterClock, 'timeMs' | 'unloggedMs' | 'stamp'>) {
+  constructor(context: ExpiryContext, clusterClock: Pick<ClusterClock, 'timeMs' | 'unloggedMs' | 'nextEntryTimes'>) {
     this.context = context;
     this.clusterClock = clusterClock;
   }
@@ -61,7 +61,7 @@ export class Expiry {
     if (raft.role !== 'leader' || raft.isTransferring || this.isProposalInFlight) return;
     const commands = this.dueCommands();
     if (commands.length === 0 && !this.mustLogTime()) return;
-    const times = this.clusterClock.stamp();
+    const times = this.clusterClock.nextEntryTimes();
     const index = this.propose(encodeEntryPayload(times, formatLevel, commands.map(encodeCommand)));
     if (index === undefined) return;
     // The next entry waits until this one is applied or leadership is lost.

@@ -13,7 +13,7 @@ export interface HealthMonitorContext {
   readonly env: Pick<ReplicaContext['env'], 'clock' | 'report'>;
   readonly nodeId: NodeId;
   readonly config: Pick<ReplicaContext['config'], 'raft'>;
-  readonly peers: Pick<ReplicaContext['peers'], 'isUp' | 'remoteHostOf'>;
+  readonly peers: Pick<ReplicaContext['peers'], 'isUp' | 'peerRemoteHost'>;
   readonly view: Pick<ReplicaContext['view'], 'addressOf' | 'members'>;
   readonly raft: Pick<
     Raft,
@@ -176,7 +176,7 @@ export class HealthMonitor {
     const { env, peers, view } = this.context;
     const nowMs = env.clock.nowMs();
     for (const { nodeId: peer } of view.members) {
-      const remoteHost = peers.remoteHostOf(peer);
+      const remoteHost = peers.peerRemoteHost(peer);
       const dialedAddress = view.addressOf(peer);
       const known = this.unreachablePeers.get(peer);
       // This node closes the inbound link of a peer that it cannot dial, and the peer reconnects. Such a short

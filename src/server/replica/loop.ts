@@ -82,7 +82,7 @@ export class RaftLoop {
     this.lateTimerMs = options.lateTimerMs;
     this.leadership = this.currentLeadership();
     this.configuration = this.raft.configuration;
-    this.arm(this.raft.deadlineMs);
+    this.armTimer(this.raft.deadlineMs);
   }
 
   /** Whether a WAL write is in flight. A new proposal would have to wait for it anyway. */
@@ -134,7 +134,7 @@ export class RaftLoop {
     if (output.reads.length > 0) this.sink.confirmReads(output.reads);
     if (output.readsFailed.length > 0) this.sink.failReads(output.readsFailed);
     if (output.sendSnapshots.length > 0) this.sink.sendSnapshots(output.sendSnapshots);
-    this.arm(output.deadlineMs);
+    this.armTimer(output.deadlineMs);
   }
 
   private persist(output: Output): void {
@@ -196,7 +196,7 @@ export class RaftLoop {
   }
 
   /** Keeps one timer that fires no later than the deadline. A timer that fires early re-arms itself. */
-  private arm(deadlineMs: number): void {
+  private armTimer(deadlineMs: number): void {
     if (this.halted || deadlineMs >= this.timerDueMs) return;
     if (this.timer !== undefined) this.timers.clear(this.timer);
     this.timerDueMs = deadlineMs;
@@ -223,6 +223,6 @@ export class RaftLoop {
   private handleTimeout(isOwed: boolean): void {
     if (this.halted) return;
     if (isOwed || this.clock.nowMs() >= this.raft.deadlineMs) this.step({ kind: 'timeout' });
-    else this.arm(this.raft.deadlineMs);
+    else this.armTimer(this.raft.deadlineMs);
   }
 }

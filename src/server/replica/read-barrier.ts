@@ -54,7 +54,7 @@ export class ReadBarrier {
   await(reached: BarrierCallback): () => void {
     if (this.isHalted) return () => undefined;
     this.queuedCallbacks.add(reached);
-    this.begin();
+    this.beginReadIndex();
     return () => {
       this.queuedCallbacks.delete(reached);
       this.pendingReadIndex?.callbacks.delete(reached);
@@ -70,7 +70,7 @@ export class ReadBarrier {
       pendingReadIndex.readIndex === undefined &&
       env.clock.nowMs() - pendingReadIndex.beganMs > config.raft.electionTimeoutMsMax;
     if (isLost) this.requeue(pendingReadIndex);
-    this.begin();
+    this.beginReadIndex();
   }
 
   confirm(reads: readonly ConfirmedRead[]): void {
@@ -78,7 +78,7 @@ export class ReadBarrier {
     if (pendingReadIndex === undefined) return;
     for (const { requestId, readIndex } of reads)
       if (requestId === pendingReadIndex.requestId) pendingReadIndex.readIndex = readIndex;
-    this.reached(this.context.stateMachine.appliedIndex);
+    this.onIndexApplied(this.context.stateMachine.appliedIndex);
   }
 
   fail(requestIds: readonly number[]): void {
@@ -88,12 +88,12 @@ export class ReadBarrier {
   }
 
   /** Called when the state machine has applied `index`. */
-  reached(index: LogIndex): void {
+  onIndexApplied(index: LogIndex): void {
     const { pendingReadIndex } = this;
     if (pendingReadIndex?.readIndex === undefined || pendingReadIndex.readIndex > index) return;
     this.pendingReadIndex = undefined;
     for (const reached of pendingReadIndex.callbacks) reached(pendingReadIndex.beganMs);
-    this.begin();
+    this.beginReadIndex();
   }
 
   halt(): void {
@@ -102,7 +102,7 @@ export class ReadBarrier {
     this.queuedCallbacks = new Set();
   }
 
-  private begin(): void {
+  private beginReadIndex(): void {
     const { env, raft, loop } = this.context;
     const mayBegin =
       this.pendingReadIndex === undefined && this.queuedCallbacks.size > 0 && raft.leaderId !== undefined;

@@ -329,7 +329,7 @@ export class Replica implements LoopSink {
         // Before the waiting reads and watches see the state.
         assertOrder(this.raft, this.context.stateMachine);
         this.services.stateAdvanced(index);
-        this.readBarrier.reached(index);
+        this.readBarrier.onIndexApplied(index);
         this.writer.noteApplied();
         this.loop.step({ kind: 'applied', index });
         this.services.raftAdvanced();
@@ -404,7 +404,7 @@ export class Replica implements LoopSink {
       openView: () => this.writer.openView(tablePrefixes(tableKinds)),
       durableAppliedIndex: () => stateMachine.durableAppliedIndex,
       appliedIndex: () => stateMachine.appliedIndex,
-      matchIndexOf: (peer) => raft.progress().find((progress) => progress.peer === peer)?.matchIndex ?? 0,
+      matchIndexFor: (peer) => raft.progress().find((progress) => progress.peer === peer)?.matchIndex ?? 0,
       send: (peer, frame) => peers.sendSnapshot(peer, frame),
       corrupted: (error) => this.context.fail(error),
       ended: (peer, installed) => loop.step({ kind: 'snapshotEnded', peer, installed }),

@@ -18,7 +18,7 @@ import type { StoreWriter } from './store-writer.js';
 /** The parts of a replica that services may use. A service's constructor must not step the Raft core. */
 export interface ReplicaHandle {
   readonly context: ReplicaContext;
-  readonly clusterClock: Pick<ClusterClock, 'stamp'>;
+  readonly clusterClock: Pick<ClusterClock, 'nextEntryTimes'>;
   readonly readBarrier: Pick<ReadBarrier, 'await'>;
   readonly writer: Pick<StoreWriter, 'flushSoon' | 'openView'>;
   readonly freeSpace: Pick<FreeSpace, 'checkWrite' | 'hasSpaceToDelete' | 'freeBytes' | 'shortage'>;

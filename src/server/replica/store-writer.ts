@@ -140,7 +140,7 @@ export class StoreWriter {
     if (!this.host.mayCollectGarbage()) return;
     this.gcStartedMs = env.clock.nowMs();
     this.isPreparingGcBatch = true;
-    stateMachine.gc.gather((error) => {
+    stateMachine.gc.readSlice((error) => {
       this.isPreparingGcBatch = false;
       if (this.isEnding) return;
       if (error !== undefined) {
@@ -220,7 +220,7 @@ export class StoreWriter {
     const { store, stateMachine, env } = this.context;
     this.isGcBatchReady = false;
     this.beginWrite();
-    store.writeBatch(stateMachine.gc.take(), (error) => {
+    store.writeBatch(stateMachine.gc.takeDeletions(), (error) => {
       this.writing = false;
       if (this.halted) return;
       if (error !== undefined) {

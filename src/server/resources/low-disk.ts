@@ -25,7 +25,7 @@ export class LowDisk {
   readonly thresholdBytes: number;
   private readonly options: LowDiskOptions;
   private lastFreeBytes = Infinity;
-  private low = false;
+  private isBelowThreshold = false;
   private isChecking = false;
   private checkedMs = -Infinity;
 
@@ -35,7 +35,7 @@ export class LowDisk {
   }
 
   get isLow(): boolean {
-    return this.low;
+    return this.isBelowThreshold;
   }
 
   /** Free disk space at the last check, including spare WAL segments; `Infinity` before the first check. */
@@ -53,10 +53,10 @@ export class LowDisk {
       this.checkedMs = env.clock.nowMs();
       // A failed check does not mean a full disk. If it is full, the next write reports that.
       if (error !== undefined) return;
-      const wasLow = this.low;
+      const wasLow = this.isBelowThreshold;
       this.lastFreeBytes = freeBytes + (spareBytes?.() ?? 0);
-      this.low = this.lastFreeBytes < this.thresholdBytes * (wasLow ? recoveredFactor : 1);
-      onChecked(this.low, wasLow);
+      this.isBelowThreshold = this.lastFreeBytes < this.thresholdBytes * (wasLow ? recoveredFactor : 1);
+      onChecked(this.isBelowThreshold, wasLow);
     });
   }
 }

@@ -17,7 +17,7 @@ export interface OpenFiles {
 /** The common default, assumed if the limit cannot be read. */
 const assumedLimit = 1_024;
 /** Stands for no limit. */
-const unlimited = 1_048_576;
+const unlimitedFiles = 1_048_576;
 
 /**
  * Loading the server opens about a hundred module files at once. With fewer descriptors than this it fails
@@ -31,7 +31,7 @@ export function describeLowFileLimit({ limit }: Pick<OpenFiles, 'limit'>): strin
   return `the file descriptor limit is ${limit}, but a node needs at least ${loadingFilesMin}: start it with ulimit -n ${loadingFilesMin} or more`;
 }
 
-export function openFilesOfProcess(): OpenFiles {
+export function readOpenFileLimit(): OpenFiles {
   const openCount = countOpen();
   const fromProc = procLimit();
   if (fromProc !== undefined) return { limit: fromProc, source: 'the system', openCount };
@@ -62,9 +62,9 @@ function reportedLimit(): unknown {
 }
 
 function parseLimit(value: unknown): number | undefined {
-  if (value === 'unlimited') return unlimited;
+  if (value === 'unlimited') return unlimitedFiles;
   const limit = Number(value);
-  return value !== undefined && Number.isSafeInteger(limit) && limit > 0 ? Math.min(limit, unlimited) : undefined;
+  return value !== undefined && Number.isSafeInteger(limit) && limit > 0 ? Math.min(limit, unlimitedFiles) : undefined;
 }
 
 function countOpen(): number | undefined {

@@ -8,7 +8,7 @@ import { encodeScrubReport, type ScrubReport } from '../../wire/clients/scrubs.j
 import type { NodeConfig } from '../config/node-config.js';
 import type { NodeEvent } from '../events.js';
 import type { StreamSink, StreamSource, StreamTopic } from '../api/streams.js';
-import type { Pace } from './verify.js';
+import type { Throttle } from './verify.js';
 
 /**
  * The longest delay before the first scrub. The first scrub comes early because startup verifies only part of
@@ -35,7 +35,7 @@ export interface ScrubberOptions {
   /** Changes when the store and the log are replaced; `undefined` while the node is not a running member. */
   generation(): number | undefined;
   /** Runs `verifyData` on the store and the log in use. */
-  verify(pace: Pace): Promise<KvorumError | undefined>;
+  verify(pace: Throttle): Promise<KvorumError | undefined>;
   /** Receives the corruption. No further scrub is scheduled until `resume`. */
   fail(error: KvorumError): void;
 }
@@ -50,23 +50,23 @@ export interface ScrubStats {
 
 /** A client that waits for the result of a scrub. Only the newest report is kept for it. */
 class Subscriber {
-  readonly out: StreamSink;
+  readonly sink: StreamSink;
   private pendingReport: ScrubReport | undefined;
 
   constructor(out: StreamSink) {
-    this.out = out;
+    this.sink = out;
   }
 
   send(report: ScrubReport): void {
     this.pendingReport = report;
-    this.out.wake();
+    this.sink.wake();
   }
 
   next(): Uint8Array | undefined {
     const report = this.pendingReport;
     if (report === undefined) return undefined;
     this.pendingReport = undefined;
-    if (report.state === 'intact' || report.state === 'corrupt') this.out.end('OK', '');
+    if (report.state === 'intact' || report.state === 'corrupt') this.sink.end('OK', '');
     return encodeScrubReport(report);
   }
 }
@@ -165,7 +165,7 @@ export class Scrubber implements StreamTopic {
       if (this.isStopped) return;
       const { message } = error as Error;
       report({ kind: 'scrubInterrupted', error: message });
-      for (const { out } of subscribers) out.end('UNAVAILABLE', `the scrub did not finish: ${message}`);
+      for (const { sink } of subscribers) sink.end('UNAVAILABLE', `the scrub did not finish: ${message}`);
       delayMs = retryDelayMs;
     } finally {
       this.subscribers = undefined;

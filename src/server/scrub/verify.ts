@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { catchKvorumError } from '../../kv/records/failure.js';
-import { recordKindOf, recordKinds } from '../../kv/record-kinds.js';
+import { findRecordKind, recordKinds } from '../../kv/record-kinds.js';
 import { hasValidChecksum } from '../../kv/records/checksum.js';
 import { checksumError } from '../../kv/records/schema.js';
 import type { Raft } from '../../raft/raft.js';
@@ -25,7 +25,7 @@ export interface ScrubTarget {
  * Awaited after each slice of work, with the slice's size and the time for which it blocked the event loop.
  * Throws to abort the scrub.
  */
-export type Pace = (bytes: number, busyMs: number) => Promise<void>;
+export type Throttle = (bytes: number, busyMs: number) => Promise<void>;
 
 const logSliceBytes = 256 * 1024;
 
@@ -33,11 +33,11 @@ const logSliceBytes = 256 * 1024;
  * Resolves with a `CORRUPT` error if it finds corruption, and otherwise with `undefined`. Rejects if the
  * verification could not finish.
  */
-export async function verifyData(target: ScrubTarget, pace: Pace): Promise<KvorumError | undefined> {
+export async function verifyData(target: ScrubTarget, throttle: Throttle): Promise<KvorumError | undefined> {
   const { dataDirectory, storeName: store } = target;
   const path = join(dataDirectory, store);
-  const problem = await scrubStore(path, { findRecordProblem, pace });
-  if (problem === undefined) return await verifyLog(target, pace);
+  const problem = await scrubStore(path, { findRecordProblem, throttle });
+  if (problem === undefined) return await verifyLog(target, throttle);
   return new KvorumError('CORRUPT', `the store in ${path} is corrupt: ${problem}`, {
     details: { path, store },
   });
@@ -48,14 +48,14 @@ export async function verifyData(target: ScrubTarget, pace: Pace): Promise<Kvoru
  * record into a block with a fresh checksum.
  */
 function findRecordProblem(key: ByteString, value: Uint8Array): string | undefined {
-  const kind = recordKindOf(key);
+  const kind = findRecordKind(key);
   if (kind === recordKinds.version) return catchKvorumError(() => void kind.decode(key, value))?.message;
   // Other records are checked by checksum only, without decoding: a table also holds overwritten records,
   // which may have an older format.
   return kind === undefined || hasValidChecksum(value) ? undefined : checksumError(key).message;
 }
 
-async function verifyLog({ raft, wal }: ScrubTarget, pace: Pace): Promise<KvorumError | undefined> {
+async function verifyLog({ raft, wal }: ScrubTarget, pace: Throttle): Promise<KvorumError | undefined> {
   const { lastIndex } = raft;
   for (let firstIndex = raft.baseIndex + 1; firstIndex <= lastIndex;) {
     const request = { firstIndex, lastIndex, bytesMax: logSliceBytes };

@@ -213,7 +213,7 @@ export class OutgoingSnapshot {
   private pump(): void {
     while (this.state === 'sending' && !this.isFilling && this.pauseTimer === undefined) {
       if (this.nextChunk === undefined && !this.prepareChunk()) return;
-      if (this.chunksSent - this.chunksAcknowledged >= windowChunks || !this.sendReady()) return;
+      if (this.chunksSent - this.chunksAcknowledged >= windowChunks || !this.sendPreparedChunk()) return;
     }
   }
 
@@ -224,9 +224,9 @@ export class OutgoingSnapshot {
   private prepareChunk(): boolean {
     const { reader } = this;
     if (reader === undefined || this.part === 'end') return false;
-    const taken = reader.take();
+    const taken = reader.takeChunk();
     if (taken === 'fill') {
-      this.fill(reader);
+      this.readNextChunk(reader);
       return false;
     }
     if (taken !== 'end') {
@@ -253,7 +253,7 @@ export class OutgoingSnapshot {
     return true;
   }
 
-  private sendReady(): boolean {
+  private sendPreparedChunk(): boolean {
     const records = this.nextChunk ?? [];
     const { sendingId, part } = this;
     const sequence = this.chunksSent + 1;
@@ -268,11 +268,11 @@ export class OutgoingSnapshot {
     return true;
   }
 
-  private fill(reader: SnapshotReader): void {
+  private readNextChunk(reader: SnapshotReader): void {
     const { clock } = this.options;
     const startedMs = clock.nowMs();
     this.isFilling = true;
-    reader.fill((error) => {
+    reader.fillBuffer((error) => {
       this.isFilling = false;
       if (this.state === 'done') return;
       if (error !== undefined) return this.failRead(error);

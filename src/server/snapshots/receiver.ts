@@ -12,7 +12,7 @@ import { recordsBytes, type StoreOperation, type Stores } from '../../kv/store.j
 import { isNoSpace } from '../../storage/disk/errno.js';
 import type { SnapshotChunk, SnapshotOffer, SnapshotResult, SnapshotFrame } from '../../wire/snapshots/frames.js';
 import { hashChunk } from '../../wire/snapshots/codec.js';
-import type { EventOf, NodeEvent } from '../events.js';
+import type { NodeEventByKind, NodeEvent } from '../events.js';
 import { removalReasons } from './stats.js';
 import { windowChunks } from './outgoing.js';
 import { StagingStore } from './staging-store.js';
@@ -81,7 +81,7 @@ export class SnapshotReceiver {
   private wantedOffer: SnapshotOffer | undefined;
   /** What to do with the staging store once it is idle. */
   private pendingCleanup: 'close' | 'remove' | undefined;
-  private handedOver = false;
+  private isHandedOver = false;
   private closed = false;
   private whenClosed: Done | undefined;
   private timer: TimerHandle | undefined;
@@ -148,7 +148,7 @@ export class SnapshotReceiver {
 
   private receiveOffer(peer: NodeId, offer: SnapshotOffer): void {
     const { appliedIndex, appliedTerm, sendingId } = offer;
-    if (this.handedOver) return this.respond(peer, sendingId, 0, 'refused', 'a snapshot is being installed');
+    if (this.isHandedOver) return this.respond(peer, sendingId, 0, 'refused', 'a snapshot is being installed');
     if (!this.options.isNeeded(appliedIndex, appliedTerm)) {
       this.options.report({ kind: 'snapshotOfferUnneeded', peer, index: appliedIndex });
       return this.respond(peer, sendingId, 0, 'refused', 'this node does not need it');
@@ -217,7 +217,7 @@ export class SnapshotReceiver {
       this.whenClosed = undefined;
       whenClosed(undefined);
     }
-    if (incoming === undefined || this.handedOver) return;
+    if (incoming === undefined || this.isHandedOver) return;
     if (!incoming.isReady) this.prepare(incoming);
     else if (incoming.queue.length > 0) this.write(incoming);
   }
@@ -272,19 +272,19 @@ export class SnapshotReceiver {
   private handOver(incoming: IncomingSnapshot, sequence: number, end: SnapshotEnd): void {
     const { appliedIndex: index, term } = end.applied;
     const { peer, offer } = incoming;
-    this.handedOver = true;
+    this.isHandedOver = true;
     this.incoming = undefined;
     this.wantedOffer = undefined;
     this.staging.close((error, storeName) => {
       if (error !== undefined || this.closed) {
         // The store is still complete, so the next snapshot resumes at its end.
-        this.handedOver = false;
+        this.isHandedOver = false;
         this.respond(peer, offer.sendingId, sequence, 'refused', error?.message ?? 'the node is stopping');
       } else {
         this.stagedTotal++;
         this.options.report({ kind: 'snapshotArrived', store: storeName, index, term });
         this.respond(peer, offer.sendingId, sequence, 'staged', '');
-        this.options.onStaged({ storeName, index, term }, () => (this.handedOver = false));
+        this.options.onStaged({ storeName, index, term }, () => (this.isHandedOver = false));
       }
       this.advance();
     });
@@ -362,7 +362,7 @@ export class SnapshotReceiver {
   private armCleanupTimer(): void {
     this.timer = this.options.timers.set(checkIntervalMs, () => {
       this.armCleanupTimer();
-      if (this.handedOver || this.pendingCleanup !== undefined || this.staging.isBusy) return;
+      if (this.isHandedOver || this.pendingCleanup !== undefined || this.staging.isBusy) return;
       const { wantedOffer } = this;
       const isIdle = this.options.clock.nowMs() - this.lastActivityMs >= idleMs;
       if (isIdle) this.removeUnused('idle');
@@ -372,7 +372,7 @@ export class SnapshotReceiver {
     });
   }
 
-  private removeUnused(why: EventOf<'stagingRemoved'>['why']): void {
+  private removeUnused(why: NodeEventByKind<'stagingRemoved'>['why']): void {
     this.noteActivity();
     this.wantedOffer = undefined;
     if (this.incoming !== undefined) this.reject(this.incoming, this.incoming.nextSequence - 1, removalReasons[why]);
@@ -408,11 +408,11 @@ function toChunkBatch(writer: SnapshotWriter | undefined, chunks: readonly Snaps
   if (writer === undefined) throw new KvorumError('PROTOCOL', 'no store is ready for a snapshot');
   switch (part) {
     case 'history':
-      return { end: undefined, operations: writer.takeHistory(records) };
+      return { end: undefined, operations: writer.addHistory(records) };
     case 'tables':
-      return { end: undefined, operations: writer.takeTables(records) };
+      return { end: undefined, operations: writer.addTables(records) };
     case 'end': {
-      const end = writer.takeEnd(records);
+      const end = writer.addEnd(records);
       return { end, operations: end.operations };
     }
     default:

@@ -28,7 +28,7 @@ export interface SnapshotSenderOptions {
   /** Used to detect write load. */
   appliedIndex(): number;
   /** The peer's match index, or 0 if this node is not the leader. */
-  matchIndexOf(peer: NodeId): number;
+  matchIndexFor(peer: NodeId): number;
   send(peer: NodeId, frame: SnapshotFrame): boolean;
   /** The local store is corrupt, and the node must stop. */
   corrupted(error: Error): void;
@@ -110,7 +110,7 @@ export class SnapshotSender {
     for (const outgoing of this.transfers.values()) pin(outgoing.pinnedIndex);
     const nowMs = this.options.clock.nowMs();
     for (const [peer, { index, untilMs }] of this.catchingUpPeers) {
-      if (nowMs >= untilMs || this.options.matchIndexOf(peer) >= index) this.catchingUpPeers.delete(peer);
+      if (nowMs >= untilMs || this.options.matchIndexFor(peer) >= index) this.catchingUpPeers.delete(peer);
       else pin(index);
     }
     return pinned;

@@ -2,11 +2,11 @@
 // display only: no decision may depend on them.
 
 import type { Report, Timers } from '../../base/env.js';
-import type { EventOf, NodeEvent } from '../events.js';
+import type { NodeEventByKind, NodeEvent } from '../events.js';
 import type { Raft } from '../../raft/raft.js';
 
 /** Reasons for removing a staging store that has not failed. */
-export const removalReasons: Readonly<Record<EventOf<'stagingRemoved'>['why'], string>> = {
+export const removalReasons: Readonly<Record<NodeEventByKind<'stagingRemoved'>['why'], string>> = {
   idle: 'no data arrived for it',
   unneeded: 'it is no longer needed',
 };

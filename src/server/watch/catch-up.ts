@@ -25,7 +25,7 @@ export interface WatchCatchUpOptions {
    * first listener is always served. Returns those skipped for lack of time.
    */
   deliver(found: RevisionBatch, listeners: ReadonlySet<Watcher>): ReadonlySet<Watcher>;
-  readonly share: BatchSource['share'];
+  readonly sharePayload: BatchSource['sharePayload'];
   /** Whether there is memory to send another page. If not, `advance` is called later. */
   mayRead(): boolean;
   /** Called when the watcher has received everything through `syncedRevision`. */
@@ -71,10 +71,10 @@ export class WatchCatchUp {
 
   /** Sends the state at `revision`, followed by the changes after it. */
   beginResync(watcher: Watcher, revision: Revision, reason: ResyncState['reason']): void {
-    watcher.put(encodePayload([{ kind: 'resync', revision, reason }]));
+    watcher.enqueuePayload(encodePayload([{ kind: 'resync', revision, reason }]));
     if (revision === 0) {
       // A read at revision 0 would mean the latest revision, so handle the empty store here.
-      watcher.put(encodePayload([{ kind: 'entries', records: [], more: false }]));
+      watcher.enqueuePayload(encodePayload([{ kind: 'entries', records: [], more: false }]));
       this.begin(watcher, { kind: 'behind', position: { revision, sub: subRevisionMax } });
       return;
     }
@@ -224,8 +224,8 @@ export class WatchCatchUp {
     // A page holds every key from its first to its last, so these and the revision identify it.
     const name = (): string => JSON.stringify([revision, watcher.group.keysOnly, isLast, records[0]?.key, last?.key]);
     const bytes = records.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
-    const payload = this.options.share(name, bytes, () => [{ kind: 'entries', records, more: !isLast }]);
-    watcher.put(payload, progress);
+    const payload = this.options.sharePayload(name, bytes, () => [{ kind: 'entries', records, more: !isLast }]);
+    watcher.enqueuePayload(payload, progress);
     if (isLast) watcher.progress = { kind: 'behind', position: { revision, sub: subRevisionMax } };
     else if (more && last !== undefined) watcher.progress = { ...progress, start: `${last.key}\x00` };
     else watcher.progress = { ...progress, rangeIndex: rangeIndex + 1, start: next?.start ?? '' };

@@ -36,7 +36,7 @@ function hasLargeValue(frame: WatchFrame): boolean {
 export interface BatchSource {
   previousRecord(version: Version): KeyRecord | undefined;
   /** Returns a recent payload of this name, or else encodes the frames. `bytes` is about their size. */
-  share(name: () => string, bytes: number, frames: () => readonly WatchFrame[]): Payload;
+  sharePayload(name: () => string, bytes: number, frames: () => readonly WatchFrame[]): Payload;
 }
 
 /** Identifies changes as they are delivered: by the delivery options and their history positions. */
@@ -57,7 +57,7 @@ export interface BatchPart {
 const partBytesMax = 65_536;
 /** The minimum overhead of a change, apart from its keys and values. */
 const changeOverheadBytes = 16;
-const noValue = new Uint8Array(0);
+const emptyValue = new Uint8Array(0);
 
 export class EventBatch {
   private readonly versions: readonly Version[];
@@ -117,7 +117,7 @@ export class EventBatch {
     const deliveredRevision = at === versions.length ? this.throughRevision : revision;
     const name = (): string => `${isWhole} ${changesCacheKey(versions.slice(from, at), this.delivery)}`;
     return {
-      payload: this.source.share(name, bytes, () => this.toFrames(from, at)),
+      payload: this.source.sharePayload(name, bytes, () => this.toFrames(from, at)),
       position: { revision: deliveredRevision, sub: isWhole ? subRevisionMax : sub },
       nextIndex: at,
     };
@@ -151,9 +151,9 @@ export class EventBatch {
   private toWatchedChange(change: Version): WatchedChange {
     const { keysOnly, previous: wantsPrevious } = this.delivery;
     const { key, createRevision, version, leaseId, sub } = change;
-    const value = keysOnly ? noValue : change.value;
+    const value = keysOnly ? emptyValue : change.value;
     let previous = wantsPrevious ? this.source.previousRecord(change) : undefined;
-    if (keysOnly && previous !== undefined) previous = { ...previous, value: noValue };
+    if (keysOnly && previous !== undefined) previous = { ...previous, value: emptyValue };
     return { key, value, createRevision, version, leaseId, sub, previous };
   }
 }

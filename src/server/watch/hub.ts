@@ -105,13 +105,13 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     this.confirmedFromMs = options.clock.nowMs();
     this.source = {
       previousRecord: (version) => options.stateMachine.previousRecord(version),
-      share: (name, bytes, frames) =>
+      sharePayload: (name, bytes, frames) =>
         bytes < sharedBytesMin || this.watchers.length < 2
           ? encodePayload(frames())
           : this.payloadCache.getOrCreate(name(), bytes, () => encodePayload(frames())),
     };
     this.catchUp = new WatchCatchUp({
-      share: (name, bytes, frames) => this.source.share(name, bytes, frames),
+      sharePayload: (name, bytes, frames) => this.source.sharePayload(name, bytes, frames),
       mayRead: () => this.reserve(0),
       stateMachine: options.stateMachine,
       syncedRevision: () => this.syncedRevision,
@@ -142,7 +142,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     this.watchers.push(watcher);
     if (this.watchers.length === 1) this.beginConfirming();
     this.armProgressTimer();
-    this.begin(watcher, request);
+    this.beginWatch(watcher, request);
     return watcher;
   }
 
@@ -164,9 +164,9 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     }
   }
 
-  private begin(watcher: Watcher, { from, revision, sub }: WatchRequest): void {
+  private beginWatch(watcher: Watcher, { from, revision, sub }: WatchRequest): void {
     if (from === 'place') {
-      watcher.put(encodePayload([{ kind: 'begun', revision }]));
+      watcher.enqueuePayload(encodePayload([{ kind: 'begun', revision }]));
       const position = { revision, sub: revision === 0 ? subRevisionMax : sub };
       this.catchUp.begin(watcher, { kind: 'behind', position });
       return;
@@ -174,7 +174,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     watcher.cancelStart = this.options.awaitReadBarrier(() => {
       const newest = this.options.stateMachine.revision;
       if (from === 'current') return this.catchUp.beginResync(watcher, newest, 'current');
-      watcher.put(encodePayload([{ kind: 'begun', revision: newest }]));
+      watcher.enqueuePayload(encodePayload([{ kind: 'begun', revision: newest }]));
       this.catchUp.begin(watcher, unsyncedAfter(newest));
     });
   }
@@ -272,7 +272,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     let at = batch.indexAfter(progress.position);
     while (at < batch.length && watcher.hasCapacity) {
       const { payload, position, nextIndex } = batch.partFrom(at);
-      watcher.put(payload, progress);
+      watcher.enqueuePayload(payload, progress);
       progress = { kind: 'behind', position };
       at = nextIndex;
     }
@@ -387,7 +387,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     if (this.lastProgress?.revision !== revision || this.lastProgress.state !== state) {
       this.lastProgress = { revision, state, payload: encodePayload([{ kind: 'mark', revision, state }]) };
     }
-    watcher.put(this.lastProgress.payload);
+    watcher.enqueuePayload(this.lastProgress.payload);
   }
 
   private get isStalled(): boolean {

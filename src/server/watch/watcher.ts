@@ -111,7 +111,7 @@ export class Watcher implements StreamSource {
     return this.listIndex < 0;
   }
 
-  put(payload: Payload, stateBefore?: UnsyncedState | ResyncState): void {
+  enqueuePayload(payload: Payload, stateBefore?: UnsyncedState | ResyncState): void {
     this.queuedPayloads.push({ payload, stateBefore });
     this.waitingBytes += payload.bytes.length;
     if (payload.refCount++ === 0) this.owner.bufferedBytesChanged(payload.bytes.length);

@@ -125,7 +125,7 @@ export function parseHistory(text: string): HistoryOperation[] {
     if (operations.length === historyOperationsMax) {
       reader.fail('operation', `exceeds the limit of ${historyOperationsMax} operations; split the file by key`);
     }
-    operations.push(reader.operation(line));
+    operations.push(reader.parseOperation(line));
     lines.push(reader.line);
   }
   checkOverlaps(operations, lines);
@@ -192,19 +192,19 @@ class LineReader {
     throw new KvorumError('INVALID_ARGUMENT', `history line ${this.line}: ${field} ${why}`, { details });
   }
 
-  operation(text: string): HistoryOperation {
-    const fields = this.object(this.json(text), 'operation');
-    const op = this.oneOf(fields['op'], 'op', kinds);
-    const c = this.string(fields['c'], 'c');
+  parseOperation(text: string): HistoryOperation {
+    const fields = this.requireObject(this.parseJson(text), 'operation');
+    const op = this.requireOneOf(fields['op'], 'op', kinds);
+    const c = this.requireString(fields['c'], 'c');
     if (c === '') this.fail('c', 'is empty: it must name the client');
     const keys = this.parseKeys(fields, op);
-    const out = this.outcome(this.object(fields['out'], 'out'), op);
+    const out = this.parseOutcome(this.requireObject(fields['out'], 'out'), op);
     const keyCount = keys.keys?.length ?? 1;
     if (op === 'delete' && (out.n ?? 0) > keyCount) {
       this.fail('out.n', `is ${out.n}, but the number of deleted keys cannot exceed the ${keyCount} keys in field k`);
     }
-    const call = this.integer(fields['call'], 'call');
-    const ret = fields['ret'] === null ? null : this.integer(fields['ret'], 'ret');
+    const call = this.requireInteger(fields['call'], 'call');
+    const ret = fields['ret'] === null ? null : this.requireInteger(fields['ret'], 'ret');
     if (ret === null && out.st !== 'unknown') {
       this.fail(
         'ret',
@@ -224,7 +224,7 @@ class LineReader {
     };
   }
 
-  private json(text: string): unknown {
+  private parseJson(text: string): unknown {
     try {
       return JSON.parse(text);
     } catch (error) {
@@ -235,12 +235,12 @@ class LineReader {
   private parseKeys(fields: Fields, op: HistoryKind): KeyFields {
     const value = fields['k'];
     const mayBeList = op === 'txn' || (op === 'delete' && Array.isArray(value));
-    if (!mayBeList) return { k: this.string(value, 'k') };
+    if (!mayBeList) return { k: this.requireString(value, 'k') };
     if (!Array.isArray(value) || value.length === 0) {
       const why = op === 'txn' ? 'a txn needs a list of its keys' : 'a delete needs at least one key';
       this.fail('k', `is ${describe(value)}: ${why}`);
     }
-    const keys = value.map((key: unknown, i) => this.string(key, `k[${i}]`));
+    const keys = value.map((key: unknown, i) => this.requireString(key, `k[${i}]`));
     if (op === 'delete' && new Set(keys).size < keys.length) {
       const again = keys.findIndex((key, i) => keys.indexOf(key) < i);
       this.fail(`k[${again}]`, `is ${quote(keys[again] ?? '')}, which is in the list already`);
@@ -252,34 +252,34 @@ class LineReader {
     if (op !== 'txn') this.requireAbsent(steps, 'steps', op);
     if (steps === undefined || steps === null) return {};
     if (!Array.isArray(steps)) this.fail('steps', `is ${describe(steps)}, not a list`);
-    return { steps: steps.map((step: unknown, i) => this.step(step, `steps[${i}]`, keys ?? [k])) };
+    return { steps: steps.map((step: unknown, i) => this.parseStep(step, `steps[${i}]`, keys ?? [k])) };
   }
 
-  private step(value: unknown, field: string, keys: readonly string[]): HistoryStep {
-    const { op: kind, k: key, v } = this.object(value, field);
-    const op = this.oneOf(kind, `${field}.op`, stepKinds);
-    const k = this.string(key, `${field}.k`);
+  private parseStep(value: unknown, field: string, keys: readonly string[]): HistoryStep {
+    const { op: kind, k: key, v } = this.requireObject(value, field);
+    const op = this.requireOneOf(kind, `${field}.op`, stepKinds);
+    const k = this.requireString(key, `${field}.k`);
     if (!keys.includes(k)) this.fail(`${field}.k`, `is ${quote(k)}, which is not listed in field k`);
     switch (op) {
       case 'append':
       case 'add':
-        return { op, k, v: this.string(v, `${field}.v`) };
+        return { op, k, v: this.requireString(v, `${field}.v`) };
       case 'increment':
         this.requireAbsent(v, `${field}.v`, 'step that increments');
         return { op, k };
       case 'list':
       case 'set':
-        return { op, k, ...(v === undefined ? {} : { v: this.strings(v, `${field}.v`) }) };
+        return { op, k, ...(v === undefined ? {} : { v: this.parseStrings(v, `${field}.v`) }) };
       case 'number':
-        return { op, k, ...(v === undefined ? {} : { v: this.integer(v, `${field}.v`) }) };
+        return { op, k, ...(v === undefined ? {} : { v: this.requireInteger(v, `${field}.v`) }) };
       default:
         return assertNever(op);
     }
   }
 
-  private strings(value: unknown, field: string): string[] {
+  private parseStrings(value: unknown, field: string): string[] {
     if (!Array.isArray(value)) this.fail(field, `is ${describe(value)}, not a list`);
-    return value.map((element: unknown, i) => this.string(element, `${field}[${i}]`));
+    return value.map((element: unknown, i) => this.requireString(element, `${field}[${i}]`));
   }
 
   private parseArguments(fields: Fields, op: HistoryKind): { v?: string | null; exp?: string | null } {
@@ -287,9 +287,9 @@ class LineReader {
     switch (op) {
       case 'put':
         this.requireAbsent(exp, 'exp', op);
-        return { v: this.string(v, 'v') };
+        return { v: this.requireString(v, 'v') };
       case 'cas':
-        return { v: this.stringOrNull(v, 'v'), exp: this.stringOrNull(exp, 'exp') };
+        return { v: this.requireStringOrNull(v, 'v'), exp: this.requireStringOrNull(exp, 'exp') };
       case 'get':
       case 'delete':
       case 'txn':
@@ -301,42 +301,42 @@ class LineReader {
     }
   }
 
-  private outcome(fields: Fields, op: HistoryKind): HistoryOutcome {
-    const st = this.oneOf(fields['st'], 'out.st', statuses);
+  private parseOutcome(fields: Fields, op: HistoryKind): HistoryOutcome {
+    const st = this.requireOneOf(fields['st'], 'out.st', statuses);
     const { v, rev, mod, ver, n } = fields;
     const isRead = op === 'get' && st === 'ok';
     const isChecked = op === 'cas' && st === 'fail' && v !== undefined;
     if (!isRead && !isChecked) this.requireAbsent(v, 'out.v', `${op} with out.st ${quote(st)}`);
     return {
       st,
-      ...(isRead || isChecked ? { v: this.stringOrNull(v, 'out.v') } : {}),
-      ...(rev === undefined ? {} : { rev: this.integer(rev, 'out.rev') }),
-      ...(mod === undefined ? {} : { mod: this.integer(mod, 'out.mod') }),
-      ...(ver === undefined ? {} : { ver: this.integer(ver, 'out.ver') }),
-      ...(n === undefined ? {} : { n: this.integer(n, 'out.n') }),
+      ...(isRead || isChecked ? { v: this.requireStringOrNull(v, 'out.v') } : {}),
+      ...(rev === undefined ? {} : { rev: this.requireInteger(rev, 'out.rev') }),
+      ...(mod === undefined ? {} : { mod: this.requireInteger(mod, 'out.mod') }),
+      ...(ver === undefined ? {} : { ver: this.requireInteger(ver, 'out.ver') }),
+      ...(n === undefined ? {} : { n: this.requireInteger(n, 'out.n') }),
     };
   }
 
-  private object(value: unknown, field: string): Fields {
+  private requireObject(value: unknown, field: string): Fields {
     if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Fields;
     return this.fail(field, `is ${describe(value)}, not an object`);
   }
 
-  private string(value: unknown, field: string): string {
+  private requireString(value: unknown, field: string): string {
     return typeof value === 'string' ? value : this.fail(field, `is ${describe(value)}, not a string`);
   }
 
-  private stringOrNull(value: unknown, field: string): string | null {
+  private requireStringOrNull(value: unknown, field: string): string | null {
     if (value === null || typeof value === 'string') return value;
     return this.fail(field, `is ${describe(value)}, not a string or null`);
   }
 
-  private integer(value: unknown, field: string): number {
+  private requireInteger(value: unknown, field: string): number {
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
     return this.fail(field, `is ${describe(value)}, not an integer of 0 .. 2^53-1`);
   }
 
-  private oneOf<T extends string>(value: unknown, field: string, names: readonly T[]): T {
+  private requireOneOf<T extends string>(value: unknown, field: string, names: readonly T[]): T {
     const found = names.find((name) => name === value);
     return found ?? this.fail(field, `is ${describe(value)}, not one of ${names.join(', ')}`);
   }

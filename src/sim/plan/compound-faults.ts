@@ -46,7 +46,14 @@ export function successiveLeaderIsolation(random: Prng, scope: FaultScope, atMs:
 /** Cuts power to every machine during bootstrap and during its next starts, to test what was durable. */
 export function bootstrapCrashes(random: Prng, scope: FaultScope): Fault[] {
   return scope.nodes.map((_, node) => ({
-    ...crash(random, scope, random.integer(0, Math.min(600, scope.safetyMs - 1)), 0, 'power', random.integer(1, 40)),
+    ...createCrashFault(
+      random,
+      scope,
+      random.integer(0, Math.min(600, scope.safetyMs - 1)),
+      0,
+      'power',
+      random.integer(1, 40),
+    ),
     node,
     downMs: random.integer(50, 300),
     nextStarts: Array.from({ length: random.integer(1, 4) }, () => random.integer(1, 40)),
@@ -95,7 +102,7 @@ export function forceLeader(nodes: number, node: number, atMs: number, forMs: nu
     .map((other) => ({ kind: 'pause', atMs, node: other, forMs, resume: 'messagesFirst' }));
 }
 
-export function crash(
+export function createCrashFault(
   random: Prng,
   { nodes }: FaultScope,
   atMs: number,

@@ -5,7 +5,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Prng } from '../../base/prng.js';
-import { ruleOf, type DiskDamage } from './fault-rules.js';
+import { findFaultRule, type DiskDamage } from './fault-rules.js';
 import type { CorruptionKind, Fault } from './faults.js';
 
 /** The corruption kinds that generated plans may use: those for which kvorum guarantees an outcome. */
@@ -43,7 +43,7 @@ export function wipedNodes(faults: readonly Fault[]): number[] {
 
 function affectedNodes(faults: readonly Fault[], matches: (harm: DiskDamage) => boolean): number[] {
   const nodes = faults.flatMap((fault) =>
-    'node' in fault && matches(ruleOf(fault).diskDamage(fault)) ? [fault.node] : [],
+    'node' in fault && matches(findFaultRule(fault).diskDamage(fault)) ? [fault.node] : [],
   );
   return [...new Set(nodes)].sort((a, b) => a - b);
 }

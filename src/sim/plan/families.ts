@@ -12,7 +12,7 @@ import { leaderPlaceholder, type CorruptionKind, type Fault } from './faults.js'
 import {
   bootstrapCrashes,
   clusterPowerLoss,
-  crash,
+  createCrashFault,
   type FaultScope,
   killThenPowerLoss,
   successiveLeaderIsolation,
@@ -26,7 +26,7 @@ import {
   randomCuts,
   topologyRoutes,
   topologies,
-  someRoutes,
+  pickRandomRoutes,
   split,
   splitBySize,
   routesBetween,
@@ -70,18 +70,20 @@ const networkFamilies: Readonly<Record<string, Family>> = {
     return [{ kind: 'flap', atMs, untilMs, ways: shape, periodMs, shutMs }];
   },
   clog: (random, scope, atMs, untilMs) => [
-    { kind: 'clog', atMs, untilMs: Math.min(untilMs, atMs + 5_000), ways: someRoutes(random, scope) },
+    { kind: 'clog', atMs, untilMs: Math.min(untilMs, atMs + 5_000), ways: pickRandomRoutes(random, scope) },
   ],
-  halfOpen: (random, scope, atMs, untilMs) => [{ kind: 'halfOpen', atMs, untilMs, ways: someRoutes(random, scope) }],
-  resets: (random, scope, atMs) => [{ kind: 'reset', atMs, ways: someRoutes(random, scope) }],
+  halfOpen: (random, scope, atMs, untilMs) => [
+    { kind: 'halfOpen', atMs, untilMs, ways: pickRandomRoutes(random, scope) },
+  ],
+  resets: (random, scope, atMs) => [{ kind: 'reset', atMs, ways: pickRandomRoutes(random, scope) }],
   throttle: (random, scope, atMs, untilMs) => {
     const bytesPerSecond = random.pick([3_000, 20_000, 200_000]);
     const bufferBytesMax = bytesPerSecond * random.pick([0.5, 2]);
-    return [{ kind: 'throttle', atMs, untilMs, ways: someRoutes(random, scope), bytesPerSecond, bufferBytesMax }];
+    return [{ kind: 'throttle', atMs, untilMs, ways: pickRandomRoutes(random, scope), bytesPerSecond, bufferBytesMax }];
   },
   storm: (random, { peerMode }, atMs, untilMs) => [packetStorm(random, peerMode, atMs, untilMs)],
   lossyWays: (random, scope, atMs, untilMs) => [
-    { ...packetStorm(random, scope.peerMode, atMs, untilMs), ways: someRoutes(random, scope) },
+    { ...packetStorm(random, scope.peerMode, atMs, untilMs), ways: pickRandomRoutes(random, scope) },
   ],
   delay: (random, scope, atMs, untilMs) => [
     {
@@ -92,26 +94,26 @@ const networkFamilies: Readonly<Record<string, Family>> = {
       duplication: 0,
       reordering: 0,
       latencyFactor: random.pick([20, 100]),
-      ...(random.chance(0.5) ? { ways: someRoutes(random, scope) } : {}),
+      ...(random.chance(0.5) ? { ways: pickRandomRoutes(random, scope) } : {}),
     },
   ],
 };
 
 const processFamilies: Readonly<Record<string, Family>> = {
-  kill: (random, scope, atMs, endMs) => [crash(random, scope, atMs, endMs, 'kill', 0)],
-  power: (random, scope, atMs, endMs) => [crash(random, scope, atMs, endMs, 'power', 0)],
+  kill: (random, scope, atMs, endMs) => [createCrashFault(random, scope, atMs, endMs, 'kill', 0)],
+  power: (random, scope, atMs, endMs) => [createCrashFault(random, scope, atMs, endMs, 'power', 0)],
   midway: (random, scope, atMs, endMs) => {
     const machine = random.chance(0.7) ? 'power' : 'kill';
-    return [crash(random, scope, atMs, endMs, machine, random.integer(1, 40))];
+    return [createCrashFault(random, scope, atMs, endMs, machine, random.integer(1, 40))];
   },
   crashLoop: (random, scope, atMs, endMs) => {
     const machine = random.chance(0.5) ? 'power' : 'kill';
-    const first = crash(random, scope, atMs, endMs, machine, random.integer(0, 20));
+    const first = createCrashFault(random, scope, atMs, endMs, machine, random.integer(0, 20));
     const nextStarts = Array.from({ length: random.integer(1, 4) }, () => random.integer(1, 25));
     return [{ ...first, downMs: Math.min(first.downMs, 300), nextStarts }];
   },
   takeover: (random, scope, atMs, endMs) => {
-    const fault = crash(random, scope, atMs, endMs, random.chance(0.7) ? 'power' : 'kill', 0);
+    const fault = createCrashFault(random, scope, atMs, endMs, random.chance(0.7) ? 'power' : 'kill', 0);
     const during = random.chance(0.7) ? 'install' : 'recovery';
     return [{ ...fault, during, afterEffects: random.integer(1, 30), downMs: random.integer(50, 1_000) }];
   },
@@ -281,7 +283,7 @@ function corruptionFaults(random: Prng, scope: FaultScope, chosen: readonly stri
       // Prefer the newest log entries, which the store does not have yet.
       const position = random.chance(0.6) ? 1 - random.fraction() / 30 : random.fraction();
       const fault: Fault = { kind: 'damage', atMs, node, downMs, damage, position };
-      const again = { ...crash(random, scope, atMs, atMs + 400, 'power', random.integer(1, 25)), node };
+      const again = { ...createCrashFault(random, scope, atMs, atMs + 400, 'power', random.integer(1, 25)), node };
       return random.chance(0.3) ? [{ ...again, during: 'recovery' }, fault] : [fault];
     }).flat(),
   );

@@ -3,19 +3,19 @@
 // here and in the fault driver, and a test fails if no generator produces it. This file holds data only.
 
 import {
-  boolean,
-  fraction,
-  integer,
-  integerFrom,
-  list,
-  number,
-  oneOf,
-  optional,
-  positive,
-  text,
+  booleanCheck,
+  fractionCheck,
+  integerCheck,
+  integerRangeCheck,
+  listCheck,
+  numberCheck,
+  oneOfCheck,
+  optionalCheck,
+  positiveCheck,
+  textCheck,
   type FieldChecks,
-  time,
-  routeList,
+  timeCheck,
+  routeListCheck,
 } from './file-validators.js';
 import { formatLevels } from '../../kv/format-level.js';
 import { newerLevel } from '../world/machine/versions.js';
@@ -23,7 +23,15 @@ import type { ResumeOrder } from '../world/machine/process.js';
 import type { SurvivingWrites } from '../world/disk/file.js';
 import type { SurvivingEntries } from '../world/disk/directories.js';
 import type { Forgery } from '../world/attacker/forgeries.js';
-import type { CrashFault, CrashPhase, CorruptionKind, DiskOperation, Fault, FaultOf, MemberRequest } from './faults.js';
+import type {
+  CrashFault,
+  CrashPhase,
+  CorruptionKind,
+  DiskOperation,
+  Fault,
+  FaultByKind,
+  MemberRequest,
+} from './faults.js';
 
 /** The expected behaviour of a machine after corruption. */
 export type CorruptionOutcome =
@@ -63,15 +71,15 @@ interface FaultRule<F extends Fault> {
 }
 
 /** From `atMs` to `untilMs`. */
-const lastingFields = { atMs: time, untilMs: time };
-const routeFields = { ...lastingFields, ways: routeList };
-const nodeFields = { atMs: time, node: integer };
-const lastingNodeFields = { ...lastingFields, node: integer };
+const lastingFields = { atMs: timeCheck, untilMs: timeCheck };
+const routeFields = { ...lastingFields, ways: routeListCheck };
+const nodeFields = { atMs: timeCheck, node: integerCheck };
+const lastingNodeFields = { ...lastingFields, node: integerCheck };
 
-const formatLevelCheck = integerFrom(formatLevels.min, newerLevel);
-const survivingWriteModes = oneOf<SurvivingWrites>({ none: 1, prefix: 1, subset: 1, all: 1 });
-const survivingEntryModes = oneOf<SurvivingEntries>({ none: 1, prefix: 1, subset: 1, all: 1 });
-const corruptionKinds = oneOf<CorruptionKind>({
+const formatLevelCheck = integerRangeCheck(formatLevels.min, newerLevel);
+const survivingWriteModes = oneOfCheck<SurvivingWrites>({ none: 1, prefix: 1, subset: 1, all: 1 });
+const survivingEntryModes = oneOfCheck<SurvivingEntries>({ none: 1, prefix: 1, subset: 1, all: 1 });
+const corruptionKinds = oneOfCheck<CorruptionKind>({
   bitFlip: 1,
   misdirected: 1,
   storeOpen: 1,
@@ -79,9 +87,9 @@ const corruptionKinds = oneOf<CorruptionKind>({
   otherState: 1,
   wipe: 1,
 });
-const resumeOrders = oneOf<ResumeOrder>({ timersFirst: 1, messagesFirst: 1 });
-const diskOperations = oneOf<DiskOperation>({ write: 1, shortWrite: 1, sync: 1, read: 1, batch: 1 });
-const forgeries = oneOf<Forgery>({
+const resumeOrders = oneOfCheck<ResumeOrder>({ timersFirst: 1, messagesFirst: 1 });
+const diskOperations = oneOfCheck<DiskOperation>({ write: 1, shortWrite: 1, sync: 1, read: 1, batch: 1 });
+const forgeries = oneOfCheck<Forgery>({
   noGreeting: 1,
   framesWithHello: 1,
   framesAfterHello: 1,
@@ -91,39 +99,44 @@ const forgeries = oneOf<Forgery>({
   otherVersions: 1,
   refusal: 1,
 });
-const stormFields = { loss: fraction, duplication: fraction, reordering: fraction, latencyFactor: positive };
+const stormFields = {
+  loss: fractionCheck,
+  duplication: fractionCheck,
+  reordering: fractionCheck,
+  latencyFactor: positiveCheck,
+};
 const crashFields = {
-  machine: oneOf<CrashFault['machine']>({ kill: 1, power: 1 }),
+  machine: oneOfCheck<CrashFault['machine']>({ kill: 1, power: 1 }),
   unsynced: survivingWriteModes,
   entries: survivingEntryModes,
-  afterEffects: time,
-  during: optional(oneOf<CrashPhase>({ install: 1, recovery: 1, delivery: 1 })),
-  nextStarts: optional(list(time)),
-  thenPower: optional(boolean),
+  afterEffects: timeCheck,
+  during: optionalCheck(oneOfCheck<CrashPhase>({ install: 1, recovery: 1, delivery: 1 })),
+  nextStarts: optionalCheck(listCheck(timeCheck)),
+  thenPower: optionalCheck(booleanCheck),
 };
 
-const noDamage = (): DiskDamage => 'none';
+const noDiskDamage = (): DiskDamage => 'none';
 /** A fault that is instantaneous or has a duration. */
-const instantRule = { end: 'none', mayEndEarly: false, diskDamage: noDamage } as const;
+const instantRule = { end: 'none', mayEndEarly: false, diskDamage: noDiskDamage } as const;
 /** A fault that lasts until `untilMs` or the end of the run. */
-const lastingRule = { end: 'untilMs', mayEndEarly: true, durationFields: [], diskDamage: noDamage } as const;
+const lastingRule = { end: 'untilMs', mayEndEarly: true, durationFields: [], diskDamage: noDiskDamage } as const;
 
 export const faultRules = {
   cut: {
     description: 'network routes are cut',
-    fields: { ...routeFields, refuses: optional(boolean) },
+    fields: { ...routeFields, refuses: optionalCheck(booleanCheck) },
     ...lastingRule,
   },
   flap: {
     description: 'routes are repeatedly cut and restored',
-    fields: { ...routeFields, periodMs: positive, shutMs: time },
+    fields: { ...routeFields, periodMs: positiveCheck, shutMs: timeCheck },
     ...lastingRule,
   },
   clog: { description: 'messages are held, then delivered in one burst', fields: routeFields, ...lastingRule },
   halfOpen: { description: 'connections silently drop messages, then break', fields: routeFields, ...lastingRule },
   reset: {
     description: 'connections are reset',
-    fields: { atMs: time, ways: routeList },
+    fields: { atMs: timeCheck, ways: routeListCheck },
     ...instantRule,
     durationFields: [],
   },
@@ -131,59 +144,59 @@ export const faultRules = {
     description: 'a bit flips in the term of a message',
     // Flipping one of these bits changes the term by at least `termJumpMax`, and the result is still a safe
     // integer.
-    fields: { atMs: time, ways: routeList, bit: integerFrom(20, 52) },
+    fields: { atMs: timeCheck, ways: routeListCheck, bit: integerRangeCheck(20, 52) },
     ...instantRule,
     durationFields: [],
   },
   throttle: {
     description: 'bandwidth is limited',
-    fields: { ...routeFields, bytesPerSecond: positive, bufferBytesMax: positive },
+    fields: { ...routeFields, bytesPerSecond: positiveCheck, bufferBytesMax: positiveCheck },
     ...lastingRule,
   },
   conditions: {
     description: 'messages are lost, duplicated, reordered or delayed',
-    fields: { ...lastingFields, ways: optional(routeList), ...stormFields },
+    fields: { ...lastingFields, ways: optionalCheck(routeListCheck), ...stormFields },
     ...lastingRule,
   },
   crash: {
     description: 'a process is killed, or the machine loses power',
-    fields: { ...nodeFields, downMs: time, ...crashFields },
+    fields: { ...nodeFields, downMs: timeCheck, ...crashFields },
     ...instantRule,
     durationFields: ['downMs'],
   },
   damage: {
     description: 'data on a disk is corrupted',
-    fields: { ...nodeFields, downMs: time, damage: corruptionKinds, position: fraction },
+    fields: { ...nodeFields, downMs: timeCheck, damage: corruptionKinds, position: fractionCheck },
     ...instantRule,
     durationFields: ['downMs'],
     diskDamage: ({ damage }) => corruptionOutcomes[damage],
   },
   restart: {
     description: 'a node restarts gracefully',
-    fields: { ...nodeFields, downMs: time },
+    fields: { ...nodeFields, downMs: timeCheck },
     ...instantRule,
     durationFields: ['downMs'],
   },
   pause: {
     description: 'a process is paused',
-    fields: { ...nodeFields, forMs: time, resume: resumeOrders },
+    fields: { ...nodeFields, forMs: timeCheck, resume: resumeOrders },
     ...instantRule,
     durationFields: ['forMs'],
   },
   slowProcessor: {
     description: 'a CPU is slow',
-    fields: { ...lastingNodeFields, eventCostUs: time },
+    fields: { ...lastingNodeFields, eventCostUs: timeCheck },
     ...lastingRule,
   },
-  slowDisk: { description: 'a disk is slow', fields: { ...lastingNodeFields, factor: positive }, ...lastingRule },
+  slowDisk: { description: 'a disk is slow', fields: { ...lastingNodeFields, factor: positiveCheck }, ...lastingRule },
   diskSpikes: {
     description: 'a disk has latency spikes',
-    fields: { ...lastingNodeFields, chance: fraction, spikeMs: time },
+    fields: { ...lastingNodeFields, chance: fractionCheck, spikeMs: timeCheck },
     ...lastingRule,
   },
   stuckDisk: {
     description: 'a disk hangs',
-    fields: { ...nodeFields, forMs: time },
+    fields: { ...nodeFields, forMs: timeCheck },
     ...instantRule,
     durationFields: ['forMs'],
   },
@@ -193,40 +206,40 @@ export const faultRules = {
     ...instantRule,
     durationFields: [],
   },
-  fullDisk: { description: 'a disk is full', fields: { ...lastingNodeFields, freeBytes: time }, ...lastingRule },
+  fullDisk: { description: 'a disk is full', fields: { ...lastingNodeFields, freeBytes: timeCheck }, ...lastingRule },
   wallJump: {
     description: 'the wall clock jumps',
-    fields: { ...nodeFields, byMs: number },
+    fields: { ...nodeFields, byMs: numberCheck },
     ...instantRule,
     durationFields: [],
   },
   freezeClock: {
     description: 'the monotonic clock freezes',
-    fields: { ...nodeFields, forMs: time },
+    fields: { ...nodeFields, forMs: timeCheck },
     ...instantRule,
     durationFields: ['forMs'],
   },
   replaceSoftware: {
     description: 'a node restarts with another version',
-    fields: { ...nodeFields, formatLevelMax: formatLevelCheck, downMs: time },
+    fields: { ...nodeFields, formatLevelMax: formatLevelCheck, downMs: timeCheck },
     ...instantRule,
     durationFields: ['downMs'],
   },
   raiseFormat: {
     description: 'a format upgrade is requested',
-    fields: { atMs: time, level: formatLevelCheck },
+    fields: { atMs: timeCheck, level: formatLevelCheck },
     ...instantRule,
     durationFields: [],
   },
   pauseClient: {
     description: 'a client is paused',
-    fields: { atMs: time, client: integer, forMs: time },
+    fields: { atMs: timeCheck, client: integerCheck, forMs: timeCheck },
     ...instantRule,
     durationFields: ['forMs'],
   },
   rollback: {
     description: 'a disk is rolled back to an earlier state',
-    fields: { ...nodeFields, backAtMs: time, downMs: time, atOnce: optional(boolean) },
+    fields: { ...nodeFields, backAtMs: timeCheck, downMs: timeCheck, atOnce: optionalCheck(booleanCheck) },
     end: 'backAtMs',
     mayEndEarly: false,
     durationFields: ['downMs'],
@@ -234,7 +247,7 @@ export const faultRules = {
   },
   visit: {
     description: 'an attacker connects to a node, posing as a peer',
-    fields: { ...nodeFields, name: text, says: forgeries },
+    fields: { ...nodeFields, name: textCheck, says: forgeries },
     ...instantRule,
     durationFields: [],
   },
@@ -245,7 +258,7 @@ export const faultRules = {
   },
   theft: {
     description: "another user tries to use a client's session",
-    fields: { atMs: time, client: integer },
+    fields: { atMs: timeCheck, client: integerCheck },
     ...instantRule,
     durationFields: [],
   },
@@ -253,10 +266,10 @@ export const faultRules = {
     description: 'a node joins the cluster',
     fields: {
       ...nodeFields,
-      name: text,
-      replaces: optional(integer),
-      isLearner: optional(boolean),
-      sharesToken: optional(boolean),
+      name: textCheck,
+      replaces: optionalCheck(integerCheck),
+      isLearner: optionalCheck(booleanCheck),
+      sharesToken: optionalCheck(booleanCheck),
     },
     ...instantRule,
     durationFields: [],
@@ -265,8 +278,8 @@ export const faultRules = {
     description: 'a membership change is requested',
     fields: {
       ...nodeFields,
-      change: oneOf<MemberRequest['change']>({ promote: 1, remove: 1, replace: 1, transfer: 1, move: 1 }),
-      by: optional(integer),
+      change: oneOfCheck<MemberRequest['change']>({ promote: 1, remove: 1, replace: 1, transfer: 1, move: 1 }),
+      by: optionalCheck(integerCheck),
     },
     ...instantRule,
     durationFields: [],
@@ -277,12 +290,12 @@ export const faultRules = {
     ...instantRule,
     durationFields: [],
   },
-} as const satisfies { readonly [K in Fault['kind']]: FaultRule<FaultOf<K>> };
+} as const satisfies { readonly [K in Fault['kind']]: FaultRule<FaultByKind<K>> };
 
 /** The name of every fault. */
 export const faultKinds = Object.keys(faultRules) as readonly Fault['kind'][];
 
-const ruleOfKind: { readonly [K in Fault['kind']]: FaultRule<FaultOf<K>> } = faultRules;
+const findRuleByKind: { readonly [K in Fault['kind']]: FaultRule<FaultByKind<K>> } = faultRules;
 
 /** A `FaultRule` that accepts a fault of any kind. */
 interface AnyRule {
@@ -292,12 +305,12 @@ interface AnyRule {
   diskDamage(fault: Fault): DiskDamage;
 }
 
-export function ruleOf(fault: Fault): AnyRule {
-  return ruleOfKind[fault.kind] as AnyRule;
+export function findFaultRule(fault: Fault): AnyRule {
+  return findRuleByKind[fault.kind] as AnyRule;
 }
 
 /** The fault's end time, if it has one. */
 export function faultEndMs(fault: Fault): number | undefined {
-  const { end } = ruleOf(fault);
+  const { end } = findFaultRule(fault);
   return end === 'none' ? undefined : (fault as Fault & Readonly<Record<typeof end, number>>)[end];
 }

@@ -265,7 +265,7 @@ export type Fault =
   | MemberFault;
 
 /** The fault of one kind. */
-export type FaultOf<K extends Fault['kind']> = Extract<Fault, { readonly kind: K }>;
+export type FaultByKind<K extends Fault['kind']> = Extract<Fault, { readonly kind: K }>;
 
 /** The permanent fault of a node outside the healed majority during the healed phase. */
 export type PermanentFault =

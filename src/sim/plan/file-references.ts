@@ -3,7 +3,7 @@
 // already have been checked. No fault kind is named here, so a new kind needs no change.
 
 import { checkCorruptionLimits } from './corruption-limits.js';
-import { faultEndMs, ruleOf } from './fault-rules.js';
+import { faultEndMs, findFaultRule } from './fault-rules.js';
 import { followersPlaceholder, leaderPlaceholder, type CorePlan, type Route } from './faults.js';
 import { reject } from './file-validators.js';
 import type { Plan, PlannedOperation } from './plan.js';
@@ -37,7 +37,7 @@ export function checkReferences(plan: Plan): void {
     const endMs = faultEndMs(fault);
     if (endMs !== undefined && endMs < fault.atMs) {
       reject(
-        `${where}.${ruleOf(fault).end}`,
+        `${where}.${findFaultRule(fault).end}`,
         `is ${endMs}, which is earlier than the fault's start time (atMs ${fault.atMs})`,
       );
     }

@@ -40,7 +40,7 @@ export function objectCheck<T extends object>(shape: FieldChecks<T>): Check {
   };
 }
 
-export function list(check: Check, lengthMax = Number.POSITIVE_INFINITY): Check {
+export function listCheck(check: Check, lengthMax = Number.POSITIVE_INFINITY): Check {
   return (value, where) => {
     if (!Array.isArray(value)) reject(where, `is ${formatValue(value)}, not a list`);
     if (value.length > lengthMax) {
@@ -53,14 +53,14 @@ export function list(check: Check, lengthMax = Number.POSITIVE_INFINITY): Check 
 const optionalChecks = new WeakSet<Check>();
 
 /** The field may be absent. */
-export function optional(check: Check): Check {
+export function optionalCheck(check: Check): Check {
   const copy: Check = (value, where) => check(value, where);
   optionalChecks.add(copy);
   return copy;
 }
 
 /** Accepts the members of a string union. The compiler requires `known` to list all of them. */
-export function oneOf<Word extends string>(known: Readonly<Record<Word, 1>>): Check {
+export function oneOfCheck<Word extends string>(known: Readonly<Record<Word, 1>>): Check {
   const description = Object.keys(known);
   return (value, where) => {
     if (typeof value !== 'string' || !description.includes(value)) {
@@ -69,64 +69,64 @@ export function oneOf<Word extends string>(known: Readonly<Record<Word, 1>>): Ch
   };
 }
 
-export const text: Check = (value, where) => {
+export const textCheck: Check = (value, where) => {
   if (typeof value !== 'string' || value === '') reject(where, `is ${formatValue(value)}, not a non-empty string`);
 };
 
-/** Like `textUpTo`, but also accepts the empty string. */
-export function prefixText(bytesMax: number): Check {
-  const check = textUpTo(bytesMax);
+/** Like `boundedTextCheck`, but also accepts the empty string. */
+export function prefixCheck(bytesMax: number): Check {
+  const check = boundedTextCheck(bytesMax);
   return (value, where) => {
     if (value !== '') check(value, where);
   };
 }
 
 /** Accepts a non-empty string of at most `bytesMax` UTF-8 bytes. */
-export function textUpTo(bytesMax: number): Check {
+export function boundedTextCheck(bytesMax: number): Check {
   return (value, where) => {
-    text(value, where);
+    textCheck(value, where);
     const bytes = toBytes(value as string).length;
     if (bytes > bytesMax) reject(where, `has ${bytes} bytes, the limit is ${bytesMax}`);
   };
 }
 
-export const boolean: Check = (value, where) => {
+export const booleanCheck: Check = (value, where) => {
   if (typeof value !== 'boolean') reject(where, `is ${formatValue(value)}, not true or false`);
 };
 
-export const number: Check = (value, where) => checkRange(value, where, -1e15, 1e15);
+export const numberCheck: Check = (value, where) => checkRange(value, where, -1e15, 1e15);
 
 /** A time, a count or a size: 0 or more. */
-export const time: Check = (value, where) => checkRange(value, where, 0, 1e15);
+export const timeCheck: Check = (value, where) => checkRange(value, where, 0, 1e15);
 
-export const positive: Check = (value, where) => {
+export const positiveCheck: Check = (value, where) => {
   checkRange(value, where, 0, 1e15);
   if (value === 0) reject(where, 'is 0, but must be positive');
 };
 
 /** 0 to 1. */
-export const fraction: Check = (value, where) => checkRange(value, where, 0, 1);
+export const fractionCheck: Check = (value, where) => checkRange(value, where, 0, 1);
 
-export const integer: Check = (value, where) => {
+export const integerCheck: Check = (value, where) => {
   if (!Number.isSafeInteger(value)) reject(where, `is ${formatValue(value)}, not a whole number`);
 };
 
-export function numberFrom(min: number, max: number): Check {
+export function numberRangeCheck(min: number, max: number): Check {
   return (value, where) => checkRange(value, where, min, max);
 }
 
 /** A whole number, from `min` to `max`. */
-export function integerFrom(min: number, max: number): Check {
+export function integerRangeCheck(min: number, max: number): Check {
   return (value, where) => {
-    integer(value, where);
+    integerCheck(value, where);
     checkRange(value, where, min, max);
   };
 }
 
 /** Directed routes between hosts: `[["n1", "n2"], …]`. */
-export const routeList: Check = list((value, where) => {
+export const routeListCheck: Check = listCheck((value, where) => {
   if (!Array.isArray(value) || value.length !== 2) reject(where, `is ${formatValue(value)}, not [from, to]`);
-  list(text)(value, where);
+  listCheck(textCheck)(value, where);
 });
 
 function checkRange(value: unknown, where: string, min: number, max: number): void {

@@ -11,25 +11,25 @@ import type { Consistency } from '../../wire/clients/consistency.js';
 import { wireLimits } from '../../wire/limits.js';
 import type { PermanentFault, CorePlan } from './faults.js';
 import {
-  boolean,
+  booleanCheck,
   type Check,
-  fraction,
-  integer,
-  integerFrom,
-  list,
-  number,
-  numberFrom,
+  fractionCheck,
+  integerCheck,
+  integerRangeCheck,
+  listCheck,
+  numberCheck,
+  numberRangeCheck,
   objectCheck,
-  oneOf,
-  optional,
+  oneOfCheck,
+  optionalCheck,
   fieldPath as at,
-  positive,
+  positiveCheck,
   reject,
   type FieldChecks,
-  text,
-  textUpTo,
-  prefixText,
-  time,
+  textCheck,
+  boundedTextCheck,
+  prefixCheck,
+  timeCheck,
 } from './file-validators.js';
 import { faultRules } from './fault-rules.js';
 import { checkReferences } from './file-references.js';
@@ -69,139 +69,146 @@ const limits = {
 const planTextLengthMax = 64 * 1_048_576;
 
 const machineFields: FieldChecks<MachinePlan> = {
-  name: textUpTo(limits.nameBytes),
+  name: boundedTextCheck(limits.nameBytes),
   // Leases and timeouts assume at most this much clock drift.
-  clockRate: numberFrom(0.99, 1.01),
-  clockStartMs: number,
-  wallOffsetMs: number,
-  eventCostUs: time,
-  clockReadCostUs: time,
-  startAtMs: time,
-  snapshotLogEntriesMax: optional(integerFrom(1, Number.MAX_SAFE_INTEGER)),
-  formatLevelMax: optional(integerFrom(formatLevels.min, newerLevel)),
+  clockRate: numberRangeCheck(0.99, 1.01),
+  clockStartMs: numberCheck,
+  wallOffsetMs: numberCheck,
+  eventCostUs: timeCheck,
+  clockReadCostUs: timeCheck,
+  startAtMs: timeCheck,
+  snapshotLogEntriesMax: optionalCheck(integerRangeCheck(1, Number.MAX_SAFE_INTEGER)),
+  formatLevelMax: optionalCheck(integerRangeCheck(formatLevels.min, newerLevel)),
 };
 
 const clientFields: FieldChecks<ClientPlan> = {
-  name: textUpTo(limits.nameBytes),
-  concurrency: integerFrom(1, limits.concurrency),
-  timeoutMs: numberFrom(1, limits.phaseMs),
-  readFrom: optional(oneOf<NonNullable<ClientPlan['readFrom']>>({ leader: 1, nearest: 1 })),
-  consistency: optional(
+  name: boundedTextCheck(limits.nameBytes),
+  concurrency: integerRangeCheck(1, limits.concurrency),
+  timeoutMs: numberRangeCheck(1, limits.phaseMs),
+  readFrom: optionalCheck(oneOfCheck<NonNullable<ClientPlan['readFrom']>>({ leader: 1, nearest: 1 })),
+  consistency: optionalCheck(
     objectCheck({
-      kind: oneOf<Consistency['kind']>({ linearizable: 1, leaderLease: 1, bounded: 1, serializable: 1 }),
-      maxStalenessMs: optional(time),
+      kind: oneOfCheck<Consistency['kind']>({ linearizable: 1, leaderLease: 1, bounded: 1, serializable: 1 }),
+      maxStalenessMs: optionalCheck(timeCheck),
     }),
   ),
-  user: optional(textUpTo(limits.nameBytes)),
-  compactsEveryMs: optional(positive),
-  usesEtcdOptions: optional(boolean),
+  user: optionalCheck(boundedTextCheck(limits.nameBytes)),
+  compactsEveryMs: optionalCheck(positiveCheck),
+  usesEtcdOptions: optionalCheck(booleanCheck),
 };
 
 const watcherFields: FieldChecks<WatcherPlan> = {
-  client: integer,
-  atMs: time,
-  prefix: prefixText(kvLimits.keyBytesMax),
-  from: oneOf<WatcherPlan['from']>({ now: 1, place: 1, current: 1 }),
-  afterRevision: integerFrom(0, Number.MAX_SAFE_INTEGER),
-  previous: boolean,
-  windowBytes: integerFrom(1, wireLimits.streamCreditBytesMax),
-  readsEveryMs: time,
-  restartsEveryMs: time,
+  client: integerCheck,
+  atMs: timeCheck,
+  prefix: prefixCheck(kvLimits.keyBytesMax),
+  from: oneOfCheck<WatcherPlan['from']>({ now: 1, place: 1, current: 1 }),
+  afterRevision: integerRangeCheck(0, Number.MAX_SAFE_INTEGER),
+  previous: booleanCheck,
+  windowBytes: integerRangeCheck(1, wireLimits.streamCreditBytesMax),
+  readsEveryMs: timeCheck,
+  restartsEveryMs: timeCheck,
 };
 
 const leaseholderFields: FieldChecks<LeaseholderPlan> = {
-  client: integer,
-  atMs: time,
-  ttlMs: numberFrom(kvLimits.leaseTtlMsMin, kvLimits.leaseTtlMsMax),
-  holdsMs: time,
-  endsBy: oneOf<LeaseholderPlan['endsBy']>({ revoking: 1, forgetting: 1, stalling: 1 }),
+  client: integerCheck,
+  atMs: timeCheck,
+  ttlMs: numberRangeCheck(kvLimits.leaseTtlMsMin, kvLimits.leaseTtlMsMax),
+  holdsMs: timeCheck,
+  endsBy: oneOfCheck<LeaseholderPlan['endsBy']>({ revoking: 1, forgetting: 1, stalling: 1 }),
 };
 
 const operationFields: FieldChecks<PlannedOperation> = {
-  atMs: time,
-  client: integer,
-  kind: oneOf<PlannedOperation['kind']>({ put: 1, delete: 1, get: 1, range: 1, transaction: 1 }),
-  key: textUpTo(kvLimits.keyBytesMax),
-  condition: oneOf<PlannedOperation['condition']>({ any: 1, absent: 1, known: 1 }),
-  valueBytes: integerFrom(0, kvLimits.valueBytesMax),
-  withTwin: optional(boolean),
-  steps: optional(
-    list(
-      objectCheck<PlannedStep>({ op: oneOf<StepKind>(stepKindTable), key: textUpTo(kvLimits.keyBytesMax) }),
+  atMs: timeCheck,
+  client: integerCheck,
+  kind: oneOfCheck<PlannedOperation['kind']>({ put: 1, delete: 1, get: 1, range: 1, transaction: 1 }),
+  key: boundedTextCheck(kvLimits.keyBytesMax),
+  condition: oneOfCheck<PlannedOperation['condition']>({ any: 1, absent: 1, known: 1 }),
+  valueBytes: integerRangeCheck(0, kvLimits.valueBytesMax),
+  withTwin: optionalCheck(booleanCheck),
+  steps: optionalCheck(
+    listCheck(
+      objectCheck<PlannedStep>({
+        op: oneOfCheck<StepKind>(stepKindTable),
+        key: boundedTextCheck(kvLimits.keyBytesMax),
+      }),
       limits.steps,
     ),
   ),
-  readsFirst: optional(boolean),
+  readsFirst: optionalCheck(booleanCheck),
 };
 
 const knobsFields: FieldChecks<Knobs> = {
-  segmentBytes: positive,
-  quotaBytes: positive,
-  appendEntriesMax: positive,
-  appendBytesMax: positive,
-  inFlightMessagesMax: positive,
-  inFlightBytesMax: positive,
-  applyBytesMax: positive,
-  entryCacheBytesMax: positive,
-  groupBytesMax: positive,
-  groupIntervalMs: positive,
-  sliceMs: positive,
-  heartbeatIntervalMs: optional(positive),
-  electionTimeoutMsMin: optional(positive),
-  electionTimeoutMsMax: optional(positive),
-  diskHungMs: optional(positive),
-  startElectionMsMin: optional(positive),
-  snapshotLogEntriesMax: optional(positive),
-  snapshotLogBytesMax: optional(positive),
-  snapshotChunkBytes: optional(positive),
-  leaderLease: optional(boolean),
-  certificates: optional(boolean),
+  segmentBytes: positiveCheck,
+  quotaBytes: positiveCheck,
+  appendEntriesMax: positiveCheck,
+  appendBytesMax: positiveCheck,
+  inFlightMessagesMax: positiveCheck,
+  inFlightBytesMax: positiveCheck,
+  applyBytesMax: positiveCheck,
+  entryCacheBytesMax: positiveCheck,
+  groupBytesMax: positiveCheck,
+  groupIntervalMs: positiveCheck,
+  sliceMs: positiveCheck,
+  heartbeatIntervalMs: optionalCheck(positiveCheck),
+  electionTimeoutMsMin: optionalCheck(positiveCheck),
+  electionTimeoutMsMax: optionalCheck(positiveCheck),
+  diskHungMs: optionalCheck(positiveCheck),
+  startElectionMsMin: optionalCheck(positiveCheck),
+  snapshotLogEntriesMax: optionalCheck(positiveCheck),
+  snapshotLogBytesMax: optionalCheck(positiveCheck),
+  snapshotChunkBytes: optionalCheck(positiveCheck),
+  leaderLease: optionalCheck(booleanCheck),
+  certificates: optionalCheck(booleanCheck),
 };
 
 const coreFields: FieldChecks<CorePlan> = {
-  nodes: list(integer),
-  others: list(
+  nodes: listCheck(integerCheck),
+  others: listCheck(
     objectCheck<CorePlan['others'][number]>({
-      node: integer,
-      state: oneOf<PermanentFault>({ dead: 1, cut: 1, deaf: 1, mute: 1, flapping: 1, sick: 1, stuck: 1 }),
+      node: integerCheck,
+      state: oneOfCheck<PermanentFault>({ dead: 1, cut: 1, deaf: 1, mute: 1, flapping: 1, sick: 1, stuck: 1 }),
     }),
   ),
 };
 
 const planFields: FieldChecks<Plan> = {
   formatVersion: () => undefined,
-  seed: integer,
-  safetyMs: numberFrom(0, limits.phaseMs),
-  healMs: numberFrom(0, limits.phaseMs),
-  peerMode: oneOf<Plan['peerMode']>({ tcp: 1, datagram: 1 }),
+  seed: integerCheck,
+  safetyMs: numberRangeCheck(0, limits.phaseMs),
+  healMs: numberRangeCheck(0, limits.phaseMs),
+  peerMode: oneOfCheck<Plan['peerMode']>({ tcp: 1, datagram: 1 }),
   conditions: objectCheck<Plan['conditions']>({
-    latencyUsMin: time,
-    latencyUsMean: time,
-    loss: fraction,
-    duplication: fraction,
-    reordering: fraction,
+    latencyUsMin: timeCheck,
+    latencyUsMean: timeCheck,
+    loss: fractionCheck,
+    duplication: fractionCheck,
+    reordering: fractionCheck,
   }),
   disk: objectCheck<Plan['disk']>({
-    writeUsMin: time,
-    writeUsMean: time,
-    syncUsMin: time,
-    syncUsMean: time,
-    unitBytes: optional(positive),
-    tearsUnits: optional(boolean),
+    writeUsMin: timeCheck,
+    writeUsMean: timeCheck,
+    syncUsMin: timeCheck,
+    syncUsMean: timeCheck,
+    unitBytes: optionalCheck(positiveCheck),
+    tearsUnits: optionalCheck(booleanCheck),
   }),
-  store: objectCheck<Plan['store']>({ readUsMean: time, batchUsMin: time, batchUsMean: time }),
+  store: objectCheck<Plan['store']>({ readUsMean: timeCheck, batchUsMin: timeCheck, batchUsMean: timeCheck }),
   knobs: objectCheck(knobsFields),
-  machines: list(objectCheck(machineFields), membersMax),
-  spares: optional(list(objectCheck(machineFields), limits.spares)),
-  clients: list(objectCheck(clientFields), limits.clients),
-  watchers: optional(list(objectCheck(watcherFields), limits.watchers)),
-  leaseholders: optional(list(objectCheck(leaseholderFields), limits.leaseholders)),
-  operations: list(objectCheck(operationFields), limits.operations),
-  families: list(text, limits.families),
-  faults: list(checkFault, limits.faults),
-  core: optional(objectCheck(coreFields)),
-  steady: optional(
-    objectCheck<AvailabilityGoal>({ fromMs: time, electionsMax: integerFrom(0, limits.faults), silenceMsMax: time }),
+  machines: listCheck(objectCheck(machineFields), membersMax),
+  spares: optionalCheck(listCheck(objectCheck(machineFields), limits.spares)),
+  clients: listCheck(objectCheck(clientFields), limits.clients),
+  watchers: optionalCheck(listCheck(objectCheck(watcherFields), limits.watchers)),
+  leaseholders: optionalCheck(listCheck(objectCheck(leaseholderFields), limits.leaseholders)),
+  operations: listCheck(objectCheck(operationFields), limits.operations),
+  families: listCheck(textCheck, limits.families),
+  faults: listCheck(checkFault, limits.faults),
+  core: optionalCheck(objectCheck(coreFields)),
+  steady: optionalCheck(
+    objectCheck<AvailabilityGoal>({
+      fromMs: timeCheck,
+      electionsMax: integerRangeCheck(0, limits.faults),
+      silenceMsMax: timeCheck,
+    }),
   ),
 };
 
@@ -219,19 +226,19 @@ const planFields: FieldChecks<Plan> = {
  */
 export function readPlan(planText: string): Plan {
   if (planText.length > planTextLengthMax) {
-    throw invalid(`it has ${planText.length} characters, the limit is ${planTextLengthMax}`);
+    throw invalidPlanError(`it has ${planText.length} characters, the limit is ${planTextLengthMax}`);
   }
   let plan: unknown;
   try {
     plan = JSON.parse(planText);
   } catch (error) {
-    throw invalid(`it is not JSON: ${error instanceof Error ? error.message : String(error)}`);
+    throw invalidPlanError(`it is not JSON: ${error instanceof Error ? error.message : String(error)}`);
   }
-  if (typeof plan !== 'object' || plan === null || Array.isArray(plan)) throw invalid('it is not an object');
+  if (typeof plan !== 'object' || plan === null || Array.isArray(plan)) throw invalidPlanError('it is not an object');
   const version = 'formatVersion' in plan ? plan.formatVersion : undefined;
-  if (version === undefined) throw invalid('it has no formatVersion');
+  if (version === undefined) throw invalidPlanError('it has no formatVersion');
   if (version !== formatVersion) {
-    throw invalid(
+    throw invalidPlanError(
       `its formatVersion is ${JSON.stringify(version)}, but this kvorum supports only ${formatVersion}; run it with the version that wrote it`,
     );
   }
@@ -292,9 +299,9 @@ function checkFault(value: unknown, where: string): void {
     const known = Object.keys(rules).join(', ');
     reject(at(where, 'kind'), `is ${JSON.stringify(kind)}; the known faults are ${known}`);
   }
-  objectCheck({ kind: text, ...shape })(value, where);
+  objectCheck({ kind: textCheck, ...shape })(value, where);
 }
 
-function invalid(problem: string): KvorumError {
+function invalidPlanError(problem: string): KvorumError {
   return new KvorumError('INVALID_ARGUMENT', `invalid simulation plan: ${problem}`);
 }

@@ -3,7 +3,7 @@
 // which are stateless draws derived from the same seed.
 
 import { Prng } from '../../base/prng.js';
-import { forceLeaderBeforeHealing, planCore } from './healed-quorum.js';
+import { forceLeaderBeforeHealing, planHealedQuorum } from './healed-quorum.js';
 import { planFaults } from './families.js';
 import { withEtcdOptions, withLeaseholders, withWatchers } from './extra-workloads.js';
 import { wallStartMs } from '../world/scheduler.js';
@@ -115,7 +115,7 @@ function generatePlan(seed: number, options: PlanOptions): Plan {
     : undefined;
   if (scenarioPlan !== undefined) return scenarioPlan;
   const ending = new Prng(seed ^ 0x77777777);
-  const core = planCore(ending, machines.length, faults);
+  const core = planHealedQuorum(ending, machines.length, faults);
   if (core === undefined) return plan;
   const mayForceLeader = options.families === undefined && safetyMs >= forcedLeaderSafetyMsMin;
   const last = mayForceLeader ? forceLeaderBeforeHealing(ending, safetyMs, machines.length, core) : [];

@@ -29,7 +29,7 @@ export function forceLeaderBeforeHealing(random: Prng, safetyMs: number, nodes: 
 }
 
 /** Returns `undefined` if every node heals. */
-export function planCore(random: Prng, nodes: number, faults: readonly Fault[]): CorePlan | undefined {
+export function planHealedQuorum(random: Prng, nodes: number, faults: readonly Fault[]): CorePlan | undefined {
   const gone = wipedNodes(faults);
   // In a run with corruption, only wiped nodes are left out of the core, because a member that repairs itself
   // needs a response from every other member.

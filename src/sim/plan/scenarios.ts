@@ -24,13 +24,13 @@ const survivingWriteModes: readonly SurvivingWrites[] = ['none', 'prefix', 'subs
 const survivingEntryModes: readonly SurvivingEntries[] = ['none', 'none', 'prefix', 'subset', 'all'];
 
 /** Compacts the log early, so that a member that is away for a second needs a snapshot of several chunks. */
-const shortLog: Partial<Knobs> = { snapshotLogEntriesMax: 10, snapshotChunkBytes: 4_096 };
+const shortLogSettings: Partial<Knobs> = { snapshotLogEntriesMax: 10, snapshotChunkBytes: 4_096 };
 
 /** Each scenario with the percentage of seeds that use it. */
 const scenarios: Readonly<Record<string, readonly [percent: number, shape: Scenario]>> = {
   installs: [8, crashDuringInstall],
   overtaken: [4, logOvertakesSnapshot],
-  longTail: [4, longTail],
+  longTail: [4, longUncommittedTail],
   forgotten: [6, lostLogOrStore],
   silence: [2, idleClients],
   lateCopies: [3, delayedDuplicates],
@@ -88,20 +88,21 @@ function crashDuringInstall(random: Prng, plan: Plan): ReturnType<Scenario> {
     const away = { kind: 'cut', atMs, untilMs: atMs + random.integer(1_000, 2_000) } as const;
     faults.push({ ...away, ways: isolate(machineName(plan, node), machineNames(plan)) });
     if (random.chance(0.7)) {
-      faults.push(crash(random, { atMs, node, during: 'install', afterEffects: random.integer(1, 20) }));
+      faults.push(createCrashFault(random, { atMs, node, during: 'install', afterEffects: random.integer(1, 20) }));
     }
-    if (random.chance(0.5)) faults.push(crash(random, { atMs: away.untilMs + random.integer(100, 2_000), node }));
+    if (random.chance(0.5))
+      faults.push(createCrashFault(random, { atMs: away.untilMs + random.integer(100, 2_000), node }));
     const anywhere = random.integer(0, machines.length - 1);
     const crashMs = atMs + random.integer(0, 3_000);
     if (random.chance(0.6)) {
-      faults.push(crash(random, { atMs: crashMs, node: anywhere, afterEffects: random.integer(1, 60) }));
+      faults.push(createCrashFault(random, { atMs: crashMs, node: anywhere, afterEffects: random.integer(1, 60) }));
     }
   }
   const isLarge = random.chance(0.5);
   const operations = plan.operations.map((operation) =>
     isLarge && operation.kind === 'put' ? { ...operation, valueBytes: random.integer(16, 20_000) } : operation,
   );
-  return { faults, operations, knobs: { ...plan.knobs, ...shortLog, segmentBytes: 65_536 } };
+  return { faults, operations, knobs: { ...plan.knobs, ...shortLogSettings, segmentBytes: 65_536 } };
 }
 
 /**
@@ -119,7 +120,7 @@ function logOvertakesSnapshot(random: Prng, plan: Plan): ReturnType<Scenario> {
     const delivered = { atMs, node: short, machine: 'kill', downMs: 1_200, during: 'delivery' } as const;
     faults.push(
       ...forceLeader(3, short, atMs - 1_000, 600),
-      crash(random, { ...delivered, afterEffects: random.integer(0, 1) }),
+      createCrashFault(random, { ...delivered, afterEffects: random.integer(0, 1) }),
       { kind: 'cut', atMs, untilMs, ways: isolate(names[node] ?? '', names), refuses: true },
       { kind: 'slowDisk', atMs, untilMs: atMs + 3_600, node, factor: 30 },
     );
@@ -138,12 +139,12 @@ function logOvertakesSnapshot(random: Prng, plan: Plan): ReturnType<Scenario> {
     machines: plan.machines
       .slice(0, 3)
       .map((machine, i) => (i === short ? { ...machine, snapshotLogEntriesMax: 10 } : machine)),
-    knobs: { ...plan.knobs, ...longLog, ...inSteps, ...times },
+    knobs: { ...plan.knobs, ...longLogSettings, ...inSteps, ...times },
   };
 }
 
 /** The log is never compacted, and a snapshot fits in one chunk. */
-const longLog = {
+const longLogSettings = {
   snapshotLogEntriesMax: 100_000,
   snapshotLogBytesMax: 268_435_456,
   snapshotChunkBytes: 204_800,
@@ -165,7 +166,7 @@ function fastEnvironment(
  * An isolated leader accepts more writes than the others commit without it, so its log extends past their
  * snapshot.
  */
-function longTail(random: Prng, plan: Plan): ReturnType<Scenario> {
+function longUncommittedTail(random: Prng, plan: Plan): ReturnType<Scenario> {
   const { safetyMs, clients } = plan;
   const ways = isolate(leaderPlaceholder.name, machineNames(plan));
   const rounds = [
@@ -187,7 +188,7 @@ function longTail(random: Prng, plan: Plan): ReturnType<Scenario> {
     faults: rounds.map((round) => ({ kind: 'cut', ...round, ways })),
     clients: clients.map((client) => ({ ...client, concurrency: 16 })),
     operations: [...calm, ...bursts],
-    knobs: { ...plan.knobs, ...shortLog, groupIntervalMs: 1 },
+    knobs: { ...plan.knobs, ...shortLogSettings, groupIntervalMs: 1 },
   };
 }
 
@@ -228,7 +229,7 @@ function lostLogOrStore(random: Prng, plan: Plan): ReturnType<Scenario> {
       { kind: 'cut', atMs, untilMs, ways: routesBetween([victim], rest), refuses: true },
     ];
   });
-  const knobs = random.chance(0.6) ? { ...plan.knobs, ...shortLog } : plan.knobs;
+  const knobs = random.chance(0.6) ? { ...plan.knobs, ...shortLogSettings } : plan.knobs;
   return { faults, knobs };
 }
 
@@ -257,7 +258,7 @@ function idleClients(random: Prng, plan: Plan): ReturnType<Scenario> {
     untilMs: fromMs - 1_000,
     ways: isolate(machineName(plan, node), machineNames(plan)),
   };
-  const half = crash(random, {
+  const half = createCrashFault(random, {
     atMs: away.atMs,
     node,
     during: 'install',
@@ -265,14 +266,14 @@ function idleClients(random: Prng, plan: Plan): ReturnType<Scenario> {
     downMs: 70_000,
   });
   const other = random.integer(0, plan.machines.length - 1);
-  const restart = crash(random, { atMs: fromMs + random.integer(-3_000, 30_000), node: other });
+  const restart = createCrashFault(random, { atMs: fromMs + random.integer(-3_000, 30_000), node: other });
   const pauses = plan.clients.map((_, client): Fault => ({
     kind: 'pauseClient',
     atMs: fromMs,
     client,
     forMs: resumeMs - fromMs,
   }));
-  const knobs = { ...plan.knobs, ...shortLog };
+  const knobs = { ...plan.knobs, ...shortLogSettings };
   return { safetyMs, operations, faults: [away, half, restart, ...pauses], knobs };
 }
 
@@ -334,7 +335,7 @@ function powerLossDuringCompaction(random: Prng, plan: Plan): ReturnType<Scenari
     const node = random.integer(0, machines.length - 1);
     const fates = { unsynced: 'none', entries: 'all', machine: 'power' } as const;
     const afterEffects = random.integer(1, 60);
-    faults.push(crash(random, { atMs, node, ...fates, afterEffects }));
+    faults.push(createCrashFault(random, { atMs, node, ...fates, afterEffects }));
   }
   const operations = largestWorkload(random, plan).map((operation) =>
     operation.kind === 'put' ? { ...operation, valueBytes: random.integer(4_000, 40_000) } : operation,
@@ -398,16 +399,16 @@ function rollingUpgrade(random: Prng, plan: Plan): ReturnType<Scenario> {
   }
   if (isUpgraded) faults.push(...downgradeDuringUpgrade(random, machines.length, upgradeMs));
   // A member that was never upgraded is down during the request.
-  else faults.push(crash(random, { atMs: upgradeMs - 300, node: late, machine: 'kill', downMs: 1_500 }));
+  else faults.push(createCrashFault(random, { atMs: upgradeMs - 300, node: late, machine: 'kill', downMs: 1_500 }));
   // Members go down for a while, and some return with the old version.
   for (let atMs = upgradeMs + 4_500; atMs < safetyMs - 3_000; atMs += random.integer(1_500, 4_000)) {
     const node = random.integer(0, machines.length - 1);
-    if (random.chance(0.5)) faults.push(crash(random, { atMs, node, downMs: random.integer(500, 2_500) }));
+    if (random.chance(0.5)) faults.push(createCrashFault(random, { atMs, node, downMs: random.integer(500, 2_500) }));
     if (random.chance(0.5)) faults.push(replace(atMs + random.integer(0, 400), node, older));
     const isRenewed = (node !== late || isUpgraded) && random.chance(0.6);
     if (isRenewed) faults.push(replace(atMs + random.integer(1_000, 3_500), node, newerLevel));
   }
-  const knobs = random.chance(0.6) ? { ...plan.knobs, ...shortLog } : plan.knobs;
+  const knobs = random.chance(0.6) ? { ...plan.knobs, ...shortLogSettings } : plan.knobs;
   return { machines, faults, knobs };
 }
 
@@ -424,7 +425,7 @@ function downgradeDuringUpgrade(random: Prng, nodes: number, upgradeMs: number):
   return [
     ...forceLeader(nodes, leader, upgradeMs - 1_500, 600),
     ...others.map((node): Fault => ({ kind: 'stuckDisk', atMs: upgradeMs - 100, node, forMs: 1_500 })),
-    crash(random, { atMs: upgradeMs - 50, node: victim, machine: 'power', downMs: 5_000 }),
+    createCrashFault(random, { atMs: upgradeMs - 50, node: victim, machine: 'power', downMs: 5_000 }),
     { kind: 'replaceSoftware', atMs: upgradeMs + 20, node: victim, formatLevelMax: older, downMs: 60 },
     {
       kind: 'replaceSoftware',
@@ -438,7 +439,7 @@ function downgradeDuringUpgrade(random: Prng, nodes: number, upgradeMs: number):
 
 type Crash = Extract<Fault, { readonly kind: 'crash' }>;
 
-function crash(random: Prng, facts: Pick<Crash, 'atMs' | 'node'> & Partial<Crash>): Crash {
+function createCrashFault(random: Prng, facts: Pick<Crash, 'atMs' | 'node'> & Partial<Crash>): Crash {
   return {
     kind: 'crash',
     downMs: random.integer(50, 700),

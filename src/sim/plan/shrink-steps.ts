@@ -3,10 +3,10 @@
 // fault kind is named here, and nothing here runs a plan.
 
 import { checkCorruptionLimits } from './corruption-limits.js';
-import { faultEndMs, ruleOf } from './fault-rules.js';
+import { faultEndMs, findFaultRule } from './fault-rules.js';
 import type { CorePlan, Fault, Route } from './faults.js';
 import type { Knobs, LeaseholderPlan, Plan, WatcherPlan } from './plan.js';
-import { ordinaryReplication } from './timings.js';
+import { defaultReplicationSettings } from './timings.js';
 
 /** Ends the plan's safety phase at `safetyMs`. */
 export function truncatePlan(plan: Plan, safetyMs: number): Plan {
@@ -32,7 +32,7 @@ function mapExtraWorkloads(
 
 /** Truncates the fault at `timeMs`, or drops it if it cannot end early. */
 function truncateFault(fault: Fault, timeMs: number): Fault[] {
-  const { mayEndEarly } = ruleOf(fault);
+  const { mayEndEarly } = findFaultRule(fault);
   const endMs = faultEndMs(fault);
   if (endMs === undefined) return [fault];
   if (!mayEndEarly) return endMs < timeMs ? [fault] : [];
@@ -40,7 +40,7 @@ function truncateFault(fault: Fault, timeMs: number): Fault[] {
 }
 
 function withEndTime(fault: Fault, endMs: number): Fault {
-  return { ...fault, [ruleOf(fault).end]: endMs } as Fault;
+  return { ...fault, [findFaultRule(fault).end]: endMs } as Fault;
 }
 
 /** Removes the client at this index, and everything it does. */
@@ -76,7 +76,7 @@ export function withoutMachine(plan: Plan, node: number): Plan | undefined {
   const name = [...plan.machines, ...(plan.spares ?? [])][node]?.name ?? '';
   let faults = withoutHost(plan.faults, name);
   for (const field of machineFields) faults = withoutPosition(faults, field, node);
-  const core = planned && removeFromCore(planned, node);
+  const core = planned && removeFromHealedQuorum(planned, node);
   if (core !== undefined && 2 * core.nodes.length <= machines.length) return undefined;
   try {
     checkCorruptionLimits(machines.length, faults);
@@ -87,7 +87,7 @@ export function withoutMachine(plan: Plan, node: number): Plan | undefined {
   return core === undefined ? left : { ...left, core };
 }
 
-function removeFromCore({ nodes, others }: CorePlan, removed: number): CorePlan {
+function removeFromHealedQuorum({ nodes, others }: CorePlan, removed: number): CorePlan {
   return {
     nodes: nodes.filter((node) => node !== removed).map((node) => indexAfterRemoval(node, removed)),
     others: others
@@ -97,8 +97,8 @@ function removeFromCore({ nodes, others }: CorePlan, removed: number): CorePlan 
 }
 
 /** The baseline values of the varied settings. */
-const ordinaryKnobs: Partial<Knobs> = {
-  ...ordinaryReplication,
+const defaultSettings: Partial<Knobs> = {
+  ...defaultReplicationSettings,
   entryCacheBytesMax: 33_554_432,
   groupBytesMax: 2_097_152,
   groupIntervalMs: 100,
@@ -122,7 +122,7 @@ const rareKnobs = [
 
 /** Each step returns the plans that are simpler than the given one in one respect, if any. */
 export const simplifications: readonly ((plan: Plan) => Plan[])[] = [
-  simplifyCore,
+  simplifyHealedQuorum,
   simplifyNetwork,
   simplifyKnobs,
   simplifyMachines,
@@ -146,14 +146,14 @@ function simplifyNetwork(plan: Plan): Plan[] {
 }
 
 /** Heals every node. */
-function simplifyCore(plan: Plan): Plan[] {
+function simplifyHealedQuorum(plan: Plan): Plan[] {
   const { core, ...rest } = plan;
   return core === undefined ? [] : [rest];
 }
 
 function simplifyKnobs(plan: Plan): Plan[] {
-  const names = Object.keys(ordinaryKnobs) as (keyof Knobs)[];
-  const varied = names.filter((name) => plan.knobs[name] !== ordinaryKnobs[name]);
+  const names = Object.keys(defaultSettings) as (keyof Knobs)[];
+  const varied = names.filter((name) => plan.knobs[name] !== defaultSettings[name]);
   const present = new Set(rareKnobs.filter((name) => plan.knobs[name] !== undefined));
   const without = (left: ReadonlySet<string>): Plan => {
     const kept = Object.entries(plan.knobs).filter(([name]) => !left.has(name));
@@ -164,7 +164,7 @@ function simplifyKnobs(plan: Plan): Plan[] {
     ...(present.size > 1 ? [without(present)] : []),
     ...(present.has('electionTimeoutMsMin') ? [without(new Set(electionKnobs))] : []),
     ...[...present].filter((name) => !electionKnobs.includes(name)).map((name) => without(new Set([name]))),
-    ...varied.map((name) => ({ ...plan, knobs: { ...plan.knobs, [name]: ordinaryKnobs[name] } })),
+    ...varied.map((name) => ({ ...plan, knobs: { ...plan.knobs, [name]: defaultSettings[name] } })),
   ];
 }
 
@@ -252,7 +252,7 @@ function simplifyEachFault(plan: Plan, simplerOf: (fault: Fault) => Fault[]): Pl
 const routesTriedMax = 12;
 
 function fewerRoutes(fault: Fault): Fault[] {
-  const routes = routesOf(fault);
+  const routes = listRoutes(fault);
   if (routes === undefined || routes.length < 2 || routes.length > routesTriedMax) return [];
   return routes.map((_, i) => ({ ...fault, ways: routes.toSpliced(i, 1) }) as Fault);
 }
@@ -263,14 +263,14 @@ const shrunkDurationMsMin = 100;
 function shorterVariants(fault: Fault): Fault[] {
   const candidates: Fault[] = [];
   const fields: Readonly<Record<string, unknown>> = { ...fault };
-  for (const field of ruleOf(fault).durationFields) {
+  for (const field of findFaultRule(fault).durationFields) {
     const value = fields[field];
     if (typeof value === 'number' && value > shrunkDurationMsMin) {
       candidates.push({ ...fault, [field]: Math.floor(value / 2) });
     }
   }
   const endMs = faultEndMs(fault);
-  if (endMs !== undefined && ruleOf(fault).mayEndEarly && endMs - fault.atMs > shrunkDurationMsMin) {
+  if (endMs !== undefined && findFaultRule(fault).mayEndEarly && endMs - fault.atMs > shrunkDurationMsMin) {
     candidates.push(withEndTime(fault, fault.atMs + Math.floor((endMs - fault.atMs) / 2)));
   }
   return candidates;
@@ -279,7 +279,7 @@ function shorterVariants(fault: Fault): Fault[] {
 /** Removes the routes from and to a host, and drops faults that have none left. */
 function withoutHost(faults: readonly Fault[], host: string): Fault[] {
   return faults.flatMap((fault) => {
-    const routes = routesOf(fault);
+    const routes = listRoutes(fault);
     if (routes === undefined) return [fault];
     const kept = routes.filter((route) => !route.includes(host));
     if (kept.length === routes.length) return [fault];
@@ -300,7 +300,7 @@ function withoutPosition(
   });
 }
 
-function routesOf(fault: Fault): readonly Route[] | undefined {
+function listRoutes(fault: Fault): readonly Route[] | undefined {
   return 'ways' in fault ? fault.ways : undefined;
 }
 

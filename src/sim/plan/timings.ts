@@ -10,7 +10,7 @@ export type Timing = Required<
 >;
 
 /** The baseline limits on how much is sent, in flight and applied at once. */
-export const ordinaryReplication: Partial<Knobs> = {
+export const defaultReplicationSettings: Partial<Knobs> = {
   segmentBytes: 262_144,
   appendEntriesMax: 512,
   appendBytesMax: 229_376,
@@ -20,9 +20,9 @@ export const ordinaryReplication: Partial<Knobs> = {
 };
 
 /** Fast elections, but no spurious ones without faults. Scenarios and compound faults assume this timing. */
-export const fastTiming: Timing = timing(50, 300, 600);
+export const fastTiming: Timing = createTiming(50, 300, 600);
 /** Causes spurious elections unless messages and syncs are fast. */
-export const aggressiveTiming: Timing = timing(50, 150, 300);
+export const aggressiveTiming: Timing = createTiming(50, 150, 300);
 
 /**
  * Picks a run's timing; empty for the production defaults. Some election timeouts are as close to the
@@ -33,8 +33,8 @@ export function pickTiming(random: Prng, isQuick: boolean): Partial<Timing> {
   const sample = random.fraction();
   if (sample < 0.5) return fastTiming;
   if (sample < 0.7) return {};
-  if (sample < 0.8) return timing(100, 300, 400);
-  return isQuick && sample < 0.9 ? timing(20, 60, 120) : aggressiveTiming;
+  if (sample < 0.8) return createTiming(100, 300, 400);
+  return isQuick && sample < 0.9 ? createTiming(20, 60, 120) : aggressiveTiming;
 }
 
 /**
@@ -49,6 +49,6 @@ export function withEarlyElections(random: Prng, plan: Plan): Plan {
 }
 
 /** A disk counts as hung after one election timeout, which is stricter than in production. */
-function timing(heartbeatIntervalMs: number, min: number, max: number): Timing {
+function createTiming(heartbeatIntervalMs: number, min: number, max: number): Timing {
   return { heartbeatIntervalMs, electionTimeoutMsMin: min, electionTimeoutMsMax: max, diskHungMs: min };
 }

@@ -121,7 +121,7 @@ export function routesBetween(left: readonly string[], right: readonly string[])
  * Picks at least one route between nodes. Client routes are sometimes included, and always in a single-node
  * cluster.
  */
-export function someRoutes(random: Prng, { nodes, clients }: Hosts): Route[] {
+export function pickRandomRoutes(random: Prng, { nodes, clients }: Hosts): Route[] {
   const all = [
     ...nodes.flatMap((a) => nodes.filter((b) => a !== b).map((b): Route => [a, b])),
     ...(random.chance(0.3) || nodes.length === 1 ? routesBetween(nodes, clients) : []),

@@ -58,14 +58,14 @@ export function planOperations(
       atMs += 1 + Math.floor(-Math.log(1 - random.fraction()) * (1_000 / perSecond));
     }
   }
-  return withTwins(operations).sort((a, b) => a.atMs - b.atMs);
+  return withSecondKeyWrites(operations).sort((a, b) => a.atMs - b.atMs);
 }
 
 /**
  * In half of the runs, turns some puts into transactions that also write a second key, the twin. Uses its own
  * generator so that later draws are unaffected.
  */
-function withTwins(operations: readonly PlannedOperation[]): PlannedOperation[] {
+function withSecondKeyWrites(operations: readonly PlannedOperation[]): PlannedOperation[] {
   const random = new Prng(operations.length);
   const share = random.pick([0, 0.3]);
   return operations.map((operation) =>

@@ -13,7 +13,7 @@ export interface ConvergenceOptions {
   readonly violations: Violations;
   readonly machines: readonly Machine[];
   /** The machines that must converge, under the current membership. */
-  readonly coreMachines: () => readonly Machine[];
+  readonly healedQuorumMachines: () => readonly Machine[];
   /** Describes a pending membership change; `undefined` if there is none. */
   readonly pendingChange: () => string | undefined;
   /** Whether the machine can be a stable leader. A node with flapping links cannot. */
@@ -48,7 +48,7 @@ export class ConvergenceChecker {
   }
 
   /** Whether the core has converged and the quiet period has passed. */
-  get isOver(): boolean {
+  get hasEnded(): boolean {
     if (this.convergedAtUs === undefined) return false;
     const { scheduler, electionTimeoutMsMax } = this.options;
     return scheduler.nowUs >= this.convergedAtUs + stableTermTimeouts * electionTimeoutMsMax * 1000;
@@ -123,13 +123,13 @@ export class ConvergenceChecker {
   }
 
   private term(): number {
-    return Math.max(...this.options.coreMachines().map(({ node }) => node?.raft?.currentTerm ?? 0));
+    return Math.max(...this.options.healedQuorumMachines().map(({ node }) => node?.raft?.currentTerm ?? 0));
   }
 
   /** The leader that the whole core follows. It may be outside the core. */
   private leader(): Machine | undefined {
-    const { machines, coreMachines } = this.options;
-    const followed = new Set(coreMachines().map(({ node }) => node?.raft?.leaderId));
+    const { machines, healedQuorumMachines } = this.options;
+    const followed = new Set(healedQuorumMachines().map(({ node }) => node?.raft?.leaderId));
     const [leaderId] = followed;
     if (followed.size !== 1 || leaderId === undefined) return undefined;
     const leader = machines.find(({ nodeId, isUp }) => nodeId === leaderId && isUp);
@@ -138,7 +138,7 @@ export class ConvergenceChecker {
 
   /** Describes why the core has not converged; `undefined` if it has. */
   private whyNotConverged(): string | undefined {
-    const core = this.options.coreMachines();
+    const core = this.options.healedQuorumMachines();
     const leader = this.leader();
     if (leader === undefined) {
       const views = core.map(({ name, node }) => {

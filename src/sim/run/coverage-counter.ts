@@ -4,13 +4,13 @@
 import { assertNever } from '../../base/assert.js';
 import type { Input, Output } from '../../raft/io.js';
 import type { Raft } from '../../raft/raft.js';
-import type { EventOf, NodeEvent, NodeEventKind } from '../../server/events.js';
+import type { NodeEventByKind, NodeEvent, NodeEventKind } from '../../server/events.js';
 import type { PeerFrame } from '../../wire/peers/frames.js';
 import type { CoveragePointName } from './coverage.js';
 
 /** Maps each node event to its coverage point, or to a function if that depends on the event's fields. */
 const eventPoints: {
-  readonly [K in NodeEventKind]?: CoveragePointName | ((event: EventOf<K>) => CoveragePointName | undefined);
+  readonly [K in NodeEventKind]?: CoveragePointName | ((event: NodeEventByKind<K>) => CoveragePointName | undefined);
 } = {
   tornTailCut: 'torn tails',
   damageFound: 'corruption detected',

@@ -8,13 +8,13 @@ import { faultRules } from '../plan/fault-rules.js';
 import type { Fault } from '../plan/faults.js';
 
 /** A minimum for points that must appear within a few dozen seeds. */
-export const frequentFloor = 0.1;
+export const frequentSeedsMin = 0.1;
 /** A minimum for points that may be missing from a hundred seeds by chance. */
-const commonFloor = 0.01;
-const rareFloor = 0.002;
+const commonSeedsMin = 0.01;
+const rareSeedsMin = 0.002;
 
 /** With this many seeds every minimum must be met. With fewer, rare points may be missed by chance. */
-export const seedsForAllFloors = 1_000;
+export const seedsForAllMinimums = 1_000;
 
 interface CoveragePointSpec {
   /** A description for readers who know Raft's basic terms. */
@@ -32,47 +32,47 @@ const coverageGroups = {
   elections: {
     elections: { description: 'terms that had a leader' },
     'vote refused by log': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: "a vote was rejected because the candidate's log was behind",
     },
     'pre-vote refused, leader alive': {
-      floor: frequentFloor,
+      floor: frequentSeedsMin,
       description: 'a node that still heard the leader rejected a pre-vote',
     },
-    'election lost': { floor: commonFloor, description: 'a candidate was rejected and became a follower' },
-    'leader steps down by itself': { floor: frequentFloor, description: 'the leader lost contact with a majority' },
+    'election lost': { floor: commonSeedsMin, description: 'a candidate was rejected and became a follower' },
+    'leader steps down by itself': { floor: frequentSeedsMin, description: 'the leader lost contact with a majority' },
     'leadership handed over': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: 'a leader transferred leadership because it was stopping or its disk was full',
     },
   },
   replication: {
     committed: { description: 'entries committed (durable on a majority)' },
     truncations: {
-      floor: frequentFloor,
+      floor: frequentSeedsMin,
       description: "a follower truncated uncommitted entries that conflicted with the new leader's log",
     },
     'append refused by log': {
-      floor: frequentFloor,
+      floor: frequentSeedsMin,
       description: "a follower's log was too short or conflicted with the leader's",
     },
     'entries of earlier terms committed by a later one': {
-      floor: frequentFloor,
+      floor: frequentSeedsMin,
       description: "a previous leader's entries committed with an entry of the new term",
     },
     'read waits for a commit in its own term': {
-      floor: frequentFloor,
+      floor: frequentSeedsMin,
       description: 'a read waited until a new leader had committed an entry of its own term',
     },
     // A seventh of the runs enable leader leases.
-    'read by a lease': { floor: commonFloor, description: 'a leader served a read without a heartbeat round' },
+    'read by a lease': { floor: commonSeedsMin, description: 'a leader served a read without a heartbeat round' },
     'entries read back from the log': {
-      floor: frequentFloor,
+      floor: frequentSeedsMin,
       description: 'a follower needed entries that were no longer in memory',
     },
   },
   disks: {
-    'torn tails': { floor: commonFloor, description: 'a crash had left half a write at the end of the log' },
+    'torn tails': { floor: commonSeedsMin, description: 'a crash had left half a write at the end of the log' },
     'damage: bitFlip': { description: 'a synced bit of the log was flipped' },
     'damage: misdirected': { description: 'a log sector was written to the wrong location' },
     'damage: storeOpen': { description: 'the store reported corruption when opened' },
@@ -80,46 +80,49 @@ const coverageGroups = {
     'damage: otherState': { description: "a store's state hash was altered" },
     'damage: wipe': { description: 'a disk was empty after a restart' },
     'rolled back': { description: 'a disk was rolled back to an older copy' },
-    'corruption detected': { floor: commonFloor, description: 'a node found its log or store corrupt at startup' },
-    'member rebuilt': { floor: commonFloor, description: 'corrupt data was replaced from the other members' },
-    'member votes again': { floor: commonFloor, description: 'a rebuilt member caught up and resumed voting' },
-    'stopped by its disk': { floor: commonFloor, description: 'a disk operation failed, or the disk was full' },
+    'corruption detected': { floor: commonSeedsMin, description: 'a node found its log or store corrupt at startup' },
+    'member rebuilt': { floor: commonSeedsMin, description: 'corrupt data was replaced from the other members' },
+    'member votes again': { floor: commonSeedsMin, description: 'a rebuilt member caught up and resumed voting' },
+    'stopped by its disk': { floor: commonSeedsMin, description: 'a disk operation failed, or the disk was full' },
     'stopped without its identity': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: 'a node with a wiped disk refused to take part',
     },
     // Needs a disk rollback with the same leader before and after.
-    'stopped by another log': { floor: rareFloor, description: 'a node had lost entries that it had acknowledged' },
+    'stopped by another log': { floor: rareSeedsMin, description: 'a node had lost entries that it had acknowledged' },
     // About two seeds in a thousand reach this, too few for a minimum. Tests with fixed plans require it.
     'stopped by another history': { description: 'a node held committed entries that the others had lost' },
     // Its scenario is used for only one or two percent of the larger clusters.
-    'stopped by another state': { floor: rareFloor, description: "a node's state did not match its log" },
+    'stopped by another state': { floor: rareSeedsMin, description: "a node's state did not match its log" },
     // Few seeds corrupt a value, and it must be read before it is overwritten.
-    'stopped by what it read': { floor: rareFloor, description: 'a corrupt record was detected instead of returned' },
+    'stopped by what it read': {
+      floor: rareSeedsMin,
+      description: 'a corrupt record was detected instead of returned',
+    },
   },
   snapshots: {
-    'log cut': { floor: frequentFloor, description: 'old log entries were compacted' },
+    'log cut': { floor: frequentSeedsMin, description: 'old log entries were compacted' },
     'snapshot offered': {
-      floor: frequentFloor,
+      floor: frequentSeedsMin,
       description: 'a member needed entries that the leader had compacted',
     },
     'snapshot goes on after a break': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: 'an interrupted transfer resumed where it had stopped',
     },
     'snapshot goes on from another sender': {
-      floor: rareFloor,
+      floor: rareSeedsMin,
       description: 'a transfer resumed after a leader change',
     },
-    'snapshot arrived': { floor: frequentFloor, description: 'a member received a complete snapshot' },
-    'snapshot installed': { floor: frequentFloor, description: "a snapshot replaced a member's log and store" },
+    'snapshot arrived': { floor: frequentSeedsMin, description: 'a member received a complete snapshot' },
+    'snapshot installed': { floor: frequentSeedsMin, description: "a snapshot replaced a member's log and store" },
     'snapshot over an uncommitted tail': {
-      floor: frequentFloor,
+      floor: frequentSeedsMin,
       description: 'a snapshot replaced a log that ended with uncommitted entries',
     },
     // The entries must arrive while the snapshot is in transit.
     'snapshot not needed': {
-      floor: rareFloor,
+      floor: rareSeedsMin,
       description: 'a follower caught up from the log before its snapshot was installed',
     },
   },
@@ -128,11 +131,11 @@ const coverageGroups = {
     kill: { description: 'a process was killed; its unsynced writes survived in the page cache' },
     power: { description: 'a machine lost power; unsynced writes may be lost' },
     'kill midway': { description: 'a process ended just before a write, a sync or a message' },
-    'power midway': { floor: frequentFloor, description: 'power failed just before a write, a sync or a message' },
-    'crash during start': { floor: frequentFloor, description: 'a node crashed before it had finished starting' },
-    'crash during install': { floor: rareFloor, description: 'a node crashed while it was installing a snapshot' },
+    'power midway': { floor: frequentSeedsMin, description: 'power failed just before a write, a sync or a message' },
+    'crash during start': { floor: frequentSeedsMin, description: 'a node crashed before it had finished starting' },
+    'crash during install': { floor: rareSeedsMin, description: 'a node crashed while it was installing a snapshot' },
     'crash during recovery': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: 'a node crashed while its corrupt data was being replaced',
     },
     'crash during delivery': { description: 'a node crashed just after another node had received its snapshot' },
@@ -143,103 +146,112 @@ const coverageGroups = {
     operations: { description: 'calls of all clients' },
     failedOperations: { description: 'client calls that failed; the last rows group them by error code' },
     'write with unknown outcome': {
-      floor: frequentFloor,
+      floor: frequentSeedsMin,
       description: 'the client cannot know whether the write was applied',
     },
-    'transaction done': { floor: frequentFloor, description: 'a transaction on lists, sets or counters completed' },
+    'transaction done': { floor: frequentSeedsMin, description: 'a transaction on lists, sets or counters completed' },
     'transaction overtaken': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: 'a transaction conflicted because a key that it had read was modified',
     },
     // Sessions last a minute, so only five-minute runs outlive one.
     'client silent beyond its session': {
-      floor: rareFloor,
+      floor: rareSeedsMin,
       description: 'a client was paused until its session expired',
     },
     // A leader with a full disk transfers leadership before most clients notice.
-    'no space': { floor: rareFloor, description: 'a write was rejected because the log or disk was full' },
+    'no space': { floor: rareSeedsMin, description: 'a write was rejected because the log or disk was full' },
   },
   // A fifth of the runs have watches.
   watches: {
-    'watch fell behind': { floor: commonFloor, description: 'events arrived faster than the watcher read them' },
-    'watch caught up': { floor: commonFloor, description: 'a watcher replayed history and became synced' },
+    'watch fell behind': { floor: commonSeedsMin, description: 'events arrived faster than the watcher read them' },
+    'watch caught up': { floor: commonSeedsMin, description: 'a watcher replayed history and became synced' },
     'watch resynced': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: "a watcher's revision was compacted, so it received the current state",
     },
-    'watch moved': { floor: commonFloor, description: 'a watch resumed on another node' },
+    'watch moved': { floor: commonSeedsMin, description: 'a watch resumed on another node' },
     'watch went on in another process': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: 'a watch resumed from its last read position',
     },
-    'watch told of a revision in parts': { floor: commonFloor, description: 'a transaction was larger than a message' },
-    'history told to several watches': { floor: commonFloor, description: 'one history read served several watchers' },
+    'watch told of a revision in parts': {
+      floor: commonSeedsMin,
+      description: 'a transaction was larger than a message',
+    },
+    'history told to several watches': {
+      floor: commonSeedsMin,
+      description: 'one history read served several watchers',
+    },
   },
   // A fifth of the runs have a lease-based lock.
   leases: {
-    'lock taken': { floor: commonFloor, description: 'a client acquired a lease-based lock' },
-    'lease lost': { floor: commonFloor, description: 'a lock holder detected that it could not renew its lease' },
-    'guard failed': { floor: commonFloor, description: 'a fenced write was rejected because its lock was lost' },
+    'lock taken': { floor: commonSeedsMin, description: 'a client acquired a lease-based lock' },
+    'lease lost': { floor: commonSeedsMin, description: 'a lock holder detected that it could not renew its lease' },
+    'guard failed': { floor: commonSeedsMin, description: 'a fenced write was rejected because its lock was lost' },
     'late write without a guard': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: 'a write without a fencing token succeeded after its lock was lost, which is allowed',
     },
   },
   // Four percent of the larger clusters run mixed versions.
   versions: {
     'stopped by a newer format': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: 'an older version refused to open data of a newer format level',
     },
     'format level raised': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: 'the cluster upgraded to a format that all members support',
     },
     'format level not raised': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: 'an upgrade was rejected because a member lacks support',
     },
   },
   // Eight percent of the larger clusters have membership changes.
   members: {
-    'members changed': { floor: commonFloor, description: 'a configuration entry changed the membership' },
-    'node joined': { floor: commonFloor, description: 'a node joined an existing cluster' },
+    'members changed': { floor: commonSeedsMin, description: 'a configuration entry changed the membership' },
+    'node joined': { floor: commonSeedsMin, description: 'a node joined an existing cluster' },
     'join refused': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: 'a join was rejected because its token, name or address was already in use',
     },
     'join tried again': {
       description: 'a join was retried because there was no leader, or another change was in progress',
     },
-    'stopped as removed': { floor: commonFloor, description: 'a node learned that it had been removed' },
-    'removed while it led': { floor: commonFloor, description: 'a leader committed its own removal and stepped down' },
+    'stopped as removed': { floor: commonSeedsMin, description: 'a node learned that it had been removed' },
+    'removed while it led': {
+      floor: commonSeedsMin,
+      description: 'a leader committed its own removal and stepped down',
+    },
     'member change refused': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: 'a membership change was rejected because the cluster would have lost its quorum',
     },
   },
   // Up to 8% of the runs have an attacker.
   attackers: {
-    'stranger refused': { floor: commonFloor, description: 'an attacker without the cluster secret was rejected' },
+    'stranger refused': { floor: commonSeedsMin, description: 'an attacker without the cluster secret was rejected' },
     'stranger dialed': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: "a node connected to an attacker that had taken over a member's address",
     },
-    'term refused': { floor: commonFloor, description: 'an implausibly high term was rejected' },
+    'term refused': { floor: commonSeedsMin, description: 'an implausibly high term was rejected' },
     // An eighth of the runs have authenticated clients, most of them with a session hijacker.
     'session denied to another': {
-      floor: commonFloor,
+      floor: commonSeedsMin,
       description: "a user was denied the use of another user's session",
     },
   },
   'permanent faults': {
     'core without a node': {
-      floor: frequentFloor,
+      floor: frequentSeedsMin,
       description: 'a majority had to converge while another node stayed faulty',
     },
     // Between one and two percent of the seeds leave a one-way fault in place.
     'node heard and deaf for ever': {
-      floor: rareFloor,
+      floor: rareSeedsMin,
       description: 'a node could send to its peers but not receive',
     },
   },

@@ -10,7 +10,7 @@ import type { ServerFrame } from '../../wire/clients/responses.js';
 import type {
   PermanentFault,
   Fault,
-  FaultOf,
+  FaultByKind,
   MachineFault,
   MemberFault,
   NetworkFault,
@@ -64,7 +64,7 @@ export interface FaultTargets extends OperatorWorld {
   onHijackResponse(client: string, response: ServerFrame): void;
 }
 
-type Drivers = { readonly [K in Fault['kind']]: (fault: FaultOf<K>) => void };
+type Drivers = { readonly [K in Fault['kind']]: (fault: FaultByKind<K>) => void };
 
 type DiskFaultKind = 'slowDisk' | 'diskSpikes' | 'stuckDisk' | 'failDisk' | 'fullDisk';
 type ProcessFaultKind = Exclude<MachineFault['kind'], DiskFaultKind>;
@@ -94,8 +94,8 @@ export class FaultDriver {
     // The hijacker listens from the start in order to learn session ids. A client sends its session id only
     // until the cluster has assigned it a session slot, a short number that replaces the id.
     if (plan.faults.some(({ kind }) => kind === 'theft')) this.getHijacker();
-    for (const fault of plan.faults) this.at(fault.atMs, () => this.begin(fault));
-    this.at(plan.safetyMs, () => this.heal());
+    for (const fault of plan.faults) this.scheduleAt(fault.atMs, () => this.begin(fault));
+    this.scheduleAt(plan.safetyMs, () => this.heal());
   }
 
   /** Whether the operator is waiting for the response to a membership change. */
@@ -137,7 +137,7 @@ export class FaultDriver {
         if (client === undefined) return;
         this.world.log(`${client.name} is paused`);
         client.pause();
-        this.atUnlessHealed(atMs + forMs, () => client.resume());
+        this.scheduleUnlessHealed(atMs + forMs, () => client.resume());
       },
       raiseFormat: ({ level }) => {
         const leader = this.leader();
@@ -161,7 +161,7 @@ export class FaultDriver {
         if (name === undefined || address === undefined || !this.isBootstrapped) return;
         this.world.log(`an attacker impersonates ${name} while it is unreachable: ${says}`);
         this.getAttacker().impersonate(name, address, says);
-        this.atUnlessHealed(untilMs, () => this.attacker?.stopImpersonating(name));
+        this.scheduleUnlessHealed(untilMs, () => this.attacker?.stopImpersonating(name));
       },
       theft: ({ client: position }) => {
         const client = this.world.plan.clients[position];
@@ -172,7 +172,7 @@ export class FaultDriver {
       },
       rollback: (fault) => {
         this.machines[fault.node]?.saveDiskCopy();
-        this.atUnlessHealed(fault.backAtMs, () => this.rollBack(fault));
+        this.scheduleUnlessHealed(fault.backAtMs, () => this.rollBack(fault));
       },
     };
   }
@@ -195,7 +195,7 @@ export class FaultDriver {
 
   private processDrivers(): Pick<Drivers, ProcessFaultKind> {
     return {
-      crash: (fault) => this.machineOf(fault)?.crash(fault),
+      crash: (fault) => this.resolveMachine(fault)?.crash(fault),
       damage: this.onMachine((machine, fault) => {
         // Corrupt a disk only after bootstrap, and only while other voters have copies of its data.
         const leaving = this.members?.leavingMembers ?? [];
@@ -205,11 +205,11 @@ export class FaultDriver {
       restart: this.onMachine((machine, { downMs }) => machine.restart(downMs)),
       pause: this.onMachine((machine, { atMs, forMs, resume }) => {
         machine.pause();
-        this.atUnlessHealed(atMs + forMs, () => machine.resume(resume));
+        this.scheduleUnlessHealed(atMs + forMs, () => machine.resume(resume));
       }),
       slowProcessor: this.onMachine((machine, { untilMs, eventCostUs }) => {
-        machine.slowProcessor(eventCostUs);
-        this.atUnlessHealed(untilMs, () => machine.slowProcessor(0));
+        machine.slowDownCpu(eventCostUs);
+        this.scheduleUnlessHealed(untilMs, () => machine.slowDownCpu(0));
       }),
       wallJump: this.onMachine((machine, { byMs }) => machine.jumpWallClock(byMs)),
       replaceSoftware: this.onMachine((machine, { formatLevelMax, downMs }) =>
@@ -224,14 +224,14 @@ export class FaultDriver {
       slowDisk: this.onMachine((machine, { untilMs, factor }) => {
         machine.disk.slowdownFactor = factor;
         machine.stores.slowdownFactor = factor;
-        this.atUnlessHealed(untilMs, () => {
+        this.scheduleUnlessHealed(untilMs, () => {
           machine.disk.slowdownFactor = 1;
           machine.stores.slowdownFactor = 1;
         });
       }),
       diskSpikes: this.onMachine((machine, { untilMs, chance, spikeMs }) => {
         machine.disk.spikes = { chance, spikeUs: spikeMs * 1000 };
-        this.atUnlessHealed(untilMs, () => {
+        this.scheduleUnlessHealed(untilMs, () => {
           machine.disk.spikes = undefined;
         });
       }),
@@ -239,7 +239,7 @@ export class FaultDriver {
       failDisk: this.onMachine(({ disk, stores }, { operation }) => failNext(operation, disk, stores)),
       fullDisk: this.onMachine(({ disk }, { untilMs, freeBytes }) => {
         disk.capacityBytes = disk.usedBytes() + freeBytes;
-        this.atUnlessHealed(untilMs, () => {
+        this.scheduleUnlessHealed(untilMs, () => {
           disk.capacityBytes = Number.POSITIVE_INFINITY;
         });
       }),
@@ -255,14 +255,14 @@ export class FaultDriver {
   /** Wraps a handler to look up the fault's machine and trace the fault. Skips machines that are gone. */
   private onMachine<F extends MachineFault>(run: (machine: Machine, fault: F) => void): (fault: F) => void {
     return (fault) => {
-      const machine = this.machineOf(fault);
+      const machine = this.resolveMachine(fault);
       if (machine === undefined) return;
       this.world.log(`${machine.name}: ${JSON.stringify(fault)}`);
       run(machine, fault);
     };
   }
 
-  private machineOf({ node }: MachineFault): Machine | undefined {
+  private resolveMachine({ node }: MachineFault): Machine | undefined {
     const machine = this.machines[node] ?? this.leader();
     return machine?.isGone === true ? undefined : machine;
   }
@@ -275,7 +275,7 @@ export class FaultDriver {
       if (!machine.isHardStateUnchanged) return;
       this.world.loseHistory();
     } else if (!this.isSafeToRollBack(machine)) {
-      this.atUnlessHealed(this.scheduler.nowUs / 1000 + rollbackPollMs, () => this.rollBack(fault));
+      this.scheduleUnlessHealed(this.scheduler.nowUs / 1000 + rollbackPollMs, () => this.rollBack(fault));
       return;
     }
     if (machine.rollBack(fault.downMs)) this.world.forget(machine.name);
@@ -312,7 +312,7 @@ export class FaultDriver {
   private heal(): void {
     this.healed = true;
     this.networkFaults.heal();
-    this.attacker?.leave();
+    this.attacker?.disconnect();
     for (const client of this.world.clients) client.resume();
     // A cluster that has not bootstrapped needs all its members.
     const others = this.isBootstrapped ? (this.world.plan.core?.others ?? []) : [];
@@ -334,7 +334,7 @@ export class FaultDriver {
     const nodes = this.machines.map((other) => other.name).filter((other) => other !== name);
     if (state === 'dead') machine.destroy();
     // Restore its CPU: a leader that is alive but too slow for its clients is never deposed.
-    machine.slowProcessor(0);
+    machine.slowDownCpu(0);
     // A wiped node must stop by itself, which it cannot do while paused.
     if (state === 'sick' && machine.isWiped) machine.resume('messagesFirst');
     if (state === 'dead' || state === 'sick') return;
@@ -365,13 +365,13 @@ export class FaultDriver {
     }
   }
 
-  private at(timeMs: number, action: () => void): void {
+  private scheduleAt(timeMs: number, action: () => void): void {
     this.scheduler.scheduleAt(Math.max(timeMs * 1000, this.scheduler.nowUs), 'fault', undefined, action);
   }
 
-  /** Like `at`, but skipped after healing, which has already ended the fault. */
-  private atUnlessHealed(timeMs: number, action: () => void): void {
-    this.at(timeMs, () => {
+  /** Like `scheduleAt`, but skipped after healing, which has already ended the fault. */
+  private scheduleUnlessHealed(timeMs: number, action: () => void): void {
+    this.scheduleAt(timeMs, () => {
       if (!this.healed) action();
     });
   }

@@ -35,7 +35,7 @@ export class Leaseholders {
   }
 
   /** Whether all leases have expired or are overdue. Call only once the nodes have converged. */
-  get isOver(): boolean {
+  get hasEnded(): boolean {
     if (this.leaseholders.length === 0 || this.world.isHistoryLost) return true;
     this.convergedUs ??= this.world.scheduler.nowUs;
     return this.leasesLeft === 0 || this.world.scheduler.nowUs > this.convergedUs + this.ttlUsMax + graceUs;

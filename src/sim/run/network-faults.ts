@@ -143,7 +143,7 @@ export class NetworkFaults {
         const faults = own.get(name) ?? [...everywhere];
         faults.push(fault);
         own.set(name, faults);
-        network.routeOf(from, to).conditions = this.worstConditions(faults);
+        network.routeBetween(from, to).conditions = this.worstConditions(faults);
       }
     }
   }

@@ -14,7 +14,7 @@ import type { VirtualNetwork } from '../world/network/network.js';
 import { wallStartMs, type Scheduler } from '../world/scheduler.js';
 
 const name = 'operator';
-const ordinal = 97;
+const operatorProcessOrdinal = 97;
 /** Long enough for wall clocks that jump by several hours during a run. */
 const tokenTtlMs = 7 * 24 * 3_600_000;
 
@@ -37,7 +37,7 @@ export class Operator {
     const { scheduler, network, plan, machines } = world;
     this.world = world;
     const endpoints = machines.map(({ address }) => address);
-    this.client = createClient(scheduler, network, plan.seed, name, ordinal, endpoints);
+    this.client = createClient(scheduler, network, plan.seed, name, operatorProcessOrdinal, endpoints);
   }
 
   /** Returns `undefined` until the cluster has bootstrapped. `aheadMs` is how far the nodes' wall clocks were moved. */

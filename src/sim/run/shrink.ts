@@ -100,7 +100,7 @@ class Shrinker {
     let previous: Plan | undefined;
     // Remove large chunks first, which makes all later runs shorter.
     for (let parts = coarseChunkCount; previous !== this.smallestPlan || parts !== Infinity;) {
-      if (this.isOver) break;
+      if (this.isOutOfBudget) break;
       if (previous === this.smallestPlan) parts = Infinity;
       previous = this.smallestPlan;
       this.shortenRun();
@@ -116,14 +116,14 @@ class Shrinker {
     return { plan: this.smallestPlan, violation: this.violation, runs: this.runs };
   }
 
-  private get isOver(): boolean {
+  private get isOutOfBudget(): boolean {
     return this.runs >= (this.options.runsMax ?? defaultRunsMax) || (this.options.isOver?.() ?? false);
   }
 
   /** Keeps the candidate if it violates the same invariant with its own seed or one of `otherSeeds` others. */
   private tryCandidate(candidate: Plan, otherSeeds: number): boolean {
     for (let i = 0; i <= otherSeeds; i++) {
-      if (this.isOver) return false;
+      if (this.isOutOfBudget) return false;
       const seed = i === 0 ? candidate.seed : hashUint32(candidate.seed, seedStream, this.runs);
       const plan = { ...candidate, seed };
       this.runs++;
@@ -219,7 +219,7 @@ class Shrinker {
   ): void {
     let length = Math.ceil(itemsOf(this.smallestPlan).length / 2);
     const lengthMin = Math.max(1, itemsOf(this.smallestPlan).length / parts);
-    while (length >= lengthMin && !this.isOver) {
+    while (length >= lengthMin && !this.isOutOfBudget) {
       for (let end = itemsOf(this.smallestPlan).length; end > 0; end -= length) {
         const items = itemsOf(this.smallestPlan);
         const kept = [...items.slice(0, Math.max(0, end - length)), ...items.slice(end)];
@@ -237,7 +237,7 @@ class Shrinker {
       // `rejected` is the index of the next candidate to try. A rejected candidate stays in the regenerated
       // list, while an accepted one disappears from it.
       let rejected = 0;
-      while (!this.isOver) {
+      while (!this.isOutOfBudget) {
         const candidate = step(this.smallestPlan)[rejected];
         if (candidate === undefined) break;
         if (!this.tryCandidate(candidate, 0)) rejected++;

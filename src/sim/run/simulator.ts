@@ -121,7 +121,7 @@ class Simulation {
       clients,
       beginMs: plan.safetyMs,
       electionTimeoutMsMax: buildNodeConfig(plan.knobs).raft.electionTimeoutMsMax,
-      coreMachines: () => this.core,
+      healedQuorumMachines: () => this.healedQuorum,
       pendingChange: () => this.pendingMemberChange(driver),
       mayLead: (machine) => ['sick', undefined].includes(driver.permanentFaults.get(machine)),
     });
@@ -135,7 +135,7 @@ class Simulation {
   }
 
   /** The machines that must converge in the healed phase. */
-  private get core(): Machine[] {
+  private get healedQuorum(): Machine[] {
     const { plan, world } = this;
     if (plan.spares !== undefined) return memberMachines(world.machines, world.checkers.members.latestMembers);
     return world.machines.filter((_, i) => plan.core === undefined || plan.core.nodes.includes(i));
@@ -144,7 +144,7 @@ class Simulation {
   run(): SimulationResult {
     const { world, convergence } = this;
     const isOver = (): boolean =>
-      convergence.isOver && this.leaseholders.isOver && this.watches.isOver && convergence.isConverged;
+      convergence.hasEnded && this.leaseholders.hasEnded && this.watches.hasEnded && convergence.isConverged;
     let endUs = this.plan.safetyMs * 1000;
     let [backlog, earlierBacklog] = [Infinity, Infinity];
     // A leader whose disk stays slow may need more than one healed phase for the operations that queued up.
@@ -182,10 +182,10 @@ class Simulation {
     if (violations.hasAny) return;
     const holders = machines.map(({ name, node }) => ({ name, raft: node?.raft }));
     checkOneHistory(holders, violations);
-    const facts = checkStores(this.core, machines, violations);
+    const facts = checkStores(this.healedQuorum, machines, violations);
     this.verifyResponses(facts);
     for (const { name, node } of machines) {
-      scheduler.note(`${name} ${node?.stateMachine?.stateHash} ${node?.stateMachine?.contentHash}`);
+      scheduler.addToRunHash(`${name} ${node?.stateMachine?.stateHash} ${node?.stateMachine?.contentHash}`);
     }
   }
 

@@ -57,7 +57,7 @@ export class Watches {
    * Whether every watch has caught up, or one is overdue. Call only once the nodes have converged and writes
    * have stopped.
    */
-  get isOver(): boolean {
+  get hasEnded(): boolean {
     const { isHistoryLost, scheduler, machines } = this.world;
     if (this.watchers.length === 0 || isHistoryLost) return true;
     this.convergedUs ??= scheduler.nowUs;

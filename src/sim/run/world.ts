@@ -79,7 +79,7 @@ export class World {
         this.machines.map(({ nodeId: name, node }) => ({ name, raft: node?.raft })),
       );
     }
-    this.network.peerTap = (from, to, message) => this.tap(from, to, message);
+    this.network.peerTap = (from, to, message) => this.observePeerMessage(from, to, message);
     this.network.linkObserver = this.attackerChecker;
     if (plan.knobs.certificates === true) this.issueCertificates(plan);
     this.members = plan.machines.map(({ name }, i) => ({
@@ -231,7 +231,7 @@ export class World {
     this.violations.add('exception', 'world', text);
   }
 
-  private tap(from: string, to: string, bytes: Uint8Array): void {
+  private observePeerMessage(from: string, to: string, bytes: Uint8Array): void {
     if (from === attackerName) return;
     for (const frame of decodePeerFrames(bytes)) {
       if (to === attackerName) {

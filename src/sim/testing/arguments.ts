@@ -119,6 +119,6 @@ export function checkCondition(condition: unknown): void {
 }
 
 /** The error for an action that the node's current state does not allow. */
-export function wrongState(node: string, state: string, action: string, advice: string): KvorumError {
+export function wrongStateError(node: string, state: string, action: string, advice: string): KvorumError {
   return invalid(`cannot ${action} ${node}: it is ${state}; ${advice}`);
 }

@@ -232,7 +232,7 @@ export class TestCluster implements AsyncDisposable {
   restart(node: string | undefined): void {
     const machine = this.#machine(node);
     if (machine.isUp) {
-      throw check.wrongState(machine.name, this.status(node).state, 'restart', 'crash or kill it first');
+      throw check.wrongStateError(machine.name, this.status(node).state, 'restart', 'crash or kill it first');
     }
     this.#record(`restart ${machine.name}`);
     machine.start();
@@ -244,7 +244,7 @@ export class TestCluster implements AsyncDisposable {
    */
   pause(host: string | undefined): void {
     const { name, state, pause } = this.#pausable(host, 'pause');
-    if (state === 'paused') throw check.wrongState(name, state, 'pause', 'resume it first');
+    if (state === 'paused') throw check.wrongStateError(name, state, 'pause', 'resume it first');
     this.#record(`pause ${name}`);
     pause();
   }
@@ -252,7 +252,7 @@ export class TestCluster implements AsyncDisposable {
   /** Resumes a paused node or client, which then handles its pending messages and timers. */
   resume(host: string | undefined): void {
     const { name, state, resume } = this.#pausable(host, 'resume');
-    if (state !== 'paused') throw check.wrongState(name, state, 'resume', 'only a paused host can be resumed');
+    if (state !== 'paused') throw check.wrongStateError(name, state, 'resume', 'only a paused host can be resumed');
     this.#record(`resume ${name}`);
     resume();
   }
@@ -490,7 +490,7 @@ export class TestCluster implements AsyncDisposable {
   /** Records a test action in the trace and in the run hash. */
   #record(what: string): void {
     this.#world.trace.add('test', what);
-    this.#world.scheduler.note(what);
+    this.#world.scheduler.addToRunHash(what);
   }
 
   #hosts(): string[] {
@@ -505,7 +505,7 @@ export class TestCluster implements AsyncDisposable {
   #requireRunningMachine(node: string | undefined, action: string): Machine {
     const machine = this.#machine(node);
     const { name } = machine;
-    if (!machine.isUp) throw check.wrongState(name, 'down', action, `start it with restart('${name}')`);
+    if (!machine.isUp) throw check.wrongStateError(name, 'down', action, `start it with restart('${name}')`);
     return machine;
   }
 

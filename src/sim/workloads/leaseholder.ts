@@ -56,7 +56,7 @@ export class Leaseholder {
     this.plan = plan;
     this.client = client;
     this.renewer = new LeaseRenewer(client.engine);
-    this.after(plan.atMs, () => this.begin());
+    this.runAfter(plan.atMs, () => this.begin());
   }
 
   get process(): StartedClient['process'] {
@@ -83,7 +83,7 @@ export class Leaseholder {
     const sent = engine.readClocks();
     const id = engine.randomId();
     this.write({ operation: { kind: 'grantLease', leaseId: id, ttlMs } }, (response) => {
-      if (KvorumError.is(response)) return this.after(retryMs, () => this.begin());
+      if (KvorumError.is(response)) return this.runAfter(retryMs, () => this.begin());
       const calls = {
         revoke: () => Promise.resolve(),
         revokeAndCheck: () => Promise.resolve(true),
@@ -107,15 +107,15 @@ export class Leaseholder {
       if (!isTaken) {
         // After an unknown outcome, abandon the lease. Its expiry releases the lock if the write succeeded.
         if (KvorumError.is(response) && response.outcome !== 'none') this.release(false);
-        else this.after(retryMs, () => this.takeLock(leaseId));
+        else this.runAfter(retryMs, () => this.takeLock(leaseId));
         return;
       }
       const holding = { name: this.name, token: response.revision, aliveUntilUs: 0 };
       this.tenure = holding;
       this.tenures.push(holding);
       this.context.count('lock taken');
-      this.work(holding);
-      this.after(this.plan.holdsMs, () => {
+      this.writeWhileHeld(holding);
+      this.runAfter(this.plan.holdsMs, () => {
         if (this.tenure === holding) this.endTenure(holding);
       });
     });
@@ -125,16 +125,16 @@ export class Leaseholder {
     const { endsBy, ttlMs } = this.plan;
     this.release(endsBy === 'revoking');
     if (endsBy !== 'stalling') return;
-    this.after(3 * ttlMs, () => {
+    this.runAfter(3 * ttlMs, () => {
       if (!this.isHealed) this.writeFenced(token);
     });
   }
 
-  private work(holding: LockTenure): void {
+  private writeWhileHeld(holding: LockTenure): void {
     if (this.tenure !== holding || this.lease?.isAlive !== true) return;
     if (this.isHealed) return this.release(false);
     this.writeFenced(holding.token);
-    this.after(writesEveryMs, () => this.work(holding));
+    this.runAfter(writesEveryMs, () => this.writeWhileHeld(holding));
   }
 
   private writeFenced(token: Revision): void {
@@ -163,14 +163,14 @@ export class Leaseholder {
     if (KvorumError.is(this.lease?.end, 'LEASE_NOT_FOUND')) this.context.count('lease lost');
     this.tenure = undefined;
     this.lease = undefined;
-    this.after(retryMs, () => this.begin());
+    this.runAfter(retryMs, () => this.begin());
   }
 
   private write(write: Omit<EngineWrite, 'kind'>, done: EngineCallback): void {
     this.client.engine.submit({ kind: 'write', ...write }, requestTimeoutMs, done);
   }
 
-  private after(delayMs: number, callback: () => void): void {
+  private runAfter(delayMs: number, callback: () => void): void {
     this.context.scheduler.schedule(delayMs * 1_000, 'workload', this.client.process, callback);
   }
 }

@@ -22,7 +22,7 @@ export function toEngineRequest(call: OperationCall, readFrom: ReadFrom): Engine
   const linearizable = readAt(0, readFrom);
   switch (call.kind) {
     case 'put':
-      if (call.twin !== undefined) return { kind: 'transaction', operation: putWithTwin(call, call.twin) };
+      if (call.twin !== undefined) return { kind: 'transaction', operation: putWithSecondKey(call, call.twin) };
       return {
         kind: 'write',
         operation: {
@@ -66,7 +66,7 @@ function consistencyField({ consistency }: { consistency?: Consistency }): { con
   return consistency === undefined ? {} : { consistency };
 }
 
-function putWithTwin(
+function putWithSecondKey(
   { key, value, condition }: Extract<OperationCall, { kind: 'put' }>,
   twin: string,
 ): TransactionOperation {
@@ -98,11 +98,11 @@ export function toOperationResult(call: OperationCall, response: EngineResult | 
     return { kind: 'written', code: response.code, revision: response.revision, count: response.count };
   }
   if (response.kind === 'getResponse') {
-    const records = response.record === undefined ? [] : [recordSeen(response.record)];
+    const records = response.record === undefined ? [] : [toRecordSeen(response.record)];
     return { kind: 'read', revision: response.revision, records };
   }
   if (response.kind === 'page')
-    return { kind: 'read', revision: response.revision, records: response.records.map(recordSeen) };
+    return { kind: 'read', revision: response.revision, records: response.records.map(toRecordSeen) };
   if (response.kind !== 'transacted') {
     return {
       kind: 'failed',
@@ -110,14 +110,14 @@ export function toOperationResult(call: OperationCall, response: EngineResult | 
       outcome: 'unknown',
     };
   }
-  const found = response.results.map(({ records: [record] }) => (record === undefined ? null : recordSeen(record)));
+  const found = response.results.map(({ records: [record] }) => (record === undefined ? null : toRecordSeen(record)));
   const code = response.path === '\x01' ? 'OK' : 'CONFLICT';
   const written = { kind: 'written', code, revision: response.revision, count: 0 } as const;
   // The step results are missing if history was compacted in the meantime.
   return found.length === 0 ? written : { ...written, found };
 }
 
-function recordSeen(record: KeyRecord): RecordSeen {
+function toRecordSeen(record: KeyRecord): RecordSeen {
   const { modRevision, createRevision, version } = record;
   return {
     key: keyToText(record.key),

@@ -74,7 +74,7 @@ export class Watcher {
     const revision = this.subscription?.status.revision ?? 0;
     if (revision === this.progressRevision) return;
     this.progressRevision = revision;
-    this.note({ kind: 'mark', revision });
+    this.recordObservation({ kind: 'mark', revision });
     if (revision <= this.highestRevision) return;
     this.highestRevision = revision;
     this.advancedUs = this.context.scheduler.nowUs;
@@ -95,10 +95,10 @@ export class Watcher {
       {
         onBatch: (arrived) => this.onBatch(arrived),
         onStart: (revision) => {
-          this.note({ kind: 'began', revision });
+          this.recordObservation({ kind: 'began', revision });
           if (from === 'now') this.position ??= { revision };
         },
-        onEnd: ({ code }) => this.note({ kind: 'ended', code }),
+        onEnd: ({ code }) => this.recordObservation({ kind: 'ended', code }),
         onProgress: () => undefined,
         hasUnread: () => this.unreadBatches.length > 0,
       },
@@ -126,8 +126,8 @@ export class Watcher {
 
   private onBatch(arrived: ReceivedBatch): void {
     const { kind, revision, more, isFirst, reason, events } = arrived.batch;
-    const batch = { kind, revision, more, isFirst, reason, events: events.map(eventSeen) };
-    this.note({ kind: 'batch', batch, compactedRevision: this.context.compactedRevision() });
+    const batch = { kind, revision, more, isFirst, reason, events: events.map(toEventSeen) };
+    this.recordObservation({ kind: 'batch', batch, compactedRevision: this.context.compactedRevision() });
     if (reason === 'compacted' && isFirst) this.context.count('watch resynced');
     if (kind === 'changes' && more) this.context.count('watch told of a revision in parts');
     this.unreadBatches.push(arrived);
@@ -151,7 +151,7 @@ export class Watcher {
     });
   }
 
-  private note(note: WatchObservation): void {
+  private recordObservation(note: WatchObservation): void {
     this.session?.observations.push(note);
   }
 
@@ -183,7 +183,7 @@ export class Watcher {
         try {
           reader.data(payload);
         } catch (error) {
-          this.note({ kind: 'refused', message: String(error) });
+          this.recordObservation({ kind: 'refused', message: String(error) });
           throw error;
         }
       },
@@ -194,16 +194,16 @@ export class Watcher {
 
 const decoder = new TextDecoder();
 
-function eventSeen({ key, revision, entry, previous }: WatchEvent): EventSeen {
+function toEventSeen({ key, revision, entry, previous }: WatchEvent): EventSeen {
   const name = decoder.decode(key);
   return {
     key: name,
     revision,
-    entry: entry && recordSeen(entry),
-    previous: previous && recordSeen(previous),
+    entry: entry && toRecordSeen(entry),
+    previous: previous && toRecordSeen(previous),
   };
 }
 
-function recordSeen({ keyText, value, modRevision, createRevision, version }: Entry): RecordSeen {
+function toRecordSeen({ keyText, value, modRevision, createRevision, version }: Entry): RecordSeen {
   return { key: keyText, value: decoder.decode(value), modRevision, createRevision, version };
 }

@@ -155,7 +155,7 @@ export class Scheduler {
   }
 
   /** Adds a fact to the hash that is not an event, for example a state hash. */
-  note(text: string): void {
+  addToRunHash(text: string): void {
     this.rollingHash.text(text);
   }
 

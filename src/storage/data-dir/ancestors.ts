@@ -20,7 +20,7 @@ export function syncAncestors(directory: string, sync = syncDirectory): void {
   // Windows cannot sync a directory.
   if (process.platform === 'win32') return;
   const path = resolve(directory);
-  for (const ancestor of new Set([...ancestorsOf(realpathSync(path)), ...ancestorsOf(path)])) {
+  for (const ancestor of new Set([...listAncestors(realpathSync(path)), ...listAncestors(path)])) {
     try {
       sync(ancestor);
     } catch (cause) {
@@ -34,9 +34,9 @@ export function syncAncestors(directory: string, sync = syncDirectory): void {
   }
 }
 
-function ancestorsOf(path: string): string[] {
+function listAncestors(path: string): string[] {
   const parent = dirname(path);
-  return parent === path ? [] : [parent, ...ancestorsOf(parent)];
+  return parent === path ? [] : [parent, ...listAncestors(parent)];
 }
 
 function syncDirectory(path: string): void {

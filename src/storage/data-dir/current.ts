@@ -34,9 +34,9 @@ export function readCurrent(disk: Disk): CurrentFile | undefined {
   const fields = readJsonFile(disk, path, formatVersion);
   if (fields === undefined) return undefined;
   const { store, log, catchingUp } = fields;
-  if (typeof store !== 'string' || !storePattern.test(store)) throw malformed('store', 'the name of a store');
-  if (typeof log !== 'string' || !logNames.includes(log as 'wal')) throw malformed('log', 'wal or wal-2');
-  if (typeof catchingUp !== 'boolean') throw malformed('catchingUp', 'true or false');
+  if (typeof store !== 'string' || !storePattern.test(store)) throw malformedError('store', 'the name of a store');
+  if (typeof log !== 'string' || !logNames.includes(log as 'wal')) throw malformedError('log', 'wal or wal-2');
+  if (typeof catchingUp !== 'boolean') throw malformedError('catchingUp', 'true or false');
   // A process killed just after the rename may have left the directory entry unsynced.
   disk.syncDirectorySync('.');
   return { store, log, catchingUp };
@@ -82,7 +82,7 @@ export function clearLog(disk: Disk, directory: string): void {
   disk.syncDirectorySync(directory);
 }
 
-function malformed(field: string, expected: string): KvorumError {
+function malformedError(field: string, expected: string): KvorumError {
   const message = `${path} is damaged: its "${field}" is not ${expected}; restore the data directory, or replace the member`;
   return new KvorumError('CORRUPT', message, { details: { path, field } });
 }

@@ -64,14 +64,14 @@ export function readIdentity(disk: Disk): DirectoryIdentity | undefined {
   const fields = readJsonFile(disk, identityPath, formatVersion);
   if (fields === undefined) return undefined;
   const { nodeId, instanceId } = fields;
-  if (typeof nodeId !== 'string' || nodeId === '') throw malformed('nodeId', 'a name');
+  if (typeof nodeId !== 'string' || nodeId === '') throw malformedError('nodeId', 'a name');
   if (typeof instanceId !== 'string' || !/^[0-9a-f]{32}$/.test(instanceId)) {
-    throw malformed('instanceId', '32 hexadecimal digits');
+    throw malformedError('instanceId', '32 hexadecimal digits');
   }
   return { nodeId, instanceId };
 }
 
-function malformed(field: string, expected: string): KvorumError {
+function malformedError(field: string, expected: string): KvorumError {
   const message = `${identityPath} is damaged: its "${field}" is not ${expected}; restore the data directory, or replace the member`;
   return new KvorumError('CORRUPT', message, { details: { path: identityPath, field } });
 }

@@ -23,8 +23,8 @@ export function readJsonFile(disk: Disk, path: string, formatVersion: number): R
   }
   const { checksum, ...contents } = parseObject(path, text);
   const { formatVersion: found, ...fields } = contents;
-  if (checksum !== computeChecksum(contents)) throw corruptFile(path, 'its checksum does not match');
-  if (typeof found !== 'number' || found < 1) throw corruptFile(path, 'it has no formatVersion');
+  if (checksum !== computeChecksum(contents)) throw corruptFileError(path, 'its checksum does not match');
+  if (typeof found !== 'number' || found < 1) throw corruptFileError(path, 'it has no formatVersion');
   if (found > formatVersion) {
     const message = `${path} has format ${found}, but this version supports only ${formatVersion}: use a newer kvorum`;
     throw new KvorumError('CORRUPT', message, { details: { path, found, known: formatVersion } });
@@ -82,14 +82,14 @@ function parseObject(path: string, text: string): Record<string, unknown> {
   try {
     json = JSON.parse(text);
   } catch (cause) {
-    throw corruptFile(path, (cause as Error).message);
+    throw corruptFileError(path, (cause as Error).message);
   }
   if (typeof json !== 'object' || json === null || Array.isArray(json))
-    throw corruptFile(path, 'it is not a JSON object');
+    throw corruptFileError(path, 'it is not a JSON object');
   return json as Record<string, unknown>;
 }
 
-function corruptFile(path: string, why: string): KvorumError {
+function corruptFileError(path: string, why: string): KvorumError {
   const message = `${path} is damaged (${why}): restore the data directory, or replace the member`;
   return new KvorumError('CORRUPT', message, { details: { path } });
 }

@@ -39,7 +39,7 @@ export async function lockDataDirectory(
   } catch (error) {
     const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
     if (cause instanceof Error && 'code' in cause && cause.code === 'LEVEL_LOCKED') {
-      throw directoryInUse(directory, error);
+      throw directoryInUseError(directory, error);
     }
     const reason = cause instanceof Error ? cause.message : String(cause);
     const details = { path: directory, errno: reason };
@@ -49,7 +49,7 @@ export async function lockDataDirectory(
       : `the data directory ${dataDirectory} cannot be locked: ${reason}; remove ${directory}, which holds no data, while no node is running`;
     throw new KvorumError('DISK', message, { details, cause });
   }
-  if (lock === undefined) throw directoryInUse(directory, undefined);
+  if (lock === undefined) throw directoryInUseError(directory, undefined);
   writeHolder(directory);
   return lock;
 }
@@ -64,14 +64,14 @@ export async function lockForReading(dataDirectory: string, scratch: string): Pr
   const directory = join(dataDirectory, lockName);
   const file = join(directory, 'LOCK');
   if (!existsSync(file)) return undefined;
-  if (isOpenInProcess(file)) throw directoryInUse(directory, undefined);
+  if (isOpenInProcess(file)) throw directoryInUseError(directory, undefined);
   try {
     symlinkSync(realpathSync.native(file), join(scratch, 'LOCK'));
     const database = await openLock(scratch);
     return { release: () => database.close() };
   } catch (error) {
     const cause = (error as Error).cause as NodeJS.ErrnoException | undefined;
-    if (cause?.code === 'LEVEL_LOCKED') throw directoryInUse(directory, error);
+    if (cause?.code === 'LEVEL_LOCKED') throw directoryInUseError(directory, error);
     return undefined;
   }
 }
@@ -123,7 +123,7 @@ async function openLock(directory: string): Promise<Level> {
 }
 
 /** The `IDENTITY` error for a locked subdirectory of the data directory. */
-export function directoryInUse(directory: string, cause: unknown): KvorumError {
+export function directoryInUseError(directory: string, cause: unknown): KvorumError {
   const pid = readHolderPid(join(dirname(directory), lockName)) ?? readHolderPid(directory);
   const holder = pid === undefined ? 'another process' : pid === process.pid ? 'this process' : `process ${pid}`;
   const dataDirectory = dirname(directory);

@@ -49,10 +49,10 @@ function restrict(directory: string, report: Report<StorageEvent>): void {
   if ((mode & groupAndOtherBits) !== 0) {
     try {
       restrictOne(directory, mode);
-      report({ kind: 'folderNarrowed', directory, mode: octal(mode) });
+      report({ kind: 'folderNarrowed', directory, mode: formatOctal(mode) });
     } catch (error) {
       // Not fatal: the data is no more exposed than before.
-      report({ kind: 'folderOpenToOthers', directory, mode: octal(mode), error: (error as Error).message });
+      report({ kind: 'folderOpenToOthers', directory, mode: formatOctal(mode), error: (error as Error).message });
     }
   }
   for (const name of readdirSync(directory)) if (ownFilePattern.test(name)) restrictTree(join(directory, name));
@@ -74,6 +74,6 @@ function restrictOne(path: string, mode: number): void {
   chmodSync(path, mode & 0o7777 & ~groupAndOtherBits);
 }
 
-function octal(mode: number): string {
+function formatOctal(mode: number): string {
   return (mode & 0o7777).toString(8).padStart(4, '0');
 }

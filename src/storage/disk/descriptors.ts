@@ -7,7 +7,7 @@ import { devNull } from 'node:os';
 import type { Millis, Report } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { StorageEvent } from '../events.js';
-import { errnoOf } from './errno.js';
+import { readErrno } from './errno.js';
 
 /** The system calls used here. Tests replace them. */
 export interface DescriptorCalls {
@@ -35,7 +35,7 @@ const pauseMsMax = 500;
 /** The limit on consecutive retries that fail although descriptors are available. */
 const futileRetriesMax = 10;
 /** With this many free descriptors, a failure is not caused by a shortage. Opening a store needs several. */
-const ampleDescriptors = 12;
+const ampleDescriptorCount = 12;
 /** A synchronous retry blocks the whole process, so it gives up after pausing for this long in total. */
 const syncWaitMsMax = 5_000;
 /** The system's text for EMFILE and ENFILE, which is all that LevelDB reports. The second is musl's. */
@@ -51,7 +51,7 @@ const systemCalls: DescriptorCalls = {
 
 /** Whether the error means that the process or the system is out of file descriptors. */
 export function isOutOfDescriptors(error: unknown): boolean {
-  const errno = errnoOf(error) ?? '';
+  const errno = readErrno(error) ?? '';
   if (/\b(EMFILE|ENFILE)\b/.test(errno) || shortageText.test(errno)) return true;
   // The errors of classic-level's `getSync` have no code.
   if (!(error instanceof Error) || !(errno.startsWith('LEVEL_') || error.message.startsWith('IO error: ')))
@@ -86,7 +86,7 @@ export class Descriptors {
         return value;
       } catch (error) {
         if (!isOutOfDescriptors(error)) throw error;
-        if (waitedMs >= syncWaitMsMax) throw outOfDescriptors(action, error);
+        if (waitedMs >= syncWaitMsMax) throw outOfDescriptorsError(action, error);
         this.reportShortage(action, error);
         if (this.releaseSpare()) continue;
         const pauseMs = Math.min(pauseMsMin + waitedMs, pauseMsMax);
@@ -149,7 +149,7 @@ export class Descriptors {
   private reportShortage(action: string, error: unknown): void {
     if (!this.isExhausted) {
       this.isExhausted = true;
-      this.options.report?.({ kind: 'descriptorsShort', action, errno: errnoOf(error) ?? 'EMFILE' });
+      this.options.report?.({ kind: 'descriptorsShort', action, errno: readErrno(error) ?? 'EMFILE' });
     }
     this.options.freeDescriptors?.();
   }
@@ -173,7 +173,7 @@ export class Descriptors {
   private hasAmpleDescriptors(): boolean {
     const opened: number[] = [];
     try {
-      while (opened.length < ampleDescriptors) opened.push(this.calls.open());
+      while (opened.length < ampleDescriptorCount) opened.push(this.calls.open());
       return true;
     } catch {
       return false;
@@ -194,8 +194,8 @@ export class Descriptors {
   }
 }
 
-function outOfDescriptors(action: string, cause: unknown): KvorumError {
-  const errno = errnoOf(cause) ?? 'EMFILE';
+function outOfDescriptorsError(action: string, cause: unknown): KvorumError {
+  const errno = readErrno(cause) ?? 'EMFILE';
   return new KvorumError(
     'DISK',
     `cannot ${action}: too many files are open (${errno}), even after retries; nothing is damaged; raise the limit (ulimit -n) and restart`,

@@ -7,10 +7,10 @@ import { KvorumError } from '../../base/errors.js';
  * The operating system's name for a failure (`ENOSPC`), from the error of any Disk; `undefined` if it has
  * none.
  */
-export function errnoOf(error: unknown): string | undefined {
+export function readErrno(error: unknown): string | undefined {
   if (KvorumError.is(error)) {
     const errno = error.details['errno'];
-    return typeof errno === 'string' ? errno : errnoOf(error.cause);
+    return typeof errno === 'string' ? errno : readErrno(error.cause);
   }
   if (error instanceof Error && 'code' in error && typeof error.code === 'string') return error.code;
   return undefined;
@@ -20,5 +20,5 @@ export function errnoOf(error: unknown): string | undefined {
 export function isNoSpace(error: unknown): boolean {
   if (KvorumError.is(error, 'NO_SPACE')) return true;
   // LevelDB reports the system's error text, not the errno name.
-  return /ENOSPC|EDQUOT|No space left|quota exceeded/i.test(errnoOf(error) ?? '');
+  return /ENOSPC|EDQUOT|No space left|quota exceeded/i.test(readErrno(error) ?? '');
 }

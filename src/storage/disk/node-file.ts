@@ -79,13 +79,13 @@ export class NodeFile implements DiskFile {
     const done = this.activity.begin(whenDone);
     const closedError = this.closedError('read', offset);
     if (closedError !== undefined) {
-      process.nextTick(done, closedError, noBytes);
+      process.nextTick(done, closedError, emptyBytes);
       return;
     }
     const buffer = Buffer.allocUnsafeSlow(length);
     const readFrom = (start: number): void => {
       fs.read(this.descriptor, buffer, start, length - start, offset + start, (error, bytes) => {
-        if (error !== null) done(diskError('read', this.path, offset + start, error), noBytes);
+        if (error !== null) done(diskError('read', this.path, offset + start, error), emptyBytes);
         else if (bytes === 0 || start + bytes === length) done(undefined, buffer.subarray(0, start + bytes));
         else readFrom(start + bytes);
       });
@@ -202,7 +202,7 @@ export class NodeFile implements DiskFile {
 
 /** Smaller writes are made on the calling thread. */
 const poolWriteBytesMin = 65_536;
-const noBytes = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 
 /** What is left of the parts after their first `bytes` bytes. */
 function skipBytes(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {

@@ -16,7 +16,7 @@ export class FieldReader {
     return this.offset >= this.bytes.length;
   }
 
-  number(): number {
+  readVarint(): number {
     let value = 0;
     for (let factor = 1; ; factor *= 128) {
       const byte = this.bytes[this.offset++];
@@ -26,7 +26,7 @@ export class FieldReader {
     }
   }
 
-  text(length = this.number()): Buffer {
+  readText(length = this.readVarint()): Buffer {
     const begin = this.offset;
     this.offset += length;
     if (this.offset > this.bytes.length) this.isPastEnd = true;
@@ -34,12 +34,12 @@ export class FieldReader {
   }
 }
 
-const castagnoli = 0x82f6_3b78;
+const crc32cPolynomial = 0x82f6_3b78;
 /** Slicing-by-8 lookup tables: table k gives the contribution of a byte that is followed by k more. */
 const crcTables = new Int32Array(8 * 256);
 for (let index = 0; index < crcTables.length; index++) {
   let value = index < 256 ? index : (crcTables[index - 256] as number);
-  for (let bit = 0; bit < 8; bit++) value = value & 1 ? (value >>> 1) ^ castagnoli : value >>> 1;
+  for (let bit = 0; bit < 8; bit++) value = value & 1 ? (value >>> 1) ^ crc32cPolynomial : value >>> 1;
   crcTables[index] = value;
 }
 
@@ -67,7 +67,7 @@ function crcOfWord(word: number, first: number): number {
 }
 
 /** Reverses the masking that LevelDB applies to stored checksums (`doc/log_format.md`). */
-export function unmask(masked: number): number {
+export function unmaskCrc(masked: number): number {
   const rotated = (masked - 0xa282_ead8) >>> 0;
   return ((rotated >>> 17) | (rotated << 15)) >>> 0;
 }

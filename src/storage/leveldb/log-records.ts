@@ -2,7 +2,7 @@
 // rot. Source: LevelDB's doc/log_format.md.
 
 import { open } from 'node:fs/promises';
-import { crc32c, FieldReader, unmask } from './bytes.js';
+import { crc32c, FieldReader, unmaskCrc } from './bytes.js';
 import type { TableEntry } from './tables.js';
 
 const blockBytes = 32_768;
@@ -49,9 +49,9 @@ export function decodeLogBatch(record: Buffer): TableEntry[] | undefined {
   const entries: TableEntry[] = [];
   const fields = new FieldReader(record.subarray(batchHeaderBytes));
   for (let sequence = Number(record.readBigUInt64LE(0)); !fields.atEnd; sequence++) {
-    const isDeletion = fields.number() === 0;
-    const key = fields.text().toString('latin1');
-    entries.push({ key, value: isDeletion ? Buffer.alloc(0) : fields.text(), sequence, isDeletion });
+    const isDeletion = fields.readVarint() === 0;
+    const key = fields.readText().toString('latin1');
+    entries.push({ key, value: isDeletion ? Buffer.alloc(0) : fields.readText(), sequence, isDeletion });
   }
   return fields.isPastEnd ? undefined : entries;
 }
@@ -59,7 +59,7 @@ export function decodeLogBatch(record: Buffer): TableEntry[] | undefined {
 /** Whether the fragment at `at`, assuming this length, lies within the block and has a valid checksum. */
 function hasChecksum(block: Buffer, at: number, length: number): boolean {
   const end = at + headerBytes + length;
-  return end <= block.length && unmask(block.readUInt32LE(at)) === crc32c(block.subarray(at + 6, end));
+  return end <= block.length && unmaskCrc(block.readUInt32LE(at)) === crc32c(block.subarray(at + 6, end));
 }
 
 /**

@@ -19,7 +19,7 @@ export interface Manifest {
 }
 
 /** The field tags of a manifest record. */
-const tags = {
+const manifestTags = {
   comparator: 1,
   logNumber: 2,
   nextFile: 3,
@@ -49,43 +49,43 @@ export async function readManifest(directory: string): Promise<Manifest | string
     if (record.kind === 'bad' && record.isBitRot !== true) continue;
     if (record.kind === 'bad' || badOffset !== undefined) return `its file ${name} is damaged at offset ${badOffset}`;
     const fields = new FieldReader(record.bytes);
-    while (!fields.atEnd) if (!takeField(fields, manifest)) return `its file ${name} cannot be parsed`;
+    while (!fields.atEnd) if (!applyField(fields, manifest)) return `its file ${name} cannot be parsed`;
   }
   return manifest;
 }
 
-function takeField(
+function applyField(
   fields: FieldReader,
   manifest: { firstLog: number; lastSequence: number; readonly tables: Map<number, number> },
 ): boolean {
-  switch (fields.number()) {
-    case tags.logNumber:
-      manifest.firstLog = fields.number();
+  switch (fields.readVarint()) {
+    case manifestTags.logNumber:
+      manifest.firstLog = fields.readVarint();
       break;
-    case tags.lastSequence:
-      manifest.lastSequence = fields.number();
+    case manifestTags.lastSequence:
+      manifest.lastSequence = fields.readVarint();
       break;
-    case tags.nextFile:
-    case tags.previousLog:
-      fields.number();
+    case manifestTags.nextFile:
+    case manifestTags.previousLog:
+      fields.readVarint();
       break;
-    case tags.comparator:
-      fields.text();
+    case manifestTags.comparator:
+      fields.readText();
       break;
-    case tags.compactPointer:
-      fields.number();
-      fields.text();
+    case manifestTags.compactPointer:
+      fields.readVarint();
+      fields.readText();
       break;
-    case tags.deletedFile:
-      fields.number();
-      manifest.tables.delete(fields.number());
+    case manifestTags.deletedFile:
+      fields.readVarint();
+      manifest.tables.delete(fields.readVarint());
       break;
-    case tags.newFile: {
-      fields.number();
-      const table = fields.number();
-      manifest.tables.set(table, fields.number());
-      fields.text();
-      fields.text();
+    case manifestTags.newFile: {
+      fields.readVarint();
+      const table = fields.readVarint();
+      manifest.tables.set(table, fields.readVarint());
+      fields.readText();
+      fields.readText();
       break;
     }
     default:

@@ -26,7 +26,7 @@ const chunkBytes = 262_144;
 const slotBytes = 64;
 const scanPage = { limit: 1_000, bytesMax: 1_048_576, reverse: false } as const;
 
-const noValue = new Uint8Array(0);
+const emptyValue = new Uint8Array(0);
 const nonAscii = /[\u0080-\uffff]/;
 
 interface LevelIterator {
@@ -92,7 +92,7 @@ async function iterate(database: Database, range: StoreRange, keyEncoding: 'utf8
       // The native iterator has ended, so the binding has checked its status.
       if (entries.length === 0) return records;
       lastChunkBytes = 0;
-      for (const [key, value = noValue] of entries) {
+      for (const [key, value = emptyValue] of entries) {
         records.push({ key: typeof key === 'string' ? key : toByteString(key), value });
         lastChunkBytes += key.length + value.length;
       }

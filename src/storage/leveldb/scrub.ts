@@ -12,7 +12,7 @@ const databases = ['.', 'history'];
 
 /**
  * Describes the first corruption in the store, or returns `undefined` if there is none. Rejects with any
- * error that `pace` throws, and with system errors that do not indicate corruption, such as EMFILE.
+ * error that `throttle` throws, and with system errors that do not indicate corruption, such as EMFILE.
  */
 export async function scrubStore(
   directory: string,

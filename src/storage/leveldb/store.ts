@@ -21,7 +21,7 @@ import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { HistoryPrefix, OpenStore, StoreOperation, StoreRange, StoreRecord } from '../../kv/store.js';
-import { directoryInUse } from '../data-dir/lock.js';
+import { directoryInUseError } from '../data-dir/lock.js';
 import { findStoreCorruption, historyCheckBytesMax } from './check.js';
 import { Descriptors, isOutOfDescriptors } from '../disk/descriptors.js';
 import { syncDirectoryAt } from '../disk/node-disk.js';
@@ -128,7 +128,7 @@ async function openDatabases(directory: string, filesMax: number, descriptors: D
   const historyDirectory = join(directory, historySubdirectory);
   const corruption =
     (await findStoreCorruption(directory)) ?? (await findHistoryCorruption(directory, historyDirectory));
-  if (corruption !== undefined) throw corruptStore(directory, corruption, undefined);
+  if (corruption !== undefined) throw corruptStoreError(directory, corruption, undefined);
   beginOpening(directory);
   try {
     // Create the history directory first, so that its absence always indicates corruption.
@@ -400,7 +400,7 @@ export class LevelStore implements OpenStore {
     const reason = cause instanceof Error ? cause.message : String(cause);
     // The errors of `getSync` have no code.
     if (errorCode(cause) === 'LEVEL_CORRUPTION' || reason.startsWith('Corruption: '))
-      return corruptStore(this.directory, reason, cause);
+      return corruptStoreError(this.directory, reason, cause);
     const details = { path: this.directory, errno: reason };
     return new KvorumError('DISK', `${action} the store in ${this.directory} failed: ${reason}`, {
       details,
@@ -486,8 +486,8 @@ function openError(directory: string, error: unknown): KvorumError {
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   const reason = cause instanceof Error ? cause.message : String(cause);
   const code = errorCode(cause);
-  if (code === 'LEVEL_LOCKED') return directoryInUse(directory, error);
-  if (code === 'LEVEL_CORRUPTION') return corruptStore(directory, reason, cause);
+  if (code === 'LEVEL_LOCKED') return directoryInUseError(directory, error);
+  if (code === 'LEVEL_CORRUPTION') return corruptStoreError(directory, reason, cause);
   const details = { path: directory, errno: reason };
   return new KvorumError('DISK', `the store in ${directory} cannot be opened: ${reason}`, { details, cause });
 }
@@ -496,7 +496,7 @@ function errorCode(error: unknown): unknown {
   return error instanceof Error && 'code' in error ? error.code : undefined;
 }
 
-function corruptStore(directory: string, reason: string, cause: unknown): KvorumError {
+function corruptStoreError(directory: string, reason: string, cause: unknown): KvorumError {
   return new KvorumError('CORRUPT', `the store in ${directory} is damaged: ${reason}`, {
     details: { path: directory, store: basename(directory) },
     cause,

@@ -4,11 +4,11 @@
 
 import { open, type FileHandle } from 'node:fs/promises';
 import type { ByteString } from '../../base/bytes.js';
-import { crc32c, FieldReader, unmask } from './bytes.js';
+import { crc32c, FieldReader, unmaskCrc } from './bytes.js';
 
 /** Two padded block handles (offset and length), then an eight-byte magic number. */
 const footerBytes = 48;
-const magic = 0xdb47_7524_8b80_fb57n;
+const tableMagic = 0xdb47_7524_8b80_fb57n;
 /** The size of the trailer after each block, which holds the compression type and the checksum. */
 const trailerBytes = 5;
 /** Bytes per read. Verifying this much takes about a millisecond. */
@@ -38,7 +38,7 @@ export interface TableCheckOptions {
    * Awaited after each run of adjacent blocks. It receives the size of the run, and how long its verification
    * blocked the event loop.
    */
-  readonly pace?: (bytes: number, busyMs: number) => Promise<void>;
+  readonly throttle?: (bytes: number, busyMs: number) => Promise<void>;
 }
 
 /**
@@ -54,7 +54,7 @@ export async function checkBlocks(
   const file = await open(path, 'r');
   try {
     const footer = await read(file, { offset: bytes - footerBytes, bytes: footerBytes });
-    if (footer.readBigUInt64LE(footerBytes - 8) !== magic) return 'it has no valid table footer';
+    if (footer.readBigUInt64LE(footerBytes - 8) !== tableMagic) return 'it has no valid table footer';
     const handles = new FieldReader(footer);
     // The metaindex lists the filter block, and the index the data blocks.
     const [metaindex, index] = [readHandle(handles), readHandle(handles)];
@@ -128,10 +128,10 @@ async function visitBlock(
   handle: BlockHandle,
   visit: (key: ByteString, value: Buffer) => void,
 ): Promise<string | undefined> {
-  if (!fitsInFile(handle, table.bytes)) return badChecksum(handle);
+  if (!fitsInFile(handle, table.bytes)) return checksumError(handle);
   const block = await read(table.file, { ...handle, bytes: handle.bytes + trailerBytes }).catch(() => undefined);
   if (block === undefined) return `its block at offset ${handle.offset} cannot be read`;
-  if (!hasValidChecksum(block)) return badChecksum(handle);
+  if (!hasValidChecksum(block)) return checksumError(handle);
   if (block[handle.bytes] !== noCompression) return `its block at offset ${handle.offset} is compressed`;
   return findInBlock(block, (key, value) => void visit(key, value));
 }
@@ -147,7 +147,7 @@ interface Table {
   readonly bytes: number;
 }
 
-interface BlockCheck extends Pick<TableCheckOptions, 'pace'> {
+interface BlockCheck extends Pick<TableCheckOptions, 'throttle'> {
   readonly findRecordProblem?: TableCheckOptions['findRecordProblem'] | undefined;
 }
 
@@ -157,21 +157,21 @@ async function checkIndexedBlocks(
   indexHandle: BlockHandle,
   check: BlockCheck | undefined,
 ): Promise<string | undefined> {
-  if (!fitsInFile(indexHandle, table.bytes)) return badChecksum(indexHandle);
+  if (!fitsInFile(indexHandle, table.bytes)) return checksumError(indexHandle);
   const index = await read(table.file, {
     offset: indexHandle.offset,
     bytes: indexHandle.bytes + trailerBytes,
   });
-  if (!hasValidChecksum(index)) return badChecksum(indexHandle);
+  if (!hasValidChecksum(index)) return checksumError(indexHandle);
   if (check === undefined) return undefined;
   const blockHandles: BlockHandle[] = [];
   const problem = findInBlock(index, (_key, handle) => {
     const blockHandle = readHandle(new FieldReader(handle));
     blockHandles.push(blockHandle);
-    return fitsInFile(blockHandle, table.bytes) ? undefined : badChecksum(blockHandle);
+    return fitsInFile(blockHandle, table.bytes) ? undefined : checksumError(blockHandle);
   });
   if (problem !== undefined) return problem;
-  await check.pace?.(index.length, 0);
+  await check.throttle?.(index.length, 0);
   for (const run of groupIntoRuns(blockHandles)) {
     const found = await checkRun(table.file, run, check);
     if (found !== undefined) return found;
@@ -207,14 +207,14 @@ function groupIntoRuns(blocks: readonly BlockHandle[]): BlockRun[] {
 async function checkRun(
   file: FileHandle,
   run: BlockRun,
-  { findRecordProblem, pace }: BlockCheck,
+  { findRecordProblem, throttle }: BlockCheck,
 ): Promise<string | undefined> {
   const buffer = await read(file, run);
   const startedMs = performance.now();
   for (const blockHandle of run.blocks) {
     const begin = blockHandle.offset - run.offset;
     const block = buffer.subarray(begin, begin + blockHandle.bytes + trailerBytes);
-    if (!hasValidChecksum(block)) return badChecksum(blockHandle);
+    if (!hasValidChecksum(block)) return checksumError(blockHandle);
     if (findRecordProblem === undefined) continue;
     const problem = findInBlock(block, (key, value) =>
       key.charCodeAt(key.length - keySuffixBytes) === kindDeletion
@@ -223,7 +223,7 @@ async function checkRun(
     );
     if (problem !== undefined) return problem;
   }
-  await pace?.(run.bytes, performance.now() - startedMs);
+  await throttle?.(run.bytes, performance.now() - startedMs);
   return undefined;
 }
 
@@ -234,23 +234,23 @@ function findInBlock(block: Buffer, visit: (key: ByteString, value: Buffer) => s
   // verified.
   if (block[bytes] !== noCompression) return undefined;
   const end = bytes < 4 ? -1 : bytes - 4 - 4 * block.readUInt32LE(bytes - 4);
-  if (end < 0) return malformedBlock;
+  if (end < 0) return malformedBlockError;
   const fields = new FieldReader(block.subarray(0, end));
   for (let key = ''; !fields.atEnd;) {
-    const [sharedBytes, ownBytes, valueBytes] = [fields.number(), fields.number(), fields.number()];
-    key = key.slice(0, sharedBytes) + fields.text(ownBytes).toString('latin1');
-    const value = fields.text(valueBytes);
-    const problem = fields.isPastEnd ? malformedBlock : visit(key, value);
+    const [sharedBytes, ownBytes, valueBytes] = [fields.readVarint(), fields.readVarint(), fields.readVarint()];
+    key = key.slice(0, sharedBytes) + fields.readText(ownBytes).toString('latin1');
+    const value = fields.readText(valueBytes);
+    const problem = fields.isPastEnd ? malformedBlockError : visit(key, value);
     if (problem !== undefined) return problem;
   }
   return undefined;
 }
 
-const malformedBlock = 'one of its blocks is malformed';
+const malformedBlockError = 'one of its blocks is malformed';
 
 function readHandle(fields: FieldReader): BlockHandle {
-  const offset = fields.number();
-  return { offset, bytes: fields.number() };
+  const offset = fields.readVarint();
+  return { offset, bytes: fields.readVarint() };
 }
 
 function fitsInFile({ offset, bytes }: BlockHandle, fileBytes: number): boolean {
@@ -260,7 +260,7 @@ function fitsInFile({ offset, bytes }: BlockHandle, fileBytes: number): boolean 
 /** Verifies the checksum of a block, which includes its trailer. */
 function hasValidChecksum(block: Buffer): boolean {
   const checked = block.length - trailerBytes + 1;
-  return unmask(block.readUInt32LE(checked)) === crc32c(block.subarray(0, checked));
+  return unmaskCrc(block.readUInt32LE(checked)) === crc32c(block.subarray(0, checked));
 }
 
 async function read(file: FileHandle, { offset, bytes }: BlockHandle): Promise<Buffer> {
@@ -269,6 +269,6 @@ async function read(file: FileHandle, { offset, bytes }: BlockHandle): Promise<B
   return buffer.fill(0, bytesRead);
 }
 
-function badChecksum({ offset, bytes }: BlockHandle): string {
+function checksumError({ offset, bytes }: BlockHandle): string {
   return `its block of ${bytes} bytes at offset ${offset} does not match its checksum`;
 }

@@ -9,7 +9,7 @@ import {
   decodeFrame,
   frameHeaderBytes,
   frameKinds,
-  nextChain,
+  nextChainChecksum,
   decodeSegmentStart,
   type DecodedCommit,
   type Frame,
@@ -39,7 +39,7 @@ export class SegmentBatches {
    * The sequence number and checksum chain (format.ts) of the previous batch. `undefined` at the start of the
    * oldest segment, whose start frame supplies them.
    */
-  private previous: { readonly sequence: number; readonly chain: number } | undefined;
+  private previous: { readonly sequence: number; readonly chainChecksum: number } | undefined;
   /** The offset of the batch that `next` reads. */
   offset: number;
 
@@ -87,8 +87,9 @@ export class SegmentBatches {
     if (isStart) {
       const start = decodeSegmentStart(frame);
       if (start === undefined) return false;
-      this.previous ??= { sequence: start.sequence - 1, chain: start.chain };
-      if (start.sequence !== this.previous.sequence + 1 || start.chain !== this.previous.chain) return false;
+      this.previous ??= { sequence: start.sequence - 1, chainChecksum: start.chainChecksum };
+      if (start.sequence !== this.previous.sequence + 1 || start.chainChecksum !== this.previous.chainChecksum)
+        return false;
     }
     return this.previous !== undefined && frame.sequenceLow === (this.previous.sequence + 1) % 0x1_0000_0000;
   }
@@ -99,7 +100,7 @@ export class SegmentBatches {
     if (commit.sequence !== this.previous.sequence + 1 || commit.batchBytes !== at - this.offset) return undefined;
     const crcs = Buffer.alloc(frames.length * 4);
     frames.forEach((member, i) => crcs.writeUInt32LE(member.crc, i * 4));
-    return nextChain(this.previous.chain, crcs) === commit.chain ? commit : undefined;
+    return nextChainChecksum(this.previous.chainChecksum, crcs) === commit.chainChecksum ? commit : undefined;
   }
 
   private frameAt(offset: number): Frame | undefined {

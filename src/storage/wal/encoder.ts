@@ -11,7 +11,7 @@ import {
   frameBytes,
   frameHeaderBytes,
   frameKinds,
-  nextChain,
+  nextChainChecksum,
   startBodyBytes,
   twoTo32,
   writeUint64,
@@ -27,7 +27,7 @@ export interface EncodedBatch {
   /** The buffers to write, in order. They stay valid until the next `begin`. */
   readonly parts: readonly Uint8Array[];
   readonly bytes: number;
-  readonly chain: number;
+  readonly chainChecksum: number;
 }
 
 /** Encodes successive batches into one reused buffer. */
@@ -42,7 +42,7 @@ export class BatchEncoder {
   private frameCount = 0;
   private seed = 0;
   private sequence = 0;
-  private chain = 0;
+  private chainChecksum = 0;
 
   /**
    * Starts batch number `sequence`. `chain` is the checksum chain after the previous batch, and `seed` is the
@@ -56,7 +56,7 @@ export class BatchEncoder {
     this.frameCount = 0;
     this.seed = seed;
     this.sequence = sequence;
-    this.chain = chain;
+    this.chainChecksum = chain;
   }
 
   /** Bytes of the batch so far. */
@@ -64,43 +64,43 @@ export class BatchEncoder {
     return this.usedBytes + this.externalBytes;
   }
 
-  segmentStart(lastIndex: LogIndex, lastTerm: Term, baseIndex: LogIndex, baseTerm: Term): void {
+  addSegmentStart(lastIndex: LogIndex, lastTerm: Term, baseIndex: LogIndex, baseTerm: Term): void {
     const body = Buffer.alloc(startBodyBytes);
     writeUint64(body, this.sequence, 0);
     writeUint64(body, baseIndex, 8);
     writeUint64(body, baseTerm, 16);
-    body.writeUInt32LE(this.chain, 24);
-    this.frame(frameKinds.segmentStart, 0, lastIndex, lastTerm, body);
+    body.writeUInt32LE(this.chainChecksum, 24);
+    this.addFrame(frameKinds.segmentStart, 0, lastIndex, lastTerm, body);
   }
 
   /** Writes `commitIndex` instead of the hard state's own, which may be beyond the end of the log. */
-  hardState(hardState: HardState, commitIndex: LogIndex): void {
+  addHardState(hardState: HardState, commitIndex: LogIndex): void {
     const votedFor = hardState.votedFor;
     const body = toBytes(votedFor ?? '');
-    this.frame(frameKinds.hardState, votedFor === undefined ? 0 : 1, commitIndex, hardState.currentTerm, body);
+    this.addFrame(frameKinds.hardState, votedFor === undefined ? 0 : 1, commitIndex, hardState.currentTerm, body);
   }
 
   truncateSuffix(index: LogIndex): void {
-    this.frame(frameKinds.truncateSuffix, 0, index, 0, noBytes);
+    this.addFrame(frameKinds.truncateSuffix, 0, index, 0, emptyBytes);
   }
 
   truncatePrefix(baseIndex: LogIndex, baseTerm: Term): void {
-    this.frame(frameKinds.truncatePrefix, 0, baseIndex, baseTerm, noBytes);
+    this.addFrame(frameKinds.truncatePrefix, 0, baseIndex, baseTerm, emptyBytes);
   }
 
-  entry(entry: LogEntry): void {
-    this.frame(frameKinds.entry, entryKindCodes[entry.kind], entry.index, entry.term, entry.payload);
+  addEntry(entry: LogEntry): void {
+    this.addFrame(frameKinds.entry, entryKindCodes[entry.kind], entry.index, entry.term, entry.payload);
   }
 
   /** Ends the batch with its commit frame. */
   finish(commit: BatchCommit): EncodedBatch {
-    const chain = nextChain(this.chain, this.crcs.subarray(0, this.frameCount * 4));
+    const chainChecksum = nextChainChecksum(this.chainChecksum, this.crcs.subarray(0, this.frameCount * 4));
     const body = Buffer.alloc(commitBodyBytes);
     writeUint64(body, this.sequence, 0);
     writeUint64(body, commit.commitIndex, 8);
     body.writeUInt32LE(this.bytes, 16);
-    body.writeUInt32LE(chain, 20);
-    this.frame(frameKinds.commit, commit.sealed ? 1 : 0, commit.lastIndex, commit.lastTerm, body);
+    body.writeUInt32LE(chainChecksum, 20);
+    this.addFrame(frameKinds.commit, commit.sealed ? 1 : 0, commit.lastIndex, commit.lastTerm, body);
     const parts: Uint8Array[] = [];
     let from = 0;
     for (const { at, body: payload } of this.externalBodies) {
@@ -108,10 +108,10 @@ export class BatchEncoder {
       from = at;
     }
     parts.push(this.buffer.subarray(from, this.usedBytes));
-    return { parts, bytes: this.bytes, chain };
+    return { parts, bytes: this.bytes, chainChecksum };
   }
 
-  private frame(kind: number, detail: number, index: number, term: number, body: Uint8Array): void {
+  private addFrame(kind: number, detail: number, index: number, term: number, body: Uint8Array): void {
     const inline = body.length <= inlineBodyBytesMax;
     const at = this.usedBytes;
     const padding = frameBytes(body.length) - frameHeaderBytes - body.length;
@@ -150,7 +150,7 @@ export class BatchEncoder {
   }
 }
 
-const noBytes = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 
 function growBuffer(buffer: Buffer<ArrayBuffer>, length: number): Buffer<ArrayBuffer> {
   const larger = Buffer.alloc(length);

@@ -50,7 +50,7 @@ export const startBodyBytes = 32;
 export const commitFrameBytes = frameHeaderBytes + commitBodyBytes;
 export const startFrameBytes = frameHeaderBytes + startBodyBytes;
 
-const magic = Buffer.from('kvorumWL', 'latin1');
+const segmentMagic = Buffer.from('kvorumWL', 'latin1');
 export const twoTo32 = 0x1_0000_0000;
 
 export const frameKinds = {
@@ -81,7 +81,7 @@ export interface SegmentHeader {
 /** The header's 4,096 bytes. The ids together are at most 4,000 bytes of UTF-8. */
 export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   const bytes = Buffer.alloc(segmentHeaderBytes);
-  magic.copy(bytes, 0);
+  segmentMagic.copy(bytes, 0);
   bytes.writeUInt32LE(walFormatVersion, 8);
   writeUint64(bytes, header.segmentNumber, 16);
   bytes.set(header.nonce.subarray(0, 8), 24);
@@ -102,7 +102,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
 export function decodeSegmentHeader(given: Uint8Array): SegmentHeader | string {
   if (given.length < segmentHeaderBytes) return `the file ends after ${given.length} bytes, inside its header`;
   const bytes = Buffer.from(given.subarray(0, segmentHeaderBytes));
-  if (!bytes.subarray(0, 8).equals(magic)) return 'it does not start with a kvorum log segment header';
+  if (!bytes.subarray(0, 8).equals(segmentMagic)) return 'it does not start with a kvorum log segment header';
   const version = bytes.readUInt32LE(8);
   if (!hasHeaderChecksum(bytes)) return 'the checksum of its header is wrong';
   if (version > walFormatVersion) {
@@ -128,7 +128,7 @@ export function hasNewerFormat(header: Uint8Array): boolean {
   const bytes = Buffer.from(header);
   return (
     bytes.length >= segmentHeaderBytes &&
-    bytes.subarray(0, 8).equals(magic) &&
+    bytes.subarray(0, 8).equals(segmentMagic) &&
     bytes.readUInt32LE(8) > walFormatVersion &&
     hasHeaderChecksum(bytes.subarray(0, segmentHeaderBytes))
   );
@@ -208,7 +208,7 @@ export function looksLikeCommit(window: Buffer, at: number): boolean {
 }
 
 /** The kind of entry in an `entry` frame; `undefined` when it is not known. */
-export function entryKindOf(frame: Frame): EntryKind | undefined {
+export function decodeEntryKind(frame: Frame): EntryKind | undefined {
   return entryKinds[frame.detail];
 }
 
@@ -216,7 +216,7 @@ export function entryKindOf(frame: Frame): EntryKind | undefined {
  * The entry of an `entry` frame, with its own copy of the payload; `undefined` for an unknown kind of entry.
  */
 export function decodeEntry(frame: Frame): LogEntry | undefined {
-  const kind = entryKindOf(frame);
+  const kind = decodeEntryKind(frame);
   if (kind === undefined) return undefined;
   return { index: frame.index, term: frame.term, kind, payload: new Uint8Array(frame.body) };
 }
@@ -234,7 +234,7 @@ export interface SegmentStart {
   readonly baseIndex: LogIndex;
   readonly baseTerm: Term;
   /** The checksum chain before that batch. */
-  readonly chain: number;
+  readonly chainChecksum: number;
 }
 
 /** Decodes a `segmentStart` frame. Returns `undefined` if its body has the wrong length. */
@@ -246,7 +246,7 @@ export function decodeSegmentStart(frame: Frame): SegmentStart | undefined {
     sequence: readUint64(frame.body, 0),
     baseIndex: readUint64(frame.body, 8),
     baseTerm: readUint64(frame.body, 16),
-    chain: frame.body.readUInt32LE(24),
+    chainChecksum: frame.body.readUInt32LE(24),
   };
 }
 
@@ -262,7 +262,7 @@ export interface DecodedCommit extends BatchCommit {
   readonly sequence: number;
   /** The size of the frames before the commit frame. */
   readonly batchBytes: number;
-  readonly chain: number;
+  readonly chainChecksum: number;
 }
 
 /** Decodes a `commit` frame. Returns `undefined` if its body has the wrong length. */
@@ -275,12 +275,12 @@ export function decodeCommit(frame: Frame): DecodedCommit | undefined {
     sequence: readUint64(frame.body, 0),
     commitIndex: readUint64(frame.body, 8),
     batchBytes: frame.body.readUInt32LE(16),
-    chain: frame.body.readUInt32LE(20),
+    chainChecksum: frame.body.readUInt32LE(20),
   };
 }
 
 /** Extends the checksum chain with a batch's frame CRCs (4 bytes each), excluding the commit frame. */
-export function nextChain(chain: number, frameCrcs: Uint8Array): number {
+export function nextChainChecksum(chain: number, frameCrcs: Uint8Array): number {
   return crc32(frameCrcs, chain);
 }
 

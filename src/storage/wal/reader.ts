@@ -8,7 +8,7 @@ import type { Disk, DiskFile } from '../../base/env.js';
 import type { LogEntry, LogIndex } from '../../raft/types.js';
 import { claimedFrameBytes, decodeFrame, decodeEntry, frameHeaderBytes, frameKinds, type Frame } from './format.js';
 import type { IndexPoint, WalIndex } from './entry-index.js';
-import { corruptLog } from './recovery.js';
+import { corruptLogError } from './recovery.js';
 
 /** What a walk must know of a segment to read from it. */
 export interface ReadableSegment {
@@ -81,7 +81,7 @@ class EntryWalk {
       if (at + bytes > this.window.length) return this.neededRange(segment, bytes);
       const frame = decodeFrame(this.window, at, segment.seed);
       if (frame === undefined)
-        throw corruptLog(segment.path, this.offset, `the frame before entry ${wanted} is corrupt`);
+        throw corruptLogError(segment.path, this.offset, `the frame before entry ${wanted} is corrupt`);
       if (frame.kind === frameKinds.entry) this.collect(frame, wanted, segment);
       this.offset += frame.bytes;
     }
@@ -89,9 +89,9 @@ class EntryWalk {
   }
 
   /** Takes what was read at `needed.offset`. Throws `CORRUPT` when the file is too short for it. */
-  supply(needed: NeededRange, bytes: Uint8Array): void {
+  provideBytes(needed: NeededRange, bytes: Uint8Array): void {
     if (bytes.length < needed.length) {
-      throw corruptLog(needed.segment.path, needed.offset, 'the file ends inside an entry that was written');
+      throw corruptLogError(needed.segment.path, needed.offset, 'the file ends inside an entry that was written');
     }
     this.window = asBuffer(bytes);
     this.windowStart = needed.offset;
@@ -119,7 +119,7 @@ class EntryWalk {
     if (frame.index < wanted) return;
     const entry = decodeEntry(frame);
     if (frame.index !== wanted || entry === undefined || entry.term !== this.index.termAt(wanted)) {
-      throw corruptLog(segment.path, this.offset, `entry ${wanted} is missing from its recorded offset`);
+      throw corruptLogError(segment.path, this.offset, `entry ${wanted} is missing from its recorded offset`);
     }
     this.entries.push(entry);
     this.bytesLeft -= entry.payload.length;
@@ -148,7 +148,7 @@ class OpenSegmentFile {
     }
     this.file ??= this.disk.openSync(segment.path, { create: false });
     const available = this.file.sizeSync() - offset;
-    if (available < needed.length) throw corruptLog(segment.path, offset, 'the file ends inside an entry');
+    if (available < needed.length) throw corruptLogError(segment.path, offset, 'the file ends inside an entry');
     return { file: this.file, length: Math.min(Math.max(needed.length, windowBytes), available) };
   }
 
@@ -171,7 +171,7 @@ export function readEntriesSync(
   try {
     for (let needed = walk.advance(); needed !== undefined; needed = walk.advance()) {
       const { file, length } = source.open(needed);
-      walk.supply(needed, file.readSync(needed.offset, length));
+      walk.provideBytes(needed, file.readSync(needed.offset, length));
     }
   } finally {
     source.close();
@@ -220,7 +220,7 @@ export class EntryReader {
     file.read(needed.offset, length, (error, bytes) => {
       let problem = error;
       try {
-        if (problem === undefined) this.walk.supply(needed, bytes);
+        if (problem === undefined) this.walk.provideBytes(needed, bytes);
       } catch (thrown) {
         problem = thrown as Error;
       }

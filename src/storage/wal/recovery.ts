@@ -12,7 +12,7 @@ import { asBuffer } from '../../base/bytes.js';
 import type { Disk, DiskFile, Report } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { HardState, LogEntry, LogIndex } from '../../raft/types.js';
-import { errnoOf } from '../disk/errno.js';
+import { readErrno } from '../disk/errno.js';
 import { zeroFill } from '../disk/zeros.js';
 import type { StorageEvent } from '../events.js';
 import { SegmentBatches, type Batch } from './batches.js';
@@ -21,7 +21,7 @@ import {
   decodeCommit,
   decodeFrame,
   decodeSegmentHeader,
-  entryKindOf,
+  decodeEntryKind,
   frameKinds,
   decodeHardState,
   hasNewerFormat,
@@ -57,7 +57,7 @@ export interface ScannedLog {
   readonly configurations: readonly LogEntry[];
   /** The sequence number and checksum chain of the last batch. */
   readonly sequence: number;
-  readonly chain: number;
+  readonly chainChecksum: number;
   /** The last batch held nothing but its commit frame. */
   readonly lastBatchEmpty: boolean;
   readonly sealedSegments: SealedSegment[];
@@ -84,7 +84,7 @@ export function recoverLog(options: RecoverOptions): ScannedLog {
   } catch (error) {
     recovery.closeFiles();
     if (KvorumError.is(error)) throw error;
-    const errno = errnoOf(error) ?? (error instanceof Error ? error.message : String(error));
+    const errno = readErrno(error) ?? (error instanceof Error ? error.message : String(error));
     throw new KvorumError('DISK', `the log in ${options.directory} cannot be read: ${errno}`, {
       details: { path: options.directory, errno },
       cause: error,
@@ -93,7 +93,7 @@ export function recoverLog(options: RecoverOptions): ScannedLog {
 }
 
 /** The `CORRUPT` error for a WAL file and offset. */
-export function corruptLog(file: string, offset: number, problem: string, newerFormat = false): KvorumError {
+export function corruptLogError(file: string, offset: number, problem: string, newerFormat = false): KvorumError {
   const state = newerFormat ? 'cannot be read' : 'is damaged';
   const message = `the log ${state} in ${file} at offset ${offset}: ${problem}`;
   return new KvorumError('CORRUPT', message, { details: { file, offset, newerFormat } });
@@ -125,14 +125,14 @@ class Recovery {
     const { directory } = this.options;
     const numbers = listSegments(this.disk, directory);
     const first = numbers[0];
-    if (first === undefined) throw corruptLog(directory, 0, 'there is no log segment');
+    if (first === undefined) throw corruptLogError(directory, 0, 'there is no log segment');
     numbers.forEach((segmentNumber, i) => {
       const expected = first + i;
-      if (segmentNumber !== expected) throw corruptLog(segmentPath(directory, expected), 0, 'the file is missing');
+      if (segmentNumber !== expected) throw corruptLogError(segmentPath(directory, expected), 0, 'the file is missing');
     });
     for (const segmentNumber of numbers) this.readSegment(segmentNumber);
     if (this.activeSegment === undefined) {
-      throw corruptLog(segmentPath(directory, first + numbers.length), 0, 'the file is missing');
+      throw corruptLogError(segmentPath(directory, first + numbers.length), 0, 'the file is missing');
     }
     return this.checkAndRepair(this.activeSegment);
   }
@@ -173,7 +173,7 @@ class Recovery {
       return;
     }
     if (this.lastBatch === undefined) {
-      throw corruptLog(segment.path, batches.offset, 'the first batch of the oldest segment is not valid');
+      throw corruptLogError(segment.path, batches.offset, 'the first batch of the oldest segment is not valid');
     }
     this.activeSegment = segment;
     this.offset = batches.offset;
@@ -187,9 +187,9 @@ class Recovery {
     this.files.add(file);
     const headerBytes = file.readSync(0, segmentHeaderBytes);
     const header = decodeSegmentHeader(headerBytes);
-    if (typeof header === 'string') throw corruptLog(path, 0, header, hasNewerFormat(headerBytes));
+    if (typeof header === 'string') throw corruptLogError(path, 0, header, hasNewerFormat(headerBytes));
     if (header.segmentNumber !== segmentNumber) {
-      throw corruptLog(path, 16, `its header says that it is segment ${header.segmentNumber}`);
+      throw corruptLogError(path, 16, `its header says that it is segment ${header.segmentNumber}`);
     }
     if (header.clusterId !== clusterId || header.nodeId !== nodeId) {
       const message = `${path} is the log of node ${header.nodeId} of cluster ${header.clusterId}, not of node ${nodeId} of cluster ${clusterId}: check the data directory`;
@@ -197,7 +197,7 @@ class Recovery {
     }
     const size = file.sizeSync();
     if (size < header.capacityBytes) {
-      throw corruptLog(path, size, `the file ends here, but should have ${header.capacityBytes} bytes`);
+      throw corruptLogError(path, size, `the file ends here, but should have ${header.capacityBytes} bytes`);
     }
     return {
       number: segmentNumber,
@@ -214,7 +214,7 @@ class Recovery {
     const { laterCommit, end } = readTail(segment, from, lastSequence + 1);
     if (laterCommit !== undefined) {
       const problem = `this batch is invalid, and it cannot be an interrupted last write, because a later batch follows at offset ${laterCommit} of ${segment.path}`;
-      throw corruptLog(this.activeSegment?.path ?? segment.path, this.offset, problem);
+      throw corruptLogError(this.activeSegment?.path ?? segment.path, this.offset, problem);
     }
     if (end > from) this.rangesToZero.push({ segment, from, to: end });
   }
@@ -223,18 +223,18 @@ class Recovery {
     let offset = batch.offset;
     for (const frame of batch.frames) {
       const problem = this.replayFrame(segment, frame, offset);
-      if (problem !== undefined) throw corruptLog(segment.path, offset, problem);
+      if (problem !== undefined) throw corruptLogError(segment.path, offset, problem);
       offset += frame.bytes;
     }
     const { lastIndex, lastTerm, commitIndex } = batch.commit;
     const index = this.index;
     if (index === undefined || lastIndex !== index.lastIndex || (index.lastTerm !== 0 && lastTerm !== index.lastTerm)) {
       const found = `${index?.lastIndex} of term ${index?.lastTerm}`;
-      throw corruptLog(segment.path, offset, `a batch declares last index ${lastIndex}, but ends with ${found}`);
+      throw corruptLogError(segment.path, offset, `a batch declares last index ${lastIndex}, but ends with ${found}`);
     }
     if (commitIndex > lastIndex || commitIndex < this.commitIndex) {
       const problem = `the commit index goes from ${this.commitIndex} to ${commitIndex} in a log that ends at ${lastIndex}`;
-      throw corruptLog(segment.path, offset, problem);
+      throw corruptLogError(segment.path, offset, problem);
     }
     this.commitIndex = commitIndex;
     this.lastBatch = { segment, batch };
@@ -246,7 +246,7 @@ class Recovery {
     if (index === undefined) return 'the oldest segment does not begin with its start frame';
     switch (frame.kind) {
       case frameKinds.entry: {
-        const kind = entryKindOf(frame);
+        const kind = decodeEntryKind(frame);
         if (kind === undefined) return 'unknown kind of entry';
         if (kind === 'configuration' && frame.index > 1) this.noteConfiguration(frame);
         const problem = index.checkEntry(frame.index, frame.term);
@@ -296,12 +296,12 @@ class Recovery {
   private checkAndRepair(activeSegment: Segment): ScannedLog {
     const index = this.index;
     const last = this.lastBatch;
-    if (index === undefined || last === undefined) throw corruptLog(activeSegment.path, 0, 'there is no batch');
+    if (index === undefined || last === undefined) throw corruptLogError(activeSegment.path, 0, 'there is no batch');
     const { appliedIndexFloor } = this.options;
     const problem = index.dropBelowBase();
-    if (problem !== undefined) throw corruptLog(activeSegment.path, this.offset, problem);
+    if (problem !== undefined) throw corruptLogError(activeSegment.path, this.offset, problem);
     if (index.lastIndex < appliedIndexFloor) {
-      throw corruptLog(
+      throw corruptLogError(
         activeSegment.path,
         this.offset,
         `the log ends here with entry ${index.lastIndex}, but the store has applied ${appliedIndexFloor}`,
@@ -309,7 +309,7 @@ class Recovery {
     }
     if (index.baseIndex > appliedIndexFloor) {
       const gap = `the log begins after entry ${index.baseIndex}, but the store has applied only ${appliedIndexFloor}`;
-      const { message, details } = corruptLog(activeSegment.path, this.offset, gap);
+      const { message, details } = corruptLogError(activeSegment.path, this.offset, gap);
       throw new KvorumError('CORRUPT', message, { details: { ...details, gap } });
     }
     this.repair();
@@ -326,7 +326,7 @@ class Recovery {
       hardState: { ...this.hardState, commitIndex: this.commitIndex },
       configurations: this.configurations.filter((entry) => entry.index > index.baseIndex),
       sequence: last.batch.commit.sequence,
-      chain: last.batch.commit.chain,
+      chainChecksum: last.batch.commit.chainChecksum,
       lastBatchEmpty: last.batch.frames.length === 0,
       sealedSegments: this.sealedSegments,
       activeSegment,

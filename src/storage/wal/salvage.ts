@@ -43,7 +43,7 @@ export async function salvageLog(directory: string, afterIndex: LogIndex): Promi
   for (const name of names) {
     const path = join(directory, name);
     const number = Number.parseInt(name, 10);
-    if (number !== expected) scan.corrupt(`${path}: the previous segment is missing`);
+    if (number !== expected) scan.recordCorruption(`${path}: the previous segment is missing`);
     expected = number + 1;
     const bytes = await readFile(path).catch((error: unknown) => (error as Error).message);
     const problem = typeof bytes === 'string' ? bytes : scan.readSegment(bytes);
@@ -95,7 +95,7 @@ class LogScan implements SalvagedLog {
         problem ??= `it is corrupt at offset ${expectedAt}`;
         this.skip();
       }
-      if (frame !== undefined) this.take(frame);
+      if (frame !== undefined) this.applyFrame(frame);
       at += frame?.bytes ?? (isZeros ? zeros.length : frameAlignment);
       if (frame !== undefined) expectedAt = at;
     }
@@ -104,7 +104,7 @@ class LogScan implements SalvagedLog {
     return problem ?? `it is truncated to ${bytes.length} bytes`;
   }
 
-  corrupt(problem: string): void {
+  recordCorruption(problem: string): void {
     this.problems.push(problem);
     this.skip();
   }
@@ -114,7 +114,7 @@ class LogScan implements SalvagedLog {
     this.hasEnd = false;
   }
 
-  private take(frame: Frame): void {
+  private applyFrame(frame: Frame): void {
     const commit = frame.kind === frameKinds.commit ? decodeCommit(frame) : undefined;
     const entry = frame.kind === frameKinds.entry ? decodeEntry(frame) : undefined;
     // Another segment follows a sealed one.

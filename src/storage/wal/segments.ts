@@ -9,7 +9,7 @@
 import { defined } from '../../base/assert.js';
 import type { Clock, Disk, DiskFile, Done, Entropy, NodeId, Report, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { errnoOf } from '../disk/errno.js';
+import { readErrno } from '../disk/errno.js';
 import { overwriteWithZeros, zeroFill } from '../disk/zeros.js';
 import type { StorageEvent } from '../events.js';
 import { encodeSegmentHeader, segmentHeaderBytes, segmentSeed, type SegmentHeader } from './format.js';
@@ -81,7 +81,7 @@ export function newSegmentHeader(options: SegmentOptions, segmentNumber: number)
 
 /** The `DISK` error that stops a node: what failed, in which file, at which offset, and the errno. */
 export function diskFailure(action: string, path: string, offset: number, cause: unknown): KvorumError {
-  const errno = errnoOf(cause) ?? (cause instanceof Error ? cause.message : String(cause));
+  const errno = readErrno(cause) ?? (cause instanceof Error ? cause.message : String(cause));
   return new KvorumError('DISK', `${action} ${path} at offset ${offset} failed: ${errno}`, {
     details: { path, offset, errno },
     cause,
@@ -156,7 +156,7 @@ export class SegmentPool {
     // Recycling a spare needs no free space, so retry at once.
     if (this.retryTimer !== undefined) this.options.timers.clear(this.retryTimer);
     this.retryTimer = undefined;
-    this.fill();
+    this.refill();
   }
 
   /** While disk space is low, keeps only the spares that can be used immediately. */
@@ -168,12 +168,12 @@ export class SegmentPool {
   /** The next segment, if one is ready. Otherwise `onChange` is called when it is. */
   take(): Segment | undefined {
     const segment = this.readySegments.shift();
-    this.fill();
+    this.refill();
     return segment;
   }
 
   /** Creates segments until enough are ready. */
-  fill(): void {
+  refill(): void {
     if (this.stopped || this.creating || this.retryTimer !== undefined) return;
     if (this.readySegments.length >= readySegmentsTarget) return;
     this.creating = true;
@@ -222,12 +222,12 @@ export class SegmentPool {
     this.diskFull = false;
     if (this.stopped) return;
     this.options.onChange();
-    this.fill();
+    this.refill();
   }
 
   private onCreateError(error: Error): void {
     if (this.stopped) return;
-    const errno = errnoOf(error);
+    const errno = readErrno(error);
     if (errno !== 'ENOSPC' && errno !== 'EDQUOT') {
       this.stopped = true;
       this.options.onFailure(error);
@@ -236,7 +236,7 @@ export class SegmentPool {
     // Retry at once if a spare is available. Either a new spare has arrived, or this file system needs free
     // space to overwrite a file and has just regained the space of the spare that failed.
     if (this.spares.count > 0) {
-      this.fill();
+      this.refill();
       return;
     }
     if (!this.diskFull) {
@@ -245,7 +245,7 @@ export class SegmentPool {
     this.diskFull = true;
     this.retryTimer = this.options.timers.set(retryMs, () => {
       this.retryTimer = undefined;
-      this.fill();
+      this.refill();
     });
     this.options.onChange();
   }

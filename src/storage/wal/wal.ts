@@ -78,8 +78,8 @@ export function createWal(options: SegmentOptions, write: WalWrite, base: LogBas
   const encoder = new BatchEncoder();
   const hardState = write.hardState ?? { currentTerm: 0, votedFor: undefined, commitIndex: 0 };
   encoder.begin(segmentSeed(header), 1, 0);
-  encoder.segmentStart(base.index, base.term, base.index, base.term);
-  encoder.hardState(hardState, 0);
+  encoder.addSegmentStart(base.index, base.term, base.index, base.term);
+  encoder.addHardState(hardState, 0);
   encodeEntries(encoder, write.entries, index, 1, segmentHeaderBytes);
   const { lastIndex, lastTerm } = index;
   const commitIndex = Math.max(base.index, Math.min(hardState.commitIndex, lastIndex));

@@ -67,7 +67,7 @@ export class WalWriter {
   private offset: number;
   /** The sequence number and checksum chain of the last batch. */
   private sequence: number;
-  private chain: number;
+  private chainChecksum: number;
   /** The hard state as of the last batch. */
   private hardState: HardState;
   /** The commit index in the last batch; never above the last index. */
@@ -85,7 +85,7 @@ export class WalWriter {
     this.activeSegment = scanned.activeSegment;
     this.offset = scanned.offset;
     this.sequence = scanned.sequence;
-    this.chain = scanned.chain;
+    this.chainChecksum = scanned.chainChecksum;
     this.hardState = scanned.hardState;
     this.commitIndex = scanned.hardState.commitIndex;
     this.lastBatchHasWrites = !scanned.lastBatchEmpty;
@@ -93,7 +93,7 @@ export class WalWriter {
     const nextNumber = (scanned.readySegments.at(-1) ?? scanned.activeSegment).number + 1;
     this.pool = new SegmentPool({ ...options, onFailure: fail }, scanned.readySegments, nextNumber);
     this.sealedSegments = new SealedSegments(options.disk, options.directory, scanned.sealedSegments, this.pool, fail);
-    this.pool.fill();
+    this.pool.refill();
   }
 
   get isBusy(): boolean {
@@ -176,10 +176,10 @@ export class WalWriter {
     synced: (batch: readonly QueuedWrite[]) => void,
   ): void {
     const { encoder, index } = this;
-    encoder.begin(active.seed, this.sequence + 1, this.chain);
+    encoder.begin(active.seed, this.sequence + 1, this.chainChecksum);
     if (isFresh) {
-      encoder.segmentStart(index.lastIndex, index.lastTerm, index.baseIndex, index.baseTerm);
-      encoder.hardState(this.hardState, this.commitIndex);
+      encoder.addSegmentStart(index.lastIndex, index.lastTerm, index.baseIndex, index.baseTerm);
+      encoder.addHardState(this.hardState, this.commitIndex);
       index.startSegment();
     }
     let entries = 0;
@@ -200,7 +200,7 @@ export class WalWriter {
     if (write.hardState !== undefined) {
       const { currentTerm } = write.hardState;
       assert(currentTerm >= this.hardState.currentTerm, () => `the term decreases to ${currentTerm}`);
-      encoder.hardState(write.hardState, this.commitIndex);
+      encoder.addHardState(write.hardState, this.commitIndex);
       this.hardState = write.hardState;
     }
     if (write.truncateSuffix !== undefined) {
@@ -220,7 +220,7 @@ export class WalWriter {
 
   /** Seals the segment with an empty batch. The next batch goes into the next segment. */
   private seal(active: Segment): void {
-    this.encoder.begin(active.seed, this.sequence + 1, this.chain);
+    this.encoder.begin(active.seed, this.sequence + 1, this.chainChecksum);
     this.lastBatchHasWrites = false;
     this.write(active, this.commitIndex, true, () => {
       const { number, path, seed } = active;
@@ -244,12 +244,12 @@ export class WalWriter {
     const { lastIndex, lastTerm } = this.index;
     // A leader's commit index may be ahead of its own disk, but recovery relies on commitIndex <= lastIndex.
     const commitIndex = Math.max(this.commitIndex, Math.min(knownCommitIndex, lastIndex));
-    const { parts, bytes, chain } = this.encoder.finish({ lastIndex, lastTerm, commitIndex, sealed });
+    const { parts, bytes, chainChecksum } = this.encoder.finish({ lastIndex, lastTerm, commitIndex, sealed });
     const offset = this.offset;
     const startMs = this.options.clock.nowMs();
     this.busy = true;
     this.sequence++;
-    this.chain = chain;
+    this.chainChecksum = chainChecksum;
     this.commitIndex = commitIndex;
     active.file.write(offset, parts, (writeError) => {
       if (writeError !== undefined) {
@@ -310,7 +310,7 @@ export function encodeEntries(
     const problem = index.checkEntry(entry.index, entry.term);
     assert(problem === undefined, problem ?? '');
     index.appendEntry(entry.index, entry.term, entry.payload.length, segmentNumber, batchOffset + encoder.bytes);
-    encoder.entry(entry);
+    encoder.addEntry(entry);
   }
 }
 

@@ -16,7 +16,7 @@ import {
   row,
   text,
   type Field,
-  type ValuesOf,
+  type FieldValues,
 } from '../fields.js';
 
 /** The name of a user or role. */
@@ -76,7 +76,7 @@ export const tokenRow = row('token', tokenFields);
 
 /** A principal that has called a node, and the time since it last did. */
 const callerFields = { principal: ascii(kvLimits.principalBytesMax), idleMs: count };
-export type CallerSummary = ValuesOf<typeof callerFields>;
+export type CallerSummary = FieldValues<typeof callerFields>;
 export const callerRow = row('caller', callerFields);
 /** The most callers that one response lists. */
 export const listedCallersMax = 1_000;

@@ -48,14 +48,14 @@ export const consistency: Field<Consistency> = {
 };
 
 export function writeConsistency(into: MessageWriter, level: Consistency): void {
-  if (level.kind === 'bounded') into.array(2);
-  into.uint(kindCodes[level.kind]);
-  if (level.kind === 'bounded') into.uint(Math.floor(level.maxStalenessMs));
+  if (level.kind === 'bounded') into.writeArrayHeader(2);
+  into.writeUint(kindCodes[level.kind]);
+  if (level.kind === 'bounded') into.writeUint(Math.floor(level.maxStalenessMs));
 }
 
 /** `bounded` is rare and falls back to the generic decoder. */
 export function readConsistency(from: MessageReader): Consistency {
-  const level = levelsByCode[from.uint()];
+  const level = levelsByCode[from.readUint()];
   if (level === undefined) from.fallBack();
   return level ?? linearizable;
 }

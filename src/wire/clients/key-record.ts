@@ -48,27 +48,27 @@ export const changeRecord: Row<ChangeRecord> = row('change', {
 /** Writes the same bytes as `optional(nested(keyRecord))`. */
 export function writeRecord(into: MessageWriter, record: KeyRecord | undefined): void {
   if (record === undefined) {
-    into.nil();
+    into.writeNil();
     return;
   }
-  into.array(keyRecord.width);
-  into.byteString(record.key);
-  into.binary(record.value);
-  into.uint(record.createRevision);
-  into.uint(record.modRevision);
-  into.uint(record.version);
-  into.uint(record.leaseId);
+  into.writeArrayHeader(keyRecord.width);
+  into.writeByteString(record.key);
+  into.writeBinary(record.value);
+  into.writeUint(record.createRevision);
+  into.writeUint(record.modRevision);
+  into.writeUint(record.version);
+  into.writeUint(record.leaseId);
 }
 
 export function readRecord(from: MessageReader): KeyRecord | undefined {
   if (from.isNil()) return undefined;
-  if (from.array() !== keyRecord.width) from.fallBack();
+  if (from.readArrayHeader() !== keyRecord.width) from.fallBack();
   return {
-    key: from.byteString(kvLimits.keyBytesMax, 1),
-    value: from.binary(kvLimits.largeValueBytesMax),
-    createRevision: from.uint(),
-    modRevision: from.uint(),
-    version: from.uint(),
-    leaseId: from.uint(),
+    key: from.readByteString(kvLimits.keyBytesMax, 1),
+    value: from.readBinary(kvLimits.largeValueBytesMax),
+    createRevision: from.readUint(),
+    modRevision: from.readUint(),
+    version: from.readUint(),
+    leaseId: from.readUint(),
   };
 }

@@ -18,11 +18,11 @@ const outgoingEncoder: FrameEncoder<OutgoingFrame> = {
   encode: (frame) => codec.encode(frame.kind === 'write' ? withBytes(frame) : frame),
   writeFast: (into, frame) => {
     if (frame.kind !== 'write') return codec.writeFast(into, frame);
-    into.array(clientFrames.write.arity);
-    into.uint(clientFrames.write.number);
-    into.uint(frame.requestId);
-    into.uint(frame.timeoutMs);
-    into.lazyBinary(frame, clientCommandBytes(frame), writeClientCommand);
+    into.writeArrayHeader(clientFrames.write.arity);
+    into.writeUint(clientFrames.write.number);
+    into.writeUint(frame.requestId);
+    into.writeUint(frame.timeoutMs);
+    into.writeLazyBinary(frame, clientCommandBytes(frame), writeClientCommand);
     return true;
   },
 };

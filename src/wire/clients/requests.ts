@@ -17,7 +17,7 @@ import {
   rangeBound,
   uint,
   enumField,
-  type ValuesOf,
+  type FieldValues,
 } from '../fields.js';
 import { withFastPath, extendFrame, frame, hello, type FrameOf } from '../frame.js';
 import { commandBytesMax, fieldLimits, subRevisionMax, timeoutMsMax, wireLimits } from '../limits.js';
@@ -34,7 +34,7 @@ const timedRequestFields = {
 };
 
 /** The fields that make a frame a `ReadFrame`. */
-const read = {
+const readRequestFields = {
   ...timedRequestFields,
   consistency,
   /** The revision to read at; 0 for the latest. */
@@ -49,93 +49,93 @@ const clientHello = hello(1, {
 });
 export type ClientHello = FrameOf<typeof clientHello>;
 
-const write = withFastPath(
+const writeFrame = withFastPath(
   frame(2, 'write', {
     ...timedRequestFields,
     /** An encoded `ClientCommand`, appended to the log verbatim. */
     command: bytes(commandBytesMax),
   }),
   (into, { requestId, timeoutMs, command }) => {
-    into.uint(requestId);
-    into.uint(timeoutMs);
-    into.binary(command);
+    into.writeUint(requestId);
+    into.writeUint(timeoutMs);
+    into.writeBinary(command);
   },
   (from) => ({
     kind: 'write' as const,
-    requestId: from.uint(),
-    timeoutMs: from.uint(timeoutMsMax, 1),
-    command: from.binary(commandBytesMax),
+    requestId: from.readUint(),
+    timeoutMs: from.readUint(timeoutMsMax, 1),
+    command: from.readBinary(commandBytesMax),
   }),
 );
-export type WriteRequest = FrameOf<typeof write>;
+export type WriteRequest = FrameOf<typeof writeFrame>;
 
-const get = withFastPath(
-  frame(3, 'get', { ...read, key }),
+const getFrame = withFastPath(
+  frame(3, 'get', { ...readRequestFields, key }),
   (into, given) => {
-    into.uint(given.requestId);
-    into.uint(given.timeoutMs);
+    into.writeUint(given.requestId);
+    into.writeUint(given.timeoutMs);
     writeConsistency(into, given.consistency);
-    into.uint(given.revision);
-    into.uint(given.minRevision);
-    into.byteString(given.key);
+    into.writeUint(given.revision);
+    into.writeUint(given.minRevision);
+    into.writeByteString(given.key);
   },
   (from) => ({
     kind: 'get' as const,
-    requestId: from.uint(),
-    timeoutMs: from.uint(timeoutMsMax, 1),
+    requestId: from.readUint(),
+    timeoutMs: from.readUint(timeoutMsMax, 1),
     consistency: readConsistency(from),
-    revision: from.uint(),
-    minRevision: from.uint(),
-    key: from.byteString(kvLimits.keyBytesMax, 1),
+    revision: from.readUint(),
+    minRevision: from.readUint(),
+    key: from.readByteString(kvLimits.keyBytesMax, 1),
   }),
 );
-export type GetRequest = FrameOf<typeof get>;
+export type GetRequest = FrameOf<typeof getFrame>;
 
-const bounds = {
+const boundFields = {
   start: rangeBound,
   /** Exclusive; `undefined`: to the last key. */
   end: optional(rangeBound),
 };
 
-const range = frame(4, 'range', {
-  ...read,
-  ...bounds,
+const rangeFrame = frame(4, 'range', {
+  ...readRequestFields,
+  ...boundFields,
   /** The total number of records wanted. The server sends one page and indicates whether there are more. */
   limit: positive,
   reverse: boolean,
   /** Return empty values. */
   keysOnly: boolean,
 });
-export type RangeRequest = FrameOf<typeof range>;
+export type RangeRequest = FrameOf<typeof rangeFrame>;
 
-const countRequest = frame(5, 'count', { ...read, ...bounds });
+const countRequest = frame(5, 'count', { ...readRequestFields, ...boundFields });
 export type CountRequest = FrameOf<typeof countRequest>;
 
 /** Requests the node's local status, which needs no quorum. */
-const status = extendFrame(frame(6, 'status', timedRequestFields), {
+const statusFrame = extendFrame(frame(6, 'status', timedRequestFields), {
   /** Requests this member's status instead. Only for a node whose hello has `relays`. */
   nodeId,
 });
-export type StatusRequest = FrameOf<typeof status>;
+export type StatusRequest = FrameOf<typeof statusFrame>;
 
 /**
  * The client has stopped waiting, so the node may drop the request if it has not started. There is no
  * response.
  */
-const cancel = frame(7, 'cancel', { requestId });
+const cancelFrame = frame(7, 'cancel', { requestId });
 
 /** The node replies with `pong` at once. Detects half-open connections. */
-const ping = extendFrame(frame(8, 'ping', { requestId }), {
+const pingFrame = extendFrame(frame(8, 'ping', { requestId }), {
   /** The node first gets the cluster time from the leader. Only for a node whose hello has `relays`. */
   wantsClusterTime: boolean,
 });
-export type PingRequest = FrameOf<typeof ping>;
+export type PingRequest = FrameOf<typeof pingFrame>;
 
 /**
  * Asks a node whose hello has `relays` to forward this connection's further requests to the leader if they need
  * it, instead of rejecting them with `NOT_LEADER`. There is no response.
  */
-const relay = frame(30, 'relay', { requestId });
+const relayFrame = frame(30, 'relay', { requestId });
 
 // ---- streams
 //
@@ -145,19 +145,19 @@ const relay = frame(30, 'relay', { requestId });
 // slow reader therefore gets backpressure and is not disconnected. Streams take their ids from the same
 // sequence as requests.
 
-const credit = uint(wireLimits.streamCreditBytesMax, 1);
+const creditField = uint(wireLimits.streamCreditBytesMax, 1);
 
 const openStream = frame(9, 'openStream', {
   requestId,
   /** The type of stream. `argument` holds its parameters. */
   topic: ascii(fieldLimits.topicLengthMax),
   argument: bytes(wireLimits.streamArgumentBytesMax),
-  creditBytes: credit,
+  creditBytes: creditField,
 });
 export type OpenStream = FrameOf<typeof openStream>;
 
 /** Grants the stream more credit. */
-const streamCredit = frame(10, 'streamCredit', { requestId, bytes: credit });
+const streamCredit = frame(10, 'streamCredit', { requestId, bytes: creditField });
 export type StreamCredit = FrameOf<typeof streamCredit>;
 
 /** Closes a stream. There is no response, and frames in flight are discarded. */
@@ -170,38 +170,38 @@ export type RaiseFormatRequest = FrameOf<typeof raiseFormat>;
 
 /** A transaction with no writes in any branch. It is evaluated at one revision and is not logged. */
 const readTransaction = frame(13, 'readTransaction', {
-  ...read,
+  ...readRequestFields,
   /** The bytes of a `TransactionOperation`. */
   transaction: bytes(commandBytesMax),
 });
 export type ReadTransactionRequest = FrameOf<typeof readTransaction>;
 
 /** The changes to one key through `revision`, newest first. */
-const keyHistory = frame(14, 'history', { ...read, key, limit: positive });
+const keyHistory = frame(14, 'history', { ...readRequestFields, key, limit: positive });
 export type KeyHistoryRequest = FrameOf<typeof keyHistory>;
 
 /** The changes to a key range through `revision`, oldest first. */
-const changes = frame(15, 'changes', {
-  ...read,
-  ...bounds,
+const changesFrame = frame(15, 'changes', {
+  ...readRequestFields,
+  ...boundFields,
   /** Start after this history position: a revision, and a position among its writes. */
   afterRevision: count,
   afterSub: uint(subRevisionMax),
   limit: positive,
 });
-export type ChangesRequest = FrameOf<typeof changes>;
+export type ChangesRequest = FrameOf<typeof changesFrame>;
 
 /** The latest revision at a wall-clock time. */
-const revisionAt = frame(16, 'revisionAt', { ...read, wallTimeMs: count });
+const revisionAt = frame(16, 'revisionAt', { ...readRequestFields, wallTimeMs: count });
 export type RevisionAtRequest = FrameOf<typeof revisionAt>;
 
 /** The leases with ids above `after`, ascending. */
-const leases = frame(17, 'leases', { ...read, after: count, limit: positive });
-export type LeasesRequest = FrameOf<typeof leases>;
+const leasesFrame = frame(17, 'leases', { ...readRequestFields, after: count, limit: positive });
+export type LeasesRequest = FrameOf<typeof leasesFrame>;
 
 /** The keys of one lease after the key `after`, in byte order. */
 const leaseKeys = frame(18, 'leaseKeys', {
-  ...read,
+  ...readRequestFields,
   leaseId: positive,
   after: rangeBound,
   limit: positive,
@@ -209,8 +209,8 @@ const leaseKeys = frame(18, 'leaseKeys', {
 export type LeaseKeysRequest = FrameOf<typeof leaseKeys>;
 
 /** Asks the leader for the members and their health. */
-const members = frame(19, 'members', timedRequestFields);
-export type MembersRequest = FrameOf<typeof members>;
+const membersFrame = frame(19, 'members', timedRequestFields);
+export type MembersRequest = FrameOf<typeof membersFrame>;
 
 /** Asks the leader to change one member. It responds once the change is in effect, even if it already was. */
 const changeMember = frame(20, 'changeMember', {
@@ -225,7 +225,7 @@ const changeMember = frame(20, 'changeMember', {
 export type ChangeMemberRequest = FrameOf<typeof changeMember>;
 
 /** Asks the leader to add a node that has no cluster yet (server/members/join-handshake.ts). */
-const join = frame(21, 'join', {
+const joinFrame = frame(21, 'join', {
   ...timedRequestFields,
   name: nodeId,
   /** Identifies the node's data directory. */
@@ -240,11 +240,11 @@ const join = frame(21, 'join', {
   publicKey: bytes(32, 32),
   proof: bytes(32, 32),
 });
-export type JoinRequest = FrameOf<typeof join>;
+export type JoinRequest = FrameOf<typeof joinFrame>;
 
 /** One page of the access table, in the order of names or token ids. */
 const listAccess = frame(22, 'listAccess', {
-  ...read,
+  ...readRequestFields,
   section: enumField({ users: 0, roles: 1, tokens: 2, callers: 3 }),
   /** Start after this name or id. */
   after: optional(accessName),
@@ -255,19 +255,19 @@ export type ListAccessRequest = FrameOf<typeof listAccess>;
 
 /** Asks whether a user has a right. The rights `backup` and `operate` ignore the range. */
 const explainAccess = frame(23, 'explainAccess', {
-  ...read,
+  ...readRequestFields,
   /** `undefined`: the caller. */
   user: optional(accessName),
   right: enumField({ read: 0, write: 1, backup: 2, operate: 3 }),
-  ...bounds,
+  ...boundFields,
 });
 export type ExplainAccessRequest = FrameOf<typeof explainAccess>;
 
-const whoami = frame(24, 'whoami', read);
+const whoami = frame(24, 'whoami', readRequestFields);
 export type WhoamiRequest = FrameOf<typeof whoami>;
 
 /** Asks the leader to exchange a password for a token. */
-const login = extendFrame(
+const loginFrame = extendFrame(
   frame(25, 'login', {
     ...timedRequestFields,
     user: accessName,
@@ -276,41 +276,41 @@ const login = extendFrame(
   /** Asks for a login that is extended while it is used. Sent only from the format level that has such logins. */
   { isSliding: boolean },
 );
-export type LoginRequest = FrameOf<typeof login>;
+export type LoginRequest = FrameOf<typeof loginFrame>;
 
 export const clientFrames = {
   hello: clientHello,
-  write,
-  get,
-  range,
+  write: writeFrame,
+  get: getFrame,
+  range: rangeFrame,
   count: countRequest,
-  status,
-  cancel,
-  ping,
-  relay,
+  status: statusFrame,
+  cancel: cancelFrame,
+  ping: pingFrame,
+  relay: relayFrame,
   openStream,
   streamCredit,
   closeStream,
   raiseFormat,
   readTransaction,
   history: keyHistory,
-  changes,
+  changes: changesFrame,
   revisionAt,
-  leases,
+  leases: leasesFrame,
   leaseKeys,
-  members,
+  members: membersFrame,
   changeMember,
-  join,
+  join: joinFrame,
   listAccess,
   explainAccess,
   whoami,
-  login,
+  login: loginFrame,
 } as const;
 
 export type ClientFrame = FrameOf<(typeof clientFrames)[keyof typeof clientFrames]>;
 
-/** A frame that is declared with the fields of `read`. Any node whose state is recent enough serves it. */
-export type ReadFrame = Extract<ClientFrame, ValuesOf<typeof read>>;
+/** A frame that is declared with the fields of `readRequestFields`. Any node whose state is recent enough serves it. */
+export type ReadFrame = Extract<ClientFrame, FieldValues<typeof readRequestFields>>;
 
 export function isReadFrame(given: ClientFrame): given is ReadFrame {
   return 'consistency' in given;

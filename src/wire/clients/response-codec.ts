@@ -6,7 +6,7 @@ import { decodeMessage, encodeMessage, encodeMessages } from '../messages.js';
 import { serverFrames, type ServerFrame, type StreamData } from './responses.js';
 
 const codec = frameCodec<ServerFrame>(serverFrames);
-const noBytes = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 
 /** Encodes all frames as one message. Throws `TOO_LARGE` if it exceeds the message limits. */
 export function encodeServerFrames(frames: readonly ServerFrame[]): Uint8Array {
@@ -24,7 +24,7 @@ export function encodeServerMessages(frames: readonly ServerFrame[]): Uint8Array
 /** The bytes before the payload, in a message that holds only this frame. The payload ends that message. */
 export function encodeStreamDataPrefix(frame: StreamData): Uint8Array {
   const header = binaryHeader(frame.payload.length);
-  const withoutPayload = encodeServerFrames([{ ...frame, payload: noBytes }]);
+  const withoutPayload = encodeServerFrames([{ ...frame, payload: emptyBytes }]);
   return Buffer.concat([withoutPayload.subarray(0, -binaryHeader(0).length), header]);
 }
 

@@ -21,7 +21,7 @@ import {
   row,
   uint,
   enumField,
-  type ValuesOf,
+  type FieldValues,
 } from '../fields.js';
 import { kvLimits } from '../../kv/commands.js';
 import { withFastPath, frame, extendFrame, extendFrameTwice, hello, type FrameOf } from '../frame.js';
@@ -49,9 +49,9 @@ const memberFields = {
   /** host:port that clients and peers use. */
   address: ascii(fieldLimits.addressLengthMax),
 };
-export type Member = ValuesOf<typeof memberFields>;
+export type Member = FieldValues<typeof memberFields>;
 
-const leadership = {
+const leadershipFields = {
   leaderId: optional(nodeId),
   term: count,
   /**
@@ -69,7 +69,7 @@ const serverHello = hello(
     clusterId: clusterIdOrEmpty,
     nodeId,
     members: rowList(row('member', memberFields), fieldLimits.membersMax),
-    ...leadership,
+    ...leadershipFields,
   },
   {
     /** The clusters that this one was restored from. A client of one of them resets its state. */
@@ -89,8 +89,8 @@ export type ServerHello = FrameOf<typeof serverHello>;
  * The leader known to this node, pushed on every change. `why` explains a missing leader and is otherwise
  * empty.
  */
-const leader = frame(2, 'leader', { ...leadership, why: message });
-export type LeaderNotice = FrameOf<typeof leader>;
+const leaderNoticeFrame = frame(2, 'leader', { ...leadershipFields, why: message });
+export type LeaderNotice = FrameOf<typeof leaderNoticeFrame>;
 
 /** A request that failed. */
 const error = frame(3, 'error', {
@@ -128,7 +128,7 @@ const renewalFields = {
   /** The remaining TTL by the leader's clock, at the time of the response. 0 unless the lease is alive. */
   remainingMs: count,
 };
-export type Renewal = ValuesOf<typeof renewalFields>;
+export type Renewal = FieldValues<typeof renewalFields>;
 
 /** The response to a write with the code OK or CONFLICT. Other codes are sent in an `error` frame. */
 const writeResponse = withFastPath(
@@ -149,18 +149,18 @@ const writeResponse = withFastPath(
     },
   ),
   (into, given) => {
-    into.uint(given.requestId);
-    into.uint(writeCodes[given.code]);
-    into.uint(given.revision);
-    into.uint(given.count);
+    into.writeUint(given.requestId);
+    into.writeUint(writeCodes[given.code]);
+    into.writeUint(given.revision);
+    into.writeUint(given.count);
     writeRecord(into, given.current);
   },
   (from) => ({
     kind: 'written' as const,
-    requestId: from.uint(),
-    code: from.uint(writeCodes.CONFLICT) === writeCodes.OK ? ('OK' as const) : ('CONFLICT' as const),
-    revision: from.uint(),
-    count: from.uint(),
+    requestId: from.readUint(),
+    code: from.readUint(writeCodes.CONFLICT) === writeCodes.OK ? ('OK' as const) : ('CONFLICT' as const),
+    revision: from.readUint(),
+    count: from.readUint(),
     current: readRecord(from),
   }),
   ({ sessionSlot, leases }) => sessionSlot === undefined && leases === undefined,
@@ -175,14 +175,14 @@ const getResponse = withFastPath(
     record: optionalRecord,
   }),
   (into, { requestId: id, revision, record }) => {
-    into.uint(id);
-    into.uint(revision);
+    into.writeUint(id);
+    into.writeUint(revision);
     writeRecord(into, record);
   },
   (from) => ({
     kind: 'getResponse' as const,
-    requestId: from.uint(),
-    revision: from.uint(),
+    requestId: from.readUint(),
+    revision: from.readUint(),
     record: readRecord(from),
   }),
 );
@@ -200,11 +200,11 @@ export type RangeResponse = FrameOf<typeof rangeResponse>;
 const countResponse = frame(7, 'counted', { requestId, revision: count, count });
 export type CountResponse = FrameOf<typeof countResponse>;
 
-const status = extendFrame(frame(8, 'status', { requestId, status: nested(nodeStatus) }), {
+const statusFrame = extendFrame(frame(8, 'status', { requestId, status: nested(nodeStatus) }), {
   /** Sent only to clients that support the format level `healthLevel`. */
   health: nested(nodeHealth),
 });
-export type StatusResponse = FrameOf<typeof status>;
+export type StatusResponse = FrameOf<typeof statusFrame>;
 
 const pong = extendFrame(frame(9, 'pong', { requestId }), {
   /** The leader's cluster time, if the ping requested it and the leader could be reached. */
@@ -221,15 +221,15 @@ const streamData = withFastPath(
     payload: bytes(wireLimits.streamPayloadBytesMax, 1),
   }),
   (into, { requestId: streamId, sequence, payload }) => {
-    into.uint(streamId);
-    into.uint(sequence);
-    into.binary(payload);
+    into.writeUint(streamId);
+    into.writeUint(sequence);
+    into.writeBinary(payload);
   },
   (from) => ({
     kind: 'streamData' as const,
-    requestId: from.uint(),
-    sequence: from.uint(Number.MAX_SAFE_INTEGER, 1),
-    payload: from.binary(wireLimits.streamPayloadBytesMax, 1),
+    requestId: from.readUint(),
+    sequence: from.readUint(Number.MAX_SAFE_INTEGER, 1),
+    payload: from.readBinary(wireLimits.streamPayloadBytesMax, 1),
   }),
 );
 export type StreamData = FrameOf<typeof streamData>;
@@ -270,20 +270,20 @@ const transactionResponse = withFastPath(
     sessionSlotFields,
   ),
   (into, { requestId: id, revision, path }) => {
-    into.uint(id);
-    into.uint(revision);
-    into.byteString(path);
-    into.array(0);
+    into.writeUint(id);
+    into.writeUint(revision);
+    into.writeByteString(path);
+    into.writeArrayHeader(0);
   },
   (from) => {
     const found = {
       kind: 'transacted' as const,
-      requestId: from.uint(),
-      revision: from.uint(),
-      path: from.byteString(kvLimits.transactionsMax, 1),
+      requestId: from.readUint(),
+      revision: from.readUint(),
+      path: from.readByteString(kvLimits.transactionsMax, 1),
       results: [],
     };
-    if (from.array() !== 0) from.fallBack();
+    if (from.readArrayHeader() !== 0) from.fallBack();
     return found;
   },
   // The fast path covers only transactions without step results.
@@ -312,15 +312,15 @@ const leaseFields = {
   /** The number of keys attached to the lease. */
   keyCount: count,
 };
-export type LeaseSummary = ValuesOf<typeof leaseFields>;
+export type LeaseSummary = FieldValues<typeof leaseFields>;
 
 /** One page of leases. */
-const leases = frame(16, 'leases', {
+const leasesFrame = frame(16, 'leases', {
   requestId,
   leases: rowList(row('lease', leaseFields), wireLimits.pageRecordsMax),
   more: boolean,
 });
-export type LeasesResponse = FrameOf<typeof leases>;
+export type LeasesResponse = FrameOf<typeof leasesFrame>;
 
 /** One page of the keys of a lease. */
 const leaseKeys = frame(17, 'leaseKeys', {
@@ -341,9 +341,9 @@ const memberSummaryFields = {
   /** A warning about the member, or what it is waiting for; empty if it is healthy. */
   trouble: message,
 };
-export type MemberSummary = ValuesOf<typeof memberSummaryFields>;
+export type MemberSummary = FieldValues<typeof memberSummaryFields>;
 
-const members = frame(18, 'members', {
+const membersFrame = frame(18, 'members', {
   requestId,
   members: rowList(row('member', memberSummaryFields), fieldLimits.membersMax),
 });
@@ -385,7 +385,7 @@ const accessExplained = frame(22, 'accessExplained', {
 export type AccessExplanation = FrameOf<typeof accessExplained>;
 
 /** The response to `whoami`. */
-const identity = frame(23, 'identity', {
+const identityFrame = frame(23, 'identity', {
   requestId,
   isEnabled: boolean,
   principal: ascii(kvLimits.principalBytesMax),
@@ -398,19 +398,19 @@ const identity = frame(23, 'identity', {
   /** The node's wall clock, by which it checks whether tokens have expired. */
   wallTimeMs: count,
 });
-export type IdentityResponse = FrameOf<typeof identity>;
+export type IdentityResponse = FrameOf<typeof identityFrame>;
 
 const loginResponse = frame(24, 'loggedIn', { requestId, token: ascii(255), expiresMs: count });
 
 export const serverFrames = {
   hello: serverHello,
-  leader,
+  leader: leaderNoticeFrame,
   error,
   written: writeResponse,
   getResponse,
   page: rangeResponse,
   counted: countResponse,
-  status,
+  status: statusFrame,
   pong,
   streamData,
   streamEnd,
@@ -418,14 +418,14 @@ export const serverFrames = {
   transacted: transactionResponse,
   changesResponse,
   revisionAtResponse,
-  leases,
+  leases: leasesFrame,
   leaseKeys,
-  members,
+  members: membersFrame,
   memberChanged,
   joined: joinResponse,
   accessPage,
   accessExplained,
-  identity,
+  identity: identityFrame,
   loggedIn: loginResponse,
 } as const;
 

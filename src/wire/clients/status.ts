@@ -4,7 +4,7 @@ import { hexAt, listAt, uintAt } from '../checks.js';
 import { memberRole } from '../commands/members.js';
 import { arrayField, ascii, boolean, clusterIdOrEmpty, count, hex, rowList, message } from '../fields.js';
 import { nested, nodeId, optional, row, enumField } from '../fields.js';
-import type { Field, ValuesOf } from '../fields.js';
+import type { Field, FieldValues } from '../fields.js';
 import { fieldLimits } from '../limits.js';
 
 const { hashDigits, stateHashesMax } = fieldLimits;
@@ -72,7 +72,7 @@ const statusFields = {
   trouble: message,
 };
 
-export type NodeStatus = ValuesOf<typeof statusFields>;
+export type NodeStatus = FieldValues<typeof statusFields>;
 
 export const nodeStatus = row('', statusFields);
 
@@ -89,7 +89,7 @@ const quotaFields = {
 };
 
 /** How much of the store quota is used. */
-export type QuotaUsage = ValuesOf<typeof quotaFields>;
+export type QuotaUsage = FieldValues<typeof quotaFields>;
 
 const healthFields = {
   /**
@@ -120,6 +120,6 @@ const healthFields = {
 };
 
 /** One node's view of the members, and of its capacity for writes. */
-export type NodeHealth = ValuesOf<typeof healthFields>;
+export type NodeHealth = FieldValues<typeof healthFields>;
 
 export const nodeHealth = row('health', healthFields);

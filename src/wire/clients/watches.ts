@@ -19,7 +19,7 @@ import {
   uint,
   value,
   enumField,
-  type ValuesOf,
+  type FieldValues,
 } from '../fields.js';
 import { withFastPath, frame, frameCodec, type FrameOf, type FrameTable } from '../frame.js';
 import type { MessageReader } from '../message-reader.js';
@@ -30,10 +30,10 @@ import { keyRecord, readRecord, writeRecord } from './key-record.js';
 
 export const watchTopic = 'watch';
 
-const span = row('range', { start: rangeBound, end: optional(rangeBound) });
+const spanRow = row('range', { start: rangeBound, end: optional(rangeBound) });
 
 const watchRequest = frame(1, 'watch', {
-  ranges: rowList<KeySpan>(span, wireLimits.watchRangesMax),
+  ranges: rowList<KeySpan>(spanRow, wireLimits.watchRangesMax),
   /**
    * Where the watch starts. `now`: after all writes that precede the request. `place`: after the position
    * given by `revision` and `sub`. `current`: like `now`, but the current state is sent first.
@@ -78,11 +78,11 @@ const watchedChange = {
   /** The key's previous record, if it was requested and the key existed. */
   previous: optional(nested<KeyRecord>(keyRecord)),
 };
-export type WatchedChange = ValuesOf<typeof watchedChange>;
+export type WatchedChange = FieldValues<typeof watchedChange>;
 const changeRow = row('change', watchedChange);
 
 /** The changes that one revision made to the watched keys. */
-const changes = withFastPath(
+const changesFrame = withFastPath(
   frame(2, 'changes', {
     revision: positive,
     /** The next frame has further changes of this revision. */
@@ -90,41 +90,41 @@ const changes = withFastPath(
     changes: rowList<WatchedChange>(changeRow, kvLimits.commandKeysMax),
   }),
   (into, given) => {
-    into.uint(given.revision);
-    into.boolean(given.more);
-    into.array(given.changes.length * changeRow.width);
+    into.writeUint(given.revision);
+    into.writeBoolean(given.more);
+    into.writeArrayHeader(given.changes.length * changeRow.width);
     for (const change of given.changes) writeChange(into, change);
   },
   (from) => ({
     kind: 'changes' as const,
-    revision: from.uint(Number.MAX_SAFE_INTEGER, 1),
-    more: from.boolean(),
+    revision: from.readUint(Number.MAX_SAFE_INTEGER, 1),
+    more: from.readBoolean(),
     changes: readChanges(from),
   }),
 );
 
 function writeChange(into: MessageWriter, change: WatchedChange): void {
-  into.byteString(change.key);
-  into.binary(change.value);
-  into.uint(change.createRevision);
-  into.uint(change.version);
-  into.uint(change.leaseId);
-  into.uint(change.sub);
+  into.writeByteString(change.key);
+  into.writeBinary(change.value);
+  into.writeUint(change.createRevision);
+  into.writeUint(change.version);
+  into.writeUint(change.leaseId);
+  into.writeUint(change.sub);
   writeRecord(into, change.previous);
 }
 
 function readChanges(from: MessageReader): WatchedChange[] {
-  const positions = from.array();
+  const positions = from.readArrayHeader();
   const found: WatchedChange[] = [];
   if (positions % changeRow.width !== 0 || positions > kvLimits.commandKeysMax * changeRow.width) from.fallBack();
   for (let left = positions; left > 0 && !from.needsFallback; left -= changeRow.width) {
     found.push({
-      key: from.byteString(kvLimits.keyBytesMax, 1),
-      value: from.binary(kvLimits.largeValueBytesMax),
-      createRevision: from.uint(),
-      version: from.uint(),
-      leaseId: from.uint(),
-      sub: from.uint(subRevisionMax),
+      key: from.readByteString(kvLimits.keyBytesMax, 1),
+      value: from.readBinary(kvLimits.largeValueBytesMax),
+      createRevision: from.readUint(),
+      version: from.readUint(),
+      leaseId: from.readUint(),
+      sub: from.readUint(subRevisionMax),
       previous: readRecord(from),
     });
   }
@@ -135,7 +135,7 @@ function readChanges(from: MessageReader): WatchedChange[] {
  * A progress notification: all changes through `revision` have been delivered, even if it touched no watched
  * key. It is sent periodically, so silence indicates a failure.
  */
-const progress = frame(3, 'mark', {
+const progressFrame = frame(3, 'mark', {
   revision: count,
   /**
    * `live`: the watch is up to date with this node. `catchingUp`: more changes follow. `stalled`: the node
@@ -148,13 +148,13 @@ const progress = frame(3, 'mark', {
  * Starts a resync. The records of the watched ranges at `revision` follow in order, and later changes build
  * on them rather than on earlier events. Records from an unfinished earlier resync must be discarded.
  */
-const resync = frame(4, 'resync', {
+const resyncFrame = frame(4, 'resync', {
   revision: count,
   /** `current`: the watcher requested it. `compacted`: undelivered changes were compacted. */
   reason: enumField({ current: 0, compacted: 1 }),
 });
 
-const entries = frame(5, 'entries', {
+const entriesFrame = frame(5, 'entries', {
   records: rowList<KeyRecord>(keyRecord, wireLimits.pageRecordsMax),
   /** False on the last page, which completes the resync. */
   more: boolean,
@@ -162,17 +162,17 @@ const entries = frame(5, 'entries', {
 
 export type WatchFrame =
   | FrameOf<typeof begunFrame>
-  | FrameOf<typeof changes>
-  | FrameOf<typeof progress>
-  | FrameOf<typeof resync>
-  | FrameOf<typeof entries>;
+  | FrameOf<typeof changesFrame>
+  | FrameOf<typeof progressFrame>
+  | FrameOf<typeof resyncFrame>
+  | FrameOf<typeof entriesFrame>;
 
 export const watchFrames = {
   begun: begunFrame,
-  changes,
-  mark: progress,
-  resync,
-  entries,
+  changes: changesFrame,
+  mark: progressFrame,
+  resync: resyncFrame,
+  entries: entriesFrame,
 } as const satisfies FrameTable<WatchFrame>;
 
 const codec = frameCodec<WatchFrame>(watchFrames);

@@ -8,7 +8,7 @@ import { AccessReader, AccessWriter } from '../../kv/access/encoding.js';
 import { accessLimits, type AccessChange } from '../../kv/access/model.js';
 import type { ChangeAccessOperation, LoginCommand } from '../../kv/commands.js';
 import { extendsLogins } from '../../kv/format-level.js';
-import { malformed, type Codec } from './layout.js';
+import { malformedError, type Codec } from './layout.js';
 
 const versionFlag = 1;
 
@@ -18,7 +18,7 @@ export const changeAccessCodec: Codec<ChangeAccessOperation> = {
   size: (operation) => changeAccessFields(operation).length,
   write: (into, at, operation) => void writeByteString(into, at, changeAccessFields(operation)),
   check: (bytes, at, end, flags, found) => {
-    if (flags > versionFlag) malformed(`a changeAccess has invalid flags ${flags}`);
+    if (flags > versionFlag) malformedError(`a changeAccess has invalid flags ${flags}`);
     const from = new AccessReader(bytes, at, end);
     found.usesSlidingLogin = extendsLogins(readChangeAccess(from, flags));
     return from.offset;
@@ -27,14 +27,14 @@ export const changeAccessCodec: Codec<ChangeAccessOperation> = {
 };
 
 function changeAccessFields({ changes, ifVersion }: ChangeAccessOperation): ByteString {
-  const into = new AccessWriter().uint(changes.length, 2);
-  for (const change of changes) into.change(change);
-  return (ifVersion === undefined ? into : into.uint(ifVersion, 8)).bytes;
+  const into = new AccessWriter().writeUint(changes.length, 2);
+  for (const change of changes) into.writeChange(change);
+  return (ifVersion === undefined ? into : into.writeUint(ifVersion, 8)).bytes;
 }
 
 function readChangeAccess(from: AccessReader, flags: number): ChangeAccessOperation {
-  const changes = Array.from({ length: from.uint(2, accessLimits.changesMax) }, () => from.change());
-  return { kind: 'changeAccess', changes, ...(flags === versionFlag ? { ifVersion: from.uint(8) } : {}) };
+  const changes = Array.from({ length: from.readUint(2, accessLimits.changesMax) }, () => from.readCheckedChange());
+  return { kind: 'changeAccess', changes, ...(flags === versionFlag ? { ifVersion: from.readUint(8) } : {}) };
 }
 
 /** The initial access of a bootstrap record: the fields of a `changeAccess`, as base64. */
@@ -47,18 +47,18 @@ export function decodeInitialAccess(text: string): readonly AccessChange[] {
   const bytes = Buffer.from(text, 'base64');
   const from = new AccessReader(bytes, 0, bytes.length);
   const { changes } = readChangeAccess(from, 0);
-  if (from.offset !== bytes.length) malformed('the initial access has trailing bytes');
+  if (from.offset !== bytes.length) malformedError('the initial access has trailing bytes');
   return changes;
 }
 
 /** The bytes after the command number. */
 export function loginFields({ token, passwordHash }: LoginCommand): ByteString {
-  return new AccessWriter().token(token).fixed(passwordHash).bytes;
+  return new AccessWriter().writeToken(token).writeFixed(passwordHash).bytes;
 }
 
 /** Reads and validates the fields of a login. */
 export function readLogin(from: AccessReader): LoginCommand {
-  const token = from.token();
-  if (!token.isLogin) malformed('a login must make a login token');
-  return { kind: 'login', token, passwordHash: from.fixed(accessLimits.passwordHashBytes) };
+  const token = from.readToken();
+  if (!token.isLogin) malformedError('a login must make a login token');
+  return { kind: 'login', token, passwordHash: from.readFixed(accessLimits.passwordHashBytes) };
 }

@@ -27,7 +27,7 @@ import {
   checkAvailable,
   checkUint,
   uint32LeAt,
-  malformed,
+  malformedError,
   newCommandFeatures,
   readText,
   readUint,
@@ -38,7 +38,7 @@ import {
   type Codec,
   type CommandFeatures,
 } from './layout.js';
-import { checkKey, tooLarge } from './keys.js';
+import { checkKey, tooLargeError } from './keys.js';
 import { operationCodecs } from './operations.js';
 
 interface LeaderCommandCodec<C extends LeaderCommand> {
@@ -94,7 +94,7 @@ const leaderCodecs: {
     number: 3,
     size: 1,
     write: (into, { level }) => void into.writeUInt8(level, 1),
-    check: (bytes, at) => (bytes[at] === 0 ? malformed('the target format level is 0') : undefined),
+    check: (bytes, at) => (bytes[at] === 0 ? malformedError('the target format level is 0') : undefined),
     read: (bytes, at) => ({ kind: 'raiseFormat', level: bytes[at] as number }),
   },
   // u64 revision
@@ -119,7 +119,7 @@ const leaderCodecs: {
     check: (bytes, at, end, found) => {
       const from = new AccessReader(bytes, at, end);
       found.usesSlidingLogin = readLogin(from).token.isSliding === true;
-      if (from.offset !== end) malformed(`the login has ${end - from.offset} unexpected trailing bytes`);
+      if (from.offset !== end) malformedError(`the login has ${end - from.offset} unexpected trailing bytes`);
     },
     read: (bytes, at) => readLogin(new AccessReader(bytes, at, bytes.length)),
   },
@@ -175,7 +175,7 @@ function operationOffset(guard: Guard | undefined): number {
  * malformed. For bytes from a client, only a command of kind `client` may be used.
  */
 export function decodeCommand(bytes: Uint8Array, principal?: PrincipalName, authorization?: Authorization): Command {
-  if (bytes.length > commandBytesMax) throw tooLarge('command', bytes.length, commandBytesMax);
+  if (bytes.length > commandBytesMax) throw tooLargeError('command', bytes.length, commandBytesMax);
   return readCommand(asBuffer(bytes), 0, bytes.length, principal, authorization);
 }
 
@@ -232,7 +232,7 @@ export function checkCommand(
   const fields = operation + operationHeaderBytes;
   checkAvailable(at, fields - at, end);
   const kind = operationKinds[bytes[operation] as number];
-  if (kind === undefined) malformed(`unknown operation code ${bytes[operation]}`);
+  if (kind === undefined) malformedError(`unknown operation code ${bytes[operation]}`);
   if (found.usesSessionSlot) {
     // The state machine checks whether the slot exists when it applies the command.
     checkUint(bytes, at + epochIndexOffset, "the session's epoch index");
@@ -243,7 +243,7 @@ export function checkCommand(
   }
   checkUint(bytes, at + acknowledgedOffset, 'acknowledgedThrough');
   const last = codecFor(kind).check(bytes, fields, end, bytes[operation + 1] as number, found);
-  if (last !== end) malformed(`the ${kind} has ${end - last} unexpected trailing bytes`);
+  if (last !== end) malformedError(`the ${kind} has ${end - last} unexpected trailing bytes`);
   return kind;
 }
 
@@ -268,9 +268,10 @@ export function readTargetLevel(bytes: Buffer, at: number): number {
 function checkLeaderCommand(bytes: Buffer, at: number, end: number, found: CommandFeatures): LeaderCommand['kind'] {
   const number = bytes[at] as number;
   const kind = leaderKinds[number];
-  if (kind === undefined) malformed(`unknown command code ${number}`);
+  if (kind === undefined) malformedError(`unknown command code ${number}`);
   const { size, check } = leaderCodecs[kind];
-  if (typeof size === 'number' && at + 1 + size !== end) malformed(`a ${kind} has ${1 + size} bytes, not ${end - at}`);
+  if (typeof size === 'number' && at + 1 + size !== end)
+    malformedError(`a ${kind} has ${1 + size} bytes, not ${end - at}`);
   check(bytes, at + 1, end, found);
   return kind;
 }

@@ -18,27 +18,27 @@ import { checkPrincipalTag } from './principal.js';
 export function checkEntryPayload(payload: Uint8Array, software: FormatSupport): void {
   const buffer = asBuffer(payload);
   const { length } = buffer;
-  if (length < entryHeaderBytes) malformed(`it has ${length} bytes, less than the header size`, 0);
+  if (length < entryHeaderBytes) malformedError(`it has ${length} bytes, less than the header size`, 0);
   const level = buffer[0] as number;
-  if (level === 0) malformed('the format level is 0', 0);
+  if (level === 0) malformedError('the format level is 0', 0);
   checkKnownLevel(level, software, 'the entry has');
-  if (!isTime(buffer.readDoubleLE(1))) malformed('the cluster time is invalid', 1);
-  if (!isTime(buffer.readDoubleLE(9))) malformed('the wall time is invalid', 9);
+  if (!isTime(buffer.readDoubleLE(1))) malformedError('the cluster time is invalid', 1);
+  if (!isTime(buffer.readDoubleLE(9))) malformedError('the wall time is invalid', 9);
   const count = buffer.readUInt32LE(17);
-  if (count > entryLimits.commandsMax) malformed(`it has ${count} commands, over the limit`, 17);
+  if (count > entryLimits.commandsMax) malformedError(`it has ${count} commands, over the limit`, 17);
   let offset = entryHeaderBytes;
   for (let i = 0; i < count; i++) {
     const tagAt = offset + commandHeaderBytes;
-    if (tagAt > length) malformed(`it is truncated before command ${i}`, offset);
+    if (tagAt > length) malformedError(`it is truncated before command ${i}`, offset);
     const bytes = buffer.readUInt32LE(offset);
     const start = tagAt + (buffer[offset + 4] as number);
-    if (bytes > commandBytesMax) malformed(`command ${i} has ${bytes} bytes, over the limit`, offset);
-    if (start + bytes > length) malformed(`it is truncated inside command ${i}`, offset);
+    if (bytes > commandBytesMax) malformedError(`command ${i} has ${bytes} bytes, over the limit`, offset);
+    if (start + bytes > length) malformedError(`it is truncated inside command ${i}`, offset);
     checkCommandLevel(buffer, start, start + bytes, level, software);
     if (start > tagAt) checkPrincipalTagAt(buffer, tagAt, start, level, software);
     offset = start + bytes;
   }
-  if (offset !== length) malformed(`it has ${length - offset} unexpected trailing bytes`, offset);
+  if (offset !== length) malformedError(`it has ${length - offset} unexpected trailing bytes`, offset);
 }
 
 function checkCommandLevel(
@@ -59,12 +59,12 @@ function checkCommandLevel(
   if (found.usesSessionSlot) level = Math.max(level, commandLevels.sessionSlot);
   checkKnownLevel(level, software, 'a command in the entry has');
   if (level > entryLevel) {
-    malformed(`${kind} needs format level ${level}, but its entry has level ${entryLevel}`, start);
+    malformedError(`${kind} needs format level ${level}, but its entry has level ${entryLevel}`, start);
   }
   // The target level must equal the entry's level. Otherwise applying the entry would upgrade to a level that
   // was not checked here.
   if (kind === 'raiseFormat' && readTargetLevel(payload, start) !== entryLevel) {
-    malformed('raiseFormat and its entry have different format levels', start);
+    malformedError('raiseFormat and its entry have different format levels', start);
   }
 }
 
@@ -93,10 +93,10 @@ function checkPrincipalTagAt(
 /** Rethrows a command's error with its offset in the payload. */
 function reject(error: unknown, offset: number): never {
   if (!KvorumError.is(error)) throw error;
-  return malformed(error.message, offset);
+  return malformedError(error.message, offset);
 }
 
-function malformed(what: string, offset: number): never {
+function malformedError(what: string, offset: number): never {
   throw new KvorumError('PROTOCOL', `malformed log entry: ${what} (byte ${offset} of its payload)`, {
     details: { offset },
   });

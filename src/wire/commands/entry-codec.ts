@@ -26,7 +26,7 @@ import {
 import { describe, type WireValue } from '../values.js';
 import { decodeInitialAccess } from './access.js';
 import { readCommand } from './command-codec.js';
-import { tooLarge } from './keys.js';
+import { tooLargeError } from './keys.js';
 import { checkPrincipalTag, principalTagBytes, PrincipalTagReader, PrincipalTagWriter } from './principal.js';
 
 /** The record's format version for a cluster that was founded closed, for a restored one and for any other. */
@@ -136,37 +136,40 @@ export function decodeEntryPayload(
   checkKnownLevel(level, software, 'the entry has');
   const buffer = asBuffer(payload);
   const count = buffer.readUInt32LE(17);
-  if (count > entryLimits.commandsMax) throw corrupt(`it has ${count} commands, over the limit`, 17);
+  if (count > entryLimits.commandsMax) throw corruptEntryError(`it has ${count} commands, over the limit`, 17);
   const commands: Command[] = [];
   const tags = new PrincipalTagReader(buffer);
   let offset = entryHeaderBytes;
   for (let i = 0; i < count; i++) {
-    if (offset + commandHeaderBytes > buffer.length) throw corrupt(`it is truncated before command ${i}`, offset);
+    if (offset + commandHeaderBytes > buffer.length)
+      throw corruptEntryError(`it is truncated before command ${i}`, offset);
     const start = offset + commandHeaderBytes + (buffer[offset + 4] as number);
     const end = start + buffer.readUInt32LE(offset);
-    if (end > buffer.length) throw corrupt(`it is truncated inside command ${i}`, offset);
+    if (end > buffer.length) throw corruptEntryError(`it is truncated inside command ${i}`, offset);
     try {
       commands.push(readLoggedCommand(buffer, offset, start, end, software, tags));
     } catch (error) {
       // Commands are validated before they are appended, so any error now means that the log is corrupt.
       if (!KvorumError.is(error)) throw error;
-      throw corrupt(`command ${i}: ${error.message}`, offset, error);
+      throw corruptEntryError(`command ${i}: ${error.message}`, offset, error);
     }
     offset = end;
   }
-  if (offset !== buffer.length) throw corrupt(`it has ${buffer.length - offset} unexpected trailing bytes`, offset);
+  if (offset !== buffer.length)
+    throw corruptEntryError(`it has ${buffer.length - offset} unexpected trailing bytes`, offset);
   return { level, times, commands };
 }
 
 /** Decodes only the times of a payload, at any format level. Throws `CORRUPT` for an invalid header. */
 export function decodeEntryTimes(payload: Uint8Array): EntryTimes {
   const buffer = asBuffer(payload);
-  if (buffer.length < entryHeaderBytes) throw corrupt(`it has ${buffer.length} bytes, less than the header size`, 0);
-  if (buffer[0] === 0) throw corrupt('the format level is 0', 0);
+  if (buffer.length < entryHeaderBytes)
+    throw corruptEntryError(`it has ${buffer.length} bytes, less than the header size`, 0);
+  if (buffer[0] === 0) throw corruptEntryError('the format level is 0', 0);
   const clusterTimeMs = buffer.readDoubleLE(1);
   const wallTimeMs = buffer.readDoubleLE(9);
-  if (!isTime(clusterTimeMs)) throw corrupt(`the cluster time is ${clusterTimeMs}`, 1);
-  if (!isTime(wallTimeMs)) throw corrupt(`the wall time is ${wallTimeMs}`, 9);
+  if (!isTime(clusterTimeMs)) throw corruptEntryError(`the cluster time is ${clusterTimeMs}`, 1);
+  if (!isTime(wallTimeMs)) throw corruptEntryError(`the wall time is ${wallTimeMs}`, 9);
   return { clusterTimeMs, wallTimeMs };
 }
 
@@ -188,22 +191,22 @@ export function encodeBootstrap(bootstrap: BootstrapRecord): Uint8Array {
 /** Throws `CORRUPT`, with location and reason, for an invalid bootstrap record or a newer format. */
 export function decodeBootstrap(payload: Uint8Array): BootstrapRecord {
   if (payload.length > entryLimits.bootstrapBytesMax) {
-    throw corruptBootstrap(`${payload.length} bytes are over the limit of ${entryLimits.bootstrapBytesMax}`);
+    throw corruptBootstrapError(`${payload.length} bytes are over the limit of ${entryLimits.bootstrapBytesMax}`);
   }
   try {
     return readBootstrap(payload);
   } catch (error) {
     if (!KvorumError.is(error, 'PROTOCOL')) throw error;
-    throw corruptBootstrap(error.message, error);
+    throw corruptBootstrapError(error.message, error);
   }
 }
 
 function readBootstrap(payload: Uint8Array): BootstrapRecord {
   const positions = unpackArray(payload);
   const version = positions[0];
-  if (typeof version !== 'number') throw corruptBootstrap(`its version is ${describe(version)}`);
+  if (typeof version !== 'number') throw corruptBootstrapError(`its version is ${describe(version)}`);
   const { closed, restored, plain } = bootstrapFormatVersions;
-  if (version !== closed && version !== restored && version !== plain) throw unknownVersion(version);
+  if (version !== closed && version !== restored && version !== plain) throw unknownVersionError(version);
   checkArity(positions, version === plain ? 4 : 5, 'bootstrap');
   const clusterId = asciiAt(positions, 1, 'clusterId', fieldLimits.clusterIdLengthMax);
   const list = listAt(positions, 2, 'members', 3, fieldLimits.membersMax);
@@ -211,7 +214,7 @@ function readBootstrap(payload: Uint8Array): BootstrapRecord {
   const seen = new Set<NodeId>();
   for (let i = 0; i < list.length; i += 3) {
     const nodeId = nodeIdAt(list, i, 'member, nodeId');
-    if (seen.has(nodeId)) throw corruptBootstrap(`member ${nodeId} is listed twice`);
+    if (seen.has(nodeId)) throw corruptBootstrapError(`member ${nodeId} is listed twice`);
     seen.add(nodeId);
     const instanceId = hexAt(list, i + 1, 'member, instanceId', 32);
     members.push({
@@ -220,7 +223,7 @@ function readBootstrap(payload: Uint8Array): BootstrapRecord {
       address: asciiAt(list, i + 2, 'address', fieldLimits.addressLengthMax),
     });
   }
-  if (members.length === 0) throw corruptBootstrap('it has no members');
+  if (members.length === 0) throw corruptBootstrapError('it has no members');
   const formatLevel = uintAt(positions, 3, 'formatLevel', fieldLimits.formatLevelMax, 1);
   if (version === plain) return { clusterId, members, formatLevel };
   if (version === closed) return { clusterId, members, formatLevel, initialAccess: readInitialAccess(positions) };
@@ -234,7 +237,9 @@ function readInitialAccess(positions: ReturnType<typeof unpackArray>): string {
   try {
     decodeInitialAccess(text);
   } catch (error) {
-    throw KvorumError.is(error) ? corruptBootstrap(`its initial access is invalid: ${error.message}`, error) : error;
+    throw KvorumError.is(error)
+      ? corruptBootstrapError(`its initial access is invalid: ${error.message}`, error)
+      : error;
   }
   return text;
 }
@@ -248,7 +253,7 @@ function readLoggedCommand(
   software: Pick<FormatSupport, 'commandLevels'>,
   tags: PrincipalTagReader,
 ): Command {
-  if (end - start > commandBytesMax) throw tooLarge('command', end - start, commandBytesMax);
+  if (end - start > commandBytesMax) throw tooLargeError('command', end - start, commandBytesMax);
   const tagAt = offset + commandHeaderBytes;
   if (tagAt === start) return readCommand(payload, start, end);
   checkPrincipalTag(payload, tagAt, start, payload[0] as number, software);
@@ -264,18 +269,18 @@ export function isTime(value: number): boolean {
   return Number.isSafeInteger(value) && value >= 0 && !Object.is(value, -0);
 }
 
-function corrupt(what: string, offset: number, cause?: Error): KvorumError {
+function corruptEntryError(what: string, offset: number, cause?: Error): KvorumError {
   return new KvorumError('CORRUPT', `corrupt log entry: ${what} (byte ${offset} of its payload)`, {
     details: { offset },
     cause,
   });
 }
 
-function corruptBootstrap(what: string, cause?: Error): KvorumError {
+function corruptBootstrapError(what: string, cause?: Error): KvorumError {
   return new KvorumError('CORRUPT', `corrupt cluster bootstrap record: ${what}`, { cause });
 }
 
-function unknownVersion(version: number): KvorumError {
+function unknownVersionError(version: number): KvorumError {
   const known = bootstrapFormatVersions.closed;
   return new KvorumError(
     'CORRUPT',

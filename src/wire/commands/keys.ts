@@ -14,7 +14,7 @@ import { fieldLimits } from '../limits.js';
 import {
   checkAvailable,
   checkUint,
-  malformed,
+  malformedError,
   readText,
   readUint,
   uintBytes,
@@ -106,14 +106,14 @@ export const keyCodecs: {
       writeByteString(into, writeByteString(into, at + 4, start), end);
     },
     check: (bytes, at, end, flags, found) => {
-      if (flags > (endKeyFlag | bulkFlag)) malformed(`a deleteRange has invalid flags ${flags}`);
+      if (flags > (endKeyFlag | bulkFlag)) malformedError(`a deleteRange has invalid flags ${flags}`);
       if ((flags & bulkFlag) !== 0) found.usesEtcdOption = true;
       checkAvailable(at, 4, end);
       const startBytes = bytes.readUInt16LE(at);
       const endBytes = bytes.readUInt16LE(at + 2);
       checkLength('start of the range', startBytes, fieldLimits.rangeBoundBytesMax);
       checkLength('end of the range', endBytes, fieldLimits.rangeBoundBytesMax);
-      if ((flags & endKeyFlag) === 0 && endBytes > 0) malformed('a range has an end key but no end flag');
+      if ((flags & endKeyFlag) === 0 && endBytes > 0) malformedError('a range has an end key but no end flag');
       checkAvailable(at, 4 + startBytes + endBytes, end);
       return at + 4 + startBytes + endBytes;
     },
@@ -149,8 +149,9 @@ function readPut(bytes: Buffer, at: number, flags: number): PutOperation {
 }
 
 function checkKeepFlags(flags: number, valueBytes: number, found: CommandFeatures): void {
-  if ((flags & keepValueFlag) !== 0 && valueBytes > 0) malformed('a put keeps the value and also has one');
-  if ((flags & keepLeaseFlag) !== 0 && (flags & leaseFlag) !== 0) malformed('a put keeps the lease and also has one');
+  if ((flags & keepValueFlag) !== 0 && valueBytes > 0) malformedError('a put keeps the value and also has one');
+  if ((flags & keepLeaseFlag) !== 0 && (flags & leaseFlag) !== 0)
+    malformedError('a put keeps the lease and also has one');
   found.usesEtcdOption = true;
 }
 
@@ -205,10 +206,10 @@ export function checkKey(bytes: number): void {
 }
 
 export function checkLength(what: string, bytes: number, bytesMax: number): void {
-  if (bytes > bytesMax) throw tooLarge(what, bytes, bytesMax);
+  if (bytes > bytesMax) throw tooLargeError(what, bytes, bytesMax);
 }
 
-export function tooLarge(what: string, bytes: number, bytesMax: number): KvorumError {
+export function tooLargeError(what: string, bytes: number, bytesMax: number): KvorumError {
   return new KvorumError('TOO_LARGE', `the ${what} has ${bytes} bytes, over the limit of ${bytesMax}; store less`, {
     details: { bytes, bytesMax },
   });

@@ -101,12 +101,12 @@ function writeUint32Le(into: Buffer, at: number, word: number): void {
 export function checkUint(bytes: Buffer, at: number, name: string, min = 0): void {
   const isSafe = uint32LeAt(bytes, at + 4) <= highWordMax;
   if (isSafe && (min === 0 || readUint(bytes, at) >= min)) return;
-  malformed(`${name} must be an integer ${min} .. 2^53-1`);
+  malformedError(`${name} must be an integer ${min} .. 2^53-1`);
 }
 
 /** Throws `PROTOCOL` unless `bytes` bytes fit between `at` and `end`. */
 export function checkAvailable(at: number, bytes: number, end: number): void {
-  if (at + bytes > end) malformed('the command is truncated');
+  if (at + bytes > end) malformedError('the command is truncated');
 }
 
 export function readText(bytes: Buffer, at: number, end: number): ByteString {
@@ -125,7 +125,7 @@ export function repeatedTextReader(): typeof readText {
   };
 }
 
-export function malformed(what: string): never {
+export function malformedError(what: string): never {
   throw new KvorumError('PROTOCOL', `malformed command: ${what}`);
 }
 

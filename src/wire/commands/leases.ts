@@ -11,7 +11,7 @@ import {
   type KeepLeasesOperation,
   type RevokeLeaseOperation,
 } from '../../kv/commands.js';
-import { checkAvailable, checkUint, malformed, readUint, uintBytes, writeUint, type Codec } from './layout.js';
+import { checkAvailable, checkUint, malformedError, readUint, uintBytes, writeUint, type Codec } from './layout.js';
 
 type LeaseOperation = GrantLeaseOperation | KeepLeasesOperation | RevokeLeaseOperation;
 
@@ -29,7 +29,7 @@ export const leaseCodecs: {
       writeUint(into, at + uintBytes, ttlMs);
     },
     check: (bytes, at, end, flags, found) => {
-      if (flags > sharedFlag) malformed(`a grantLease has invalid flags ${flags}`);
+      if (flags > sharedFlag) malformedError(`a grantLease has invalid flags ${flags}`);
       if (flags === sharedFlag) found.usesEtcdOption = true;
       checkAvailable(at, 2 * uintBytes, end);
       checkUint(bytes, at, 'leaseId', 1);
@@ -53,11 +53,12 @@ export const leaseCodecs: {
       for (const [i, id] of leaseIds.entries()) writeUint(into, at + 2 + i * uintBytes, id);
     },
     check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformed(`a keepLeases has invalid flags ${flags}`);
+      if (flags !== 0) malformedError(`a keepLeases has invalid flags ${flags}`);
       checkAvailable(at, 2, end);
       const count = bytes.readUInt16LE(at);
       const { keptLeasesMax } = kvLimits;
-      if (count > keptLeasesMax) malformed(`the keep-alive renews ${count} leases, over the limit of ${keptLeasesMax}`);
+      if (count > keptLeasesMax)
+        malformedError(`the keep-alive renews ${count} leases, over the limit of ${keptLeasesMax}`);
       checkAvailable(at, 2 + count * uintBytes, end);
       for (let i = 0; i < count; i++) checkUint(bytes, at + 2 + i * uintBytes, 'leaseId', 1);
       return at + 2 + count * uintBytes;
@@ -73,7 +74,7 @@ export const leaseCodecs: {
     size: () => uintBytes,
     write: (into, at, { leaseId }) => writeUint(into, at, leaseId),
     check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformed(`a revokeLease has invalid flags ${flags}`);
+      if (flags !== 0) malformedError(`a revokeLease has invalid flags ${flags}`);
       checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'leaseId', 1);
       return at + uintBytes;

@@ -8,7 +8,7 @@ import type { Configuration } from '../../raft/types.js';
 import { checkArity, uintAt } from '../checks.js';
 import { packValue, unpackArray } from '../codec.js';
 import { arrayField, ascii, boolean, count, hex, rowList, nodeId, optional, row, enumField } from '../fields.js';
-import type { Field, ValuesOf } from '../fields.js';
+import type { Field, FieldValues } from '../fields.js';
 import { entryLimits, fieldLimits } from '../limits.js';
 import type { BootstrapRecord } from './entry-codec.js';
 
@@ -41,12 +41,12 @@ const memberFields = {
   /** For a `newcomer`: the member that is removed when this one is promoted. */
   replaces: optional(nodeId),
 };
-export type ClusterMember = ValuesOf<typeof memberFields>;
-const members = rowList(row('member', memberFields), fieldLimits.membersMax);
+export type ClusterMember = FieldValues<typeof memberFields>;
+const membersField = rowList(row('member', memberFields), fieldLimits.membersMax);
 
 /** A join token that has been used. It is remembered until it expires, so it cannot be used again. */
 const usedTokenFields = { tokenId: hex(16), nodeId, expiresMs: count };
-export type UsedToken = ValuesOf<typeof usedTokenFields>;
+export type UsedToken = FieldValues<typeof usedTokenFields>;
 const usedTokens = rowList(row('token', usedTokenFields), fieldLimits.usedTokensMax);
 
 /** The most recently removed ids. An id is never reused. */
@@ -62,7 +62,7 @@ export interface ClusterMembers {
 export function encodeMembers(given: ClusterMembers): Uint8Array {
   return packValue([
     membersFormatVersion,
-    members.write(given.members),
+    membersField.write(given.members),
     usedTokens.write(given.usedTokens),
     removedIdsField.write(given.removed),
   ]);
@@ -73,16 +73,16 @@ export function decodeMembers(payload: Uint8Array): ClusterMembers {
   try {
     if (payload.length > entryLimits.bootstrapBytesMax) {
       const limit = entryLimits.bootstrapBytesMax;
-      throw corrupt(`${payload.length} bytes are over the limit of ${limit}`);
+      throw corruptMembersError(`${payload.length} bytes are over the limit of ${limit}`);
     }
     const positions = unpackArray(payload);
     const version = uintAt(positions, 0, 'version');
     if (version !== membersFormatVersion) {
-      throw corrupt(`it has format version ${version}, but this node supports ${membersFormatVersion}`);
+      throw corruptMembersError(`it has format version ${version}, but this node supports ${membersFormatVersion}`);
     }
     checkArity(positions, memberFieldCount, 'members');
     const found = {
-      members: members.read(positions, 1, 'members'),
+      members: membersField.read(positions, 1, 'members'),
       usedTokens: usedTokens.read(positions, 2, 'usedTokens'),
       removed: removedIdsField.read(positions, 3, 'removed'),
     };
@@ -90,7 +90,7 @@ export function decodeMembers(payload: Uint8Array): ClusterMembers {
     return found;
   } catch (error) {
     if (!KvorumError.is(error, 'PROTOCOL')) throw error;
-    throw corrupt(error.message, error);
+    throw corruptMembersError(error.message, error);
   }
 }
 
@@ -137,12 +137,12 @@ export function appendRemoved(before: readonly NodeId[], gone: readonly NodeId[]
 
 function checkMembers({ members: all }: ClusterMembers): void {
   const ids = new Set(all.map((member) => member.nodeId));
-  if (ids.size < all.length) throw corrupt('a member is listed twice');
-  if (!all.some(({ role }) => role === 'voter' || role === 'joining')) throw corrupt('it has no voters');
+  if (ids.size < all.length) throw corruptMembersError('a member is listed twice');
+  if (!all.some(({ role }) => role === 'voter' || role === 'joining')) throw corruptMembersError('it has no voters');
   const votedBefore = all.some(({ role }) => role === 'voter' || role === 'leaving');
-  if (!votedBefore) throw corrupt('its outgoing configuration has no voters');
+  if (!votedBefore) throw corruptMembersError('its outgoing configuration has no voters');
 }
 
-function corrupt(what: string, cause?: Error): KvorumError {
+function corruptMembersError(what: string, cause?: Error): KvorumError {
   return new KvorumError('CORRUPT', `corrupt membership entry: ${what}`, { cause });
 }

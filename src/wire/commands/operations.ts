@@ -7,7 +7,7 @@ import { kvLimits, type ClientOperation } from '../../kv/commands.js';
 import { changeAccessCodec } from './access.js';
 import { keyCodecs } from './keys.js';
 import { leaseCodecs } from './leases.js';
-import { checkAvailable, checkUint, malformed, readUint, uintBytes, writeUint, type Codec } from './layout.js';
+import { checkAvailable, checkUint, malformedError, readUint, uintBytes, writeUint, type Codec } from './layout.js';
 import { transactionCodec } from './transactions.js';
 
 type Operation<K extends ClientOperation['kind']> = Extract<ClientOperation, { readonly kind: K }>;
@@ -19,7 +19,8 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<O
     flags: () => 0,
     size: () => 0,
     write: () => undefined,
-    check: (_bytes, at, _end, flags) => (flags === 0 ? at : malformed(`a closeSession has invalid flags ${flags}`)),
+    check: (_bytes, at, _end, flags) =>
+      flags === 0 ? at : malformedError(`a closeSession has invalid flags ${flags}`),
     read: () => ({ kind: 'closeSession' }),
   },
   transaction: transactionCodec,
@@ -30,7 +31,7 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<O
     size: () => uintBytes,
     write: (into, at, { revision }) => writeUint(into, at, revision),
     check: (bytes, at, end, flags, found) => {
-      if (flags > 1) malformed(`a compact has invalid flags ${flags}`);
+      if (flags > 1) malformedError(`a compact has invalid flags ${flags}`);
       if (flags === 1) found.usesEtcdOption = true;
       checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'revision', 1);
@@ -47,7 +48,8 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<O
     flags: () => 0,
     size: () => 0,
     write: () => undefined,
-    check: (_bytes, at, _end, flags) => (flags === 0 ? at : malformed(`a beginRevisions has invalid flags ${flags}`)),
+    check: (_bytes, at, _end, flags) =>
+      flags === 0 ? at : malformedError(`a beginRevisions has invalid flags ${flags}`),
     read: () => ({ kind: 'beginRevisions' }),
   },
   // u64 revision
@@ -57,7 +59,7 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<O
     size: () => uintBytes,
     write: (into, at, { revision }) => writeUint(into, at, revision),
     check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformed(`a raiseRevision has invalid flags ${flags}`);
+      if (flags !== 0) malformedError(`a raiseRevision has invalid flags ${flags}`);
       checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'revision', 1);
       checkRaisedRevision(readUint(bytes, at));

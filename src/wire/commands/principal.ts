@@ -10,7 +10,7 @@ import type { Authorization, PrincipalName } from '../../kv/commands.js';
 import type { FormatSupport } from '../../kv/format-level.js';
 import { authorizationBytes, principalTagBytesMax } from '../limits.js';
 import { isClientCommand } from './command-codec.js';
-import { checkUint, malformed, readUint, repeatedTextReader, writeUint } from './layout.js';
+import { checkUint, malformedError, readUint, repeatedTextReader, writeUint } from './layout.js';
 
 const principalKind = 1;
 const authorizedKind = 2;
@@ -87,19 +87,19 @@ export function checkPrincipalTag(
   { commandLevels }: Pick<FormatSupport, 'commandLevels'>,
 ): void {
   const needed = commandLevels.principal;
-  if (level < needed) malformed(`it has a principal tag, which needs format level ${needed}`);
+  if (level < needed) malformedError(`it has a principal tag, which needs format level ${needed}`);
   const isAuthorized = bytes[at] === authorizedKind && level >= commandLevels.changeAccess;
   if (isAuthorized) checkAuthorization(bytes, at, end);
-  else if (bytes[at] !== principalKind) malformed(`its principal tag has the unknown kind ${bytes[at]}`);
-  if (end - at === 1) malformed('its principal tag has an empty name');
+  else if (bytes[at] !== principalKind) malformedError(`its principal tag has the unknown kind ${bytes[at]}`);
+  if (end - at === 1) malformedError('its principal tag has an empty name');
   if (end - at > principalTagBytesMax + (isAuthorized ? authorizationBytes : 0))
-    malformed(`its principal tag has ${end - at} bytes, over the limit`);
-  if (!isClientCommand(bytes, end)) malformed('it has a principal tag, which only client commands may have');
+    malformedError(`its principal tag has ${end - at} bytes, over the limit`);
+  if (!isClientCommand(bytes, end)) malformedError('it has a principal tag, which only client commands may have');
 }
 
 function checkAuthorization(bytes: Buffer, at: number, end: number): void {
-  if (end - at < 1 + authorizationBytes) malformed('its authorization is truncated');
-  if ((bytes[at + 1] as number) > 1) malformed(`its authorization has invalid flags ${bytes[at + 1]}`);
+  if (end - at < 1 + authorizationBytes) malformedError('its authorization is truncated');
+  if ((bytes[at + 1] as number) > 1) malformedError(`its authorization has invalid flags ${bytes[at + 1]}`);
   checkUint(bytes, at + 2, 'the access revision');
 }
 

@@ -38,7 +38,7 @@ import {
   kindsByNumber,
   checkAvailable,
   checkUint,
-  malformed,
+  malformedError,
   newCommandFeatures,
   readText,
   readUint,
@@ -104,7 +104,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
       writeByteString(into, at + 2, key);
     },
     check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformed(`a get has invalid flags ${flags}`);
+      if (flags !== 0) malformedError(`a get has invalid flags ${flags}`);
       checkAvailable(at, 2, end);
       const keyBytes = bytes.readUInt16LE(at);
       checkKey(keyBytes);
@@ -123,7 +123,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
       writeSpan(into, at + uintBytes, start, end);
     },
     check: (bytes, at, end, flags, found) => {
-      if (flags > (endKeyFlag | reverseFlag | keysOnlyFlag)) malformed(`a range has invalid flags ${flags}`);
+      if (flags > (endKeyFlag | reverseFlag | keysOnlyFlag)) malformedError(`a range has invalid flags ${flags}`);
       countRange(found);
       checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'limit', 1);
@@ -143,7 +143,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
     size: ({ key, operand }) => keyValueBytes(key, operand),
     write: (into, at, { key, operand }) => writeKeyValue(into, at, key, operand),
     check: (bytes, at, end, flags) => {
-      if (mutations[flags] === undefined) malformed(`a mutate has invalid flags ${flags}`);
+      if (mutations[flags] === undefined) malformedError(`a mutate has invalid flags ${flags}`);
       return checkKeyValue(bytes, at, end, 1, kvLimits.keyBytesMax);
     },
     read: (bytes, at, flags) => {
@@ -160,7 +160,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
       if (leaseId !== undefined) writeUint(into, at + keyValueBytes(prefix, value), leaseId);
     },
     check: (bytes, at, end, flags, found) => {
-      if ((flags & ~leaseFlag) !== 0) malformed(`a putStamped has invalid flags ${flags}`);
+      if ((flags & ~leaseFlag) !== 0) malformedError(`a putStamped has invalid flags ${flags}`);
       const next = checkKeyValue(bytes, at, end, 0, kvLimits.keyBytesMax - kvLimits.stampBytes);
       return checkLease(bytes, next, end, flags, found);
     },
@@ -181,7 +181,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
     size: () => uintBytes,
     write: (into, at, { revision }) => writeUint(into, at, revision),
     check: (bytes, at, end, flags, found) => {
-      if (flags !== 0) malformed(`a readable has invalid flags ${flags}`);
+      if (flags !== 0) malformedError(`a readable has invalid flags ${flags}`);
       checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'revision', 1);
       found.usesEtcdOption = true;
@@ -216,7 +216,7 @@ export function encodeTransaction(transaction: TransactionOperation): Uint8Array
 export function decodeTransaction(bytes: Uint8Array): TransactionOperation {
   const buffer = asBuffer(bytes);
   const end = transactionCodec.check(buffer, 0, buffer.length, 0, newCommandFeatures());
-  if (end !== buffer.length) malformed(`the transaction has ${buffer.length - end} unexpected trailing bytes`);
+  if (end !== buffer.length) malformedError(`the transaction has ${buffer.length - end} unexpected trailing bytes`);
   return readTransaction(buffer, 0).transaction;
 }
 
@@ -267,7 +267,7 @@ function checkTransaction(
   depth: number,
 ): number {
   const { transactionOperationsMax, transactionsMax, transactionDepthMax } = kvLimits;
-  if (flags !== 0) malformed(`a transaction has invalid flags ${flags}`);
+  if (flags !== 0) malformedError(`a transaction has invalid flags ${flags}`);
   checkCount('transactions', ++found.transactionCount, transactionsMax);
   checkCount('levels of nesting', depth, transactionDepthMax);
   checkAvailable(at, countsBytes, end);
@@ -280,7 +280,7 @@ function checkTransaction(
   for (let i = 0; i < steps; i++) {
     checkAvailable(next, headerBytes, end);
     const kind = stepKinds[bytes[next] as number];
-    if (kind === undefined) malformed(`unknown transaction step code ${bytes[next]}`);
+    if (kind === undefined) malformedError(`unknown transaction step code ${bytes[next]}`);
     const stepFlags = bytes[next + 1] as number;
     next = codecFor(kind).check(bytes, next + headerBytes, end, stepFlags, found, depth + 1);
   }
@@ -345,12 +345,12 @@ function writeCompare(into: Buffer, at: number, compare: Compare): void {
 function checkCompare(bytes: Buffer, at: number, end: number, found: CommandFeatures): number {
   checkAvailable(at, headerBytes, end);
   const kind = compareKinds[bytes[at] as number];
-  if (kind === undefined) malformed(`unknown transaction compare code ${bytes[at]}`);
+  if (kind === undefined) malformedError(`unknown transaction compare code ${bytes[at]}`);
   const flags = bytes[at + 1] as number;
   const isSpan = (flags & spanFlag) !== 0;
   const isKnown = flags <= (relationMask | spanFlag | spanEndFlag) && (isSpan || flags < spanEndFlag);
   if (!isKnown || (kind === 'unchanged' && (!isSpan || (flags & relationMask) !== 0))) {
-    malformed(`a compare of ${kind} has invalid flags ${flags}`);
+    malformedError(`a compare of ${kind} has invalid flags ${flags}`);
   }
   if (isSpan) countRange(found);
   const operandAt = checkSpan(bytes, at + headerBytes, end, (flags & spanEndFlag) !== 0);
@@ -428,7 +428,7 @@ function checkSpan(bytes: Buffer, at: number, end: number, withEnd: boolean): nu
   const endBytes = bytes.readUInt16LE(at + 2);
   checkLength('start of the range', startBytes, fieldLimits.rangeBoundBytesMax);
   checkLength('end of the range', endBytes, fieldLimits.rangeBoundBytesMax);
-  if (!withEnd && endBytes > 0) malformed('a range has an end key but no end flag');
+  if (!withEnd && endBytes > 0) malformedError('a range has an end key but no end flag');
   checkAvailable(at, 4 + startBytes + endBytes, end);
   return at + 4 + startBytes + endBytes;
 }

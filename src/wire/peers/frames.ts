@@ -48,11 +48,11 @@ export type PeerHello = FrameOf<typeof peerHello>;
  * `otherData` (its name belongs to a member with another data directory) and `noMember` (no member has its
  * name).
  */
-const rejection = frame(2, 'refusal', {
+const rejectionFrame = frame(2, 'refusal', {
   code: enumField({ PROTOCOL: 0, IDENTITY: 1, FORMAT: 2, otherData: 3, noMember: 4, removed: 5 }),
   message,
 });
-export type PeerRejection = FrameOf<typeof rejection>;
+export type PeerRejection = FrameOf<typeof rejectionFrame>;
 
 /**
  * A member's authenticated statement about itself (auth-transcript.ts), sent once the other side has proved its
@@ -131,7 +131,7 @@ export type PeerFrame = HandshakeFrame | PeerRaftFrame | StateHashFrame | Snapsh
 
 export const handshakeFrames = {
   hello: peerHello,
-  refusal: rejection,
+  refusal: rejectionFrame,
   proof: peerProof,
   bootstrap: peerBootstrap,
 } as const satisfies FrameTable<HandshakeFrame>;

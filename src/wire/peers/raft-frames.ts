@@ -10,10 +10,10 @@ import { withCustomCodec, frame, extendFrame, type Frame, type FrameTable } from
 import { entryLimits } from '../limits.js';
 import type { WireValue } from '../values.js';
 
-const envelope = { from: nodeId, to: nodeId, term: count };
-const lastLog = { lastLogIndex: count, lastLogTerm: count };
+const envelopeFields = { from: nodeId, to: nodeId, term: count };
+const lastLogFields = { lastLogIndex: count, lastLogTerm: count };
 
-const voteResponse = {
+const voteResponseFields = {
   voteGranted: boolean,
   refusal: optional(enumField<VoteRejection>({ leaderAlive: 0, logBehind: 1, voted: 2, termOver: 3, catchingUp: 4 })),
 };
@@ -28,7 +28,7 @@ const entryPositions = 3;
  * The entries, flattened into one array. Their indexes are derived from prevLogIndex, which is the preceding
  * field.
  */
-const entries: Field<readonly LogEntry[]> = {
+const entriesField: Field<readonly LogEntry[]> = {
   write: (list) => {
     const positions: WireValue[] = [];
     for (const { term, kind, payload } of list) positions.push(term, entryKind.write(kind), payload);
@@ -52,15 +52,15 @@ const entries: Field<readonly LogEntry[]> = {
 
 const appendEntries: Frame<AppendEntries> = withCustomCodec<AppendEntries>(
   frame(14, 'appendEntries', {
-    ...envelope,
+    ...envelopeFields,
     prevLogTerm: count,
     leaderCommit: count,
     prevLogIndex: uint(prevLogIndexMax),
-    entries,
+    entries: entriesField,
   }),
   (given) => {
     const { from, to, term, prevLogTerm, leaderCommit, prevLogIndex } = given;
-    return [14, from, to, term, prevLogTerm, leaderCommit, prevLogIndex, entries.write(given.entries)];
+    return [14, from, to, term, prevLogTerm, leaderCommit, prevLogIndex, entriesField.write(given.entries)];
   },
   (positions) => ({
     kind: 'appendEntries',
@@ -70,13 +70,13 @@ const appendEntries: Frame<AppendEntries> = withCustomCodec<AppendEntries>(
     prevLogTerm: uintAt(positions, 4, 'prevLogTerm'),
     leaderCommit: uintAt(positions, 5, 'leaderCommit'),
     prevLogIndex: uintAt(positions, 6, 'prevLogIndex', prevLogIndexMax),
-    entries: entries.read(positions, 7, 'entries'),
+    entries: entriesField.read(positions, 7, 'entries'),
   }),
 );
 
 const appendEntriesResult: Frame<AppendEntriesResult> = withCustomCodec<AppendEntriesResult>(
   frame(15, 'appendEntriesResult', {
-    ...envelope,
+    ...envelopeFields,
     success: boolean,
     matchIndex: count,
     hintIndex: count,
@@ -98,7 +98,7 @@ const appendEntriesResult: Frame<AppendEntriesResult> = withCustomCodec<AppendEn
 );
 
 const heartbeat: Frame<Heartbeat> = withCustomCodec<Heartbeat>(
-  frame(16, 'heartbeat', { ...envelope, leaderCommit: count, round: count }),
+  frame(16, 'heartbeat', { ...envelopeFields, leaderCommit: count, round: count }),
   ({ from, to, term, leaderCommit, round }) => [16, from, to, term, leaderCommit, round],
   (positions) => ({
     kind: 'heartbeat',
@@ -111,7 +111,7 @@ const heartbeat: Frame<Heartbeat> = withCustomCodec<Heartbeat>(
 );
 
 const baseHeartbeatResult = withCustomCodec<Omit<HeartbeatResult, 'promisedMs'>>(
-  frame(17, 'heartbeatResult', { ...envelope, round: count, commitIndex: count, commitTerm: count }),
+  frame(17, 'heartbeatResult', { ...envelopeFields, round: count, commitIndex: count, commitTerm: count }),
   ({ from, to, term, round, commitIndex, commitTerm }) => {
     return [17, from, to, term, round, commitIndex, commitTerm];
   },
@@ -133,7 +133,7 @@ const baseHeartbeatResult = withCustomCodec<Omit<HeartbeatResult, 'promisedMs'>>
 const heartbeatResult: Frame<HeartbeatResult> = extendFrame(baseHeartbeatResult, { promisedMs: count });
 
 const readIndex: Frame<ReadIndexRequest> = withCustomCodec<ReadIndexRequest>(
-  frame(18, 'readIndex', { ...envelope, requestId: count }),
+  frame(18, 'readIndex', { ...envelopeFields, requestId: count }),
   ({ from, to, term, requestId }) => [18, from, to, term, requestId],
   (positions) => ({
     kind: 'readIndex',
@@ -145,7 +145,7 @@ const readIndex: Frame<ReadIndexRequest> = withCustomCodec<ReadIndexRequest>(
 );
 
 const readIndexResult: Frame<ReadIndexResult> = withCustomCodec<ReadIndexResult>(
-  frame(19, 'readIndexResult', { ...envelope, requestId: count, readIndex: count }),
+  frame(19, 'readIndexResult', { ...envelopeFields, requestId: count, readIndex: count }),
   (given) => [19, given.from, given.to, given.term, given.requestId, given.readIndex],
   (positions) => ({
     kind: 'readIndexResult',
@@ -158,16 +158,16 @@ const readIndexResult: Frame<ReadIndexResult> = withCustomCodec<ReadIndexResult>
 );
 
 export const raftFrames = {
-  preVote: frame(10, 'preVote', { ...envelope, ...lastLog }),
-  preVoteResult: frame(11, 'preVoteResult', { ...envelope, ...voteResponse }),
-  requestVote: frame(12, 'requestVote', { ...envelope, ...lastLog, leadershipTransfer: boolean }),
-  requestVoteResult: frame(13, 'requestVoteResult', { ...envelope, ...voteResponse }),
+  preVote: frame(10, 'preVote', { ...envelopeFields, ...lastLogFields }),
+  preVoteResult: frame(11, 'preVoteResult', { ...envelopeFields, ...voteResponseFields }),
+  requestVote: frame(12, 'requestVote', { ...envelopeFields, ...lastLogFields, leadershipTransfer: boolean }),
+  requestVoteResult: frame(13, 'requestVoteResult', { ...envelopeFields, ...voteResponseFields }),
   appendEntries,
   appendEntriesResult,
   heartbeat,
   heartbeatResult,
   readIndex,
   readIndexResult,
-  timeoutNow: frame(20, 'timeoutNow', envelope),
-  historyDiffers: frame(21, 'historyDiffers', { ...envelope, index: count, leaderTerm: count }),
+  timeoutNow: frame(20, 'timeoutNow', envelopeFields),
+  historyDiffers: frame(21, 'historyDiffers', { ...envelopeFields, index: count, leaderTerm: count }),
 } as const satisfies FrameTable<Message>;

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { KvorumClient } from '../../../src/client/index.js';
 import { EtcdCall } from '../../../src/gateway/etcd/service.js';
-import { anonymous } from '../../../src/server/api/caller.js';
+import { anonymousPrincipal } from '../../../src/server/api/caller.js';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { bytes, EtcdNode, statusOf, text, untilVirtual } from './harness.js';
@@ -35,7 +35,7 @@ function started<T>(call: Promise<T>): { result?: T; status?: string; ended(): P
 }
 
 function cancellableLock(on: EtcdNode, name: string, lease: number) {
-  const call = new EtcdCall({ principal: anonymous });
+  const call = new EtcdCall({ principal: anonymousPrincipal });
   return Object.assign(started(on.server.unary('Lock.Lock', { name, lease }, call)), { call });
 }
 

@@ -5,14 +5,19 @@ import type { EtcdSettings } from '../../../src/gateway/etcd/context.js';
 import type { EtcdDispatcher } from '../../../src/gateway/etcd/dispatcher.js';
 import type { EtcdError } from '../../../src/gateway/etcd/errors.js';
 import { decodeMessage, encodeMessage } from '../../../src/gateway/etcd/proto/binary.js';
-import { methods, type MethodName, type RequestOf, type ResponseOf } from '../../../src/gateway/etcd/proto/methods.js';
+import {
+  methods,
+  type MethodName,
+  type MethodRequest,
+  type MethodResponse,
+} from '../../../src/gateway/etcd/proto/methods.js';
 import type { Message, MessageInit, MessageName } from '../../../src/gateway/etcd/proto/schema.js';
 import { encodeShared } from '../../../src/gateway/etcd/proto/shared.js';
 import { RequestQueue } from '../../../src/gateway/etcd/request-queue.js';
 import { EtcdCall, ChunkedResponse, type CallOptions, type ResponseStream } from '../../../src/gateway/etcd/service.js';
 import { createEtcdServer } from '../../../src/gateway/etcd/services.js';
 import type { Gateway } from '../../../src/gateway/gateway.js';
-import { anonymous } from '../../../src/server/api/caller.js';
+import { anonymousPrincipal } from '../../../src/server/api/caller.js';
 import type { TestCluster } from '../../../src/sim/testing/test-cluster.js';
 import { backendOf } from '../backends.js';
 
@@ -68,9 +73,9 @@ export class EtcdNode {
     request: Given<Name>,
     options: Partial<CallOptions> = {},
   ): Promise<Received<Name>> {
-    const call = new EtcdCall({ principal: anonymous, acceptsChunks: true, ...options });
+    const call = new EtcdCall({ principal: anonymousPrincipal, acceptsChunks: true, ...options });
     const { request: requestName, response } = methods[name];
-    const result = await this.server.unary(name, throughProtobuf(requestName, request) as RequestOf<Name>, call);
+    const result = await this.server.unary(name, throughProtobuf(requestName, request) as MethodRequest<Name>, call);
     if (!(result instanceof ChunkedResponse)) return throughProtobuf(response, result) as Received<Name>;
     this.partedCount++;
     const parts: Uint8Array[] = [];
@@ -91,7 +96,7 @@ export class EtcdNode {
   }
 
   open<Name extends MethodName>(name: Name, options: Partial<CallOptions> = {}): TestStream<Name> {
-    return new TestStream(this.cluster, this.server, name, new EtcdCall({ principal: anonymous, ...options }));
+    return new TestStream(this.cluster, this.server, name, new EtcdCall({ principal: anonymousPrincipal, ...options }));
   }
 }
 
@@ -106,9 +111,9 @@ export class TestStream<Name extends MethodName> {
   status: string | undefined;
   private readonly cluster: TestCluster;
   private readonly name: Name;
-  private readonly requests = new RequestQueue<RequestOf<Name>>();
+  private readonly requests = new RequestQueue<MethodRequest<Name>>();
   private readonly waiters: (() => void)[] = [];
-  private readonly out: ResponseStream<ResponseOf<Name>> & { isWritable: boolean };
+  private readonly out: ResponseStream<MethodResponse<Name>> & { isWritable: boolean };
 
   constructor(cluster: TestCluster, server: EtcdDispatcher, name: Name, call: EtcdCall) {
     this.cluster = cluster;
@@ -133,7 +138,7 @@ export class TestStream<Name extends MethodName> {
 
   send(...requests: Given<Name>[]): this {
     for (const request of requests)
-      this.requests.push(throughProtobuf(methods[this.name].request, request) as RequestOf<Name>);
+      this.requests.push(throughProtobuf(methods[this.name].request, request) as MethodRequest<Name>);
     return this;
   }
 

@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { KvorumError } from '../../../src/base/errors.js';
 import { mebibyte } from '../../../src/base/settings.js';
 import { engineBytesMax } from '../../../src/gateway/engine.js';
-import { anonymous } from '../../../src/server/api/caller.js';
+import { anonymousPrincipal } from '../../../src/server/api/caller.js';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { EtcdNode, statusOf, untilVirtual } from './harness.js';
@@ -98,7 +98,7 @@ test('a keep-alive overtakes queued writes, and is accepted when no more writes 
   const { ID } = await grant(30);
   const put = (valueBytes: number, signal?: AbortSignal) => {
     const operation = { kind: 'put', key: 'k', value: new Uint8Array(valueBytes) } as const;
-    return node.backend.execute({ kind: 'write', operation }, { principal: anonymous, signal });
+    return node.backend.execute({ kind: 'write', operation }, { principal: anonymousPrincipal, signal });
   };
   const backlog = new AbortController();
   let write: Promise<{ revision: number }> | undefined;

@@ -36,7 +36,7 @@ export function addLogCommands(program: Command): void {
     .argument('<follower>', nameHelp)
     .argument('<id>', 'the ID of the event, as printed by followers')
     .action(async (prefix: string, follower: string, id: string, flags: ClientFlags) => {
-      await withClient(flags, (client) => skipEvent(client, new LogKeys(prefix).cursor(follower), id));
+      await withClient(flags, (client) => skipEvent(client, new LogKeys(prefix).cursorKey(follower), id));
       await writeRow(flags, { follower, skipped: id }, [`skipped ${id}`]);
     });
   command('forget')
@@ -45,7 +45,7 @@ export function addLogCommands(program: Command): void {
     )
     .argument('<follower>', nameHelp)
     .action(async (prefix: string, follower: string, flags: ClientFlags) => {
-      if (!(await withClient(flags, (client) => forgetFollower(client, new LogKeys(prefix).cursor(follower))))) {
+      if (!(await withClient(flags, (client) => forgetFollower(client, new LogKeys(prefix).cursorKey(follower))))) {
         throw new ResultError('keyNotFound', `the log ${prefix} has no follower ${follower}`);
       }
       await writeRow(flags, { forgotten: follower }, [`forgot ${follower}`]);

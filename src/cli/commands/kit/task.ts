@@ -26,7 +26,7 @@ interface BulkFlags extends PageFlags, RetryTaskOptions, FailureFilter {
 
 const unfinishedStates: readonly TaskState[] = ['running', 'ready', 'waiting', 'delayed', 'stuck', 'dead'];
 
-const actions = {
+const taskActions = {
   retry: {
     help: 'retry a task that has used all its attempts (a dead letter), or resume a stuck saga immediately',
     rule: 'only a dead or stuck task can be retried',
@@ -62,7 +62,7 @@ export function addTaskCommands(program: Command): void {
     .action(showTask);
   for (const name of ['retry', 'cancel', 'discard'] as const) {
     const single = command(name)
-      .description(actions[name].help)
+      .description(taskActions[name].help)
       .argument('<id>', idHelp, parseNonEmpty)
       .action((prefix: string, id: string, flags: ClientFlags) => changeTask(name, prefix, id, flags));
     if (name === 'retry') single.addOption(stepsOption());
@@ -107,7 +107,7 @@ async function printTasks(prefix: string, flags: PageFlags & { readonly state?: 
     const admin = new TaskAdmin(client, prefix);
     let count = 0;
     for (const state of flags.state === undefined ? unfinishedStates : [flags.state]) {
-      for await (const status of state === 'dead' ? deadLetters(admin, flags.after) : admin.list(state)) {
+      for await (const status of state === 'dead' ? iterateDeadLetters(admin, flags.after) : admin.list(state)) {
         await printTask(flags, status);
         if (++count === flags.limit) return;
       }
@@ -115,7 +115,7 @@ async function printTasks(prefix: string, flags: PageFlags & { readonly state?: 
   });
 }
 
-async function* deadLetters(admin: TaskAdmin, first: string | undefined): AsyncGenerator<TaskStatus, void> {
+async function* iterateDeadLetters(admin: TaskAdmin, first: string | undefined): AsyncGenerator<TaskStatus, void> {
   let after = first;
   do {
     const page = await admin.deadLetters({ after });
@@ -124,7 +124,7 @@ async function* deadLetters(admin: TaskAdmin, first: string | undefined): AsyncG
   } while (after !== undefined);
 }
 
-function notFound(prefix: string, id: string): ResultError {
+function taskNotFoundError(prefix: string, id: string): ResultError {
   return new ResultError('keyNotFound', `there is no task ${id} below ${prefix}`);
 }
 
@@ -138,7 +138,7 @@ async function showTask(
       charactersMax: flags.maxLength,
     }),
   );
-  if (details === undefined) throw notFound(prefix, id);
+  if (details === undefined) throw taskNotFoundError(prefix, id);
   await (flags.json ? writeJson(details) : writeLine(formatTaskDetails(details).join('\n')));
 }
 
@@ -159,7 +159,9 @@ async function sendMessage(
 ): Promise<void> {
   const isNew = await withClient(flags, (client) =>
     new TaskAdmin(client, prefix).send(id, name, data, { id: flags.messageId }).catch((error: unknown) => {
-      throw KvorumError.is(error, 'CONFLICT') && error.details?.['state'] === 'unknown' ? notFound(prefix, id) : error;
+      throw KvorumError.is(error, 'CONFLICT') && error.details?.['state'] === 'unknown'
+        ? taskNotFoundError(prefix, id)
+        : error;
     }),
   );
   await writeRow(flags, { isNew }, [isNew ? 'sent' : 'already sent']);
@@ -167,7 +169,7 @@ async function sendMessage(
 
 /** Prints the task's status after the change. */
 async function changeTask(
-  action: keyof typeof actions,
+  action: keyof typeof taskActions,
   prefix: string,
   id: string,
   flags: ClientFlags & RetryTaskOptions,
@@ -176,8 +178,9 @@ async function changeTask(
     const admin = new TaskAdmin(client, prefix);
     const isChanged = await (action === 'retry' ? admin.retry(id, { steps: flags.steps }) : admin[action](id));
     const status = await admin.status(id);
-    if (status === undefined) throw notFound(prefix, id);
-    if (!isChanged) throw new ResultError('conflict', `the task ${id} is ${status.state}, but ${actions[action].rule}`);
+    if (status === undefined) throw taskNotFoundError(prefix, id);
+    if (!isChanged)
+      throw new ResultError('conflict', `the task ${id} is ${status.state}, but ${taskActions[action].rule}`);
     await printTask(flags, status);
   });
 }
@@ -189,7 +192,7 @@ async function changeDeadLetters(action: 'retry' | 'discard', prefix: string, fl
     const admin = new TaskAdmin(client, prefix);
     if (flags.dryRun === true) {
       let examined = 0;
-      for await (const status of deadLetters(admin, after)) {
+      for await (const status of iterateDeadLetters(admin, after)) {
         if (where(status)) await printTask(flags, status);
         if (++examined === limit) break;
       }

@@ -128,7 +128,7 @@ export class JobDispatcher {
     const scope = new WaitScope();
     this.#claimScope = scope;
     try {
-      scope.endWith(lease.signal, (cause) => cause as KvorumError);
+      scope.endOnAbort(lease.signal, (cause) => cause as KvorumError);
       await this.#claimer.take({
         lease,
         waitScope: scope,

@@ -19,7 +19,7 @@ export class OpenJob implements Job {
   readonly #kv: Pick<Kvorum, 'txn'>;
   readonly #onEnd: (job: OpenJob) => void;
   readonly #controller = new AbortController();
-  #isOver = false;
+  #hasEnded = false;
 
   /** `onEnd` is called when the claim is known to be gone. */
   constructor(kv: Pick<Kvorum, 'txn'>, claim: Claim, lease: LeaseState, onEnd: (job: OpenJob) => void) {
@@ -34,7 +34,7 @@ export class OpenJob implements Job {
   get signal(): AbortSignal {
     // `isAlive` checks the clock, so the signal is correct even if the process was just resumed and its
     // timers have not run yet.
-    if (!this.#isOver && !this.lease.isAlive) this.abort(this.lease.signal.reason);
+    if (!this.#hasEnded && !this.lease.isAlive) this.abort(this.lease.signal.reason);
     return this.#controller.signal;
   }
 
@@ -55,7 +55,7 @@ export class OpenJob implements Job {
   }
 
   async giveBack(options: WriteOptions = {}): Promise<void> {
-    if (this.#isOver) return;
+    if (this.#hasEnded) return;
     await commit(this.#kv, this.#unclaimTransaction, options);
     this.#end();
   }
@@ -81,7 +81,7 @@ export class OpenJob implements Job {
   }
 
   #end(): void {
-    this.#isOver = true;
+    this.#hasEnded = true;
     this.#onEnd(this);
   }
 }

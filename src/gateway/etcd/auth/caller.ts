@@ -2,7 +2,7 @@
 
 import { KvorumError } from '../../../base/errors.js';
 import type { KeySpan } from '../../../kv/commands.js';
-import { anonymous } from '../../../server/api/caller.js';
+import { anonymousPrincipal } from '../../../server/api/caller.js';
 import type { Principal } from '../../backend.js';
 import { withAddress } from '../../context.js';
 import type { EtcdContext } from '../context.js';
@@ -24,11 +24,11 @@ async function identify(context: EtcdContext, name: MethodName, call: EtcdCall):
   const principal = await resolvePrincipal(context, call);
   const { address } = call;
   try {
-    if (principal === anonymous || localServicePattern.test(name))
+    if (principal === anonymousPrincipal || localServicePattern.test(name))
       await context.backend.authorize({ principal, address }, { operation: name, privilege: 'user', keys: [] });
   } catch (error) {
     // Clients log in when they get this error.
-    throw principal === anonymous && KvorumError.is(error, 'DENIED') ? etcdErrors.userEmpty : error;
+    throw principal === anonymousPrincipal && KvorumError.is(error, 'DENIED') ? etcdErrors.userEmpty : error;
   }
   return withAddress(context.backend, principal, address);
 }

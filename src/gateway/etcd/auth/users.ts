@@ -2,7 +2,7 @@
 
 import { toBytes, type ByteString } from '../../../base/bytes.js';
 import { hashPassword, saltBytes } from '../../../certificates/passwords.js';
-import { accessLimits, rootRole, userNameOf, type AccessChange } from '../../../kv/access/model.js';
+import { accessLimits, rootRole, principalToUserName, type AccessChange } from '../../../kv/access/model.js';
 import type { EtcdContext } from '../context.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import type { Handlers } from '../service.js';
@@ -10,11 +10,11 @@ import { authErrors, changeTable, readTable, type Table } from './table.js';
 
 export const rootUser = 'root';
 const hashesWaitingMax = 16;
-const hashedPasswordRefused = new EtcdError(
+const hashedPasswordError = new EtcdError(
   grpcCodes.INVALID_ARGUMENT,
   'kvorum: hashed passwords are not supported; send the password itself',
 );
-const passwordTooLong = new EtcdError(
+const passwordTooLongError = new EtcdError(
   grpcCodes.INVALID_ARGUMENT,
   `kvorum: a password may have at most ${accessLimits.passwordBytesMax} bytes`,
 );
@@ -59,7 +59,7 @@ export function userHandlers(context: EtcdContext): Handlers {
       }),
     'Auth.UserGet': async ({ name }, call) => {
       // As in etcd, every user may read its own roles.
-      const isSelf = name === userNameOf(call.principal.name);
+      const isSelf = name === principalToUserName(call.principal.name);
       const self = isSelf ? await context.backend.query({ kind: 'whoami' }, context.backendCall(call)) : undefined;
       const { roles } = self?.exists === true ? self : requireUser(await readTable(context, call), name);
       return { header: context.header(), roles };
@@ -103,8 +103,8 @@ class PasswordHasher {
   /** Resolves with `undefined` for an empty password, with which no login is possible. */
   async hash(request: { readonly password: string; readonly hashedPassword: string }): Promise<ByteString | undefined> {
     const password = toBytes(request.password);
-    if (request.hashedPassword !== '') throw hashedPasswordRefused;
-    if (password.length > accessLimits.passwordBytesMax) throw passwordTooLong;
+    if (request.hashedPassword !== '') throw hashedPasswordError;
+    if (password.length > accessLimits.passwordBytesMax) throw passwordTooLongError;
     if (password.length === 0) return undefined;
     if (this.waitingCount >= hashesWaitingMax) throw etcdErrors.tooManyRequests;
     this.waitingCount++;

@@ -11,7 +11,7 @@ import { toKeyValue } from '../kv/keys.js';
 import { readLatest, ReadView } from '../kv/view.js';
 import { isLeaseId } from '../lease/ids.js';
 import type { LeaseService } from '../lease/service.js';
-import type { ResponseOf } from '../proto/methods.js';
+import type { MethodResponse } from '../proto/methods.js';
 import type { Message } from '../proto/schema.js';
 import type { EtcdCall, Handlers, ResponseStream } from '../service.js';
 import { nextChange } from './next-change.js';
@@ -23,7 +23,7 @@ interface ElectionState {
   readonly revision: Revision;
 }
 
-const leaderMissing = new EtcdError(grpcCodes.UNKNOWN, '"leader" field must be provided');
+const leaderMissingError = new EtcdError(grpcCodes.UNKNOWN, '"leader" field must be provided');
 
 export function electionService(context: EtcdContext, leases: LeaseService): Handlers {
   return {
@@ -35,7 +35,7 @@ export function electionService(context: EtcdContext, leases: LeaseService): Han
       };
     },
     'Election.Proclaim': async ({ leader, value }, call) => {
-      if (leader === undefined) throw leaderMissing;
+      if (leader === undefined) throw leaderMissingError;
       const lease = isLeaseId(leader.lease) ? { leaseId: leader.lease } : { keepLease: true as const };
       const { isLeader, revision } = await applyIfLeader(context, call, leader, {
         kind: 'put',
@@ -47,7 +47,7 @@ export function electionService(context: EtcdContext, leases: LeaseService): Han
       return { header: context.header(revision) };
     },
     'Election.Resign': async ({ leader }, call) => {
-      if (leader === undefined) throw leaderMissing;
+      if (leader === undefined) throw leaderMissingError;
       const { revision } = await applyIfLeader(context, call, leader, { kind: 'delete', key: leader.key });
       return { header: context.header(revision) };
     },
@@ -91,7 +91,7 @@ async function observe(
   context: EtcdContext,
   call: EtcdCall,
   span: KeySpan,
-  out: ResponseStream<ResponseOf<'Election.Observe'>>,
+  out: ResponseStream<MethodResponse<'Election.Observe'>>,
 ): Promise<void> {
   let sentRevision = 0;
   for (let { leader, revision } = await readElection(context, call, span); !call.isCancelled;) {
@@ -110,9 +110,9 @@ async function observe(
   }
 }
 
-const sharedLeaders = new SharedReads<ResponseOf<'Election.Observe'>>();
+const sharedLeaders = new SharedReads<MethodResponse<'Election.Observe'>>();
 
-function shareLeader({ backend }: EtcdContext, leader: KeyRecord): ResponseOf<'Election.Observe'> {
+function shareLeader({ backend }: EtcdContext, leader: KeyRecord): MethodResponse<'Election.Observe'> {
   // A copy, so that a remembered value does not retain the memory of its whole page.
   return sharedLeaders.getOrRead(backend, [leader], () => ({
     kv: toKeyValue({ ...leader, value: copyBytes(leader.value) }),

@@ -6,12 +6,12 @@ import type { LeaseService } from '../lease/service.js';
 import type { Handlers } from '../service.js';
 import { acquire } from './queue.js';
 
-const noValue = new Uint8Array(0);
+const emptyValue = new Uint8Array(0);
 
 export function lockService(context: EtcdContext, kv: KvService, leases: LeaseService): Handlers {
   return {
     'Lock.Lock': async ({ name, lease }, call) => {
-      const { key, revision } = await acquire(context, leases, { name, lease, value: noValue }, call);
+      const { key, revision } = await acquire(context, leases, { name, lease, value: emptyValue }, call);
       return { header: context.header(revision), key };
     },
     'Lock.Unlock': async ({ key }, call) => {

@@ -18,14 +18,14 @@ const authorityIndex = 1;
 const codeCountByLength = [
   0, 0, 0, 0, 0, 10, 26, 32, 6, 0, 5, 3, 2, 6, 2, 3, 0, 0, 0, 3, 8, 13, 26, 29, 12, 4, 15, 19, 29, 0, 4,
 ];
-const noBytes = Buffer.alloc(0);
+const emptyBytes = Buffer.alloc(0);
 
 /** Filters the input of one connection, from its first byte. */
 export class AuthorityFilter {
   /** Bytes that still belong to the preface or to a frame that needs no change. */
   private passThroughBytes = prefaceBytes;
   /** The beginning of a frame header, or of a HEADERS frame. */
-  private partialFrame = noBytes;
+  private partialFrame = emptyBytes;
 
   filter(piece: Buffer): Uint8Array {
     const input = this.partialFrame.length === 0 ? piece : Buffer.concat([this.partialFrame, piece]);
@@ -48,7 +48,7 @@ export class AuthorityFilter {
       at = end;
     }
     this.passThroughBytes = Math.max(0, at - input.length);
-    this.partialFrame = at >= input.length ? noBytes : Buffer.from(input.subarray(at));
+    this.partialFrame = at >= input.length ? emptyBytes : Buffer.from(input.subarray(at));
     output.push(input.subarray(copied, at));
     return concatBytes(output);
   }
@@ -60,11 +60,11 @@ function withBlankAuthority(frame: Buffer): Buffer | undefined {
   while (reader.offset < frame.length) {
     const first = frame.readUInt8(reader.offset);
     const isLiteral = first < 0x20 || (first & 0xc0) === 0x40;
-    const index = reader.integer(first >= 0x80 ? 7 : first >= 0x40 ? 6 : first >= 0x20 ? 5 : 4);
+    const index = reader.readInteger(first >= 0x80 ? 7 : first >= 0x40 ? 6 : first >= 0x20 ? 5 : 4);
     if (!isLiteral) continue;
-    if (index === 0) reader.string();
+    if (index === 0) reader.readString();
     const start = reader.offset;
-    const value = reader.string();
+    const value = reader.readString();
     if (index !== authorityIndex || reader.offset > frame.length) continue;
     const length = frame.readUInt8(start) >= 0x80 ? huffmanSymbolCount(value) : value.length;
     const blank = [Buffer.from(encodeLength(length)), Buffer.alloc(length, 'x')];
@@ -84,7 +84,7 @@ class FieldReader {
     this.frame = frame;
   }
 
-  integer(prefixBits: number): number {
+  readInteger(prefixBits: number): number {
     const prefixMax = (1 << prefixBits) - 1;
     let value = (this.frame[this.offset++] ?? 0) & prefixMax;
     if (value < prefixMax) return value;
@@ -97,8 +97,8 @@ class FieldReader {
     return value;
   }
 
-  string(): Buffer {
-    const length = this.integer(7);
+  readString(): Buffer {
+    const length = this.readInteger(7);
     return this.frame.subarray(this.offset, (this.offset += length));
   }
 }

@@ -8,15 +8,15 @@ import type { SharedPart } from '../../../transport/buffer-budget.js';
 import { SendQueue } from '../../../transport/send-queue.js';
 import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
 import { decodeMessage, encodeMessage } from '../proto/binary.js';
-import { methods, type MethodName, type RequestOf, type ResponseOf } from '../proto/methods.js';
+import { methods, type MethodName, type MethodRequest, type MethodResponse } from '../proto/methods.js';
 import { encodeShared } from '../proto/shared.js';
 import { totalByteLength, encodeInSlices, largeResponseBytes } from '../proto/slices.js';
 import { RequestQueue } from '../request-queue.js';
 import { ChunkedResponse, requestBytesMax, type EtcdCall, type EtcdServer, type ResponseStream } from '../service.js';
 import { encodeFrame, encodeStatusMessage, framePrefix, FrameReader } from './framing.js';
 
-type Request = RequestOf<MethodName>;
-type Response = ResponseOf<MethodName>;
+type Request = MethodRequest<MethodName>;
+type Response = MethodResponse<MethodName>;
 
 const responseHeaders = { ':status': 200, 'content-type': 'application/grpc' } as const;
 /** Node copies these options and sets `endStream` on the copy, which is slow if the property is new. */
@@ -40,7 +40,7 @@ export interface ConnectionCalls {
   onDone(exchange: GrpcExchange): void;
 }
 
-const notOneRequest = new EtcdError(grpcCodes.INTERNAL, 'grpc: this method takes exactly one request message');
+const requestCountError = new EtcdError(grpcCodes.INTERNAL, 'grpc: this method takes exactly one request message');
 const truncatedError = new EtcdError(grpcCodes.INTERNAL, 'grpc: the request ended within a message');
 
 /** Ends a stream that has sent nothing yet with a status alone. */
@@ -78,7 +78,7 @@ export class GrpcExchange implements ResponseStream<Response> {
   private requestCount = 0;
   private trailers: OutgoingHttpHeaders = okTrailers;
   private drainWaiters: (() => void)[] = [];
-  private isWorking = false;
+  private isHandlerRunning = false;
   private isEnded = false;
   private isClosed = false;
   private isMidMessage = false;
@@ -96,7 +96,7 @@ export class GrpcExchange implements ResponseStream<Response> {
     // Node closes a reset stream only after its input is read, and a paused stream would never get that far.
     stream.on('aborted', () => stream.destroy());
     this.requests = new RequestQueue(stream);
-    void this.trackWork(server.stream(name, this.requests, call, this));
+    void this.trackHandler(server.stream(name, this.requests, call, this));
   }
 
   get heldBytes(): number {
@@ -111,11 +111,11 @@ export class GrpcExchange implements ResponseStream<Response> {
   }
 
   get isWritable(): boolean {
-    return this.isOver || this.stream.writableLength + (this.queue?.waitingBytes ?? 0) < unsentBytesMax;
+    return this.hasFinished || this.stream.writableLength + (this.queue?.waitingBytes ?? 0) < unsentBytesMax;
   }
 
   send(response: Response, shared: readonly Response[] = []): void {
-    if (this.isOver) return;
+    if (this.hasFinished) return;
     const name = methods[this.name].response;
     if (shared.length === 0) return this.write(encodeFrame(name, response));
     const parts = encodeShared(name, response, shared);
@@ -133,9 +133,9 @@ export class GrpcExchange implements ResponseStream<Response> {
   /** Ends the call with a status, after the responses already sent. */
   end(error?: EtcdError): void {
     const { stream } = this;
-    const { isOver } = this;
+    const { hasFinished } = this;
     this.cancel();
-    if (isOver) return;
+    if (hasFinished) return;
     if (error !== undefined && !stream.headersSent) return rejectStream(stream, error);
     // A status cannot follow half a message.
     if (this.isMidMessage) return void stream.destroy(error);
@@ -144,16 +144,16 @@ export class GrpcExchange implements ResponseStream<Response> {
     if (this.queue?.isEmpty !== false) stream.end();
   }
 
-  private get isOver(): boolean {
+  private get hasFinished(): boolean {
     return this.isEnded || this.stream.destroyed || this.stream.closed;
   }
 
   private receive(chunk: Buffer): void {
-    if (this.isOver) return;
+    if (this.hasFinished) return;
     const { kind, request } = methods[this.name];
     try {
       for (const message of this.reader.read(chunk)) {
-        if (++this.requestCount > 1 && kind !== 'bidi') throw notOneRequest;
+        if (++this.requestCount > 1 && kind !== 'bidi') throw requestCountError;
         if (this.requests === undefined) this.request = message;
         else this.requests.push(decodeMessage(request, message), message.length);
       }
@@ -163,11 +163,11 @@ export class GrpcExchange implements ResponseStream<Response> {
   }
 
   private receiveEnd(): void {
-    if (this.isOver) return;
+    if (this.hasFinished) return;
     if (this.reader.heldBytes > 0) this.end(truncatedError);
     else if (this.requests !== undefined) this.requests.end();
-    else if (this.request === undefined) this.end(notOneRequest);
-    else void this.trackWork(this.serveUnary(this.request));
+    else if (this.request === undefined) this.end(requestCountError);
+    else void this.trackHandler(this.serveUnary(this.request));
   }
 
   private async serveUnary(bytes: Buffer): Promise<void> {
@@ -181,34 +181,34 @@ export class GrpcExchange implements ResponseStream<Response> {
   private async sendLarge(response: Response): Promise<void> {
     const pieces = await encodeInSlices(methods[this.name].response, response, async () => {
       await new Promise((resolve) => setImmediate(resolve));
-      if (this.isOver) throw etcdErrors.cancelled;
+      if (this.hasFinished) throw etcdErrors.cancelled;
     });
-    if (this.isOver) return;
+    if (this.hasFinished) return;
     for (const piece of [framePrefix(totalByteLength(pieces)), ...pieces]) if (piece.length > 0) this.write(piece);
   }
 
   private async sendParts(result: ChunkedResponse<Response>): Promise<void> {
     const { response } = methods[this.name];
-    if (this.isOver) return;
+    if (this.hasFinished) return;
     this.isMidMessage = true;
     this.write(framePrefix(result.byteLength));
     for await (const part of result.parts) {
-      if (this.isOver) return;
+      if (this.hasFinished) return;
       this.write(encodeMessage(response, part));
       await this.drained();
     }
     this.isMidMessage = false;
   }
 
-  private async trackWork(running: Promise<void>): Promise<void> {
-    this.isWorking = true;
+  private async trackHandler(running: Promise<void>): Promise<void> {
+    this.isHandlerRunning = true;
     let status: EtcdError | undefined;
     try {
       await running;
     } catch (error) {
       status = toEtcdError(error);
     }
-    this.isWorking = false;
+    this.isHandlerRunning = false;
     this.call.heldBytes = 0;
     this.end(status);
     if (this.isClosed) this.calls.onDone(this);
@@ -255,6 +255,6 @@ export class GrpcExchange implements ResponseStream<Response> {
     this.isClosed = true;
     this.queue?.clear();
     this.cancel();
-    if (!this.isWorking) this.calls.onDone(this);
+    if (!this.isHandlerRunning) this.calls.onDone(this);
   }
 }

@@ -8,9 +8,9 @@ import type { MessageInit, MessageName } from '../proto/schema.js';
 /** A compression flag and a 32-bit length. */
 const prefixBytes = 5;
 const blankPrefix = new Uint8Array(prefixBytes);
-const noBytes = Buffer.alloc(0);
+const emptyBytes = Buffer.alloc(0);
 
-export const compressionUnsupported = new EtcdError(
+export const compressionUnsupportedError = new EtcdError(
   grpcCodes.UNIMPLEMENTED,
   'grpc: compressed messages are not supported; turn compression off in the client',
 );
@@ -31,7 +31,7 @@ export function encodeFrame<Name extends MessageName>(name: Name, message: Messa
 /** Reassembles messages from the chunks of a stream. Its memory grows with the bytes received, not announced. */
 export class FrameReader {
   private readonly messageBytesMax: number;
-  private buffer: Buffer = noBytes;
+  private buffer: Buffer = emptyBytes;
   private usedBytes = 0;
 
   constructor(messageBytesMax: number) {
@@ -52,14 +52,14 @@ export class FrameReader {
     const messages: Buffer[] = [];
     let at = 0;
     while (input.length - at >= prefixBytes) {
-      if (input[at] !== 0) throw compressionUnsupported;
+      if (input[at] !== 0) throw compressionUnsupportedError;
       const length = input.readUInt32BE(at + 1);
       if (length > this.messageBytesMax) throw etcdErrors.requestTooLarge;
       if (input.length - at < prefixBytes + length) break;
       messages.push(input.subarray(at + prefixBytes, (at += prefixBytes + length)));
     }
     if (at > 0 || this.usedBytes === 0) {
-      this.buffer = at === input.length ? noBytes : Buffer.from(input.subarray(at));
+      this.buffer = at === input.length ? emptyBytes : Buffer.from(input.subarray(at));
       this.usedBytes = this.buffer.length;
     }
     return messages;

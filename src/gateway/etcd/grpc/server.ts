@@ -16,12 +16,12 @@ import { mebibyte } from '../../../base/settings.js';
 import { toPrincipal, type Principal } from '../../../server/api/caller.js';
 import type { Http2Connection } from '../../../transport/http2-connection.js';
 import { ConnectionSlots } from '../auth/connection-slots.js';
-import { EtcdError, etcdErrors, grpcCodes, originRefused, toEtcdError } from '../errors.js';
+import { EtcdError, etcdErrors, grpcCodes, originRefusedError, toEtcdError } from '../errors.js';
 import { grpcPath, methodNames } from '../proto/methods.js';
 import { EtcdCall, type EtcdServer } from '../service.js';
 import { AuthorityFilter } from './authority.js';
 import { GrpcExchange, rejectStream } from './exchange.js';
-import { compressionUnsupported, parseTimeout } from './framing.js';
+import { compressionUnsupportedError, parseTimeout } from './framing.js';
 
 export interface GrpcServerOptions {
   readonly server: EtcdServer;
@@ -167,19 +167,19 @@ export class GrpcServer {
     try {
       if (client.rejection !== undefined) throw client.rejection;
       if (this.callCount >= this.limits.callsMax) throw etcdErrors.tooManyRequests;
-      this.begin(client, stream, headers);
+      this.beginExchange(client, stream, headers);
     } catch (error) {
       rejectStream(stream, toEtcdError(error));
     }
   }
 
-  private begin(client: Client, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+  private beginExchange(client: Client, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
     const { connection, principal, exchanges, slots } = client;
     const path = headers[':path'] ?? '';
     const name = methodsByPath.get(path);
     if (name === undefined) throw new EtcdError(grpcCodes.UNIMPLEMENTED, `unknown method ${path.slice(0, 100)}`);
-    if (headers.origin !== undefined) throw originRefused;
-    if ((headers['grpc-encoding'] ?? 'identity') !== 'identity') throw compressionUnsupported;
+    if (headers.origin !== undefined) throw originRefusedError;
+    if ((headers['grpc-encoding'] ?? 'identity') !== 'identity') throw compressionUnsupportedError;
     const call = new EtcdCall({
       principal,
       token: headers['token']?.toString() ?? headers.authorization,

@@ -5,7 +5,7 @@ import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import { decodeLimits } from '../proto/schema.js';
 
 const [quote, backslash, comma, openBrace, closeBrace, openBracket, closeBracket] = Buffer.from('"\\,{}[]');
-const space = 0x20;
+const spaceByte = 0x20;
 const [minus, zero, nine] = [0x2d, 0x30, 0x39];
 const numberBytes = new Set(Buffer.from('0123456789+-.eE'));
 /** Every integer with fewer digits is exact as a JavaScript number. */
@@ -38,7 +38,7 @@ export function parseBody(bytes: Uint8Array): unknown[] {
     } else if ((byte === closeBrace || byte === closeBracket) && --depth === 0) {
       texts.push(head + body.toString('utf8', start, at + 1));
       [head, start] = ['', at + 1];
-    } else if (byte <= space && at === start && head === '') {
+    } else if (byte <= spaceByte && at === start && head === '') {
       start++;
     } else if (byte === minus || (byte >= zero && byte <= nine)) {
       const end = endOfNumber(body, at);

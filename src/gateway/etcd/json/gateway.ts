@@ -7,11 +7,11 @@ import { toPrincipal } from '../../../server/api/caller.js';
 import type { Backend } from '../../backend.js';
 import { largeBodyBytes, ParseQueue } from '../../http/parse-queue.js';
 import { etcdVersion } from '../context.js';
-import { EtcdError, etcdErrors, grpcCodes, originRefused, toEtcdError, type GrpcCode } from '../errors.js';
+import { EtcdError, etcdErrors, grpcCodes, originRefusedError, toEtcdError, type GrpcCode } from '../errors.js';
 import { parseTimeout } from '../grpc/framing.js';
 import { encodeMessage } from '../proto/binary.js';
 import { fromJson, toJson } from '../proto/json.js';
-import { methodNames, methods, type MethodName, type RequestOf, type ResponseOf } from '../proto/methods.js';
+import { methodNames, methods, type MethodName, type MethodRequest, type MethodResponse } from '../proto/methods.js';
 import { stringifyShared } from '../proto/shared.js';
 import { largeResponseBytes, stringifyInSlices } from '../proto/slices.js';
 import { RequestQueue } from '../request-queue.js';
@@ -19,7 +19,7 @@ import { EtcdCall, ChunkedResponse, requestBytesMax, type EtcdServer } from '../
 import { parseBody } from './body.js';
 import { ChunkStream } from './chunks.js';
 
-type Request = RequestOf<MethodName>;
+type Request = MethodRequest<MethodName>;
 
 const bodyBytesMax = 3 * 1_048_576;
 const headers = { 'content-type': 'application/json', 'x-content-type-options': 'nosniff' } as const;
@@ -37,9 +37,12 @@ const httpStatuses: Readonly<Partial<Record<GrpcCode, number>>> = {
   [grpcCodes.UNIMPLEMENTED]: 501,
   [grpcCodes.UNAVAILABLE]: 503,
 };
-const notFound = new EtcdError(grpcCodes.NOT_FOUND, 'Not Found');
-const wrongMethod = new EtcdError(grpcCodes.UNIMPLEMENTED, 'Method Not Allowed');
-const severalRequests = new EtcdError(grpcCodes.INVALID_ARGUMENT, 'invalid JSON request: this method takes one object');
+const notFoundError = new EtcdError(grpcCodes.NOT_FOUND, 'Not Found');
+const wrongMethodError = new EtcdError(grpcCodes.UNIMPLEMENTED, 'Method Not Allowed');
+const severalRequestsError = new EtcdError(
+  grpcCodes.INVALID_ARGUMENT,
+  'invalid JSON request: this method takes one object',
+);
 
 export class JsonGateway {
   private readonly server: EtcdServer;
@@ -55,11 +58,11 @@ export class JsonGateway {
   async handle(request: ApiRequest): Promise<ApiResponse> {
     try {
       // Browsers send Origin with every POST. Without this check, any web page could write to a local node.
-      if (request.headers['origin'] !== undefined) throw originRefused;
+      if (request.headers['origin'] !== undefined) throw originRefusedError;
       if (request.path === '/version') return serveVersion(request);
       const name = methodsByPath.get(request.path.replace(/^\/v3(beta|alpha)?\//, ''));
-      if (name === undefined) throw notFound;
-      if (request.method !== 'POST') throw wrongMethod;
+      if (name === undefined) throw notFoundError;
+      if (request.method !== 'POST') throw wrongMethodError;
       // The caller is known once the call has been authenticated.
       const caller: { call?: EtcdCall } = {};
       const certified = toPrincipal(request.identity);
@@ -113,7 +116,7 @@ export class JsonGateway {
     for (const message of messages) requests.push(message);
     if (messages.length === 0 && kind !== 'bidi') requests.push(fromJson(request, {}));
     requests.end();
-    const out = new ChunkStream<ResponseOf<MethodName>>((own, shared) => stringifyShared(response, own, shared));
+    const out = new ChunkStream<MethodResponse<MethodName>>((own, shared) => stringifyShared(response, own, shared));
     let status = 200;
     const fail = ({ code, message }: EtcdError): void => {
       const http_code = toHttpStatus(code);
@@ -137,14 +140,14 @@ export class JsonGateway {
 }
 
 function serveVersion({ method }: ApiRequest): ApiResponse {
-  if (method !== 'GET' && method !== 'HEAD') throw wrongMethod;
+  if (method !== 'GET' && method !== 'HEAD') throw wrongMethodError;
   return respond(200, { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d+$/, '0') });
 }
 
 function parseRequests(name: MethodName, body: Uint8Array): Request[] {
   const { kind, request } = methods[name];
   const messages = parseBody(body).map((json) => fromJson(request, json));
-  if (messages.length > 1 && kind !== 'bidi') throw severalRequests;
+  if (messages.length > 1 && kind !== 'bidi') throw severalRequestsError;
   const isTooLarge = (message: Request): boolean => encodeMessage(request, message).length > requestBytesMax;
   if (body.length > requestBytesMax && messages.some(isTooLarge)) throw etcdErrors.requestTooLarge;
   return messages;

@@ -16,13 +16,16 @@ const targets = {
   MOD: ['modRevision', 'mod_revision'],
   LEASE: ['leaseId', 'lease'],
 } as const;
-const invalidCompare = new EtcdError(grpcCodes.INVALID_ARGUMENT, 'kvorum: a compare has an unknown result or target');
+const invalidCompareError = new EtcdError(
+  grpcCodes.INVALID_ARGUMENT,
+  'kvorum: a compare has an unknown result or target',
+);
 
 /** Returns `undefined` for a compare that is always true. */
 export function parseCompare(compare: Message<'Compare'>): KeyCompare | undefined {
   const { key, result, target } = compare;
   if (key === '') throw etcdErrors.emptyKey;
-  if (typeof result === 'number' || typeof target === 'number') throw invalidCompare;
+  if (typeof result === 'number' || typeof target === 'number') throw invalidCompareError;
   const relation = relations[result];
   const span = parseSpan(key, compare.range_end);
   const of = span === undefined ? key.slice(0, kvLimits.keyBytesMax) : isOneKey(span) ? span.start : span;
@@ -38,7 +41,7 @@ export function parseCompare(compare: Message<'Compare'>): KeyCompare | undefine
   return numberHolds(translated, undefined) ? undefined : never;
 }
 
-export async function allHold(view: ReadView, compares: readonly KeyCompare[]): Promise<boolean> {
+export async function allComparesHold(view: ReadView, compares: readonly KeyCompare[]): Promise<boolean> {
   for (const compare of compares) if (!(await compareHolds(view, compare))) return false;
   return true;
 }

@@ -39,7 +39,7 @@ export class CountCache {
     // The first page's count stays, for other clients that list at the same revision.
     const isLaterPage = at >= 0 && this.cachedSegments.some((known) => findGap(view, known, segment) !== undefined);
     if (isLaterPage) this.cachedSegments.splice(at, 1);
-    this.remember(view, { ...rest, revision: segment.revision }, count);
+    this.cacheSegment(view, { ...rest, revision: segment.revision }, count);
   }
 
   private async countSegment(view: ReadView, segment: Segment): Promise<number> {
@@ -51,11 +51,11 @@ export class CountCache {
       if (gap !== undefined && known.count < (nearest?.count ?? Infinity)) nearest = { count: known.count, gap };
     }
     const count = nearest === undefined ? await view.count(segment) : nearest.count - (await view.count(nearest.gap));
-    this.remember(view, segment, count);
+    this.cacheSegment(view, segment, count);
     return count;
   }
 
-  private remember(view: ReadView, { start, end, revision }: Segment, count: number): void {
+  private cacheSegment(view: ReadView, { start, end, revision }: Segment, count: number): void {
     this.cachedSegments.push({ start, end, revision, count, principal: view.call.principal.name });
     if (this.cachedSegments.length > cachedSegmentsMax) this.cachedSegments.shift();
   }

@@ -3,7 +3,7 @@
 import { checkMayRead } from '../auth/caller.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
-import type { RequestOf, ResponseOf } from '../proto/methods.js';
+import type { MethodRequest, MethodResponse } from '../proto/methods.js';
 import type { EtcdCall, Handlers, UnaryResult } from '../service.js';
 import { CountCache } from './counts.js';
 import { isOneKey, parseSpan } from './keys.js';
@@ -94,7 +94,7 @@ export class KvService {
     });
   }
 
-  async put(request: RequestOf<'KV.Put'>, call: EtcdCall): Promise<ResponseOf<'KV.Put'>> {
+  async put(request: MethodRequest<'KV.Put'>, call: EtcdCall): Promise<MethodResponse<'KV.Put'>> {
     const { context } = this;
     const operation = toPutOperation(context, request);
     if (request.prev_kv) await checkMayRead(context, call, [parseSpan(request.key, '')]);
@@ -110,7 +110,10 @@ export class KvService {
     return { header, prev_kv: previous };
   }
 
-  async deleteRange(request: RequestOf<'KV.DeleteRange'>, call: EtcdCall): Promise<ResponseOf<'KV.DeleteRange'>> {
+  async deleteRange(
+    request: MethodRequest<'KV.DeleteRange'>,
+    call: EtcdCall,
+  ): Promise<MethodResponse<'KV.DeleteRange'>> {
     const { context } = this;
     if (request.key === '') throw etcdErrors.emptyKey;
     const span = parseSpan(request.key, request.range_end);
@@ -133,11 +136,11 @@ export class KvService {
     };
   }
 
-  txn(request: RequestOf<'KV.Txn'>, call: EtcdCall): Promise<ResponseOf<'KV.Txn'>> {
+  txn(request: MethodRequest<'KV.Txn'>, call: EtcdCall): Promise<MethodResponse<'KV.Txn'>> {
     return runTxn(this.context, this.counts, request, call);
   }
 
-  async compact(request: RequestOf<'KV.Compact'>, call: EtcdCall): Promise<ResponseOf<'KV.Compact'>> {
+  async compact(request: MethodRequest<'KV.Compact'>, call: EtcdCall): Promise<MethodResponse<'KV.Compact'>> {
     const { context } = this;
     if (request.revision <= 0) throw etcdErrors.compacted;
     if (!Number.isSafeInteger(request.revision)) throw etcdErrors.futureRevision;

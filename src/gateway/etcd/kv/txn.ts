@@ -9,7 +9,7 @@ import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import type { Message, MessageInit } from '../proto/schema.js';
 import type { EtcdCall } from '../service.js';
-import { allHold } from './compare.js';
+import { allComparesHold } from './compare.js';
 import type { CountCache } from './counts.js';
 import { parseSpan } from './keys.js';
 import { buildRangeResponse, readRange, viewFor } from './range.js';
@@ -40,7 +40,7 @@ export async function runTxn(
   const isLocal = (step: LeafStep): boolean =>
     step.kind === 'range' && step.request.serializable && step.request.revision <= applied;
   return readLatest(context, call, leaves.length > 0 && leaves.every(isLocal), async (view) => {
-    const branch = await takeBranch(plan, ({ compare }) => allHold(view, compare));
+    const branch = await selectBranch(plan, ({ compare }) => allComparesHold(view, compare));
     const response = await new TxnResponseBuilder(view, counts, view.revision, new Map()).respond(branch);
     return { ...response, header: context.header(view.revision) };
   });
@@ -64,7 +64,7 @@ async function write(
     .catch(rethrowPutError);
   const header = context.header(revision);
   let reached = 0;
-  const branch = await takeBranch(plan, () => path[reached++] === '\x01');
+  const branch = await selectBranch(plan, () => path[reached++] === '\x01');
   const taken = leafSteps(branch);
   // The deletes are the only logged steps that have results. These are missing if history was compacted.
   const deletes = taken.filter((step) => step.kind === 'delete' && step.span !== undefined);
@@ -87,11 +87,11 @@ function needsRead(step: LeafStep): boolean {
 }
 
 /** Asks `succeeds` for each transaction that is reached, outermost first. */
-async function takeBranch(plan: TxnPlan, succeeds: (plan: TxnPlan) => boolean | Promise<boolean>): Promise<Branch> {
+async function selectBranch(plan: TxnPlan, succeeds: (plan: TxnPlan) => boolean | Promise<boolean>): Promise<Branch> {
   const succeeded = await succeeds(plan);
   const steps: (LeafStep | Branch)[] = [];
   for (const step of succeeded ? plan.success : plan.failure) {
-    steps.push(step.kind === 'txn' ? await takeBranch(step, succeeds) : step);
+    steps.push(step.kind === 'txn' ? await selectBranch(step, succeeds) : step);
   }
   return { kind: 'branch', succeeded, steps };
 }

@@ -95,7 +95,7 @@ export class ReadView {
   async count({ start, end, revision }: Segment): Promise<number> {
     const query = { kind: 'count', start, end, revision, consistency: serializable } as const;
     const counting = this.context.backend.query(query, this.context.backendCall(this.call, countTimeoutMs));
-    return (await this.guard(counting)).count;
+    return (await this.withCompactionCheck(counting)).count;
   }
 
   private async readPage(
@@ -106,16 +106,18 @@ export class ReadView {
     const { backend } = this.context;
     const step = this.context.backendCall(this.call);
     if (isOneKey(segment) && !keysOnly) {
-      const { record } = await this.guard(
+      const { record } = await this.withCompactionCheck(
         backend.query({ kind: 'get', key: start, revision, consistency: serializable }, step),
       );
       return { records: record === undefined ? [] : [record], more: false };
     }
     const page = { start, end, reverse, keysOnly, limit: Math.min(limit, pageRecordsMax) };
-    return this.guard(backend.query({ kind: 'range', ...page, revision, consistency: serializable }, step));
+    return this.withCompactionCheck(
+      backend.query({ kind: 'range', ...page, revision, consistency: serializable }, step),
+    );
   }
 
-  private async guard<T>(reading: Promise<T>): Promise<T> {
+  private async withCompactionCheck<T>(reading: Promise<T>): Promise<T> {
     try {
       return await reading;
     } catch (error) {

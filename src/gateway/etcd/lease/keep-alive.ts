@@ -8,11 +8,11 @@ import type { Principal } from '../../backend.js';
 import { principalKey } from '../../context.js';
 import { stepTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
-import type { RequestOf, ResponseOf } from '../proto/methods.js';
+import type { MethodRequest, MethodResponse } from '../proto/methods.js';
 import type { EtcdCall, ResponseStream } from '../service.js';
 import { isLeaseId } from './ids.js';
 
-type Response = ResponseOf<'Lease.LeaseKeepAlive'>;
+type Response = MethodResponse<'Lease.LeaseKeepAlive'>;
 
 interface Batch {
   /** The position of each lease in the command. */
@@ -40,7 +40,7 @@ export class KeepAlives {
 
   /** Responds in the order of the requests, and resolves after the response to the last one. */
   serve(
-    requests: AsyncIterable<RequestOf<'Lease.LeaseKeepAlive'>>,
+    requests: AsyncIterable<MethodRequest<'Lease.LeaseKeepAlive'>>,
     call: EtcdCall,
     out: ResponseStream<Response>,
   ): Promise<void> {

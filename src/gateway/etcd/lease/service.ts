@@ -5,7 +5,7 @@ import { KvorumError } from '../../../base/errors.js';
 import { kvLimits } from '../../../kv/commands.js';
 import type { EtcdContext } from '../context.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
-import type { RequestOf, ResponseOf } from '../proto/methods.js';
+import type { MethodRequest, MethodResponse } from '../proto/methods.js';
 import type { EtcdCall, Handlers } from '../service.js';
 import { isLeaseId, randomLeaseId } from './ids.js';
 import { KeepAlives } from './keep-alive.js';
@@ -35,7 +35,10 @@ export class LeaseService {
     };
   }
 
-  async grant({ ID, TTL }: RequestOf<'Lease.LeaseGrant'>, call: EtcdCall): Promise<ResponseOf<'Lease.LeaseGrant'>> {
+  async grant(
+    { ID, TTL }: MethodRequest<'Lease.LeaseGrant'>,
+    call: EtcdCall,
+  ): Promise<MethodResponse<'Lease.LeaseGrant'>> {
     const { context } = this;
     if (ID !== 0n && !isLeaseId(ID)) {
       const message = `kvorum: lease ID ${ID} is not from 1 to ${Number.MAX_SAFE_INTEGER}; choose another, or 0 for a random one`;
@@ -52,7 +55,10 @@ export class LeaseService {
     return { header: context.header(revision), ID: BigInt(leaseId), TTL: ttlMs / 1_000 };
   }
 
-  async revoke({ ID }: RequestOf<'Lease.LeaseRevoke'>, call: EtcdCall): Promise<ResponseOf<'Lease.LeaseRevoke'>> {
+  async revoke(
+    { ID }: MethodRequest<'Lease.LeaseRevoke'>,
+    call: EtcdCall,
+  ): Promise<MethodResponse<'Lease.LeaseRevoke'>> {
     const { context } = this;
     if (!isLeaseId(ID)) throw etcdErrors.leaseNotFound;
     const operation = { kind: 'revokeLease', leaseId: Number(ID) } as const;
@@ -65,9 +71,9 @@ export class LeaseService {
    * TTL -1 means "no such lease".
    */
   private async timeToLive(
-    request: RequestOf<'Lease.LeaseTimeToLive'>,
+    request: MethodRequest<'Lease.LeaseTimeToLive'>,
     call: EtcdCall,
-  ): Promise<ResponseOf<'Lease.LeaseTimeToLive'>> {
+  ): Promise<MethodResponse<'Lease.LeaseTimeToLive'>> {
     const { context } = this;
     const { ID } = request;
     if (!isLeaseId(ID)) return { header: context.header(), ID, TTL: -1 };
@@ -97,7 +103,7 @@ export class LeaseService {
     }
   }
 
-  private async list(call: EtcdCall): Promise<ResponseOf<'Lease.LeaseLeases'>> {
+  private async list(call: EtcdCall): Promise<MethodResponse<'Lease.LeaseLeases'>> {
     const { context } = this;
     const leases: { ID: bigint }[] = [];
     for (;;) {

@@ -50,7 +50,7 @@ function writeFields(writer: BinaryWriter, schema: Schema, message: Readonly<Any
 }
 
 function writeField(writer: BinaryWriter, { number, type }: Field, value: unknown): unknown {
-  writer.tag(number, wireTypeOf(type));
+  writer.tag(number, findWireType(type));
   switch (type.kind) {
     case 'bool':
       return writer.bool(value as boolean);
@@ -88,7 +88,7 @@ function clampToBigInt(value: number, max: bigint): bigint {
   return exact > max ? max : exact;
 }
 
-function wireTypeOf({ kind }: FieldType): WireType {
+function findWireType({ kind }: FieldType): WireType {
   const hasLength = kind === 'message' || kind === 'key' || kind === 'bytes' || kind === 'string';
   return hasLength ? WireType.LengthDelimited : WireType.Varint;
 }
@@ -129,7 +129,7 @@ class Decoder {
         // No proto3 message has groups, and their fields would not be counted.
         if (wireType === WireType.StartGroup) throw new Error(`field ${number} is a group`);
         reader.skip(wireType, number);
-      } else if (wireType === wireTypeOf(field.type)) {
+      } else if (wireType === findWireType(field.type)) {
         const current = field.isRepeated ? undefined : message[field.name];
         setField(schema, message, field, this.readValue(field.type, end, depth, current));
       } else if (field.isRepeated && wireType === WireType.LengthDelimited) {

@@ -61,14 +61,14 @@ export function fromJson<Name extends MessageName>(name: Name, json: unknown): M
 
 function messageFromJson(name: MessageName, json: unknown, path: string, depth: number): AnyMessage {
   if (depth > decodeLimits.depthMax) throw etcdErrors.tooManyOperations;
-  if (typeof json !== 'object' || json === null || Array.isArray(json)) throw invalid(path, 'an object');
+  if (typeof json !== 'object' || json === null || Array.isArray(json)) throw invalidJsonError(path, 'an object');
   const schema = getSchema(name);
   const message = { ...schema.emptyMessage };
   for (const field of schema.fields) {
     const given = (json as AnyMessage)[field.name] ?? (json as AnyMessage)[camelCaseName(field)];
     if (given === undefined || given === null) continue;
     const fieldPath = `${path}.${field.name}`;
-    if (field.isRepeated && !Array.isArray(given)) throw invalid(fieldPath, 'an array');
+    if (field.isRepeated && !Array.isArray(given)) throw invalidJsonError(fieldPath, 'an array');
     for (const item of field.isRepeated ? (given as unknown[]) : [given]) {
       setField(schema, message, field, valueFromJson(field.type, item, fieldPath, depth));
     }
@@ -90,10 +90,10 @@ function camelCaseName(field: Field): string {
 function valueFromJson(type: FieldType, json: unknown, path: string, depth: number): unknown {
   switch (type.kind) {
     case 'bool':
-      if (typeof json !== 'boolean') throw invalid(path, 'true or false');
+      if (typeof json !== 'boolean') throw invalidJsonError(path, 'true or false');
       return json;
     case 'string':
-      if (typeof json !== 'string') throw invalid(path, 'a string');
+      if (typeof json !== 'string') throw invalidJsonError(path, 'a string');
       return json;
     case 'uint32':
     case 'uint64':
@@ -125,27 +125,27 @@ function integerFromJson(json: unknown, path: string, isSigned: boolean): bigint
   if (value !== undefined && value === (isSigned ? BigInt.asIntN(64, value) : BigInt.asUintN(64, value))) {
     return value;
   }
-  throw invalid(path, `${isSigned ? 'a signed' : 'an unsigned'} 64-bit integer`);
+  throw invalidJsonError(path, `${isSigned ? 'a signed' : 'an unsigned'} 64-bit integer`);
 }
 
 function enumFromJson(names: readonly string[], json: unknown, path: string): string | number {
   if (typeof json === 'string' && names.includes(json)) return json;
   const number = typeof json === 'string' && /^-?\d{1,9}$/.test(json) ? Number(json) : json;
   if (typeof number === 'number' && (number | 0) === number) return names[number] ?? number;
-  throw invalid(path, `one of ${names.join(', ')}`);
+  throw invalidJsonError(path, `one of ${names.join(', ')}`);
 }
 
 /** `Buffer.from` ignores invalid characters, which would silently store other bytes than the client meant. */
 function bytesFromJson(json: unknown, path: string): Buffer {
-  if (typeof json !== 'string') throw invalid(path, 'a base64 string');
+  if (typeof json !== 'string') throw invalidJsonError(path, 'a base64 string');
   // Like Go, accept the line breaks that the `base64` command writes.
   const text = json.replace(/[\r\n]/g, '');
   const digits = text.length - (text.endsWith('==') ? 2 : text.endsWith('=') ? 1 : 0);
   const isValid = digits % 4 !== 1 && !/[^\w+/-]/.test(text.slice(0, digits));
-  if (!isValid) throw invalid(path, 'a base64 string');
+  if (!isValid) throw invalidJsonError(path, 'a base64 string');
   return Buffer.from(text, 'base64');
 }
 
-function invalid(path: string, expected: string): EtcdError {
+function invalidJsonError(path: string, expected: string): EtcdError {
   return new EtcdError(grpcCodes.INVALID_ARGUMENT, `invalid JSON request: ${path} must be ${expected}`);
 }

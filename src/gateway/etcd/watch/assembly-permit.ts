@@ -5,7 +5,7 @@
 import type { WatchTransport } from '../../backend.js';
 
 export interface Assembler {
-  readonly outlet: WatchTransport;
+  readonly transport: WatchTransport;
   /** Called when the permit has become free. */
   returnCredit(): void;
 }
@@ -18,8 +18,8 @@ export class AssemblyPermit {
     return this.holder === assembler;
   }
 
-  isHeldAt(outlet: WatchTransport): boolean {
-    return this.holder?.outlet === outlet;
+  isHeldOnTransport(outlet: WatchTransport): boolean {
+    return this.holder?.transport === outlet;
   }
 
   /** Takes the permit, or else joins the wait queue and returns false. */

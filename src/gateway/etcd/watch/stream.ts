@@ -33,11 +33,11 @@ export function watchService(context: EtcdContext): Handlers {
 }
 
 class WatchStream implements WatcherOwner, WatchTransport {
-  readonly outlet: WatchTransport = this;
+  readonly transport: WatchTransport = this;
   readonly context: EtcdContext;
   readonly permit: AssemblyPermit;
   readonly call: EtcdCall;
-  readonly out: ResponseStream<WatchResponse>;
+  readonly responses: ResponseStream<WatchResponse>;
   private readonly watchers = new Map<bigint, Watcher>();
   private readonly blockedWatchers = new Set<Watcher>();
   private nextId = 0n;
@@ -55,7 +55,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
     this.context = context;
     this.permit = permit;
     this.call = call;
-    this.out = out;
+    this.responses = out;
   }
 
   serve(requests: AsyncIterable<Message<'WatchRequest'>>): Promise<void> {
@@ -69,11 +69,11 @@ class WatchStream implements WatcherOwner, WatchTransport {
 
   /** The holder of the permit must complete its revision, or a stalled stream would block other streams. */
   get isWritable(): boolean {
-    return this.out.isWritable || this.permit.isHeldAt(this);
+    return this.responses.isWritable || this.permit.isHeldOnTransport(this);
   }
 
   drained(): Promise<void> {
-    return this.out.drained();
+    return this.responses.drained();
   }
 
   fail(error: EtcdError): void {
@@ -81,7 +81,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
   }
 
   rejectCreate(reason: string): void {
-    this.out.send({
+    this.responses.send({
       header: this.context.header(),
       watch_id: noWatchId,
       created: true,
@@ -92,7 +92,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
 
   awaitWritable(watcher: Watcher): void {
     if (this.blockedWatchers.add(watcher).size > 1) return;
-    void this.out.drained().then(() => {
+    void this.responses.drained().then(() => {
       const blocked = [...this.blockedWatchers];
       this.blockedWatchers.clear();
       for (const one of blocked) one.returnCredit();
@@ -119,7 +119,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
 
   private async handleRequests(requests: AsyncIterable<Message<'WatchRequest'>>): Promise<void> {
     for await (const { create_request, cancel_request, progress_request } of requests) {
-      if (!this.out.isWritable) await this.out.drained();
+      if (!this.responses.isWritable) await this.responses.drained();
       if (this.isEnded) return;
       if (create_request !== undefined) await this.create(create_request);
       else if (cancel_request !== undefined) this.watchers.get(cancel_request.watch_id)?.cancel();
@@ -142,7 +142,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
     if (this.isEnded) return;
     const applied = context.cluster().revision;
     const after = start === 0 ? applied : Math.min(start - 1, Number.MAX_SAFE_INTEGER);
-    const watcher = new Watcher(this, chosenId || this.takeId(), request, Math.min(applied, after));
+    const watcher = new Watcher(this, chosenId || this.allocateWatchId(), request, Math.min(applied, after));
     this.watchers.set(watcher.id, watcher);
     if (request.progress_notify) this.scheduleNotifications();
     await watcher.open(span, after);
@@ -159,7 +159,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
     }
   }
 
-  private takeId(): bigint {
+  private allocateWatchId(): bigint {
     while (this.watchers.has(this.nextId)) this.nextId++;
     return this.nextId++;
   }
@@ -182,7 +182,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
     const revision = this.commonRevision();
     if (revision !== undefined && revision >= this.pendingProgressRevision) {
       this.pendingProgressRevision = undefined;
-      this.out.send({ header: this.context.header(revision), watch_id: noWatchId });
+      this.responses.send({ header: this.context.header(revision), watch_id: noWatchId });
       return;
     }
     this.progressTimer ??= this.context.backend.env.timers.set(this.progressRetryMs, () => {
@@ -210,14 +210,14 @@ class WatchStream implements WatcherOwner, WatchTransport {
       const silentSinceMs = context.nowMs() - progressMs;
       for (const watcher of this.watchers.values()) {
         if (!watcher.options.wantsProgress) continue;
-        if (watcher.sentAtMs <= silentSinceMs && this.out.isWritable) watcher.notifyProgress();
+        if (watcher.sentAtMs <= silentSinceMs && this.responses.isWritable) watcher.notifyProgress();
         this.scheduleNotifications();
       }
     });
   }
 
   private endIfIdle(): void {
-    if (this.out.endsWhenIdle && this.isHalfClosed && this.watchers.size === 0) this.end();
+    if (this.responses.endsWhenIdle && this.isHalfClosed && this.watchers.size === 0) this.end();
   }
 
   private end(error?: Error): void {

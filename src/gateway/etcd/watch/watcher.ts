@@ -20,8 +20,8 @@ export type WatchResponse = MessageInit<'WatchResponse'>;
 export interface WatcherOwner {
   readonly context: EtcdContext;
   readonly call: EtcdCall;
-  readonly out: ResponseStream<WatchResponse>;
-  readonly outlet: WatchTransport;
+  readonly responses: ResponseStream<WatchResponse>;
+  readonly transport: WatchTransport;
   readonly permit: AssemblyPermit;
   /** Calls the watcher's `returnCredit` when the stream is writable again. */
   awaitWritable(watcher: Watcher): void;
@@ -96,8 +96,8 @@ export class Watcher implements WatchReader, Assembler {
     this.dropsAllEvents = this.options.dropsPuts && this.options.dropsDeletes;
   }
 
-  get outlet(): WatchTransport {
-    return this.owner.outlet;
+  get transport(): WatchTransport {
+    return this.owner.transport;
   }
 
   /** Watches the changes after `revision`. Resolves once the create request has been answered. */
@@ -149,7 +149,7 @@ export class Watcher implements WatchReader, Assembler {
       return owner.fail(owner.call.requiresLeader ? etcdErrors.noLeader : etcdErrors.stopped);
     const visible = this.compactedStart === undefined ? frames : omitPrevious(frames, this.compactedStart);
     for (const run of this.dropsAllEvents ? [] : toEventRuns(visible)) {
-      this.collect(run);
+      this.collectEvents(run);
       if (this.partialBytes > revisionBytesMax)
         return this.cancel({ compact_revision: (this.partialRuns[0] ?? run).revision + 1 });
       if (!run.more) this.sendEvents(this.takePartial(), run.revision);
@@ -190,10 +190,10 @@ export class Watcher implements WatchReader, Assembler {
    * and catch up from history later.
    */
   returnCredit(): void {
-    const { out, permit } = this.owner;
+    const { responses, permit } = this.owner;
     if (this.isClosed || this.unreturnedCredit === 0) return;
     if (!permit.isHeldBy(this)) {
-      if (!out.isWritable) return this.owner.awaitWritable(this);
+      if (!responses.isWritable) return this.owner.awaitWritable(this);
       if (this.partialBytes > smallRevisionBytesMax && !permit.acquire(this)) return;
     }
     const bytes = this.unreturnedCredit;
@@ -223,7 +223,7 @@ export class Watcher implements WatchReader, Assembler {
     this.onCreateResponse = undefined;
   }
 
-  private collect(run: EventRun): void {
+  private collectEvents(run: EventRun): void {
     this.partialRuns.push(run);
     this.partialBytes += run.bytes;
     if (run.refCount++ > 0) return;
@@ -249,10 +249,10 @@ export class Watcher implements WatchReader, Assembler {
   }
 
   private send(response: WatchResponse, revision: Revision, runs: readonly EventRun[] = []): void {
-    const { context, out } = this.owner;
+    const { context, responses } = this.owner;
     this.reportedRevision = revision;
     this.sentAtMs = context.nowMs();
     const events = runs.map(({ message }) => message);
-    out.send({ header: context.header(revision), watch_id: this.id, ...response }, events);
+    responses.send({ header: context.header(revision), watch_id: this.id, ...response }, events);
   }
 }

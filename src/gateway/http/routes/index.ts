@@ -23,7 +23,7 @@ import { transactionRoute } from './transactions.js';
 import { treeRoute } from './tree.js';
 import { watchRoute } from './watch.js';
 
-let document: Json | undefined;
+let cachedDocument: Json | undefined;
 
 const openApiRoute = route({
   method: 'GET',
@@ -32,7 +32,7 @@ const openApiRoute = route({
   summary: 'Describe this API',
   parameters: {},
   responses: { 200: { description: 'This document.', schema: component('OpenApi', z.looseObject({})) } },
-  handle: () => Promise.resolve(jsonReply((document ??= openApiDocument(routes)))),
+  handle: () => Promise.resolve(jsonReply((cachedDocument ??= openApiDocument(routes)))),
 });
 
 /** The router tries the paths in this order. */

@@ -8,7 +8,7 @@ import type { DeleteOperation, Guard, KeyRecord, PutOperation, Revision } from '
 import { parseCondition, entityTag, parseGuard, readHeader, parseIdempotencyKey, parseEntityTags } from '../headers.js';
 import { markIfReplayed, writeOnce } from '../idempotency.js';
 import * as parameter from '../parameters.js';
-import { invalid, problem, problemReply } from '../problem.js';
+import { invalid, createProblem, problemReply } from '../problem.js';
 import { jsonReply, revisionHeader, type Reply } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
 import { writeResultSchema } from '../schemas.js';
@@ -24,9 +24,9 @@ const putParameters = {
   ...parameter.callParameters,
 };
 
-const conditionFailed = { description: 'The condition does not hold. Nothing was changed.' };
+const conditionFailedResponse = { description: 'The condition does not hold. Nothing was changed.' };
 
-function keyRoutesAt(path: string, suffix: string, description: string): Route[] {
+function buildKeyRoutes(path: string, suffix: string, description: string): Route[] {
   return [
     route({
       method: 'GET',
@@ -41,7 +41,7 @@ function keyRoutesAt(path: string, suffix: string, description: string): Route[]
         304: { description: 'The key has the revision in If-None-Match.' },
         404: { description: 'The key does not exist.' },
         410: { description: 'The revision was compacted.' },
-        412: conditionFailed,
+        412: conditionFailedResponse,
       },
       handle: get,
     }),
@@ -57,7 +57,7 @@ function keyRoutesAt(path: string, suffix: string, description: string): Route[]
       responses: {
         200: { description: 'The key was written.', schema: writeResultSchema },
         404: { description: 'The lease does not exist.' },
-        412: conditionFailed,
+        412: conditionFailedResponse,
         ...idempotencyErrors,
       },
       handle: put,
@@ -72,7 +72,7 @@ function keyRoutesAt(path: string, suffix: string, description: string): Route[]
       headers: ['If-Match', 'Kvorum-Guard', 'Idempotency-Key'],
       responses: {
         200: { description: 'The key was deleted, or did not exist.', schema: writeResultSchema },
-        412: conditionFailed,
+        412: conditionFailedResponse,
         ...idempotencyErrors,
       },
       handle: (context) => deleteKey(context, context.parameters.key, parseGuard(context.request.headers)),
@@ -81,11 +81,11 @@ function keyRoutesAt(path: string, suffix: string, description: string): Route[]
 }
 
 export const keyRoutes: readonly Route[] = [
-  ...keyRoutesAt('/v1/kv', '', 'The query parameter can hold any key, unlike the path. Prefer it in programs.'),
-  ...keyRoutesAt('/v1/kv/{key}', 'ByPath', 'The key may contain slashes, but no empty, "." or ".." segment.'),
+  ...buildKeyRoutes('/v1/kv', '', 'The query parameter can hold any key, unlike the path. Prefer it in programs.'),
+  ...buildKeyRoutes('/v1/kv/{key}', 'ByPath', 'The key may contain slashes, but no empty, "." or ".." segment.'),
 ];
 
-async function get(context: Context<parameter.ParametersOf<typeof getParameters>>): Promise<Reply> {
+async function get(context: Context<parameter.ParsedParameters<typeof getParameters>>): Promise<Reply> {
   const { backend, call, parameters, request } = context;
   const { key, minRevision } = parameters;
   const match = parseEntityTags('If-Match', readHeader(request.headers, 'if-match'));
@@ -94,7 +94,7 @@ async function get(context: Context<parameter.ParametersOf<typeof getParameters>
   const query = { kind: 'get', key, consistency, revision: parameters.revision, minRevision } as const;
   const { record, revision } = await backend.query(query, call);
   if (record === undefined) {
-    const notFound = problem(404, 'NOT_FOUND', `the key "${formatKey(key)}" does not exist`);
+    const notFound = createProblem(404, 'NOT_FOUND', `the key "${formatKey(key)}" does not exist`);
     return problemReply(notFound, { [revisionHeader]: String(revision) });
   }
   const { modRevision } = record;
@@ -121,7 +121,7 @@ function valueHeaders(record: KeyRecord, revision: Revision): Record<string, str
   return headers;
 }
 
-function put(context: Context<parameter.ParametersOf<typeof putParameters>>): Promise<Reply> {
+function put(context: Context<parameter.ParsedParameters<typeof putParameters>>): Promise<Reply> {
   const { key, lease: leaseId, ttlMs } = context.parameters;
   const { headers } = context.request;
   if (leaseId !== undefined && ttlMs !== undefined)
@@ -212,5 +212,5 @@ function conflictReply(key: ByteString, revision: Revision, modRevision?: Revisi
   const message = `the condition does not hold for the key "${formatKey(key)}"${found}; read it again`;
   const headers = { [revisionHeader]: String(revision) };
   const tag = modRevision === undefined ? {} : { etag: entityTag(modRevision) };
-  return problemReply(problem(412, 'CONFLICT', message), { ...headers, ...tag });
+  return problemReply(createProblem(412, 'CONFLICT', message), { ...headers, ...tag });
 }

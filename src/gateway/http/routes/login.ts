@@ -30,7 +30,7 @@ const loginSchema = component(
 );
 
 /** The delay is random, or the clients of a burst would all retry at the same time and delay other requests. */
-function retryLater(error: KvorumError, entropy: Entropy): Reply {
+function retryLaterError(error: KvorumError, entropy: Entropy): Reply {
   const [random = 0] = entropy.bytes(1);
   return problemReply(toProblem(error), { 'retry-after': String(1 + (random % retryAfterSecondsMax)) });
 }
@@ -53,7 +53,9 @@ export const loginRoutes: readonly Route[] = [
         const { token, expiresMs } = await backend.login(user, password, clientAddress(request.remote));
         return jsonReply({ token, id: parseTokenId(token), user, expiresMs });
       } catch (error) {
-        return KvorumError.is(error, 'OVERLOADED') ? retryLater(error, backend.env.entropy) : asUnauthenticated(error);
+        return KvorumError.is(error, 'OVERLOADED')
+          ? retryLaterError(error, backend.env.entropy)
+          : asUnauthenticated(error);
       }
     },
   }),

@@ -59,10 +59,10 @@ export const transactionRoute = route({
     404: { description: 'A lease does not exist.' },
     ...idempotencyErrors,
   },
-  handle: run,
+  handle: runTransaction,
 });
 
-async function run(context: Context<unknown, Transaction>): Promise<Reply> {
+async function runTransaction(context: Context<unknown, Transaction>): Promise<Reply> {
   const { backend, call, request, bytes, json: transaction } = context;
   if (bytes.length === 0) throw invalid('the body is empty; send a transaction with compare, success and failure');
   const guard = parseGuard(request.headers);

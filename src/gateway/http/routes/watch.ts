@@ -54,7 +54,7 @@ export const watchRoute = route({
     return {
       status: 200,
       headers: eventStreamHeaders(request),
-      stream: stream(queue, first, new EventEncoder(backend.env.clock, keysOnly)),
+      stream: streamEvents(queue, first, new EventEncoder(backend.env.clock, keysOnly)),
     };
   },
 });
@@ -72,7 +72,7 @@ async function awaitFirstEvents(queue: WatchQueue): Promise<Delivery[]> {
   }
 }
 
-async function* stream(
+async function* streamEvents(
   queue: WatchQueue,
   first: Delivery[],
   encoder: EventEncoder,

@@ -2,7 +2,7 @@
 // key, so it has no revision. On success and on a conflict, the result's `count` is the version of the access
 // table.
 
-import { packRejection, userNameOf, type AccessRejection } from '../../access/model.js';
+import { packRejection, principalToUserName, type AccessRejection } from '../../access/model.js';
 import type { CachedResult, ChangeAccessOperation } from '../../commands.js';
 import type { OperationRule } from '../rule.js';
 import { AccessEdit } from './edit.js';
@@ -14,7 +14,7 @@ export const changeAccess: OperationRule<ChangeAccessOperation> = {
   endsSession: false,
   cachesResult: true,
 
-  touches() {
+  visitKeys() {
     // This operation touches no key.
   },
 
@@ -25,7 +25,7 @@ export const changeAccess: OperationRule<ChangeAccessOperation> = {
       access.rollBack();
       return txn.result('INVALID_ARGUMENT', packRejection(rejection, position));
     };
-    const edit = new AccessEdit(access, userNameOf(context.principal), context.wallTimeMs);
+    const edit = new AccessEdit(access, principalToUserName(context.principal), context.wallTimeMs);
     for (const [position, one] of changes.entries()) {
       const rejection = edit.apply(one);
       if (rejection !== undefined) return reject(rejection, position);

@@ -95,10 +95,10 @@ export class AccessEdit {
     // A token counts as expired only if both the new token's creation time and the entry's time say so. A
     // single clock that runs ahead therefore removes no valid token.
     const nowMs = Math.min(token.createdMs, this.wallTimeMs);
-    const candidates = isFull ? [...table.tokens.values()] : table.tokensOf(token.user);
+    const candidates = isFull ? [...table.tokens.values()] : table.listTokens(token.user);
     for (const other of candidates) if (isExpired(other, nowMs)) table.remove('token', other.id);
     if (token.isLogin) {
-      const logins = this.loginsOf(token.user).filter(({ isSliding }) => isSliding === token.isSliding);
+      const logins = this.listLogins(token.user).filter(({ isSliding }) => isSliding === token.isSliding);
       const mayGrow = token.isSliding === true && table.tokens.size < accessLimits.tokensMax / 2;
       const loginsMax = mayGrow ? accessLimits.userSlidingLoginsMax : accessLimits.userLoginsMax;
       if (logins.length >= loginsMax) this.revoke([logins.reduce(olderToken)]);
@@ -147,7 +147,7 @@ export class AccessEdit {
     this.table.remove('user', name);
     this.changesDefinitions = true;
     this.revokesRights = true;
-    return this.revoke(this.table.tokensOf(name));
+    return this.revoke(this.table.listTokens(name));
   }
 
   private setPassword({ name, passwordHash }: Pick<User, 'name' | 'passwordHash'>): EditResult {
@@ -155,7 +155,7 @@ export class AccessEdit {
     if (user === undefined) return 'unknownUser';
     this.table.put({ kind: 'user', user: { ...user, passwordHash } });
     this.changesDefinitions = true;
-    return this.revoke(this.loginsOf(name));
+    return this.revoke(this.listLogins(name));
   }
 
   private putRole({ name, grants, verbs }: Role): EditResult {
@@ -187,8 +187,8 @@ export class AccessEdit {
     return undefined;
   }
 
-  private loginsOf(user: string): Token[] {
-    return this.table.tokensOf(user).filter(({ isLogin }) => isLogin);
+  private listLogins(user: string): Token[] {
+    return this.table.listTokens(user).filter(({ isLogin }) => isLogin);
   }
 }
 

@@ -8,7 +8,7 @@ export const beginRevisions: OperationRule<BeginRevisionsOperation> = {
   endsSession: false,
   cachesResult: true,
 
-  touches() {
+  visitKeys() {
     // No key is read or written.
   },
 

@@ -13,7 +13,7 @@ export const compact: OperationRule<CompactOperation> = {
   endsSession: false,
   cachesResult: true,
 
-  touches() {
+  visitKeys() {
     // Compaction changes no live key.
   },
 

@@ -11,7 +11,7 @@ export const raiseRevision: OperationRule<RaiseRevisionOperation> = {
   endsSession: false,
   cachesResult: true,
 
-  touches() {
+  visitKeys() {
     // No key is read or written.
   },
 

@@ -14,14 +14,14 @@ export const deleteRange: OperationRule<DeleteRangeOperation> = {
   endsSession: false,
   cachesResult: true,
 
-  touches({ start, end }, visitor) {
+  visitKeys({ start, end }, visitor) {
     visitor.range('write', start, end);
   },
 
-  needs({ memtables, software }, context, operation) {
+  neededRange({ memtables, software }, context, operation) {
     const limits = operation.bulk === true ? bulkLimitsAt(context.formatLevel, software.commandLevels) : {};
     context.prefetch ??= new RangePrefetch(memtables, operation, limits);
-    return context.prefetch.needs();
+    return context.prefetch.neededRange();
   },
 
   apply({ txn }, context, { bulk }) {

@@ -9,7 +9,7 @@ export const deleteKey: OperationRule<DeleteOperation> = {
   endsSession: false,
   cachesResult: true,
 
-  touches({ key }, visitor) {
+  visitKeys({ key }, visitor) {
     visitor.key('write', key);
   },
 

@@ -10,7 +10,7 @@ export const put: OperationRule<PutOperation> = {
   endsSession: false,
   cachesResult: true,
 
-  touches({ key }, visitor) {
+  visitKeys({ key }, visitor) {
     visitor.key('write', key);
   },
 

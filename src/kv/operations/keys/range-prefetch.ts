@@ -68,7 +68,7 @@ export class RangePrefetch implements Prefetch {
     const known = this.deletedAfter === undefined ? memtables.cachedWithin(this.span) : undefined;
     if (known === undefined) return;
     this.remainingSpan = emptySpan;
-    this.take(this.reverse ? known.toReversed() : known);
+    this.addRecords(this.reverse ? known.toReversed() : known);
   }
 
   /** Whether the range exceeds the limit on keys or key bytes. If so, `foundKeys` holds only the first keys. */
@@ -82,7 +82,7 @@ export class RangePrefetch implements Prefetch {
   }
 
   /** What must be fetched from the store next; `undefined` when `foundKeys` is final. */
-  needs(): StoreRange | undefined {
+  neededRange(): StoreRange | undefined {
     const { start, end } = this.remainingSpan;
     if (this.overLimit || (end !== undefined && start >= end)) return undefined;
     const wanted = Math.min(Math.max(this.keysMax + 1 - this.foundKeys.length, fetchKeysMin), fetchKeysMax);
@@ -91,7 +91,7 @@ export class RangePrefetch implements Prefetch {
       : tombstoneRange(start, end, wanted, this.reverse);
   }
 
-  /** Accepts the records of the range that `needs` returned. Throws CORRUPT. */
+  /** Accepts the records of the range that `neededRange` returned. Throws CORRUPT. */
   provide(range: StoreRange, records: readonly StoreRecord[]): void {
     const { reverse, deletedAfter = Infinity } = this;
     if (deletedAfter < Infinity && this.liveRecords === undefined) {
@@ -101,13 +101,13 @@ export class RangePrefetch implements Prefetch {
     const [live, deleted] = this.liveRecords === undefined ? [records, []] : [this.liveRecords, records];
     this.liveRecords = undefined;
     const { coveredSpan, candidates } = this.memtables.merge(this.remainingSpan, range.limit, reverse, live, deleted);
-    this.take(reverse ? candidates.reverse() : candidates);
+    this.addRecords(reverse ? candidates.reverse() : candidates);
     if (this.overLimit) return;
     if (reverse) this.remainingSpan = { start: this.remainingSpan.start, end: coveredSpan.start };
     else
       this.remainingSpan =
         coveredSpan.end === undefined ? emptySpan : { start: coveredSpan.end, end: this.remainingSpan.end };
-    const isComplete = this.needs() === undefined;
+    const isComplete = this.neededRange() === undefined;
     if (isComplete && this.deletedAfter === undefined) this.memtables.cacheWithin(this.span, this.foundKeys);
   }
 
@@ -117,7 +117,7 @@ export class RangePrefetch implements Prefetch {
   }
 
   /** Adds candidates, given in scan order, until the limit is exceeded. */
-  private take(candidates: readonly Candidate[]): void {
+  private addRecords(candidates: readonly Candidate[]): void {
     const { deletedAfter = Infinity } = this;
     for (const candidate of candidates) {
       if (candidate.head.deleted && candidate.head.modRevision <= deletedAfter) continue;

@@ -5,7 +5,7 @@ import { assert } from '../../../base/assert.js';
 import type { ByteString } from '../../../base/bytes.js';
 import type { Lease } from '../../tables/leases.js';
 import { liveHead } from '../keys/condition.js';
-import type { Prefetch, PendingNeed } from '../prefetch.js';
+import type { Prefetch, PendingFetch } from '../prefetch.js';
 import type { Scope } from '../rule.js';
 
 /**
@@ -41,7 +41,7 @@ export class LeaseDeletion implements Prefetch {
     return false;
   }
 
-  needs(): PendingNeed | undefined {
+  neededRange(): PendingFetch | undefined {
     return undefined;
   }
 

@@ -9,7 +9,7 @@ export const grantLease: OperationRule<GrantLeaseOperation> = {
   endsSession: false,
   cachesResult: true,
 
-  touches() {
+  visitKeys() {
     // This operation touches no key.
   },
 

@@ -9,7 +9,7 @@ export const keepLeases: OperationRule<KeepLeasesOperation> = {
   endsSession: false,
   cachesResult: true,
 
-  touches() {
+  visitKeys() {
     // This operation touches no key.
   },
 

@@ -11,7 +11,7 @@ export const revokeLease: OperationRule<RevokeLeaseOperation> = {
   endsSession: false,
   cachesResult: true,
 
-  touches() {
+  visitKeys() {
     // No key can be reported here: the operation deletes the keys attached to the lease, and those are known
     // only when it is applied.
   },

@@ -8,7 +8,7 @@ export const closeSession: OperationRule<CloseSessionOperation> = {
   endsSession: true,
   cachesResult: false,
 
-  touches() {
+  visitKeys() {
     // This operation touches no key.
   },
 

@@ -42,7 +42,7 @@ export class KeyCount {
    * Counts one use of a key by a compare or a step. Pass `undefined` for a sequential key that is not
    * generated yet, which differs from all other keys.
    */
-  use(key: ByteString | undefined): void {
+  countKey(key: ByteString | undefined): void {
     this.useCount++;
     if (key !== undefined && this.seenKeys?.has(key) === true) return;
     if (key !== undefined) this.seenKeys?.add(key);

@@ -25,7 +25,7 @@ import type { StoreRange, StoreRecord } from '../../store.js';
 import type { LeaseRejection, LeaseTable } from '../../tables/leases.js';
 import { liveHead } from '../keys/condition.js';
 import { RangePrefetch, type BulkLimits, type RangePrefetchOptions } from '../keys/range-prefetch.js';
-import type { Prefetch, PendingNeed } from '../prefetch.js';
+import type { Prefetch, PendingFetch } from '../prefetch.js';
 import { numberHolds, valueHolds } from './compare.js';
 import type { KeyCount } from './key-count.js';
 import { applyMutation } from './mutations.js';
@@ -87,7 +87,7 @@ export class Plan implements Prefetch {
   private readonly newestRevision: Revision;
   private readonly compactedRevision: Revision;
   private readonly operation: TransactionOperation;
-  private readonly coroutine: Generator<PendingNeed, void, void>;
+  private readonly coroutine: Generator<PendingFetch, void, void>;
   /** The prefetch in progress. It is closed as soon as it completes. */
   private activePrefetch: Prefetch | undefined;
   /** The key and value size of each put so far. */
@@ -147,7 +147,7 @@ export class Plan implements Prefetch {
     return this.writes[this.nextWriteIndex++];
   }
 
-  needs(): PendingNeed | undefined {
+  neededRange(): PendingFetch | undefined {
     if (this.awaitedRange !== undefined) return this.awaitedRange;
     const { done, value } = this.coroutine.next();
     if (done === true || this.isTooLarge || this.writeRejection !== undefined) return undefined;
@@ -165,7 +165,7 @@ export class Plan implements Prefetch {
     this.activePrefetch = undefined;
   }
 
-  private *decide(): Generator<PendingNeed, void, void> {
+  private *decide(): Generator<PendingFetch, void, void> {
     yield* this.planTransaction(this.operation);
     this.writeRejection ??= this.readRejection;
     if (this.sequentialWrites.size > 0 && this.bulkKeys > 0)
@@ -173,7 +173,7 @@ export class Plan implements Prefetch {
     if (this.sequentialWrites.size > 0 && !this.isTooLarge) yield* this.assignSequentialKeys();
   }
 
-  private *planTransaction(transaction: TransactionOperation): Generator<PendingNeed, void, void> {
+  private *planTransaction(transaction: TransactionOperation): Generator<PendingFetch, void, void> {
     let holds = true;
     for (const compare of transaction.compare) {
       holds = yield* this.evaluate(compare);
@@ -191,7 +191,7 @@ export class Plan implements Prefetch {
     }
   }
 
-  private *evaluate(compare: Compare): Generator<PendingNeed, boolean, void> {
+  private *evaluate(compare: Compare): Generator<PendingFetch, boolean, void> {
     if (compare.kind === 'unchanged') return yield* this.isUnchanged(compare);
     const { of } = compare;
     if (!isSpan(of)) {
@@ -213,12 +213,12 @@ export class Plan implements Prefetch {
     return true;
   }
 
-  private *planStep(step: PlainStep): Generator<PendingNeed, void, void> {
+  private *planStep(step: PlainStep): Generator<PendingFetch, void, void> {
     switch (step.kind) {
       case 'put':
-        if (step.keepValue === true || step.keepLease === true) return yield* this.rewrite(step);
-        this.keyCount.use(step.key);
-        this.attach(step.key, step.leaseId);
+        if (step.keepValue === true || step.keepLease === true) return yield* this.planRewrite(step);
+        this.keyCount.countKey(step.key);
+        this.planLeaseAttachment(step.key, step.leaseId);
         this.writes.push(step);
         this.putBytesByKey.set(step.key, step.key.length + step.value.length);
         return;
@@ -227,16 +227,16 @@ export class Plan implements Prefetch {
         return;
       case 'putStamped': {
         const { prefix, value, leaseId = 0 } = step;
-        this.keyCount.use(undefined);
+        this.keyCount.countKey(undefined);
         this.keyCount.addReturned(1);
-        this.attach(prefix, step.leaseId);
+        this.planLeaseAttachment(prefix, step.leaseId);
         this.sequentialWrites.set(this.writes.length, { prefix, value, leaseId, stepIndex: this.stepCount });
         this.writes.push({ key: prefix, value });
         this.bytesRead += prefix.length + kvLimits.stampBytes + value.length;
         return;
       }
       case 'delete':
-        this.keyCount.use(step.key);
+        this.keyCount.countKey(step.key);
         this.writes.push({ key: step.key, value: undefined });
         return;
       case 'deleteRange': {
@@ -264,7 +264,7 @@ export class Plan implements Prefetch {
   }
 
   /** Checks that the step's lease, if it has one, can accept the key. */
-  private attach(key: ByteString, leaseId: LeaseId | undefined): void {
+  private planLeaseAttachment(key: ByteString, leaseId: LeaseId | undefined): void {
     if (leaseId === undefined) return;
     const others = this.keyCountByLease.get(leaseId) ?? 0;
     this.keyCountByLease.set(leaseId, others + 1);
@@ -273,20 +273,20 @@ export class Plan implements Prefetch {
   }
 
   /** Plans a put that keeps the key's value, its lease or both. */
-  private *rewrite(step: PutOperation): Generator<PendingNeed, void, void> {
+  private *planRewrite(step: PutOperation): Generator<PendingFetch, void, void> {
     const { key } = step;
     const head = liveHead(yield* this.head(key));
     if (head === undefined) {
       this.writeRejection = { code: 'INVALID_ARGUMENT', step: this.stepCount };
       return;
     }
-    this.attach(key, step.leaseId);
+    this.planLeaseAttachment(key, step.leaseId);
     const value = step.keepValue === true ? yield* this.loadValue({ key, head, version: undefined }) : step.value;
     this.writes.push({ key, value, leaseId: step.keepLease === true ? head.leaseId : (step.leaseId ?? 0) });
     this.putBytesByKey.set(key, key.length + value.length);
   }
 
-  private *mutate(step: MutateStep): Generator<PendingNeed, void, void> {
+  private *mutate(step: MutateStep): Generator<PendingFetch, void, void> {
     const { key } = step;
     const head = liveHead(yield* this.head(key));
     const before = head === undefined ? undefined : yield* this.loadValue({ key, head, version: undefined });
@@ -306,7 +306,7 @@ export class Plan implements Prefetch {
    * Generates the sequential keys, each of which includes its `sub`, the position of the write within the
    * revision. Deleting a missing key writes nothing, so it takes no position.
    */
-  private *assignSequentialKeys(): Generator<PendingNeed, void, void> {
+  private *assignSequentialKeys(): Generator<PendingFetch, void, void> {
     const writes: PlannedWrite[] = [];
     const deleted = new Set<ByteString>();
     let sub = 0;
@@ -333,7 +333,7 @@ export class Plan implements Prefetch {
   }
 
   /** A range step sees the stored keys, minus the deletes and plus the puts of earlier steps. */
-  private *planRange(step: RangeStep): Generator<PendingNeed, void, void> {
+  private *planRange(step: RangeStep): Generator<PendingFetch, void, void> {
     const own = this.writes.filter(({ key }) => isInSpan(key, step));
     const deleted = own.filter(({ value }) => value === undefined);
     const keysMax = Math.min(step.limit + deleted.length, kvLimits.commandKeysMax);
@@ -343,31 +343,31 @@ export class Plan implements Prefetch {
       this.bytesRead += key.length + (step.keysOnly ? 0 : head.valueBytes);
     }
     for (const { key, value } of own) {
-      this.keyCount.use(key);
+      this.keyCount.countKey(key);
       this.bytesRead += key.length + (value?.length ?? 0);
     }
   }
 
-  private *head(key: ByteString): Generator<PendingNeed, Head | undefined, void> {
-    this.keyCount.use(key);
+  private *head(key: ByteString): Generator<PendingFetch, Head | undefined, void> {
+    this.keyCount.countKey(key);
     yield* this.lookUp();
     return this.memtables.head(key);
   }
 
   /** Called before each store lookup. Yields when the tick's budget is used up. */
-  private *lookUp(): Generator<PendingNeed, void, void> {
+  private *lookUp(): Generator<PendingFetch, void, void> {
     if (++this.keysThisTick <= keysPerTickMax) return;
     this.keysThisTick = 0;
     yield 'nextTick';
   }
 
-  private *loadAll(span: KeySpan): Generator<PendingNeed, RangePrefetch, void> {
+  private *loadAll(span: KeySpan): Generator<PendingFetch, RangePrefetch, void> {
     const load = yield* this.load(span, {});
     this.isSpanTooLarge ||= load.tooLarge;
     return load;
   }
 
-  private *loadBulk(span: KeySpan): Generator<PendingNeed, RangePrefetch, void> {
+  private *loadBulk(span: KeySpan): Generator<PendingFetch, RangePrefetch, void> {
     const left = {
       keysMax: this.bulkLimits.keysMax - this.bulkKeys,
       bytesMax: this.bulkLimits.bytesMax - this.bulkBytes,
@@ -380,27 +380,27 @@ export class Plan implements Prefetch {
     return load;
   }
 
-  private *load(span: KeySpan, plan: RangePrefetchOptions): Generator<PendingNeed, RangePrefetch, void> {
+  private *load(span: KeySpan, plan: RangePrefetchOptions): Generator<PendingFetch, RangePrefetch, void> {
     const load = new RangePrefetch(this.memtables, span, plan);
     yield* this.fetch(load);
-    for (const { key } of load.foundKeys) this.keyCount.use(key);
+    for (const { key } of load.foundKeys) this.keyCount.countKey(key);
     return load;
   }
 
-  private *fetch(load: Prefetch): Generator<PendingNeed, void, void> {
+  private *fetch(load: Prefetch): Generator<PendingFetch, void, void> {
     this.activePrefetch = load;
-    for (let needed = load.needs(); needed !== undefined; needed = load.needs()) yield needed;
+    for (let needed = load.neededRange(); needed !== undefined; needed = load.neededRange()) yield needed;
     this.close();
   }
 
-  private *loadValue({ key, head, version }: Candidate): Generator<PendingNeed, Uint8Array, void> {
+  private *loadValue({ key, head, version }: Candidate): Generator<PendingFetch, Uint8Array, void> {
     this.bytesRead += head.valueBytes;
     yield* this.lookUp();
     return (version ?? this.memtables.version(key, head.modRevision, head.sub)).value;
   }
 
   /** Checks the span's keys and tombstones if there are few, and otherwise the writes after `since`. */
-  private *isUnchanged({ of, since }: CompareUnchanged): Generator<PendingNeed, boolean, void> {
+  private *isUnchanged({ of, since }: CompareUnchanged): Generator<PendingFetch, boolean, void> {
     // Deletions before the compacted revision are unknown, so fail and let the client read again.
     if (since < this.compactedRevision) return false;
     const limits = { keysMax: kvLimits.transactionSinceMax, deletedAfter: this.compactedRevision };

@@ -18,17 +18,17 @@ export interface Write {
 export class RecentWrites implements Prefetch {
   readonly writes: Write[] = [];
   private valueBytes = 0;
-  /** The position after which the store is read next, up to revision `through`. */
+  /** The position after which the store is read next, up to revision `throughRevision`. */
   private position: HistoryPosition;
-  private readonly through: Revision;
+  private readonly throughRevision: Revision;
   private isAtEnd: boolean;
 
   /** `newest` is the current revision. */
   constructor(memtables: Memtables, since: Revision, newest: Revision) {
     this.position = { revision: since, sub: subRevisionMax };
     // Revisions that are no longer in memory are durable in the store.
-    this.through = (memtables.historyFrom ?? newest + 1) - 1;
-    this.isAtEnd = this.through <= since;
+    this.throughRevision = (memtables.historyFrom ?? newest + 1) - 1;
+    this.isAtEnd = this.throughRevision <= since;
     for (const { key, modRevision, valueBytes } of memtables.versionsAfter(since)) {
       this.add(key, modRevision, valueBytes);
       if (this.exceedsLimits) return;
@@ -41,9 +41,9 @@ export class RecentWrites implements Prefetch {
     return this.writes.length > transactionSinceMax || this.valueBytes > commandBytesMax;
   }
 
-  needs(): StoreRange | undefined {
+  neededRange(): StoreRange | undefined {
     if (this.isAtEnd || this.exceedsLimits) return undefined;
-    return historyPageRange(this.position, this.through);
+    return historyPageRange(this.position, this.throughRevision);
   }
 
   /** Throws CORRUPT. */

@@ -22,9 +22,9 @@ export const transaction: OperationRule<TransactionOperation> = {
   endsSession: false,
   cachesResult: true,
 
-  touches: visitTransaction,
+  visitKeys: visitTransaction,
 
-  needs({ memtables, txn, tables, software }, context, operation) {
+  neededRange({ memtables, txn, tables, software }, context, operation) {
     const isDistinct = software.commandLevels.distinctKeys <= context.formatLevel;
     context.prefetch ??= new Plan(
       memtables,
@@ -35,7 +35,7 @@ export const transaction: OperationRule<TransactionOperation> = {
       new KeyCount(isDistinct),
       bulkLimitsAt(context.formatLevel, software.commandLevels),
     );
-    return context.prefetch.needs();
+    return context.prefetch.neededRange();
   },
 
   apply({ memtables, txn }, context) {

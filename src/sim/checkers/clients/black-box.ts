@@ -20,14 +20,14 @@ export function checkBlackBox(
   facts: readonly VersionFact[],
   violations: Violations,
 ): void {
-  const found = checkLinearizability(asHistory(operations, facts), { stepsMax });
+  const found = checkLinearizability(toHistory(operations, facts), { stepsMax });
   if (found.result === 'linearizable') return;
   const reason = found.result === 'violation' ? found.explanation : found.reason;
   violations.add('linearizability', 'history', `key ${found.key}: ${reason}`);
 }
 
 /** Produces one operation per key touched. A client's operations may overlap. */
-function asHistory(operations: readonly OperationRecord[], facts: readonly VersionFact[]): HistoryOperation[] {
+function toHistory(operations: readonly OperationRecord[], facts: readonly VersionFact[]): HistoryOperation[] {
   const keys = new Set(facts.map(({ key }) => key));
   const values = new Map(facts.map(({ key, revision, value }) => [`${revision} ${key}`, value]));
   return operations.flatMap((operation) => {
@@ -35,7 +35,7 @@ function asHistory(operations: readonly OperationRecord[], facts: readonly Versi
     if (mayBeStale(operation)) return [];
     switch (call.kind) {
       case 'put':
-        return [...toHistoryWrite(operation, call, values), ...twinWrite(operation, call)];
+        return [...toHistoryWrite(operation, call, values), ...toSecondKeyWrite(operation, call)];
       case 'delete':
         return toHistoryWrite(operation, call, values);
       case 'get':
@@ -80,7 +80,10 @@ function toHistoryWrite(
  * A put may write a second key, its twin, in the same transaction. The twin is checked as a separate
  * register.
  */
-function twinWrite(operation: OperationRecord, call: Extract<OperationCall, { kind: 'put' }>): HistoryOperation[] {
+function toSecondKeyWrite(
+  operation: OperationRecord,
+  call: Extract<OperationCall, { kind: 'put' }>,
+): HistoryOperation[] {
   if (call.twin === undefined) return [];
   const { twin, value } = call;
   return toHistoryWrite(operation, { kind: 'put', key: twin, value, condition: undefined }, new Map());

@@ -15,7 +15,7 @@ export interface InFlightLimits {
 /** The allowance for one large entry, because a single entry may exceed the size limit of a message. */
 const entryBytesMax = 2 * 1_048_576;
 
-export class BoundsChecker implements RaftChecker {
+export class InFlightLimitChecker implements RaftChecker {
   private readonly violations: Violations;
   private readonly limits: InFlightLimits;
 

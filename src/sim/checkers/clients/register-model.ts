@@ -33,7 +33,7 @@ export interface Register {
 }
 
 /** Interchangeable optional operations: only the number that took effect matters. */
-export interface OptionalClass {
+export interface OptionalWriteGroup {
   readonly expectedValue: number;
   readonly writtenValue: number;
   /** Ascending. */
@@ -43,7 +43,7 @@ export interface OptionalClass {
 export interface PrunedRegister {
   /** The operations that certainly happened, sorted by call time. */
   readonly definiteOperations: readonly RegisterOperation[];
-  readonly optionalClasses: readonly OptionalClass[];
+  readonly optionalClasses: readonly OptionalWriteGroup[];
   /** The highest value number. It stands for every value that is never read. */
   readonly unreadValue: number;
 }
@@ -156,7 +156,7 @@ function isDecided(counts: ValueCounts, value: number): boolean {
   return counts.definiteReadCounts[value] !== 0 && counts.writerCounts[value] === 1;
 }
 
-function groupOptionalWrites(open: readonly RegisterOperation[]): OptionalClass[] {
+function groupOptionalWrites(open: readonly RegisterOperation[]): OptionalWriteGroup[] {
   const classes = new Map<string, { expectedValue: number; writtenValue: number; callTimes: number[] }>();
   for (const { expectedValue, writtenValue, call } of open) {
     const name = `${expectedValue} ${writtenValue}`;

@@ -46,7 +46,7 @@ export class RevisionSpace {
   }
 
   /** Counts the revisions strictly between `from` and `to` that no response reports. */
-  freeBetween(from: number, to: number): number {
+  countFreeBetween(from: number, to: number): number {
     if (to - from < 2) return 0;
     return to - from - 1 - (countBelow(this.takenRevisions, to) - countBelow(this.takenRevisions, from + 1));
   }

@@ -26,7 +26,7 @@ export function checkVersionCount(
       const expected = (last?.version ?? 0) + puts.length;
       const deletions = version < expected ? 1 : 0;
       const missing = deletions === 0 ? version - expected : Math.max(0, version - puts.length);
-      const freeRevisions = space.freeBetween(last?.revision ?? 0, revision);
+      const freeRevisions = space.countFreeBetween(last?.revision ?? 0, revision);
       if (missing > sparePuts || deletions > spareDeletions || missing + deletions > freeRevisions) {
         report(known, last, puts, findings);
       } else {

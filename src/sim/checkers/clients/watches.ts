@@ -31,7 +31,7 @@ interface SubRevisionFact extends VersionFact {
   readonly sub: number;
 }
 
-const problem = (message: string): Problem => ({ id: 'watchEvents', message });
+const createProblem = (message: string): Problem => ({ id: 'watchEvents', message });
 
 class WatchChecker {
   private readonly watch: WatchRecord;
@@ -60,7 +60,7 @@ class WatchChecker {
     const { name, prefix, sessions } = this.watch;
     let read: number | undefined;
     for (const [i, session] of sessions.entries()) {
-      const found = this.begin(session, i === 0, read) ?? this.takeAll(session, (next) => (read = next));
+      const found = this.begin(session, i === 0, read) ?? this.checkObservations(session, (next) => (read = next));
       if (found === undefined) continue;
       violations.add(found.id, name, `the watcher of ${prefix}* (process ${i + 1}): ${found.message}`);
       return;
@@ -76,7 +76,7 @@ class WatchChecker {
     this.nextWriteIndex = position === undefined ? undefined : this.indexAfter(position);
     this.deliveredRevision = position === undefined ? 0 : position.revision - (position.sub === undefined ? 0 : 1);
     if (isFirst || read === undefined || this.nextWriteIndex === read) return undefined;
-    return problem(
+    return createProblem(
       `resumes after revision ${position?.revision}, position ${position?.sub}, but its next unread event is ${describe(this.watchedWrites[read])}`,
     );
   }
@@ -85,11 +85,11 @@ class WatchChecker {
    * Checks everything that one watcher process recorded. `reads` is called with the position up to which the
    * process has read, which may lag behind the events that have arrived.
    */
-  private takeAll(session: WatchSession, reads: (next: number | undefined) => void): Problem | undefined {
+  private checkObservations(session: WatchSession, reads: (next: number | undefined) => void): Problem | undefined {
     let batches = 0;
     reads(this.nextWriteIndex);
     for (const note of session.observations) {
-      const found = this.take(note, session);
+      const found = this.checkObservation(note, session);
       if (found !== undefined) return found;
       if (note.kind === 'batch') batches++;
       // A partly read resync counts for nothing, so the watch must resync again.
@@ -98,7 +98,7 @@ class WatchChecker {
     return undefined;
   }
 
-  private take(note: WatchObservation, session: WatchSession): Problem | undefined {
+  private checkObservation(note: WatchObservation, session: WatchSession): Problem | undefined {
     switch (note.kind) {
       case 'began':
         // Only a watch from `now` learns its start from this record. For other watches the record repeats the
@@ -107,13 +107,13 @@ class WatchChecker {
           ? this.startAt(note.revision, session)
           : undefined;
       case 'mark':
-        return this.takeProgress(note.revision);
+        return this.checkProgress(note.revision);
       case 'batch':
         return note.batch.kind === 'changes'
-          ? this.takeChanges(note.batch)
-          : this.takeEntries(note.batch, note.compactedRevision, session);
+          ? this.checkChanges(note.batch)
+          : this.checkEntries(note.batch, note.compactedRevision, session);
       case 'refused':
-        return problem(`rejected a message from a node: ${note.message}`);
+        return createProblem(`rejected a message from a node: ${note.message}`);
       case 'ended':
         return { id: 'unexpectedError', message: `ended with ${note.code}` };
       default:
@@ -130,12 +130,12 @@ class WatchChecker {
     this.nextWriteIndex = this.indexAfter({ revision });
     this.deliveredRevision = revision;
     if (revision >= newest) return undefined;
-    return problem(
+    return createProblem(
       `starts after revision ${revision}, although revision ${newest} was acknowledged before the watch was opened`,
     );
   }
 
-  private takeProgress(revision: number): Problem | undefined {
+  private checkProgress(revision: number): Problem | undefined {
     const missing = this.watchedWrites[this.nextWriteIndex ?? this.watchedWrites.length];
     this.deliveredRevision = revision;
     if (missing === undefined || missing.revision > revision) return undefined;
@@ -143,12 +143,13 @@ class WatchChecker {
     return { id: 'watchMark', message };
   }
 
-  private takeChanges({ revision, events, more, isFirst }: BatchSeen): Problem | undefined {
+  private checkChanges({ revision, events, more, isFirst }: BatchSeen): Problem | undefined {
     // An interrupted resync is discarded.
     this.partialResync = undefined;
-    if (this.nextWriteIndex === undefined) return problem(`received revision ${revision} before the watch had started`);
+    if (this.nextWriteIndex === undefined)
+      return createProblem(`received revision ${revision} before the watch had started`);
     if (isFirst === (this.watchedWrites[this.nextWriteIndex - 1]?.revision === revision)) {
-      return problem(
+      return createProblem(
         `received a batch of revision ${revision} wrongly marked as ${isFirst ? 'its first part' : 'a continuation'}`,
       );
     }
@@ -160,7 +161,7 @@ class WatchChecker {
     this.deliveredRevision = more ? revision - 1 : revision;
     const next = this.watchedWrites[this.nextWriteIndex];
     if (more === (next?.revision === revision)) return undefined;
-    return problem(
+    return createProblem(
       more
         ? `is still waiting for the remaining events of revision ${revision}`
         : `treated revision ${revision} as complete without ${describe(next)}`,
@@ -173,18 +174,22 @@ class WatchChecker {
     const label = `revision ${event.revision}, key ${key}`;
     if (expected?.key !== key || expected.revision !== revision || event.revision !== revision) {
       const at = this.watchedWrites.findIndex((fact) => fact.key === key && fact.revision === event.revision);
-      if (at < 0) return problem(`received ${label}, which was never written`);
-      return problem(at < next ? `received ${label} twice` : `missed ${describe(expected)}: it received ${label}`);
+      if (at < 0) return createProblem(`received ${label}, which was never written`);
+      return createProblem(
+        at < next ? `received ${label} twice` : `missed ${describe(expected)}: it received ${label}`,
+      );
     }
     if (!matchesFact(entry, expected.deleted ? undefined : expected)) {
-      return problem(`received ${label} as ${formatRecord(entry)}, not ${formatRecord(expected)}`);
+      return createProblem(`received ${label} as ${formatRecord(entry)}, not ${formatRecord(expected)}`);
     }
     const before = this.watch.previous ? this.timeline.at(key, revision - 1) : undefined;
     if (matchesFact(previous, before)) return undefined;
-    return problem(`received the previous value of ${label} as ${formatRecord(previous)}, not ${formatRecord(before)}`);
+    return createProblem(
+      `received the previous value of ${label} as ${formatRecord(previous)}, not ${formatRecord(before)}`,
+    );
   }
 
-  private takeEntries(batch: BatchSeen, compactedRevision: number, session: WatchSession): Problem | undefined {
+  private checkEntries(batch: BatchSeen, compactedRevision: number, session: WatchSession): Problem | undefined {
     const { revision, events, more, isFirst, reason } = batch;
     const resync = (message: string): Problem => ({ id: 'watchResync', message });
     if (isFirst) {

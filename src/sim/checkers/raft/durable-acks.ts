@@ -34,8 +34,8 @@ export class DurableAckChecker implements RaftChecker {
   }
 
   /** The last entry that the node acknowledged and did not replace since. */
-  acknowledgedIndexOf(nodeId: NodeId): LogIndex {
-    return this.commitmentsOf(nodeId).acknowledgedIndex;
+  acknowledgedIndexFor(nodeId: NodeId): LogIndex {
+    return this.commitmentsFor(nodeId).acknowledgedIndex;
   }
 
   /**
@@ -43,7 +43,7 @@ export class DurableAckChecker implements RaftChecker {
    * crashed during the event, so its disk may be ahead of that observation.
    */
   sent(message: Message, node: Observation, isCutShort: boolean): void {
-    const commitments = this.commitmentsOf(message.from);
+    const commitments = this.commitmentsFor(message.from);
     if (node.isCatchingUp && isVoteOrCandidacy(message)) {
       const text = `sends ${message.kind} of term ${message.term}, but it is still catching up after a repair`;
       this.violations.add('catchingUpVote', message.from, text);
@@ -81,7 +81,7 @@ export class DurableAckChecker implements RaftChecker {
   }
 
   observe(now: Observation, before: Observation | undefined, earlier: Observation | undefined): void {
-    const commitments = this.commitmentsOf(now.nodeId);
+    const commitments = this.commitmentsFor(now.nodeId);
     if (before !== undefined) {
       if (now.truncatedFrom === undefined || now.truncatedFrom > commitments.acknowledgedIndex) return;
       this.setAcknowledged(commitments, now.truncatedFrom - 1, now);
@@ -184,7 +184,7 @@ export class DurableAckChecker implements RaftChecker {
     this.byNode.delete(nodeId);
   }
 
-  private commitmentsOf(nodeId: NodeId): NodeCommitments {
+  private commitmentsFor(nodeId: NodeId): NodeCommitments {
     let commitments = this.byNode.get(nodeId);
     if (commitments === undefined) {
       commitments = {

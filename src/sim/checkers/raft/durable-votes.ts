@@ -51,7 +51,7 @@ export class DurableVoteChecker {
 
   /** Checks a message sent during an event that ran to completion. */
   sent(message: Message): void {
-    const candidate = candidateOf(message);
+    const candidate = findCandidate(message);
     if (candidate === undefined) return;
     const votes = this.votes.get(message.from);
     const isThis = ({ term, votedFor }: Vote): boolean => term === message.term && votedFor === candidate;
@@ -64,7 +64,7 @@ export class DurableVoteChecker {
 }
 
 /** The candidate that the message's sender voted for. */
-function candidateOf(message: Message): NodeId | undefined {
+function findCandidate(message: Message): NodeId | undefined {
   if (message.kind === 'requestVote') return message.from;
   return message.kind === 'requestVoteResult' && message.voteGranted ? message.to : undefined;
 }

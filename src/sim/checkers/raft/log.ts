@@ -21,7 +21,7 @@ export class LogChecker implements RaftChecker {
   }
 
   /** The hash of the log up to an entry as some node had it. */
-  hashOf(index: LogIndex, term: Term): number | undefined {
+  hashAt(index: LogIndex, term: Term): number | undefined {
     return this.hashes.get(term * termShift + index);
   }
 

@@ -134,7 +134,7 @@ export class MembersChecker implements RaftChecker {
     const expected = this.committedConfigurations[position];
     const isSame =
       configuration?.index === expected?.index &&
-      (expected === undefined || Buffer.compare(expected.payload, configuration?.payload ?? noBytes) === 0);
+      (expected === undefined || Buffer.compare(expected.payload, configuration?.payload ?? emptyBytes) === 0);
     if (isSame || raft.appliedIndex < (expected?.index ?? 0)) return;
     const [here, there] = [configuration?.index ?? 1, expected?.index ?? 1];
     this.add(
@@ -148,7 +148,7 @@ export class MembersChecker implements RaftChecker {
   }
 }
 
-const noBytes = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 
 function formatEntryId(index: LogIndex, term: Term): string {
   return `${index}/${term}`;

@@ -57,14 +57,14 @@ export class QuorumContactChecker {
     if (known?.term !== raft.currentTerm) {
       this.leaderships.set(nodeId, {
         term: raft.currentTerm,
-        lastContactMs: new Map(votersOf(raft).map((voter) => [voter, input.now])),
+        lastContactMs: new Map(listVoters(raft).map((voter) => [voter, input.now])),
         lastStepMs: input.now,
         deadlineMs: raft.deadlineMs,
         awakeMs: 0,
       });
       return;
     }
-    for (const voter of votersOf(raft)) {
+    for (const voter of listVoters(raft)) {
       if (!known.lastContactMs.has(voter)) known.lastContactMs.set(voter, input.now);
     }
     if (input.kind === 'message' && isFromFollower(input.message, known.term)) {
@@ -90,13 +90,13 @@ export class QuorumContactChecker {
   private checkSilence(raft: RaftView, nodeId: NodeId, { term, lastContactMs }: Leadership, now: number): void {
     const isReachable = (voter: NodeId): boolean => now - (lastContactMs.get(voter) ?? now) <= this.silenceMsMax;
     if (isMajority(raft.configuration, (voter) => voter === nodeId || isReachable(voter))) return;
-    const heard = votersOf(raft).filter((voter) => voter !== nodeId && isReachable(voter)).length;
+    const heard = listVoters(raft).filter((voter) => voter !== nodeId && isReachable(voter)).length;
     const message = `leads term ${term} but heard from only ${heard} other voters in the last ${this.silenceMsMax} ms`;
     this.violations.add('leaderWithoutQuorum', nodeId, message);
   }
 }
 
-function votersOf({ configuration: { voters, outgoingVoters = [] } }: RaftView): NodeId[] {
+function listVoters({ configuration: { voters, outgoingVoters = [] } }: RaftView): NodeId[] {
   return [...voters, ...outgoingVoters];
 }
 

@@ -5,7 +5,7 @@ import type { NodeId } from '../../../base/env.js';
 import type { Input, Output } from '../../../raft/io.js';
 import type { Message } from '../../../raft/messages.js';
 import type { LogIndex, Term } from '../../../raft/types.js';
-import { BoundsChecker, type InFlightLimits } from '../clients/in-flight-limits.js';
+import { InFlightLimitChecker, type InFlightLimits } from '../clients/in-flight-limits.js';
 import { CommittedChecker } from './committed.js';
 import { DurableLogChecker } from './durable-log.js';
 import { DurableVoteChecker } from './durable-votes.js';
@@ -60,7 +60,7 @@ export class RaftCheckers {
     this.elections = new ElectionChecker(violations);
     this.logs = new LogChecker(violations);
     this.durableAcks = new DurableAckChecker(violations);
-    this.committed = new CommittedChecker(violations, (nodeId) => this.durableAcks.acknowledgedIndexOf(nodeId));
+    this.committed = new CommittedChecker(violations, (nodeId) => this.durableAcks.acknowledgedIndexFor(nodeId));
     this.formatLevels = new FormatLevelChecker(violations);
     this.members = new MembersChecker(violations);
     this.quorumContacts = new QuorumContactChecker(violations, limits.electionTimeoutMsMax);
@@ -74,7 +74,7 @@ export class RaftCheckers {
       this.durableAcks,
       this.formatLevels,
       this.members,
-      new BoundsChecker(violations, limits.inFlight),
+      new InFlightLimitChecker(violations, limits.inFlight),
     ];
   }
 
@@ -96,7 +96,7 @@ export class RaftCheckers {
   ): { readonly now: Observation; readonly before: Observation | undefined } | undefined {
     const watched = this.watch(nodeId, incarnation, raft);
     if (watched.lastObservation !== undefined && isUnchanged(watched, raft, stateMachine)) return undefined;
-    const { truncatedFrom, appendedFrom } = watched.log.update(raft, (index, term) => this.logs.hashOf(index, term));
+    const { truncatedFrom, appendedFrom } = watched.log.update(raft, (index, term) => this.logs.hashAt(index, term));
     // Built field by field: this runs several times per entry, and spreading costs five times as much.
     const now: Observation = {
       nodeId,
@@ -175,7 +175,7 @@ export class RaftCheckers {
   private watch(nodeId: NodeId, incarnation: number, { baseIndex, baseTerm }: RaftView): WatchedNode {
     const known = this.watchedNodes.get(nodeId);
     if (known?.incarnation === incarnation) return known;
-    const baseHash = baseIndex === 0 ? 0 : this.logs.hashOf(baseIndex, baseTerm);
+    const baseHash = baseIndex === 0 ? 0 : this.logs.hashAt(baseIndex, baseTerm);
     const fresh: WatchedNode = {
       incarnation,
       log: new LogMirror(baseIndex, baseTerm, baseHash),

@@ -7,7 +7,7 @@
 // is its newest version, and every record has a known kind.
 
 import type { ByteString } from '../../../base/bytes.js';
-import { recordKindOf } from '../../../kv/record-kinds.js';
+import { findRecordKind } from '../../../kv/record-kinds.js';
 import { clearCompactedLinks, unknownHeadLinks } from '../../../kv/records/skip-list.js';
 import {
   appliedKey,
@@ -42,7 +42,7 @@ export function checkReplicas(replicas: readonly Replica[], violations: Violatio
     const replica = { name, records: comparableRecords(records) };
     const problem = findReplicaProblem(replica);
     if (problem !== undefined) violations.add('replicaEquality', replica.name, problem);
-    const index = appliedIndexOf(replica);
+    const index = readAppliedIndex(replica);
     const first = firstAt.get(index);
     if (first === undefined) {
       firstAt.set(index, replica);
@@ -64,7 +64,7 @@ function comparableRecords(records: readonly StoreRecord[]): readonly StoreRecor
   }
 }
 
-function appliedIndexOf({ records }: Replica): number {
+function readAppliedIndex({ records }: Replica): number {
   const record = records.find(({ key }) => key === appliedKey);
   try {
     return record === undefined ? 0 : decodeApplied(record.value).appliedIndex;
@@ -105,7 +105,7 @@ function findInconsistency(records: readonly StoreRecord[]): string | undefined 
   let heads = 0;
   for (const { key, value } of records) {
     byKey.set(key, value);
-    const kind = recordKindOf(key);
+    const kind = findRecordKind(key);
     if (kind === undefined) return `the record ${JSON.stringify(key)} has an unknown kind`;
     if (kind.snapshotRole === 'derived') heads++;
     if (kind.snapshotRole === 'table') tables.add(...hashTableRecord(key, value));

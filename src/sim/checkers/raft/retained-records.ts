@@ -14,7 +14,7 @@ import {
   parseHistoryKey,
   tombstonePrefix,
 } from '../../../kv/records/schema.js';
-import { recordKindOf } from '../../../kv/record-kinds.js';
+import { findRecordKind } from '../../../kv/record-kinds.js';
 import { decodeVersion } from '../../../kv/records/version-record.js';
 import type { StoreRecord } from '../../../kv/store.js';
 
@@ -50,5 +50,5 @@ export function retainedRecords(records: readonly StoreRecord[]): StoreRecord[] 
 }
 
 function isLocal({ key }: StoreRecord): boolean {
-  return recordKindOf(key)?.snapshotRole === 'local';
+  return findRecordKind(key)?.snapshotRole === 'local';
 }

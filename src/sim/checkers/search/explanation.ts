@@ -11,10 +11,10 @@ export function explainViolation(evidence: readonly Evidence[], operations: read
   const writers = evidence.filter(({ writtenValue }) => writtenValue !== noValue);
   return (
     explainNeverWritten(readers, operations) ??
-    explainTwoSwaps(readers) ??
+    explainDoubleCompareAndSwap(readers) ??
     explainStaleRead(readers, writers, operations) ??
-    explainBackInTime(readers, writers) ??
-    explainSeenAgain(readers, writers) ??
+    explainReadRegression(readers, writers) ??
+    explainReappearingValue(readers, writers) ??
     `no order of these ${evidence.length} operations explains all of their responses`
   );
 }
@@ -25,14 +25,14 @@ function explainNeverWritten(
 ): string | undefined {
   for (const reader of readers) {
     if (reader.expectedValue === absentValue) continue;
-    if (writersOf(reader.expectedValue, operations).some(({ call }) => call <= reader.ret)) continue;
+    if (findWriters(reader.expectedValue, operations).some(({ call }) => call <= reader.ret)) continue;
     return `${describeRead(reader)}, but no write of that value had started before it returned`;
   }
   return undefined;
 }
 
 /** Two operations both replaced a value that was written only once. */
-function explainTwoSwaps(readers: readonly Evidence[]): string | undefined {
+function explainDoubleCompareAndSwap(readers: readonly Evidence[]): string | undefined {
   const [first, second] = readers;
   if (readers.length !== 2 || first === undefined || second === undefined) return undefined;
   const bothReplace =
@@ -49,7 +49,7 @@ function explainStaleRead(
   operations: readonly RegisterOperation[],
 ): string | undefined {
   for (const reader of readers) {
-    const own = writersOf(reader.expectedValue, operations).filter(({ call }) => call <= reader.ret);
+    const own = findWriters(reader.expectedValue, operations).filter(({ call }) => call <= reader.ret);
     for (const overwrite of writers) {
       const isBetween =
         overwrite.writtenValue !== reader.expectedValue && isAfter(reader, overwrite) && !overwrite.isOptional;
@@ -62,12 +62,12 @@ function explainStaleRead(
 }
 
 /** One read saw the newer value, and a later read saw the older one. */
-function explainBackInTime(readers: readonly Evidence[], writers: readonly Evidence[]): string | undefined {
+function explainReadRegression(readers: readonly Evidence[], writers: readonly Evidence[]): string | undefined {
   for (const later of readers) {
-    const own = writersOf(later.expectedValue, writers).filter(({ call }) => call <= later.ret);
+    const own = findWriters(later.expectedValue, writers).filter(({ call }) => call <= later.ret);
     for (const earlier of readers) {
       if (earlier.expectedValue === later.expectedValue || !isAfter(later, earlier)) continue;
-      const newer = writersOf(earlier.expectedValue, writers);
+      const newer = findWriters(earlier.expectedValue, writers);
       const isOlder = newer.length > 0 && newer.every((write) => own.every((old) => isAfter(write, old)));
       if (!isOlder) continue;
       const before = own.length === 0 ? 'which was true only before' : `written by ${describeNewest(own)} before`;
@@ -78,9 +78,9 @@ function explainBackInTime(readers: readonly Evidence[], writers: readonly Evide
 }
 
 /** Reads saw A, then B, then A again, although A was written only once. */
-function explainSeenAgain(readers: readonly Evidence[], writers: readonly Evidence[]): string | undefined {
+function explainReappearingValue(readers: readonly Evidence[], writers: readonly Evidence[]): string | undefined {
   for (const again of readers) {
-    if (writersOf(again.expectedValue, writers).length + (again.expectedValue === absentValue ? 1 : 0) > 1) continue;
+    if (findWriters(again.expectedValue, writers).length + (again.expectedValue === absentValue ? 1 : 0) > 1) continue;
     for (const between of readers) {
       if (between.expectedValue === again.expectedValue || !isAfter(again, between)) continue;
       const first = readers.find(
@@ -97,7 +97,7 @@ function isAfter(later: { readonly call: number }, earlier: { readonly ret: numb
   return earlier.ret < later.call;
 }
 
-function writersOf(value: number, operations: readonly RegisterOperation[]): RegisterOperation[] {
+function findWriters(value: number, operations: readonly RegisterOperation[]): RegisterOperation[] {
   return operations.filter(({ writtenValue }) => writtenValue === value);
 }
 

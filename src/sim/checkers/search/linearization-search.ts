@@ -10,7 +10,7 @@
 // The search is bounded by steps and configurations, never by time alone. Source: J. M. Wing, C. Gong,
 // "Testing and Verifying Concurrent Objects" (1993); G. Lowe, "Testing for Linearizability" (2017).
 
-import { absentValue, noValue, type OptionalClass, type PrunedRegister } from '../clients/register-model.js';
+import { absentValue, noValue, type OptionalWriteGroup, type PrunedRegister } from '../clients/register-model.js';
 import type { SearchBudget } from './search-budget.js';
 import { VisitedConfigurations } from './visited-configurations.js';
 
@@ -112,7 +112,7 @@ class Search {
       if (this.next[0] === 0) return { kind: this.repeatCount > 0 ? 'repeats' : 'linearizable' };
       if (!isNew) this.backtrack();
       while (!this.advance()) {
-        if (this.frames.length === 1) return { kind: 'violation', until: this.stuckUntil() };
+        if (this.frames.length === 1) return { kind: 'violation', until: this.furthestReturnTime() };
         this.backtrack();
       }
       const reason = this.budget.exhaustionReason;
@@ -161,7 +161,7 @@ class Search {
     const frame = this.topFrame();
     const liftedBefore = this.linearizedIndexes.length;
     this.linearizeWhere(this.value, noValue, -1);
-    frame.isUnseen = frame.optionalClass >= 0 && this.linearizedIndexes.length === liftedBefore;
+    frame.isWriteUnobserved = frame.optionalClass >= 0 && this.linearizedIndexes.length === liftedBefore;
     frame.highestIndex = this.highestIndex;
     frame.cursor = this.nodeAfter(0);
     const pending: number[] = [];
@@ -180,7 +180,7 @@ class Search {
   }
 
   /** The search was blocked either by the next return, or by a later read of the current value. */
-  private stuckUntil(): number {
+  private furthestReturnTime(): number {
     if (this.furthestValue === absentValue) return this.furthestReturn;
     const readers = this.register.definiteOperations.filter(
       ({ expectedValue }) => expectedValue === this.furthestValue,
@@ -195,7 +195,7 @@ class Search {
     for (; node !== 0 && node <= this.operationCount; node = this.nodeAfter(node)) {
       const operation = node - 1;
       const needs = this.expectedValues[operation] ?? 0;
-      if (frame.isUnseen && needs === noValue) continue;
+      if (frame.isWriteUnobserved && needs === noValue) continue;
       if (!this.canChoose(needs, this.writtenValues[operation] ?? 0, 1)) continue;
       frame.cursor = this.nodeAfter(node);
       this.choose(operation);
@@ -207,11 +207,12 @@ class Search {
     while (frame.choice < optionalClasses.length) {
       this.budget.step();
       const i = frame.choice++;
-      const { expectedValue, writtenValue, callTimes } = optionalClasses[i] as OptionalClass;
+      const { expectedValue, writtenValue, callTimes } = optionalClasses[i] as OptionalWriteGroup;
       const isThere = (callTimes[this.usedCounts[i] ?? 0] ?? Infinity) <= this.returnNode(first);
       const mayRepeat = this.optionalMode === 'repeatable' && (callTimes[0] ?? Infinity) <= this.returnNode(first);
       if (!(isThere || mayRepeat) || !this.isUseful(writtenValue)) continue;
-      if ((frame.isUnseen && expectedValue === noValue) || !this.canChoose(expectedValue, writtenValue, 0)) continue;
+      if ((frame.isWriteUnobserved && expectedValue === noValue) || !this.canChoose(expectedValue, writtenValue, 0))
+        continue;
       this.chooseOptional(i, expectedValue, writtenValue, !isThere);
       return true;
     }
@@ -289,7 +290,7 @@ class Search {
       linearizedCount,
       optionalClass,
       isRepeat,
-      isUnseen: false,
+      isWriteUnobserved: false,
       cursor: 0,
       choice: 0,
     });
@@ -363,7 +364,7 @@ interface Frame {
    * restriction does not prevent memoizing the configuration: the choices that it excludes were already
    * available before that write, with fewer uses of optional operations.
    */
-  isUnseen: boolean;
+  isWriteUnobserved: boolean;
   /** The next list node to try. */
   cursor: number;
   /** The next optional class to try. */

@@ -34,7 +34,7 @@ class Reduction {
   private readonly operations: readonly RegisterOperation[];
   private readonly valueCount: number;
   private readonly budget: SearchBudget;
-  private readonly writersOf = new Map<number, Writers>();
+  private readonly writersByValue = new Map<number, Writers>();
   /** The smallest set of sides proven non-linearizable so far, ascending. */
   private keptHalves: readonly OperationHalf[];
 
@@ -47,8 +47,8 @@ class Reduction {
       if (expectedValue !== noValue) sides.push(2 * i);
       if (writtenValue === noValue) continue;
       sides.push(2 * i + 1);
-      const writers = this.writersOf.get(writtenValue) ?? new Writers();
-      this.writersOf.set(writtenValue, writers);
+      const writers = this.writersByValue.get(writtenValue) ?? new Writers();
+      this.writersByValue.set(writtenValue, writers);
       writers.add(i, operations[i] as RegisterOperation);
     }
     this.keptHalves = sides;
@@ -122,10 +122,10 @@ class Reduction {
       const found = side % 2 === 0 ? this.operations[side >>> 1] : undefined;
       if (found === undefined) continue;
       const { expectedValue, call, ret } = found;
-      this.writersOf.get(expectedValue)?.within(covers.latestCallBefore(call), ret, keepWrite);
+      this.writersByValue.get(expectedValue)?.within(covers.latestCallBefore(call), ret, keepWrite);
       lastReturns.set(expectedValue, Math.max(lastReturns.get(expectedValue) ?? 0, ret));
     }
-    for (const [value, ret] of lastReturns) this.writersOf.get(value)?.visitOptionalUntil(ret, keepWrite);
+    for (const [value, ret] of lastReturns) this.writersByValue.get(value)?.visitOptionalUntil(ret, keepWrite);
     return [...closed].sort((a, b) => a - b);
   }
 }

@@ -26,13 +26,13 @@ const spreadArgumentsMax = 10_000;
  */
 export class VisitedConfigurations {
   private readonly budget: SearchBudget;
-  private readonly isWide: boolean;
+  private readonly usesTwoWordsPerIndex: boolean;
   private readonly usedCountsByKey = new Map<string, UsedCounts>();
   private readonly visitedKeys = new Set<string>();
 
   constructor(budget: SearchBudget, isWide: boolean) {
     this.budget = budget;
-    this.isWide = isWide;
+    this.usesTwoWordsPerIndex = isWide;
   }
 
   /** Returns false if an earlier visit already covers everything reachable from this configuration. */
@@ -54,7 +54,7 @@ export class VisitedConfigurations {
   }
 
   private pack(numbers: readonly number[]): string {
-    return String.fromCharCode(...(this.isWide ? numbers.flatMap(splitUint32) : numbers));
+    return String.fromCharCode(...(this.usesTwoWordsPerIndex ? numbers.flatMap(splitUint32) : numbers));
   }
 }
 

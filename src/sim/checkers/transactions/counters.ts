@@ -9,7 +9,7 @@ import type { Findings } from '../findings.js';
 import { quote } from './evidence.js';
 
 /** A response that reports a counter's value. */
-interface Reading {
+interface CounterReading {
   readonly operation: HistoryOperation;
   /** The value before the transaction. */
   readonly valueBefore: number;
@@ -23,7 +23,7 @@ interface CounterEvidence {
   readonly callTimes: number[];
   /** The return time of each acknowledged increment. */
   readonly returnTimes: number[];
-  readonly readings: Reading[];
+  readonly readings: CounterReading[];
 }
 
 /** Checks the steps `increment` and `number`. */
@@ -78,7 +78,7 @@ function collectEvidence(operations: readonly HistoryOperation[]): CounterEviden
 }
 
 /** Checks that at most one increment produced each value. */
-function checkOnce(key: string, readings: readonly Reading[], findings: Findings): void {
+function checkOnce(key: string, readings: readonly CounterReading[], findings: Findings): void {
   const producers = new Map<number, HistoryOperation>();
   for (const { operation, valueBefore, incrementCount } of readings) {
     for (let number = valueBefore + 1; number <= valueBefore + incrementCount; number++) {
@@ -90,7 +90,7 @@ function checkOnce(key: string, readings: readonly Reading[], findings: Findings
   }
 }
 
-function toTimed({ operation, valueBefore, incrementCount }: Reading): TimedOperation<HistoryOperation> {
+function toTimed({ operation, valueBefore, incrementCount }: CounterReading): TimedOperation<HistoryOperation> {
   const { call: called, ret } = operation;
   return {
     operation,

@@ -18,7 +18,7 @@ export function checkTransactionsOfRun(
   facts: readonly VersionFact[],
   violations: Violations,
 ): void {
-  const history = operations.flatMap(asHistory);
+  const history = operations.flatMap(toHistory);
   if (history.length === 0) return;
   for (const { id, message, operations: proof } of checkTransactions([...history, finalRead(history, facts)])) {
     violations.add(id, proof[0]?.c ?? '', message);
@@ -31,7 +31,7 @@ const statuses: Readonly<Record<Outcome, HistoryStatus>> = {
   applied: 'ok',
 };
 
-function asHistory({ client, call, calledUs, returnedUs, result }: OperationRecord): HistoryOperation[] {
+function toHistory({ client, call, calledUs, returnedUs, result }: OperationRecord): HistoryOperation[] {
   if (call.kind !== 'transaction') return [];
   const times = {
     call: Math.round(calledUs * nsPerUs),

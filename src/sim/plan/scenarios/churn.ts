@@ -48,7 +48,7 @@ export function churn(random: Prng, plan: Plan): ChurnScenario {
     ? growAndShrink(random, targets, safetyMs)
     : randomRequests(random, targets, safetyMs, !isDamaged && random.chance(0.4));
   const damages = isDamaged ? corruptionFaults(random, targets, safetyMs) : [];
-  const changed = random.chance(0.15) ? withVersions(random, founders, spares, safetyMs) : undefined;
+  const changed = random.chance(0.15) ? withMixedVersions(random, founders, spares, safetyMs) : undefined;
   const faults = [...others.faults, ...members, ...damages, ...(changed?.faults ?? [])];
   const isCut = random.chance(0.5);
   return {
@@ -95,13 +95,13 @@ function randomRequest(random: Prng, targets: Targets, atMs: number): MemberFaul
   const randomNode = (): number => random.integer(0, targets.names.length - 1);
   const node = random.chance(0.3) ? leaderPlaceholder.position : randomNode();
   const sample = random.fraction();
-  if (sample < 0.5) return join(random, targets, atMs);
+  if (sample < 0.5) return createJoinFault(random, targets, atMs);
   if (sample < 0.75) return { kind: 'changeMember', atMs, node, change: 'remove' };
   if (sample < 0.8) return { kind: 'changeMember', atMs, node, change: 'replace', by: randomNode() };
   return { kind: 'changeMember', atMs, node, change: random.pick(['promote', 'transfer', 'move'] as const) };
 }
 
-function join(random: Prng, { founders, names }: Targets, atMs: number): MemberJoin {
+function createJoinFault(random: Prng, { founders, names }: Targets, atMs: number): MemberJoin {
   // Rarely pick a founding machine, which can join only after its removal.
   const node = random.integer(random.chance(0.3) ? 0 : founders, names.length - 1);
   const replaces = random.integer(0, names.length - 1);
@@ -144,7 +144,7 @@ function loseMachine(random: Prng, { founders, names }: Targets, atMs: number): 
 }
 
 /** Starts members on the old version, upgrades them while others join, and requests a format upgrade. */
-function withVersions(
+function withMixedVersions(
   random: Prng,
   founders: readonly MachinePlan[],
   spares: readonly MachinePlan[],

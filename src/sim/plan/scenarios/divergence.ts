@@ -10,7 +10,7 @@ import { isolate } from '../topologies.js';
 type DivergenceScenario = Partial<Plan> & { readonly faults: readonly Fault[] };
 
 /** Keeps the whole log, so that only a member being rebuilt needs a snapshot. */
-const longLog: Partial<Knobs> = { snapshotLogEntriesMax: 100_000, snapshotLogBytesMax: 268_435_456 };
+const longLogSettings: Partial<Knobs> = { snapshotLogEntriesMax: 100_000, snapshotLogBytesMax: 268_435_456 };
 
 /**
  * The leader commits writes with one or both followers. It is then isolated, and those followers' disks are
@@ -66,5 +66,5 @@ export function alteredStates(random: Prng, plan: Plan): DivergenceScenario {
 
 function losslessEnvironment({ conditions, knobs }: Plan): Pick<Plan, 'peerMode' | 'conditions' | 'knobs'> {
   const calm = { ...conditions, loss: 0, duplication: 0, reordering: 0 };
-  return { peerMode: 'tcp', conditions: calm, knobs: { ...knobs, ...longLog } };
+  return { peerMode: 'tcp', conditions: calm, knobs: { ...knobs, ...longLogSettings } };
 }

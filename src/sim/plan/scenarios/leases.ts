@@ -6,7 +6,7 @@ import type { Prng } from '../../../base/prng.js';
 import { forceLeader } from '../compound-faults.js';
 import type { Fault, Route } from '../faults.js';
 import type { ClientPlan, Plan, PlannedOperation } from '../plan.js';
-import { ordinaryReplication } from '../timings.js';
+import { defaultReplicationSettings } from '../timings.js';
 import { bothDirections, routesBetween } from '../topologies.js';
 
 /** The roles and times of one round. */
@@ -31,7 +31,7 @@ const leaseTiming = {
   diskHungMs: 1_500,
 };
 /** Keeps the whole log, so that no member needs a snapshot. */
-const longLog = { snapshotLogEntriesMax: 100_000, snapshotLogBytesMax: 268_435_456 };
+const longLogSettings = { snapshotLogEntriesMax: 100_000, snapshotLogBytesMax: 268_435_456 };
 const safetyMs = 20_000;
 const firstRoundMs = 2_000;
 /** Long enough for cut links to reconnect before the next round. */
@@ -75,7 +75,7 @@ export function leaderLeaseScenario(random: Prng, drawn: Plan): Plan {
     faults: faults.sort((a, b) => a.atMs - b.atMs),
     clients,
     operations: continuousReads(random, clients),
-    knobs: { ...plan.knobs, ...ordinaryReplication, ...leaseTiming, ...longLog, leaderLease: true },
+    knobs: { ...plan.knobs, ...defaultReplicationSettings, ...leaseTiming, ...longLogSettings, leaderLease: true },
     peerMode: 'tcp',
     conditions: { latencyUsMin: 50, latencyUsMean: 200, loss: 0, duplication: 0, reordering: 0 },
     disk: { ...plan.disk, syncUsMean: 150 },

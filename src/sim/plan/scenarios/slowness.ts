@@ -7,7 +7,7 @@ import type { Prng } from '../../../base/prng.js';
 import { defaultRaftConfig } from '../../../raft/config.js';
 import { leaderPlaceholder, type Fault } from '../faults.js';
 import type { Knobs, Plan, PlannedOperation, AvailabilityGoal } from '../plan.js';
-import { ordinaryReplication } from '../timings.js';
+import { defaultReplicationSettings } from '../timings.js';
 import { countQuorumGaps, type Pause } from './quorum-gaps.js';
 
 /** The plan fields that these scenarios override. */
@@ -127,5 +127,5 @@ function atProductionTiming(knobs: Knobs): Knobs {
   void [heartbeatIntervalMs, electionTimeoutMsMin, electionTimeoutMsMax, diskHungMs];
   // Use default batch sizes. One entry per round trip or sync would measure the settings, not the
   // environment.
-  return { ...rest, ...ordinaryReplication };
+  return { ...rest, ...defaultReplicationSettings };
 }

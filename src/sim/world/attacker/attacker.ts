@@ -7,19 +7,19 @@ import type { PeerFrame } from '../../../wire/peers/frames.js';
 import { streamIdFor } from '../hash-rng.js';
 import { VirtualProcess } from '../machine/process.js';
 import type { VirtualNetwork } from '../network/network.js';
-import { forge, reflect, type ForgedIdentity, type Forgery } from './forgeries.js';
+import { forge, reflectHandshake, type ForgedIdentity, type Forgery } from './forgeries.js';
 
 /** The attacker's host name, which no machine or client uses. */
 export const attackerName = 'stranger';
 const ownAddress = `${attackerName}.sim:1`;
 /** The attacker's process ordinal. No other process has it: machines count from 1, and clients from 100. */
-const ordinal = 99;
+const attackerProcessOrdinal = 99;
 /** How long the attacker keeps a link open. */
 const lingerMs = 700;
 
 interface AttackerConnection {
   readonly forgedIdentity: ForgedIdentity;
-  readonly says: Forgery;
+  readonly forgery: Forgery;
   /** Whether it has already replayed the node's proof. */
   hasReflected: boolean;
 }
@@ -31,13 +31,13 @@ export class Attacker {
   private readonly dials = new Map<string, AttackerConnection>();
   private readonly connections = new Map<LinkId, AttackerConnection | undefined>();
   /** By the name of the impersonated node. */
-  private readonly impersonations = new Map<string, { readonly address: string; readonly says: Forgery }>();
+  private readonly impersonations = new Map<string, { readonly address: string; readonly forgery: Forgery }>();
   private count = 0;
 
   constructor(world: VirtualNetwork, seed: number) {
     this.world = world;
     const clock = { clockRate: 1, clockStartMs: 0, wallOffsetMs: 0, eventCostUs: 0, clockReadCostUs: 0 };
-    const own = { name: attackerName, ordinal, seed: seed ^ streamIdFor(attackerName) };
+    const own = { name: attackerName, ordinal: attackerProcessOrdinal, seed: seed ^ streamIdFor(attackerName) };
     this.process = new VirtualProcess(world.scheduler, { ...own, ...clock });
     const handler = this.createHandler();
     this.network = world.attachNode(
@@ -49,15 +49,15 @@ export class Attacker {
   }
 
   /** Connects to node `to` at `address`, impersonating `from`. */
-  dialAs(from: string, to: string, address: string, says: Forgery): void {
+  dialAs(from: string, to: string, address: string, forgery: Forgery): void {
     const visit = `visit ${++this.count}`;
-    this.dials.set(visit, { forgedIdentity: this.forgeIdentity(from, to), says, hasReflected: false });
+    this.dials.set(visit, { forgedIdentity: this.forgeIdentity(from, to), forgery, hasReflected: false });
     this.network.dial(visit, address);
   }
 
   /** Starts accepting connections at the address whenever node `name` is unreachable. */
-  impersonate(name: string, address: string, says: Forgery): void {
-    this.impersonations.set(name, { address, says });
+  impersonate(name: string, address: string, forgery: Forgery): void {
+    this.impersonations.set(name, { address, forgery });
     this.world.impersonate(address, ownAddress);
   }
 
@@ -68,7 +68,7 @@ export class Attacker {
   }
 
   /** Stops all impersonation and closes all links. */
-  leave(): void {
+  disconnect(): void {
     for (const name of [...this.impersonations.keys()]) this.stopImpersonating(name);
     for (const link of [...this.connections.keys()]) this.close(link);
   }
@@ -80,7 +80,7 @@ export class Attacker {
         this.endDial(visit);
         if (connection === undefined) return;
         this.begin(link, connection);
-        this.send(link, forge(connection.says, connection.forgedIdentity));
+        this.send(link, forge(connection.forgery, connection.forgedIdentity));
       },
       onPeerUnreachable: (visit) => this.endDial(visit),
       onPeerAccepted: (link) => this.begin(link, undefined),
@@ -98,8 +98,8 @@ export class Attacker {
 
   private receive(link: LinkId, frames: readonly PeerFrame[]): void {
     const connection = this.connections.get(link) ?? this.respond(link, frames);
-    if (connection?.says !== 'reflectedProof' || connection.hasReflected) return;
-    const reflected = reflect(frames, connection.forgedIdentity);
+    if (connection?.forgery !== 'reflectedProof' || connection.hasReflected) return;
+    const reflected = reflectHandshake(frames, connection.forgedIdentity);
     connection.hasReflected = reflected.length > 0;
     this.send(link, reflected);
   }
@@ -107,11 +107,11 @@ export class Attacker {
   /** Responds to a node that dialed an impersonated address. Its hello names the intended peer. */
   private respond(link: LinkId, frames: readonly PeerFrame[]): AttackerConnection | undefined {
     const hello = frames.find((frame) => frame.kind === 'hello');
-    const says = this.impersonations.get(hello?.to ?? '')?.says;
-    if (hello === undefined || says === undefined) return undefined;
-    const connection = { forgedIdentity: this.forgeIdentity(hello.to, hello.nodeId), says, hasReflected: false };
+    const forgery = this.impersonations.get(hello?.to ?? '')?.forgery;
+    if (hello === undefined || forgery === undefined) return undefined;
+    const connection = { forgedIdentity: this.forgeIdentity(hello.to, hello.nodeId), forgery, hasReflected: false };
     this.connections.set(link, connection);
-    this.send(link, forge(says, connection.forgedIdentity));
+    this.send(link, forge(forgery, connection.forgedIdentity));
     return connection;
   }
 

@@ -55,7 +55,7 @@ export function forge(forgery: Forgery, identity: ForgedIdentity): readonly (rea
       return [[hello], frames];
     case 'forgedProof':
       return [[{ ...hello, proof: fakeProof }], [forgedClaim(fakeProof)], frames];
-    // `reflect` builds the rest once the node has responded.
+    // `reflectHandshake` builds the rest once the node has responded.
     case 'reflectedProof':
       return [[hello]];
     case 'emptyNode':
@@ -73,7 +73,7 @@ export function forge(forgery: Forgery, identity: ForgedIdentity): readonly (rea
 }
 
 /** Continues `reflectedProof` by replaying the node's own proof. */
-export function reflect(
+export function reflectHandshake(
   intercepted: readonly PeerFrame[],
   identity: ForgedIdentity,
 ): readonly (readonly PeerFrame[])[] {
@@ -99,7 +99,7 @@ function forgedFrames({ from, to, term, firstFrameIndex }: ForgedIdentity): read
   const sendingId = 1;
   const index = 1_000_000;
   const hash = 'f'.repeat(16);
-  const others: { readonly [K in Exclude<PeerFrame['kind'], 'raft' | 'hello'>]: FrameOf<K> } = {
+  const others: { readonly [K in Exclude<PeerFrame['kind'], 'raft' | 'hello'>]: PeerFrameByKind<K> } = {
     refusal: { kind: 'refusal', code: 'FORMAT', message: 'too old' },
     proof: { kind: 'proof', incarnation: 'e'.repeat(32), ...claimedState, proof: fakeProof },
     bootstrap: {
@@ -139,7 +139,7 @@ function forgedFrames({ from, to, term, firstFrameIndex }: ForgedIdentity): read
   return [...frames.slice(first), ...frames.slice(0, first)];
 }
 
-type FrameOf<K extends PeerFrame['kind']> = Extract<PeerFrame, { readonly kind: K }>;
+type PeerFrameByKind<K extends PeerFrame['kind']> = Extract<PeerFrame, { readonly kind: K }>;
 
 const claimedState = { formatLevel: formatLevels.max, currentTerm: 2 ** 45, catchingUp: true };
 

@@ -18,7 +18,7 @@ import type { VirtualProcess } from '../machine/process.js';
 /** The hijacker's host and user name, which no machine or client uses. */
 const hijackerName = 'thief';
 /** The hijacker's process ordinal. No other process has it: machines count from 1, and clients from 100. */
-const ordinal = 98;
+const hijackerProcessOrdinal = 98;
 /** How long it waits for responses. */
 const lingerMs = 2_000;
 
@@ -45,7 +45,7 @@ export class SessionHijacker {
       onClosed: (link) => void this.dials.delete(link),
     };
     const { scheduler } = world;
-    const { process, env } = clientProcess(scheduler, world, seed, hijackerName, ordinal, () => handler);
+    const { process, env } = clientProcess(scheduler, world, seed, hijackerName, hijackerProcessOrdinal, () => handler);
     this.process = process;
     this.network = env.network;
     this.onResponse = onResponse;

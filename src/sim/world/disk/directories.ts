@@ -95,16 +95,16 @@ export class VirtualDirectories {
 
   /** The file at `path`; `undefined` if it is missing or a directory. */
   file(path: string): VirtualFile | undefined {
-    const node = this.node(path);
+    const node = this.findNode(path);
     return node instanceof VirtualFile ? node : undefined;
   }
 
   exists(path: string): boolean {
-    return this.node(path) !== undefined;
+    return this.findNode(path) !== undefined;
   }
 
   list(directory: string): string[] {
-    const dir = this.node(directory);
+    const dir = this.findNode(directory);
     return dir instanceof Directory ? [...dir.currentEntries.keys()].sort() : [];
   }
 
@@ -117,14 +117,14 @@ export class VirtualDirectories {
   }
 
   makeDirectory(path: string): void {
-    if (this.node(path) instanceof Directory) return;
+    if (this.findNode(path) instanceof Directory) return;
     if (this.exists(path)) throw diskError('EEXIST', 'mkdir', path);
     const { directory: dir, name } = this.parent(path);
     dir.change({ set: [[name, new Directory()]], remove: [] });
   }
 
   rename(from: string, to: string): void {
-    const node = this.node(from);
+    const node = this.findNode(from);
     if (node === undefined) throw diskError('ENOENT', 'rename', from);
     const source = this.parent(from);
     const target = this.parent(to);
@@ -144,12 +144,12 @@ export class VirtualDirectories {
 
   /** A mark for `syncUpTo` that covers all changes to the directory so far. */
   syncMark(directory: string): number {
-    return this.dir(directory).syncMark();
+    return this.findDirectory(directory).syncMark();
   }
 
   /** Makes the directory's changes before `mark` durable. */
   syncUpTo(directory: string, mark: number): void {
-    this.dir(directory).syncUpTo(mark);
+    this.findDirectory(directory).syncUpTo(mark);
   }
 
   losePower(fate: SurvivingEntries, rng: HashRng): void {
@@ -173,26 +173,26 @@ export class VirtualDirectories {
     return [...found].sort((a, b) => a.ordinal - b.ordinal);
   }
 
-  private node(path: string): Node | undefined {
+  private findNode(path: string): Node | undefined {
     let node: Node | undefined = this.root;
-    for (const name of segments(path)) {
+    for (const name of splitPath(path)) {
       if (!(node instanceof Directory)) return undefined;
       node = node.currentEntries.get(name);
     }
     return node;
   }
 
-  private dir(path: string): Directory {
-    const node = this.node(path);
+  private findDirectory(path: string): Directory {
+    const node = this.findNode(path);
     if (!(node instanceof Directory)) throw diskError('ENOENT', 'open directory', path);
     return node;
   }
 
   private parent(path: string): { directory: Directory; name: string } {
-    const names = segments(path);
+    const names = splitPath(path);
     const name = names.pop();
     if (name === undefined) throw diskError('EINVAL', 'use as a file', path);
-    return { directory: this.dir(names.join('/')), name };
+    return { directory: this.findDirectory(names.join('/')), name };
   }
 }
 
@@ -201,7 +201,7 @@ export function diskError(errno: string, action: string, path: string): KvorumEr
   return new KvorumError('DISK', `cannot ${action} ${path}: ${errno}`, { details: { errno, path } });
 }
 
-function segments(path: string): string[] {
+function splitPath(path: string): string[] {
   return path.split('/').filter((name) => name !== '' && name !== '.');
 }
 

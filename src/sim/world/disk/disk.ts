@@ -189,7 +189,7 @@ class ProcessDisk implements Disk {
 
   openSync(path: string, options: { create: boolean }): DiskFile {
     if (options.create) {
-      this.effect('create', path);
+      this.noteSideEffect('create', path);
       return new ProcessFile(this.disk, this.process, path, this.disk.directories.create(path));
     }
     const file = this.disk.directories.file(path);
@@ -209,7 +209,7 @@ class ProcessDisk implements Disk {
     this.disk.afterLatency('sync', this.process, () => {
       const filled = captureResult(() => {
         const { opened, inode } = file();
-        this.effect('write', path);
+        this.noteSideEffect('write', path);
         const zeros = new Uint8Array(bytes);
         this.disk.checkWrite(inode, path, 0, [zeros]);
         inode.write(0, zeros);
@@ -229,22 +229,22 @@ class ProcessDisk implements Disk {
   }
 
   makeDirectorySync(directory: string): void {
-    this.effect('mkdir', directory);
+    this.noteSideEffect('mkdir', directory);
     this.disk.directories.makeDirectory(directory);
   }
 
   renameSync(from: string, to: string): void {
-    this.effect('rename', from);
+    this.noteSideEffect('rename', from);
     this.disk.directories.rename(from, to);
   }
 
   removeSync(path: string): void {
-    this.effect('unlink', path);
+    this.noteSideEffect('unlink', path);
     this.disk.directories.remove(path);
   }
 
   syncDirectorySync(directory: string): void {
-    this.effect('sync', directory);
+    this.noteSideEffect('sync', directory);
     this.disk.directories.syncUpTo(directory, this.disk.directories.syncMark(directory));
   }
 
@@ -252,7 +252,7 @@ class ProcessDisk implements Disk {
     const mark = captureResult(() => this.disk.directories.syncMark(directory));
     this.disk.afterLatency('sync', this.process, () => {
       const synced = captureResult(() => {
-        this.effect('sync', directory);
+        this.noteSideEffect('sync', directory);
         this.disk.directories.syncUpTo(directory, mark());
       });
       deliver(synced, done);
@@ -263,7 +263,7 @@ class ProcessDisk implements Disk {
     this.disk.afterLatency('read', this.process, () => done(undefined, this.disk.freeBytes()));
   }
 
-  private effect(action: string, path: string): void {
+  private noteSideEffect(action: string, path: string): void {
     this.disk.onEffect();
     if (!this.process.hasEffects) throw diskError('EIO', action, path);
   }
@@ -323,7 +323,7 @@ class ProcessFile implements DiskFile {
 
   writeSync(offset: number, bytes: Uint8Array): void {
     this.checkOpen('write');
-    this.effect('write');
+    this.noteSideEffect('write');
     this.disk.checkWrite(this.file, this.path, offset, [bytes]);
     this.file.write(offset, bytes);
   }
@@ -343,7 +343,7 @@ class ProcessFile implements DiskFile {
 
   syncSync(): void {
     this.checkOpen('sync');
-    this.effect('sync');
+    this.noteSideEffect('sync');
     this.disk.sync(this.file, this.path, this.file.syncMark());
   }
 
@@ -356,7 +356,7 @@ class ProcessFile implements DiskFile {
     if (this.closed) throw diskError('EBADF', action, this.path);
   }
 
-  private effect(action: string): void {
+  private noteSideEffect(action: string): void {
     this.disk.onEffect();
     if (!this.process.hasEffects) throw diskError('EIO', action, this.path);
   }

@@ -165,7 +165,7 @@ export class VirtualFile {
   }
 
   /** Fault: the sector meant for offset `from` was written at offset `to` instead. */
-  misdirect(from: number, to: number, length: number): void {
+  misdirectWrite(from: number, to: number, length: number): void {
     for (const bytes of [this.cachedData, this.durableData]) {
       bytes.copyWithin(to, from, from + length);
       bytes.fill(0, from, from + length);

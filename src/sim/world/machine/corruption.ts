@@ -49,7 +49,7 @@ export function corruptDisk(
       const units = Math.floor(file.oldBytes / sectorBytes);
       const from = Math.min(units - 2, Math.floor(target.offset / sectorBytes));
       const to = from + 1 + (Math.floor(position * 1_000_000) % (units - from - 1));
-      file.misdirect(from * sectorBytes, to * sectorBytes, sectorBytes);
+      file.misdirectWrite(from * sectorBytes, to * sectorBytes, sectorBytes);
       return { description: `sector ${from} of file ${file.ordinal} was written to sector ${to}` };
     }
     case 'storeOpen': {

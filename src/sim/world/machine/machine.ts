@@ -120,7 +120,7 @@ export class Machine {
    * For a mid-event crash, the number of effects (writes, syncs, messages and so on) still allowed before the
    * crash.
    */
-  private effectsLeft = 0;
+  private sideEffectsUntilCrash = 0;
   /** Whether this process was asked to shut down gracefully. */
   private isStopping = false;
   private midEventCrash: CrashFault | undefined;
@@ -508,7 +508,7 @@ export class Machine {
   }
 
   /** Adds `byUs` of CPU time to each event; 0 restores the normal cost. */
-  slowProcessor(byUs: number): void {
+  slowDownCpu(byUs: number): void {
     if (this.process !== undefined) this.process.eventCostUs = this.plan.eventCostUs + byUs;
   }
 
@@ -518,7 +518,7 @@ export class Machine {
     this.phaseCrash = undefined;
     this.crashLoop = undefined;
     repairDisk(this.disk, this.stores);
-    this.slowProcessor(0);
+    this.slowDownCpu(0);
     this.resume('messagesFirst');
     this.upgradeSoftware();
     this.start();
@@ -591,7 +591,7 @@ export class Machine {
 
   private armCrash(fault: CrashFault, afterEffects: number): void {
     this.midEventCrash = fault;
-    this.effectsLeft = afterEffects;
+    this.sideEffectsUntilCrash = afterEffects;
   }
 
   private onEvent(event: NodeEvent): void {
@@ -616,7 +616,7 @@ export class Machine {
 
   private onEffect(): void {
     if (this.midEventCrash === undefined || this.process === undefined || this.process.isCrashing) return;
-    this.effectsLeft--;
-    if (this.effectsLeft < 0) this.process.isCrashing = true;
+    this.sideEffectsUntilCrash--;
+    if (this.sideEffectsUntilCrash < 0) this.process.isCrashing = true;
   }
 }

@@ -21,7 +21,7 @@ export interface ConnectionContext {
   readonly scheduler: Scheduler;
   readonly seed: number;
   readonly conditions: Conditions;
-  routeOf(fromHost: string, toHost: string): RouteState;
+  routeBetween(fromHost: string, toHost: string): RouteState;
   /** Reports that an end received a message or a close from the other end in this event. */
   onReceived(fromHost: string, byHost: string): void;
   /** Reports that both ends of the connection are closed. */
@@ -80,7 +80,7 @@ export class Connection {
     const direction = (from: Endpoint, to: Endpoint): Direction => ({
       from,
       to,
-      route: context.routeOf(from.hostName, to.hostName),
+      route: context.routeBetween(from.hostName, to.hostName),
       stream: streamIdFor(`${name} ${from.hostName}>${to.hostName}`),
       isBlackholed: false,
       sentCount: 0,
@@ -158,7 +158,7 @@ export class Connection {
     for (const direction of this.directions) {
       direction.heldMessages.length = 0;
       direction.undeliveredBytes = 0;
-      this.notifyClosed(direction.to, this.fraction() ** 3 * 500_000);
+      this.notifyClosed(direction.to, this.drawFraction() ** 3 * 500_000);
     }
   }
 
@@ -178,7 +178,7 @@ export class Connection {
       this.resetEvent.cancelled = true;
     }
     // Models a heartbeat timeout, unless the route actively rejects traffic.
-    const delayUs = refuses ? 1_000 : 5_000 + this.fraction() ** 3 * 3_000_000;
+    const delayUs = refuses ? 1_000 : 5_000 + this.drawFraction() ** 3 * 3_000_000;
     this.resetEvent = this.context.scheduler.schedule(delayUs, 'fault', undefined, () => {
       this.resetEvent = undefined;
       this.reset();
@@ -269,7 +269,7 @@ export class Connection {
       route.busyUntilUs = leavesUs;
     }
     if (isAlone) {
-      const draw = this.fraction();
+      const draw = this.drawFraction();
       const factor = draw < reordering ? 1 + (9 * draw) / reordering : 1;
       return Math.max(this.earliestUs(direction), leavesUs + factor * travelUs);
     }
@@ -303,7 +303,7 @@ export class Connection {
     return this.directions[0].from === end ? this.directions[0] : this.directions[1];
   }
 
-  private fraction(): number {
+  private drawFraction(): number {
     return hashFraction(this.context.seed, this.directions[0].stream ^ 0x5bd1e995, this.drawCount++);
   }
 }

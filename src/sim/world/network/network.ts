@@ -116,7 +116,7 @@ export class VirtualNetwork {
     }
   }
 
-  routeOf(fromHost: string, toHost: string): RouteState {
+  routeBetween(fromHost: string, toHost: string): RouteState {
     return this.routes.getOrCreate(fromHost, toHost);
   }
 
@@ -127,22 +127,22 @@ export class VirtualNetwork {
 
   /** Cuts the routes. With `refuses`, connections that use them break immediately. */
   block(pairs: readonly HostPair[], refuses = false): void {
-    for (const route of this.routesOf(pairs)) route.cutCount++;
+    for (const route of this.resolveRoutes(pairs)) route.cutCount++;
     for (const connection of this.connectionsOver(pairs)) connection.blocked(refuses);
   }
 
   unblock(pairs: readonly HostPair[]): void {
-    for (const route of this.routesOf(pairs)) route.cutCount = Math.max(0, route.cutCount - 1);
+    for (const route of this.resolveRoutes(pairs)) route.cutCount = Math.max(0, route.cutCount - 1);
     for (const connection of this.connectionsOver(pairs)) connection.unblocked();
   }
 
   /** Holds messages on the routes until `unclog`. */
   clog(pairs: readonly HostPair[]): void {
-    for (const route of this.routesOf(pairs)) route.clogCount++;
+    for (const route of this.resolveRoutes(pairs)) route.clogCount++;
   }
 
   unclog(pairs: readonly HostPair[]): void {
-    for (const route of this.routesOf(pairs)) route.clogCount = Math.max(0, route.clogCount - 1);
+    for (const route of this.resolveRoutes(pairs)) route.clogCount = Math.max(0, route.clogCount - 1);
     for (const connection of this.connectionsOver(pairs)) connection.unblocked();
   }
 
@@ -151,7 +151,7 @@ export class VirtualNetwork {
    */
   silence(pairs: readonly HostPair[]): Connection[] {
     const silenced = this.connectionsOver(pairs);
-    for (const connection of silenced) for (const route of this.routesOf(pairs)) connection.silence(route);
+    for (const connection of silenced) for (const route of this.resolveRoutes(pairs)) connection.silence(route);
     return silenced;
   }
 
@@ -162,12 +162,12 @@ export class VirtualNetwork {
 
   /** Flips this bit in the next term sent on each route. */
   flipTermBit(pairs: readonly HostPair[], bit: number): void {
-    for (const route of this.routesOf(pairs)) route.wrongTermBit = bit;
+    for (const route of this.resolveRoutes(pairs)) route.wrongTermBit = bit;
   }
 
   /** Limits the routes' bandwidth and buffer size; `undefined` removes the limit. */
   throttle(pairs: readonly HostPair[], to: { bytesPerSecond: number; bufferBytesMax: number } | undefined): void {
-    for (const route of this.routesOf(pairs)) this.routes.throttle(route, to);
+    for (const route of this.resolveRoutes(pairs)) this.routes.throttle(route, to);
   }
 
   isBlocked(fromHost: string, toHost: string): boolean {
@@ -236,7 +236,7 @@ export class VirtualNetwork {
     return connection;
   }
 
-  private routesOf(pairs: readonly HostPair[]): RouteState[] {
+  private resolveRoutes(pairs: readonly HostPair[]): RouteState[] {
     return pairs.map(([from, to]) => this.routes.getOrCreate(from, to));
   }
 
