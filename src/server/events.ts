@@ -93,6 +93,8 @@ type FileEvent =
   | { readonly kind: 'clusterFileRead' }
   /** The reload failed and changed nothing. */
   | { readonly kind: 'clusterFileRefused'; readonly error: string }
+  /** Data of 0.2.0 does not show whether `listed`, the member's address in the cluster file, is newer than the log. */
+  | { readonly kind: 'addressUndecided'; readonly member: NodeId; readonly listed: string }
   | { readonly kind: 'memberMoved'; readonly nodeId: NodeId; readonly from: string; readonly to: string }
   /** The node's certificates were reloaded. */
   | { readonly kind: 'certificatesRead'; readonly daysLeft: number }

@@ -75,7 +75,7 @@ export interface ServerOptions {
   readonly insecure?: boolean;
   /**
    * Which member addresses to use if the node cannot determine whether `cluster` or its log is newer. Default:
-   * the start then rejects with `CONFIG`.
+   * the log, but a start whose `cluster` changes every address rejects with `CONFIG`.
    */
   readonly addresses?: 'file' | 'logged' | undefined;
   /**
@@ -572,6 +572,9 @@ async function prepareMember(
     const local = readLocalMember(disk);
     // The start of another node on this directory fails later, and its file must not count as an edit.
     if ((local?.name ?? name) === name) saveAddressState(disk, state);
+    for (const entry of state.undecided ?? []) {
+      report({ kind: 'addressUndecided', member: entry.nodeId, listed: entry.address });
+    }
     const save = saveAddressState.bind(undefined, disk);
     const view = new ClusterView(local?.nodeId ?? name, cluster.members, name, clientProxies, { state, save });
     return { view, record: local?.record };

@@ -95,6 +95,22 @@ describe('a copy at new addresses', () => {
   });
 });
 
+test('a cluster of 0.2.0 whose file was edited before a move starts as before', async () => {
+  const cluster = await OperatedCluster.begin({ build: await buildOf(releases['0.2.0']) });
+  const moved = await freeAddress();
+  await cluster.stop('n2');
+  cluster.list('n2', await freeAddress());
+  await cluster.must('member', 'move', 'n2', moved);
+  await cluster.start('n2', '--address', moved);
+  await cluster.untilVoters();
+  await cluster.stop(...names);
+  cluster.build = undefined;
+  await cluster.startAll();
+  await cluster.untilVoters();
+  await cluster.untilLogs('n1', 'addressUndecided');
+  expect(cluster.running.get('n2')?.stdout()).toContain(`listens on ${moved}`);
+});
+
 describe('old members', () => {
   test.each([false, true])('refuse to start beside a restore unless told to, with TLS: %s', async (isSecure) => {
     const cluster = await OperatedCluster.begin({ isSecure });

@@ -55,6 +55,9 @@ describe('the addresses at a start', () => {
     ['0.2.0, unchanged after a move', moved, undefined, founded, undefined, 'a m c'],
     ['0.2.0, unchanged, omitting a member', renamed, undefined, founded, undefined, 'a b d'],
     ['0.2.0, unchanged after a restore and a move', restored, undefined, 'n1=a n2=old n3=c', undefined, 'a b c'],
+    ['0.2.0, unchanged after an edit and a move', moved, undefined, 'n1=a n2=old n3=c', undefined, 'a m c'],
+    ['0.2.0, one edit after a move, with the flag', moved, undefined, 'n1=a n2=y n3=c', 'file', 'a y c'],
+    ['0.2.0, one edit after a restore, with the flag', restored, undefined, 'n1=a n2=y n3=c', 'file', 'a y c'],
     ['0.2.0, one edit after a replacement', replaced, undefined, 'n1=a n2=b n3=z', undefined, 'a b z'],
     ['0.2.0, a copy after a replacement', replaced, undefined, elsewhere, undefined, 'x y z'],
     [
@@ -84,9 +87,22 @@ describe('the addresses at a start', () => {
     ['a copy whose file lists only former members', 'n4=d! n5=e!', founded, elsewhere, undefined],
     ['0.2.0, a copy whose file omits a member', renamed, undefined, elsewhere, undefined],
     ['0.2.0, a copy after a move', moved, undefined, elsewhere, undefined],
-    ['0.2.0, a third address after a move', moved, undefined, 'n1=a n2=y n3=c', undefined],
   ])('are in doubt for %s', (_name, log, earlier, file, choice) => {
     expect(() => adopt(log, earlier, file, choice)).toThrow(/--addresses logged/);
+  });
+
+  test.each([
+    [moved, 'm'],
+    [restored, 'b'],
+  ])('of 0.2.0 stay undecided until a flag or an edit decides: %s', (log, address) => {
+    const file = 'n1=a n2=y n3=c';
+    const start = (state: AddressState, next: string, choice?: AddressChoice): AddressState =>
+      adoptFile(state, parse(next), { index: 5, members: parse(log), founders: [] }, choice);
+    const state = start(adopt(log, undefined, file), file);
+    expect(state.undecided).toMatchObject([{ nodeId: 'n2', address: 'y' }]);
+    const decided = [start(state, file, 'file'), start(state, file, 'logged'), start(state, 'n1=a n2=z n3=c')];
+    expect(decided.map((one) => resolve(one, log))).toEqual(['a y c', `a ${address} c`, 'a z c']);
+    expect(decided.flatMap(({ undecided }) => undecided)).toEqual([]);
   });
 });
 

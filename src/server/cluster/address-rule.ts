@@ -22,13 +22,18 @@ export interface AddressState {
   readonly listed: readonly Member[];
   /** Addresses that an edit of the file has replaced, by name. */
   readonly retired: readonly Member[];
+  /**
+   * Entries of the file that may be older or newer than the logged address, in data of 0.2.0. The log wins, as in
+   * that release, until the operator decides.
+   */
+  readonly undecided?: readonly Member[];
   /** The file has changed every address, and no membership with a new address has been applied since. */
   readonly isRelocated: boolean;
   /** The index of the applied membership at the last edit. */
   readonly index: LogIndex;
 }
 
-export const noAddressState: AddressState = { listed: [], retired: [], isRelocated: false, index: 0 };
+export const noAddressState: AddressState = { listed: [], retired: [], undecided: [], isRelocated: false, index: 0 };
 
 /** The applied membership, and the members at bootstrap. */
 export interface LoggedAddresses {
@@ -67,25 +72,28 @@ export function adoptFile(
   const unlisted = logged.members.filter(({ nodeId }) => findEntry(file, nodeId) === undefined);
   const isAllNew = known.length > 0 ? known.every(({ edit }) => edit !== 'none') : hasOnlyNewAddresses(file, before);
   const isDoubtful = ({ member, edit }: ListedMember): boolean =>
-    edit === 'doubtful' && (!isAllNew || logged.founders.some(({ nodeId }) => nodeId === member.nodeId));
+    edit === 'doubtful' && isAllNew && logged.founders.some(({ nodeId }) => nodeId === member.nodeId);
+  // A file that keeps some address is not that of a copy, so a wrong guess cannot reach another cluster.
+  const isUndecided = ({ member, entry, edit }: ListedMember): boolean =>
+    edit === 'none'
+      ? entry.address !== member.address && includes(before.undecided ?? [], entry)
+      : edit !== 'edited' && !isAllNew;
   const doubtful = known.filter(isDoubtful);
   if (isAllNew && unlisted.length > 0 && choice !== 'logged') throw unlistedError(unlisted);
   if (doubtful.length > 0 && choice === undefined) throw doubtfulError(doubtful);
   const keepsLogged = choice === 'logged' && (doubtful.length > 0 || unlisted.length > 0);
-  const edited = known.filter((one) => {
-    if (isDoubtful(one)) return choice === 'file';
-    return one.edit === 'unknown' ? isAllNew : one.edit !== 'none';
-  });
+  const edited = known.filter((one) => (isDoubtful(one) || isUndecided(one) ? choice === 'file' : one.edit !== 'none'));
+  const undecided = choice === undefined ? known.filter(isUndecided).map(({ entry }) => entry) : [];
   const stillNeeded = before.listed.filter(({ nodeId: name }) => unlisted.some((one) => hasNodeName(one.nodeId, name)));
   const listed = [...file, ...stillNeeded];
   const retired = [...before.retired, ...edited.flatMap((one) => earlierAddresses(one, before))]
     .filter((old, i, all) => !includes(listed, old) && !includes(all.slice(0, i), old))
     .slice(-retiredMax);
-  if (edited.length === 0) return { ...before, listed, retired };
+  if (edited.length === 0) return { ...before, listed, retired, undecided };
   // Without an earlier file, the founders may have moved long ago, and a leader of that release logs no move.
   const isCertain = before.listed.length > 0 || choice === 'file' || edited.some(({ member }) => member.isMoved);
   const isRelocated = before.isRelocated || (isAllNew && isCertain);
-  return { listed, retired, isRelocated: isRelocated && !keepsLogged, index: logged.index };
+  return { listed, retired, undecided, isRelocated: isRelocated && !keepsLogged, index: logged.index };
 }
 
 /**

@@ -86,6 +86,11 @@ const logMessages = {
     level: 'error',
     text: () => 'failed to reload the cluster file; keeping the previous configuration',
   },
+  addressUndecided: {
+    level: 'warn',
+    text: ({ member, listed }) =>
+      `node ${member} keeps its logged address, although the cluster file lists it at ${listed}: start once with --addresses file if the file is newer, or with --addresses logged`,
+  },
   memberMoved: { level: 'info', text: () => 'member address changed' },
   accessRecovered: {
     level: 'warn',
@@ -152,7 +157,7 @@ const logMessages = {
   scrubFoundCorruption: { level: 'error', text: () => 'the scrub found corruption' },
   repairPostponed: {
     level: 'error',
-    text: () => 'this node will stop for its repair once there are two other voters or more, and all are ready',
+    text: () => 'this node will stop for its repair once all other voters respond and can form a quorum without it',
   },
   damageNoted: {
     level: 'error',
