@@ -12,6 +12,7 @@ type Resolved = (error: NodeJS.ErrnoException | null, addresses: LookupAddress[]
 type LookupCallback = (error: NodeJS.ErrnoException | null, address: string | LookupAddress[], family?: number) => void;
 
 export interface HostLookupOptions {
+  /** Never calls `done` before it returns. */
   resolve(name: string, options: LookupOptions, done: Resolved): void;
   /** Calls `callback` after the delay, and returns a function that cancels it. */
   setTimer(delayMs: number, callback: () => void): () => void;
@@ -113,7 +114,9 @@ const dns = (dnsModule as { default?: typeof dnsModule }).default ?? dnsModule;
 
 /** Shared by all nodes and clients of the process, like the thread pool. */
 export const lookupHost: HostLookup['lookup'] = new HostLookup({
-  resolve: (name, options, done) => dns.lookup(name, { ...options, all: true }, done),
+  // A replacement of `dns.lookup` may call back before it returns.
+  resolve: (name, options, done) =>
+    dns.lookup(name, { ...options, all: true }, (error, addresses) => queueMicrotask(() => done(error, addresses))),
   setTimer: (delayMs, callback) => {
     const timer = setTimeout(callback, delayMs);
     return () => clearTimeout(timer);

@@ -1,8 +1,8 @@
 // Name look-ups with a resolver that hangs or fails. Time is virtual.
 
-import type { LookupAddress } from 'node:dns';
+import dns, { type LookupAddress } from 'node:dns';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { HostLookup } from '../../src/base/host-lookup.js';
+import { HostLookup, lookupHost } from '../../src/base/host-lookup.js';
 import { systemTimers } from '../../src/server/platform.js';
 
 beforeEach(() => void vi.useFakeTimers());
@@ -75,4 +75,13 @@ test('a look-up that never ends holds a bounded number of callers', () => {
   const { dial, results } = setUp();
   for (let i = 0; i < 16_385; i++) dial('a');
   expect(results).toEqual([expect.stringContaining('EAI_AGAIN a')]);
+});
+
+test('a replacement of dns.lookup may call back at once', async () => {
+  const found = [{ address: '127.0.0.1', family: 4 }];
+  const respond = (_name: string, _options: unknown, done: (...result: unknown[]) => void): void => done(null, found);
+  const replaced = vi.spyOn(dns, 'lookup').mockImplementation(respond as never);
+  const result = new Promise((resolve) => lookupHost('static.test', { all: true }, (...all) => resolve(all)));
+  replaced.mockRestore();
+  expect(await result).toEqual([null, found]);
 });
