@@ -60,6 +60,18 @@ export const twoEventMutants: readonly Mutant[] = [
     [repairs, 'the step for a voter that is connected but hung'],
   ),
   mutant(
+    'RO101',
+    'a store that is known to be corrupt is sent as a snapshot',
+    ['server/snapshots/sender.ts', '    this.isDisabled = true;\n', ''],
+    ['test/server/snapshot-sender.test.ts', 'once the store is suspect, as does every later one'],
+  ),
+  mutant(
+    'RO102',
+    'a scrub stops a node although only half of the voters stay ready',
+    ['server/scrub/stop-rule.ts', 'ready.length > voters.length / 2', 'ready.length >= voters.length / 2'],
+    [repairs, 'the step for one of four voters hung'],
+  ),
+  mutant(
     'MB108',
     'a node serves from a store that a scrub has found corrupt',
     ['server/scrub/pending-repair.ts', "    if (what === 'store') this.options.withdraw();\n", ''],

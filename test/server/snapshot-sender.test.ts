@@ -225,6 +225,19 @@ describe('a transfer fails', () => {
     expect(fixture.source.ended).toEqual([{ peer: 'n2', installed: true }]);
   });
 
+  test('once the store is suspect, as does every later one', () => {
+    const fixture = new Fixture();
+    const { sender, ended } = fixture.source;
+    sender.start('n2');
+    fixture.run(10);
+    sender.disable();
+    fixture.cursor('n2');
+    sender.start('n3');
+    fixture.run(1_010);
+    expect([fixture.chunks(), fixture.offersTo('n3')]).toEqual([[], 0]);
+    expect(ended).toEqual(['n2', 'n3'].map((peer) => ({ peer, installed: false })));
+  });
+
   test('when the store is closed or has no applied record', () => {
     const fixture = new Fixture(0);
     fixture.source.sender.start('n2');

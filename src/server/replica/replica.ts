@@ -375,10 +375,11 @@ export class Replica implements LoopSink {
     return true;
   }
 
-  /** Stops serving clients, because this member's state may be wrong. */
+  /** Stops serving clients and sending snapshots, because this member's state may be wrong. */
   stopServing(): void {
     // A separate flag, because the core accepts proposals again if the leadership transfer times out.
     this.mayServe = false;
+    this.sender.disable();
     this.readiness.halt();
     this.readBarrier.halt();
     this.services.halt();

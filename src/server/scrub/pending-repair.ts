@@ -53,7 +53,7 @@ export class PendingRepair {
   /** For the status; empty if no repair is pending. */
   get warning(): string {
     if (this.finding === undefined) return '';
-    return `a scrub found corruption, and the repair waits for two other voters or more, all ready: ${this.finding.error.message}`;
+    return `a scrub found corruption, and the repair waits until all other voters respond and can form a quorum without this node: ${this.finding.error.message}`;
   }
 
   found(error: KvorumError): void {

@@ -29,7 +29,9 @@ export function nextCorruptionStep({ nodeId, what, members, readyIds }: CorruptN
   // A sole voter that serves no client has no use.
   if (others.length === 0 && what === 'store') return 'stop';
   const isChanging = voters.some(({ role }) => role !== 'voter');
-  const areOthersReady = others.every((other) => other.isAvailable && readyIds.includes(other.nodeId));
-  if (others.length >= 2 && areOthersReady && !isChanging) return 'stop';
+  // Not all need be ready, or two of five voters with corrupt stores would wait for each other forever.
+  const ready = others.filter((other) => other.isAvailable && readyIds.includes(other.nodeId));
+  const keepsQuorum = ready.length > voters.length / 2;
+  if (keepsQuorum && others.every(({ isAvailable }) => isAvailable) && !isChanging) return 'stop';
   return what === 'log' ? 'serve' : 'withdraw';
 }

@@ -3,6 +3,7 @@
 // needs in the log, and releases them afterwards.
 
 import type { Clock, Millis, NodeId, Report, TimerHandle, Timers } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
 import type { StoreView } from '../../kv/store.js';
 import type { SnapshotCursor, SnapshotResult, SnapshotFrame } from '../../wire/snapshots/frames.js';
 import type { NodeEvent } from '../events.js';
@@ -62,6 +63,7 @@ export class SnapshotSender {
   /** The next backoff after a local read error. */
   private unreadablePauseMs = unreadablePauseMsMin;
   private nextSendingId: number;
+  private isDisabled = false;
   /** Since when at least one snapshot has been running without a break. Valid only while one runs. */
   private busySinceMs: Millis = 0;
   private startedTotal = 0;
@@ -157,6 +159,15 @@ export class SnapshotSender {
     });
   }
 
+  /**
+   * Cancels all snapshots and fails later ones, because the store may be wrong. Checksums and hashes do not catch
+   * a hidden history record, or the results of entries that were applied without a hidden key.
+   */
+  disable(): void {
+    this.isDisabled = true;
+    this.cancelAll();
+  }
+
   /** Cancels all snapshots without calling `ended`. */
   close(): void {
     for (const peer of [...this.transfers.keys(), ...this.waitingPeers, ...this.backoffTimers.keys()]) this.drop(peer);
@@ -185,7 +196,7 @@ export class SnapshotSender {
       timers,
       viewLagEntriesMax,
       chunkBytesMax,
-      openView: () => this.options.openView(),
+      openView: () => this.openView(),
       durableAppliedIndex: () => this.options.durableAppliedIndex(),
       appliedIndex: () => this.options.appliedIndex(),
       send: (frame) => this.options.send(peer, frame),
@@ -197,6 +208,11 @@ export class SnapshotSender {
     this.startedTotal++;
     this.options.report({ kind: 'snapshotSendBegun', peer, sendingId });
     outgoing.start();
+  }
+
+  private openView(): StoreView {
+    if (this.isDisabled) throw new KvorumError('UNAVAILABLE', 'the store of this node may be corrupt');
+    return this.options.openView();
   }
 
   private onEnded(peer: NodeId, outgoing: OutgoingSnapshot, outcome: SendOutcome): void {
