@@ -21,7 +21,7 @@ import { alignColumns } from '../src/cli/terminal/output.js';
 import type { Kvorum } from '../src/client/index.js';
 import { createFormat, schemalessFormat } from '../src/kit/common/values.js';
 import { parseRetryOptions } from '../src/kit/task/settings.js';
-import { OpenTask } from '../src/kit/task/task.js';
+import { TaskQueueClient } from '../src/kit/task/task.js';
 import { cleanUpAll, startCluster } from '../test/e2e/processes.js';
 import { countdown, inFlight, kvorumLoads, Payload, payload, repeat, type KitLoad } from './kit-loads.js';
 import { bullMqLoad, dbosLoad, pgBossLoad, startPostgres } from './kit-peers.js';
@@ -115,7 +115,12 @@ function describeSpace(dataDirectory: string): string {
 async function runLong(kv: Kvorum, nodes: readonly NodeProcess[], total: number, dataDirectory: string): Promise<void> {
   // `keepMs` is below the public minimum, so that the rate includes sweeping.
   const settings = { ...parseRetryOptions({}), keepMs: 5_000 };
-  const jobs = new OpenTask(kv, 'long/', { input: createFormat(Payload, 'input'), output: schemalessFormat }, settings);
+  const jobs = new TaskQueueClient(
+    kv,
+    'long/',
+    { input: createFormat(Payload, 'input'), output: schemalessFormat },
+    settings,
+  );
   let ticks = countdown(0);
   const worker = jobs.work(() => ticks.tick(), { parallel: inFlight });
   const load: KitLoad = {

@@ -31,7 +31,7 @@ export class BlockSpool {
   private readonly options: SpoolOptions;
   private memoryBlocks: Buffer[] = [];
   private fileBlockCount = 0;
-  private uncheckedBytes = Infinity;
+  private bytesSinceSpaceCheck = Infinity;
   private file: { readonly descriptor: number; readonly directory: string } | undefined;
   /** Why no file could be created. */
   private openFailure: Error | undefined;
@@ -53,8 +53,8 @@ export class BlockSpool {
       if (memoryBytes >= memoryFallbackBytesMax) throw this.diskError(this.openFailure);
       return memoryBlocks.push(block) - 1;
     }
-    if ((this.uncheckedBytes += blockBytes) > freeSpaceCheckIntervalBytes) {
-      this.uncheckedBytes = blockBytes;
+    if ((this.bytesSinceSpaceCheck += blockBytes) > freeSpaceCheckIntervalBytes) {
+      this.bytesSinceSpaceCheck = blockBytes;
       await checkFreeSpace?.();
     }
     await this.transferFully(fs().write, block, this.fileBlockCount);

@@ -189,7 +189,7 @@ export function decodeTotals(body: Buffer): BackupTotals | string {
 }
 
 /** Returns `totals` with `versions` counted in. */
-export function addVersions(totals: BackupTotals, versions: readonly SavedVersion[]): BackupTotals {
+export function addVersionsToTotals(totals: BackupTotals, versions: readonly SavedVersion[]): BackupTotals {
   let { deletions, bytes } = totals;
   for (const { deleted: isDeleted, key, value } of versions) {
     if (isDeleted) deletions++;

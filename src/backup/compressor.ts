@@ -5,7 +5,7 @@ import { deflateRaw } from 'node:zlib';
 import { FrameWriter, type Frame } from './frames.js';
 
 /** Smaller bodies are stored uncompressed, as are bodies that shrink by less than an eighth. */
-const bodyBytesMin = 256;
+const compressibleBodyBytesMin = 256;
 /** After this many incompressible frames in a row, compression is tried only once per this many frames. */
 const incompressibleFramesMax = 16;
 /**
@@ -40,7 +40,8 @@ export class BackupCompressor {
     this.writer.version = frame.version;
     const isSkipped =
       this.incompressibleCount >= incompressibleFramesMax && frameNumber % incompressibleFramesMax !== 0;
-    const isTried = kind === 'versions' && compression === 'plain' && body.length >= bodyBytesMin && !isSkipped;
+    const isTried =
+      kind === 'versions' && compression === 'plain' && body.length >= compressibleBodyBytesMin && !isSkipped;
     const compressed = isTried ? deflateBody(body) : undefined;
     // Prevents an unhandled rejection. A failure is thrown later, when this frame is awaited, but the frame
     // may never be awaited.

@@ -66,11 +66,11 @@ export class BackupDecoder {
    * `details.offset`, or `FORMAT` for a newer backup. The decoder must not be used after an error.
    */
   *push(bytes: Uint8Array): Generator<BackupPart> {
-    for (const { part } of this.read(bytes)) yield part;
+    for (const { part } of this.pushWithFrames(bytes)) yield part;
   }
 
   /** Like `push`, but also yields each part's frame, for a caller that forwards it. */
-  *read(bytes: Uint8Array): Generator<{ readonly frame: Frame; readonly part: BackupPart }> {
+  *pushWithFrames(bytes: Uint8Array): Generator<{ readonly frame: Frame; readonly part: BackupPart }> {
     for (const frame of this.frames.push(bytes)) {
       const part = this.decodePart(frame);
       if (typeof part === 'string') throw corruptBackupError(frame.offset, part);

@@ -5,7 +5,7 @@ import { asBuffer } from '../base/bytes.js';
 import type { SavedPart, SavedVersion } from '../kv/backup/types.js';
 import { encodeAccessItems } from './access-body.js';
 import {
-  addVersions,
+  addVersionsToTotals,
   encodeRevisionTimes,
   encodeTotals,
   encodeVersions,
@@ -36,7 +36,7 @@ export class BackupEncoder {
       this.totals = { ...this.totals, revisionTimes: this.totals.revisionTimes + part.revisionTimes.length };
       return [this.frames.write('revisionTimes', encodeRevisionTimes(part.revisionTimes))];
     }
-    this.totals = addVersions(this.totals, part.versions);
+    this.totals = addVersionsToTotals(this.totals, part.versions);
     return splitIntoChunks(part.versions).map((versions) =>
       this.frames.write('versions', asBuffer(encodeVersions(versions))),
     );

@@ -19,7 +19,7 @@ export async function checkRecipients(recipients: readonly string[], setting: st
       // Some invalid keys fail only in the key agreement.
       await (await createEncrypter([recipient])).encrypt('');
     } catch (error) {
-      if (isLoadError(error)) throw error;
+      if (isModuleLoadError(error)) throw error;
       const problem = recipient.toUpperCase().includes(identityPrefix)
         ? 'is a private key; give its public key, which age-keygen -y prints'
         : 'is not an age public key (age1...), or has a typing error';
@@ -34,7 +34,7 @@ export async function checkIdentities(identities: readonly string[], setting: st
     await createDecrypter(identities);
     if (identities.length > 0) return;
   } catch (error) {
-    if (isLoadError(error)) throw error;
+    if (isModuleLoadError(error)) throw error;
   }
   throw new KvorumError(
     'CONFIG',
@@ -80,12 +80,12 @@ export async function* decryptBackup(
     const cipher = await startDecryption(start, identities);
     let bytes = start.length;
     const altered = (): string => `is corrupt: a block in its first ${bytes} bytes was altered`;
-    yield* explainFailure(cipher.drain(), altered);
+    yield* rethrowAsCorrupt(cipher.drain(), altered);
     for await (const chunk of rest) {
       bytes += chunk.length;
-      yield* explainFailure(cipher.push(chunk), altered);
+      yield* rethrowAsCorrupt(cipher.push(chunk), altered);
     }
-    yield* explainFailure(cipher.end(), () => `is truncated after ${bytes} bytes, or its last block was altered`);
+    yield* rethrowAsCorrupt(cipher.end(), () => `is truncated after ${bytes} bytes, or its last block was altered`);
   } finally {
     await chunks.return?.();
   }
@@ -114,7 +114,7 @@ async function startDecryption(start: Buffer, identities: readonly string[]): Pr
   return cipher;
 }
 
-async function* explainFailure(
+async function* rethrowAsCorrupt(
   blocks: AsyncIterable<Uint8Array>,
   describe: () => string,
 ): AsyncGenerator<Uint8Array, void> {
@@ -143,7 +143,7 @@ async function createDecrypter(identities: readonly string[]): Promise<Decrypter
 }
 
 /** Whether the library itself is missing or cannot be loaded, which says nothing about a key. */
-function isLoadError(error: unknown): boolean {
+function isModuleLoadError(error: unknown): boolean {
   return /MODULE_NOT_FOUND|ERR_REQUIRE/.test(String((error as NodeJS.ErrnoException).code));
 }
 

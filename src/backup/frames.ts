@@ -112,7 +112,7 @@ export class FrameReader {
       if (this.checksum === undefined) {
         this.checksum = checkPreamble(window);
         this.version = window.readUInt32BE(backupMagic.length);
-        this.take(window, preambleBytes, frameHeaderBytes);
+        this.consumeBytes(window, preambleBytes, frameHeaderBytes);
         continue;
       }
       const length = window.readUInt32BE(4);
@@ -125,7 +125,7 @@ export class FrameReader {
         return;
       }
       const frame = this.parseFrame(window.subarray(0, frameBytes), this.checksum);
-      this.take(window, frameBytes, frameHeaderBytes);
+      this.consumeBytes(window, frameBytes, frameHeaderBytes);
       yield frame;
     }
   }
@@ -137,7 +137,7 @@ export class FrameReader {
     throw corruptBackupError(bytes, `the file is truncated: it ends after ${bytes} bytes without an end frame`);
   }
 
-  private take(window: Buffer, bytes: number, neededBytes: number): void {
+  private consumeBytes(window: Buffer, bytes: number, neededBytes: number): void {
     // Keeping an empty remainder would make `concatBytes` copy the next chunk.
     this.bufferedChunks = bytes < window.length ? [window.subarray(bytes)] : [];
     this.bufferedBytes -= bytes;

@@ -6,7 +6,7 @@
 import { assertNever, defined } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
 import { restoredAccessRecord } from '../kv/backup/access.js';
-import { checkContent, checkState, incompleteBackupError } from '../kv/backup/integrity.js';
+import { checkContentMatchesHeader, checkRestorableState, incompleteBackupError } from '../kv/backup/integrity.js';
 import type { SavedVersion } from '../kv/backup/types.js';
 import { checkKnownLevel, currentFormatSupport } from '../kv/format-level.js';
 import type { HistoryPosition } from '../kv/records/schema.js';
@@ -48,16 +48,16 @@ export class BackupVerifier {
    * the whole backup is valid, so a copy of an invalid backup is visibly truncated. Rejects with `CORRUPT`,
    * `FORMAT`, or `DISK` for the temporary file.
    */
-  async *check(bytes: Uint8Array): AsyncGenerator<Frame, void> {
-    for (const { frame, part } of this.decoder.read(bytes)) {
+  async *pushWithFrames(bytes: Uint8Array): AsyncGenerator<Frame, void> {
+    for (const { frame, part } of this.decoder.pushWithFrames(bytes)) {
       await this.verifyPart(part);
       yield frame;
     }
   }
 
-  /** Like `check`, for a caller that does not need the frames. Awaits the option `step` after each. */
+  /** Like `pushWithFrames`, for a caller that does not need the frames. Awaits the option `step` after each. */
   async push(bytes: Uint8Array): Promise<void> {
-    for (const { part } of this.decoder.read(bytes)) {
+    for (const { part } of this.decoder.pushWithFrames(bytes)) {
       await this.verifyPart(part);
       await this.options.yieldToEventLoop?.();
     }
@@ -66,14 +66,14 @@ export class BackupVerifier {
   /** Signals the end of the file, and returns the header. Throws `CORRUPT` if the backup is truncated. */
   end(): BackupHeader {
     this.decoder.end();
-    return this.state;
+    return this.requiredHeader;
   }
 
   close(): Promise<void> {
     return this.histories.close();
   }
 
-  private get state(): BackupHeader {
+  private get requiredHeader(): BackupHeader {
     return defined(this.header, 'the header, which is the first frame');
   }
 
@@ -84,7 +84,7 @@ export class BackupVerifier {
         if (this.options.checksFormatLevel === true) {
           checkKnownLevel(part.header.formatLevel, currentFormatSupport, 'the backup has');
         }
-        return checkState(part.header, part.header.keepsRevisions === true ? 0 : revisionMarginMin);
+        return checkRestorableState(part.header, part.header.keepsRevisions === true ? 0 : revisionMarginMin);
       case 'access':
         for (const item of part.items) this.lastAccessKey = restoredAccessRecord(item, this.lastAccessKey).key;
         return;
@@ -100,8 +100,8 @@ export class BackupVerifier {
         }
         return;
       case 'end': {
-        const content = await this.histories.replay(this.state.compactedRevision);
-        return checkContent(this.state, this.position.revision, content);
+        const content = await this.histories.replay(this.requiredHeader.compactedRevision);
+        return checkContentMatchesHeader(this.requiredHeader, this.position.revision, content);
       }
       default:
         return assertNever(part);
@@ -109,7 +109,7 @@ export class BackupVerifier {
   }
 
   private checkPositions(versions: readonly SavedVersion[]): void {
-    const { compactedRevision } = this.state;
+    const { compactedRevision } = this.requiredHeader;
     for (const version of versions) {
       const { revision, sub } = this.position;
       if (!isNextPosition(this.position, version, compactedRevision)) {

@@ -85,11 +85,13 @@ export function escapeLines(text: string): string {
 }
 
 /** Matches a colour code of `paint`, a line feed, a tab, or a character to escape. */
-const lineTokenPattern = new RegExp(`\\u001b\\[(?:[012]|3[123])m|[\\n\\t]|[${hiddenCharacters}]`, 'g');
+const colorOrControlPattern = new RegExp(`\\u001b\\[(?:[012]|3[123])m|[\\n\\t]|[${hiddenCharacters}]`, 'g');
 
 /** Escapes every control character except line feeds, tabs and the colours of `paint`. */
-export function sanitize(lines: string): string {
-  return lines.replace(lineTokenPattern, (part) => (part.length > 1 || /[\n\t]/.test(part) ? part : hexEscape(part)));
+export function escapeForTerminal(lines: string): string {
+  return lines.replace(colorOrControlPattern, (part) =>
+    part.length > 1 || /[\n\t]/.test(part) ? part : hexEscape(part),
+  );
 }
 
 /** The value as JSON on one line, without control characters. */

@@ -8,35 +8,35 @@
 import * as dnsModule from 'node:dns';
 import type { LookupAddress, LookupOptions } from 'node:dns';
 
-type Resolved = (error: NodeJS.ErrnoException | null, addresses: LookupAddress[]) => void;
+type ResolveCallback = (error: NodeJS.ErrnoException | null, addresses: LookupAddress[]) => void;
 type LookupCallback = (error: NodeJS.ErrnoException | null, address: string | LookupAddress[], family?: number) => void;
 
 export interface HostLookupOptions {
   /** Never calls `done` before it returns. */
-  resolve(name: string, options: LookupOptions, done: Resolved): void;
+  resolve(name: string, options: LookupOptions, done: ResolveCallback): void;
   /** Calls `callback` after the delay, and returns a function that cancels it. */
   setTimer(delayMs: number, callback: () => void): () => void;
   /** How many look-ups the thread pool runs at once. */
   threads(): number;
 }
 
-interface Name {
+interface HostEntry {
   addresses: LookupAddress[] | undefined;
   /** Its current or last look-up took longer than `slowAfterMs`. */
   isSlow: boolean;
   /** The callers that wait for the look-up in progress; `undefined` if there is none. */
-  waiters: Resolved[] | undefined;
+  waiters: ResolveCallback[] | undefined;
 }
 
 const slowAfterMs = 250;
-const namesMax = 1_024;
+const cachedHostsMax = 1_024;
 /** Callers give up without notice, so the oldest are failed while a look-up hangs. */
 const waitersMax = 16_384;
 
 export class HostLookup {
   private readonly options: HostLookupOptions;
   /** Least recently used first. */
-  private readonly names = new Map<string, Name>();
+  private readonly names = new Map<string, HostEntry>();
 
   constructor(options: HostLookupOptions) {
     this.options = options;
@@ -44,35 +44,35 @@ export class HostLookup {
 
   /** The `lookup` option of `net.connect`. All callers must ask for the same address family. */
   readonly lookup = (host: string, options: LookupOptions, callback: LookupCallback): void => {
-    const done: Resolved = (error, addresses) => {
+    const done: ResolveCallback = (error, addresses) => {
       const [first] = addresses;
       if (options.all === true || first === undefined) callback(error, [...addresses]);
       else callback(null, first.address, first.family);
     };
-    const name = this.touch(host);
+    const name = this.touchEntry(host);
     const isRunning = name.waiters !== undefined;
-    if (!isRunning && (!name.isSlow || this.hasSpareThread())) this.begin(host, name, options);
+    if (!isRunning && (!name.isSlow || this.hasSpareThread())) this.startLookup(host, name, options);
     if (name.waiters === undefined || (name.isSlow && isRunning && name.addresses !== undefined)) {
-      this.options.setTimer(0, () => respond(name, [done], busyError(host)));
+      this.options.setTimer(0, () => notifyWaiters(name, [done], busyError(host)));
     } else if (name.waiters.push(done) > waitersMax) {
-      respond(name, name.waiters.splice(0, 1), busyError(host));
+      notifyWaiters(name, name.waiters.splice(0, 1), busyError(host));
     }
   };
 
-  private begin(host: string, name: Name, options: LookupOptions): void {
-    const waiters: Resolved[] = [];
+  private startLookup(host: string, name: HostEntry, options: LookupOptions): void {
+    const waiters: ResolveCallback[] = [];
     let isLate = false;
     this.options.resolve(host, { ...options, all: true }, (error, addresses) => {
       cancelTimer();
       name.isSlow = isLate;
       name.waiters = undefined;
       if (error === null) name.addresses = addresses;
-      respond(name, waiters, error);
+      notifyWaiters(name, waiters, error);
     });
     name.waiters = waiters;
     const cancelTimer = this.options.setTimer(slowAfterMs, () => {
       isLate = name.isSlow = true;
-      if (name.addresses !== undefined) respond(name, waiters.splice(0), null);
+      if (name.addresses !== undefined) notifyWaiters(name, waiters.splice(0), null);
     });
   }
 
@@ -81,17 +81,17 @@ export class HostLookup {
     return slow.length < Math.max(1, this.options.threads() - 1);
   }
 
-  private touch(host: string): Name {
+  private touchEntry(host: string): HostEntry {
     const name = this.names.get(host) ?? { addresses: undefined, isSlow: false, waiters: undefined };
     this.names.delete(host);
     const [oldest] = this.names.keys();
-    if (oldest !== undefined && this.names.size >= namesMax) this.names.delete(oldest);
+    if (oldest !== undefined && this.names.size >= cachedHostsMax) this.names.delete(oldest);
     this.names.set(host, name);
     return name;
   }
 }
 
-function respond({ addresses }: Name, waiters: readonly Resolved[], error: Error | null): void {
+function notifyWaiters({ addresses }: HostEntry, waiters: readonly ResolveCallback[], error: Error | null): void {
   for (const done of waiters) done(addresses === undefined ? error : null, addresses ?? []);
 }
 

@@ -123,7 +123,7 @@ class JsonParser {
   private syntaxError(expected: string): SyntaxError {
     const rest = this.text.slice(this.offset, this.offset + 10);
     if (/^(?:\/[/*]|#)/.test(rest)) return this.error('JSON does not allow comments');
-    return this.error(`expected ${expected}, found ${describeStart(rest)}`);
+    return this.error(`expected ${expected}, found ${describeUnexpectedText(rest)}`);
   }
 
   private error(message: string, offset = this.offset): SyntaxError {
@@ -148,7 +148,7 @@ class JsonParser {
  * Describes the start of the remaining text for an error message. A non-ASCII character is shown as its code
  * point, because a no-break space or a curly quote is easy to miss.
  */
-function describeStart(rest: string): string {
+function describeUnexpectedText(rest: string): string {
   const codePoint = rest.codePointAt(0);
   if (codePoint === undefined) return 'the end of the file';
   if (/^[\r\n]/.test(rest)) return 'the end of the line';

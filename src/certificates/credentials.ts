@@ -39,7 +39,7 @@ export interface TlsMaterial {
   readonly key?: string;
 }
 
-interface ValidityClock {
+interface ValidationTime {
   readonly nowMs: number;
   readonly clockSkewMs: number;
 }
@@ -135,7 +135,7 @@ function encodeTrustAnchor(ca: X509Certificate): string {
   return encodePem('TRUSTED CERTIFICATE', Buffer.concat([ca.raw, settings]));
 }
 
-function isWithinValidity(certificate: X509Certificate, { nowMs, clockSkewMs }: ValidityClock): boolean {
+function isWithinValidity(certificate: X509Certificate, { nowMs, clockSkewMs }: ValidationTime): boolean {
   return Date.parse(certificate.validFrom) <= nowMs + clockSkewMs && nowMs <= parseExpiryMs(certificate);
 }
 
@@ -143,7 +143,7 @@ function isWithinValidity(certificate: X509Certificate, { nowMs, clockSkewMs }: 
  * Sorts currently valid certificates first, and then by latest expiry. A file may hold both a renewed
  * certificate and its predecessor.
  */
-function sortByValidity(certificates: readonly X509Certificate[], time: ValidityClock): X509Certificate[] {
+function sortByValidity(certificates: readonly X509Certificate[], time: ValidationTime): X509Certificate[] {
   const rank = (one: X509Certificate): number => Number(isWithinValidity(one, time));
   return [...certificates].sort((a, b) => rank(b) - rank(a) || parseExpiryMs(b) - parseExpiryMs(a));
 }
@@ -170,7 +170,7 @@ function chooseChain(
   leaf: X509Certificate,
   inFile: readonly X509Certificate[],
   cas: readonly X509Certificate[],
-  time: ValidityClock,
+  time: ValidationTime,
 ): Chain {
   const isValid = (one: X509Certificate): boolean => isWithinValidity(one, time);
   const any = buildChain(leaf, inFile, cas);
@@ -195,7 +195,7 @@ function certificatesToPresent({ path, issuers }: Chain, nowMs: number): X509Cer
  * Validates the CA file. An expired CA is an error only if the file has no valid CA, so that one expired CA
  * does not block the others.
  */
-function checkCas(cas: readonly X509Certificate[], source: string, time: ValidityClock): void {
+function checkCas(cas: readonly X509Certificate[], source: string, time: ValidationTime): void {
   const nonCa = cas.find((one) => !isCaCertificate(one));
   if (nonCa !== undefined) {
     throw new KvorumError(
@@ -207,7 +207,7 @@ function checkCas(cas: readonly X509Certificate[], source: string, time: Validit
   for (const ca of cas) checkValidityPeriod(ca, source, time);
 }
 
-function checkValidityPeriod(certificate: X509Certificate, source: string, time: ValidityClock): void {
+function checkValidityPeriod(certificate: X509Certificate, source: string, time: ValidationTime): void {
   if (isWithinValidity(certificate, time)) return;
   const { subject, validFrom, validTo } = certificate;
   const label = `${source} (${formatDistinguishedName(subject)})`;

@@ -10,7 +10,7 @@ import type { Identity } from '../base/env.js';
 export const defaultCertDirectory = 'certs';
 
 /** The files shared by all nodes and users. */
-export interface CommonFiles {
+export interface CaFiles {
   /** The trusted CA certificates. */
   readonly caFile: string;
   /** The private key of the signing CA. */
@@ -21,7 +21,7 @@ export interface CommonFiles {
   readonly denyListFile: string;
 }
 
-export function commonFiles(directory: string): CommonFiles {
+export function caFilePaths(directory: string): CaFiles {
   return {
     caFile: join(directory, 'ca.crt'),
     caKeyFile: join(directory, 'ca.key'),

@@ -16,7 +16,7 @@ const pathPattern = new RegExp(`^(node|user)/(${nameSyntax})$`);
 /** The rule for cluster and user names, worded to follow "must be". Node ids satisfy it too. */
 export const nameRuleText = '1 to 64 letters, digits, ".", "_" or "-", the first one a letter or a digit';
 
-export function isName(text: string): boolean {
+export function isValidIdentityName(text: string): boolean {
   return namePattern.test(text);
 }
 
@@ -47,7 +47,7 @@ export function matchesMemberId(nodeName: string, memberId: string): boolean {
 /** Parses an identity URI without normalizing it; `undefined` if it is not one. */
 export function parseIdentityUri(uri: string): Identity | undefined {
   const [cluster = '', ...path] = uri.slice(identityScheme.length).split('/');
-  if (!uri.startsWith(identityScheme) || !isName(cluster)) return undefined;
+  if (!uri.startsWith(identityScheme) || !isValidIdentityName(cluster)) return undefined;
   return parseIdentityPath(cluster, path.join('/'));
 }
 

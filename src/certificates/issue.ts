@@ -15,7 +15,7 @@ import type { Identity } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { encodeBitString, encodeElement, parseElements, encodeObjectId, encodeSequence, derTags } from './der.js';
 import { parseIpAddress } from './hosts.js';
-import { isName, identityUri } from './identity.js';
+import { isValidIdentityName, identityUri } from './identity.js';
 import { extensionIds, findExtension, fieldTags, nameTags, purposeOids, rawSubject } from './x509.js';
 
 export interface Validity {
@@ -81,7 +81,7 @@ export function createCa(cluster: string, key: KeyObject, validity: Validity): s
 /** The cluster name in a CA created by kvorum; `undefined` for an external CA. */
 export function caClusterName(ca: X509Certificate): string | undefined {
   const [, cluster = ''] = /^O=kvorum(?: |\nOU=)(.+)\nCN=authority$/.exec(ca.subject) ?? [];
-  if (!isName(cluster)) return undefined;
+  if (!isValidIdentityName(cluster)) return undefined;
   // Compare the bytes, because different subjects can have the same text form.
   return Buffer.from(encodeName(cluster, 'authority')).equals(rawSubject(ca)) ? cluster : undefined;
 }

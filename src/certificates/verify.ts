@@ -26,7 +26,7 @@ export interface IdentityRules {
 const chainLengthMax = 5;
 const rsaBitsMin = 2_048;
 const allowedCurves: ReadonlySet<string> = new Set(['prime256v1', 'secp384r1', 'secp521r1']);
-const describedCharactersMax = 120;
+const shownNameCharactersMax = 120;
 
 /**
  * Returns the certificate's identity. If the deny list has entries, `chain` must include the trusted CAs; the
@@ -46,10 +46,10 @@ export function verifyCertificate(
     throw reject(`its chain is longer than ${chainLengthMax}`);
   }
   for (const one of [leaf, ...chain.issuers]) {
-    const caLabel = one === leaf ? undefined : `its CA (${sanitize(one.subject)})`;
+    const caLabel = one === leaf ? undefined : `its CA (${sanitizeName(one.subject)})`;
     const key = tryGetPublicKey(one);
     if (key === undefined) throw reject('its key cannot be read');
-    const fault = one !== leaf && isUnsentRoot(one, chain) ? undefined : findKeyWeakness(key);
+    const fault = one !== leaf && isRootOnlyInCaFile(one, chain) ? undefined : findKeyWeakness(key);
     if (fault !== undefined) throw reject(caLabel === undefined ? fault : `${caLabel} is not accepted: ${fault}`);
     if (rules.denyList.size === 0) continue;
     if (rules.denyList.has(certificateFingerprint(one))) throw deny(caLabel ?? 'its fingerprint');
@@ -75,7 +75,7 @@ export function verifyCertificate(
  * Whether `ca` is a root that comes only from the CA file. Such a root is exempt from the key strength rules,
  * because the operator chose to trust it.
  */
-function isUnsentRoot(ca: X509Certificate, { presentedCertificates }: Chain): boolean {
+function isRootOnlyInCaFile(ca: X509Certificate, { presentedCertificates }: Chain): boolean {
   return isSelfIssued(ca) && !presentedCertificates.some((one) => one.fingerprint256 === ca.fingerprint256);
 }
 
@@ -108,7 +108,7 @@ export function certificateRejection(
 ): KvorumError {
   if (certificate === undefined) return new KvorumError('IDENTITY', `no certificate was presented: ${rule}`);
   const { subject, issuer, validTo } = certificate;
-  const description = `${sanitize(subject)}, issued by ${sanitize(issuer)}, valid until ${validTo}`;
+  const description = `${sanitizeName(subject)}, issued by ${sanitizeName(issuer)}, valid until ${validTo}`;
   // The rule comes first, because the log truncates text that unauthenticated peers can influence.
   return new KvorumError(code, `${rule}; certificate: ${description}`);
 }
@@ -172,7 +172,8 @@ function requireIdentity(leaf: X509Certificate, { cluster, identityByDnsName }: 
   const [uri] = kvorumUris;
   if (uri !== undefined) {
     const identity = parseIdentityUri(uri);
-    if (identity === undefined) throw certificateRejection(leaf, `${sanitize(uri)} names neither a node nor a user`);
+    if (identity === undefined)
+      throw certificateRejection(leaf, `${sanitizeName(uri)} names neither a node nor a user`);
     return identity;
   }
   const mapped = new Set(hosts.flatMap((host) => identityByDnsName.get(host) ?? []));
@@ -201,6 +202,6 @@ export function findKeyWeakness(key: KeyObject): string | undefined {
 }
 
 /** Sanitizes an untrusted name for a message: one line, no control characters, bounded length. */
-function sanitize(name: string): string {
-  return formatDistinguishedName(name).replace(/\p{C}/gu, '?').slice(0, describedCharactersMax);
+function sanitizeName(name: string): string {
+  return formatDistinguishedName(name).replace(/\p{C}/gu, '?').slice(0, shownNameCharactersMax);
 }

@@ -49,12 +49,12 @@ export interface Coverage {
  */
 const acknowledgedShareMin = 1 / 50;
 /** The required fraction of planned faults. Some are skipped because no node is available. */
-const faultsShareMin = 1 / 2;
+const injectedFaultShareMin = 1 / 2;
 /**
  * The required number of leader changes per fault that kills or stops the leader. It is below 1 because the
  * cluster may have no leader when such a fault starts.
  */
-const changesShareMin = 1 / 4;
+const leaderChangesPerFaultMin = 1 / 4;
 
 export function computeCoverage(evidence: ChaosEvidence): Coverage {
   const stats = computeStats(evidence);
@@ -97,11 +97,15 @@ function computeMeasures(
   return [
     { name: 'writes', found: stats.acknowledgedWrites, least: half },
     { name: 'reads', found: stats.acknowledgedReads, least: half },
-    { name: 'faults', found: stats.faultsDone, least: Math.max(faultsMin, Math.floor(due.length * faultsShareMin)) },
+    {
+      name: 'faults',
+      found: stats.faultsDone,
+      least: Math.max(faultsMin, Math.floor(due.length * injectedFaultShareMin)),
+    },
     {
       name: 'leader changes',
       found: changes,
-      least: Math.floor(due.filter(endsLeader).length * changesShareMin),
+      least: Math.floor(due.filter(endsLeader).length * leaderChangesPerFaultMin),
     },
   ];
 }

@@ -5,7 +5,7 @@
 import { appendTo } from '../base/collections.js';
 import { assertNever } from '../base/assert.js';
 import type { FaultRecord } from './faults/injector.js';
-import type { NodePhase } from './observer.js';
+import type { NodeStatePeriod } from './observer.js';
 import { faultKinds, type FaultName } from './plan.js';
 import type { ChaosEvidence } from './run.js';
 
@@ -22,7 +22,7 @@ interface Outage {
 const delayOnlyFaults: ReadonlySet<FaultName> = new Set(['slow', 'lossy']);
 
 /** The observer polls every node within this time. */
-const pollNs = 1e9;
+const statusPollNsMax = 1e9;
 
 /** A node in any other state does not vote or does not respond. */
 const participatingStates: ReadonlySet<string> = new Set(['leader', 'follower', 'candidate', 'precandidate']);
@@ -30,7 +30,7 @@ const participatingStates: ReadonlySet<string> = new Set(['leader', 'follower', 
 export class Outages {
   readonly nodes: readonly string[];
   private readonly clusterSize: number;
-  private readonly phasesByNode = new Map<string, NodePhase[]>();
+  private readonly phasesByNode = new Map<string, NodeStatePeriod[]>();
   private readonly outages: readonly Outage[];
 
   constructor({ faults, phases, plan }: Pick<ChaosEvidence, 'faults' | 'phases' | 'plan'>) {
@@ -88,7 +88,7 @@ export class Outages {
     const back = this.phasesByNode.get(node)?.find(({ state, fromNs, toNs }) => {
       // A phase that began before the fault is recorded as lasting until the next poll, so it does not show
       // that the node has recovered.
-      return participatingStates.has(state) && (fromNs >= afterNs || toNs > afterNs + pollNs);
+      return participatingStates.has(state) && (fromNs >= afterNs || toNs > afterNs + statusPollNsMax);
     });
     return back === undefined ? Infinity : Math.max(afterNs, back.fromNs);
   }
@@ -109,7 +109,7 @@ export class OutageWindow {
   /**
    * The times in the period at which an obstacle began or ended, ascending, including the period's bounds.
    */
-  boundaries(fromNs: number, toNs: number): number[] {
+  outageBoundariesNs(fromNs: number, toNs: number): number[] {
     const all = this.outages.flatMap((obstacle) => [obstacle.fromNs, obstacle.untilNs]);
     const inside = all.filter((ns) => ns > fromNs && ns < toNs);
     return [fromNs, ...new Set(inside.sort((a, b) => a - b)), toNs];

@@ -5,7 +5,7 @@
 import { defaultRaftConfig } from '../raft/config.js';
 import type { FaultRecord } from './faults/injector.js';
 import { Outages } from './fault-attribution.js';
-import type { Leadership } from './observer.js';
+import type { LeadershipPeriod } from './observer.js';
 import type { ChaosEvidence } from './run.js';
 import { formatDuration } from './format.js';
 
@@ -43,17 +43,17 @@ export interface LeadershipAnalysis {
  */
 const faultAftermathNs = defaultRaftConfig.electionTimeoutMsMax * 1e6;
 /** Shorter gaps are a normal election, or fall between two status polls. */
-const gapNsMin = defaultRaftConfig.electionTimeoutMsMin * 1e6;
+const leaderGapNsMin = defaultRaftConfig.electionTimeoutMsMin * 1e6;
 /** A warning that the leader reported within this time before losing leadership may be the cause. */
 const warningLookbackNs = 5e9;
 
-type Observations = Pick<ChaosEvidence, 'warnings'> & { readonly outages: Outages };
+type WarningsAndOutages = Pick<ChaosEvidence, 'warnings'> & { readonly outages: Outages };
 
 export function analyzeLeadership(evidence: ChaosEvidence): LeadershipAnalysis {
   const { leaderships, warnings, loss, loadFromNs, loadToNs } = evidence;
   const observations = { warnings, outages: new Outages(evidence) };
   // A restored cluster resumes from the backup's term, so its terms are ordered separately.
-  const incarnationOf = ({ fromNs }: Leadership): number => (fromNs > (loss?.lostNs ?? Infinity) ? 2 : 1);
+  const incarnationOf = ({ fromNs }: LeadershipPeriod): number => (fromNs > (loss?.lostNs ?? Infinity) ? 2 : 1);
   const byTerm = [...leaderships].sort((a, b) => incarnationOf(a) - incarnationOf(b) || a.term - b.term);
   const changes = byTerm.slice(1).map((next, i) => explainLeaderChange(byTerm[i] ?? next, next, observations));
   const holes = leaderlessPeriods(byTerm, loadFromNs, loadToNs);
@@ -62,7 +62,7 @@ export function analyzeLeadership(evidence: ChaosEvidence): LeadershipAnalysis {
     ledShare: 1 - leaderlessNs / Math.max(1, loadToNs - loadFromNs),
     changes,
     gaps: holes
-      .filter(([from, to]) => to - from >= gapNsMin)
+      .filter(([from, to]) => to - from >= leaderGapNsMin)
       .map(([from, to]) => ({
         fromNs: from,
         toNs: to,
@@ -71,16 +71,20 @@ export function analyzeLeadership(evidence: ChaosEvidence): LeadershipAnalysis {
   };
 }
 
-function explainLeaderChange(last: Leadership, next: Leadership, observations: Observations): LeaderChange {
+function explainLeaderChange(
+  last: LeadershipPeriod,
+  next: LeadershipPeriod,
+  observations: WarningsAndOutages,
+): LeaderChange {
   const lostNs = Math.min(last.lostNs ?? Infinity, next.fromNs);
   const ledNs = Math.min(last.toNs, lostNs);
   const window = observations.outages.selectWindow(ledNs - faultAftermathNs, lostNs);
   const faults = window
-    .boundaries(ledNs, lostNs)
+    .outageBoundariesNs(ledNs, lostNs)
     .map((atNs) => window.faultsBlocking(last.node, atNs, faultAftermathNs))
     .find((found) => found.length > 0);
   const nodeStatus = (): string =>
-    describeNode(last.node, Math.max(last.fromNs, ledNs - warningLookbackNs), lostNs, observations);
+    describeNodeWarning(last.node, Math.max(last.fromNs, ledNs - warningLookbackNs), lostNs, observations);
   const reason = faults === undefined ? `no fault was active on ${last.node}; ${nodeStatus()}` : describeFaults(faults);
   return {
     atNs: next.fromNs,
@@ -94,7 +98,7 @@ function explainLeaderChange(last: Leadership, next: Leadership, observations: O
 
 /** The periods without a leader. */
 function leaderlessPeriods(
-  leaderships: readonly Leadership[],
+  leaderships: readonly LeadershipPeriod[],
   fromNs: number,
   toNs: number,
 ): (readonly [number, number])[] {
@@ -113,10 +117,10 @@ function explainGap(
   fromNs: number,
   toNs: number,
   changes: readonly LeaderChange[],
-  { warnings, outages }: Observations,
+  { warnings, outages }: WarningsAndOutages,
 ): string {
   const window = outages.selectWindow(fromNs, toNs);
-  const boundaries = window.boundaries(fromNs, toNs);
+  const boundaries = window.outageBoundariesNs(fromNs, toNs);
   const blocking = new Set<FaultRecord>();
   let blockedNs = 0;
   for (const [i, from] of boundaries.slice(0, -1).entries()) {
@@ -127,7 +131,8 @@ function explainGap(
   }
   const reasons: string[] = [];
   if (blockedNs > 0) {
-    const part = toNs - fromNs - blockedNs < gapNsMin ? '' : `for ${formatDuration(blockedNs / 1e6)} of that time, `;
+    const part =
+      toNs - fromNs - blockedNs < leaderGapNsMin ? '' : `for ${formatDuration(blockedNs / 1e6)} of that time, `;
     reasons.push(`${part}no quorum was possible: ${describeFaults([...blocking])}`);
   }
   const change = changes.find(({ atNs }) => atNs >= toNs);
@@ -141,7 +146,12 @@ function explainGap(
 }
 
 /** Describes the node's own warning in that period, or that it had none or did not respond. */
-function describeNode(node: string, fromNs: number, toNs: number, { warnings, outages }: Observations): string {
+function describeNodeWarning(
+  node: string,
+  fromNs: number,
+  toNs: number,
+  { warnings, outages }: WarningsAndOutages,
+): string {
   const own = warnings.filter((warning) => warning.node === node);
   const description = longestWarning(own, fromNs, toNs);
   if (description !== undefined) return description;

@@ -22,7 +22,7 @@ export interface LeaseRecord {
   /** True if the cluster acknowledged the revocation. Otherwise the lease counts as abandoned. */
   readonly revoked: boolean;
   /** The key count after the revocation. This and `deletion` are absent if the read failed. */
-  readonly afterRevoke?: number | undefined;
+  readonly keyCountAfterRevoke?: number | undefined;
   /** The key counts just before and at the revision that deleted the first key. */
   readonly deletion?: { readonly revision: number; readonly before: number; readonly after: number } | undefined;
 }
@@ -71,7 +71,7 @@ export function leaseRevisionBounds(records: readonly LeaseRecord[]): {
   return { min, max };
 }
 
-function findLeaseProblems({ reads, afterRevoke = 0, deletion }: LeaseRecord): string[] {
+function findLeaseProblems({ reads, keyCountAfterRevoke = 0, deletion }: LeaseRecord): string[] {
   const problems: string[] = [];
   for (const { found, isAlive } of reads) {
     if (found === keysPerLease) continue;
@@ -79,7 +79,7 @@ function findLeaseProblems({ reads, afterRevoke = 0, deletion }: LeaseRecord): s
     if (isAlive) problems.push(`${had} while its holder considered it alive`);
     else if (found > 0) problems.push(`${had}, but must have all or none`);
   }
-  if (afterRevoke > 0) problems.push(`had ${formatCount(afterRevoke, 'key')} after it was revoked`);
+  if (keyCountAfterRevoke > 0) problems.push(`had ${formatCount(keyCountAfterRevoke, 'key')} after it was revoked`);
   if (deletion !== undefined && (deletion.before !== keysPerLease || deletion.after !== 0)) {
     const { revision, before, after } = deletion;
     problems.push(

@@ -3,7 +3,7 @@
 // unaffected.
 
 import { Prng } from '../base/prng.js';
-import { unimpairedFlow, Proxy, type TrafficShape } from './faults/proxy.js';
+import { unimpairedTraffic, Proxy, type TrafficShape } from './faults/proxy.js';
 
 export interface LinkNode {
   readonly id: string;
@@ -34,16 +34,16 @@ export const anyDialer = '*';
  * The dialer ID of the proxies that nodes advertise to the user's programs. They suffer the faults of every
  * program, so a program gains nothing by leaving its own endpoints for them.
  */
-export const anyProgram = '*programs';
+export const sharedProgramDialerId = '*programs';
 
-export class Links {
+export class ProxiedLinks {
   private readonly programIds: readonly string[];
   private readonly links: Link[] = [];
   private readonly rules = new Set<LinkRule>();
 
   /**
    * Creates a proxy from each of `dialers` to every other node. Dialers are load processes, and also nodes if
-   * peer links are proxied. `programIds` are the dialers that `anyProgram` stands for. No port is open until `listen`.
+   * peer links are proxied. `programIds` are the dialers that `sharedProgramDialerId` stands for. No port is open until `listen`.
    */
   constructor(
     nodes: readonly LinkNode[],
@@ -80,21 +80,21 @@ export class Links {
 
   add(rule: LinkRule): void {
     this.rules.add(rule);
-    this.apply();
+    this.applyRules();
   }
 
   remove(rule: LinkRule): void {
-    if (this.rules.delete(rule)) this.apply();
+    if (this.rules.delete(rule)) this.applyRules();
   }
 
   /** Removes all rules. */
   heal(): void {
     this.rules.clear();
-    this.apply();
+    this.applyRules();
   }
 
   /** Resets the connections of the matching pairs and returns their number. */
-  reset(touches: (from: string, to: string) => boolean): number {
+  resetConnections(touches: (from: string, to: string) => boolean): number {
     let count = 0;
     for (const { from, to, proxy } of this.links) {
       if (!touches(from, to)) continue;
@@ -108,12 +108,13 @@ export class Links {
     for (const { proxy } of this.links) proxy.close();
   }
 
-  private apply(): void {
+  private applyRules(): void {
     for (const { from, to, proxy } of this.links) {
-      const dialers = from === anyProgram ? this.programIds : [from];
+      const dialers = from === sharedProgramDialerId ? this.programIds : [from];
       proxy.setRefusing([...this.rules].some((rule) => dialers.some((dialer) => rule.refuses?.(dialer, to))));
-      if (from !== anyDialer) proxy.setFlows(this.flow(dialers, [to]), this.flow([to], dialers));
-      else proxy.setFlows(this.leastImpairedFlow(to, 'arriving'), this.leastImpairedFlow(to, 'leaving'));
+      if (from !== anyDialer)
+        proxy.setTrafficShapes(this.trafficShapeBetween(dialers, [to]), this.trafficShapeBetween([to], dialers));
+      else proxy.setTrafficShapes(this.leastImpairedShape(to, 'arriving'), this.leastImpairedShape(to, 'leaving'));
     }
   }
 
@@ -121,13 +122,13 @@ export class Links {
    * The mildest of the flows between this node and the others. A shared proxy uses it because it cannot
    * identify the dialer.
    */
-  private leastImpairedFlow(node: string, direction: 'arriving' | 'leaving'): TrafficShape {
+  private leastImpairedShape(node: string, direction: 'arriving' | 'leaving'): TrafficShape {
     const others = new Set(this.links.map(({ to }) => to));
     others.delete(node);
     const flows = [...others].map((other) =>
-      direction === 'arriving' ? this.flow([other], [node]) : this.flow([node], [other]),
+      direction === 'arriving' ? this.trafficShapeBetween([other], [node]) : this.trafficShapeBetween([node], [other]),
     );
-    const [first = unimpairedFlow, ...more] = flows;
+    const [first = unimpairedTraffic, ...more] = flows;
     return more.reduce(
       (mild, flow) => (modesBySeverity.indexOf(flow.mode) < modesBySeverity.indexOf(mild.mode) ? flow : mild),
       first,
@@ -135,11 +136,11 @@ export class Links {
   }
 
   /** Combines the rules that affect any of the pairs. Each rule counts once. */
-  private flow(senders: readonly string[], receivers: readonly string[]): TrafficShape {
-    let flow = unimpairedFlow;
+  private trafficShapeBetween(senders: readonly string[], receivers: readonly string[]): TrafficShape {
+    let flow = unimpairedTraffic;
     for (const rule of this.rules) {
       const [effect = {}] = senders.flatMap((from) => receivers.flatMap((to) => rule.flow?.(from, to) ?? []));
-      flow = combineFlows(flow, effect);
+      flow = combineTrafficShapes(flow, effect);
     }
     return flow;
   }
@@ -147,7 +148,7 @@ export class Links {
 
 const modesBySeverity: readonly TrafficShape['mode'][] = ['pass', 'hold', 'drop'];
 
-function combineFlows(flow: TrafficShape, more: Partial<TrafficShape>): TrafficShape {
+function combineTrafficShapes(flow: TrafficShape, more: Partial<TrafficShape>): TrafficShape {
   const mode =
     modesBySeverity[Math.max(modesBySeverity.indexOf(flow.mode), modesBySeverity.indexOf(more.mode ?? 'pass'))] ??
     'pass';

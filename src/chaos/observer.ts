@@ -14,7 +14,7 @@ export interface ObservedNode {
 }
 
 /** A period in which a node's state did not change. */
-export interface NodePhase {
+export interface NodeStatePeriod {
   readonly node: string;
   /**
    * `down` (no response), a role (`leader`, `follower`, `candidate` …), or `recovering`, `catchingUp` or
@@ -26,7 +26,7 @@ export interface NodePhase {
   toNs: number;
 }
 
-export interface Leadership {
+export interface LeadershipPeriod {
   readonly term: number;
   readonly node: string;
   /** `fromNs` and `toNs` are when the node was first and last seen as leader. */
@@ -44,7 +44,7 @@ export interface NodeWarning {
   toNs: number;
 }
 
-const intervalMs = 100;
+const statusPollIntervalMs = 100;
 const statusTimeoutMs = 400;
 /** The number of indexes whose state hash is remembered. The oldest are evicted first. */
 const hashesMax = 50_000;
@@ -52,9 +52,9 @@ const phasesMax = 200_000;
 const warningsMax = 50_000;
 const problemsMax = 20;
 
-export class Observer {
-  readonly phases: NodePhase[] = [];
-  readonly leaderships: Leadership[] = [];
+export class ClusterObserver {
+  readonly phases: NodeStatePeriod[] = [];
+  readonly leaderships: LeadershipPeriod[] = [];
   readonly warnings: NodeWarning[] = [];
   /** Messages for the first violations found. */
   readonly problems: string[] = [];
@@ -64,8 +64,8 @@ export class Observer {
   private readonly clients = new Map<string, KvorumClient>();
   private readonly latestReports = new Map<string, NodeReport>();
   /** When each node's latest status was requested. */
-  private readonly latestRequestedNs = new Map<string, number>();
-  private readonly latestPhases = new Map<string, NodePhase>();
+  private readonly statusRequestedAtNs = new Map<string, number>();
+  private readonly latestPhases = new Map<string, NodeStatePeriod>();
   private readonly latestWarnings = new Map<string, NodeWarning>();
   private readonly hashByIndex = new Map<number, { readonly hash: string; readonly node: string }>();
   private readonly stopController = new AbortController();
@@ -121,7 +121,7 @@ export class Observer {
   /** Whether the node's latest status was requested after `afterNs` and shows it as running. */
   isHealthy(nodeId: string, afterNs: number): boolean {
     const report = this.latestReports.get(nodeId);
-    const requestedNs = this.latestRequestedNs.get(nodeId) ?? 0;
+    const requestedNs = this.statusRequestedAtNs.get(nodeId) ?? 0;
     return requestedNs > afterNs && report?.reachable === true && report.state === 'running';
   }
 
@@ -150,9 +150,9 @@ export class Observer {
       const report = await this.fetchStatus(nodeId);
       if (signal.aborted) return;
       this.latestReports.set(nodeId, report);
-      this.latestRequestedNs.set(nodeId, requestedNs);
+      this.statusRequestedAtNs.set(nodeId, requestedNs);
       this.recordReport(nodeId, report);
-      await pause(intervalMs, signal);
+      await pause(statusPollIntervalMs, signal);
     }
   }
 

@@ -231,7 +231,7 @@ export type FaultName = keyof typeof faultKinds;
 export const faultNames = Object.keys(faultKinds) as FaultName[];
 
 /** Faults that destroy the cluster, which is then restored. A run has at most one. */
-export const fatalFaults: readonly FaultName[] = ['loss', 'rescue'];
+export const clusterLossFaults: readonly FaultName[] = ['loss', 'rescue'];
 
 /** Faults on the user's services. */
 export const appFaults: readonly FaultName[] = ['app-kill', 'app-restart', 'app-pause'];
@@ -246,7 +246,7 @@ export const tlsFaults: readonly FaultName[] = ['certificates'];
  * recovers.
  */
 export const defaultFaults: readonly FaultName[] = faultNames.filter(
-  (name) => name !== 'rot' && ![...fatalFaults, ...tlsFaults, ...appFaults].includes(name),
+  (name) => name !== 'rot' && ![...clusterLossFaults, ...tlsFaults, ...appFaults].includes(name),
 );
 
 /** The faults that affect only client links, and so work on an external cluster. */
@@ -286,9 +286,9 @@ export interface PlanOptions {
 const faultFreeMarginMs = 1_500;
 const faultGapRangeMs = [500, 4_000] as const;
 /** The fraction of the load time after which the fatal fault starts. */
-const fatalFaultStartFraction = 0.4;
+const clusterLossStartFraction = 0.4;
 /** The time reserved for the fatal fault and the recovery from it. */
-const fatalFaultBudgetMs = 12_000;
+const clusterLossBudgetMs = 12_000;
 /** After this many faults the plan pauses, so that all nodes can catch up. */
 const faultsPerBurst = 8;
 const burstPauseMs = 5_000;
@@ -333,9 +333,9 @@ function planClusterFaults({ seed, durationMs, faults: names }: PlanOptions): Un
   const faults: UnnumberedFault[] = [];
   const deck = names.flatMap((name) => Array.from({ length: faultKinds[name].weight }, () => name));
   const endMs = durationMs - faultFreeMarginMs;
-  const fatalAtMs = Math.max(faultFreeMarginMs, Math.round(fatalFaultStartFraction * durationMs));
+  const fatalAtMs = Math.max(faultFreeMarginMs, Math.round(clusterLossStartFraction * durationMs));
   let atMs: number = deck.length === 0 ? fatalAtMs : faultFreeMarginMs;
-  const chosen = names.filter((name) => fatalFaults.includes(name));
+  const chosen = names.filter((name) => clusterLossFaults.includes(name));
   let fatal = chosen.length > 1 ? prng.pick(chosen) : chosen[0];
   while (deck.length > 0 || fatal !== undefined) {
     const due = atMs >= fatalAtMs ? fatal : undefined;
@@ -353,7 +353,7 @@ function planClusterFaults({ seed, durationMs, faults: names }: PlanOptions): Un
     atMs += prng.integer(faultGapRangeMs[0], faultGapRangeMs[1]);
     if (due !== undefined) {
       fatal = undefined;
-      atMs += fatalFaultBudgetMs;
+      atMs += clusterLossBudgetMs;
     }
     if (faults.length % faultsPerBurst === 0) atMs += burstPauseMs;
   }

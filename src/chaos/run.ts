@@ -18,14 +18,20 @@ import type {
 } from './control.js';
 import { FaultInjector, type FaultRecord } from './faults/injector.js';
 import type { ClusterLoss } from './faults/cluster-loss.js';
-import type { Links } from './links.js';
+import type { ProxiedLinks } from './links.js';
 import { waitForExpiry } from './load/leaseholder.js';
 import { toOutcomeFields } from './load/load.js';
 import type { LoadReport } from './load/messages.js';
 import { readFinalInventory } from './load/shop.js';
-import { Observer, type Leadership, type NodePhase, type ObservedNode, type NodeWarning } from './observer.js';
+import {
+  ClusterObserver,
+  type LeadershipPeriod,
+  type NodeStatePeriod,
+  type ObservedNode,
+  type NodeWarning,
+} from './observer.js';
 import type { FinalInventory, OrderRecord } from './order-check.js';
-import { fatalFaults, type ChaosPlan } from './plan.js';
+import { clusterLossFaults, type ChaosPlan } from './plan.js';
 import type { ProgramControl, ProgramRecord } from './programs.js';
 import type { LockRecord } from './lock-check.js';
 import type { LeaseRecord } from './lease-check.js';
@@ -42,7 +48,7 @@ export interface ChaosOptions {
   readonly keys: number;
   readonly keyPrefix: string;
   readonly nodes: readonly ObservedNode[];
-  readonly links: Links;
+  readonly links: ProxiedLinks;
   /** The paths of the clients' TLS files. */
   readonly tls: TlsOptions | undefined;
   /** `undefined` for an external cluster that is already running. */
@@ -97,9 +103,9 @@ export interface ChaosEvidence {
   readonly programs?: readonly ProgramRecord[];
   /** The command line that repeats the plan. */
   readonly repeatCommand: string;
-  readonly phases: readonly NodePhase[];
+  readonly phases: readonly NodeStatePeriod[];
   /** The periods in which each node led, in the order in which they were noticed. */
-  readonly leaderships: readonly Leadership[];
+  readonly leaderships: readonly LeadershipPeriod[];
   readonly warnings: readonly NodeWarning[];
   /** The violations that the observer found. */
   readonly problems: readonly string[];
@@ -135,9 +141,9 @@ export const finalReadClientId = 'final';
 export class ChaosRun {
   private readonly options: ChaosOptions;
   private readonly clock = new RunClock();
-  private observer: Observer;
+  private observer: ClusterObserver;
   /** The observer of the cluster before it was lost. */
-  private observerBeforeLoss: Observer | undefined;
+  private observerBeforeLoss: ClusterObserver | undefined;
   private loss: ClusterLoss | undefined;
   private mirrorResult: MirrorResult | undefined;
   private readonly injector: FaultInjector;
@@ -154,20 +160,20 @@ export class ChaosRun {
   private readonly faults: FaultRecord[] = [];
   private readonly exits: UnexpectedExit[] = [];
   private readonly detectedCorruptions: DetectedCorruption[] = [];
-  private pendingChange: Promise<unknown> = Promise.resolve();
+  private pendingObserverSwap: Promise<unknown> = Promise.resolve();
   private readonly loadProcesses: LoadProcess[] = [];
-  private loadProblem: string | undefined;
+  private fatalLoadError: string | undefined;
   /** Set if a load process exited unexpectedly. Its last operations are missing. */
   private loadFailure: string | undefined;
   /** How long the run waited for the cluster before the programs finished. It is part of the convergence time. */
-  private recoveryNs = 0;
+  private recoveryWaitNs = 0;
   private isInterrupted = false;
   private isStopping = false;
 
   constructor(options: ChaosOptions) {
     this.options = options;
     const { nodes, loadIds, control, links, programs } = options;
-    this.observer = new Observer(nodes, options.tls, this.clock);
+    this.observer = new ClusterObserver(nodes, options.tls, this.clock);
     this.injector = new FaultInjector({
       nodeIds: nodes.map(({ id }) => id),
       clientIds: [...loadIds, ...(programs?.dialerIds ?? [])],
@@ -224,8 +230,8 @@ export class ChaosRun {
     this.loss = loss;
     this.observerBeforeLoss = this.observer;
     const { nodes, tls } = this.options;
-    this.observer = new Observer(nodes, tls, this.clock);
-    this.pendingChange = Promise.all([this.observerBeforeLoss.stop(), this.observer.start()]);
+    this.observer = new ClusterObserver(nodes, tls, this.clock);
+    this.pendingObserverSwap = Promise.all([this.observerBeforeLoss.stop(), this.observer.start()]);
   }
 
   /**
@@ -248,15 +254,15 @@ export class ChaosRun {
       await this.stopLoads();
       const loadToNs = this.clock.nowNs();
       await this.finishPrograms();
-      const problem = this.loadProblem ?? (this.isInterrupted ? undefined : this.loadFailure);
+      const problem = this.fatalLoadError ?? (this.isInterrupted ? undefined : this.loadFailure);
       if (problem !== undefined) throw new KvorumError('INTERNAL', problem);
-      const convergence = await this.converge();
-      const unreadKeys = convergence.kind === 'skipped' ? [] : await this.readAll(convergence);
-      if (convergence.kind === 'converged') await this.switchOver();
+      const convergence = await this.measureConvergence();
+      const unreadKeys = convergence.kind === 'skipped' ? [] : await this.readBackAllKeys(convergence);
+      if (convergence.kind === 'converged') await this.switchOverToMirror();
       // A restore shifts revisions, and programs write without a record, so revisions no longer count the writes.
       const isOwn = this.options.control !== undefined && this.loss === undefined && programs === undefined;
       const isCounted = convergence.kind === 'converged' && isOwn;
-      const finalRevision = isCounted ? this.observer.report(this.firstNode)?.revision : undefined;
+      const finalRevision = isCounted ? this.observer.report(this.firstNodeId)?.revision : undefined;
       return this.collectEvidence({ convergence, finalRevision, unreadKeys, loadFromNs, loadToNs });
     } finally {
       await this.stopAll();
@@ -308,7 +314,7 @@ export class ChaosRun {
     };
   }
 
-  private get firstNode(): string {
+  private get firstNodeId(): string {
     return this.options.nodes[0]?.id ?? '';
   }
 
@@ -356,7 +362,7 @@ export class ChaosRun {
     if (programs === undefined) return;
     const healedNs = this.clock.nowNs();
     const hasRecovered = await this.waitForRecovery(healedNs);
-    this.recoveryNs = this.clock.nowNs() - healedNs;
+    this.recoveryWaitNs = this.clock.nowNs() - healedNs;
     if (hasRecovered) await programs.finish(this.interruptController.signal, onPhase);
     onPhase('stopping the programs');
     await programs.stopAll();
@@ -392,7 +398,7 @@ export class ChaosRun {
   private httpMode(): 'plain' | 'idempotent' | undefined {
     const { control, plan } = this.options;
     if (control === undefined) return undefined;
-    return plan.faults.some(({ kind }) => fatalFaults.includes(kind)) ? 'plain' : 'idempotent';
+    return plan.faults.some(({ kind }) => clusterLossFaults.includes(kind)) ? 'plain' : 'idempotent';
   }
 
   private async startLoads(): Promise<void> {
@@ -466,7 +472,7 @@ export class ChaosRun {
 
   /** Fails the run, because an incomplete history proves nothing. */
   private fail(problem: string): void {
-    this.loadProblem ??= problem;
+    this.fatalLoadError ??= problem;
     this.endEarly();
   }
 
@@ -496,23 +502,23 @@ export class ChaosRun {
     if (await Promise.race([ended, pause(loadStopTimeoutMs, this.interruptController.signal)])) return;
     for (const load of this.loadProcesses) load.send({ kind: 'stop', abort: true });
     if (await Promise.race([ended, pause(loadStopTimeoutMs)])) return;
-    this.loadProblem ??= 'a load process did not exit when asked to stop';
+    this.fatalLoadError ??= 'a load process did not exit when asked to stop';
   }
 
-  private async converge(): Promise<Convergence> {
+  private async measureConvergence(): Promise<Convergence> {
     this.options.onPhase('waiting for the nodes to converge');
     const startNs = this.clock.nowNs();
     const reason = await this.waitForConvergence(convergeTimeoutMs);
     if (this.interruptController.signal.aborted) return { kind: 'skipped' };
     if (reason !== undefined) return { kind: 'not', reason: `after ${convergeTimeoutMs} ms: ${reason}` };
-    return { kind: 'converged', afterMs: (this.recoveryNs + this.clock.nowNs() - startNs) / 1e6 };
+    return { kind: 'converged', afterMs: (this.recoveryWaitNs + this.clock.nowNs() - startNs) / 1e6 };
   }
 
   /**
    * Reads every key that the load used and returns those that could not be read. If the cluster did not
    * converge, it gives up at the first failure.
    */
-  private async readAll({ kind }: Convergence): Promise<string[]> {
+  private async readBackAllKeys({ kind }: Convergence): Promise<string[]> {
     const { nodes, tls, keyPrefix, onPhase, onOperations } = this.options;
     const keys = [...new Set(this.operations.map(({ k }) => k))].sort();
     onPhase(`reading ${formatCount(keys.length, 'key')} for the final check`);
@@ -553,7 +559,7 @@ export class ChaosRun {
     }
   }
 
-  private async switchOver(): Promise<void> {
+  private async switchOverToMirror(): Promise<void> {
     const { mirror, onPhase } = this.options;
     if (mirror === undefined) return;
     onPhase('switching over to the mirror');
@@ -567,7 +573,7 @@ export class ChaosRun {
     for (const load of this.loadProcesses) load.kill();
     await Promise.all(this.loadProcesses.map((load) => load.ended));
     await programs?.stopAll();
-    await this.pendingChange;
+    await this.pendingObserverSwap;
     await this.observer.stop();
     await mirror?.stop();
     links.heal();

@@ -78,7 +78,7 @@ export function evaluateRun(evidence: ChaosEvidence): Verdict {
       checkLocks(evidence),
       checkLeases(evidence),
     ]),
-    ...about('safety', [checkAgreement(evidence), ...checkCorruption(evidence), ...checkMirror(evidence)]),
+    ...about('safety', [checkReplicasAgree(evidence), ...checkCorruption(evidence), ...checkMirror(evidence)]),
     ...about('liveness', [checkConvergence(evidence), ...checkSwitchover(evidence)]),
     ...about('processes', [checkExits(evidence)]),
   ];
@@ -87,14 +87,14 @@ export function evaluateRun(evidence: ChaosEvidence): Verdict {
     'programs',
     (evidence.programs ?? []).map((record) => ({ name: record.id, proof: [], ...checkProgram(record) })),
   );
-  const overall = withPrograms(overallVerdict(evidence, checks, tested), ofPrograms);
+  const overall = mergeProgramChecks(overallVerdict(evidence, checks, tested), ofPrograms);
   return { ...overall, checks: [...ofPrograms, ...checks], tested };
 }
 
 type Summary = Pick<Verdict, 'result' | 'words'>;
 
 /** A violation by kvorum comes first, because it may be the reason why a program failed. */
-function withPrograms(ofCluster: Summary, checks: readonly Check[]): Summary {
+function mergeProgramChecks(ofCluster: Summary, checks: readonly Check[]): Summary {
   const { result, words } = ofCluster;
   if (checks.length === 0 || result === 'violated') return ofCluster;
   const failed = checks.filter((check) => check.result === 'violated').map(({ name }) => name);
@@ -198,14 +198,14 @@ function checkLinearizable({ operations }: ChaosEvidence): CheckOutcome {
 /** An independent check of linearizability, using the revisions in the responses. */
 function checkRevisions({ operations }: ChaosEvidence): CheckOutcome {
   const description = 'every response is consistent with its revision, and revisions respect real time';
-  return fromFindings('revisions', checkByRevisions(operations), description);
+  return findingsToOutcome('revisions', checkByRevisions(operations), description);
 }
 
 /**
  * The most revisions that the deletion of idempotency records may have created. It starts after an hour, and
  * deletes each hour's records in batches of 1,000.
  */
-function recordDeletionsMax({ operations, endNs }: ChaosEvidence): number {
+function cleanupRevisionsMax({ operations, endNs }: ChaosEvidence): number {
   const hours = Math.floor(endNs / 3.6e12);
   return hours === 0 ? 0 : hours + Math.ceil(operations.length / 1_000);
 }
@@ -224,10 +224,10 @@ function checkAppliedOnce(evidence: ChaosEvidence): CheckOutcome {
     unknown += max - min;
   }
   const description = `${formatCount(acknowledged, 'acknowledged write')}, each with its own revision`;
-  const check = fromFindings(name, checkExactlyOnce(operations), description);
+  const check = findingsToOutcome(name, checkExactlyOnce(operations), description);
   if (check.result !== 'holds' || finalRevision === undefined) return check;
   const others = finalRevision - acknowledged;
-  if (others < 0 || others > unknown + recordDeletionsMax(evidence)) {
+  if (others < 0 || others > unknown + cleanupRevisionsMax(evidence)) {
     const sum = `the final revision implies ${formatCount(finalRevision, 'write')}; ${formatNumber(acknowledged)} were acknowledged and ${formatNumber(unknown)} had an unknown outcome`;
     return { name, result: 'violated', words: sum, proof: [] };
   }
@@ -250,7 +250,7 @@ function checkDurable({ operations, convergence, unreadKeys }: ChaosEvidence): C
     return { name, result: 'skipped', words: description, proof: [] };
   }
   const description = `no acknowledged write is missing in the final read of ${formatCount(final.size, 'key')}`;
-  return fromFindings(name, checkDurability(earlier, final), description);
+  return findingsToOutcome(name, checkDurability(earlier, final), description);
 }
 
 /** Checks that the restored cluster has the backup's contents and continues that history. */
@@ -264,7 +264,7 @@ function checkRestore(evidence: ChaosEvidence, split: SplitHistory): CheckOutcom
   return { name, result: 'holds', words: description, proof: [] };
 }
 
-function fromFindings(name: string, findings: readonly Finding[], description: string): CheckOutcome {
+function findingsToOutcome(name: string, findings: readonly Finding[], description: string): CheckOutcome {
   const [first] = findings;
   if (first === undefined) return { name, result: 'holds', words: description, proof: [] };
   const more = findings.length === 1 ? '' : ` (and ${findings.length - 1} more)`;
@@ -365,7 +365,7 @@ function checkLeases({ leaseRecords, leasedKeysLeft }: ChaosEvidence): CheckOutc
 }
 
 /** Checks that every poll showed equal state hashes at equal indexes, and one leader per term. */
-function checkAgreement({ problems, leaderships }: ChaosEvidence): CheckOutcome {
+function checkReplicasAgree({ problems, leaderships }: ChaosEvidence): CheckOutcome {
   const name = 'replicas agree';
   if (problems.length > 0) return { name, result: 'violated', words: problems.join('; '), proof: [] };
   if (leaderships.length === 0) return { name, result: 'skipped', words: 'no leader was seen', proof: [] };
@@ -428,7 +428,7 @@ function checkCorruption({ faults, detectedCorruptions, interrupted }: ChaosEvid
   const done = faults.filter((fault) => fault.kind === 'damage' && fault.done === 'done');
   if (done.length === 0) return [];
   const missed = done.filter(({ nodes, fromNs }) => {
-    const next = Math.min(...done.filter((other) => startedAfter(other, nodes, fromNs)).map((other) => other.fromNs));
+    const next = Math.min(...done.filter((other) => hitsNodesAfter(other, nodes, fromNs)).map((other) => other.fromNs));
     return !detectedCorruptions.some(({ nodeId, atNs }) => nodes.includes(nodeId) && atNs > fromNs && atNs < next);
   });
   if (missed.length > 0 && !interrupted) {
@@ -439,6 +439,6 @@ function checkCorruption({ faults, detectedCorruptions, interrupted }: ChaosEvid
   return [{ name, result: missed.length > 0 ? 'skipped' : 'holds', words, proof: [] }];
 }
 
-function startedAfter({ nodes, fromNs }: FaultRecord, of: readonly string[], afterNs: number): boolean {
+function hitsNodesAfter({ nodes, fromNs }: FaultRecord, of: readonly string[], afterNs: number): boolean {
   return fromNs > afterNs && nodes.some((node) => of.includes(node));
 }

@@ -16,7 +16,7 @@ import { escapeLines } from '../base/escapes.js';
 import { UsageError } from './terminal/exit-codes.js';
 import { configureHelpLayout, describeCommands } from './terminal/help.js';
 import { endOnBrokenPipe } from './terminal/output.js';
-import { withoutSecretOption } from './terminal/token.js';
+import { redactSecretOption } from './terminal/token.js';
 
 interface CommandGroup {
   /** The top-level commands that the group adds. */
@@ -92,7 +92,7 @@ export async function createProgram(argv: readonly string[] = [], isQuiet = fals
     .enablePositionalOptions()
     .showHelpAfterError('(kvorum --help lists the commands, kvorum <command> --help the options of one)')
     .configureOutput({
-      writeErr: (text) => void (isQuiet || process.stderr.write(escapeLines(withoutSecretOption(text)))),
+      writeErr: (text) => void (isQuiet || process.stderr.write(escapeLines(redactSecretOption(text)))),
     })
     .exitOverride();
   configureHelpLayout(program);
@@ -141,8 +141,8 @@ export async function run(argv: readonly string[]): Promise<void> {
   const json = asksForJson(argv);
   const errors = new ErrorReporter(json);
   endOnBrokenPipe();
-  process.on('uncaughtException', (error) => errors.endWithBug(error));
-  process.on('unhandledRejection', (reason) => errors.endWithBug(reason));
+  process.on('uncaughtException', (error) => errors.reportBugAndExit(error));
+  process.on('unhandledRejection', (reason) => errors.reportBugAndExit(reason));
   try {
     normalizeEnvironment(process.env);
     checkArguments(argv);

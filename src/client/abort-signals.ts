@@ -78,7 +78,7 @@ export function cancelOnAbort(signal: AbortSignal, call: Cancellable): void {
 }
 
 /** Throws INVALID_ARGUMENT if no listener can be added to the signal. */
-export function checkListenable(signal: AbortSignal | undefined): void {
+export function checkSignalAcceptsListener(signal: AbortSignal | undefined): void {
   if (signal === undefined) return;
   const call = { cancel: () => undefined };
   cancelOnAbort(signal, call);

@@ -58,7 +58,7 @@ export function isArray(value: unknown): value is unknown[] {
   }
 }
 
-function unreadableError(name: string, cause: unknown): KvorumError {
+function getterThrewError(name: string, cause: unknown): KvorumError {
   return invalid(`${name} cannot be read: accessing it threw an error (see cause)`, cause);
 }
 
@@ -67,7 +67,7 @@ export function readSafely<T>(name: string, read: () => T): T {
   try {
     return read();
   } catch (cause) {
-    throw unreadableError(name, cause);
+    throw getterThrewError(name, cause);
   }
 }
 
@@ -123,7 +123,7 @@ export function checkFields<Fields extends object>(
       }
     }
   } catch (cause) {
-    throw unreadableError(currentField, cause);
+    throw getterThrewError(currentField, cause);
   }
   if (unknownField !== undefined) throw unknownFieldError(unknownField.slice(0, 80));
   if (ownFields === 0 && !readSafely(what, () => isOptionsObject(given, known))) {
@@ -153,7 +153,7 @@ function checkBytes(value: unknown, name: string): Uint8Array {
     try {
       return viewToBytes(value);
     } catch (cause) {
-      throw unreadableError(name, cause);
+      throw getterThrewError(name, cause);
     }
   }
   throw invalid(`${name} must be a string or a Uint8Array, not ${describeArgument(value)}`);
@@ -243,7 +243,7 @@ export function checkUpdateResult(value: unknown): Uint8Array | undefined {
 }
 
 /** Validates a boolean option that defaults to false. */
-export function checkFlag(value: unknown, name: string): boolean {
+export function checkBooleanOption(value: unknown, name: string): boolean {
   if (value === undefined) return false;
   if (typeof value === 'boolean') return value;
   throw invalid(`${name} must be a boolean, not ${describeArgument(value)}`);
@@ -309,7 +309,7 @@ export function checkCondition(options: {
   readonly ifAbsent?: boolean | undefined;
 }): Condition | undefined {
   const { ifRevision, ifAbsent } = options;
-  const absent = checkFlag(ifAbsent, 'ifAbsent');
+  const absent = checkBooleanOption(ifAbsent, 'ifAbsent');
   if (ifRevision === undefined) return absent ? { kind: 'modRevision', revision: 0 } : undefined;
   if (absent) throw invalid('ifRevision and ifAbsent exclude each other; give one of them');
   return { kind: 'modRevision', revision: checkRevision(ifRevision, 'ifRevision', 0) };
@@ -581,7 +581,7 @@ export function checkLockMode(options: LockOptions): 'exclusive' | 'shared' | `p
     );
   }
   const [name, count] = permits === undefined ? ['places', places] : ['permits', permits];
-  const isShared = checkFlag(shared, 'shared');
+  const isShared = checkBooleanOption(shared, 'shared');
   if (count === undefined || count === 1) return isShared ? 'shared' : 'exclusive';
   if (isShared) throw invalid(`shared and ${name} exclude each other; give one of them`);
   if (Number.isSafeInteger(count) && count >= 1 && count <= 1_000) return `places ${count}`;

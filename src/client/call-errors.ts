@@ -6,7 +6,7 @@ import { isErrorCode, KvorumError } from '../base/errors.js';
 import type { ClientOperation, Revision } from '../kv/commands.js';
 import type { WriteResponse } from '../wire/clients/responses.js';
 import type { EngineRequest, EngineResult, EngineWrite } from './engine/requests.js';
-import { operationRule } from './engine/requests.js';
+import { operationTraits } from './engine/requests.js';
 import { Entry } from './entry.js';
 import { ConflictError } from './errors.js';
 import { isFinalRejection } from './engine/failures.js';
@@ -103,7 +103,7 @@ export function connectError(
 /** The error for a write whose condition did not hold. */
 export function conflictError(operation: ClientOperation, response: WriteResponse): ConflictError {
   const current = response.current === undefined ? undefined : new Entry(response.current);
-  const wanted = operationRule(operation).condition(operation)?.revision;
+  const wanted = operationTraits(operation).condition(operation)?.revision;
   const found = current === undefined ? 'the key does not exist' : `the key is at revision ${current.modRevision}`;
   const expected = wanted === 0 ? 'it should not exist' : `revision ${wanted} was expected`;
   const details = { ...callContext({ kind: 'write', operation }), revision: response.revision };

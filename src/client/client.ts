@@ -12,12 +12,12 @@ import type { Access } from './access/types.js';
 import * as check from './arguments.js';
 import { openBackup } from './backups/backup.js';
 import type { Backup } from './backups/types.js';
-import { submitAbortable, checkListenable } from './abort-signals.js';
+import { submitAbortable, checkSignalAcceptsListener } from './abort-signals.js';
 import { responseOrThrow, callError, writeResultOrThrow } from './call-errors.js';
 import type { ClientClock } from './clock-types.js';
 import { createClientClock } from './clock.js';
 import { createValueFormat } from './collections/arguments.js';
-import { OpenCollection } from './collections/collection.js';
+import { CollectionClient } from './collections/collection.js';
 import type { SchemaInput, SchemaValue, StandardSchema } from './collections/schema.js';
 import type { Collection } from './collections/types.js';
 import { deleteInParts } from './delete-in-parts.js';
@@ -80,7 +80,7 @@ import type { TransactCalls } from './transactions/attempt.js';
 import { ConflictQueues } from './transactions/conflict-queues.js';
 import { buildIncrement } from './transactions/increment.js';
 import { transact } from './transactions/transact.js';
-import { collectTtls, findLeasedLimitError, withLeases } from './transactions/ttl-steps.js';
+import { collectTtls, findLimitErrorWithLeases, withLeases } from './transactions/ttl-steps.js';
 import type {
   BatchResult,
   IncrementResult,
@@ -98,7 +98,7 @@ import {
   hasWrites,
 } from './transactions/operations.js';
 import { isTraced, traceRequest } from './tracing.js';
-import { Updates } from './update.js';
+import { UpdateRunner } from './update.js';
 import { parseWatchQuery } from './watch/arguments.js';
 import { changesAfter, toChangesPage } from './watch/changes-since.js';
 import { OpenLiveView } from './watch/live-view.js';
@@ -115,7 +115,7 @@ export class KvorumClient implements Kvorum {
   readonly #release: (done: () => void) => void;
   readonly #timeoutMs: number;
   readonly #requester: Requester;
-  readonly #updates: Updates;
+  readonly #updates: UpdateRunner;
   readonly #leases: Leases;
   readonly #ttlKeys: TtlKeys;
   readonly #recipes: Recipes;
@@ -142,7 +142,7 @@ export class KvorumClient implements Kvorum {
       commit: (operation, options) => this.#commit(operation, options),
     };
     this.access = new AccessClient(this.#requester, this.clock);
-    this.#updates = new Updates(engine);
+    this.#updates = new UpdateRunner(engine);
     this.#leases = new Leases(engine, {
       write: (operation, options) => this.#write(operation, options),
       leases: (after, limit, options) =>
@@ -229,7 +229,7 @@ export class KvorumClient implements Kvorum {
   async delete(target: BytesLike | RangeSelection, options: DeleteOptions = check.noOptions): Promise<DeleteResult> {
     const given = check.checkOptions(options, 'delete');
     const { ifRevision } = given;
-    const wantsPrevious = check.checkFlag(given.previous, 'previous');
+    const wantsPrevious = check.checkBooleanOption(given.previous, 'previous');
     if (check.isKey(target)) {
       const plain = { kind: 'delete', key: check.checkKey(target) } as const;
       if (ifRevision !== undefined) check.checkRevision(ifRevision, 'ifRevision', 1);
@@ -300,7 +300,7 @@ export class KvorumClient implements Kvorum {
     options: IncrementOptions = check.noOptions,
   ): Promise<IncrementResult> {
     const given = check.checkOptions(options, 'increment');
-    const previous = check.checkFlag(given.previous, 'previous');
+    const previous = check.checkBooleanOption(given.previous, 'previous');
     const operation = buildIncrement(key, by, previous, given.ttlMs);
     const response = await this.#commit(operation, given);
     const result = buildOutcome(operation, response).results.at(-1);
@@ -380,7 +380,7 @@ export class KvorumClient implements Kvorum {
       schema,
       check.checkOptions(options, 'collection'),
     );
-    return new OpenCollection(this, prefix, format);
+    return new CollectionClient(this, prefix, format);
   }
 
   async compact(revision: Revision, options: WriteOptions = check.noOptions): Promise<void> {
@@ -418,7 +418,11 @@ export class KvorumClient implements Kvorum {
     const timeoutMs = check.checkTimeout(given.timeoutMs, this.#timeoutMs);
     const { signal, guard } = given;
     const ttlMs = check.checkTtl(given.ttlMs);
-    return this.#leases.keep(check.checkRegisterFunction(register, call), ttlMs, { timeoutMs, signal, guard });
+    return this.#leases.keepRegistered(check.checkRegisterFunction(register, call), ttlMs, {
+      timeoutMs,
+      signal,
+      guard,
+    });
   }
 
   async grantLease(options: LeaseOptions): Promise<number> {
@@ -493,8 +497,8 @@ export class KvorumClient implements Kvorum {
   range(options: RangeOptions = check.noOptions): EntryRange {
     const given = check.checkOptions(options, 'range');
     const limit = check.checkLimit(given.limit);
-    const reverse = check.checkFlag(given.reverse, 'reverse');
-    const keysOnly = check.checkFlag(given.keysOnly, 'keysOnly');
+    const reverse = check.checkBooleanOption(given.reverse, 'reverse');
+    const keysOnly = check.checkBooleanOption(given.keysOnly, 'keysOnly');
     check.checkTimeout(given.timeoutMs, this.#timeoutMs);
     const signal = check.checkSignal(given.signal);
     const whole = check.checkRange(given);
@@ -520,7 +524,7 @@ export class KvorumClient implements Kvorum {
     const given = check.checkOptions(options, 'status');
     const timeoutMs = check.checkTimeout(given.timeoutMs, this.#timeoutMs);
     // Check the signal first: otherwise an unusable signal would make every node look unreachable.
-    checkListenable(check.checkSignal(given.signal));
+    checkSignalAcceptsListener(check.checkSignal(given.signal));
     return readStatus(this.#engine, timeoutMs, (request, timeLeftMs) =>
       this.#callOrThrow<'status'>(request, { ...given, timeoutMs: timeLeftMs }),
     );
@@ -569,7 +573,7 @@ export class KvorumClient implements Kvorum {
   }
 
   async #putWithOptions(operation: PutOperation, given: PutOptions): Promise<PutResult> {
-    const wantsPrevious = check.checkFlag(given.previous, 'previous');
+    const wantsPrevious = check.checkBooleanOption(given.previous, 'previous');
     const leaseId = check.checkLeaseId(given.lease);
     const put = async (under: LeaseId | undefined, options: WriteOptions): Promise<PutResult> => {
       const leased = under === undefined ? operation : { ...operation, leaseId: under };
@@ -608,7 +612,7 @@ export class KvorumClient implements Kvorum {
       get: (key, revision, timeLeftMs) => this.#callOrThrow<'get'>(getAtRevision(key, revision), within(timeLeftMs)),
       range: (page, revision, timeLeftMs) =>
         this.#callOrThrow<'range'>({ kind: 'range', ...page, ...readAtRevision(revision) }, within(timeLeftMs)),
-      isWithinLimits: (operation) => findLeasedLimitError(operation, guard) === undefined,
+      isWithinLimits: (operation) => findLimitErrorWithLeases(operation, guard) === undefined,
       commit: (operation, timeLeftMs) => this.#commit(operation, { timeoutMs: timeLeftMs, signal, guard: given.guard }),
       commitDetached: (operation, limitMs) => this.#commit(operation, { timeoutMs: limitMs, guard: given.guard }),
     };
@@ -633,7 +637,7 @@ export class KvorumClient implements Kvorum {
     if (ttlsMs.length === 0) return this.#sendTransaction(operation, options);
     const timed = this.#prepareTtlWrite({ kind: 'transaction', operation }, ttlsMs, options);
     // Check the size first, so that no lease is granted for a transaction that is too large to send.
-    const tooLarge = findLeasedLimitError(operation, check.checkGuard(options.guard));
+    const tooLarge = findLimitErrorWithLeases(operation, check.checkGuard(options.guard));
     if (tooLarge !== undefined) return Promise.reject(timed.describe(tooLarge));
     return this.#ttlKeys.write(timed, (leaseOf, timeoutMs) =>
       this.#sendTransaction(withLeases(operation, leaseOf), { ...options, timeoutMs }),

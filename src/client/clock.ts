@@ -12,7 +12,7 @@ const randomBytesMax = 65_536;
 
 type ClockSource = Pick<
   ClientEngine,
-  'nowMs' | 'wallMs' | 'randomId' | 'randomBytes' | 'setDeadline' | 'beginWait' | 'endWait'
+  'nowMs' | 'wallMs' | 'randomId' | 'randomBytes' | 'setDeadline' | 'beginCallerWait' | 'endCallerWait'
 >;
 
 export function createClientClock(engine: ClockSource): ClientClock {
@@ -32,8 +32,8 @@ export function createClientClock(engine: ClockSource): ClientClock {
       return engine.setDeadline(engine.nowMs() + checkDelay(ms), (isClosed) => {
         // In `kvorum/testing`, the end of a wait pauses virtual time until pending promise callbacks have
         // run. This empty wait gives the promises that `callback` settles that chance.
-        engine.beginWait();
-        engine.endWait();
+        engine.beginCallerWait();
+        engine.endCallerWait();
         callback(isClosed);
       });
     },
@@ -49,19 +49,19 @@ function sleep(engine: ClockSource, ms: number, signal: AbortSignal | undefined)
   return new Promise((resolve, reject) => {
     const scope = new WaitScope();
     scope.endOnAbort(signal, (cause) => new KvorumError('ABORTED', 'sleep was aborted', { cause }));
-    engine.beginWait();
+    engine.beginCallerWait();
     const cancel = engine.setDeadline(engine.nowMs() + ms, (isClosed) => {
       if (isClosed) {
         scope.stop(new KvorumError('CLOSED', 'sleep: the client was closed'));
         return;
       }
       scope.close();
-      engine.endWait();
+      engine.endCallerWait();
       resolve();
     });
     scope.onEnd((error) => {
       cancel();
-      engine.endWait();
+      engine.endCallerWait();
       reject(error);
     });
   });
@@ -70,9 +70,9 @@ function sleep(engine: ClockSource, ms: number, signal: AbortSignal | undefined)
 /** Resolves after a random time between `msMin` and `msMax`. */
 export function randomPause(engine: ClientEngine, msMin: number, msMax: number): Promise<void> {
   return new Promise((resolve) => {
-    engine.beginWait();
+    engine.beginCallerWait();
     engine.pause(msMin, msMax, () => {
-      engine.endWait();
+      engine.endCallerWait();
       resolve();
     });
   });

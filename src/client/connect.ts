@@ -10,7 +10,7 @@ import {
   abortReason,
   stopListening,
   submitAbortable,
-  checkListenable,
+  checkSignalAcceptsListener,
 } from './abort-signals.js';
 import * as check from './arguments.js';
 import { connectError } from './call-errors.js';
@@ -60,12 +60,12 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
   const { endpoints, isSecure } = check.checkEndpoints(given.endpoints, given.tls !== undefined);
   const timeoutMs = check.checkTimeout(given.timeoutMs, defaultCallTimeoutMs);
   const limits = resolveLimits(check.checkLimits(given.limits));
-  const endpointsOnly = check.checkFlag(given.endpointsOnly, 'endpointsOnly');
+  const endpointsOnly = check.checkBooleanOption(given.endpointsOnly, 'endpointsOnly');
   const token = checkTokenOption(given.token, given.tokenFile);
-  const lazy = check.checkFlag(given.lazy, 'lazy');
-  const allowExitOnIdle = check.checkFlag(given.allowExitOnIdle, 'allowExitOnIdle');
+  const lazy = check.checkBooleanOption(given.lazy, 'lazy');
+  const allowExitOnIdle = check.checkBooleanOption(given.allowExitOnIdle, 'allowExitOnIdle');
   const signal = check.checkSignal(given.signal);
-  checkListenable(signal);
+  checkSignalAcceptsListener(signal);
   const startedAtMs = platform.nowMs();
   const credentials = isSecure ? await loadCredentials(given.tls, timeoutMs, signal) : undefined;
   const { onEnded, allUntrusted } = detectUntrustedEndpoints(endpoints);
@@ -88,7 +88,7 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
   engine.start();
   if (lazy) return client;
   const leftMs = Math.max(1, timeoutMs - Math.round(platform.nowMs() - startedAtMs));
-  const failure = await Promise.race([reachLeader(engine, leftMs, signal), allUntrusted]);
+  const failure = await Promise.race([waitForLeaderResponse(engine, leftMs, signal), allUntrusted]);
   if (failure === undefined) return client;
   const seen = { description: engine.describe(), endpoints: engine.stateByAddress() };
   await client.close();
@@ -163,7 +163,7 @@ async function withDeadline<T>(pending: Promise<T>, timeoutMs: number, signal: A
 }
 
 /** Resolves with `undefined` once a leader has responded, or with the error. */
-function reachLeader(
+function waitForLeaderResponse(
   engine: ClientEngine,
   timeoutMs: number,
   signal: AbortSignal | undefined,

@@ -10,7 +10,7 @@ import type { DeleteResult } from './options.js';
 import { nextKey } from './key-order.js';
 import type { EngineRange } from './engine/requests.js';
 
-export interface DeleteSteps {
+export interface RangeDeleteContext {
   /** The clock for `timeoutMs`. */
   nowMs(): number;
   write(operation: DeleteRangeOperation, timeoutMs: number): Promise<WriteResponse>;
@@ -26,7 +26,7 @@ const partKeysMax = 5_000;
 export async function deleteInParts(
   range: { readonly start: ByteString; readonly end: ByteString | undefined },
   timeoutMs: number,
-  steps: DeleteSteps,
+  steps: RangeDeleteContext,
 ): Promise<DeleteResult> {
   const deadlineMs = steps.nowMs() + timeoutMs;
   const timeLeftMs = (): number => Math.max(1, deadlineMs - steps.nowMs());
@@ -72,7 +72,7 @@ export async function deleteInParts(
 async function deletePart(
   operation: DeleteRangeOperation,
   timeoutMs: number,
-  steps: DeleteSteps,
+  steps: RangeDeleteContext,
 ): Promise<WriteResponse | undefined> {
   try {
     return await steps.write(operation, timeoutMs);

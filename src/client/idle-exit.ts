@@ -18,7 +18,7 @@ export class IdleExitEngine extends ClientEngine {
     this.#whenDrained = whenDrained;
   }
 
-  protected override beginCall(_request: EngineRequest, done: EngineCallback): EngineCallback {
+  protected override wrapCallback(_request: EngineRequest, done: EngineCallback): EngineCallback {
     this.#trackActivity();
     return (result) => {
       this.#end();
@@ -26,11 +26,11 @@ export class IdleExitEngine extends ClientEngine {
     };
   }
 
-  override beginWait(): void {
+  override beginCallerWait(): void {
     this.#trackActivity();
   }
 
-  override endWait(): void {
+  override endCallerWait(): void {
     this.#end();
   }
 

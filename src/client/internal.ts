@@ -6,7 +6,7 @@ export { readNodeWallMs } from './access/access.js';
 export {
   copyOptions,
   describeArgument,
-  checkFlag,
+  checkBooleanOption,
   invalid,
   isArray,
   checkKey,
@@ -24,7 +24,7 @@ export { ClientEngine } from './engine/engine.js';
 export type { ClientNetwork, ClientNetworkHandler, LinkId } from './engine/env.js';
 export { defaultCallTimeoutMs } from './engine/limits.js';
 export type { PendingRequest, SentRequest } from './engine/pending-request.js';
-export { requestRule, type EngineCallback, type EngineRequest, type EngineResponses } from './engine/requests.js';
+export { requestTraits, type EngineCallback, type EngineRequest, type EngineResponses } from './engine/requests.js';
 export { errorFromResponse, retryActionFor } from './engine/retry-policy.js';
 export { rejectedStream, validateStreamRequest } from './engine/streams.js';
 export { findTransactionLimitError } from './engine/transaction-limits.js';

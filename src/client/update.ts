@@ -21,7 +21,7 @@ import { idleUpdateQueuesMax, updatesWaitingMax } from './engine/limits.js';
 import { Entry } from './entry.js';
 import type { UpdateFunction } from './api.js';
 
-export interface Update {
+export interface UpdateCall {
   readonly key: ByteString;
   readonly fn: UpdateFunction;
   readonly timeoutMs: number;
@@ -65,10 +65,10 @@ const burstWritesMax = 16;
 /** After this many polls the update writes anyway: a key that changes constantly may never become stable. */
 const pollsMax = 32;
 /** The cap on the estimated duration of a write. */
-const writeMsMax = 1_000;
+const writeEstimateMsMax = 1_000;
 
 /** Runs the updates of one client. */
-export class Updates {
+export class UpdateRunner {
   readonly #engine: ClientEngine;
   /** The queues of keys that have an update running, or that are yielding to other clients after a burst. */
   readonly #activeQueues = new Map<ByteString, UpdateQueue>();
@@ -80,7 +80,7 @@ export class Updates {
     this.#engine = engine;
   }
 
-  async run(update: Update): Promise<Entry | undefined> {
+  async run(update: UpdateCall): Promise<Entry | undefined> {
     const { key } = update;
     const calledMs = this.#engine.nowMs();
     const active = this.#activeQueues.get(key);
@@ -96,7 +96,7 @@ export class Updates {
         // A win after a conflict means that another client's burst has ended and a new one starts here.
         if (completedWrite.conflictCount > 0) beginBurst(queue);
         queue.burstWrites++;
-        queue.burstMs += this.#elapsedMs(completedWrite.sentAtMs);
+        queue.burstMs += this.#cappedElapsedMs(completedWrite.sentAtMs);
         if (queue.burstWrites < burstWritesMax) {
           queue.lastWrite = completedWrite;
         } else {
@@ -112,7 +112,7 @@ export class Updates {
   }
 
   /** Runs compare-and-swap attempts until one succeeds. `before` is the preceding update's write. */
-  async #casLoop(update: Update, calledMs: number, before: CompletedWrite | undefined): Promise<CasResult> {
+  async #casLoop(update: UpdateCall, calledMs: number, before: CompletedWrite | undefined): Promise<CasResult> {
     const { key, fn, timeoutMs } = update;
     const deadlineMs = calledMs + timeoutMs;
     // A write that this client sent after the call started is as fresh as a read.
@@ -139,7 +139,7 @@ export class Updates {
       }
       record = response.current;
       if (conflictCount > 0)
-        record = await this.#pollUntilStable(update, deadlineMs, record, this.#elapsedMs(sentAtMs));
+        record = await this.#pollUntilStable(update, deadlineMs, record, this.#cappedElapsedMs(sentAtMs));
     }
   }
 
@@ -148,7 +148,7 @@ export class Updates {
    * returns it.
    */
   async #pollUntilStable(
-    update: Update,
+    update: UpdateCall,
     deadlineMs: number,
     seen: KeyRecord | undefined,
     writeMs: number,
@@ -163,13 +163,13 @@ export class Updates {
       if (found?.modRevision === record?.modRevision) break;
       // The winning client's writes may be faster than this client's failed write was.
       const writes = (found?.version ?? 0) - (record?.version ?? 0);
-      if (writes > 0) paceMs = Math.min(paceMs, this.#elapsedMs(polledMs) / writes);
+      if (writes > 0) paceMs = Math.min(paceMs, this.#cappedElapsedMs(polledMs) / writes);
       record = found;
     }
     return record;
   }
 
-  async #read(update: Update, deadlineMs: number): Promise<KeyRecord | undefined> {
+  async #read(update: UpdateCall, deadlineMs: number): Promise<KeyRecord | undefined> {
     const found = await update.get(this.#remainingMs(deadlineMs));
     if (found instanceof KvorumError) throw updateError(found, update.key);
     return found.record;
@@ -179,8 +179,8 @@ export class Updates {
     return Math.max(1, deadlineMs - this.#engine.nowMs());
   }
 
-  #elapsedMs(beforeMs: number): number {
-    return Math.min(this.#engine.nowMs() - beforeMs, writeMsMax);
+  #cappedElapsedMs(beforeMs: number): number {
+    return Math.min(this.#engine.nowMs() - beforeMs, writeEstimateMsMax);
   }
 
   #acquireQueue(key: ByteString): UpdateQueue {
@@ -210,7 +210,7 @@ export class Updates {
   }
 
   /** Resolves with `undefined` when the update may run, or with the error that ended its wait. */
-  #wait({ waiters }: UpdateQueue, { timeoutMs, signal }: Update): Promise<KvorumError | undefined> {
+  #wait({ waiters }: UpdateQueue, { timeoutMs, signal }: UpdateCall): Promise<KvorumError | undefined> {
     if (this.#waiterCount >= updatesWaitingMax) {
       const message = `${updatesWaitingMax} updates of this client are already queued, which is the limit; wait for some to finish`;
       return Promise.resolve(new KvorumError('OVERLOADED', message, { details: { updatesWaitingMax } }));
@@ -219,7 +219,7 @@ export class Updates {
       const end: Waiter = (error) => {
         waiters.delete(end);
         this.#waiterCount--;
-        this.#engine.endWait();
+        this.#engine.endCallerWait();
         alarm.clear();
         if (signal !== undefined) stopListening(signal, call);
         resolve(error);
@@ -235,7 +235,7 @@ export class Updates {
       if (signal !== undefined) cancelOnAbort(signal, call);
       waiters.add(end);
       this.#waiterCount++;
-      this.#engine.beginWait();
+      this.#engine.beginCallerWait();
       alarm.set(this.#engine.nowMs() + timeoutMs);
       if (isAborted(signal)) call.cancel(abortReason(signal));
     });

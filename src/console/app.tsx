@@ -12,7 +12,7 @@ import {
   isReadOnly,
   isSignInOpen,
   ownBaseUrl,
-  rejection,
+  authRejection,
   currentUser,
   token,
 } from './data/session.js';
@@ -64,7 +64,7 @@ export function App(): VNode {
   const screen = screens.find(({ name }) => name === route.value.screen) ?? screens[0];
   useEffect(() => addEventListener('keydown', onShortcut), []);
   useEffect(() => void (document.title = `${screen.title} · kvorum`), [screen]);
-  const isLockedOut = currentUser.value === undefined && rejection.value !== undefined;
+  const isLockedOut = currentUser.value === undefined && authRejection.value !== undefined;
   return (
     <div class="app">
       <aside>
@@ -132,9 +132,9 @@ function Banners(): VNode {
   const { isEnabled = true, user } = currentUser.value ?? {};
   return (
     <>
-      {rejection.value !== undefined ? (
+      {authRejection.value !== undefined ? (
         <Notice tone="warn">
-          {rejection.value} <button onClick={() => (isSignInOpen.value = true)}>Sign in…</button>
+          {authRejection.value} <button onClick={() => (isSignInOpen.value = true)}>Sign in…</button>
         </Notice>
       ) : (
         error && (

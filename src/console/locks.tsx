@@ -7,7 +7,7 @@ import { useLoad } from './data/load.js';
 import { encode, readBytesField, showKey } from './text/bytes.js';
 import { formatCount, formatDuration, plural } from './text/format.js';
 import { proposeAction, showToast } from './ui/action.js';
-import { Badge, Card, Empty, Form, Heading, Name, Result, Table, WriteButton } from './ui/parts.js';
+import { Badge, Card, Empty, Form, Heading, Name, LoadResultView, Table, WriteButton } from './ui/parts.js';
 
 interface Lease {
   readonly id: number;
@@ -51,10 +51,10 @@ export function LocksScreen(): VNode {
         {leases.data?.more && <button onClick={() => setAfter(known.at(-1)?.id ?? 0)}>Next page</button>}
       </Heading>
       <Card title="Locks" tools={search}>
-        <Result of={locks}>{(data) => <LockTable locks={data.locks} leases={known} />}</Result>
+        <LoadResultView of={locks}>{(data) => <LockTable locks={data.locks} leases={known} />}</LoadResultView>
       </Card>
       <Card title="Leases">
-        <Result of={leases}>{(data) => <LeaseTable leases={data.leases} />}</Result>
+        <LoadResultView of={leases}>{(data) => <LeaseTable leases={data.leases} />}</LoadResultView>
       </Card>
     </>
   );

@@ -3,7 +3,7 @@
 
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { parseInitialAccess, type InitialAccess } from '../client/access/initial.js';
-import { startNode, type Mount, type RunningServer, type ServerOptions } from '../server/server.js';
+import { startNode, type MountServices, type RunningServer, type ServerOptions } from '../server/server.js';
 import { startAccessRecovery } from '../gateway/access-recovery.js';
 import { mountAdapters } from '../gateway/adapters.js';
 import type { DevExtension } from '../gateway/console/dev-link.js';
@@ -45,7 +45,7 @@ export async function startWithAdapters(
 ): Promise<RunningServer> {
   const accessChanges =
     given.initialAccess === undefined ? undefined : parseInitialAccess(given.initialAccess, Date.now());
-  const mount: Mount = (parts) => {
+  const mount: MountServices = (parts) => {
     const gateway = new Gateway({ node: parts.node, env: parts.env });
     const adapters = mountAdapters(gateway, parts, dev?.origin);
     if (dev !== undefined) adapters.push(dev.mount(gateway, parts.listeners.network));

@@ -25,7 +25,7 @@ export interface Principal extends NodePrincipal {
 }
 
 /** Who makes a call, and for how long. */
-export interface Call {
+export interface BackendCallOptions {
   /** From the connection's certificate (`toPrincipal`) or a verified token, never from a plain header. */
   readonly principal: Principal;
   /** 1 .. 2^31-1. Default 10,000. */
@@ -42,7 +42,7 @@ export interface Call {
 export type Command = Extract<EngineRequest, { kind: 'write' | 'transaction' | 'changeMember' }>;
 
 /** The state that a query reads. */
-export interface ReadPoint {
+export interface ReadConsistencyOptions {
   /** Default: linearizable. */
   readonly consistency?: Consistency | undefined;
   /** A past revision. Default 0: the latest. */
@@ -57,7 +57,8 @@ type QueryKind = ReadFrame['kind'] | 'members';
 
 /** A read. Those that return a list return one page of at most `limit` items and about 1 MiB. */
 export type Query = {
-  [Kind in QueryKind]: Omit<Extract<EngineRequest, { kind: Kind }>, keyof ReadPoint | 'readFrom'> & ReadPoint;
+  [Kind in QueryKind]: Omit<Extract<EngineRequest, { kind: Kind }>, keyof ReadConsistencyOptions | 'readFrom'> &
+    ReadConsistencyOptions;
 }[QueryKind];
 
 /** The result of a command or query. A failed condition is a result, with the code `CONFLICT`. */
@@ -151,16 +152,16 @@ export interface Backend {
    * has applied it: see `waitForRevision`. Rejects with `OVERLOADED` while the user has 64 MiB of
    * pending writes.
    */
-  execute<Request extends Command>(command: Request, call: Call): Promise<RequestResult<Request>>;
+  execute<Request extends Command>(command: Request, call: BackendCallOptions): Promise<RequestResult<Request>>;
 
   /** Reads on this node. A query that the node cannot serve at the moment is retried until its timeout. */
-  query<Request extends Query>(query: Request, call: Call): Promise<RequestResult<Request>>;
+  query<Request extends Query>(query: Request, call: BackendCallOptions): Promise<RequestResult<Request>>;
 
   /** ReadIndex: resolves with this node's revision once it has applied all writes completed before the call. */
-  readIndex(call: Call): Promise<Revision>;
+  readIndex(call: BackendCallOptions): Promise<Revision>;
 
   /** Resolves once this node has applied `revision`, which must be committed, as that of a command's result is. */
-  waitForRevision(revision: Revision, call: Call): Promise<void>;
+  waitForRevision(revision: Revision, call: BackendCallOptions): Promise<void>;
 
   /** Opens a watch on this node, with a window of `creditBytes` (1 .. 16 MiB) of unconsumed events. */
   watch(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle;
@@ -169,7 +170,7 @@ export interface Backend {
    * Streams a backup file from this node, with every write that completed before the call. The timeout applies to
    * the wait for each chunk. The backup starts with the first read, and is released when the loop ends.
    */
-  backup(call: Call): AsyncIterable<Uint8Array>;
+  backup(call: BackendCallOptions): AsyncIterable<Uint8Array>;
 
   /**
    * Lends the principal's client, for what the client library builds on commands: TTL keys, transaction

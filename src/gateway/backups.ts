@@ -5,7 +5,7 @@ import { KvorumError } from '../base/errors.js';
 import { errorFromResponse } from '../client/internal.js';
 import { backupTopic, encodeBackupRequest } from '../wire/clients/backups.js';
 import type { StreamData, StreamEnd } from '../wire/clients/responses.js';
-import type { Call } from './backend.js';
+import type { BackendCallOptions } from './backend.js';
 import type { GatewayContext } from './context.js';
 import type { PrincipalCallers } from './local-callers.js';
 import { checkTimeout } from './validation.js';
@@ -17,7 +17,7 @@ const creditBytes = 1_048_576;
 export async function* readBackup(
   { node, env }: GatewayContext,
   callers: PrincipalCallers,
-  call: Call,
+  call: BackendCallOptions,
 ): AsyncGenerator<Uint8Array, void> {
   const timeoutMs = checkTimeout(call);
   const caller = callers.getOrCreate(call.principal);

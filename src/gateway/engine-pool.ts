@@ -26,7 +26,7 @@ const viewsMax = 4_096;
 export const engineIdleMs: number = kvLimits.sessionTtlMs;
 
 /** An engine as one principal uses it. */
-export class EngineView {
+export class PrincipalEngineView {
   readonly engine: ClientEngine;
   wasUsed = true;
   private cachedClient: KvorumClient | undefined;
@@ -47,7 +47,7 @@ export class PooledEngine {
   refCount = 0;
   wasUsed = true;
   /** By `principalKey`, oldest first. */
-  private readonly views = new Map<string, EngineView>();
+  private readonly views = new Map<string, PrincipalEngineView>();
 
   constructor(context: GatewayContext, name: Principal['name']) {
     this.engine = new GatewayEngine(context, { name });
@@ -55,12 +55,12 @@ export class PooledEngine {
     this.engine.start();
   }
 
-  viewFor(principal: Principal): EngineView {
+  viewFor(principal: Principal): PrincipalEngineView {
     const key = principalKey(principal);
     let view = this.views.get(key);
     if (view === undefined) {
       const requester = { principal: withoutAddress(principal), address: principal.address ?? '' };
-      view = new EngineView(key === principal.name ? this.engine : this.engine.viewFor(requester));
+      view = new PrincipalEngineView(key === principal.name ? this.engine : this.engine.viewFor(requester));
       const [oldest = key] = this.views.keys();
       if (this.views.size >= viewsMax) this.views.delete(oldest);
       this.views.set(key, view);

@@ -6,7 +6,7 @@ import { KvorumError } from '../base/errors.js';
 import {
   ClientEngine,
   rejectedStream,
-  requestRule,
+  requestTraits,
   type ClientNetwork,
   type ClientNetworkHandler,
   type Connection,
@@ -148,7 +148,7 @@ export class GatewayEngine extends ClientEngine {
 
   /** Retrying cannot help while the leader runs a version that accepts no relayed requests. */
   protected override findRejection(request: PendingRequest): KvorumError | undefined {
-    const obstacle = requestRule(request.request).isMutation ? this.gateway.node.versionMismatch : undefined;
+    const obstacle = requestTraits(request.request).isMutation ? this.gateway.node.versionMismatch : undefined;
     if (obstacle === undefined) return super.findRejection(request);
     return new KvorumError('UNAVAILABLE', obstacle, { details: { cause: 'UNSUPPORTED' } });
   }
@@ -159,15 +159,15 @@ export class GatewayEngine extends ClientEngine {
    * connection's quota of new sessions. Assuming wrongly that a session is open is safe: the next write is
    * rejected without effect, and retried in a new session.
    */
-  protected override opensSession(response: ErrorResponse): boolean {
+  protected override isSessionOpenAfter(response: ErrorResponse): boolean {
     const { code, outcome } = response;
     return (
-      super.opensSession(response) ||
+      super.isSessionOpenAfter(response) ||
       (outcome === 'none' && (code === 'INVALID_ARGUMENT' || code === 'DENIED' || code === 'COMPACTED'))
     );
   }
 
-  protected override beginCall(_request: EngineRequest, done: EngineCallback): EngineCallback {
+  protected override wrapCallback(_request: EngineRequest, done: EngineCallback): EngineCallback {
     const { activity } = this.gateway;
     if (activity === undefined) return done;
     activity.beginWait();
@@ -177,11 +177,11 @@ export class GatewayEngine extends ClientEngine {
     };
   }
 
-  override beginWait(): void {
+  override beginCallerWait(): void {
     this.gateway.activity?.beginWait();
   }
 
-  override endWait(): void {
+  override endCallerWait(): void {
     this.gateway.activity?.endWait();
   }
 }

@@ -9,7 +9,7 @@ import type { Revision } from '../kv/commands.js';
 import type {
   Backend,
   BackendEnv,
-  Call,
+  BackendCallOptions,
   ClusterInfo,
   Command,
   LoginOptions,
@@ -62,7 +62,7 @@ export class Gateway implements Backend {
     return this.engines.size;
   }
 
-  execute<Request extends Command>(command: Request, call: Call): Promise<RequestResult<Request>> {
+  execute<Request extends Command>(command: Request, call: BackendCallOptions): Promise<RequestResult<Request>> {
     return new Promise((resolve, reject) => {
       const timeoutMs = checkTimeout(call);
       checkCommand(command);
@@ -78,11 +78,11 @@ export class Gateway implements Backend {
     });
   }
 
-  query<Request extends Query>(query: Request, call: Call): Promise<RequestResult<Request>> {
+  query<Request extends Query>(query: Request, call: BackendCallOptions): Promise<RequestResult<Request>> {
     return this.queries.run(query, call) as unknown as Promise<RequestResult<Request>>;
   }
 
-  async readIndex(call: Call): Promise<Revision> {
+  async readIndex(call: BackendCallOptions): Promise<Revision> {
     return (await this.query(probeQuery, call)).revision;
   }
 
@@ -90,7 +90,7 @@ export class Gateway implements Backend {
    * Waits with a linearizable read, which fetches the commit index. A follower would otherwise learn of the
    * commit only with the next entry or heartbeat.
    */
-  async waitForRevision(revision: Revision, call: Call): Promise<void> {
+  async waitForRevision(revision: Revision, call: BackendCallOptions): Promise<void> {
     if ((this.context.node.stateMachine?.revision ?? -1) >= revision) return;
     await this.query({ ...probeQuery, minRevision: revision }, call);
   }
@@ -99,7 +99,7 @@ export class Gateway implements Backend {
     return this.watches.open(request, principal, creditBytes, reader);
   }
 
-  backup(call: Call): AsyncIterable<Uint8Array> {
+  backup(call: BackendCallOptions): AsyncIterable<Uint8Array> {
     return readBackup(this.context, this.callers, call);
   }
 
@@ -138,7 +138,7 @@ export class Gateway implements Backend {
   }
 
   admit(principal: Principal, isWrite: boolean): () => void {
-    const excess = this.context.node.access.rates.peek(principal, isWrite);
+    const excess = this.context.node.access.rates.checkWithoutCharging(principal, isWrite);
     if (excess !== undefined) throw excess;
     return this.countConnection(principal);
   }

@@ -8,7 +8,7 @@ import {
   isAborted,
   cancelOnAbort,
   abortReason,
-  requestRule,
+  requestTraits,
   retryActionFor,
   stopListening,
   type EngineRequest,
@@ -17,7 +17,7 @@ import type { ResponseFrame } from '../server/api/caller.js';
 import type { RequestFrame } from '../server/api/dispatcher.js';
 import type { Consistency } from '../wire/clients/consistency.js';
 import type { ErrorResponse } from '../wire/clients/responses.js';
-import type { Call, Query } from './backend.js';
+import type { BackendCallOptions, Query } from './backend.js';
 import { stoppedError, type GatewayContext } from './context.js';
 import type { PrincipalCaller, PrincipalCallers } from './local-callers.js';
 import { checkFrame, checkTimeout } from './validation.js';
@@ -38,7 +38,7 @@ export class Queries {
     this.callers = callers;
   }
 
-  run(query: Query, call: Call): Promise<ResponseFrame> {
+  run(query: Query, call: BackendCallOptions): Promise<ResponseFrame> {
     return new Promise((resolve, reject) => {
       if (this.isClosed) throw stoppedError();
       new PendingQuery(this, query, call, resolve, reject).start();
@@ -54,7 +54,7 @@ export class Queries {
 
 class PendingQuery {
   private readonly owner: Queries;
-  private readonly call: Call;
+  private readonly call: BackendCallOptions;
   private readonly frame: RequestFrame;
   private readonly onLeader: true | undefined;
   private readonly deadlineMs: number;
@@ -69,7 +69,7 @@ class PendingQuery {
   constructor(
     owner: Queries,
     query: Query,
-    call: Call,
+    call: BackendCallOptions,
     resolve: PendingQuery['resolve'],
     reject: PendingQuery['reject'],
   ) {
@@ -141,5 +141,5 @@ function toRequestFrame(query: Query, timeoutMs: number): RequestFrame {
   // A spread followed by new properties takes V8's slow path, and would be the most expensive step of a get.
   const defaults = { consistency, revision, minRevision, readFrom: 'nearest' };
   const request = Object.assign({}, query, defaults) as EngineRequest;
-  return requestRule(request).frame(request, 0, timeoutMs, undefined) as RequestFrame;
+  return requestTraits(request).frame(request, 0, timeoutMs, undefined) as RequestFrame;
 }

@@ -9,7 +9,7 @@ import { clientFrames, type ClientFrame } from '../wire/clients/requests.js';
 import { decodeClientCommand, encodeCommand } from '../wire/commands/command-codec.js';
 import type { Frame } from '../wire/frame.js';
 import { timeoutMsMax } from '../wire/limits.js';
-import type { Call, Command } from './backend.js';
+import type { BackendCallOptions, Command } from './backend.js';
 
 const placeholderSession: SessionHeader = {
   sessionId: '\0'.repeat(16),
@@ -18,7 +18,7 @@ const placeholderSession: SessionHeader = {
   acknowledgedThrough: 0,
 };
 
-export function checkTimeout({ timeoutMs = defaultCallTimeoutMs }: Call): number {
+export function checkTimeout({ timeoutMs = defaultCallTimeoutMs }: BackendCallOptions): number {
   if (timeoutMs > 0 && timeoutMs <= timeoutMsMax) return Math.ceil(timeoutMs);
   throw new KvorumError('INVALID_ARGUMENT', `timeoutMs must be 1 .. ${timeoutMsMax}, not ${timeoutMs}`);
 }

@@ -13,11 +13,11 @@ import type { PrincipalCaller, PrincipalCallers } from './local-callers.js';
 import { runValidation } from './validation.js';
 
 /** A frame costs its reader about one write to a socket, so thousands of them are spread over several ticks. */
-const tickFramesMax = 256;
+const framesPerTickMax = 256;
 
 /** A watch of a user at its rate limit waits, as a query does. After this long it is refused. */
-const rateWaitMsMax = 7_000;
-const rateRetryMs = 100;
+const rateLimitWaitMsMax = 7_000;
+const rateLimitRetryMs = 100;
 
 /** Watches of the same keys get the same payload, which is decoded once for all of them. */
 const decodedPayloads = new WeakMap<Uint8Array, readonly WatchEvent[]>();
@@ -86,9 +86,9 @@ class LocalWatch implements WatchHandle {
   }
 }
 
-interface WatchOpening {
+interface OpenWatchRequest {
   readonly principal: Principal;
-  readonly outlet: WatchReader['transport'];
+  readonly transport: WatchReader['transport'];
   readonly argument: Uint8Array;
   readonly creditBytes: number;
 }
@@ -109,19 +109,23 @@ export class Watches {
     const argument = this.isClosed ? stoppedError() : encodeArgument(request, creditBytes);
     if (argument instanceof KvorumError) return this.createRejectedWatch(argument, reader);
     const watch = new LocalWatch(this.context, reader);
-    this.openWithinRate(watch, { principal, outlet: reader.transport, argument, creditBytes }, rateWaitMsMax);
+    this.openWithRateLimitRetry(
+      watch,
+      { principal, transport: reader.transport, argument, creditBytes },
+      rateLimitWaitMsMax,
+    );
     return watch;
   }
 
-  private openWithinRate(watch: LocalWatch, opening: WatchOpening, waitMs: number): void {
+  private openWithRateLimitRetry(watch: LocalWatch, opening: OpenWatchRequest, waitMs: number): void {
     const { node, env } = this.context;
-    const { principal, outlet, argument, creditBytes } = opening;
+    const { principal, transport, argument, creditBytes } = opening;
     if (watch.isEnded) return;
-    if (waitMs > 0 && node.access.rates.peek(principal, false) !== undefined) {
-      env.timers.set(rateRetryMs, () => this.openWithinRate(watch, opening, waitMs - rateRetryMs));
+    if (waitMs > 0 && node.access.rates.checkWithoutCharging(principal, false) !== undefined) {
+      env.timers.set(rateLimitRetryMs, () => this.openWithRateLimitRetry(watch, opening, waitMs - rateLimitRetryMs));
       return;
     }
-    const caller = this.callers.getOrCreate(principal, outlet);
+    const caller = this.callers.getOrCreate(principal, transport);
     const requestId = ++caller.lastId;
     watch.stream = { caller, requestId };
     caller.streamHandlers.set(requestId, this.createHandler(watch));
@@ -144,7 +148,7 @@ export class Watches {
   }
 
   private deliverLater(): void {
-    this.context.env.timers.defer(() => this.deliver(tickFramesMax));
+    this.context.env.timers.defer(() => this.deliver(framesPerTickMax));
   }
 
   /** Passes the queued events to their readers. */

@@ -48,7 +48,7 @@ export interface IdSessionHeader extends SequenceFields {
  * The epoch of a session: the log position of the command that opened it. It distinguishes sessions that hold
  * the same slot (see `SessionSlot`) at different times.
  */
-export interface Epoch {
+export interface SessionEpoch {
   /** The index of the log entry. */
   readonly epochIndex: number;
   /** The position of the command in the entry, from 0. */
@@ -59,7 +59,7 @@ export interface Epoch {
  * A slot is a small number that a session gets when it opens. It is returned to the client, whose later
  * commands can name the session by slot instead of by its 16-byte id.
  */
-export interface SessionSlot extends Epoch {
+export interface SessionSlot extends SessionEpoch {
   /** The lowest slot that was free, from 0. */
   readonly slot: number;
 }
@@ -74,7 +74,7 @@ export interface SlotClaim extends SessionSlot {
 }
 
 /** Builds the claim that a command must carry to be accepted for the session with this id. */
-export function createSlotClaim(id: SessionId, slot: number, { epochIndex, epochPosition }: Epoch): SlotClaim {
+export function createSlotClaim(id: SessionId, slot: number, { epochIndex, epochPosition }: SessionEpoch): SlotClaim {
   const bytes = fromByteString(id);
   const firstIdWord = int32At(bytes, 0);
   const secondIdWord = int32At(bytes, 4);
@@ -204,7 +204,7 @@ export interface PutStampedStep {
  * Rejects the whole transaction with COMPACTED or FUTURE_REVISION unless the revision could be read before
  * the transaction. The sender reads that revision from history afterwards. The step has no result.
  */
-export interface ReadableStep {
+export interface RequireRevisionStep {
   readonly kind: 'readable';
   /** 1 or more. */
   readonly revision: Revision;
@@ -219,7 +219,7 @@ export type TransactionStep =
   | RangeStep
   | MutateStep
   | PutStampedStep
-  | ReadableStep
+  | RequireRevisionStep
   | TransactionOperation;
 
 /**
@@ -415,7 +415,7 @@ export interface EntryTimes {
 }
 
 /** The result codes of an executed command. */
-export type CachedCode =
+export type ExecutedResultCode =
   | 'OK'
   | Extract<
       ErrorCode,
@@ -452,7 +452,7 @@ export type RejectionCode = Extract<
  * The result of one command. Sessions store it as is, so it is limited to 64 bytes. `revision` is the store's
  * revision after the command; for a conflict, the revision at which the condition was evaluated.
  */
-export interface ResultWithCode<C extends CachedCode | RejectionCode> {
+export interface ResultWithCode<C extends ExecutedResultCode | RejectionCode> {
   readonly code: C;
   readonly revision: Revision;
   /**
@@ -470,7 +470,7 @@ export interface ResultWithCode<C extends CachedCode | RejectionCode> {
 }
 
 /** The result of an executed command. Its session caches it for retries. */
-export type CachedResult = ResultWithCode<CachedCode>;
+export type CachedResult = ResultWithCode<ExecutedResultCode>;
 export type CommandResult = CachedResult | ResultWithCode<RejectionCode>;
 
 /** One version of one key. */

@@ -5,7 +5,7 @@
 import type { ByteString } from '../base/bytes.js';
 import type { Done } from '../base/env.js';
 import { sliceKeysMax } from './reading/pages.js';
-import type { Head } from './records/schema.js';
+import type { KeyHead } from './records/schema.js';
 import { putSize, readSavedSize, sizeKey, type ContentHashFields } from './records/size-record.js';
 import type { OrderedStore, StoreOperation } from './store.js';
 import { scan, type Throttle, type ScanSource, type RecordVisitor } from './reading/scan.js';
@@ -19,7 +19,7 @@ export function entryDataBytes(key: ByteString, valueBytes: number): number {
 }
 
 /** How much the data grows when `head` replaces `replaced` as the latest state of the key. */
-export function headGrowth(key: ByteString, replaced: Head | undefined, head: Head): number {
+export function dataGrowthBytes(key: ByteString, replaced: KeyHead | undefined, head: KeyHead): number {
   const before = replaced === undefined || replaced.deleted ? 0 : entryDataBytes(key, replaced.valueBytes);
   return (head.deleted ? 0 : entryDataBytes(key, head.valueBytes)) - before;
 }

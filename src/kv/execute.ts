@@ -5,12 +5,19 @@
 // above the state's format level has no effect.
 
 import { defined } from '../base/assert.js';
-import type { ClientCommand, ClientOperation, Command, CommandResult, Epoch, LeaderCommand } from './commands.js';
+import type {
+  ClientCommand,
+  ClientOperation,
+  Command,
+  CommandResult,
+  SessionEpoch,
+  LeaderCommand,
+} from './commands.js';
 import { findNewestFeature, type CommandLevels } from './format-level.js';
 import { liveHead } from './operations/keys/condition.js';
 import { leaderCommandRules, operationRules } from './operations/index.js';
 import type { Prefetch } from './operations/prefetch.js';
-import type { OperationRule, Scope } from './operations/rule.js';
+import type { OperationRule, OperationState } from './operations/rule.js';
 import type { ApplyContext } from './apply-context.js';
 import { isValidHeader, type Session, type SessionCheckResult } from './tables/sessions.js';
 
@@ -34,9 +41,9 @@ const resultCodeNumbers: Readonly<Record<CommandResult['code'], number>> = {
 };
 
 export class Executor {
-  private readonly scope: Scope;
+  private readonly scope: OperationState;
 
-  constructor(scope: Scope) {
+  constructor(scope: OperationState) {
     this.scope = scope;
   }
 
@@ -46,13 +53,15 @@ export class Executor {
    * call.
    */
   execute(context: ApplyContext, command: Command): CommandResult | undefined {
-    return command.kind === 'client' ? this.executeClient(context, command) : this.executeLeader(context, command);
+    return command.kind === 'client'
+      ? this.executeClientCommand(context, command)
+      : this.executeLeaderCommand(context, command);
   }
 
-  private executeLeader(context: ApplyContext, command: LeaderCommand): CommandResult | undefined {
+  private executeLeaderCommand(context: ApplyContext, command: LeaderCommand): CommandResult | undefined {
     const { scope } = this;
     const { kind } = command;
-    if (this.isEnabled(context, kind)) {
+    if (this.isEnabledAtFormatLevel(context, kind)) {
       const result = leaderCommandRules[kind].apply(scope, context, command);
       if (result !== undefined && context.prefetch !== undefined) endPrefetch(context, context.prefetch);
       return result;
@@ -61,12 +70,12 @@ export class Executor {
     return scope.txn.result('UNSUPPORTED', 0);
   }
 
-  private executeClient(context: ApplyContext, command: ClientCommand): CommandResult | undefined {
+  private executeClientCommand(context: ApplyContext, command: ClientCommand): CommandResult | undefined {
     const { scope } = this;
     const { sessions } = scope.tables;
     const { session: header, operation } = command;
     const rule = operationRules[operation.kind];
-    context.principal = this.isEnabled(context, 'principal') ? command.principal : undefined;
+    context.principal = this.isEnabledAtFormatLevel(context, 'principal') ? command.principal : undefined;
     context.isRoot = command.authorization?.isRoot === true;
     if (context.activeSession !== undefined) return this.write(context, command, rule, context.activeSession);
     // A command with a malformed session header is never executed and touches no session.
@@ -77,13 +86,14 @@ export class Executor {
     if (verdict === 'execute' && scope.tables.access.state.isEnabled) verdict = this.checkAccess(command);
     let isHeld = true;
     if (verdict === 'execute') {
-      if (!this.isEnabled(context, findNewestFeature(command, scope.software.commandLevels))) verdict = 'UNSUPPORTED';
+      if (!this.isEnabledAtFormatLevel(context, findNewestFeature(command, scope.software.commandLevels)))
+        verdict = 'UNSUPPORTED';
       else isHeld = this.isGuardHeld(command);
       if (verdict === 'execute' && isHeld && !this.isPrefetched(context, operation, rule)) return undefined;
     }
     const epoch = header.sequence === 1 ? this.currentEpoch(context) : undefined;
     const session = isValid
-      ? sessions.recordArrival(header, context.clusterTimeMs, verdict, context.principal, epoch)
+      ? sessions.recordCommandArrival(header, context.clusterTimeMs, verdict, context.principal, epoch)
       : undefined;
     if (verdict === 'execute') {
       scope.txn.begin(context);
@@ -129,7 +139,7 @@ export class Executor {
   }
 
   /** Uses the state's format level, never the level in an entry header, so that all replicas decide alike. */
-  private isEnabled(context: ApplyContext, kind: keyof CommandLevels): boolean {
+  private isEnabledAtFormatLevel(context: ApplyContext, kind: keyof CommandLevels): boolean {
     return this.scope.software.commandLevels[kind] <= context.formatLevel;
   }
 
@@ -138,8 +148,8 @@ export class Executor {
    * `undefined` if the format level has no session slots, the short numbers by which commands can name a
    * session.
    */
-  private currentEpoch(context: ApplyContext): Epoch | undefined {
-    if (!this.isEnabled(context, 'sessionSlot')) return undefined;
+  private currentEpoch(context: ApplyContext): SessionEpoch | undefined {
+    if (!this.isEnabledAtFormatLevel(context, 'sessionSlot')) return undefined;
     return { epochIndex: context.index, epochPosition: context.results.length };
   }
 

@@ -35,7 +35,7 @@ import type { OrderedStore, StoreOperation, StoreRecord } from './store.js';
 const sliceRecords = 8_192;
 
 /** One batch of deletions, covering history through a revision. */
-interface Slice {
+interface DeletionBatch {
   throughRevision: Revision;
   readonly supersededPositions: HistoryPosition[];
   readonly deletions: HistoryPosition[];
@@ -51,7 +51,7 @@ export class GarbageCollector {
   /** Garbage through this revision is deleted, even if the store's record does not show it yet. */
   private collectedThrough: Revision = 0;
   /** The next batch, ready to be written. */
-  private slice: Slice | undefined;
+  private slice: DeletionBatch | undefined;
   private isReadingSlice = false;
   /** The compacted revision when the current pass began. A pass ends when no garbage is left. */
   private passTargetRevision: Revision | undefined;
@@ -92,7 +92,7 @@ export class GarbageCollector {
     assert(this.isDue, 'garbage collection is not due');
     this.isReadingSlice = true;
     this.passTargetRevision ??= this.compactedRevision();
-    const slice: Slice = {
+    const slice: DeletionBatch = {
       throughRevision: this.collectedThrough,
       supersededPositions: [],
       deletions: [],
@@ -133,7 +133,7 @@ export class GarbageCollector {
   }
 
   /** Reads `G/` records until the slice is full. */
-  private readSuperseded(slice: Slice, compacted: Revision, done: Done): void {
+  private readSuperseded(slice: DeletionBatch, compacted: Revision, done: Done): void {
     if (slice.throughRevision >= compacted || sliceSize(slice) >= sliceRecords) return done(undefined);
     const start = supersededKey(slice.throughRevision + 1);
     this.store.fetchRange({ start, end: supersededEnd, limit: 1, reverse: false }, (error, [record]) => {
@@ -151,7 +151,7 @@ export class GarbageCollector {
   }
 
   /** Scans history after `position` until the slice is full, stopping at a revision boundary. */
-  private readHistory(slice: Slice, position: HistoryPosition, through: Revision, done: Done): void {
+  private readHistory(slice: DeletionBatch, position: HistoryPosition, through: Revision, done: Done): void {
     this.store.fetchRange(historyPageRange(position, through), (error, records) => {
       if (error !== undefined) return done(error);
       let next = position;
@@ -175,18 +175,18 @@ export class GarbageCollector {
   }
 }
 
-function sliceSize({ supersededPositions, deletions }: Slice): number {
+function sliceSize({ supersededPositions, deletions }: DeletionBatch): number {
   return supersededPositions.length + deletions.length;
 }
 
-function addVersionToSlice(slice: Slice, version: PredecessorLink): void {
+function addVersionToSlice(slice: DeletionBatch, version: PredecessorLink): void {
   const { revision, sub, deleted, previousRevision, previousSub } = version;
   if (previousRevision !== 0) slice.supersededPositions.push({ revision: previousRevision, sub: previousSub });
   if (deleted) slice.deletions.push({ revision, sub });
 }
 
 /** Adds a `G/` record to the slice unless there is a gap before it. Returns the record's first revision. */
-function addSupersededToSlice(slice: Slice, { key, value }: StoreRecord, compacted: Revision): Revision {
+function addSupersededToSlice(slice: DeletionBatch, { key, value }: StoreRecord, compacted: Revision): Revision {
   const { firstRevision, lastRevision, versions } = decodeSuperseded(key, value);
   if (firstRevision > slice.throughRevision + 1) return firstRevision;
   for (const version of versions) {
@@ -199,7 +199,7 @@ function addSupersededToSlice(slice: Slice, { key, value }: StoreRecord, compact
 
 function* deleteOperations(
   store: OrderedStore,
-  { supersededPositions, deletions, supersededKeys }: Slice,
+  { supersededPositions, deletions, supersededKeys }: DeletionBatch,
   stored: GcProgress,
 ): Generator<StoreOperation> {
   yield { type: 'put', key: gcProgressKey, value: encodeGcProgress(stored) };

@@ -15,19 +15,19 @@ import {
 } from './commands.js';
 import { entryDataBytes } from './data-size.js';
 import { conditionHolds } from './operations/keys/condition.js';
-import { numberHolds } from './operations/transactions/compare.js';
+import { numberCompareHolds } from './operations/transactions/compare.js';
 import { integerBytesMax, applyMutation } from './operations/transactions/mutations.js';
-import { isSpan, type PlainStep } from './operations/transactions/walk.js';
-import type { Head } from './records/schema.js';
+import { isSpan, type LeafStep } from './operations/transactions/walk.js';
+import type { KeyHead } from './records/schema.js';
 
 /** The current state. Both methods return `undefined` for a missing key. */
-export interface GrowthSource {
-  liveHead(key: ByteString): Head | undefined;
+export interface CurrentKeyReader {
+  liveHead(key: ByteString): KeyHead | undefined;
   get(key: ByteString): KeyRecord | undefined;
 }
 
 /** What an operation would do to the current state. Sizes are negative if the data shrinks. */
-export interface Growth {
+export interface DataGrowthEstimate {
   /** The growth on the branches that the compares select now. */
   readonly bytes: number;
   /** The growth on the worst branches. */
@@ -35,26 +35,35 @@ export interface Growth {
   /** It deletes an existing key, or a range. */
   readonly hasDeletes: boolean;
   /** Every value that it writes is attached to a lease. */
-  readonly isLeased: boolean;
+  readonly areAllWritesLeased: boolean;
   /** It requires the revision of an existing key that it does not write, such as the claim of a task. */
   readonly isFenced: boolean;
 }
 
 /** The most that an operation can add to any state. It needs no reads. */
-export function growthBound(operation: ClientOperation): number {
-  return operation.kind === 'put' || operation.kind === 'transaction' ? stepBound(operation) : 0;
+export function dataGrowthBytesMax(operation: ClientOperation): number {
+  return operation.kind === 'put' || operation.kind === 'transaction' ? stepGrowthBytesMax(operation) : 0;
 }
 
 /** Reads the heads of the keys that the operation names. A range deletion counts as freeing nothing. */
-export function estimateGrowth(operation: PutOperation | TransactionOperation, source: GrowthSource): Growth {
+export function estimateGrowth(
+  operation: PutOperation | TransactionOperation,
+  source: CurrentKeyReader,
+): DataGrowthEstimate {
   const selected = new GrowthEstimator(source, 'selected');
   const bytes = selected.estimateStep(operation);
   const worstCaseBytes = new GrowthEstimator(source, 'all').estimateStep(operation);
-  const { hasDeletes, isLeased, fenceKeys, writtenKeys } = selected;
-  return { bytes, worstCaseBytes, hasDeletes, isLeased, isFenced: fenceKeys.some((key) => !writtenKeys.has(key)) };
+  const { hasDeletes, areAllWritesLeased, fenceKeys, writtenKeys } = selected;
+  return {
+    bytes,
+    worstCaseBytes,
+    hasDeletes,
+    areAllWritesLeased,
+    isFenced: fenceKeys.some((key) => !writtenKeys.has(key)),
+  };
 }
 
-function stepBound(step: TransactionStep): number {
+function stepGrowthBytesMax(step: TransactionStep): number {
   switch (step.kind) {
     case 'put':
       return step.keepValue === true ? 0 : entryDataBytes(step.key, step.value.length);
@@ -63,7 +72,7 @@ function stepBound(step: TransactionStep): number {
     case 'mutate':
       return entryDataBytes(step.key, step.how === 'append' ? step.operand.length : integerBytesMax);
     case 'transaction':
-      return Math.max(addGrowth(step.success, stepBound), addGrowth(step.failure, stepBound));
+      return Math.max(sumStepGrowth(step.success, stepGrowthBytesMax), sumStepGrowth(step.failure, stepGrowthBytesMax));
     case 'delete':
     case 'deleteRange':
     case 'get':
@@ -75,22 +84,22 @@ function stepBound(step: TransactionStep): number {
   }
 }
 
-function addGrowth(steps: readonly TransactionStep[], measure: (step: TransactionStep) => number): number {
+function sumStepGrowth(steps: readonly TransactionStep[], measure: (step: TransactionStep) => number): number {
   return steps.reduce((bytes, step) => bytes + measure(step), 0);
 }
 
 /** Adds up the growth of steps. Where it follows both branches of a transaction, the larger one counts. */
 class GrowthEstimator {
   hasDeletes = false;
-  isLeased = true;
+  areAllWritesLeased = true;
   readonly fenceKeys: ByteString[] = [];
   readonly writtenKeys = new Set<ByteString>();
-  private readonly source: GrowthSource;
+  private readonly source: CurrentKeyReader;
   private readonly branches: 'selected' | 'all';
   /** The keys whose deletion is counted on the current path. A transaction may delete a key twice. */
   private freedKeys = new Set<ByteString>();
 
-  constructor(source: GrowthSource, branches: 'selected' | 'all') {
+  constructor(source: CurrentKeyReader, branches: 'selected' | 'all') {
     this.source = source;
     this.branches = branches;
   }
@@ -100,14 +109,14 @@ class GrowthEstimator {
 
   private estimateTransaction({ compare, success, failure }: TransactionOperation): number {
     const outcomes = this.branches === 'all' ? [undefined] : compare.map((one) => this.evaluate(one));
-    if (outcomes.includes(false)) return addGrowth(failure, this.estimateStep);
-    if (!outcomes.includes(undefined)) return addGrowth(success, this.estimateStep);
+    if (outcomes.includes(false)) return sumStepGrowth(failure, this.estimateStep);
+    if (!outcomes.includes(undefined)) return sumStepGrowth(success, this.estimateStep);
     const before = failure.length === 0 ? undefined : new Set(this.freedKeys);
-    const successBytes = addGrowth(success, this.estimateStep);
+    const successBytes = sumStepGrowth(success, this.estimateStep);
     if (before === undefined) return Math.max(successBytes, 0);
     const afterSuccess = this.freedKeys;
     this.freedKeys = before;
-    const failureBytes = addGrowth(failure, this.estimateStep);
+    const failureBytes = sumStepGrowth(failure, this.estimateStep);
     for (const key of afterSuccess) this.freedKeys.add(key);
     return Math.max(successBytes, failureBytes);
   }
@@ -115,19 +124,19 @@ class GrowthEstimator {
   /** Returns `undefined` for a compare that needs more than one head. */
   private evaluate(compare: Compare): boolean | undefined {
     if (compare.kind === 'unchanged' || compare.kind === 'value' || isSpan(compare.of)) return undefined;
-    const isTrue = numberHolds(compare, this.source.liveHead(compare.of));
+    const isTrue = numberCompareHolds(compare, this.source.liveHead(compare.of));
     const isFence = compare.kind === 'modRevision' && compare.relation === '=' && compare.number > 0;
     if (isTrue && isFence) this.fenceKeys.push(compare.of);
     return isTrue;
   }
 
-  private estimatePlainStep(step: PlainStep): number {
+  private estimatePlainStep(step: LeafStep): number {
     switch (step.kind) {
       case 'put':
         return this.estimatePut(step);
       case 'putStamped':
-        this.isLeased &&= step.leaseId !== undefined;
-        return stepBound(step);
+        this.areAllWritesLeased &&= step.leaseId !== undefined;
+        return stepGrowthBytesMax(step);
       case 'mutate':
         return this.estimateMutation(step);
       case 'delete':
@@ -147,16 +156,16 @@ class GrowthEstimator {
   private estimatePut(step: PutOperation): number {
     const head = this.source.liveHead(step.key);
     this.writtenKeys.add(step.key);
-    this.isLeased &&= step.leaseId !== undefined;
+    this.areAllWritesLeased &&= step.leaseId !== undefined;
     if (step.keepValue === true || (this.branches === 'selected' && !conditionHolds(step.condition, head))) return 0;
-    return head === undefined ? stepBound(step) : step.value.length - head.valueBytes;
+    return head === undefined ? stepGrowthBytesMax(step) : step.value.length - head.valueBytes;
   }
 
   private estimateMutation(step: MutateStep): number {
     const head = this.source.liveHead(step.key);
     this.writtenKeys.add(step.key);
-    this.isLeased = false;
-    if (head === undefined) return stepBound(step);
+    this.areAllWritesLeased = false;
+    if (head === undefined) return stepGrowthBytesMax(step);
     if (step.how === 'append') return step.operand.length;
     // A longer value is no integer, so the transaction has no effect.
     if (head.valueBytes > integerBytesMax) return 0;

@@ -17,7 +17,7 @@ import {
   putUint32,
   type ByteString,
 } from '../base/bytes.js';
-import { headBytes, readHead, writeHead, type Head } from './records/schema.js';
+import { headBytes, readHead, writeHead, type KeyHead } from './records/schema.js';
 
 // Record layout: u32 record length, u32 slot, u32 key length, u8 used in this pass, u8 has value; then the
 // key, head and value, and possibly unused space left from an earlier state.
@@ -73,7 +73,7 @@ export class KeyCache {
     return this.ring.usedBytes;
   }
 
-  get(key: ByteString): Head | undefined {
+  get(key: ByteString): KeyHead | undefined {
     const { ring } = this;
     const at = ring.find(key);
     if (at === noSlot) return undefined;
@@ -82,7 +82,7 @@ export class KeyCache {
   }
 
   /** Returns a copy of the key's value if it is cached. `head` must be the key's latest state. */
-  getValue(key: ByteString, head: Head): Uint8Array | undefined {
+  getValue(key: ByteString, head: KeyHead): Uint8Array | undefined {
     const { ring } = this;
     const at = ring.find(key);
     if (at === noSlot || ring.records[at + hasValueOffset] === 0) return undefined;
@@ -91,19 +91,19 @@ export class KeyCache {
   }
 
   /** Records the latest state of a key. Must be called for every write. */
-  set(key: ByteString, head: Head): void {
+  set(key: ByteString, head: KeyHead): void {
     if (this.ring.isFull) this.grow();
-    if (this.ring.find(key) !== noSlot || this.ring.admits()) this.write(key, head, undefined);
+    if (this.ring.find(key) !== noSlot || this.ring.shouldAdmitNewKey()) this.write(key, head, undefined);
   }
 
   /** Caches the value of the key's latest state. The caller has verified its checksum. */
-  setValue(key: ByteString, head: Head, value: Uint8Array): void {
+  setValue(key: ByteString, head: KeyHead, value: Uint8Array): void {
     const at = this.ring.find(key);
     if (at === noSlot || this.ring.records[at + hasValueOffset] === 1) return;
     if (value.length > smallValueBytes) {
       if (value.length > this.bytesMax * valueShareMax) return;
       if (value.length > this.ring.capacityBytes * valueShareMax) this.grow();
-      if (!this.ring.admits()) return;
+      if (!this.ring.shouldAdmitNewKey()) return;
     }
     this.write(key, head, value);
   }
@@ -112,7 +112,7 @@ export class KeyCache {
     if (this.ring.capacityBytes < this.bytesMax) this.ring = new RingBuffer(this.bytesMax);
   }
 
-  private write(key: ByteString, head: Head, value: Uint8Array | undefined): void {
+  private write(key: ByteString, head: KeyHead, value: Uint8Array | undefined): void {
     const { ring } = this;
     const valueAt = keyOffset + key.length + headBytes(head);
     const at = ring.reserve(key, valueAt + (value?.length ?? 0));
@@ -153,7 +153,7 @@ class RingBuffer {
   }
 
   /** Whether to admit a key that is not cached. */
-  admits(): boolean {
+  shouldAdmitNewKey(): boolean {
     if (!this.isFull) return true;
     this.admissionCount = (this.admissionCount + 1) % admissionInterval;
     return this.admissionCount === 0;
@@ -231,14 +231,14 @@ class RingBuffer {
     for (;;) {
       const hasOlder = this.oldestOffset < this.endOffset;
       if (this.writeOffset + length <= (hasOlder ? this.oldestOffset : this.records.length)) break;
-      if (!hasOlder) this.startPass();
+      if (!hasOlder) this.wrapAround();
       else sparedBytes += this.evictOldest(sparedBytes < secondChanceBytesMax + length);
     }
     this.writeOffset += length;
     return this.writeOffset - length;
   }
 
-  private startPass(): void {
+  private wrapAround(): void {
     this.isFull = true;
     this.endOffset = this.writeOffset;
     this.writeOffset = 0;

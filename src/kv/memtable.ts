@@ -15,7 +15,7 @@ import {
   tombstoneKey,
   versionKey,
   writeHead,
-  type Head,
+  type KeyHead,
   type HistoryPosition,
   type Version,
 } from './records/schema.js';
@@ -103,13 +103,13 @@ export class Memtable {
   }
 
   /** The key's latest state in this memtable. */
-  head(key: ByteString): Head | undefined {
+  head(key: ByteString): KeyHead | undefined {
     const stored = this.heads.get(key);
     return stored === undefined ? undefined : this.unpackHead(stored);
   }
 
   /** Like `head`, with the value and the link to the previous version. */
-  newest(key: ByteString): Version | undefined {
+  newestVersion(key: ByteString): Version | undefined {
     const stored = this.heads.get(key);
     return stored === undefined ? undefined : this.unpackVersion(stored);
   }
@@ -158,7 +158,7 @@ export class Memtable {
    * `last`. They are generated lazily because a large flush is written in slices. The memtable must be
    * frozen. The bytes stay valid until `release`.
    */
-  *operations(last: readonly StoreOperation[]): Generator<StoreOperation> {
+  *flushOperations(last: readonly StoreOperation[]): Generator<StoreOperation> {
     const superseded = new SupersededWriter();
     for (let at = 0; at < this.versions.length; at++) {
       const revision = this.revisions[at] as Revision;
@@ -212,7 +212,7 @@ export class Memtable {
     return this.blocks[Math.floor(address / blockBytes)] as Buffer;
   }
 
-  private unpackHead(stored: StoredVersion): Head {
+  private unpackHead(stored: StoredVersion): KeyHead {
     return typeof stored === 'number' ? readHead(this.blockAt(stored), (stored % blockBytes) + headOffset) : stored;
   }
 

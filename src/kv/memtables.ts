@@ -15,7 +15,7 @@ import {
   tombstoneKey,
   versionKey,
   withoutPrefix,
-  type Head,
+  type KeyHead,
   type HistoryPosition,
   type Version,
 } from './records/schema.js';
@@ -35,9 +35,9 @@ const absentKeysMax = 512;
 export type FetchHold = number;
 
 /** The newest state of a key within a range. */
-export interface Candidate {
+export interface KeyWithHead {
   readonly key: ByteString;
-  readonly head: Head;
+  readonly head: KeyHead;
   /** The full version, with its value and the link to its predecessor, if a memtable has it. */
   readonly version: Version | undefined;
 }
@@ -46,7 +46,7 @@ export interface MergeResult {
   /** The part of the span for which the candidates are complete: its start, or its end for a reverse scan. */
   readonly coveredSpan: KeySpan;
   /** In ascending order, even for a reverse scan. Includes tombstones. */
-  readonly candidates: Candidate[];
+  readonly candidates: KeyWithHead[];
 }
 
 /**
@@ -144,7 +144,7 @@ export class Memtables {
   /** The key's latest version or tombstone in any memtable. */
   versionInMemory(key: ByteString): Version | undefined {
     for (const memtable of this.memtables) {
-      const version = memtable.newest(key);
+      const version = memtable.newestVersion(key);
       if (version !== undefined) return version;
     }
     return undefined;
@@ -154,7 +154,7 @@ export class Memtables {
    * The key's head, which is its latest state without the value: its live record, its tombstone, or
    * `undefined` if it has neither. Reads the store at most twice.
    */
-  head(key: ByteString): Head | undefined {
+  head(key: ByteString): KeyHead | undefined {
     const cached = this.keyCache.get(key);
     if (cached !== undefined) return cached;
     if (this.absentKeys.has(key)) return undefined;
@@ -168,7 +168,7 @@ export class Memtables {
   }
 
   /** The record for a live `head` that was just looked up. Throws CORRUPT. */
-  current(key: ByteString, head: Head): KeyRecord {
+  recordForHead(key: ByteString, head: KeyHead): KeyRecord {
     const cached = this.cachedRecord(key, head);
     if (cached !== undefined) return cached;
     const found = verifyAgainstHead(head, this.version(key, head.modRevision, head.sub));
@@ -199,7 +199,7 @@ export class Memtables {
   /**
    * The oldest revision in memory, or `undefined` if there is none. All later revisions are in memory too.
    */
-  get historyFrom(): Revision | undefined {
+  get oldestRevisionInMemory(): Revision | undefined {
     return this.memtables.findLast(({ firstRevision }) => firstRevision !== undefined)?.firstRevision;
   }
 
@@ -207,7 +207,7 @@ export class Memtables {
    * The oldest revision that is not yet durable, or `undefined` if there is none. Its memtable and all later
    * ones stay available to any fetch that starts now.
    */
-  get unflushedFrom(): Revision | undefined {
+  get oldestUnflushedRevision(): Revision | undefined {
     return this.frozenMemtable?.firstRevision ?? this.activeMemtable.firstRevision;
   }
 
@@ -233,7 +233,7 @@ export class Memtables {
   }
 
   /** The live keys of a span in ascending order, if the prefix cache has them. */
-  cachedWithin(span: KeySpan): readonly Candidate[] | undefined {
+  cachedKeysInSpan(span: KeySpan): readonly KeyWithHead[] | undefined {
     return this.prefixCache.keysOf(span)?.map((key) => {
       const version = this.versionInMemory(key);
       return { key, head: version ?? defined(this.head(key), 'a key that exists'), version };
@@ -241,7 +241,7 @@ export class Memtables {
   }
 
   /** Offers the complete list of a span's live keys to the prefix cache. */
-  cacheWithin(span: KeySpan, found: readonly Candidate[]): void {
+  cacheKeysInSpan(span: KeySpan, found: readonly KeyWithHead[]): void {
     this.prefixCache.set(
       span,
       found.map(({ key }) => key),
@@ -275,7 +275,7 @@ export class Memtables {
     return { coveredSpan, candidates: this.mergeCovered(coveredSpan, memory, liveAscending, tombstonesAscending) };
   }
 
-  private cachedRecord(key: ByteString, head: Head): KeyRecord | undefined {
+  private cachedRecord(key: ByteString, head: KeyHead): KeyRecord | undefined {
     const { createRevision, modRevision, version, leaseId } = head;
     const value = this.keyCache.getValue(key, head);
     return value === undefined ? undefined : { key, value, createRevision, modRevision, version, leaseId };
@@ -286,8 +286,8 @@ export class Memtables {
     memory: readonly ByteString[],
     live: readonly StoreRecord[],
     tombstones: readonly StoreRecord[],
-  ): Candidate[] {
-    const candidates: Candidate[] = [];
+  ): KeyWithHead[] {
+    const candidates: KeyWithHead[] = [];
     let atMemory = 0;
     let atLive = 0;
     let atTombstone = 0;
@@ -315,7 +315,7 @@ export class Memtables {
   }
 
   /** The key's latest state in any memtable. */
-  headInMemory(key: ByteString): Head | undefined {
+  headInMemory(key: ByteString): KeyHead | undefined {
     for (const memtable of this.memtables) {
       const head = memtable.head(key);
       if (head !== undefined) return head;
@@ -323,7 +323,7 @@ export class Memtables {
     return undefined;
   }
 
-  private headInStore(key: ByteString): Head | undefined {
+  private headInStore(key: ByteString): KeyHead | undefined {
     const storeKey = liveKey(key);
     const record = this.store.getSync(storeKey);
     if (record !== undefined) return decodeLive(record, storeKey);

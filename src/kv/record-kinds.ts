@@ -29,7 +29,7 @@ import {
   tombstonePrefix,
   versionPrefix,
   type AppliedRecord,
-  type Head,
+  type KeyHead,
   type GcProgress,
   type StagingRecord,
   type Version,
@@ -40,8 +40,8 @@ import { decodeVersion, encodeVersion } from './records/version-record.js';
 
 /** The decoded type of each kind. */
 interface RecordValues {
-  live: Head;
-  tombstone: Head;
+  live: KeyHead;
+  tombstone: KeyHead;
   version: Version;
   session: Session;
   revisionTime: RevisionTime;

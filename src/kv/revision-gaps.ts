@@ -19,7 +19,7 @@ export const revisionBumpUnit = 2 ** 20;
 export const revisionMarginMin = 2 ** 32;
 
 /** The revision that `raiseRevision` moves to when asked for at least `revision`. */
-export function roundUpToStep(revision: Revision): Revision {
+export function roundUpToBumpUnit(revision: Revision): Revision {
   return Math.ceil(revision / revisionBumpUnit) * revisionBumpUnit;
 }
 

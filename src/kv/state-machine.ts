@@ -45,14 +45,14 @@ import {
   decodeApplied,
   decodeGcProgress,
   encodeApplied,
-  historyEnd,
+  lastHistoryRecordRange,
   parseHistoryKey,
   computePrunedRevision,
   gcProgressKey,
   firstStateRecordRange,
   subRevisionMax,
   type AppliedRecord,
-  type Head,
+  type KeyHead,
   type HistoryPosition,
   type Version,
 } from './records/schema.js';
@@ -79,7 +79,7 @@ export type { RevisionBatch } from './reading/revisions.js';
  * `done` has one result per command. On `needs`, fetch the range, `provideRecords` it and apply the same entry
  * again. On `more`, yield to the event loop and apply the same entry again.
  */
-export type ApplyStep =
+export type ApplyProgress =
   | { readonly kind: 'done'; readonly results: readonly CommandResult[] }
   | { readonly kind: 'more' }
   | { readonly kind: 'needs'; readonly range: StoreRange };
@@ -336,17 +336,17 @@ export class StateMachine {
    * Applies the entry after `appliedIndex`. After `needs`, nothing of it is visible yet: call `provideRecords` and
    * apply the same entry again. Commands that were already executed are not repeated.
    */
-  applyEntry(entry: EntryToApply): ApplyStep {
+  applyEntry(entry: EntryToApply): ApplyProgress {
     const context = (this.context ??= this.beginEntry(entry));
     const { index, term, commands } = entry;
     assert(
       index === context.index && term === context.term,
       () => `entry ${index} of term ${term} interrupts entry ${context.index} of term ${context.term}`,
     );
-    if (context.neededRange !== undefined) return waitingStep(context);
+    if (context.neededRange !== undefined) return unfinishedApplyProgress(context);
     while (context.results.length < commands.length) {
       const result = this.executor.execute(context, commands[context.results.length] as Command);
-      if (result === undefined) return waitingStep(context);
+      if (result === undefined) return unfinishedApplyProgress(context);
       context.results.push(result);
     }
     const { configuration: payload } = entry;
@@ -386,7 +386,7 @@ export class StateMachine {
   }
 
   /** The head of a live key. It may include commands of a partly applied entry, which are committed. */
-  liveHead(key: ByteString): Head | undefined {
+  liveHead(key: ByteString): KeyHead | undefined {
     return liveHead(this.memtables.head(key));
   }
 
@@ -515,7 +515,7 @@ export class StateMachine {
       }),
     });
     this.frozenState = this.appliedState;
-    return { [Symbol.iterator]: () => memtable.operations(operations) };
+    return { [Symbol.iterator]: () => memtable.flushOperations(operations) };
   }
 
   /** Records that the batch of the last `freeze` is durable. */
@@ -559,7 +559,7 @@ export class StateMachine {
    * skipped on purpose (revision-gaps.ts).
    */
   private checkHistory(revision: Revision, removed: Revision, done: Done): void {
-    this.store.fetchRange(historyEnd({ revision, sub: subRevisionMax }), (error, [last]) => {
+    this.store.fetchRange(lastHistoryRecordRange({ revision, sub: subRevisionMax }), (error, [last]) => {
       const found = last === undefined ? 0 : parseHistoryKey(last.key)?.revision;
       if (error !== undefined || found === revision || revision <= removed) return done(error);
       if (mayFollowGap(revision)) return done(undefined);
@@ -610,6 +610,6 @@ export class StateMachine {
   }
 }
 
-function waitingStep({ neededRange }: ApplyContext): ApplyStep {
+function unfinishedApplyProgress({ neededRange }: ApplyContext): ApplyProgress {
   return neededRange === undefined ? { kind: 'more' } : { kind: 'needs', range: neededRange };
 }

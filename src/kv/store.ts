@@ -110,7 +110,7 @@ export interface OrderedStore {
 }
 
 /** A store that its owner closes. */
-export interface OpenStore extends OrderedStore {
+export interface ClosableStore extends OrderedStore {
   /**
    * True if an older release has opened the store, so that the LevelDB bug google/leveldb#320 may have
    * affected its files. In that case only range reads can be trusted, and only after their results are
@@ -129,7 +129,7 @@ export interface Stores {
    * Opens a store, creating it durably if needed. `done` gets `CORRUPT` for a corrupt store and `DISK` for a
    * system error.
    */
-  open(name: string, done: (error: Error | undefined, store: OpenStore | undefined) => void): void;
+  open(name: string, done: (error: Error | undefined, store: ClosableStore | undefined) => void): void;
   /** The names of all stores, sorted. */
   list(done: (error: Error | undefined, names: readonly string[]) => void): void;
   /**

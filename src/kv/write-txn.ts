@@ -14,7 +14,7 @@ import { entryDataBytes } from './data-size.js';
 import { isLarge } from './format-level.js';
 import type { Memtables } from './memtables.js';
 import { headLinksAfter, clearCompactedLinks, noSkipLinks, skipLinksFor } from './records/skip-list.js';
-import type { Head } from './records/schema.js';
+import type { KeyHead } from './records/schema.js';
 import type { ApplyContext } from './apply-context.js';
 import { ContentHash, hashDeletion, hashRecord } from './state-hash.js';
 import type { LeaseTable } from './tables/leases.js';
@@ -81,13 +81,13 @@ export class WriteTxn {
   }
 
   /** Raises the current revision to `revision` without writing a key. */
-  skipTo(revision: Revision): void {
+  skipToRevision(revision: Revision): void {
     this.recordRevisionTime();
     this.revision = revision;
   }
 
   /** The number of versions and tombstones that the command has written. */
-  get count(): number {
+  get writeCount(): number {
     return this.versionsWritten;
   }
 
@@ -95,7 +95,7 @@ export class WriteTxn {
    * Writes a version of a key. `known` is the key's previous state (its head), from `Memtables.head`.
    * `leaseId` is a lease that can accept the key, or 0 for none.
    */
-  put(key: ByteString, value: Uint8Array, known: Head | undefined, leaseId: LeaseId): void {
+  put(key: ByteString, value: Uint8Array, known: KeyHead | undefined, leaseId: LeaseId): void {
     const previous = this.isCompactedTombstone(known) ? undefined : known;
     const existing = previous === undefined || previous.deleted ? undefined : previous;
     const sub = this.nextSubRevision();
@@ -137,7 +137,7 @@ export class WriteTxn {
   }
 
   /** Writes the tombstone of a key that exists. */
-  delete(key: ByteString, existing: Head): void {
+  delete(key: ByteString, existing: KeyHead): void {
     const sub = this.nextSubRevision();
     const { revision } = this;
     const headLinks = this.validHeadLinks(existing);
@@ -206,11 +206,11 @@ export class WriteTxn {
   }
 
   /** Whether `head` is a compacted tombstone, which another replica may have removed already. */
-  private isCompactedTombstone(head: Head | undefined): boolean {
+  private isCompactedTombstone(head: KeyHead | undefined): boolean {
     return head?.deleted === true && head.modRevision <= this.compactedRevision;
   }
 
-  private validHeadLinks({ headLinks }: Head): Head['headLinks'] {
+  private validHeadLinks({ headLinks }: KeyHead): KeyHead['headLinks'] {
     if (headLinks.length === 0 || this.compactedRevision === 0) return headLinks;
     return clearCompactedLinks(headLinks, this.compactedRevision);
   }

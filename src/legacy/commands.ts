@@ -6,7 +6,7 @@ import { Unpackr } from 'msgpackr';
 import { asBuffer, toByteString, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import type { LogEntry } from '../raft/types.js';
-import type { LegacyStamp } from './sessions.js';
+import type { LegacySessionHeader } from './sessions.js';
 
 /** `ifRevision` is the modRevision that the key must have. 0 means that the key must not exist. */
 export type LegacyOperation =
@@ -21,7 +21,7 @@ export type LegacyOperation =
   | { readonly kind: 'closeSession' };
 
 export type LegacyCommand =
-  | { readonly kind: 'client'; readonly stamp: LegacyStamp; readonly operation: LegacyOperation }
+  | { readonly kind: 'client'; readonly stamp: LegacySessionHeader; readonly operation: LegacyOperation }
   | { readonly kind: 'expireSessions' };
 
 export interface LegacyBatch {

@@ -63,9 +63,9 @@ export class ScratchKeys {
 
   /**
    * Like `apply`, for a version that is not in the legacy store. The version is also saved, so that
-   * `readAppended` yields it.
+   * `readSavedVersions` yields it.
    */
-  append(next: SavedVersion, before: LiveKey | undefined): void {
+  applyAndSave(next: SavedVersion, before: LiveKey | undefined): void {
     this.apply(next, before);
     this.pendingVersions.push(next);
     this.pendingBytes += next.value.length;
@@ -94,8 +94,8 @@ export class ScratchKeys {
     this.pendingBytes = 0;
   }
 
-  /** Yields the versions passed to `append`, in order. Versions that are not flushed yet are omitted. */
-  *readAppended(): Generator<SavedVersion[], void> {
+  /** Yields the versions passed to `applyAndSave`, in order. Versions that are not flushed yet are omitted. */
+  *readSavedVersions(): Generator<SavedVersion[], void> {
     for (let number = 0; number < this.versionBatches; number++) {
       yield decodeVersions(this.database.getSync(storeKey(`V/${number}`)) as Buffer);
     }

@@ -4,7 +4,7 @@
 
 import type { ByteString } from '../base/bytes.js';
 
-export interface LegacyStamp {
+export interface LegacySessionHeader {
   readonly sessionId: ByteString;
   /** The session's creation time, in cluster time. */
   readonly createdMs: number;
@@ -43,7 +43,7 @@ export class LegacySessions {
   }
 
   /** Updates the table for one command, and returns whether the command is executed. */
-  admit(stamp: LegacyStamp, nowMs: number, closes: boolean): boolean {
+  admit(stamp: LegacySessionHeader, nowMs: number, closes: boolean): boolean {
     const { sessionId, createdMs, sequence } = stamp;
     const acknowledged = Math.min(stamp.acknowledgedThrough, sequence - 1);
     let session = this.sessions.get(sessionId);
@@ -70,13 +70,13 @@ export class LegacySessions {
     for (const [id, session] of this.sessions) if (session.deadlineMs <= nowMs) this.remove(id, session);
   }
 
-  private mayOpen({ sequence, createdMs }: LegacyStamp, nowMs: number): boolean {
+  private mayOpen({ sequence, createdMs }: LegacySessionHeader, nowMs: number): boolean {
     const ageMs = nowMs - createdMs;
     if (sequence !== 1 || ageMs >= ttlMs || ageMs < -clockSkewMsMax) return false;
     return this.openCount < sessionsMax && this.bytes + sessionBytes + outcomeBytes <= tableBytesMax;
   }
 
-  private mayRun(session: LegacySession, stamp: LegacyStamp, closes: boolean): boolean {
+  private mayRun(session: LegacySession, stamp: LegacySessionHeader, closes: boolean): boolean {
     const { sequence } = stamp;
     if (sequence <= session.acknowledgedThrough || session.executedSequences.has(sequence)) return false;
     const acknowledged = Math.max(session.acknowledgedThrough, Math.min(stamp.acknowledgedThrough, sequence - 1));

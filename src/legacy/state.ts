@@ -109,7 +109,7 @@ export class LegacyState {
   /** Yields all versions in order or, with `currentOnly`, only the current version of each live key. */
   async *parts(currentOnly: boolean): AsyncGenerator<SavedPart, void> {
     const isLive = ({ key, revision }: SavedVersion): boolean => this.keys.get(key)?.revision === revision;
-    for (const pages of [this.history(), this.keys.readAppended()]) {
+    for (const pages of [this.history(), this.keys.readSavedVersions()]) {
       for await (const page of pages) yield { kind: 'versions', versions: currentOnly ? page.filter(isLive) : page };
     }
   }
@@ -194,7 +194,10 @@ export class LegacyState {
     const revision = ++this.revision;
     const createRevision = before?.createRevision ?? revision;
     const version = (before?.version ?? 0) + 1;
-    this.keys.append({ revision, sub: 0, key, deleted: false, value, createRevision, version, leaseId: 0 }, before);
+    this.keys.applyAndSave(
+      { revision, sub: 0, key, deleted: false, value, createRevision, version, leaseId: 0 },
+      before,
+    );
   }
 
   private deleteAll(keys: readonly ByteString[]): void {
@@ -207,7 +210,7 @@ export class LegacyState {
       version: 0,
       leaseId: 0,
     };
-    for (const [sub, key] of keys.entries()) this.keys.append({ ...deletion, sub, key }, this.keys.get(key));
+    for (const [sub, key] of keys.entries()) this.keys.applyAndSave({ ...deletion, sub, key }, this.keys.get(key));
   }
 }
 

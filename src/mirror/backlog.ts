@@ -6,7 +6,7 @@ import { allowLargeValue } from '../client/copied-value.js';
 import type { WatchBatch, WriteStep } from '../client/index.js';
 import { isMirrored } from './copy.js';
 
-export interface BacklogStep {
+export interface BacklogBatch {
   /** The source revision that the target matches after these writes. */
   readonly revision: number;
   /** The writes of that revision and of the earlier ones merged with it. */
@@ -95,7 +95,7 @@ export class Backlog {
    * Removes and merges the oldest revisions, up to the limits of one step. Returns `undefined` if none is
    * complete.
    */
-  take(): BacklogStep | undefined {
+  take(): BacklogBatch | undefined {
     const [first] = this.revisions;
     if (this.completeRevisionCount === 0 || first === undefined) return undefined;
     const writes = new Map<string, WriteStep>();

@@ -6,7 +6,7 @@ import { allowLargeValue } from '../client/copied-value.js';
 import type { Entry, WriteStep } from '../client/index.js';
 import { recordKey } from './record.js';
 
-export interface CopyStep {
+export interface CopyBatch {
   readonly writes: readonly WriteStep[];
   /** After these writes, the target matches the source up to this key. */
   readonly lastKey: Uint8Array;
@@ -19,10 +19,10 @@ const bytesMax = 393_216;
 const keysMax = 10_000;
 
 /** Yields the steps that make the target match the source. `source` and `target` must be in key order. */
-export async function* copySteps(
+export async function* copyBatches(
   source: AsyncIterable<Entry> | Iterable<Entry>,
   target: AsyncIterable<Entry>,
-): AsyncGenerator<CopyStep, void> {
+): AsyncGenerator<CopyBatch, void> {
   let writes: WriteStep[] = [];
   let bytes = 0;
   let keys = 0;

@@ -3,7 +3,7 @@
 // needed, the follower fails rather than skip them.
 
 import type { Kvorum, RangeSelection, Watch, WatchBatch, WatchStatus } from '../client/index.js';
-import { Backlog, type BacklogStep } from './backlog.js';
+import { Backlog, type BacklogBatch } from './backlog.js';
 import type { MirrorEnv } from './outages.js';
 
 export interface FollowOptions {
@@ -19,7 +19,7 @@ export interface FollowOptions {
    * Advances the target to the step's revision. A step without writes updates only the mirror record
    * (record.ts).
    */
-  readonly write: (step: BacklogStep) => Promise<void>;
+  readonly write: (step: BacklogBatch) => Promise<void>;
   /** Sees each batch before it is merged into a step. An exception stops the follower. */
   readonly onBatch?: (batch: WatchBatch) => void;
 }
@@ -31,7 +31,7 @@ const pollMs = 200;
  */
 const idleWriteMs = 10_000;
 
-export class Follower {
+export class SourceFollower {
   private readonly options: FollowOptions;
   private readonly watch: Watch;
   private readonly backlog = new Backlog();
@@ -44,7 +44,7 @@ export class Follower {
   private lastWriteMs: number;
   private peakLagMs = 0;
   /** The watch's position at the previous poll. */
-  private previousPosition = 0;
+  private watchPositionAtLastPoll = 0;
 
   constructor(options: FollowOptions) {
     this.options = options;
@@ -91,7 +91,7 @@ export class Follower {
     if (step !== undefined) this.write(step);
   }
 
-  private write(step: BacklogStep): void {
+  private write(step: BacklogBatch): void {
     const { env, write, untilRevision } = this.options;
     this.isWriting = true;
     const done = (): void => {
@@ -113,9 +113,9 @@ export class Follower {
   private poll(): void {
     // Use the position from the previous poll. The current position may include a batch that the watch is
     // still delivering, and that is not yet in the backlog.
-    const revision = this.previousPosition;
+    const revision = this.watchPositionAtLastPoll;
     const { revision: position = 0, sub } = this.watch.position ?? {};
-    this.previousPosition = sub === undefined ? position : position - 1;
+    this.watchPositionAtLastPoll = sub === undefined ? position : position - 1;
     const { env, untilRevision } = this.options;
     const isIdle = !this.isWriting && this.backlog.isEmpty && this.failure === undefined;
     if (!isIdle || revision <= this.mirroredRevision) return;

@@ -5,17 +5,17 @@
 import { KvorumError, type Kvorum, type RangeSelection, type WatchStatus } from '../client/index.js';
 import { bumpRevisionOrWarn, takeoverRevision } from './raise-revision.js';
 import { escapeKey } from '../base/escapes.js';
-import { copySteps, isMirrored } from './copy.js';
-import { Follower } from './follow.js';
-import { splitIntoTransactions, type BacklogStep } from './backlog.js';
-import { scanWithRetries, Outages, type MirrorEnv } from './outages.js';
+import { copyBatches, isMirrored } from './copy.js';
+import { SourceFollower } from './follow.js';
+import { splitIntoTransactions, type BacklogBatch } from './backlog.js';
+import { scanWithRetries, OutageRetrier, type MirrorEnv } from './outages.js';
 import {
   overwriteAdvice,
   parseRecord,
   rangeText,
   recordKey,
   findResumeError,
-  releasedError,
+  targetTookOverError,
   type MirrorRecord,
 } from './record.js';
 import { expectNoSourceWrites } from './source-writes.js';
@@ -63,16 +63,16 @@ export class Mirror {
   /** The warning to show if the switch-over could not raise the target's revision. */
   warning: string | undefined;
   private readonly options: MirrorOptions;
-  private readonly outages: Outages;
+  private readonly outages: OutageRetrier;
   private readonly target: MirrorTarget;
   /** The record as stored in the target. `undefined` until the resume position is known. */
   private record: MirrorRecord | undefined;
-  private follower: Follower | undefined;
+  private follower: SourceFollower | undefined;
   private keysWritten = 0;
 
   constructor(options: MirrorOptions) {
     this.options = options;
-    this.outages = new Outages(options.env);
+    this.outages = new OutageRetrier(options.env);
     this.target = new MirrorTarget(options.target, this.outages, options.signal);
   }
 
@@ -155,7 +155,7 @@ export class Mirror {
     const { range, overwrite, writer } = this.options;
     const value = await this.target.read();
     const found = value && parseRecord(value);
-    if (found?.phase === 'released') throw releasedError(found);
+    if (found?.phase === 'released') throw targetTookOverError(found);
     const wanted = { source: await this.sourceId(), range: rangeText(range) };
     if (value !== undefined && !overwrite) {
       const rejection = findResumeError(found, wanted);
@@ -238,7 +238,7 @@ export class Mirror {
     // Revision 0 is the empty store, and cannot be read.
     const wanted = revision === 0 ? [] : scanWithRetries(this.outages, 'source', source, { ...rest, revision });
     const found = scanWithRetries(this.outages, 'target', target, rest);
-    for await (const { writes, lastKey } of copySteps(wanted, found)) {
+    for await (const { writes, lastKey } of copyBatches(wanted, found)) {
       await this.commit(writes, { ...begun, through: lastKey });
     }
     await this.commit([], { ...begun, phase: 'following', through: undefined });
@@ -248,8 +248,16 @@ export class Mirror {
     const { source, range, env, signal } = this.options;
     const record = this.record as MirrorRecord;
     if (untilRevision !== undefined && record.revision >= untilRevision) return;
-    const write = (step: BacklogStep): Promise<void> => this.writeStep(step);
-    this.follower = new Follower({ source, range, fromRevision: record.revision, untilRevision, env, signal, write });
+    const write = (step: BacklogBatch): Promise<void> => this.writeStep(step);
+    this.follower = new SourceFollower({
+      source,
+      range,
+      fromRevision: record.revision,
+      untilRevision,
+      env,
+      signal,
+      write,
+    });
     await this.follower.run();
   }
 
@@ -258,7 +266,7 @@ export class Mirror {
    * keeps the previous revision until the last piece, so a mirror that restarts between pieces writes the
    * whole step again.
    */
-  private async writeStep({ writes, revision }: BacklogStep): Promise<void> {
+  private async writeStep({ writes, revision }: BacklogBatch): Promise<void> {
     const before = this.record as MirrorRecord;
     const isStillPartial = before.partial !== undefined && before.partial > revision;
     const after = { ...before, revision, partial: isStillPartial ? before.partial : undefined };
@@ -276,7 +284,7 @@ export class Mirror {
     }
   }
 
-  private async commit(writes: BacklogStep['writes'], record: MirrorRecord): Promise<void> {
+  private async commit(writes: BacklogBatch['writes'], record: MirrorRecord): Promise<void> {
     await this.target.write(writes, record);
     this.record = record;
     this.keysWritten += writes.length;

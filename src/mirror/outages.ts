@@ -17,7 +17,7 @@ type MirrorSide = 'source' | 'target';
 /** Delay before a retry. */
 const pauseMs = 500;
 
-export class Outages {
+export class OutageRetrier {
   /** Which cluster is not responding and why, or `undefined` if both are. */
   description: string | undefined;
   private readonly env: MirrorEnv;
@@ -54,7 +54,7 @@ export class Outages {
 
 /** Iterates over a range, resuming after the last key on a transient failure. */
 export async function* scanWithRetries(
-  outages: Outages,
+  outages: OutageRetrier,
   side: MirrorSide,
   client: Kvorum,
   range: RangeOptions,

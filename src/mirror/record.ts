@@ -88,7 +88,7 @@ export const overwriteAdvice =
  * The error for a target that has taken over. `--overwrite` does not bypass it, because a service file may
  * always pass that flag.
  */
-export function releasedError({ source, revision }: MirrorRecord): KvorumError {
+export function targetTookOverError({ source, revision }: MirrorRecord): KvorumError {
   return new KvorumError(
     'CONFLICT',
     `the target rejects mirroring because it was switched over from cluster ${source} at source revision ${revision}; to discard the target's data and mirror again, delete the key ${recordKey} in the target and use --overwrite`,

@@ -2,13 +2,13 @@
 // count: they are not mirrored, and idle clients still take and release locks.
 
 import type { WatchBatch } from '../client/index.js';
-import { splitIntoTransactions, type BacklogStep } from './backlog.js';
+import { splitIntoTransactions, type BacklogBatch } from './backlog.js';
 import { isMirrored } from './copy.js';
-import { Follower, type FollowOptions } from './follow.js';
-import type { Outages } from './outages.js';
+import { SourceFollower, type FollowOptions } from './follow.js';
+import type { OutageRetrier } from './outages.js';
 
 export interface SourceWriteOptions extends Pick<FollowOptions, 'source' | 'range' | 'env' | 'signal'> {
-  readonly outages: Outages;
+  readonly outages: OutageRetrier;
   /** Creates the error for the first key that was written. */
   readonly createError: (key: Uint8Array) => Error;
 }
@@ -29,7 +29,7 @@ export async function expectNoSourceWrites(
     const entry = await outages.retry('source', () => source.get(key, { revision: fromRevision, signal }));
     if (entry !== undefined && isMirrored(entry)) throw createError(key);
   };
-  const write = async ({ writes }: BacklogStep): Promise<void> => {
+  const write = async ({ writes }: BacklogBatch): Promise<void> => {
     // Revision 0 is the empty store, and cannot be read.
     if (fromRevision === 0) return;
     for (const piece of splitIntoTransactions(writes)) {
@@ -38,5 +38,5 @@ export async function expectNoSourceWrites(
       );
     }
   };
-  await new Follower({ source, range, fromRevision, untilRevision, env, signal, write, onBatch }).run();
+  await new SourceFollower({ source, range, fromRevision, untilRevision, env, signal, write, onBatch }).run();
 }

@@ -3,7 +3,7 @@
 // mirrors run concurrently, the one that loses the race stops.
 
 import { KvorumError, type Kvorum, type TransactionResult, type WriteStep } from '../client/index.js';
-import type { Outages } from './outages.js';
+import type { OutageRetrier } from './outages.js';
 import { revisionMarginMin } from '../kv/revision-gaps.js';
 import { encodeRecord, parseRecord, recordKey, type MirrorRecord } from './record.js';
 
@@ -13,10 +13,10 @@ export class MirrorTarget {
   /** The target's own revision at the last `read`. */
   lastReadRevision = 0;
   private readonly client: Kvorum;
-  private readonly outages: Outages;
+  private readonly outages: OutageRetrier;
   private readonly signal: AbortSignal;
 
-  constructor(client: Kvorum, outages: Outages, signal: AbortSignal) {
+  constructor(client: Kvorum, outages: OutageRetrier, signal: AbortSignal) {
     this.client = client;
     this.outages = outages;
     this.signal = signal;

@@ -48,7 +48,7 @@ export function handleAppendEntries(state: RaftState, message: AppendEntries): v
     reject(state, message.from, message.prevLogIndex, message.prevLogTerm);
     return;
   }
-  appendNew(state, message.entries);
+  appendNewEntries(state, message.entries);
   follower.verifiedIndex = Math.max(follower.verifiedIndex, lastInMessage);
   // 5. "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)". That is
   //    the last entry this request verified; later entries in this log may still differ from the leader's.
@@ -87,7 +87,7 @@ export function rejectStaleAppend(state: RaftState, to: NodeId): void {
   });
 }
 
-function appendNew(state: RaftState, entries: readonly LogEntry[]): void {
+function appendNewEntries(state: RaftState, entries: readonly LogEntry[]): void {
   const { log, output } = state;
   // Skip entries that are already present: truncating for a duplicate or reordered request would remove later
   // entries.

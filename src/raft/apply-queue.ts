@@ -2,7 +2,7 @@
 // `raft/apply.ts` decides what to hand over and when.
 
 import type { Millis } from '../base/env.js';
-import { ByteWindow } from './byte-window.js';
+import { OutstandingBatches } from './byte-window.js';
 import type { LogIndex } from './types.js';
 
 export class ApplyQueue {
@@ -10,7 +10,7 @@ export class ApplyQueue {
   appliedIndex: LogIndex;
   applyingIndex: LogIndex;
   /** Entries handed to the state machine but not yet applied. */
-  readonly unappliedWindow = new ByteWindow();
+  readonly unappliedWindow = new OutstandingBatches();
   /** A `readEntries` request for the state machine is outstanding. */
   isReading = false;
   /**

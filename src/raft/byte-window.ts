@@ -11,7 +11,7 @@ import type { LogIndex } from './types.js';
  */
 const compactAfterSlots = 64;
 
-export class ByteWindow {
+export class OutstandingBatches {
   /** Ascending. The batches from `head` on are outstanding. */
   private lastIndexes: LogIndex[] = [];
   private sizes: number[] = [];

@@ -41,7 +41,7 @@ export function divergesFromCommitted(state: RaftState, leaderId: NodeId, index:
 }
 
 /** On the leader: whether the follower reports a committed entry that this log lacks. */
-export function resultDiverges(state: RaftState, message: HeartbeatResult): boolean {
+export function heartbeatResultDiverges(state: RaftState, message: HeartbeatResult): boolean {
   const { commitIndex, commitTerm, from } = message;
   const { log } = state;
   const localTerm = log.termAt(commitIndex);

@@ -15,7 +15,7 @@ import {
   becomeLeader,
   becomePreCandidate,
   canCampaign,
-  diskAllowanceMs,
+  slowDiskElectionExtraMs,
   newElectionDeadlineMs,
   splitVoteDelayMs,
 } from './roles.js';
@@ -95,7 +95,7 @@ export function campaign(state: RaftState, options: { leadershipTransfer: boolea
 export function countOwnVote(state: RaftState, candidate: Candidate, sequence: number): void {
   if (sequence < candidate.voteSequence || candidate.votes.has(state.nodeId)) return;
   candidate.votes.set(state.nodeId, true);
-  candidate.electionDeadlineMs = newElectionDeadlineMs(state) + diskAllowanceMs(state);
+  candidate.electionDeadlineMs = newElectionDeadlineMs(state) + slowDiskElectionExtraMs(state);
   candidate.electionDeadlineMs += splitVoteDelayMs(state);
   countVotes(state, candidate);
 }
@@ -103,11 +103,11 @@ export function countOwnVote(state: RaftState, candidate: Candidate, sequence: n
 /**
  * Restarts the election timer once a granted vote is durable, because the candidate receives it only then.
  */
-export function noteGrantDurable(state: RaftState, follower: Follower, sequence: number): void {
+export function onGrantedVoteDurable(state: RaftState, follower: Follower, sequence: number): void {
   if (follower.voteWriteSequence === undefined || sequence < follower.voteWriteSequence) return;
   follower.voteWriteSequence = undefined;
   if (follower.leaderId !== undefined) return;
-  follower.electionDeadlineMs = newElectionDeadlineMs(state) + diskAllowanceMs(state);
+  follower.electionDeadlineMs = newElectionDeadlineMs(state) + slowDiskElectionExtraMs(state);
 }
 
 /** Resends the vote request after a reconnect, because the one on the previous link may be lost. */
@@ -246,16 +246,16 @@ export function isDiskIdle(state: RaftState): boolean {
 /** The reason for a rejected vote. */
 function voteRejection(state: RaftState, isFree: boolean, isBound: boolean): VoteRejection {
   if (isBound) return 'leaderAlive';
-  return isFree ? logRejection(state) : 'voted';
+  return isFree ? rejectionForStaleLog(state) : 'voted';
 }
 
 /** The reason for a rejected pre-vote. */
 function preVoteRejection(state: RaftState, message: PreVote): VoteRejection {
   if (isLeaderAlive(state)) return 'leaderAlive';
-  return message.term > state.currentTerm ? logRejection(state) : 'termOver';
+  return message.term > state.currentTerm ? rejectionForStaleLog(state) : 'termOver';
 }
 
-function logRejection({ isCatchingUp }: RaftState): VoteRejection {
+function rejectionForStaleLog({ isCatchingUp }: RaftState): VoteRejection {
   return isCatchingUp ? 'catchingUp' : 'logBehind';
 }
 

@@ -5,16 +5,16 @@
 
 import { assert } from '../base/assert.js';
 import { commitThrough, followLeader } from './append-entries.js';
-import { resultDiverges } from './divergence.js';
+import { heartbeatResultDiverges } from './divergence.js';
 import { makeLeasePromise } from './lease.js';
 import { dropRemovedPeer } from './membership.js';
-import { hasLostVote } from './membership-change.js';
+import { isRemovedFromVoters } from './membership-change.js';
 import type { Heartbeat, HeartbeatResult } from './messages.js';
 import { sendResult } from './output.js';
 import type { Progress } from './progress.js';
 import { quorumValue } from './quorum.js';
 import { confirmRounds, fastestQuorum, resendReadRequest } from './reads.js';
-import { probeForLoss } from './replication.js';
+import { probeForLostAppends } from './replication.js';
 import { becomeFollower, hasCommittedInTerm } from './roles.js';
 import type { Leader, RaftState } from './state.js';
 import { continueTransfer, isTransferLate, startTransfer } from './transfer.js';
@@ -24,7 +24,7 @@ import type { NodeId } from './types.js';
  * A read round is first sent only to the fastest quorum. This is the minimum wait for their responses before
  * the round is also sent to the other peers.
  */
-const widenRoundMsMin = 2;
+const readBroadcastDelayMsMin = 2;
 
 /**
  * The leader's timer: steps down if necessary, and otherwise sends what is due. A late timer never causes a
@@ -46,12 +46,12 @@ export function leaderTimeout(state: RaftState, leader: Leader, isLate: boolean)
     return;
   }
   if (state.now >= leader.commitNoticeAtMs) sendCommitNotices(state, leader);
-  if (state.now >= leader.widenReadRoundAtMs) widenReadRound(state, leader);
+  if (state.now >= leader.broadcastReadRoundAtMs) broadcastReadRound(state, leader);
 }
 
 function broadcastHeartbeat(state: RaftState, leader: Leader): void {
   leader.commitNoticeAtMs = Infinity;
-  leader.widenReadRoundAtMs = Infinity;
+  leader.broadcastReadRoundAtMs = Infinity;
   for (const peer of leader.removedPeers.keys()) dropRemovedPeer(state, leader, peer, 0);
   beginHeartbeatRound(state, leader, leader.progress.values());
 }
@@ -61,7 +61,7 @@ function beginHeartbeatRound(state: RaftState, leader: Leader, peers: Iterable<P
   leader.heartbeatRound++;
   // "If the leader has not yet marked an entry from its current term committed, it waits until it has done
   // so" (§6.4).
-  if (hasCommittedInTerm(state)) leader.reads.addToNextRound(leader.heartbeatRound, state.commitIndex);
+  if (hasCommittedInTerm(state)) leader.reads.assignQueuedToRound(leader.heartbeatRound, state.commitIndex);
   for (const progress of peers) sendHeartbeat(state, leader, progress);
   confirmRounds(state, leader);
 }
@@ -78,14 +78,14 @@ export function openReadRound(state: RaftState, leader: Leader): void {
   const peers = fastestQuorum(state, leader);
   beginHeartbeatRound(state, leader, peers);
   if (peers.length === 0) return;
-  let waitMs = widenRoundMsMin;
+  let waitMs = readBroadcastDelayMsMin;
   for (const { roundTrip } of peers) waitMs = Math.max(waitMs, 2 * (roundTrip.smoothedMs ?? 0));
-  leader.widenReadRoundAtMs = state.now + waitMs;
+  leader.broadcastReadRoundAtMs = state.now + waitMs;
 }
 
 /** The read round is overdue: sends it once to every peer that has not acknowledged it. */
-function widenReadRound(state: RaftState, leader: Leader): void {
-  leader.widenReadRoundAtMs = Infinity;
+function broadcastReadRound(state: RaftState, leader: Leader): void {
+  leader.broadcastReadRoundAtMs = Infinity;
   if (!leader.reads.isRoundOpen) return;
   for (const progress of leader.progress.values()) {
     if (progress.acknowledgedRound < leader.heartbeatRound) sendHeartbeat(state, leader, progress);
@@ -122,7 +122,7 @@ export function handleHeartbeatResult(
   message: HeartbeatResult,
 ): void {
   // A diverged follower's response acknowledges nothing.
-  if (resultDiverges(state, message)) return;
+  if (heartbeatResultDiverges(state, message)) return;
   progress.roundTrip.onResponse(message.round, state.now);
   progress.acknowledgedRound = Math.max(progress.acknowledgedRound, message.round);
   const { promisedMs = 0 } = message;
@@ -130,7 +130,7 @@ export function handleHeartbeatResult(
   // The peer is alive, so unacknowledged entries are either being written or lost. Probing is cheap, and
   // without it a lost window would stay full forever (etcd-io/raft#31).
   if (progress.mode === 'probe') progress.resumeProbe();
-  else if (progress.hasUnacknowledged) probeForLoss(state, progress);
+  else if (progress.hasUnacknowledged) probeForLostAppends(state, progress);
   confirmRounds(state, leader);
   dropRemovedPeer(state, leader, message.from, message.commitIndex);
 }
@@ -144,7 +144,7 @@ function mustStepDown(state: RaftState, leader: Leader): boolean {
   if (!hasQuorum(state, leader)) return true;
   const isHung = isDiskHung(state);
   if (isTransferLate(state, leader)) {
-    if (isHung || hasLostVote(state)) return true;
+    if (isHung || isRemovedFromVoters(state)) return true;
     leader.transfer = undefined;
   }
   if (!isHung || leader.transfer !== undefined) return false;
@@ -189,7 +189,7 @@ export function notePeerAwaitsCommits({ role }: RaftState, peer: NodeId, untilMs
 }
 
 /** Like `sendCommitNotices`, at the end of every step, for the followers that wait for commits. */
-export function sendAwaitedCommits(state: RaftState, leader: Leader): void {
+export function sendAwaitedCommitNotices(state: RaftState, leader: Leader): void {
   for (const progress of leader.progress.values()) {
     if (state.now >= progress.awaitsCommitsUntilMs) continue;
     const known = Math.min(state.commitIndex, progress.matchIndex);

@@ -8,7 +8,7 @@ import type { PeerProgress, Raft } from './raft.js';
 import type { LogIndex, NodeId, Term } from './types.js';
 
 /** A member's scalar state at one point in time. The log is not copied; it is read from the live member. */
-export interface RaftSnapshot {
+export interface CapturedRaftState {
   readonly raft: Raft;
   readonly role: Raft['role'];
   readonly currentTerm: Term;
@@ -29,7 +29,7 @@ export interface RaftSnapshot {
 }
 
 /** Captures the state that `checkInvariants` compares. */
-export function captureState(raft: Raft): RaftSnapshot {
+export function captureState(raft: Raft): CapturedRaftState {
   return {
     raft,
     role: raft.role,
@@ -55,16 +55,16 @@ export function captureState(raft: Raft): RaftSnapshot {
  * Throws `AssertionError` if no legal step leads from `before` to `after`, which must be the member's current
  * state.
  */
-export function checkInvariants(before: RaftSnapshot, after: RaftSnapshot): void {
+export function checkInvariants(before: CapturedRaftState, after: CapturedRaftState): void {
   checkState(after);
   checkLogEnds(after);
   if (after.role === 'leader') checkLeader(after);
-  checkChange(before, after);
+  checkStateTransition(before, after);
   checkBaseChange(before, after);
   if (before.role === 'leader' && before.currentTerm === after.currentTerm) checkLeaderChange(before, after);
 }
 
-function checkState(now: RaftSnapshot): void {
+function checkState(now: CapturedRaftState): void {
   assertInvariant(now, now.appliedIndex <= now.applyingIndex, 'appliedIndex must not exceed applyingIndex');
   assertInvariant(now, now.applyingIndex <= now.commitIndex, 'entries handed to the state machine must be committed');
   assertInvariant(
@@ -87,7 +87,7 @@ function checkState(now: RaftSnapshot): void {
 }
 
 /** Checks the log only at its ends and at the applied and commit indexes. A full scan would be too slow. */
-function checkLogEnds(now: RaftSnapshot): void {
+function checkLogEnds(now: CapturedRaftState): void {
   const { raft, baseIndex, baseTerm, lastIndex } = now;
   assertInvariant(now, baseIndex <= now.appliedIndex, 'the log must not be compacted beyond appliedIndex');
   assertInvariant(now, baseIndex <= now.durableIndex, 'the log must not be compacted beyond durableIndex');
@@ -111,7 +111,7 @@ function checkLogEnds(now: RaftSnapshot): void {
   }
 }
 
-function checkLeader(now: RaftSnapshot): void {
+function checkLeader(now: CapturedRaftState): void {
   assertInvariant(now, now.leaderId === now.raft.nodeId, "a leader's leaderId must be its own ID");
   for (const { peer, mode, matchIndex, nextIndex, inFlightMessages } of now.progress) {
     checkPeer(now, matchIndex >= 0 && matchIndex < nextIndex, '0 <= matchIndex < nextIndex', peer);
@@ -128,7 +128,7 @@ function checkLeader(now: RaftSnapshot): void {
   }
 }
 
-function checkChange(before: RaftSnapshot, after: RaftSnapshot): void {
+function checkStateTransition(before: CapturedRaftState, after: CapturedRaftState): void {
   assertInvariant(after, before.raft === after.raft, 'both state snapshots must belong to the same member');
   // "latest term server has seen (…increases monotonically)"; "index of highest log entry known to be
   // committed (…increases monotonically)"; "…applied to state machine (…increases monotonically)" (Figure 2).
@@ -162,7 +162,7 @@ function checkChange(before: RaftSnapshot, after: RaftSnapshot): void {
   }
 }
 
-function checkBaseChange(before: RaftSnapshot, after: RaftSnapshot): void {
+function checkBaseChange(before: CapturedRaftState, after: CapturedRaftState): void {
   assertInvariant(after, before.isCatchingUp || !after.isCatchingUp, 'a running member must not lose its log');
   assertInvariant(after, after.baseIndex >= before.baseIndex, 'baseIndex must not decrease');
   const known = [
@@ -175,7 +175,7 @@ function checkBaseChange(before: RaftSnapshot, after: RaftSnapshot): void {
   }
 }
 
-function checkLeaderChange(before: RaftSnapshot, after: RaftSnapshot): void {
+function checkLeaderChange(before: CapturedRaftState, after: CapturedRaftState): void {
   // "Leader Append-Only: a leader never overwrites or deletes entries in its log; it only appends new
   // entries".
   assertInvariant(after, after.lastIndex >= before.lastIndex, 'a leader must not truncate its log');
@@ -217,11 +217,11 @@ function checkLeaderChange(before: RaftSnapshot, after: RaftSnapshot): void {
 }
 
 /** Like `assertInvariant`, but formats the message only on failure. */
-function checkPeer(now: RaftSnapshot, condition: boolean, rule: string, peer: NodeId): void {
+function checkPeer(now: CapturedRaftState, condition: boolean, rule: string, peer: NodeId): void {
   if (!condition) assertInvariant(now, false, `${rule}, for peer ${peer}`);
 }
 
-function assertInvariant(now: RaftSnapshot, condition: boolean, rule: string): void {
+function assertInvariant(now: CapturedRaftState, condition: boolean, rule: string): void {
   if (condition) return;
   const { nodeId, role, currentTerm, lastIndex, commitIndex } = now.raft;
   const where = `${nodeId}, ${role} in term ${currentTerm}, log to ${lastIndex}, committed to ${commitIndex}`;

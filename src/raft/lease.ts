@@ -24,13 +24,13 @@ export const undetectedPauseFraction = 1 / 25;
 export function makeLeasePromise(state: RaftState): number | undefined {
   if (!state.leaderLease) return undefined;
   const { electionTimeoutMsMin } = state.config;
-  state.promisedUntilMs = state.now + electionTimeoutMsMin;
+  state.leasePromisedUntilMs = state.now + electionTimeoutMsMin;
   return electionTimeoutMsMin;
 }
 
 /** Whether this member is bound by a promise, including one it may have made before it restarted. */
 export function isBoundByLease(state: RaftState): boolean {
-  return state.now < state.promisedUntilMs;
+  return state.now < state.leasePromisedUntilMs;
 }
 
 /**

@@ -12,14 +12,14 @@ import { startTransfer } from './transfer.js';
 /**
  * Runs at the end of each leader step, and advances the change once the current configuration is committed.
  */
-export function continueChange(state: RaftState, leader: Leader): void {
+export function advanceMembershipChange(state: RaftState, leader: Leader): void {
   const { configurations, configuration, commitIndex } = state;
   if (configurations.latestIndex > commitIndex || leader.transfer !== undefined) return;
   if (configuration.successor !== undefined) {
     // A leader that inherited the joint configuration must first commit an entry in its own term.
     if (!hasCommittedInTerm(state)) return;
     appendAsLeader(state, leader, [{ kind: 'configuration', payload: configuration.successor }]);
-  } else if (hasLostVote(state)) {
+  } else if (isRemovedFromVoters(state)) {
     startTransfer(state, undefined);
   }
 }
@@ -27,6 +27,6 @@ export function continueChange(state: RaftState, leader: Leader): void {
 /**
  * Whether a committed configuration has removed this member's vote. Such a leader only transfers leadership.
  */
-export function hasLostVote({ configurations, configuration, commitIndex, nodeId }: RaftState): boolean {
+export function isRemovedFromVoters({ configurations, configuration, commitIndex, nodeId }: RaftState): boolean {
   return configurations.latestIndex <= commitIndex && !isVoter(configuration, nodeId);
 }

@@ -10,7 +10,7 @@
 // matchIndex[]).
 
 import { assert } from '../base/assert.js';
-import { ByteWindow } from './byte-window.js';
+import { OutstandingBatches } from './byte-window.js';
 import { LeaseAcks } from './lease-acks.js';
 import { RoundTrip } from './round-trip.js';
 import type { LogIndex, NodeId } from './types.js';
@@ -47,7 +47,7 @@ export class Progress {
   /** Until this time, commit notices to the peer are not delayed. */
   awaitsCommitsUntilMs = -Infinity;
   /** AppendEntries with entries, sent in mode `replicate` and not acknowledged. */
-  readonly inFlight = new ByteWindow();
+  readonly inFlight = new OutstandingBatches();
   private readonly log: LogBounds;
   private currentMode: ProgressMode = 'probe';
   private match: LogIndex = 0;

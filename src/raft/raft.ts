@@ -8,18 +8,18 @@ import { ApplyQueue } from './apply-queue.js';
 import { emitCommitted, noteApplied, receiveEntriesToApply } from './apply.js';
 import type { RaftConfig } from './config.js';
 import { Configurations } from './configurations.js';
-import { resendVoteRequest, countOwnVote, electionTimeout, noteGrantDurable, noteLinkDown } from './election.js';
-import { leaderTimeout, notePeerAwaitsCommits, openReadRound, sendAwaitedCommits } from './heartbeat.js';
+import { resendVoteRequest, countOwnVote, electionTimeout, onGrantedVoteDurable, noteLinkDown } from './election.js';
+import { leaderTimeout, notePeerAwaitsCommits, openReadRound, sendAwaitedCommitNotices } from './heartbeat.js';
 import { holdsLease } from './lease.js';
 import type { EntryReader, Input, Output, WalWriteId } from './io.js';
 import { Log } from './log.js';
 import { noteAppended } from './membership.js';
-import { continueChange } from './membership-change.js';
+import { advanceMembershipChange } from './membership-change.js';
 import { OutputCollector } from './output.js';
 import type { ProgressMode } from './progress.js';
 import { listPeers } from './quorum.js';
 import { readIndex } from './reads.js';
-import { VoteRejections, type VoterResponse } from './vote-rejections.js';
+import { LastVoteResponses, type VoterResponse } from './vote-rejections.js';
 import { receive } from './receive.js';
 import { advanceCommitIndex, propose, receiveEntriesToSend, sendAppends } from './replication.js';
 import { canCampaign, findLeaderId, firstElectionDeadlineMs } from './roles.js';
@@ -84,13 +84,13 @@ export interface PeerProgress {
  * The cache size limit for entries that neither the state machine nor a known follower still needs. If this
  * member is elected, it can send those entries to slightly lagging followers without reading the disk.
  */
-const consumedBytesMax = 2 * 1_048_576;
+const unneededCacheBytesMax = 2 * 1_048_576;
 
 /**
  * The index through which entries were handed to the state machine and, on a leader, replicated to all
  * followers.
  */
-function consumedThrough({ applyQueue, role }: RaftState): LogIndex {
+function lastUnneededIndex({ applyQueue, role }: RaftState): LogIndex {
   let through = applyQueue.applyingIndex;
   if (role.name !== 'leader') return through;
   for (const { matchIndex } of role.progress.values()) through = Math.min(through, matchIndex);
@@ -119,7 +119,7 @@ export class Raft {
       verifiedIndex: 0,
       electionDeadlineMs: now,
       voteWriteSequence: undefined,
-      timeoutNowUntilMs: -Infinity,
+      timeoutNowExpiresAtMs: -Infinity,
       waitingReadIds: [],
     };
     // Applied entries and the log's base are committed. The persisted commit index is a lower bound, but may
@@ -138,14 +138,14 @@ export class Raft {
       applyQueue: new ApplyQueue(appliedIndex),
       output: new OutputCollector(),
       peersAwaitingLogRead: new Set(),
-      voteRejections: new VoteRejections(),
+      voteRejections: new LastVoteResponses(),
       now,
       currentTerm: recovered.hardState.currentTerm,
       votedFor: recovered.hardState.votedFor,
       isCatchingUp: options.isCatchingUp ?? false,
       leaderLease: options.leaderLease ?? false,
       // Assume that the previous process made a lease promise just before it stopped.
-      promisedUntilMs: options.leaderLease === true ? now + config.electionTimeoutMsMin : -Infinity,
+      leasePromisedUntilMs: options.leaderLease === true ? now + config.electionTimeoutMsMin : -Infinity,
       deferCampaignUntilMs: undefined,
       hardStateChanged: false,
       commitIndex,
@@ -300,7 +300,7 @@ export class Raft {
 
   /** The slowest WAL write of the last 5 to 10 s; 0 if there was none. */
   get slowestSyncMs(): number {
-    return this.state.persistQueue.slowestSync.recentMs(this.state.now);
+    return this.state.persistQueue.slowestSync.recentMaxMs(this.state.now);
   }
 
   /** The voter's response to the latest vote request since the last known leader. For diagnostics. */
@@ -318,8 +318,8 @@ export class Raft {
     const { role, applyQueue } = this.state;
     if (role.name !== 'leader') return Math.min(role.electionDeadlineMs, applyQueue.retryReadMs);
     const transferMs = role.transfer?.deadlineMs ?? Infinity;
-    const { nextHeartbeatMs, commitNoticeAtMs, widenReadRoundAtMs } = role;
-    return Math.min(nextHeartbeatMs, commitNoticeAtMs, widenReadRoundAtMs, transferMs, applyQueue.retryReadMs);
+    const { nextHeartbeatMs, commitNoticeAtMs, broadcastReadRoundAtMs } = role;
+    return Math.min(nextHeartbeatMs, commitNoticeAtMs, broadcastReadRoundAtMs, transferMs, applyQueue.retryReadMs);
   }
 
   /** Whether this member neither votes nor stands for election, because its log may have lost entries. */
@@ -391,7 +391,7 @@ export class Raft {
     const coveredIndex = state.persistQueue.complete(persist, state.now);
     state.log.markDurable(coveredIndex);
     if (state.role.name === 'candidate') countOwnVote(state, state.role, persist.sequence);
-    else if (state.role.name === 'follower') noteGrantDurable(state, state.role, persist.sequence);
+    else if (state.role.name === 'follower') onGrantedVoteDurable(state, state.role, persist.sequence);
     if (state.role.name === 'leader') advanceCommitIndex(state, state.role);
   }
 
@@ -428,14 +428,14 @@ export class Raft {
     const { state } = this;
     state.configurations.commitThrough(state.commitIndex);
     if (state.role.name === 'leader') {
-      continueChange(state, state.role);
+      advanceMembershipChange(state, state.role);
       sendAppends(state, state.role);
       openReadRound(state, state.role);
-      sendAwaitedCommits(state, state.role);
+      sendAwaitedCommitNotices(state, state.role);
     }
     emitCommitted(state);
     state.log.evict(state.config.entryCacheBytesMax);
-    state.log.evict(consumedBytesMax, consumedThrough(state));
+    state.log.evict(unneededCacheBytesMax, lastUnneededIndex(state));
     return this.takeOutput();
   }
 

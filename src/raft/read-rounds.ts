@@ -48,7 +48,7 @@ export class ReadRounds {
   /**
    * Assigns the queued requests to the round about to be sent. They get `readIndex` once it is acknowledged.
    */
-  addToNextRound(heartbeatRound: number, readIndex: LogIndex): void {
+  assignQueuedToRound(heartbeatRound: number, readIndex: LogIndex): void {
     if (this.nextRoundReads.length === 0) return;
     this.batches.push({ heartbeatRound, readIndex, requests: this.nextRoundReads });
     this.nextRoundReads = [];

@@ -110,8 +110,8 @@ export function advanceCommitIndex(state: RaftState, leader: Leader): void {
 }
 
 /** Detects lost messages by sending an empty AppendEntries that follows everything pipelined so far. */
-export function probeForLoss(state: RaftState, progress: Progress): void {
-  transmit(state, progress, []);
+export function probeForLostAppends(state: RaftState, progress: Progress): void {
+  sendAppendEntriesMessage(state, progress, []);
 }
 
 /**
@@ -145,7 +145,7 @@ export function receiveEntriesToSend(
   }
   // The in-flight window was checked before the disk read. One large entry may exceed the window, just as one
   // may when nothing is in flight.
-  transmit(state, progress, entries.slice(0, count));
+  sendAppendEntriesMessage(state, progress, entries.slice(0, count));
   progress.onEntriesSent(firstIndex + count - 1, bytes);
 }
 
@@ -160,7 +160,7 @@ function sendAppend(state: RaftState, progress: Progress): boolean {
   if (!progress.canSend(firstBytes, config)) return false;
   if (isProbe && !inMemory) {
     // A probe needs no entries, and reading them from disk would often be wasted.
-    transmit(state, progress, []);
+    sendAppendEntriesMessage(state, progress, []);
     progress.onProbeSent();
     return false;
   }
@@ -174,7 +174,7 @@ function sendAppend(state: RaftState, progress: Progress): boolean {
   const entries = log.slice(firstIndex, log.lastIndex, { entriesMax: config.appendEntriesMax, bytesMax });
   let bytes = 0;
   for (const entry of entries) bytes += entry.payload.length;
-  transmit(state, progress, entries);
+  sendAppendEntriesMessage(state, progress, entries);
   progress.onEntriesSent(firstIndex + entries.length - 1, bytes);
   return !isProbe;
 }
@@ -192,7 +192,7 @@ function requestEntries(state: RaftState, progress: Progress): void {
   });
 }
 
-function transmit(state: RaftState, progress: Progress, entries: readonly LogEntry[]): void {
+function sendAppendEntriesMessage(state: RaftState, progress: Progress, entries: readonly LogEntry[]): void {
   const prevLogIndex = progress.nextIndex - 1;
   const prevLogTerm = state.log.termAt(prevLogIndex);
   assert(

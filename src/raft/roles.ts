@@ -2,7 +2,7 @@
 // Leaving a role fails its pending reads. Source: Figure 2 "Rules for Servers", §5.1.
 
 import { assert, assertNever } from '../base/assert.js';
-import { ByteWindow } from './byte-window.js';
+import { OutstandingBatches } from './byte-window.js';
 import { Progress } from './progress.js';
 import { listPeers } from './quorum.js';
 import { ReadRounds } from './read-rounds.js';
@@ -35,7 +35,7 @@ export function becomeFollower(state: RaftState, term: Term, leaderId: NodeId | 
     verifiedIndex: state.commitIndex,
     electionDeadlineMs: keepsDeadline ? role.electionDeadlineMs : newElectionDeadlineMs(state),
     voteWriteSequence: undefined,
-    timeoutNowUntilMs: -Infinity,
+    timeoutNowExpiresAtMs: -Infinity,
     waitingReadIds: [],
   };
   state.role = follower;
@@ -97,9 +97,9 @@ export function becomeLeader(state: RaftState): Leader {
     heartbeatRound: 0,
     nextHeartbeatMs: state.now + state.config.heartbeatIntervalMs,
     commitNoticeAtMs: Infinity,
-    widenReadRoundAtMs: Infinity,
+    broadcastReadRoundAtMs: Infinity,
     reads: new ReadRounds(),
-    uncommittedWindow: new ByteWindow(),
+    uncommittedWindow: new OutstandingBatches(),
     transfer: undefined,
     hasStartedTransfer: false,
   };
@@ -151,8 +151,8 @@ export function newElectionDeadlineMs(state: RaftState): number {
  * Extra time for an election if all disks are as slow as this one: one sync for the vote, and one that may be
  * queued ahead of it. The sync time is capped at `diskHungMs`.
  */
-export function diskAllowanceMs(state: RaftState): number {
-  return 2 * Math.min(state.persistQueue.slowestSync.recentMs(state.now), state.config.diskHungMs);
+export function slowDiskElectionExtraMs(state: RaftState): number {
+  return 2 * Math.min(state.persistQueue.slowestSync.recentMaxMs(state.now), state.config.diskHungMs);
 }
 
 /**
@@ -163,7 +163,7 @@ export function diskAllowanceMs(state: RaftState): number {
  */
 export function splitVoteDelayMs(state: RaftState): number {
   const { electionTimeoutMsMin, electionTimeoutMsMax, diskHungMs } = state.config;
-  const syncMs = Math.min(state.persistQueue.slowestSync.sustainedMs, diskHungMs);
+  const syncMs = Math.min(state.persistQueue.slowestSync.shorterOfLastTwoMs, diskHungMs);
   const missingMs = Math.floor(4 * syncMs) - (electionTimeoutMsMax - electionTimeoutMsMin);
   return missingMs > 0 ? state.prng.integer(0, missingMs) : 0;
 }

@@ -23,12 +23,12 @@ export class SlowestSync {
    * the one before it counts as fast, so after a batch a candidate may need two campaigns to detect a slow
    * disk.
    */
-  get sustainedMs(): number {
+  get shorterOfLastTwoMs(): number {
     return Math.min(this.lastSyncMs, this.previousSyncMs);
   }
 
   /** The slowest write of the last 5 to 10 s; 0 if there was none. */
-  recentMs(nowMs: number): number {
+  recentMaxMs(nowMs: number): number {
     this.rotate(nowMs);
     return Math.max(this.currentBucketMaxMs, this.previousBucketMaxMs);
   }

@@ -53,7 +53,7 @@ export function resetPeer(state: RaftState, peer: NodeId): void {
  * If the sender only sends while it leads the term in which this member rejected its entries, the member is
  * already in that term and `term` suffices.
  */
-export function installedState(
+export function stateAfterSnapshotInstall(
   hardState: HardState,
   base: { readonly index: LogIndex; readonly term: Term; readonly senderTerm: Term },
 ): RecoveredState {

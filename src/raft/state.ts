@@ -4,13 +4,13 @@
 
 import type { Prng } from '../base/prng.js';
 import type { ApplyQueue } from './apply-queue.js';
-import type { ByteWindow } from './byte-window.js';
+import type { OutstandingBatches } from './byte-window.js';
 import type { RaftConfig } from './config.js';
 import type { Configurations } from './configurations.js';
 import type { Log } from './log.js';
 import type { OutputCollector } from './output.js';
 import type { Progress } from './progress.js';
-import type { VoteRejections } from './vote-rejections.js';
+import type { LastVoteResponses } from './vote-rejections.js';
 import type { ReadRounds } from './read-rounds.js';
 import type { Configuration, LogIndex, NodeId, Term } from './types.js';
 import type { PersistQueue } from './persist-queue.js';
@@ -35,7 +35,7 @@ export interface RaftState {
    */
   readonly peersAwaitingLogRead: Set<NodeId>;
   /** The voters' responses since the last known leader. */
-  readonly voteRejections: VoteRejections;
+  readonly voteRejections: LastVoteResponses;
   /** The time of the input that is being processed, ms. Never goes back. */
   now: number;
   /** "latest term server has seen (initialized to 0 on first boot, increases monotonically)". */
@@ -53,7 +53,7 @@ export interface RaftState {
   /** Whether leader leases are enabled. They need the cooperation of all members. */
   readonly leaderLease: boolean;
   /** The end of this member's lease promise (lease.ts). It survives changes of role and term. */
-  promisedUntilMs: number;
+  leasePromisedUntilMs: number;
   /**
    * The time until which this member lets others campaign first because it has an apply backlog. It is
    * cleared when the member learns of a leader.
@@ -95,7 +95,7 @@ export interface Follower {
    * The time at which the last TimeoutNow request expires. Until then, this member campaigns as soon as its
    * state machine reaches the commit index.
    */
-  timeoutNowUntilMs: number;
+  timeoutNowExpiresAtMs: number;
   /** This node's pending ReadIndex requests, in the order sent. At most `readsMax`. */
   readonly waitingReadIds: number[];
 }
@@ -135,10 +135,10 @@ export interface Leader {
   /** When to send a commit index that no AppendEntries has carried; Infinity if none is pending. */
   commitNoticeAtMs: number;
   /** When to extend the current read round to the remaining peers; Infinity if that is not scheduled. */
-  widenReadRoundAtMs: number;
+  broadcastReadRoundAtMs: number;
   readonly reads: ReadRounds;
   /** Proposals of this leader that are not committed. */
-  readonly uncommittedWindow: ByteWindow;
+  readonly uncommittedWindow: OutstandingBatches;
   /** The leadership transfer in progress. Proposals are rejected meanwhile (§3.10). */
   transfer: Transfer | undefined;
   /** Whether a transfer was ever started in this term, even one that failed. */

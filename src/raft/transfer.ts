@@ -9,7 +9,7 @@ import { campaign, isDiskIdle } from './election.js';
 import type { TimeoutNow } from './messages.js';
 import type { Progress } from './progress.js';
 import { isVoter } from './quorum.js';
-import { canCampaign, diskAllowanceMs } from './roles.js';
+import { canCampaign, slowDiskElectionExtraMs } from './roles.js';
 import type { Leader, RaftState } from './state.js';
 import type { LogIndex, NodeId } from './types.js';
 
@@ -33,7 +33,7 @@ export function startTransfer(state: RaftState, to: NodeId | undefined): void {
   if (progress === undefined || progress.mode === 'snapshot') return;
   if (leader.transfer?.target === target) return;
   // The election waits for the target's and the voters' disks, which may be as slow as this one.
-  const deadlineMs = state.now + state.config.electionTimeoutMsMax + diskAllowanceMs(state);
+  const deadlineMs = state.now + state.config.electionTimeoutMsMax + slowDiskElectionExtraMs(state);
   leader.transfer = { target, deadlineMs };
   leader.hasStartedTransfer = true;
   continueTransfer(state, leader);
@@ -63,14 +63,14 @@ export function handleTimeoutNow(state: RaftState, message: TimeoutNow): void {
   const { role } = state;
   if (role.name !== 'follower' || (role.leaderId !== undefined && role.leaderId !== message.from)) return;
   // The leader repeats the request with each heartbeat, for as long as it wants the transfer.
-  role.timeoutNowUntilMs = state.now + state.config.heartbeatIntervalMs;
+  role.timeoutNowExpiresAtMs = state.now + state.config.heartbeatIntervalMs;
   resumeTimeoutNow(state);
 }
 
 /** Campaigns if a recent TimeoutNow asks for it and everything committed is applied. */
 export function resumeTimeoutNow(state: RaftState): void {
   const { role } = state;
-  if (role.name !== 'follower' || state.now >= role.timeoutNowUntilMs) return;
+  if (role.name !== 'follower' || state.now >= role.timeoutNowExpiresAtMs) return;
   if (state.applyQueue.appliedIndex < state.commitIndex) return;
   // If a WAL write is pending, the next TimeoutNow retries one heartbeat later.
   if (!canCampaign(state) || !isDiskIdle(state)) return;

@@ -6,7 +6,7 @@ import type { NodeId } from './types.js';
 
 export type VoterResponse = VoteRejection | 'granted' | 'silent';
 
-export class VoteRejections {
+export class LastVoteResponses {
   private readonly responsesByVoter = new Map<NodeId, VoterResponse>();
 
   /** Records a request. The voter's previous response is kept until a new one arrives. */

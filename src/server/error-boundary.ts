@@ -3,7 +3,7 @@
 // more is written.
 
 import type { Disk, DiskFile, Done, NetworkHandler, NodeTimers } from '../base/env.js';
-import type { OpenStore, Stores } from '../kv/store.js';
+import type { ClosableStore, Stores } from '../kv/store.js';
 
 /** Runs `run` unless the node has stopped, and stops the node if it throws. */
 export type ErrorBoundary = (run: () => void) => void;
@@ -41,7 +41,7 @@ export function guardStores(stores: Stores, runGuarded: ErrorBoundary): Stores {
   };
 }
 
-function guardStore(store: OpenStore, runGuarded: ErrorBoundary): OpenStore {
+function guardStore(store: ClosableStore, runGuarded: ErrorBoundary): ClosableStore {
   return {
     getSync: (key) => store.getSync(key),
     fetchRange: (range, done) => store.fetchRange(range, withErrorBoundary(runGuarded, done)),

@@ -346,9 +346,9 @@ type SnapshotReceiveEvent =
       readonly reason: string;
     }
   | ({ readonly kind: 'snapshotArrived' } & StagedSnapshotFields)
-  | ({ readonly kind: 'stagingDamaged' } & StagingFailure)
-  | ({ readonly kind: 'stagingHasNoRoom' } & StagingFailure)
-  | ({ readonly kind: 'stagingFailed' } & StagingFailure)
+  | ({ readonly kind: 'stagingDamaged' } & SnapshotStoreErrorFields)
+  | ({ readonly kind: 'stagingHasNoRoom' } & SnapshotStoreErrorFields)
+  | ({ readonly kind: 'stagingFailed' } & SnapshotStoreErrorFields)
   | { readonly kind: 'stagingNotEnded'; readonly error: string }
   | { readonly kind: 'stagingRemoved'; readonly why: 'idle' | 'unneeded' };
 
@@ -371,7 +371,7 @@ interface StagedSnapshotFields {
   readonly term: Term;
 }
 
-export interface StagingFailure {
+export interface SnapshotStoreErrorFields {
   readonly error: string;
   /** The details of the store's error, which locate the failure. */
   readonly details: Readonly<Record<string, unknown>>;

@@ -6,27 +6,27 @@ import { splitAddress } from './config/address.js';
 import type { NodeEvent } from './events.js';
 
 /** The retry interval and, below, the total wait for the listen host name to resolve. */
-const nameRetryMs = 500;
-const nameWaitMs = 60_000;
+const dnsRetryMs = 500;
+const dnsWaitMsMax = 60_000;
 const unresolvedCodes: ReadonlySet<string> = new Set(['ENOTFOUND', 'EAI_AGAIN']);
 
 /**
  * A host name assigned by an orchestrator, such as a container's, may resolve only after the node has
- * started. Retries for up to `nameWaitMs`, then rejects with the network's error.
+ * started. Retries for up to `dnsWaitMsMax`, then rejects with the network's error.
  */
 export async function listenWhenResolvable(
   tryToListen: () => Promise<unknown>,
   listen: string,
   report: Report<NodeEvent>,
-  pause: () => Promise<void> = () => new Promise((resolve) => setTimeout(resolve, nameRetryMs)),
+  pause: () => Promise<void> = () => new Promise((resolve) => setTimeout(resolve, dnsRetryMs)),
 ): Promise<void> {
-  for (let waitedMs = 0; ; waitedMs += nameRetryMs) {
+  for (let waitedMs = 0; ; waitedMs += dnsRetryMs) {
     try {
       await tryToListen();
       return;
     } catch (error) {
       const errno = KvorumError.is(error) ? String(error.details['errno']) : '';
-      if (!unresolvedCodes.has(errno) || waitedMs >= nameWaitMs) throw error;
+      if (!unresolvedCodes.has(errno) || waitedMs >= dnsWaitMsMax) throw error;
       report({ kind: 'ownNameUnknown', listen, error: (error as Error).message });
     }
     await pause();

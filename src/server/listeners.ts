@@ -50,7 +50,7 @@ export class Listeners {
   readonly network: WebSocketNetwork;
   readonly certificates: CertificateReloader | undefined;
   private readonly options: ListenerOptions;
-  private readonly parts: ListenerDependencies;
+  private readonly dependencies: ListenerDependencies;
   /** The non-loopback listen address, if there is one and clients need no certificate to connect to it. */
   private readonly exposedAddress: string | undefined;
   private health: HealthListener | undefined;
@@ -60,7 +60,7 @@ export class Listeners {
     const { listen, tls } = options;
     const { limits, report, routes } = parts;
     this.options = options;
-    this.parts = parts;
+    this.dependencies = parts;
     const exposed = [listen, options.extraListenAddress ?? listen].find((address) => !isLoopback(address));
     this.exposedAddress = tls?.clients === 'required' ? undefined : exposed;
     this.network = new WebSocketNetwork({
@@ -85,7 +85,7 @@ export class Listeners {
 
   /** The address is not loopback, and neither certificates nor access control authenticate clients. */
   get isExposed(): boolean {
-    return this.exposedAddress !== undefined && this.parts.isAccessEnabled?.() !== true;
+    return this.exposedAddress !== undefined && this.dependencies.isAccessEnabled?.() !== true;
   }
 
   /** Warnings for the status; empty if there are none. */
@@ -98,7 +98,7 @@ export class Listeners {
   /** Rejects with `CONFIG`, naming the address and the remedy, if an address cannot be bound. */
   async listen(): Promise<void> {
     const { listen, extraListenAddress, health } = this.options;
-    const { report, limits, routes } = this.parts;
+    const { report, limits, routes } = this.dependencies;
     await listenWhenResolvable(() => this.network.listen(), listen, report);
     if (extraListenAddress !== undefined) {
       const { host, port } = splitAddress(extraListenAddress);

@@ -2,12 +2,12 @@
 
 import { KvorumError } from '../base/errors.js';
 import { rejectLegacyDirectory } from '../legacy/directory.js';
-import { AccessMarker } from '../storage/data-dir/access-marker.js';
+import { AccessControlMarker } from '../storage/data-dir/access-marker.js';
 import { NodeDisk } from '../storage/disk/node-disk.js';
 import { readOnlyDisk } from '../storage/disk/read-only-disk.js';
 import type { Member } from '../wire/clients/responses.js';
-import { checkNoMember } from './backup/restore-node.js';
-import { loggedAddresses, planAddresses } from './cluster/address-record.js';
+import { checkNotMemberDirectory } from './backup/restore-node.js';
+import { loggedAddresses, computeAddressState } from './cluster/address-record.js';
 import { resolveAddress, type AddressChoice } from './cluster/address-rule.js';
 import { readClusterRecord } from './cluster/cluster-record.js';
 import { readLocalMember, type LocalMember } from './lifecycle/join.js';
@@ -29,23 +29,23 @@ export function localAddressAt(
   const disk = new NodeDisk(dataDirectory);
   const local = readLocalMember(disk);
   if (local === undefined) return undefined;
-  const state = planAddresses(disk, local.record, file, choice);
+  const state = computeAddressState(disk, local.record, file, choice);
   const { members } = loggedAddresses(local.record);
   const own = members.find(({ nodeId }) => nodeId === local.nodeId);
   return { address: own && resolveAddress(state, members, own), isMoved: local.isMoved };
 }
 
-/** Calls `checkNoMember` on the directory at this path. */
-export function checkNoMemberAt(dataDirectory: string): void {
+/** Calls `checkNotMemberDirectory` on the directory at this path. */
+export function checkNotMemberDirectoryAt(dataDirectory: string): void {
   rejectLegacyDirectory(dataDirectory);
-  checkNoMember(readOnlyDisk(new NodeDisk(dataDirectory)));
+  checkNotMemberDirectory(readOnlyDisk(new NodeDisk(dataDirectory)));
 }
 
 /** Throws `CONFIG` if the directory was restored without initial access, and its node has not started yet. */
-export function checkNotRestoredOpenAt(dataDirectory: string): void {
+export function checkRestoredWithAccessAt(dataDirectory: string): void {
   const disk = new NodeDisk(dataDirectory);
   const record = readClusterRecord(disk);
-  if (record?.state !== 'forming' || record.admittedNodes === undefined || new AccessMarker(disk).isSet) return;
+  if (record?.state !== 'forming' || record.admittedNodes === undefined || new AccessControlMarker(disk).isSet) return;
   throw new KvorumError(
     'CONFIG',
     `${dataDirectory} was restored without --initial-access: empty it and restore again with that option, or start without it`,

@@ -11,7 +11,7 @@ import type { StateMachine } from '../kv/state-machine.js';
 import type { Stores } from '../kv/store.js';
 import type { Message } from '../raft/messages.js';
 import type { Raft } from '../raft/raft.js';
-import { AccessMarker } from '../storage/data-dir/access-marker.js';
+import { AccessControlMarker } from '../storage/data-dir/access-marker.js';
 import { isNoSpace } from '../storage/disk/errno.js';
 import type { Wal } from '../storage/wal/wal.js';
 import type { Member, ServerHello } from '../wire/clients/responses.js';
@@ -19,7 +19,7 @@ import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
 import type { BootstrapRecord } from '../wire/commands/entry-codec.js';
 import type { SnapshotFrame } from '../wire/snapshots/frames.js';
 import { AccessService } from './access/service.js';
-import type { UserSlots } from './access/user-limits.js';
+import type { UserCountLimiter } from './access/user-limits.js';
 import { EventCounts } from './observability/event-counts.js';
 import type { ServerEnv } from './events.js';
 import { errorResponse, type Caller, type Principal } from './api/caller.js';
@@ -136,7 +136,7 @@ export class ServerNode {
       timers: guardTimers(env.timers, runGuarded),
       disk: guardDisk(env.disk, runGuarded),
       report: (event) => {
-        this.events.count(event);
+        this.events.record(event);
         env.report(event);
       },
     };
@@ -153,7 +153,7 @@ export class ServerNode {
       wake,
       defer: (callback) => timers.defer(callback),
     });
-    const marker = new AccessMarker(this.env.disk);
+    const marker = new AccessControlMarker(this.env.disk);
     const gate = () => (this.phase === 'stopped' ? undefined : this.services?.access);
     this.access = new AccessService(gate, marker, runGuarded, env.clock);
     const extendLogins: ServicesOptions['extendLogins'] = (extensions) => this.access.extendLogins?.(extensions);
@@ -185,7 +185,7 @@ export class ServerNode {
       clients: this.allClients(),
       peers: this.peers,
       createServices: (replica) => (this.services = new Services(replica, { ...options, extendLogins }, marker)),
-      expectMember: (node) => this.services?.members.expect(node),
+      expectMember: (node) => this.services?.members.queueExpectedNode(node),
       fail: (error) => this.fail(error),
       wake,
       membersChanged: () => this.membersChanged(),
@@ -332,14 +332,14 @@ export class ServerNode {
 
   /** Stops the node for an error that was found outside it. Streams first send what they have pending. */
   abort(error: Error): void {
-    this.runGuarded(() => this.dispatcher.streams.serveReaders());
+    this.runGuarded(() => this.dispatcher.streams.serveCallers());
     this.fail(error);
   }
 
   /** Stops serving clients until the store is replaced. The node still votes and replicates. */
   withdraw(): void {
     this.runGuarded(() => {
-      this.dispatcher.streams.serveReaders();
+      this.dispatcher.streams.serveCallers();
       this.withdrawnReplica = this.replica;
       this.closeCallers(withdrawnReason);
       this.replica?.stopServing();
@@ -375,7 +375,7 @@ export class ServerNode {
     this.afterStop.push(done);
     if (this.phase === 'stopping') return;
     this.phase = 'stopping';
-    this.lifecycle.settle(() => {
+    this.lifecycle.drainStorageSwaps(() => {
       const { replica } = this;
       if (replica === undefined) this.closeAll();
       else replica.transferLeadership(() => this.closeAll());
@@ -386,8 +386,8 @@ export class ServerNode {
    * Updates the addresses used to dial members and advertised to clients. Throws `CONFIG` and changes nothing
    * if `members` lists different nodes than at startup.
    */
-  moveMembers(members: readonly Member[], state?: AddressState): void {
-    for (const { nodeId, from, to } of this.options.view.move(members, state)) {
+  updateMemberAddresses(members: readonly Member[], state?: AddressState): void {
+    for (const { nodeId, from, to } of this.options.view.updateAddresses(members, state)) {
       this.env.report({ kind: 'memberMoved', nodeId, from, to });
     }
     this.membersChanged();
@@ -501,7 +501,7 @@ export class ServerNode {
     });
   }
 
-  private createClients(network: ClientLinks, wake: () => void, connections?: UserSlots): ClientConnections {
+  private createClients(network: ClientLinks, wake: () => void, connections?: UserCountLimiter): ClientConnections {
     const { report, timers } = this.env;
     const { limits } = this.options.config;
     const { dispatcher } = this;
@@ -539,7 +539,7 @@ export class ServerNode {
       onAuthenticated: (peer, hasLost) => this.lifecycle.peerAuthenticated(peer, hasLost),
       onEmptyPeer: (hello) => this.lifecycle.onEmptyPeer(hello),
       emptyPeerDisconnected: (peer) => this.lifecycle.onEmptyPeerDisconnected(peer),
-      onRejected: (rejection) => this.lifecycle.rejected(rejection),
+      onRejected: (rejection) => this.lifecycle.onRejectedByPeer(rejection),
       onRemoved: () => this.fail(removedError(this.options.nodeId)),
       bootstrapReceived: (peer, frame) => this.lifecycle.receiveMembership(peer, frame),
       bootstrapFrameFor: (peer, instanceId, echoes) => this.lifecycle.bootstrapFrameFor(peer, instanceId, echoes),

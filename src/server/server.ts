@@ -11,7 +11,7 @@ import { rejectLegacyDirectory } from '../legacy/directory.js';
 import { lockDataDirectory, type DirectoryLock } from '../storage/data-dir/lock.js';
 import { makePrivateDirectory } from '../storage/data-dir/permissions.js';
 import { LevelStores } from '../storage/leveldb/stores.js';
-import { Descriptors, spareDescriptors } from '../storage/disk/descriptors.js';
+import { DescriptorReserve, spareDescriptors } from '../storage/disk/descriptors.js';
 import { NodeDisk } from '../storage/disk/node-disk.js';
 import { withSyncTracking } from '../storage/disk/sync-tracking.js';
 import type { TransportLimits } from '../transport/limits.js';
@@ -20,14 +20,14 @@ import { scrubTopic } from '../wire/clients/scrubs.js';
 import type { NodeStatus } from '../wire/clients/status.js';
 import { isNodeId, nodeIdRule } from '../wire/node-id.js';
 import { encodeInitialAccess } from '../wire/commands/access.js';
-import { checkFitsBootstrap, checkInitialAccess, closeUntilMember } from './access/initial-access.js';
+import { checkFitsBootstrap, checkInitialAccess, denyAccessUntilMember } from './access/initial-access.js';
 import { createJwtVerifier, type JwtVerifier } from './access/jwt-verifier.js';
-import { createBurstHasher } from './access/low-priority-hasher.js';
+import { createPasswordHasher } from './access/low-priority-hasher.js';
 import { addressProblem } from './config/address.js';
 import type { AuditConfig } from './config/audit.js';
 import { checkBackupSchedule, type BackupConfig } from './config/backup.js';
 import type { ClusterConfig } from './config/cluster-file.js';
-import { completeCluster, type ClusterOptions } from './config/cluster-options.js';
+import { withClusterDefaults, type ClusterOptions } from './config/cluster-options.js';
 import { etcdListenAddress } from './config/etcd.js';
 import { changedSettings, type NodeConfig } from './config/node-config.js';
 import { nodeBackupScheduler } from './backup/node-scheduler.js';
@@ -37,12 +37,12 @@ import { Listeners, loadTls, type ListenerOptions, type LoadedTls } from './list
 import { guardTimers } from './error-boundary.js';
 import type { NodeEvent } from './events.js';
 import { EventCounts } from './observability/event-counts.js';
-import { planAddresses, saveAddressState } from './cluster/address-record.js';
+import { computeAddressState, saveAddressState } from './cluster/address-record.js';
 import { readClusterRecord, type ClusterRecord } from './cluster/cluster-record.js';
 import { ClusterView } from './cluster/cluster-view.js';
-import { nodeOtherClusters } from './cluster/node-other-clusters.js';
+import { createOtherClusterDetector } from './cluster/node-other-clusters.js';
 import { joinCluster, readLocalMember, type JoinOptions } from './lifecycle/join.js';
-import { AnonymousLeases } from './access/anonymous-leases.js';
+import { AnonymousLeaseRevoker } from './access/anonymous-leases.js';
 import { AuditLog } from './observability/audit-log.js';
 import { openAuditOutput } from './observability/audit-output.js';
 import { createRoutes } from './observability/http.js';
@@ -163,7 +163,7 @@ export interface NodeParts {
 }
 
 /** Adds services to a node. They are stopped after the node, and before its listeners close. */
-export type Mount = (parts: NodeParts) => Stoppable;
+export type MountServices = (parts: NodeParts) => Stoppable;
 
 interface Stoppable {
   stop(): void | Promise<void>;
@@ -182,10 +182,10 @@ const slowDiskMs = 5_000;
 /** Starts a node with the services that `mount` adds. The options and errors are those of `startServer`. */
 export async function startNode(
   given: ServerOptions,
-  mount: Mount,
+  mount: MountServices,
   accessChanges?: readonly AccessChange[],
 ): Promise<RunningServer> {
-  const options: ResolvedOptions = { ...given, accessChanges, cluster: completeCluster(given.cluster) };
+  const options: ResolvedOptions = { ...given, accessChanges, cluster: withClusterDefaults(given.cluster) };
   const { nodeId, cluster, insecure: isInsecure = false, passphrase } = options;
   const { address } = findMember(options);
   // Check this first, because taking the lock writes to the directory.
@@ -268,7 +268,7 @@ interface Endpoint {
   readonly listenerOptions: ListenerOptions;
   readonly tls: LoadedTls | undefined;
   readonly jwts: JwtVerifier | undefined;
-  readonly mount: Mount;
+  readonly mount: MountServices;
 }
 
 async function startInDirectory(
@@ -292,7 +292,7 @@ async function startInDirectory(
   shed = () => network.freeDescriptors();
   let resolveStopped: (error: Error | undefined) => void = () => undefined;
   const ended = new Promise<Error | undefined>((resolve) => (resolveStopped = resolve));
-  const checks = createChecks(options, member, listeners, () => node, report);
+  const checks = createBackgroundChecks(options, member, listeners, () => node, report);
   const { scrubber, pendingRepair, otherClusters } = checks;
   const node: ServerNode = new ServerNode({
     env: { ...systemEnv, disk: wrappedDisk(directory.disk, options), network, report: logs.log.report },
@@ -302,7 +302,7 @@ async function startInDirectory(
     alarm: () => otherClusters.alarm,
     observeAccess: logs.audit?.observe,
     jwts,
-    hashPassword: createBurstHasher(report),
+    hashPassword: createPasswordHasher(report),
     nodeId: member.view.nodeId,
     name: nodeId,
     view: member.view,
@@ -324,7 +324,7 @@ async function startInDirectory(
   await listening.catch((error: unknown) => abortStart(error, close, report));
   for (const each of [node, otherClusters, scrubber, backups]) each?.start();
   jwts?.start(env.timers);
-  const stopped = ended.then((error) => afterClose(error, close, logs));
+  const stopped = ended.then((error) => closeAndFlushLogs(error, close, logs));
   report({ kind: 'nodeStarted', address, listen, dataDirectory });
   return {
     address,
@@ -363,7 +363,7 @@ function joinWarnings(...warnings: readonly (string | undefined)[]): string {
 }
 
 /** The background checks of the node's data and of its members' addresses. */
-function createChecks(
+function createBackgroundChecks(
   { dataDirectory, cluster, ignoreRestoredCluster = false }: ResolvedOptions,
   { view, record }: PreparedMember,
   { network }: Listeners,
@@ -373,7 +373,7 @@ function createChecks(
   const shared = { node, view, report, fetchPage: network.fetchPage.bind(network) };
   return {
     ...nodeScrubber({ ...shared, dataDirectory, config: cluster.node }),
-    otherClusters: nodeOtherClusters({ ...shared, record, ignoresRestored: ignoreRestoredCluster }),
+    otherClusters: createOtherClusterDetector({ ...shared, record, ignoresRestored: ignoreRestoredCluster }),
   };
 }
 
@@ -410,7 +410,7 @@ function wrappedDisk(disk: Disk, { chaosFolder, wrapDisk = (own) => own }: Serve
 /** Counts and logs events from outside the `ServerNode`, which counts its own. */
 function countAndLog(events: EventCounts, log: NodeLog): Report<NodeEvent> {
   return (event) => {
-    events.count(event);
+    events.record(event);
     log.report(event);
   };
 }
@@ -451,9 +451,9 @@ function createAnonymousLeases(
   { disk }: DataDir,
   node: ServerNode,
   report: Report<NodeEvent>,
-): AnonymousLeases {
+): AnonymousLeaseRevoker {
   const allowsAnonymous = tls?.clients !== 'required';
-  return new AnonymousLeases({
+  return new AnonymousLeaseRevoker({
     timers: serviceTimers(node),
     entropy: systemEntropy,
     report,
@@ -464,7 +464,7 @@ function createAnonymousLeases(
 }
 
 /** Closes everything and flushes the log, then resolves with the error that stopped the node, if any. */
-async function afterClose(
+async function closeAndFlushLogs(
   error: Error | undefined,
   close: () => Promise<Error | undefined>,
   { log, audit }: NodeLogs,
@@ -512,7 +512,7 @@ async function openDataDir(
   report: Report<NodeEvent>,
   freeDescriptors: () => void,
 ): Promise<DataDir> {
-  const descriptors = new Descriptors({ report, spareCount: spareDescriptors, freeDescriptors });
+  const descriptors = new DescriptorReserve({ report, spareCount: spareDescriptors, freeDescriptors });
   try {
     const lock = await lockDataDirectory(dataDirectory, descriptors);
     const disk = new NodeDisk(dataDirectory, undefined, descriptors);
@@ -548,8 +548,13 @@ async function prepareMember(
 ): Promise<PreparedMember> {
   const { disk, stores } = directory;
   try {
-    const state = planAddresses(disk, readLocalMember(disk)?.record, cluster.fileMembers ?? cluster.members, addresses);
-    if (accessChanges !== undefined) closeUntilMember(disk);
+    const state = computeAddressState(
+      disk,
+      readLocalMember(disk)?.record,
+      cluster.fileMembers ?? cluster.members,
+      addresses,
+    );
+    if (accessChanges !== undefined) denyAccessUntilMember(disk);
     if (backup !== undefined) {
       const others = cluster.members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== name);
       await restoreNode({
@@ -621,9 +626,12 @@ function reload(
   report: Report<NodeEvent>,
 ): ClusterConfig | undefined {
   try {
-    const cluster = completeCluster(read());
+    const cluster = withClusterDefaults(read());
     const file = cluster.fileMembers ?? cluster.members;
-    node.moveMembers(cluster.members, planAddresses(disk, readClusterRecord(disk), file, started.addresses));
+    node.updateMemberAddresses(
+      cluster.members,
+      computeAddressState(disk, readClusterRecord(disk), file, started.addresses),
+    );
     const settings = changedSettings(started.cluster.node, cluster.node);
     const own = findMember({ ...started, cluster });
     if (cluster.listenOf.get(started.nodeId) !== started.cluster.listenOf.get(started.nodeId)) settings.push('listen');

@@ -6,7 +6,7 @@ import { accessLevel } from '../kv/format-level.js';
 import type { CommandResult } from '../kv/commands.js';
 import type { ConfirmedRead } from '../raft/io.js';
 import type { LogIndex, Term } from '../raft/types.js';
-import type { AccessMarker } from '../storage/data-dir/access-marker.js';
+import type { AccessControlMarker } from '../storage/data-dir/access-marker.js';
 import type { NodeHealth } from '../wire/clients/status.js';
 import type { AccessObserver } from './access/authorizer.js';
 import { AccessGate, type AccessGateOptions } from './access/gate.js';
@@ -51,7 +51,7 @@ export class Services implements ReplicaServices {
   private readonly replica: ReplicaHandle;
   private readonly logins: Logins;
 
-  constructor(replica: ReplicaHandle, options: ServicesOptions, marker: AccessMarker) {
+  constructor(replica: ReplicaHandle, options: ServicesOptions, marker: AccessControlMarker) {
     const { clusterName, hashPassword = threadPoolHasher } = options;
     this.replica = replica;
     this.access = createGate(replica, options, marker, (caller, frame, write) =>
@@ -147,7 +147,7 @@ export class Services implements ReplicaServices {
 function createGate(
   { context, readBarrier }: ReplicaHandle,
   { certifiedCluster, observeAccess, extendLogins, jwts }: ServicesOptions,
-  accessMarker: AccessMarker,
+  accessMarker: AccessControlMarker,
   serve: AccessGateOptions['serve'],
 ): AccessGate {
   const { env, config, stateMachine, raft } = context;
@@ -176,7 +176,7 @@ function createWatches({ context, readBarrier: readPoints }: ReplicaHandle): Wat
     clock: env.clock,
     timers: env.timers,
     sliceMs: config.sliceMs,
-    confirmMs: config.raft.electionTimeoutMsMax,
+    readBarrierIntervalMs: config.raft.electionTimeoutMsMax,
     waitingBytesMax: watchesWaitingBytesMax,
     reserve: (bytes) => env.network.reserve?.(bytes) ?? true,
     report: env.report,

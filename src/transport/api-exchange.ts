@@ -111,11 +111,11 @@ export class ApiExchange implements ApiRequest {
       response.writeHead(status, fields).flushHeaders();
       return this.pump(stream);
     }
-    if (isList(body) && !isUnread) {
+    if (isBufferList(body) && !isUnread) {
       response.writeHead(status, [...fields, 'content-length', String(byteLength(body))]);
       return this.pump([body]);
     }
-    const payload = isList(body) ? Buffer.concat(body) : toWritable(body);
+    const payload = isBufferList(body) ? Buffer.concat(body) : toWritable(body);
     if (status !== 204 && status !== 304) fields.push('content-length', String(Buffer.byteLength(payload)));
     response.writeHead(status, fields);
     if (isUnread) this.endAfterBody(payload);
@@ -193,7 +193,7 @@ export class ApiExchange implements ApiRequest {
 
   private write(part: ApiContent): void {
     const { request, response } = this;
-    if (!isList(part)) return void response.write(toWritable(part));
+    if (!isBufferList(part)) return void response.write(toWritable(part));
     const bytes = byteLength(part);
     // An empty chunk would end the response.
     if (bytes === 0) return;
@@ -230,7 +230,7 @@ export class ApiExchange implements ApiRequest {
   }
 }
 
-function isList(content: ApiContent): content is readonly Uint8Array[] {
+function isBufferList(content: ApiContent): content is readonly Uint8Array[] {
   return Array.isArray(content);
 }
 

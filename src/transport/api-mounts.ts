@@ -8,7 +8,7 @@ import type { KvorumError } from '../base/errors.js';
 import type { ApiHandler } from '../base/http.js';
 import { toOrigin } from './admission.js';
 import { ApiExchange, type ApiCaller } from './api-exchange.js';
-import type { BufferHolder, SharedPart } from './buffer-budget.js';
+import type { BufferHolder, SharedSendBuffer } from './buffer-budget.js';
 import type { TransportEvent } from './events.js';
 import type { TransportLimits } from './limits.js';
 
@@ -37,7 +37,7 @@ export class ApiConnection implements ApiCaller, BufferHolder {
   private readonly options: ApiMountsOptions;
   private isAdmitted = false;
   /** The caller of the last request that was admitted. */
-  private client: (() => ClientKind) | undefined;
+  private lastClientKind: (() => ClientKind) | undefined;
 
   constructor(socket: Socket, options: ApiMountsOptions) {
     this.isSecure = options.isSecure;
@@ -53,18 +53,18 @@ export class ApiConnection implements ApiCaller, BufferHolder {
     return (this.exchange?.queue?.heldBytes(writableLength) ?? writableLength) + (this.exchange?.bodyBytes ?? 0);
   }
 
-  get sharedParts(): readonly SharedPart[] | undefined {
+  get sharedParts(): readonly SharedSendBuffer[] | undefined {
     return this.socket.destroyed ? undefined : this.exchange?.queue?.sharedParts;
   }
 
   private get usage(): SlotUsage {
     const isBusy = this.exchange !== undefined || this.socket.writableLength > 0;
     const isIdle = performance.now() - this.idleSinceMs >= this.options.limits.apiEvictableAfterMs;
-    return { client: this.client?.() ?? 'user', activity: isBusy ? 'busy' : isIdle ? 'idle' : 'quiet' };
+    return { client: this.lastClientKind?.() ?? 'user', activity: isBusy ? 'busy' : isIdle ? 'idle' : 'quiet' };
   }
 
   admit(client?: () => ClientKind): void {
-    this.client = client;
+    this.lastClientKind = client;
     if (this.isAdmitted) return;
     const error = this.options.admit(this.socket, () => this.usage);
     if (error !== undefined) throw error;

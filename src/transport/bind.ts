@@ -8,7 +8,7 @@ import type { TransportEvent } from './events.js';
 /** With Node's default of 511, part of a fleet that connects at once would wait for TCP to retry. */
 const backlog = 4_096;
 
-export interface Binding {
+export interface BindOptions {
   readonly host: string;
   /** The port to bind. 0 means any free port. */
   readonly port: number;
@@ -16,7 +16,7 @@ export interface Binding {
 }
 
 /** Rejects with `CONFIG`, naming the address and a remedy, if it cannot be bound. */
-export function listenOn(server: Server, { host, port, report }: Binding): Promise<{ port: number }> {
+export function listenOn(server: Server, { host, port, report }: BindOptions): Promise<{ port: number }> {
   return new Promise((resolve, reject) => {
     const onError = (error: NodeJS.ErrnoException): void => reject(listenError(host, port, error));
     server.once('error', onError);

@@ -3,7 +3,7 @@
 // selects the connections to close, and decides when watches must wait; the network closes the connections.
 
 /** An unsent buffer that other connections may hold too. It counts once, in equal shares. */
-export interface SharedPart {
+export interface SharedSendBuffer {
   readonly bytes: Uint8Array;
   /** When it was queued, by `performance.now`. */
   readonly sinceMs: number;
@@ -12,20 +12,20 @@ export interface SharedPart {
 export interface BufferHolder {
   /** Excludes `sharedParts`. Computed on each access. */
   readonly heldBytes: number;
-  readonly sharedParts?: readonly SharedPart[] | undefined;
+  readonly sharedParts?: readonly SharedSendBuffer[] | undefined;
 }
 
 /** Eviction reduces usage to this fraction of the budget, so that the next one is not due immediately. */
-const targetFraction = 0.75;
+const evictionTargetFraction = 0.75;
 /** Recent parts may take this fraction of the budget. Above it, reservations fail. */
-const recentFraction = 1 / 4;
+const recentBytesFractionMax = 1 / 4;
 /** Usage is measured again after this fraction of the budget has been reserved. */
 const remeasureFraction = 1 / 16;
 /**
  * A part that is unsent for longer belongs to a slow reader. It no longer makes other readers wait, and its
  * connection is among the first to be closed.
  */
-const recentMs = 2_000;
+const slowReaderAfterMs = 2_000;
 
 export interface Eviction<H extends BufferHolder> {
   /** Total usage before the eviction. */
@@ -33,15 +33,15 @@ export interface Eviction<H extends BufferHolder> {
   readonly holders: readonly H[];
 }
 
-interface Usage<H> {
+interface HolderUsage<H> {
   readonly holder: H;
   bytes: number;
   /** The part of `bytes` that is in recently queued shared parts. */
   recentBytes: number;
 }
 
-function measure<H extends BufferHolder>(all: Iterable<H>, nowMs: number): Usage<H>[] {
-  const usages: (Usage<H> & { readonly parts: readonly SharedPart[] })[] = [];
+function measureUsage<H extends BufferHolder>(all: Iterable<H>, nowMs: number): HolderUsage<H>[] {
+  const usages: (HolderUsage<H> & { readonly parts: readonly SharedSendBuffer[] })[] = [];
   const counts = new Map<Uint8Array, number>();
   for (const holder of all) {
     const { heldBytes: bytes, sharedParts: parts = [] } = holder;
@@ -52,7 +52,7 @@ function measure<H extends BufferHolder>(all: Iterable<H>, nowMs: number): Usage
     for (const { bytes, sinceMs } of usage.parts) {
       const share = bytes.length / (counts.get(bytes) ?? 1);
       usage.bytes += share;
-      if (nowMs - sinceMs < recentMs) usage.recentBytes += share;
+      if (nowMs - sinceMs < slowReaderAfterMs) usage.recentBytes += share;
     }
   }
   return usages;
@@ -67,14 +67,14 @@ export function selectEvictions<H extends BufferHolder>(
   bytesMax: number,
   nowMs = performance.now(),
 ): Eviction<H> | undefined {
-  const usages = measure(all, nowMs);
+  const usages = measureUsage(all, nowMs);
   const heldBytes = Math.round(usages.reduce((sum, { bytes }) => sum + bytes, 0));
   if (heldBytes <= bytesMax) return undefined;
   usages.sort((a, b) => b.bytes - b.recentBytes - (a.bytes - a.recentBytes) || b.bytes - a.bytes);
   const holders: H[] = [];
   let left = heldBytes;
   for (const { holder, bytes } of usages) {
-    if (left <= bytesMax * targetFraction) break;
+    if (left <= bytesMax * evictionTargetFraction) break;
     holders.push(holder);
     left -= bytes;
   }
@@ -82,7 +82,7 @@ export function selectEvictions<H extends BufferHolder>(
 }
 
 /** Paces the output that can wait, so that readers who keep reading never fill the budget. */
-export class Reservations {
+export class OutputReservations {
   private readonly holders: () => Iterable<BufferHolder>;
   private readonly bytesMax: number;
   /** What may be reserved before the next measurement. */
@@ -97,8 +97,8 @@ export class Reservations {
   /** See `Network.reserve`. A reservation is not returned: the next measurement replaces it. */
   reserve(bytes: number, nowMs = performance.now()): boolean {
     if (this.freeBytes <= 0 && !this.isFull) {
-      const usedBytes = measure(this.holders(), nowMs).reduce((sum, { recentBytes }) => sum + recentBytes, 0);
-      this.freeBytes = Math.min(this.bytesMax * remeasureFraction, this.bytesMax * recentFraction - usedBytes);
+      const usedBytes = measureUsage(this.holders(), nowMs).reduce((sum, { recentBytes }) => sum + recentBytes, 0);
+      this.freeBytes = Math.min(this.bytesMax * remeasureFraction, this.bytesMax * recentBytesFractionMax - usedBytes);
       this.isFull = this.freeBytes <= 0;
     }
     if (!this.isFull) this.freeBytes -= bytes;
@@ -106,7 +106,7 @@ export class Reservations {
   }
 
   /** Lets the next reservation measure again after one has failed. Call it periodically. */
-  retry(): void {
+  allowRemeasure(): void {
     this.isFull = false;
   }
 }

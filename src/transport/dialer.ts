@@ -77,7 +77,7 @@ export class Dialer {
    * Dials a replacement while the current link stays open, and delivers it through `onOpen`. Used after a
    * certificate change, so that both sides verify each other again.
    */
-  replace(): void {
+  dialReplacement(): void {
     if (this.stopped || this.openedAtMs === undefined || this.connectingSocket !== undefined) return;
     clearTimeout(this.timer);
     this.connect();
@@ -94,7 +94,7 @@ export class Dialer {
     if (this.connectingSocket !== undefined) return;
     clearTimeout(this.timer);
     if (this.failureCount++ === 0) this.connect();
-    else this.wait();
+    else this.scheduleRedial();
   }
 
   private connect(): void {
@@ -111,7 +111,7 @@ export class Dialer {
     this.connectingSocket = attempt;
     this.timer = setTimeout(() => {
       attempt.terminate();
-      this.settle(attempt, 'the connection attempt timed out');
+      this.failAttempt(attempt, 'the connection attempt timed out');
     }, this.limits.dialTimeoutMs);
     let reason = 'the connection closed before it was established';
     let socket: Socket | undefined;
@@ -131,12 +131,12 @@ export class Dialer {
     attempt.on('unexpected-response', (_request, response) => {
       const end = (body: string): void => {
         attempt.terminate();
-        this.settle(attempt, `refused with HTTP status ${response.statusCode}: ${body}`, true);
+        this.failAttempt(attempt, `refused with HTTP status ${response.statusCode}: ${body}`, true);
       };
       response.once('data', (body: Buffer) => end(body.toString('utf8', 0, rejectionBytesMax).trim()));
       response.once('end', () => end('no reason given'));
     });
-    attempt.once('close', () => this.settle(attempt, reason, isRejected));
+    attempt.once('close', () => this.failAttempt(attempt, reason, isRejected));
     attempt.once('open', () => {
       if (this.connectingSocket !== attempt || socket === undefined) return;
       let identity: Identity | undefined;
@@ -144,7 +144,7 @@ export class Dialer {
         identity = this.authenticator?.verifyOutbound(socket as TLSSocket, this.peerId);
       } catch (error) {
         attempt.terminate();
-        this.settle(attempt, (error as Error).message, true);
+        this.failAttempt(attempt, (error as Error).message, true);
         return;
       }
       clearTimeout(this.timer);
@@ -172,7 +172,7 @@ export class Dialer {
   }
 
   /** Ends a failed attempt. Later events of the same attempt are ignored. */
-  private settle(attempt: WebSocket, reason: string, isRejected = false): void {
+  private failAttempt(attempt: WebSocket, reason: string, isRejected = false): void {
     if (this.connectingSocket !== attempt) return;
     clearTimeout(this.timer);
     this.connectingSocket = undefined;
@@ -182,12 +182,12 @@ export class Dialer {
   private fail(reason: string, isRejected = false): void {
     if (this.stopped) return;
     this.failureCount++;
-    this.wait();
+    this.scheduleRedial();
     // A failed replacement is not reported while the old link is still open.
     if (this.openedAtMs === undefined) this.events.onFailed(this, reason, isRejected);
   }
 
-  private wait(): void {
+  private scheduleRedial(): void {
     const { redialMsMin, redialMsMax } = this.limits;
     const upper = Math.min(redialMsMax, redialMsMin * 2 ** Math.min(this.failureCount, 30));
     const delayMs = redialMsMin + Math.random() * (upper - redialMsMin);

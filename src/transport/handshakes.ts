@@ -18,7 +18,7 @@ export interface HandshakeQueueOptions {
 }
 
 /** The gap between two starts. A handshake takes 2 ms of CPU time, and the event loop has other work. */
-const pauseMs = 3;
+const gapBetweenStartsMs = 3;
 /**
  * A pause is extended by up to this long while connections keep arriving. Node accepts one connection per
  * event-loop tick. With a handshake in every tick, a flood would wait in the kernel's FIFO accept queue until
@@ -29,7 +29,7 @@ const pauseExtensionMsMax = 20;
  * A handshake that takes longer than this is waiting for the remote side. Waiting costs no CPU time, so the
  * handshake stops counting as running.
  */
-const busyMsMax = 100;
+const countsAsRunningMsMax = 100;
 
 export class HandshakeQueue {
   private readonly options: HandshakeQueueOptions;
@@ -92,9 +92,9 @@ export class HandshakeQueue {
     this.servedMemberLast = this.memberQueue.has(next);
     this.forget(next);
     this.runningSockets.add(next);
-    setTimeout(() => this.releaseSlot(next), busyMsMax);
+    setTimeout(() => this.releaseSlot(next), countsAsRunningMsMax);
     this.isPausing = true;
-    setTimeout(() => this.endPause(performance.now() + pauseExtensionMsMax), pauseMs);
+    setTimeout(() => this.endPause(performance.now() + pauseExtensionMsMax), gapBetweenStartsMs);
     this.options.begin(next);
   }
 

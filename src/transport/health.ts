@@ -5,12 +5,12 @@ import { createServer, type Server } from 'node:http';
 import type { Socket } from 'node:net';
 import { HttpDispatcher, type HttpRoutes } from './http.js';
 import type { TransportLimits } from './limits.js';
-import { listenOn, type Binding } from './bind.js';
+import { listenOn, type BindOptions } from './bind.js';
 
 /** Probes need few connections. Above this limit the oldest one is closed. */
 const connectionsMax = 64;
 
-export interface HealthOptions extends Binding {
+export interface HealthOptions extends BindOptions {
   readonly routes: HttpRoutes;
   readonly limits: Pick<TransportLimits, 'httpTimeoutMs' | 'httpBodyBytesMax'>;
 }

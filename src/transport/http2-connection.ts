@@ -7,7 +7,7 @@ import { Duplex } from 'node:stream';
 import type { Identity, Origin, SlotUsage } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import { toOrigin } from './admission.js';
-import type { BufferHolder, SharedPart } from './buffer-budget.js';
+import type { BufferHolder, SharedSendBuffer } from './buffer-budget.js';
 import { Http2Output, type OutputScheduler } from './http2-output.js';
 
 export interface Http2ConnectionOptions {
@@ -39,7 +39,7 @@ export class Http2Connection implements BufferHolder {
   /** Set by the server: the bytes that it holds for this connection's calls. */
   countHeldBytes: () => number = () => 0;
   /** Set by the server: the shared buffers that this connection's calls have yet to send. */
-  listSharedParts: () => readonly SharedPart[] = () => [];
+  listSharedParts: () => readonly SharedSendBuffer[] = () => [];
   /** Set by the server: changes each piece of input before it is delivered. */
   filterInput: (piece: Buffer) => Uint8Array = (piece) => piece;
   private readonly socket: Socket;
@@ -88,7 +88,7 @@ export class Http2Connection implements BufferHolder {
     return this.socket.readableLength > 0;
   }
 
-  get sharedParts(): readonly SharedPart[] {
+  get sharedParts(): readonly SharedSendBuffer[] {
     return this.stream.destroyed ? [] : this.listSharedParts();
   }
 

@@ -8,7 +8,7 @@ import { asBuffer } from '../base/bytes.js';
 import type { Identity, LinkId } from '../base/env.js';
 import { wireLimits } from '../wire/limits.js';
 import type { SlotKind } from './admission.js';
-import type { SharedPart } from './buffer-budget.js';
+import type { SharedSendBuffer } from './buffer-budget.js';
 import { SendQueue, sliceBytesFor } from './send-queue.js';
 
 export interface LinkEvents {
@@ -66,9 +66,9 @@ export class Link {
   /** `bytesWritten` at the last liveness check that saw input. */
   private sentBytes = 0;
   /** Input from this link that the node has queued; above 0 while the link is paused. */
-  private waitingBytes = 0;
+  private queuedInputBytes = 0;
   /** `bytesRead` at the last complete message. Bytes after that belong to a partial message. */
-  private messageEndBytes = 0;
+  private bytesReadAtMessageEnd = 0;
   /** The remote side is an authenticated member, which exempts the link from the shared buffer budget. */
   isMember = false;
 
@@ -87,7 +87,7 @@ export class Link {
       sliceBytes: () => sliceBytesFor(this.socket),
       onEmptied: () => this.events.onDrained(this),
     });
-    this.messageEndBytes = options.socket.bytesRead;
+    this.bytesReadAtMessageEnd = options.socket.bytesRead;
     this.webSocket.on('message', (data, isBinary) => this.receive(data as Buffer, isBinary));
     // After an error the closing handshake may never finish, so the link ends immediately.
     this.webSocket.on('error', (error) => this.end(error.message));
@@ -115,11 +115,11 @@ export class Link {
   /** Memory used by this link for unsent, unhandled and partly received messages. */
   get heldBytes(): number {
     if (this.ended) return 0;
-    const partBytes = this.socket.bytesRead - this.messageEndBytes;
-    return this.queue.heldBytes(this.webSocket.bufferedAmount) + this.waitingBytes + partBytes;
+    const partBytes = this.socket.bytesRead - this.bytesReadAtMessageEnd;
+    return this.queue.heldBytes(this.webSocket.bufferedAmount) + this.queuedInputBytes + partBytes;
   }
 
-  get sharedParts(): readonly SharedPart[] {
+  get sharedParts(): readonly SharedSendBuffer[] {
     return this.queue.sharedParts;
   }
 
@@ -132,13 +132,13 @@ export class Link {
   /** Stops reading from the socket to apply backpressure. Messages already read are still delivered. */
   pause(waitingBytes: number): void {
     if (this.ended) return;
-    if (this.waitingBytes === 0) this.webSocket.pause();
-    this.waitingBytes = Math.max(1, waitingBytes);
+    if (this.queuedInputBytes === 0) this.webSocket.pause();
+    this.queuedInputBytes = Math.max(1, waitingBytes);
   }
 
   resume(): void {
-    if (this.waitingBytes === 0) return;
-    this.waitingBytes = 0;
+    if (this.queuedInputBytes === 0) return;
+    this.queuedInputBytes = 0;
     this.webSocket.resume();
   }
 
@@ -159,7 +159,7 @@ export class Link {
    */
   checkLiveness(silentChecksMax: number): void {
     // A paused link reads nothing, so its silence means nothing.
-    if (this.ended || this.waitingBytes > 0) return;
+    if (this.ended || this.queuedInputBytes > 0) return;
     const received = this.socket.bytesRead;
     if (received !== this.lastBytesRead) {
       this.lastBytesRead = received;
@@ -190,7 +190,7 @@ export class Link {
 
   private receive(data: Buffer, isBinary: boolean): void {
     if (this.ended) return;
-    this.messageEndBytes = this.socket.bytesRead;
+    this.bytesReadAtMessageEnd = this.socket.bytesRead;
     if (isBinary) {
       this.events.onMessage(this, data);
       return;

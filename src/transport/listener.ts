@@ -17,12 +17,12 @@ import { ApiMounts } from './api-mounts.js';
 import { HttpDispatcher, requestPath, rejectConnection, type HttpRoutes } from './http.js';
 import type { TransportLimits } from './limits.js';
 import type { Connection } from './link.js';
-import { listenOn, type Binding } from './bind.js';
+import { listenOn, type BindOptions } from './bind.js';
 import { ProtocolSwitch } from './protocol-switch.js';
 import { detachListener, SecureServer } from './secure-server.js';
 import type { TlsAuthenticator } from './tls-policy.js';
 
-export interface ListenerOptions extends Binding {
+export interface ListenerOptions extends BindOptions {
   /** The plain HTTP routes. Called by `listen`. */
   readonly routes: () => HttpRoutes;
   readonly limits: TransportLimits;

@@ -6,7 +6,7 @@
 
 import type { Socket } from 'node:net';
 import { joinSmallParts, sharedBytesMin } from '../base/sharing.js';
-import type { SharedPart } from './buffer-budget.js';
+import type { SharedSendBuffer } from './buffer-budget.js';
 
 export interface Sink {
   /** `isLast`: the chunk ends a message. `done` is called later, and possibly never if the sink closes. */
@@ -17,7 +17,7 @@ export interface Sink {
   onEmptied(): void;
 }
 
-interface QueuedPart extends SharedPart {
+interface QueuedPart extends SharedSendBuffer {
   readonly isShared: boolean;
   readonly isLast: boolean;
 }
@@ -48,7 +48,7 @@ export class SendQueue {
     return this.items.length === 0;
   }
 
-  get sharedParts(): readonly SharedPart[] {
+  get sharedParts(): readonly SharedSendBuffer[] {
     return this.items.filter(({ isShared }) => isShared);
   }
 

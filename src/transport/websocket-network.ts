@@ -4,7 +4,7 @@
 
 import type { TLSSocket } from 'node:tls';
 import type { WebSocket } from 'ws';
-import type { Binding } from './bind.js';
+import type { BindOptions } from './bind.js';
 import { assert, defined } from '../base/assert.js';
 import type { Identity, LinkId, Network, NetworkHandler, NodeId, Origin, Report, SlotUsage } from '../base/env.js';
 import { Dialer, type DialerEvents } from './dialer.js';
@@ -16,13 +16,13 @@ import type { TransportEvent } from './events.js';
 import type { HttpRoutes } from './http.js';
 import type { Http2Connection } from './http2-connection.js';
 import { defaultTransportLimits, type TransportLimits } from './limits.js';
-import { Reservations, selectEvictions } from './buffer-budget.js';
+import { OutputReservations, selectEvictions } from './buffer-budget.js';
 import { Link, type Connection, type LinkEvents, type LinkOptions } from './link.js';
 import { Listener } from './listener.js';
 import { PageFetcher } from './page-fetcher.js';
 import { TlsAuthenticator, type TlsPolicy } from './tls-policy.js';
 
-export interface WebSocketNetworkOptions extends Binding {
+export interface WebSocketNetworkOptions extends BindOptions {
   /** The plain HTTP routes. Called by `listen`. */
   readonly routes: () => HttpRoutes;
   /** Overrides of `defaultTransportLimits`. */
@@ -32,7 +32,7 @@ export interface WebSocketNetworkOptions extends Binding {
 }
 
 /** The delay between link replacements, so that each link is up again before the next is replaced. */
-const replacePauseMs = 1_000;
+const linkReplacementGapMs = 1_000;
 
 /**
  * Liveness checks go round-robin over this many groups, so that pinging thousands of links never blocks the
@@ -45,7 +45,7 @@ export class WebSocketNetwork implements Network {
   private readonly limits: TransportLimits;
   private readonly authenticator: TlsAuthenticator | undefined;
   private readonly listener: Listener;
-  private readonly pages: PageFetcher;
+  private readonly pageFetcher: PageFetcher;
   private readonly linkEvents: LinkEvents;
   private readonly dialerEvents: DialerEvents;
   private handler: NetworkHandler | undefined;
@@ -59,7 +59,7 @@ export class WebSocketNetwork implements Network {
   private readonly dialersByLink = new Map<LinkId, Dialer>();
   /** Every WebSocket that is not fully closed yet, including those whose link has already ended. */
   private readonly webSockets = new Set<WebSocket>();
-  private readonly reservations: Reservations;
+  private readonly reservations: OutputReservations;
   private readonly livenessTimer: NodeJS.Timeout;
   private checkedGroupIndex = 0;
   private isIsolated = false;
@@ -69,7 +69,7 @@ export class WebSocketNetwork implements Network {
     this.report = options.report;
     this.limits = { ...defaultTransportLimits, ...options.limits };
     this.authenticator = options.tls && new TlsAuthenticator(options.tls);
-    this.pages = new PageFetcher(this.authenticator, this.limits.dialTimeoutMs);
+    this.pageFetcher = new PageFetcher(this.authenticator, this.limits.dialTimeoutMs);
     this.listener = new Listener({
       host: options.host,
       port: options.port,
@@ -88,7 +88,7 @@ export class WebSocketNetwork implements Network {
       onOpen: (dialer, connection) => this.onDialed(dialer, connection),
       onFailed: (dialer, reason, isRejected) => this.dialFailed(dialer, reason, isRejected),
     };
-    this.reservations = new Reservations(() => this.bufferHolders(), this.limits.bufferedBytesMax);
+    this.reservations = new OutputReservations(() => this.bufferHolders(), this.limits.bufferedBytesMax);
     this.livenessTimer = setInterval(() => this.checkLiveness(), this.limits.pingIntervalMs / livenessGroups);
     // The ping timer must not keep the process alive.
     this.livenessTimer.unref();
@@ -148,7 +148,7 @@ export class WebSocketNetwork implements Network {
 
   /** Fetches a page from the node at `address`. Resolves with `undefined` unless it responds with status 200. */
   async fetchPage(address: string, path: string): Promise<string | undefined> {
-    return this.stopping !== undefined || this.isIsolated ? undefined : await this.pages.fetch(address, path);
+    return this.stopping !== undefined || this.isIsolated ? undefined : await this.pageFetcher.fetch(address, path);
   }
 
   /** Also closes the open link to the peer, as `close` does. */
@@ -230,7 +230,7 @@ export class WebSocketNetwork implements Network {
     this.listener.applyTlsPolicy();
     let delayMs = 0;
     for (const dialer of isSame ? [] : this.dialers.values()) {
-      setTimeout(() => dialer.replace(), (delayMs += replacePauseMs)).unref();
+      setTimeout(() => dialer.dialReplacement(), (delayMs += linkReplacementGapMs)).unref();
     }
     // This timer fires after every reachable peer has been redialed, so only links that could not be replaced
     // are dropped.
@@ -343,7 +343,7 @@ export class WebSocketNetwork implements Network {
     const silentChecksMax = Math.ceil(this.limits.deadAfterMs / this.limits.pingIntervalMs);
     for (const link of this.groupOf(this.checkedGroupIndex)) link.checkLiveness(silentChecksMax);
     this.enforceBufferBudget();
-    this.reservations.retry();
+    this.reservations.allowRemeasure();
   }
 
   /**
@@ -381,7 +381,7 @@ export class WebSocketNetwork implements Network {
     clearInterval(this.livenessTimer);
     for (const dialer of this.dialers.values()) dialer.stop();
     this.dialers.clear();
-    this.pages.stop();
+    this.pageFetcher.stop();
     const closed = this.listener.close();
     for (const id of [...this.links.keys()]) this.close(id, 'the node is stopping');
     const timer = setTimeout(() => {

@@ -41,11 +41,11 @@ export class MessageWriter {
   }
 
   /** The offset of the next value. */
-  get at(): number {
+  get nextOffset(): number {
     return this.end;
   }
 
-  /** An upper bound of the size of a message with everything written since the last `take`. */
+  /** An upper bound of the size of a message with everything written since the last `takeMessage`. */
   get bytes(): number {
     return this.end - this.start + this.externalBytes + headerBytesMax;
   }
@@ -53,7 +53,7 @@ export class MessageWriter {
   /**
    * Copies out the `count` frames that end at `at` as one message. Later bytes belong to the next message.
    */
-  take(count: number, at: number): Uint8Array {
+  takeMessage(count: number, at: number): Uint8Array {
     // Earlier frames were already copied out, so the header may overwrite their bytes.
     const { buffer } = this;
     let { start } = this;
@@ -132,7 +132,7 @@ export class MessageWriter {
   }
 
   /**
-   * Writes a binary of `length` bytes lazily: `write` encodes it into the message during `take`. The caller
+   * Writes a binary of `length` bytes lazily: `write` encodes it into the message during `takeMessage`. The caller
    * must not modify `source` until then.
    */
   writeLazyBinary<Source>(source: Source, length: number, write: WriteBytes<Source>): void {

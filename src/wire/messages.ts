@@ -36,14 +36,18 @@ export function decodeMessage<T extends HasKind>(bytes: Uint8Array, name: string
 }
 
 /** A message that is decoded frame by frame, so that a receiver can spread out a large batch of requests. */
-export interface OpenMessage<T> {
+export interface LazyMessage<T> {
   readonly length: number;
   /** Throws `PROTOCOL` for a malformed frame. */
   frameAt(at: number): T;
 }
 
 /** Throws `PROTOCOL` if the message is not an array. */
-export function openMessage<T extends HasKind>(bytes: Uint8Array, name: string, codec: FrameCodec<T>): OpenMessage<T> {
+export function decodeMessageLazily<T extends HasKind>(
+  bytes: Uint8Array,
+  name: string,
+  codec: FrameCodec<T>,
+): LazyMessage<T> {
   const read = readMessage(bytes, codec);
   if (read !== undefined) return { length: read.length, frameAt: (at) => read[at] as T };
   const frames = unpackArray(bytes);
@@ -60,13 +64,13 @@ function writeMessages<T extends HasKind>(
   let first = 0;
   writer.begin();
   for (let i = 0; i < frames.length; i++) {
-    const before = writer.at;
+    const before = writer.nextOffset;
     if (!codec.writeFast(writer, frames[i] as T)) return undefined;
     if (i === first || (writer.bytes <= bytesMax && i - first < framesMax)) continue;
-    messages.push(writer.take(i - first, before));
+    messages.push(writer.takeMessage(i - first, before));
     first = i;
   }
-  if (first < frames.length) messages.push(writer.take(frames.length - first, writer.at));
+  if (first < frames.length) messages.push(writer.takeMessage(frames.length - first, writer.nextOffset));
   return messages.every((message) => message.length <= wireLimits.messageBytesMax) ? messages : undefined;
 }
 

@@ -104,7 +104,7 @@ test('a range is allowed exactly if every key in it has a grant', () => {
             const rejection = findMissingRight(permissions, {
               operation: 'range',
               privilege: 'user',
-              keys: [{ right, start, end: stop, isKey: stop === `${start}\0` }],
+              keys: [{ right, start, end: stop, isSingleKey: stop === `${start}\0` }],
             });
             const isAllowed = !closed.some((key) => within(key, start, stop));
             if (isAllowed !== (rejection === undefined)) expect.fail(JSON.stringify({ right, start, stop, isAllowed }));

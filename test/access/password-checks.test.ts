@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import type { User } from '../../src/kv/access/model.js';
-import { PasswordChecks, passwordCheckLimits, unhashedGuessesMax } from '../../src/server/access/password-checks.js';
+import { PasswordChecks, passwordCheckLimits, cachedWrongGuessesMax } from '../../src/server/access/password-checks.js';
 import { bytes } from '../kv/helpers.js';
 
 const fastHash = (password: Uint8Array): string => createHash('sha256').update(password).digest('hex');
@@ -96,7 +96,7 @@ test('many addresses get only a limited number of guesses without a hash', () =>
     return world.hashed.length;
   };
   expect(countHashes()).toBe(1);
-  guess(unhashedGuessesMax - 1);
+  guess(cachedWrongGuessesMax - 1);
   expect(countHashes()).toBe(1);
   guess(1);
   expect([countHashes(), countHashes()]).toEqual([2, 2]);

@@ -16,7 +16,7 @@ async function packedOf(plain: Buffer, sliceBytes = Infinity): Promise<Buffer> {
   const [decoder, packer] = [new BackupDecoder(), new BackupCompressor()];
   const packed: Uint8Array[] = [];
   for (let at = 0; at < plain.length; at += sliceBytes) {
-    for (const { frame } of decoder.read(plain.subarray(at, at + sliceBytes)))
+    for (const { frame } of decoder.pushWithFrames(plain.subarray(at, at + sliceBytes)))
       packed.push(...(await packer.compressFrame(frame)));
   }
   return Buffer.concat(packed);

@@ -12,7 +12,12 @@ import { encodeBitString, parseElements, encodeObjectId, encodeSequence } from '
 import type { Identity } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
-import { parseIdentityUri, isName, matchesMemberId, identityUri } from '../../src/certificates/identity.js';
+import {
+  parseIdentityUri,
+  isValidIdentityName,
+  matchesMemberId,
+  identityUri,
+} from '../../src/certificates/identity.js';
 import { issueCertificate, createCa, generateKey, type SigningCa } from '../../src/certificates/issue.js';
 import {
   certificateFingerprint,
@@ -284,7 +289,7 @@ test('altered certificates match no CA, or are rejected with an error', () => {
     try {
       const { kind, name } = verifyCertificate(changed, rules);
       // The CA's signature no longer matches, so the names may differ, but they must be well-formed.
-      expect(isName(name)).toBe(true);
+      expect(isValidIdentityName(name)).toBe(true);
       expect(['node', 'user']).toContain(kind);
       expect(buildChain(changed, [], [authority.certificate]).isTrusted).toBe(changed.raw.equals(certificate.raw));
       verdicts.named++;

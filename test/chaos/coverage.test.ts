@@ -4,7 +4,7 @@
 import { describe, expect, test } from 'vitest';
 import { analyzeLeadership } from '../../src/chaos/leadership.js';
 import { RunClock } from '../../src/chaos/clock.js';
-import { Observer, type NodePhase } from '../../src/chaos/observer.js';
+import { ClusterObserver, type NodeStatePeriod } from '../../src/chaos/observer.js';
 import type { ChaosEvidence } from '../../src/chaos/run.js';
 import { computeCoverage } from '../../src/chaos/coverage.js';
 import type { HistoryOperation } from '../../src/sim/history/file.js';
@@ -14,7 +14,7 @@ import { busyEvidence, evidence, fault, loadFromNs, operation } from './evidence
 
 const at = (seconds: number): number => loadFromNs + seconds * 1e9;
 
-function phase(node: string, state: string, from: number, to: number): NodePhase {
+function phase(node: string, state: string, from: number, to: number): NodeStatePeriod {
   return { node, state, term: 2, fromNs: at(from), toNs: at(to) };
 }
 
@@ -98,7 +98,7 @@ describe('a leader change', () => {
 });
 
 test('a leadership between two polls is recorded with its end', () => {
-  const observer = new Observer([], undefined, new RunClock());
+  const observer = new ClusterObserver([], undefined, new RunClock());
   observer.leaderChanged('n1', 'n1', 2);
   observer.leaderChanged('n2', 'n1', 2);
   expect(observer.leaderships).toMatchObject([{ node: 'n1', term: 2 }]);

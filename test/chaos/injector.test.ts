@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { RunClock } from '../../src/chaos/clock.js';
 import type { NodeControl } from '../../src/chaos/control.js';
 import { FaultInjector, type FaultRecord } from '../../src/chaos/faults/injector.js';
-import { Links } from '../../src/chaos/links.js';
+import { ProxiedLinks } from '../../src/chaos/links.js';
 
 beforeEach(() => {
   vi.useFakeTimers();
@@ -29,7 +29,7 @@ async function rescue(leaderAfterMs: number): Promise<FaultRecord['done'][]> {
     nodeIds: ['n1', 'n2', 'n3'],
     clientIds: [],
     control: control as NodeControl,
-    links: new Links([], [], 1),
+    links: new ProxiedLinks([], [], 1),
     clock,
     leader: () => (clock.nowNs() >= leaderAfterMs * 1e6 ? 'n1' : undefined),
     isHealthy: () => true,

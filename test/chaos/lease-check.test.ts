@@ -9,7 +9,7 @@ const revoked: LeaseRecord = {
   written: 'ok',
   reads: [alive, alive],
   revoked: true,
-  afterRevoke: 0,
+  keyCountAfterRevoke: 0,
   deletion: { revision: 9, before: 3, after: 0 },
 };
 const sound: readonly LeaseRecord[] = [
@@ -39,7 +39,7 @@ describe('the lease check', () => {
     [{ reads: [alive, { found: 0, isAlive: true }] }, 'had 0 of its 3 keys while its holder considered it alive'],
     [{ reads: [{ found: 2, isAlive: true }] }, 'had 2 of its 3 keys while its holder considered it alive'],
     [{ reads: [{ found: 1, isAlive: false }] }, 'had 1 of its 3 keys, but must have all or none'],
-    [{ afterRevoke: 3 }, 'had 3 keys after it was revoked'],
+    [{ keyCountAfterRevoke: 3 }, 'had 3 keys after it was revoked'],
     [
       { deletion: { revision: 9, before: 3, after: 2 } },
       'did not lose its keys atomically: it had 3 before revision 9 and 2 at that revision',

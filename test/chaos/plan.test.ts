@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { planNetworkFault, type NetworkFault } from '../../src/chaos/faults/network-faults.js';
-import { defaultFaults, faultKinds, faultNames, fatalFaults, makePlan } from '../../src/chaos/plan.js';
+import { defaultFaults, faultKinds, faultNames, clusterLossFaults, makePlan } from '../../src/chaos/plan.js';
 
 const seeds = fc.integer({ min: 0, max: 2 ** 32 - 1 });
 const someFaults = fc.subarray([...faultNames], { minLength: 1 });
@@ -50,8 +50,8 @@ test('contains only one fatal fault', () => {
   fc.assert(
     fc.property(seeds, someFaults, (seed, faults) => {
       const plan = makePlan({ seed, nodes: 3, durationMs: 120_000, faults });
-      const fatal = plan.faults.filter(({ kind }) => fatalFaults.includes(kind));
-      const isRequested = faults.some((kind) => fatalFaults.includes(kind));
+      const fatal = plan.faults.filter(({ kind }) => clusterLossFaults.includes(kind));
+      const isRequested = faults.some((kind) => clusterLossFaults.includes(kind));
       expect(fatal).toHaveLength(isRequested ? 1 : 0);
       for (const { atMs } of fatal) expect(atMs).toBeGreaterThanOrEqual(48_000);
     }),

@@ -5,8 +5,8 @@ import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
-import { anyProgram, Links } from '../../src/chaos/links.js';
-import { unimpairedFlow, Proxy } from '../../src/chaos/faults/proxy.js';
+import { sharedProgramDialerId, ProxiedLinks } from '../../src/chaos/links.js';
+import { unimpairedTraffic, Proxy } from '../../src/chaos/faults/proxy.js';
 import { aWhile, until } from '../waiting.js';
 
 const cleanups: (() => unknown)[] = [];
@@ -81,7 +81,7 @@ describe('a proxy', () => {
     const dialer = new Dialer(port);
     dialer.socket.write('a');
     await until(() => dialer.text === 'a', 'the first byte');
-    proxy.setFlows(unimpairedFlow, { ...unimpairedFlow, mode: 'hold' });
+    proxy.setTrafficShapes(unimpairedTraffic, { ...unimpairedTraffic, mode: 'hold' });
     dialer.socket.write('b');
     await until(() => (accepted[0]?.bytesRead ?? 0) === 2, 'the second byte at the node');
     await aWhile();
@@ -90,7 +90,7 @@ describe('a proxy', () => {
     accepted[0]?.destroy();
     await aWhile();
     expect(dialer.ended).toBe(false);
-    proxy.setFlows(unimpairedFlow, unimpairedFlow);
+    proxy.setTrafficShapes(unimpairedTraffic, unimpairedTraffic);
     await until(() => dialer.ended, 'the end');
     expect(dialer.text).toBe('ab');
   });
@@ -98,7 +98,7 @@ describe('a proxy', () => {
   test('buffers a bounded amount, then applies backpressure', async () => {
     const { proxy, port, accepted } = await startWorld();
     const dialer = new Dialer(port);
-    proxy.setFlows({ ...unimpairedFlow, mode: 'hold' }, unimpairedFlow);
+    proxy.setTrafficShapes({ ...unimpairedTraffic, mode: 'hold' }, unimpairedTraffic);
     const bytes = Buffer.from(new Prng(3).bytes(64 * 1_048_576));
     dialer.socket.write(bytes);
     await until(() => dialer.socket.bytesWritten > 0, 'the first bytes');
@@ -117,10 +117,10 @@ describe('a proxy', () => {
     const dialer = new Dialer(port);
     dialer.socket.write('a');
     await until(() => dialer.text === 'a', 'the first byte');
-    proxy.setFlows({ ...unimpairedFlow, mode: 'drop' }, unimpairedFlow);
+    proxy.setTrafficShapes({ ...unimpairedTraffic, mode: 'drop' }, unimpairedTraffic);
     dialer.socket.write('lost');
     await aWhile();
-    proxy.setFlows(unimpairedFlow, unimpairedFlow);
+    proxy.setTrafficShapes(unimpairedTraffic, unimpairedTraffic);
     dialer.socket.write('later');
     await until(() => dialer.closed, 'the end of the connection');
     expect(accepted[0]?.bytesRead).toBe(1);
@@ -132,8 +132,8 @@ describe('a proxy', () => {
     const dialer = new Dialer(port);
     dialer.socket.write('a');
     await until(() => dialer.text === 'a', 'the first byte');
-    proxy.setFlows({ ...unimpairedFlow, mode: 'drop' }, unimpairedFlow);
-    proxy.setFlows(unimpairedFlow, unimpairedFlow);
+    proxy.setTrafficShapes({ ...unimpairedTraffic, mode: 'drop' }, unimpairedTraffic);
+    proxy.setTrafficShapes(unimpairedTraffic, unimpairedTraffic);
     dialer.socket.write('b');
     await until(() => dialer.text === 'ab', 'the second byte');
   });
@@ -142,7 +142,7 @@ describe('a proxy', () => {
     const { proxy, port } = await startWorld();
     const dialer = new Dialer(port);
     const flow = { mode: 'pass', delayMs: 10, lossProbability: 0.3, bytesPerSecond: 50_000 } as const;
-    proxy.setFlows(flow, flow);
+    proxy.setTrafficShapes(flow, flow);
     const startMs = performance.now();
     let expected = '';
     for (let index = 0; index < 30; index++) {
@@ -160,11 +160,11 @@ describe('a proxy', () => {
   test('releases delayed bytes as soon as the fault ends', async () => {
     const { proxy, port } = await startWorld();
     const dialer = new Dialer(port);
-    proxy.setFlows({ ...unimpairedFlow, bytesPerSecond: 10 }, unimpairedFlow);
+    proxy.setTrafficShapes({ ...unimpairedTraffic, bytesPerSecond: 10 }, unimpairedTraffic);
     dialer.socket.write('x'.repeat(10_000));
     await aWhile();
     expect(dialer.text).toBe('');
-    proxy.setFlows({ ...unimpairedFlow }, unimpairedFlow);
+    proxy.setTrafficShapes({ ...unimpairedTraffic }, unimpairedTraffic);
     await until(() => dialer.text.length === 10_000, 'what waited');
   });
 
@@ -199,7 +199,7 @@ describe('links', () => {
   test('combine the effects of concurrent faults', async () => {
     const { node } = await startWorld();
     const { port } = node.address() as { port: number };
-    const links = new Links([{ id: 'n1', address: `127.0.0.1:${port}` }], ['c1', 'c2'], 1);
+    const links = new ProxiedLinks([{ id: 'n1', address: `127.0.0.1:${port}` }], ['c1', 'c2'], 1);
     await links.listen();
     cleanups.push(() => links.close());
     const portOf = (from: string): number => Number(links.addressSeenBy(from, 'n1').split(':')[1]);
@@ -224,7 +224,7 @@ describe('links', () => {
 test('an advertised proxy has the faults of every program', async () => {
   const { node } = await startWorld();
   const nodes = [{ id: 'n1', address: `127.0.0.1:${(node.address() as { port: number }).port}` }];
-  const links = new Links(nodes, ['app1', 'app2', anyProgram], 1, ['app1', 'app2']);
+  const links = new ProxiedLinks(nodes, ['app1', 'app2', sharedProgramDialerId], 1, ['app1', 'app2']);
   cleanups.push(() => links.close());
   await links.listen();
   const send = (from: string): Dialer => {
@@ -233,13 +233,13 @@ test('an advertised proxy has the faults of every program', async () => {
     return dialer;
   };
   links.add({ flow: (_from, to) => (to === 'app2' ? { mode: 'hold' } : undefined) });
-  const [advertised, unaffected] = [send(anyProgram), send('app1')];
+  const [advertised, unaffected] = [send(sharedProgramDialerId), send('app1')];
   await until(() => unaffected.received.length === 1, 'the echo for app1');
   await aWhile();
   expect(advertised.received).toHaveLength(0);
   links.heal();
   await until(() => advertised.received.length === 1, 'the held echo');
   links.add({ refuses: (from) => from === 'app2' });
-  const refused = send(anyProgram);
+  const refused = send(sharedProgramDialerId);
   await until(() => refused.closed, 'a reset');
 });

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { estimateClockOffset } from '../../src/cli/doctor/clock-offset.js';
 import { diagnose, diagnosisLines } from '../../src/cli/doctor/diagnosis.js';
-import { isBootstrapping, type NodeObservation, type Observation } from '../../src/cli/doctor/observation.js';
+import { isBootstrapping, type NodeObservation, type ClusterObservation } from '../../src/cli/doctor/observation.js';
 import { MetricSamples } from '../../src/cli/doctor/samples.js';
 import { KvorumError, type ClusterStatus } from '../../src/client/index.js';
 
@@ -32,11 +32,11 @@ interface Changes {
   readonly node?: Partial<NodeObservation>;
   readonly all?: Partial<NodeObservation>;
   readonly status?: Partial<ClusterStatus>;
-  readonly rest?: Partial<Observation>;
+  readonly rest?: Partial<ClusterObservation>;
 }
 
 /** A healthy cluster whose nodes have synced a million times, and 20 times during the measurement. */
-function observationWith({ metrics, node, all, status, rest }: Changes): Observation {
+function observationWith({ metrics, node, all, status, rest }: Changes): ClusterObservation {
   const voters = ['n1', 'n2', 'n3'];
   const nodes = voters.map((id): NodeObservation => ({
     id,

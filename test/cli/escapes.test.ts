@@ -7,7 +7,7 @@ import { normalizeEnvironment } from '../../src/cli/terminal/environment.js';
 import {
   escapeBytes,
   escapeKey,
-  sanitize,
+  escapeForTerminal,
   toJsonLine,
   parseKey,
   escapeControls,
@@ -110,11 +110,11 @@ describe('printed output', () => {
       fc.property(anyText, (text) => {
         expect(escapeControls(text)).not.toMatch(controls);
         expect(escapeLines(text).replace(/[\n\t]/g, '')).not.toMatch(controls);
-        expect(sanitize(text).replace(/\u001b\[(?:[012]|3[123])m|[\n\t]/g, '')).not.toMatch(controls);
+        expect(escapeForTerminal(text).replace(/\u001b\[(?:[012]|3[123])m|[\n\t]/g, '')).not.toMatch(controls);
       }),
     );
     const hostile = 'n1\u001b]0;title\u0007\u009b2J\r\u202e';
-    expect(sanitize(`\u001b[31m${hostile}\u001b[0m\n`)).toBe(
+    expect(escapeForTerminal(`\u001b[31m${hostile}\u001b[0m\n`)).toBe(
       '\u001b[31mn1\\x1b]0;title\\x07\\xc2\\x9b2J\\x0d\\xe2\\x80\\xae\u001b[0m\n',
     );
     expect(escapeControls('a\nb')).toBe('a\\nb');

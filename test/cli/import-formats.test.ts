@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, test, vi } from 'vitest';
 import { importEntries } from '../../src/cli/backups/import.js';
-import { openSource, type SourceOptions } from '../../src/cli/import/source.js';
+import { openSource, type ImportSourceOptions } from '../../src/cli/import/source.js';
 import { printMessage, writeLine } from '../../src/cli/terminal/output.js';
 import { testCluster } from '../../src/sim/index.js';
 
@@ -19,7 +19,11 @@ const directory = mkdtempSync(join(tmpdir(), 'kvorum-import-'));
 afterAll(() => rmSync(directory, { recursive: true }));
 afterEach(() => void vi.clearAllMocks());
 
-function save(name: string, content: string | Uint8Array, more: Partial<SourceOptions> = {}): SourceOptions {
+function save(
+  name: string,
+  content: string | Uint8Array,
+  more: Partial<ImportSourceOptions> = {},
+): ImportSourceOptions {
   const file = join(directory, name);
   writeFileSync(file, content);
   const keyColumn = name.endsWith('.csv') ? 'id' : undefined;

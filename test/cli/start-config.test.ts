@@ -4,7 +4,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { correctAddress, ignoredJoinFlags, type JoinRetry } from '../../src/cli/commands/join-retry.js';
+import {
+  correctMemberAddress,
+  ignoredJoinFlags,
+  type AddressCorrectionContext,
+} from '../../src/cli/commands/join-retry.js';
 import { resolveStartConfig, type StartConfigFlags } from '../../src/cli/commands/start-config.js';
 import { KvorumError } from '../../src/client/index.js';
 import type { LocalMember } from '../../src/server/lifecycle/join.js';
@@ -46,12 +50,12 @@ describe('a join that is retried with another address', () => {
         done.push(`move ${id} ${address}`);
       },
     };
-    await correctAddress({
+    await correctMemberAddress({
       client: { members, status: async () => ({ clusterId: 'c' }) },
       server: { address: 'new:1', status: () => ({ clusterId, nodeId: 'n2', appliedIndex }) },
       options: { timeoutMs: 1_000, signal },
       report: (line: string) => done.push(line),
-    } as unknown as JoinRetry);
+    } as unknown as AddressCorrectionContext);
     return done;
   }
 

@@ -1,7 +1,7 @@
 // Tests how `kvorum upgrade` chooses the format level, and what it shows before asking for confirmation.
 
 import { describe, expect, test } from 'vitest';
-import { levelLines, planUpgrade } from '../../src/cli/commands/upgrade.js';
+import { formatLevelTableLines, planUpgrade } from '../../src/cli/commands/upgrade.js';
 import type { ClusterStatus, NodeReport } from '../../src/client/index.js';
 
 const node = (id: string, change: Partial<NodeReport> = {}): NodeReport => ({
@@ -42,7 +42,7 @@ describe('the upgrade plan', () => {
 
 test('the levels of every node are shown', () => {
   const silent = { id: 'n2', address: 'n2:1', reachable: false };
-  const lines = levelLines(statusOf([node('n1'), silent]));
+  const lines = formatLevelTableLines(statusOf([node('n1'), silent]));
   expect(lines.map((line) => line.trim().split(/ {2,}/))).toEqual([
     ['node', 'version', 'format', 'supports up to', 'protocol'],
     ['n1', '0.2.0', '1', '3', '4'],

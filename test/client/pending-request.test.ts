@@ -60,20 +60,20 @@ class Bench implements RequestOwner {
 type Action = (bench: Bench) => void;
 
 const actions = {
-  stamp: ({ request, session }) => request.stamp(session, session.takeSequence()),
-  unstamp: ({ request }) => request.unstamp(),
+  stamp: ({ request, session }) => request.setSessionStamp(session, session.takeSequence()),
+  unstamp: ({ request }) => request.clearSessionStamp(),
   send: ({ request }) => request.send(carrier, 7),
   left: ({ request }) => request.markTransmitted(5),
-  unsent: ({ request }) => request.unsent(),
-  lost: ({ request }) => request.lost(lostCause),
-  takenBack: ({ request }) => request.markWithdrawn(),
-  'refused, none': ({ request }) => request.rejected(carrier, response('NOT_LEADER', 'none')),
-  'refused, unknown': ({ request }) => request.rejected(carrier, response('UNAVAILABLE', 'unknown')),
-  'refused, expired': ({ request }) => request.rejected(carrier, response('SESSION_EXPIRED', 'unknown')),
-  'refused, stale': ({ request }) => request.rejected(carrier, response('STALE', 'unknown')),
+  unsent: ({ request }) => request.requeueUnsent(),
+  lost: ({ request }) => request.requeueAfterDisconnect(lostCause),
+  takenBack: ({ request }) => request.requeueForOtherNode(),
+  'refused, none': ({ request }) => request.recordRejection(carrier, response('NOT_LEADER', 'none')),
+  'refused, unknown': ({ request }) => request.recordRejection(carrier, response('UNAVAILABLE', 'unknown')),
+  'refused, expired': ({ request }) => request.recordRejection(carrier, response('SESSION_EXPIRED', 'unknown')),
+  'refused, stale': ({ request }) => request.recordRejection(carrier, response('STALE', 'unknown')),
   retry: ({ request }) => request.retry(),
   delay: ({ request, alarms }) => request.delay(alarms, 1_100),
-  wake: ({ request }) => request.wake(),
+  wake: ({ request }) => request.requeueAfterDelay(),
   finish: ({ request }) => request.finish(),
 } as const satisfies Record<string, Action>;
 
@@ -245,7 +245,7 @@ test('a read never has an effect, whatever becomes of it', () => {
     expect(request.outcome).toBe('none');
   }
   expect(request.outcomeForError('STALE')).toBe('none');
-  expect(() => request.stamp(bench.session, 1)).toThrow(AssertionError);
+  expect(() => request.setSessionStamp(bench.session, 1)).toThrow(AssertionError);
 });
 
 test('the state determines which fields are visible', () => {

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { completeCluster } from '../../src/server/config/cluster-options.js';
+import { withClusterDefaults } from '../../src/server/config/cluster-options.js';
 import { validateNodeConfig } from '../../src/server/config/node-config.js';
 import { defaultNodeConfig, parseClusterConfig, type NodeConfig } from '../../src/embedded/index.js';
 
@@ -56,7 +56,7 @@ describe('a cluster written by hand', () => {
   const members = [{ nodeId: 'n1', address }];
 
   test('gets the default of everything it leaves out', () => {
-    const { node, listenOf } = completeCluster({
+    const { node, listenOf } = withClusterDefaults({
       members,
       node: { store: { groupIntervalMs: 100 }, sliceMs: 3 },
     });
@@ -67,7 +67,7 @@ describe('a cluster written by hand', () => {
 
   test('may change one timeout of the defaults', () => {
     const raft = { ...defaultNodeConfig.raft, electionTimeoutMsMax: 900 };
-    const { node } = completeCluster({ members, node: { ...defaultNodeConfig, raft } });
+    const { node } = withClusterDefaults({ members, node: { ...defaultNodeConfig, raft } });
     validateNodeConfig(node);
     expect(timeoutsOf(node)).toEqual([100, 450, 900]);
   });
@@ -76,7 +76,7 @@ describe('a cluster written by hand', () => {
     'is unchanged if it was parsed from a file with %j',
     (raft) => {
       const parsed = parseClusterConfig({ members: [{ id: 'n1', address }], raft }, 'test');
-      expect(completeCluster(parsed)).toEqual(parsed);
+      expect(withClusterDefaults(parsed)).toEqual(parsed);
     },
   );
 });

@@ -17,7 +17,7 @@ test('keys, hex, URLs and JSON fields carry any bytes', () => {
       expect(bytes.parseKey(bytes.showKey(given))).toBe(given);
       expect(bytes.parseHex(bytes.toHex(given))).toBe(given);
       expect(bytes.percentDecode(bytes.percentEncode(given))).toBe(given);
-      expect(bytes.readBytesField(bytes.toField('key', given), 'key')).toBe(given);
+      expect(bytes.readBytesField(bytes.toBytesField('key', given), 'key')).toBe(given);
     }),
   );
 });

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import WebSocket from 'ws';
-import { loadingFilesMin } from '../../src/server/resources/open-files.js';
+import { startupFileLimitMin } from '../../src/server/resources/open-files.js';
 import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import { localVersions } from '../../src/wire/versions.js';
 import { freePorts } from '../ports.js';
@@ -54,7 +54,7 @@ async function handshake(port: number): Promise<string> {
 }
 
 // Below 40, some versions of Node cannot even load the program.
-test.each([40, 60, loadingFilesMin - 1])('a limit of %i is rejected with a clear error', async (limit) => {
+test.each([40, 60, startupFileLimitMin - 1])('a limit of %i is rejected with a clear error', async (limit) => {
   const { node } = await startWithFileLimit(limit);
   const { code, stderr } = await node.result;
   expect(stderr).toMatch(/ulimit -n/);
@@ -63,7 +63,7 @@ test.each([40, 60, loadingFilesMin - 1])('a limit of %i is rejected with a clear
 });
 
 test('a connection storm beyond a low limit is rejected without affecting other clients', async () => {
-  const { node, port } = await startWithFileLimit(loadingFilesMin);
+  const { node, port } = await startWithFileLimit(startupFileLimitMin);
   await untilPrints(node, /listens on/);
   const planned = /at most (\d+) clients at once .*; the file descriptor limit is 128\b/;
   await untilPrints(node, planned);
@@ -74,14 +74,14 @@ test('a connection storm beyond a low limit is rejected without affecting other 
   await client.put('before', '1');
 
   // First, more silent connections at once than there are descriptors.
-  for (let count = 0; count < 2 * loadingFilesMin; count++) {
+  for (let count = 0; count < 2 * startupFileLimitMin; count++) {
     const silent = connectSocket(port, '127.0.0.1').on('error', () => undefined);
     onCleanup(() => silent.destroy());
   }
   // Then, one at a time, clients that complete the handshake and stay connected.
   let handshakes = 0;
   let response = await handshake(port);
-  for (; response === 'greeted' && handshakes < loadingFilesMin; response = await handshake(port)) handshakes++;
+  for (; response === 'greeted' && handshakes < startupFileLimitMin; response = await handshake(port)) handshakes++;
   expect(response).toMatch(new RegExp(`^OVERLOADED: .*limit of ${clientsMax} clients`));
   expect(handshakes).toBe(clientsMax - 1);
   // Write enough to fill several log segments.

@@ -3,7 +3,7 @@
 import { createServer } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Diagnosis } from '../../src/cli/doctor/diagnosis.js';
-import { NodeHttp } from '../../src/cli/doctor/node-http.js';
+import { NodeHttpClient } from '../../src/cli/doctor/node-http.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { freePorts } from '../ports.js';
 import { until, untilMetricsExpire } from '../waiting.js';
@@ -98,6 +98,6 @@ test('a TLS handshake that stalls ends at the timeout', async () => {
   await new Promise<void>((resolve) => silent.listen(port, '127.0.0.1', resolve));
   onCleanup(() => silent.close());
   const { credentials } = cluster;
-  const http = new NodeHttp(`127.0.0.1:${port}`, { credentials, token: undefined, timeoutMs: 50 });
+  const http = new NodeHttpClient(`127.0.0.1:${port}`, { credentials, token: undefined, timeoutMs: 50 });
   await expect(http.get('/metrics').finally(() => http.close())).rejects.toThrow('no response within 50 ms');
 });

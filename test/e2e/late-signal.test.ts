@@ -1,7 +1,7 @@
 // A starved `kvorum lock` can learn of a Ctrl-C only after the exit of the command that handled it.
 
 import { expect, onTestFinished, test } from 'vitest';
-import { runWhileHeld } from '../../src/cli/commands/child-process.js';
+import { runWhileLockHeld } from '../../src/cli/commands/child-process.js';
 import { Interruption } from '../../src/cli/terminal/interruption.js';
 import type { Term } from '../../src/client/index.js';
 
@@ -13,7 +13,7 @@ async function signalAfterExit(isHeld: boolean) {
   const onSignal = process.listeners('SIGINT').find((listener) => !earlier.includes(listener));
   const term = { name: 'a', key: 'a/1', token: 1, isHeld, signal: new AbortController().signal } as Term;
 
-  const code = await runWhileHeld(term, [process.execPath, '--eval', 'process.exit(4)'], {}, interruption);
+  const code = await runWhileLockHeld(term, [process.execPath, '--eval', 'process.exit(4)'], {}, interruption);
   onSignal?.('SIGINT');
   const stillHandled = process.listeners('SIGINT').length > earlier.length;
   return { code, aborted: interruption.signal.aborted, stillHandled };

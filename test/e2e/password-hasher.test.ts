@@ -33,7 +33,7 @@ function lowPriorityThreads() {
 test.runIf(process.platform === 'linux' && ownPriority < constants.priority.PRIORITY_LOW)(
   'only a burst starts a thread with a low priority, which exits when it is idle',
   async () => {
-    const hasher = compiled.createBurstHasher((event) => expect.fail(event.error));
+    const hasher = compiled.createPasswordHasher((event) => expect.fail(event.error));
     await expectHash(hasher, 'alone', false);
     expect(lowPriorityThreads()).toBe(0);
 
@@ -51,7 +51,7 @@ test.runIf(process.platform === 'linux' && ownPriority < constants.priority.PRIO
 test('the thread pool takes over if the worker cannot start, which is reported once', async () => {
   // There is no hash-worker.js beside the source files.
   const events: unknown[] = [];
-  const hasher = source.createBurstHasher((event) => events.push(event));
+  const hasher = source.createPasswordHasher((event) => events.push(event));
   await expectHash(hasher, 'first', true);
   await expectHash(hasher, 'second', true);
   expect(events).toEqual([

@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { commonFiles, identityFiles } from '../../src/certificates/file-names.js';
+import { caFilePaths, identityFiles } from '../../src/certificates/file-names.js';
 import { connect } from '../../src/client/index.js';
 import { isFullRun, iterations } from '../iterations.js';
 import { waitTimeoutMs } from '../waiting.js';
@@ -65,7 +65,7 @@ test(
     const connectWith = async (token: string | undefined) => {
       const kv = await connect({
         endpoints: endpoints.split(','),
-        tls: { ca: commonFiles(certs).caFile, cert, key },
+        tls: { ca: caFilePaths(certs).caFile, cert, key },
         token,
         lazy: true,
         timeoutMs: waitTimeoutMs,

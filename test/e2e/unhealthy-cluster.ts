@@ -6,7 +6,7 @@ import type { Disk } from '../../src/base/env.js';
 import { issueCertificates } from '../../src/cli/certificates/issue.js';
 import { localCertificates } from '../../src/cli/certificates/local.js';
 import type { LocalCertificates } from '../../src/local/local-cluster.js';
-import { NodeHttp } from '../../src/cli/doctor/node-http.js';
+import { NodeHttpClient } from '../../src/cli/doctor/node-http.js';
 import { checkTls } from '../../src/client/arguments.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { CredentialSource, readCredentials } from '../../src/client/links/tls-credentials.js';
@@ -81,7 +81,7 @@ export async function startUnhealthyCluster(settings: Record<string, unknown> = 
   const credentials = new CredentialSource(await readCredentials(checkTls(tls)), undefined);
   return {
     get: async (address, path) => {
-      const http = new NodeHttp(address, { credentials, token: undefined, timeoutMs: waitTimeoutMs });
+      const http = new NodeHttpClient(address, { credentials, token: undefined, timeoutMs: waitTimeoutMs });
       return (await http.get(path).finally(() => http.close())).body;
     },
     credentials,

@@ -2,15 +2,15 @@
 
 import { afterEach, describe, expect, test } from 'vitest';
 import type { KvorumError } from '../../src/base/errors.js';
-import type { Backend, Call, Command, WatchEvent, WatchRequest } from '../../src/gateway/backend.js';
+import type { Backend, BackendCallOptions, Command, WatchEvent, WatchRequest } from '../../src/gateway/backend.js';
 import { engineIdleMs, enginesMax } from '../../src/gateway/engine-pool.js';
 import { anonymousPrincipal } from '../../src/server/api/caller.js';
 import { testCluster, type TestCluster } from '../../src/sim/testing/test-cluster.js';
 import { subRevisionMax } from '../../src/wire/limits.js';
 import { backendOf, followerOf } from './backends.js';
 
-const call: Call = { principal: anonymousPrincipal };
-const user = (name: string): Call => ({ principal: { name: `kvorum://test/user/${name}` } });
+const call: BackendCallOptions = { principal: anonymousPrincipal };
+const user = (name: string): BackendCallOptions => ({ principal: { name: `kvorum://test/user/${name}` } });
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const put = (key: string, value = bytes('v')) => ({ kind: 'write', operation: { kind: 'put', key, value } }) as const;
 const increment = (backend: Backend, key: string, timeoutMs = 10_000) =>

@@ -36,10 +36,10 @@ test('versions of all sizes across many blocks are read and flushed unchanged', 
     return versionOf(key, at + 1, [0, 1, 1_024, 1_025][at % 4] ?? 0);
   });
   for (const version of versions) layer.add(version);
-  const records = new Map([...layer.operations([])].map((operation) => [operation.key, operation]));
+  const records = new Map([...layer.flushOperations([])].map((operation) => [operation.key, operation]));
   for (const version of versions) {
     const { key, modRevision, sub } = version;
-    expect(layer.newest(key)).toEqual(version);
+    expect(layer.newestVersion(key)).toEqual(version);
     expect(layer.versionAt(modRevision, sub)?.key).toBe(key);
     expect(layer.versionAt(modRevision, sub + 1)).toBeUndefined();
     expect(records.get(liveKey(key))).toHaveProperty('value', encodeLive(version));
@@ -51,7 +51,7 @@ test('a version that was read stays valid when its block is reused', () => {
   const spareBlocks: Buffer[] = [];
   const first = new Memtable(spareBlocks);
   first.add(versionOf('key', 1, 100));
-  const read = first.newest('key');
+  const read = first.newestVersion('key');
   first.release();
   expect(spareBlocks).toHaveLength(1);
   new Memtable(spareBlocks).add(versionOf('key', 2, 100));

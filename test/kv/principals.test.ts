@@ -119,7 +119,7 @@ describe('a session', () => {
     const enter = (sessionId: string, nowMs: number, principal?: string): Session | undefined => {
       const stamp = { sessionId, createdClusterTimeMs: nowMs, sequence: 1, acknowledgedThrough: 0 };
       const verdict = table.check(stamp, nowMs, false, principal);
-      return verdict === 'execute' ? table.recordArrival(stamp, nowMs, verdict, principal) : undefined;
+      return verdict === 'execute' ? table.recordCommandArrival(stamp, nowMs, verdict, principal) : undefined;
     };
     const capacityBytes = 100_000;
     const fill = (nowMs: number): number => {
@@ -140,7 +140,7 @@ describe('a session', () => {
     const table = new SessionTable();
     const id = sessionId('x');
     const stamp = { sessionId: id, createdClusterTimeMs: 0, sequence: 1, acknowledgedThrough: 0 };
-    const session = table.recordArrival(stamp, 0, 'execute', ada);
+    const session = table.recordCommandArrival(stamp, 0, 'execute', ada);
     if (session === undefined) throw new Error('not opened');
     table.cacheResult(session, 1, { code: 'DENIED', revision: 1, count: 2, path: '\x01\x00' });
     table.hashState(session, 1, new Hash64());

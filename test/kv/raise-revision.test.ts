@@ -97,7 +97,7 @@ function restored(source: FakeStore): FakeStore {
   const store = new FakeStore();
   const writer = new RestoreWriter(store, state, 0, currentFormatSupport);
   for (const part of parts) writer.addPart(part);
-  expect(writer.endLeases()).toBe(false);
+  expect(writer.deleteLeasedKeys()).toBe(false);
   writer.end();
   writeTo(store, writer.takeBatch());
   return store;

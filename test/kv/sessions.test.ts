@@ -188,7 +188,7 @@ describe('opening', () => {
         const next = { ...stamp(name, sequence), createdClusterTimeMs: nowMs };
         const verdict = table.check(next, nowMs, false);
         if (verdict !== 'execute') return kept;
-        const session = table.recordArrival(next, nowMs, verdict);
+        const session = table.recordCommandArrival(next, nowMs, verdict);
         if (session !== undefined) table.cacheResult(session, sequence, result);
         sequence++;
         if (sequence > kvLimits.sessionWindow) [name, sequence] = [name + 1, 1];
@@ -196,7 +196,7 @@ describe('opening', () => {
     };
     const openSmall = (nowMs: number): void => {
       const small = { ...stamp(5_000, 1), createdClusterTimeMs: nowMs };
-      const session = table.recordArrival(small, nowMs, 'execute');
+      const session = table.recordCommandArrival(small, nowMs, 'execute');
       if (session !== undefined) table.cacheResult(session, 1, result);
     };
     openSmall(0);
@@ -207,7 +207,7 @@ describe('opening', () => {
     expect(table.check(stamp(9_999, 1), 0, false)).toBe('SESSION_LIMIT');
     expect(table.check(stamp(name, sequence), 0, false)).toBe('SESSION_LIMIT');
     expect(table.check(stamp(name, sequence), 0, true)).toBe('execute');
-    table.recordArrival(stamp(name, sequence, sequence - 1), 0, 'SESSION_LIMIT');
+    table.recordCommandArrival(stamp(name, sequence, sequence - 1), 0, 'SESSION_LIMIT');
     expect(table.check(stamp(name, sequence), 0, false)).toBe('execute');
     table.expire(sessionTtlMs, new Hash64());
     expect(table.size).toBe(0);
@@ -302,7 +302,7 @@ describe('session records', () => {
     const table = new SessionTable();
     const id = sessionId('x');
     const stamp = { sessionId: id, createdClusterTimeMs: 0, sequence: 1, acknowledgedThrough: 0 };
-    const session = table.recordArrival(stamp, 0, 'execute');
+    const session = table.recordCommandArrival(stamp, 0, 'execute');
     if (session === undefined) throw new Error('not opened');
     table.cacheResult(session, 1, { code: 'OK', revision: 1, count: 0 });
     const record = sessionRecord.encode(session);

@@ -14,7 +14,7 @@ import {
 import { commandLevels } from '../../src/kv/format-level.js';
 import { sessionKey } from '../../src/kv/records/schema.js';
 import { sessionRecord, SessionTable, type Session } from '../../src/kv/tables/sessions.js';
-import { Slots } from '../../src/kv/tables/slots.js';
+import { SessionSlots } from '../../src/kv/tables/slots.js';
 import { FakeStore } from './fake-store.js';
 import { Bench, closeSession, command, expireTables, machineOf, openMachine, put, sessionId } from './helpers.js';
 import { runTransfer } from './snapshot-source.js';
@@ -149,7 +149,7 @@ describe('a slot', () => {
   });
 
   it('is always the lowest free one, in whatever order slots were freed', () => {
-    const slots = new Slots<string>();
+    const slots = new SessionSlots<string>();
     const takeAll = (count: number): number[] =>
       Array.from({ length: count }, () => {
         const slot = slots.lowestFree;
@@ -211,7 +211,7 @@ describe('a session with a slot', () => {
     };
     const table = new SessionTable();
     const epoch = { epochIndex: 2 ** 40, epochPosition: 3 };
-    const session = defined(table.recordArrival(stamp, 0, 'execute', 'ada', epoch), 'the session');
+    const session = defined(table.recordCommandArrival(stamp, 0, 'execute', 'ada', epoch), 'the session');
     table.cacheResult(session, 1, { code: 'OK', revision: 1, count: 0 });
     return { ...session, claim: { ...defined(session.claim, 'its slot'), ...changes } };
   }

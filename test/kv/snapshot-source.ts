@@ -13,7 +13,7 @@ import {
   parseHistoryKey,
   type GcProgress,
 } from '../../src/kv/records/schema.js';
-import { SnapshotReader, type ChunkLimits, type ViewState } from '../../src/kv/snapshot/reader.js';
+import { SnapshotReader, type ChunkLimits, type StoreViewMetadata } from '../../src/kv/snapshot/reader.js';
 import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { prepareStaging } from '../../src/kv/snapshot/staging.js';
 import type { SnapshotWriter } from '../../src/kv/snapshot/writer.js';
@@ -212,7 +212,7 @@ export function readerOf(source: FakeStore, limits: ChunkLimits, kinds = tableKi
 /** Runs one transfer into `staging`, and returns whether it completed. */
 export function runTransfer(staging: FakeStore, { source, chunksMax, limits }: Transfer): boolean {
   const reader = new SnapshotReader(source.openView(), limits, tableKinds);
-  let found: ViewState | undefined;
+  let found: StoreViewMetadata | undefined;
   reader.readApplied((error, state) => {
     if (state === undefined) throw error ?? new Error('no applied record');
     found = state;

@@ -50,14 +50,14 @@ describe('a write transaction', () => {
       previousValueBytes: 1,
     });
     expect(layers.versionAtInMemory(1, 3)).toBeUndefined();
-    expect([change.revision, change.count]).toEqual([1, 3]);
+    expect([change.revision, change.writeCount]).toEqual([1, 3]);
 
     change.begin(run);
-    expect(change.count).toBe(0);
+    expect(change.writeCount).toBe(0);
     change.begin(run);
     expect(change.revision).toBe(1);
     change.put('a', bytes('3'), layers.head('a'), 0);
-    expect([change.revision, change.count]).toEqual([2, 1]);
+    expect([change.revision, change.writeCount]).toEqual([2, 1]);
     const again = { sub: 0, modRevision: 2, createRevision: 2, version: 1 };
     expect(layers.head('a')).toMatchObject(again);
     expect(layers.versionInMemory('a')).toMatchObject({
@@ -66,7 +66,7 @@ describe('a write transaction', () => {
       previousSub: 2,
       previousValueBytes: 0,
     });
-    expect([...layers.freeze().operations([])]).toContainEqual({ type: 'delete', key: 'T/a' });
+    expect([...layers.freeze().flushOperations([])]).toContainEqual({ type: 'delete', key: 'T/a' });
   });
 
   it('adds every write to the state hash and updates the content hash', () => {

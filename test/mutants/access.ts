@@ -187,7 +187,7 @@ const rows: readonly Row[] = [
     'return this.needsFreshTable && !this.freshness.isFresh;',
     'return false;',
   ],
-  ['a partitioned node keeps its watches', 'stale', gate, 'this.streams.endUnconfirmed();', ';'],
+  ['a partitioned node keeps its watches', 'stale', gate, 'this.streams.endStreamsExposingKeys();', ';'],
   ['a node that is catching up trusts its table', 'catchingUp', gate, ' || this.options.mayHaveMissedEnable()', ''],
   ['the probe key is readable without a grant', 'probe', gate, "{ ...frame, key: '' }", 'frame'],
   ['streams are not reviewed', 'watch', gate, 'this.streams.reauthorize(false);', ''],

@@ -17,7 +17,9 @@ export const chaosProgramMutants: readonly Mutant[] = [
     id: 'CS2',
     name: 'the advertised proxies have no faults',
     test: { file: 'test/chaos/proxy.e2e.test.ts', name: 'an advertised proxy has the faults of every program' },
-    edits: [{ file: 'chaos/links.ts', find: 'from === anyProgram ? this.programIds : [from]', replace: '[from]' }],
+    edits: [
+      { file: 'chaos/links.ts', find: 'from === sharedProgramDialerId ? this.programIds : [from]', replace: '[from]' },
+    ],
   },
   {
     id: 'CS3',

@@ -46,7 +46,7 @@ export const clientCallMutants: readonly Mutant[] = [
       {
         file: engine,
         find: 'this.abandonedFirstWrite.trackWrite({ session, connection, requestId })',
-        replace: 'this.sessions.firstWriteEnded(session, true)',
+        replace: 'this.sessions.onAbandonedFirstWriteEnd(session, true)',
       },
     ],
   },
@@ -99,8 +99,8 @@ export const clientCallMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/operations/transactions/transaction.ts',
-        find: 'new KeyCount(isDistinct)',
-        replace: 'new KeyCount(true)',
+        find: 'new TransactionKeyCounter(isDistinct)',
+        replace: 'new TransactionKeyCounter(true)',
       },
     ],
   },

@@ -249,14 +249,14 @@ export const diskMutants: readonly Mutant[] = [
       },
       {
         file: 'sim/world/disk/store.ts',
-        find: '    if (batch !== undefined) this.settle(batch);\n',
+        find: '    if (batch !== undefined) this.decideBatchAfterCrash(batch);\n',
         replace:
           '    const last = this.unsynced;\n' +
           '    this.unsynced = undefined;\n' +
           '    if (last !== undefined && this.rng.chance(0.5)) {\n' +
           '      if (batch !== undefined) this.revert(batch);\n' +
           '      this.revert(last);\n' +
-          '    } else if (batch !== undefined) this.settle(batch);\n',
+          '    } else if (batch !== undefined) this.decideBatchAfterCrash(batch);\n',
       },
     ],
   },

@@ -15,7 +15,7 @@ export const divergenceMutants: readonly Mutant[] = [
         find: '  if (appendDiverges(state, message)) return;\n',
         replace: '',
       },
-      { file: 'raft/heartbeat.ts', find: '  if (resultDiverges(state, message)) return;\n', replace: '' },
+      { file: 'raft/heartbeat.ts', find: '  if (heartbeatResultDiverges(state, message)) return;\n', replace: '' },
       {
         file: 'raft/reads.ts',
         find: '  if (divergesFromCommitted(state, message.from, message.readIndex, message.term)) return;\n',

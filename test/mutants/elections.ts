@@ -132,7 +132,7 @@ export const electionMutants: readonly Mutant[] = [
       {
         file: election,
         find:
-          '  candidate.electionDeadlineMs = newElectionDeadlineMs(state) + diskAllowanceMs(state);\n' +
+          '  candidate.electionDeadlineMs = newElectionDeadlineMs(state) + slowDiskElectionExtraMs(state);\n' +
           '  candidate.electionDeadlineMs += splitVoteDelayMs(state);\n',
         replace: '',
       },

@@ -25,8 +25,8 @@ const rows: readonly Row[] = [
   [
     'a watch at the compacted revision has prev_kv there',
     'gateway/etcd/watch/watcher.ts',
-    'toEventRuns(visible)',
-    'toEventRuns(frames)',
+    'groupEvents(visible)',
+    'groupEvents(frames)',
     'gateway/etcd/watch',
     'only the events of the compacted revision lack prev_kv',
   ],

@@ -113,7 +113,7 @@ export const eventLogMutants: readonly Mutant[] = [
     id: 'KL11',
     name: 'a follower runs although its cursor is ahead of the store',
     test: { file: logs, name: 'is refused while an event or a cursor is ahead of the store' },
-    edits: [{ file: 'kit/log/event-reader.ts', find: 'checkNotAhead(what, position, revision);', replace: '' }],
+    edits: [{ file: 'kit/log/event-reader.ts', find: 'checkStampNotInFuture(what, position, revision);', replace: '' }],
   },
   {
     id: 'KL12',

@@ -48,8 +48,8 @@ const rows: readonly (readonly [
   [
     'a backlog of streams is sent in one tick',
     'server/api/streams.ts',
-    'if (!this.isPaused) this.serveReaders();',
-    'this.serveReaders();',
+    'if (!this.isPaused) this.serveCallers();',
+    'this.serveCallers();',
     'test/server/streams.test.ts',
     'sends no more than its budget, however often it is flushed',
   ],

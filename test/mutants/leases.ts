@@ -149,8 +149,8 @@ export const leaseMutants: readonly Mutant[] = [
     edits: [
       {
         file: table,
-        find: 'encodeTimes(lease, lease.recordDeadlineMs)',
-        replace: 'encodeTimes(lease, lease.deadlineMs)',
+        find: 'encodeLeaseFields(lease, lease.recordDeadlineMs)',
+        replace: 'encodeLeaseFields(lease, lease.deadlineMs)',
       },
     ],
   },

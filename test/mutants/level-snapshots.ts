@@ -41,8 +41,8 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     'history is deleted past its gate',
     onLevel('does not delete a key'),
     store,
-    'this.snapshotSafeDatabases.history.write(removals)',
-    'removals.write()',
+    'this.snapshotSafeDatabases.history.write(historyDeletions)',
+    'historyDeletions.write()',
   ),
   mutant(
     'LS5',
@@ -89,8 +89,8 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     'a batch is written while a view is captured',
     ofPins('shows the tables and the applied record of one batch'),
     writer,
-    '    this.beginWrite();\n    this.pins.captureNext',
-    '    this.pins.captureNext',
+    '    this.beginWrite();\n    this.pins.pinNextView',
+    '    this.pins.pinNextView',
   ),
   mutant(
     'LS11',

@@ -14,7 +14,7 @@ export const lockMutants: readonly Mutant[] = [
     id: 'LK1',
     name: 'a waiter takes the lock when its predecessor gives up',
     test: keepsWaiting,
-    edits: [{ file: waiter, find: '} else if (this.#isComplete) {', replace: '} else if (this.#token > 0) {' }],
+    edits: [{ file: waiter, find: '} else if (this.#knowsAllBlockers) {', replace: '} else if (this.#token > 0) {' }],
   },
   {
     id: 'LK2',

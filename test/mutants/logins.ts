@@ -47,7 +47,7 @@ const rows: readonly Row[] = [
     'a cached right covers a new key',
     'renewal',
     'kv/tables/leases.ts',
-    'lease.keys.add(key); this.keyChecks.delete(lease);',
+    'lease.keys.add(key); this.keyCheckCache.delete(lease);',
     'lease.keys.add(key);',
   ],
   [

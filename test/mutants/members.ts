@@ -235,8 +235,8 @@ export const memberMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/peers/peers.ts',
-        find: 'if (this.isUp(peer)) return this.expectReachable',
-        replace: "if (peer !== '') return this.expectReachable",
+        find: 'if (this.isUp(peer)) return this.closeLinkIfUnreachable',
+        replace: "if (peer !== '') return this.closeLinkIfUnreachable",
       },
     ],
   },

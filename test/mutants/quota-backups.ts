@@ -13,7 +13,7 @@ const rows: readonly Row[] = [
   [
     'verification ignores the content hash',
     'backup/verifier.ts',
-    'return checkContent(this.state, this.position.revision, content);',
+    'return checkContentMatchesHeader(this.requiredHeader, this.position.revision, content);',
     'return;',
     verifierTests,
     altered,

@@ -53,7 +53,7 @@ export const readLevelMutants: readonly Mutant[] = [
     name: 'a closed link to a leader that holds a lease starts an election',
     edits: [
       { file: election, find: '  if (state.leaderLease) return;\n', replace: '' },
-      { file: lease, find: 'return state.now < state.promisedUntilMs;', replace: 'return false;' },
+      { file: lease, find: 'return state.now < state.leasePromisedUntilMs;', replace: 'return false;' },
     ],
   },
   {

@@ -51,7 +51,7 @@ export const recoveryMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'mirror/mirror.ts',
-        find: "if (found?.phase === 'released') throw releasedError(found);",
+        find: "if (found?.phase === 'released') throw targetTookOverError(found);",
         replace: '',
       },
     ],

@@ -143,7 +143,7 @@ export const replicationMutants: readonly Mutant[] = [
       },
       {
         file: heartbeat,
-        find: '  else if (progress.hasUnacknowledged) probeForLoss(state, progress);\n',
+        find: '  else if (progress.hasUnacknowledged) probeForLostAppends(state, progress);\n',
         replace: '',
       },
     ],

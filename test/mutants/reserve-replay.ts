@@ -24,7 +24,7 @@ export const reserveReplayMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'storage/leveldb/database.ts',
-        find: "new Descriptors().retryAsync('replay the logs', () => openAndReplay(database, logs))",
+        find: "new DescriptorReserve().retryAsync('replay the logs', () => openAndReplay(database, logs))",
         replace: 'openAndReplay(database, logs)',
       },
     ],

@@ -144,7 +144,7 @@ export const restoreMutants: readonly Mutant[] = [
       file: 'test/sim/restored.slow.test.ts',
       name: 'accepts no write in a session of the lost cluster',
     },
-    edits: [{ file: 'client/engine/engine.ts', find: 'this.sessions.forget();', replace: '' }],
+    edits: [{ file: 'client/engine/engine.ts', find: 'this.sessions.dropAll();', replace: '' }],
   },
   {
     id: 'BR11',

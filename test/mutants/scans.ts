@@ -11,13 +11,15 @@ export const scanMutants: readonly Mutant[] = [
     id: 'SCAN1',
     name: 'a page is used without a check of its iterator',
     test: onLevel('fails a page however it is cut, and the next attempt is complete'),
-    edits: [{ file: pages, find: 'if (await endAndCheck(iterator, signal)) lastChunkBytes = 0;', replace: '' }],
+    edits: [
+      { file: pages, find: 'if (await abortAndCheckIterator(iterator, signal)) lastChunkBytes = 0;', replace: '' },
+    ],
   },
   {
     id: 'SCAN2',
     name: 'the memory of a closed iterator is hidden from V8',
     test: onLevel('are charged to V8 for the page with which they ended'),
-    edits: [{ file: pages, find: 'slots * slotBytes + lastChunkBytes', replace: '0' }],
+    edits: [{ file: pages, find: 'slots * nativeBytesPerRecord + lastChunkBytes', replace: '0' }],
   },
   {
     id: 'SCAN3',

@@ -110,8 +110,8 @@ export const serviceMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/api/reads.ts',
-        find: 'if (readIndex <= this.options.stateMachine.appliedIndex) this.release(batch);',
-        replace: 'if (readIndex >= 0) this.release(batch);',
+        find: 'if (readIndex <= this.options.stateMachine.appliedIndex) this.markBatchReady(batch);',
+        replace: 'if (readIndex >= 0) this.markBatchReady(batch);',
       },
     ],
   },

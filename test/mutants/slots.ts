@@ -28,8 +28,8 @@ export const slotMutants: readonly Mutant[] = [
     edits: [
       {
         file: sessions,
-        find: 'this.countOpen(session, -1);\n      this.freeSlot(session);',
-        replace: 'this.countOpen(session, -1);',
+        find: 'this.adjustOpenCount(session, -1);\n      this.freeSlot(session);',
+        replace: 'this.adjustOpenCount(session, -1);',
       },
     ],
   },
@@ -69,7 +69,7 @@ export const slotMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/execute.ts',
-        find: "if (!this.isEnabled(context, 'sessionSlot')) return undefined;",
+        find: "if (!this.isEnabledAtFormatLevel(context, 'sessionSlot')) return undefined;",
         replace: '',
       },
     ],

@@ -27,7 +27,7 @@ export const taskDeploymentMutants: readonly Mutant[] = [
   mutant(
     ['TD3', 'a handler that does not fit a saga undoes it'],
     'waits for its code, and undoes nothing, after a handler that throws',
-    ['task/execution', 'if (!steps.coversJournal) throw mismatchUnlessRetry(error);', ''],
+    ['task/execution', 'if (!steps.hasReachedRequiredSteps) throw mismatchUnlessRetry(error);', ''],
   ),
   mutant(['TD4', 'a kept step can move to another index'], 'waits if an undone step before a kept one was removed', [
     'task/journal',

@@ -42,7 +42,7 @@ export const taskWaitMutants: readonly Mutant[] = [
   mutant(
     ['WT6', 'concurrent sends overfill a mailbox'],
     'is refused by a full mailbox, also among concurrent senders',
-    ['send', '(sent?.version ?? 0) + freeCount', '1_000_000'],
+    ['send', '(sent?.version ?? 0) + freeMessageCount', '1_000_000'],
   ),
   mutant(
     ['WT7', 'a suspension ignores a request to cancel'],
@@ -80,7 +80,7 @@ export const taskWaitMutants: readonly Mutant[] = [
   ),
   mutant(['WT13', 'an early wake-up begins a sleep anew'], 'keeps its deadline when it is woken early', [
     'waits',
-    'untilMs = deadline(sinceMs) } = claim.journal.openWait(index) ?? {};',
+    'untilMs = deadline(sinceMs) } = claim.journal.unfinishedWaitAt(index) ?? {};',
     'untilMs = deadline(sinceMs) } = {} as Partial<TaskWait>;',
   ]),
   mutant(

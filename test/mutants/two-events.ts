@@ -38,7 +38,7 @@ export const twoEventMutants: readonly Mutant[] = [
   mutant(
     'MB104',
     'an old member starts beside a restored cluster',
-    ['server/cluster/other-clusters.ts', '    if (this.refusal !== undefined) throw this.refusal;\n', ''],
+    ['server/cluster/other-clusters.ts', '    if (this.fatalError !== undefined) throw this.fatalError;\n', ''],
     [clusters, 'a start is refused without waiting for silent addresses'],
   ),
   mutant(
@@ -50,7 +50,11 @@ export const twoEventMutants: readonly Mutant[] = [
   mutant(
     'MB106',
     'every dial starts a look-up',
-    ['base/host-lookup.ts', 'if (!isRunning && (!name.isSlow || this.hasSpareThread())) this.begin', 'this.begin'],
+    [
+      'base/host-lookup.ts',
+      'if (!isRunning && (!name.isSlow || this.hasSpareThread())) this.startLookup',
+      'this.startLookup',
+    ],
     [lookups, 'dials of one name share a look-up'],
   ),
   mutant(
@@ -74,7 +78,7 @@ export const twoEventMutants: readonly Mutant[] = [
   mutant(
     'MB108',
     'a node serves from a store that a scrub has found corrupt',
-    ['server/scrub/pending-repair.ts', "    if (what === 'store') this.options.withdraw();\n", ''],
+    ['server/scrub/pending-repair.ts', "    if (corruptPart === 'store') this.options.withdraw();\n", ''],
     [repairs, 'a node with a corrupt store serves nothing, and stops when the member is back'],
   ),
 ];

@@ -77,7 +77,7 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/reading/revisions.ts',
-        find: 'const failure = error ?? compactedSince(source, position);',
+        find: 'const failure = error ?? findCompactedError(source, position);',
         replace: 'const failure = error;',
       },
     ],

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { AssertionError } from '../../src/base/assert.js';
 import type { Message } from '../../src/raft/messages.js';
 import type { PeerProgress } from '../../src/raft/raft.js';
-import { installedState } from '../../src/raft/snapshot.js';
+import { stateAfterSnapshotInstall } from '../../src/raft/snapshot.js';
 import type { Term } from '../../src/raft/types.js';
 import { append, lastSent } from './leader-messages.js';
 import { VirtualCluster } from './virtual-cluster.js';
@@ -397,13 +397,13 @@ describe('a snapshot at the member that installs it', () => {
   it('keeps term and vote, and brings the member into the term in which it was taken', () => {
     const kept = { currentTerm: 5, votedFor: 'n2', commitIndex: 1 };
     const base = { index: 7, term: 3 };
-    expect(installedState(kept, { ...base, senderTerm: 4 }).hardState).toEqual({ ...kept, commitIndex: 7 });
-    expect(installedState(kept, { ...base, senderTerm: 6 }).hardState).toEqual({
+    expect(stateAfterSnapshotInstall(kept, { ...base, senderTerm: 4 }).hardState).toEqual({ ...kept, commitIndex: 7 });
+    expect(stateAfterSnapshotInstall(kept, { ...base, senderTerm: 6 }).hardState).toEqual({
       currentTerm: 6,
       votedFor: undefined,
       commitIndex: 7,
     });
-    expect(installedState(kept, { ...base, senderTerm: 5 }).hardState.votedFor).toBe('n2');
+    expect(stateAfterSnapshotInstall(kept, { ...base, senderTerm: 5 }).hardState.votedFor).toBe('n2');
   });
 
   it('makes the member reject a leader deposed before the snapshot was committed', () => {

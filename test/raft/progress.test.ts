@@ -3,7 +3,7 @@
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ByteWindow } from '../../src/raft/byte-window.js';
+import { OutstandingBatches } from '../../src/raft/byte-window.js';
 import { Progress } from '../../src/raft/progress.js';
 
 const limits = { inFlightBytesMax: 30, inFlightMessagesMax: 3 };
@@ -256,7 +256,7 @@ describe('byte window', () => {
     const steps = fc.array(fc.record({ bytes: fc.nat(9), release: fc.nat(300) }), { maxLength: 300 });
     fc.assert(
       fc.property(steps, (pieces) => {
-        const window = new ByteWindow();
+        const window = new OutstandingBatches();
         let twin: { lastIndex: number; bytes: number }[] = [];
         for (const [position, { bytes, release }] of pieces.entries()) {
           window.push(position, bytes);

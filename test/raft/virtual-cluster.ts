@@ -7,7 +7,7 @@ import { checkInvariants, captureState } from '../../src/raft/invariants.js';
 import type { EntryReader, Input, Output, ReadEntriesRequest } from '../../src/raft/io.js';
 import type { Message } from '../../src/raft/messages.js';
 import { Raft } from '../../src/raft/raft.js';
-import { installedState } from '../../src/raft/snapshot.js';
+import { stateAfterSnapshotInstall } from '../../src/raft/snapshot.js';
 import type { Configuration, LogEntry, LogIndex, NodeId, Term } from '../../src/raft/types.js';
 import { SafetyChecker } from './safety-checker.js';
 import { VirtualDisk } from './virtual-disk.js';
@@ -308,7 +308,7 @@ export class VirtualCluster {
     const isKnown = raft.termAt(snapshot.index) === snapshot.term;
     if (isKnown || snapshot.index <= raft.commitIndex) return 'kept';
     const { currentTerm, votedFor, commitIndex } = raft;
-    member.disk.replace(installedState({ currentTerm, votedFor, commitIndex }, snapshot));
+    member.disk.replace(stateAfterSnapshotInstall({ currentTerm, votedFor, commitIndex }, snapshot));
     member.applied = [...snapshot.applied];
     this.halt(member);
     this.restart(nodeId);
@@ -359,7 +359,7 @@ export class VirtualCluster {
     const last = member.applied.at(-1);
     const base = { index: last?.index ?? 0, term: last?.term ?? 0 };
     const floor = Math.max(...terms);
-    const { log } = installedState(member.disk.hardState, { ...base, senderTerm: floor });
+    const { log } = stateAfterSnapshotInstall(member.disk.hardState, { ...base, senderTerm: floor });
     const hardState = { currentTerm: floor, votedFor: nodeId, commitIndex: base.index };
     member.disk.replace({ hardState, log });
     member.recovering = undefined;

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import {
-  adoptFile,
+  applyClusterFile,
   applyMembers,
   noAddressState,
   resolveAddress,
@@ -29,7 +29,7 @@ const elsewhere = 'n1=x n2=y n3=z';
 /** `earlier` is the file of the last start; `undefined` for data of 0.2.0. */
 function adopt(log: string, earlier: string | undefined, file: string, choice?: AddressChoice): AddressState {
   const logged = { index: 5, members: parse(log), founders: parse(log === restored ? 'n1=a' : founded) };
-  return adoptFile({ ...noAddressState, listed: parse(earlier ?? '') }, parse(file), logged, choice);
+  return applyClusterFile({ ...noAddressState, listed: parse(earlier ?? '') }, parse(file), logged, choice);
 }
 
 function resolve(state: AddressState, log: string): string {
@@ -77,7 +77,7 @@ describe('the addresses at a start', () => {
     // The next start needs no flag, and may have no file.
     const logged = { index: 5, members: parse(log), founders: parse(founded) };
     for (const next of [file, ''])
-      expect(resolve(adoptFile(state, parse(next), logged, undefined), log)).toBe(expected);
+      expect(resolve(applyClusterFile(state, parse(next), logged, undefined), log)).toBe(expected);
   });
 
   test.each<[string, string, string | undefined, string, AddressChoice | undefined]>([
@@ -97,7 +97,7 @@ describe('the addresses at a start', () => {
   ])('of 0.2.0 stay undecided until a flag or an edit decides: %s', (log, address) => {
     const file = 'n1=a n2=y n3=c';
     const start = (state: AddressState, next: string, choice?: AddressChoice): AddressState =>
-      adoptFile(state, parse(next), { index: 5, members: parse(log), founders: [] }, choice);
+      applyClusterFile(state, parse(next), { index: 5, members: parse(log), founders: [] }, choice);
     const state = start(adopt(log, undefined, file), file);
     expect(state.undecided).toMatchObject([{ nodeId: 'n2', address: 'y' }]);
     const decided = [start(state, file, 'file'), start(state, file, 'logged'), start(state, 'n1=a n2=z n3=c')];
@@ -129,17 +129,17 @@ describe('memberships after an edit', () => {
     const view = new ClusterView('n1', parse(elsewhere), 'n1', undefined, edits);
     const payload = encodeMembers({ members: parse(replaced), usedTokens: [], removed: ['n3'] });
     view.setConfiguration(view.readConfiguration(payload), 5);
-    const addresses = [view.others, view.servingMembers, view.edited.members];
+    const addresses = [view.others, view.servingMembers, view.membersWithAddressEdits.members];
     expect(addresses.map((list) => list.map(({ address }) => address).join(' '))).toEqual(['y z', 'x y z', 'x y z']);
-    expect(view.editedIds).toHaveLength(3);
-    view.apply({ index: 6, payload: encodeMembers(view.edited) });
+    expect(view.idsWithAddressEdits).toHaveLength(3);
+    view.apply({ index: 6, payload: encodeMembers(view.membersWithAddressEdits) });
     expect(saved).toMatchObject([{ retired: [], isRelocated: false }]);
   });
 
   test('a node that replays the log does not dial a member that was removed before it joined', () => {
     const view = new ClusterView('n4', parse('n4=d'));
     const members = encodeMembers({ members: parse(renamed), usedTokens: [], removed: ['n3'] });
-    view.recordClaim('n4', { members, membersIndex: 9, areMembersDecided: true });
+    view.recordReportedMembers('n4', { members, membersIndex: 9, areMembersDecided: true });
     view.setConfiguration(
       view.firstConfiguration({ clusterId: 'c', formatLevel: 1, members: parse(founded) }, undefined),
       0,

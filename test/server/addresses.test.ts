@@ -45,19 +45,19 @@ describe('member addresses', () => {
     const view = new ClusterView('n1', at(1));
     expect(view.memberIds).toEqual(['n1', 'n2']);
     expect(view.others).toEqual([{ nodeId: 'n2', address: 'n2:1' }]);
-    expect(view.move(at(2))).toEqual([
+    expect(view.updateAddresses(at(2))).toEqual([
       { nodeId: 'n2', from: 'n2:1', to: 'n2:2' },
       { nodeId: 'n1', from: 'n1:1', to: 'n1:2' },
     ]);
-    expect(view.move(at(2))).toEqual([]);
+    expect(view.updateAddresses(at(2))).toEqual([]);
     expect(view.addressOf('n2')).toBe('n2:2');
   });
 
   test('a list with different members changes no address', () => {
     const view = new ClusterView('n1', at(1));
     const others = [...at(2), { nodeId: 'n3', address: 'n3:2' }];
-    expect(() => view.move(others)).toThrow(/n1, n2, n3, but this node was started with n1, n2/);
-    expect(() => view.move(at(2).slice(1))).toThrow(KvorumError);
+    expect(() => view.updateAddresses(others)).toThrow(/n1, n2, n3, but this node was started with n1, n2/);
+    expect(() => view.updateAddresses(at(2).slice(1))).toThrow(KvorumError);
     expect(view.addressOf('n1')).toBe('n1:1');
   });
 
@@ -78,7 +78,7 @@ describe('member addresses', () => {
     const members = began.members.map((member) =>
       member.nodeId === 'n2' ? { ...member, nodeId: 'n2.0a1b2c3d', instanceId: '0a1b2c3d'.repeat(4) } : member,
     );
-    view.recordClaim('n1', claimOf({ ...began, members, removed: ['n2'] }, 7));
+    view.recordReportedMembers('n1', claimOf({ ...began, members, removed: ['n2'] }, 7));
     expect(view.others.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2.0a1b2c3d']);
   });
 });
@@ -137,10 +137,10 @@ describe('membership', () => {
     const view = formed();
     const more = { ...first, members: [...first.members, joined] };
     expect(view.voters).toEqual([['n1', 'n2']]);
-    expect([view.recordClaim('n2', claimOf(more, 9)), view.recordClaim('n3', claimOf(first, 8))]).toEqual([
-      true,
-      false,
-    ]);
+    expect([
+      view.recordReportedMembers('n2', claimOf(more, 9)),
+      view.recordReportedMembers('n3', claimOf(first, 8)),
+    ]).toEqual([true, false]);
     expect(view.voters).toEqual([['n1', 'n2', 'n3']]);
     expect(view.addressOf('n3')).toBe('n3:1');
   });
@@ -148,31 +148,31 @@ describe('membership', () => {
   test('an uncommitted membership hides no member once its sender has retracted it', () => {
     const view = formed();
     const replacement = { ...joined, address: 'n2:2', role: 'newcomer' as const, replaces: 'n2' };
-    view.recordClaim('n4', claimOf({ ...first, members: [...first.members, replacement] }, 100, false));
+    view.recordReportedMembers('n4', claimOf({ ...first, members: [...first.members, replacement] }, 100, false));
     expect(view.others).toEqual([{ nodeId: 'n3', address: 'n2:2' }]);
     // Another leader overwrote its entry, and it has repeated the handshake.
-    expect(view.recordClaim('n4', claimOf(first, 8, false))).toBe(true);
+    expect(view.recordReportedMembers('n4', claimOf(first, 8, false))).toBe(true);
     expect(view.others).toEqual([{ nodeId: 'n2', address: 'n2:2' }]);
-    expect(view.recordClaim('n4', undefined)).toBe(true);
+    expect(view.recordReportedMembers('n4', undefined)).toBe(true);
     expect(view.others).toEqual([{ nodeId: 'n2', address: 'n2:2' }]);
-    expect(view.recordClaim('n4', undefined)).toBe(false);
+    expect(view.recordReportedMembers('n4', undefined)).toBe(false);
   });
 
   test('an uncommitted membership becomes suspect when it makes a connected peer unreachable', () => {
     const view = formed();
     const elsewhere = first.members.map((member) => ({ ...member, address: 'n2:9', isMoved: true }));
     const claim = claimOf({ ...first, members: elsewhere.slice(1) }, 100, false);
-    view.recordClaim('n4', claim);
+    view.recordReportedMembers('n4', claim);
     expect(view.addressOf('n2')).toBe('n2:9');
     expect(view.markUnreachable('n3')).toBe(false);
     expect(view.addressOf('n2')).toBe('n2:9');
     expect([view.markUnreachable('n2'), view.markUnreachable('n2')]).toEqual([true, false]);
     expect(view.addressOf('n2')).toBe('n2:2');
     // A peer that reports it again may be right.
-    view.recordClaim('n4', claim);
+    view.recordReportedMembers('n4', claim);
     expect(view.addressOf('n2')).toBe('n2:9');
     // Equally new, and committed.
-    view.recordClaim('n2', claimOf({ ...first, members: [...first.members, joined] }, 100));
+    view.recordReportedMembers('n2', claimOf({ ...first, members: [...first.members, joined] }, 100));
     expect([view.addressOf('n2'), view.addressOf('n3')]).toEqual(['n2:2', 'n3:1']);
   });
 
@@ -195,12 +195,12 @@ describe('membership', () => {
     const view = formed();
     const joining = { ...first, members: [...first.members, { ...joined, role: 'joining' as const }] };
     // Many of n1's entries were never committed. One is a change with a higher index than the committed one.
-    view.recordClaim('n1', claimOf(joining, 100, false));
+    view.recordReportedMembers('n1', claimOf(joining, 100, false));
     const fourth = { ...joined, nodeId: 'n4', address: 'n4:1' };
-    view.recordClaim('n2', claimOf({ ...first, members: [...first.members, fourth] }, 96));
+    view.recordReportedMembers('n2', claimOf({ ...first, members: [...first.members, fourth] }, 96));
     expect(new Set(view.voters.flat())).toEqual(new Set(['n1', 'n2', 'n3', 'n4']));
     // A member whose removal is committed does not count, nor does a report that relies on it.
-    view.recordClaim('n2', claimOf({ ...first, members: [fourth], removed: ['n1', 'n2'] }, 98));
+    view.recordReportedMembers('n2', claimOf({ ...first, members: [fourth], removed: ['n1', 'n2'] }, 98));
     expect(view.voters).toEqual([['n4']]);
   });
 });

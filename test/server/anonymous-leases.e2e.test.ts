@@ -9,7 +9,7 @@ import { commandLevels } from '../../src/kv/format-level.js';
 import { LeaseTable } from '../../src/kv/tables/leases.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
 import type { NodeEvent } from '../../src/server/events.js';
-import { AnonymousLeases, type AnonymousLeasesOptions } from '../../src/server/access/anonymous-leases.js';
+import { AnonymousLeaseRevoker, type AnonymousLeaseRevokerOptions } from '../../src/server/access/anonymous-leases.js';
 import { systemEntropy } from '../../src/server/platform.js';
 import { startServer, type RunningServer } from '../../src/embedded/index.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
@@ -66,7 +66,7 @@ interface Bench {
   readonly requested: string[];
   readonly table: LeaseTable;
   readonly poll: () => void;
-  readonly leases: AnonymousLeases;
+  readonly leases: AnonymousLeaseRevoker;
 }
 
 /** A leader with three leases, two of them anonymous. */
@@ -78,7 +78,7 @@ function bench(directory: string, allowsAnonymous: boolean, facts: { level?: num
   const reported: NodeEvent[] = [];
   let poll = (): void => undefined;
   const stateMachine = { formatLevel: level, appliedTerm: 3, clusterTimeMs: 5 };
-  const leases = new AnonymousLeases({
+  const leases = new AnonymousLeaseRevoker({
     entropy: systemEntropy,
     timers: { set: (_delayMs: number, callback: () => void) => (poll = callback), clear: () => undefined },
     report: (event: NodeEvent) => void reported.push(event),
@@ -95,7 +95,7 @@ function bench(directory: string, allowsAnonymous: boolean, facts: { level?: num
       },
     },
     allowsAnonymous,
-  } as unknown as AnonymousLeasesOptions);
+  } as unknown as AnonymousLeaseRevokerOptions);
   return { reported, requested, table, poll: () => poll(), leases };
 }
 

@@ -34,7 +34,7 @@ const joined = { kind: 'join', membership: { bootstrap, secret } };
 
 function frameOf(reported: BootstrapRecord, formatLevel: number): PeerBootstrap {
   const bytes = encodeBootstrap(reported);
-  return { kind: 'bootstrap', bootstrap: bytes, secret: secret.forMember(), formatLevel, echoes: [] };
+  return { kind: 'bootstrap', bootstrap: bytes, secret: secret.toWireBytes(), formatLevel, echoes: [] };
 }
 
 function hello(nodeId: string, change: Partial<PeerHello> = {}): PeerHello {
@@ -127,7 +127,7 @@ describe('first start', () => {
     const step = forming('n2').receiveMembership('n3', frameOf(bootstrap, 1));
     expect(step).toMatchObject({ kind: 'join', membership: { bootstrap } });
     const reported = step.kind === 'join' ? step.membership.secret : expect.unreachable();
-    expect(reported.forRecord()).toBe(secret.forRecord());
+    expect(reported.toStoredText()).toBe(secret.toStoredText());
   });
 
   test('a wiped member stops instead of voting under its old identity', () => {
@@ -246,7 +246,7 @@ describe('identity', () => {
       return rejection && (toFatalError(rejection) === undefined ? 'goes on trying' : 'stops');
     };
     const first = viewOf('n1');
-    first.admit(['n2', 'n3']);
+    first.setAdmittedNodes(['n2', 'n3']);
     expect(check('n3', first)).toBeUndefined();
     expect(check('n9', first)).toBe('stops');
     expect(check('n3', viewOf('n2'))).toBe('goes on trying');

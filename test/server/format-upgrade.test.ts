@@ -5,10 +5,10 @@ import { describe, expect, test } from 'vitest';
 import { currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
 import type { Message } from '../../src/raft/messages.js';
 import type { LogEntry } from '../../src/raft/types.js';
-import { checkLogLevels, checkPayloads } from '../../src/server/replica/entry-checks.js';
+import { checkEntryFormatLevels, checkPayloads } from '../../src/server/replica/entry-checks.js';
 import { checkCommandLevel } from '../../src/server/api/level-check.js';
 import type { NodeEvent } from '../../src/server/events.js';
-import { Expiry } from '../../src/server/replica/expiry.js';
+import { ExpiryProposer } from '../../src/server/replica/expiry.js';
 import { FormatUpgrade } from '../../src/server/api/format-upgrade.js';
 import { stateFormatLevel } from '../../src/server/replica/format-level.js';
 import { defaultNodeConfig } from '../../src/server/config/node-config.js';
@@ -262,7 +262,7 @@ describe('a command of a higher level', () => {
         return state.formatLevel;
       },
     };
-    const deadlines = new Expiry(context, { timeMs: 5, unloggedMs: 0, nextEntryTimes: () => times });
+    const deadlines = new ExpiryProposer(context, { timeMs: 5, unloggedMs: 0, nextEntryTimes: () => times });
     deadlines.check();
     expect(levels).toEqual([]);
     state.formatLevel = 2;
@@ -280,8 +280,8 @@ describe('a command of a higher level', () => {
   });
 
   test('gives FORMAT in the local log', () => {
-    checkLogLevels(entriesOf(1), older);
-    checkLogLevels(entriesOf(2), ahead);
-    expect(() => checkLogLevels(entriesOf(2), older)).toThrow(expect.objectContaining({ code: 'FORMAT' }));
+    checkEntryFormatLevels(entriesOf(1), older);
+    checkEntryFormatLevels(entriesOf(2), ahead);
+    expect(() => checkEntryFormatLevels(entriesOf(2), older)).toThrow(expect.objectContaining({ code: 'FORMAT' }));
   });
 });

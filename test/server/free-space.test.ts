@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { mebibyte } from '../../src/base/settings.js';
 import { defaultNodeConfig } from '../../src/server/config/node-config.js';
 import type { ServerEnv } from '../../src/server/events.js';
-import { FreeSpace } from '../../src/server/resources/free-space.js';
+import { FreeSpaceGuard } from '../../src/server/resources/free-space.js';
 import { spareSegmentLimit } from '../../src/server/resources/log-retention.js';
 
 const { segmentBytes } = defaultNodeConfig.wal;
@@ -29,10 +29,10 @@ test.each([
     spareBytes: spares * segmentBytes,
     setSpaceLow: (scarce: boolean) => void reported.push(scarce),
   };
-  const space = new FreeSpace(env as unknown as ServerEnv, wal, defaultNodeConfig.wal);
+  const space = new FreeSpaceGuard(env as unknown as ServerEnv, wal, defaultNodeConfig.wal);
   space.check();
   expect(reported).toEqual([isScarce]);
-  expect(space.claimTransferAttempt()).toBe(isLow);
+  expect(space.claimLeaderTransfer()).toBe(isLow);
 });
 
 test('the log keeps as many spares as a truncation frees, plus one', () => {
@@ -55,6 +55,6 @@ test.each([
   const wal = { isOverQuota: false, logBytes: 0, spareBytes: 0, setSpaceLow: () => undefined };
   const seen: number[] = [];
   const store = { reclaimSpace: (freeBytes: number) => void seen.push(freeBytes) };
-  new FreeSpace(env as unknown as ServerEnv, wal, defaultNodeConfig.wal, store).check();
+  new FreeSpaceGuard(env as unknown as ServerEnv, wal, defaultNodeConfig.wal, store).check();
   expect(seen).toEqual(requests);
 });

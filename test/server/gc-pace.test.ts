@@ -22,7 +22,7 @@ function pacedWriter() {
   const config = { store: { groupBytesMax: 1, groupIntervalMs: 100, cacheBytesMax: 1 } };
   const writer = new StoreWriter(
     { env, config, stateMachine, store, fail: (error) => expect.unreachable(error.message) },
-    { mayFreeze: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
+    { mayFreezeMemtable: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
   );
   const flush = () => {
     writer.flushSoon();
@@ -41,7 +41,7 @@ function pacedWriter() {
     /** Runs one GC batch, and returns the pause that follows it. */
     remove() {
       timers.shift()?.callback();
-      writer.runBetweenFlushes();
+      writer.runMaintenance();
       nowMs += 100;
       store.drain();
       return timers[0]?.delayMs;

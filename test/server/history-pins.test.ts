@@ -30,7 +30,7 @@ class World {
     const config = { store: { groupBytesMax: 1_000_000, groupIntervalMs: 100, cacheBytesMax: 1 } };
     this.writer = new StoreWriter(
       { env, config, stateMachine, store, fail: (error) => expect.unreachable(error.message) },
-      { mayFreeze: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
+      { mayFreezeMemtable: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
     );
   }
 
@@ -57,7 +57,7 @@ class World {
   heartbeat(isDiskLow = false): void {
     this.settle();
     this.writer.checkPins(isDiskLow);
-    this.writer.runBetweenFlushes();
+    this.writer.runMaintenance();
     this.settle();
   }
 
@@ -187,7 +187,7 @@ describe('compacted history', () => {
     world.apply(put('a', '1'), put('a', '2'), 'compact');
     world.settle();
     world.nowMs += gcPriorityMs;
-    world.writer.runBetweenFlushes();
+    world.writer.runMaintenance();
     const view = world.writer.openView([]);
     world.heartbeat();
     expect(world.read(view, 'V/')).toHaveLength(2);

@@ -43,10 +43,10 @@ test('a node with the token is admitted and receives the cluster record and secr
   const { introduction, key } = introduced();
   expect(hasValidProof(introduction.request, key)).toBe(true);
   const response = encryptMembershipFor(introduction.request, key, entropy)(membership);
-  const got = introduction.open(response);
-  expect({ ...got, secret: got.secret.forRecord() }).toEqual({ ...membership, secret: secret.forRecord() });
+  const got = introduction.decryptMembership(response);
+  expect({ ...got, secret: got.secret.toStoredText() }).toEqual({ ...membership, secret: secret.toStoredText() });
   // The secret is never sent in plain text.
-  expect(Buffer.from(response.sealed).includes(Buffer.from(secret.forMember()))).toBe(false);
+  expect(Buffer.from(response.sealed).includes(Buffer.from(secret.toWireBytes()))).toBe(false);
   expect(Buffer.from(response.sealed).includes(Buffer.from('n1:1'))).toBe(false);
 });
 
@@ -59,14 +59,14 @@ test('a modified message or a different secret fails authentication', () => {
   const other = tokenKey(new ClusterSecret(new Uint8Array(32).fill(8)), request.tokenId, request.expiresMs);
   expect(hasValidProof(request, other)).toBe(false);
   const forged = encryptMembershipFor(request, other, entropy)(membership);
-  expect(() => introduction.open(forged)).toThrow(
+  expect(() => introduction.decryptMembership(forged)).toThrow(
     /could not prove that it belongs to the cluster that issued the token/,
   );
   const response = encryptMembershipFor(request, key, entropy)(membership);
   response.sealed[20] = (response.sealed[20] ?? 0) ^ 1;
-  expect(() => introduction.open(response)).toThrow(/could not prove/);
+  expect(() => introduction.decryptMembership(response)).toThrow(/could not prove/);
   const weak = { ...response, publicKey: new Uint8Array(32) };
-  expect(() => introduction.open(weak)).toThrow(/unusable public key/);
+  expect(() => introduction.decryptMembership(weak)).toThrow(/unusable public key/);
 });
 
 test('a truncated token is distinguished from an unknown one', () => {

@@ -7,7 +7,7 @@ import { KvorumError } from '../../src/base/errors.js';
 import { termMax } from '../../src/base/term-limit.js';
 import { currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
 import { appliedKey } from '../../src/kv/records/schema.js';
-import type { OpenStore } from '../../src/kv/store.js';
+import type { ClosableStore } from '../../src/kv/store.js';
 import type { AppliedConfiguration } from '../../src/kv/tables/configuration.js';
 import { ClusterView } from '../../src/server/cluster/cluster-view.js';
 import { Lifecycle } from '../../src/server/lifecycle/lifecycle.js';
@@ -15,7 +15,7 @@ import type { AuthenticatedPeer } from '../../src/server/peers/local-identity.js
 import type { Peers } from '../../src/server/peers/peers.js';
 import { readClusterRecord, writeClusterRecord } from '../../src/server/cluster/cluster-record.js';
 import { Services } from '../../src/server/services.js';
-import { AccessMarker } from '../../src/storage/data-dir/access-marker.js';
+import { AccessControlMarker } from '../../src/storage/data-dir/access-marker.js';
 import { initialCurrentFile } from '../../src/storage/data-dir/current.js';
 import { readCorruptionMarker, writeCorruptionMarker } from '../../src/storage/data-dir/corruption-marker.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
@@ -42,7 +42,7 @@ class HeldStores extends MemoryStores {
     else super.list(done);
   }
 
-  override open(name: string, done: (error: Error | undefined, store: OpenStore | undefined) => void): void {
+  override open(name: string, done: (error: Error | undefined, store: ClosableStore | undefined) => void): void {
     if (this.holdsOpenings) this.openings.push(() => super.open(name, done));
     else super.open(name, done);
   }
@@ -91,7 +91,7 @@ class Bench {
       clients,
       peers: peers as unknown as Peers,
       createServices: (replica) =>
-        (this.services = new Services(replica, {}, new AccessMarker(replica.context.env.disk))),
+        (this.services = new Services(replica, {}, new AccessControlMarker(replica.context.env.disk))),
       expectMember: nothing,
       fail: (error) => this.failures.push(error),
       wake: nothing,
@@ -156,7 +156,7 @@ class Bench {
   }
 
   settle(): void {
-    this.lifecycle.settle(() => this.settled++);
+    this.lifecycle.drainStorageSwaps(() => this.settled++);
     this.run();
   }
 

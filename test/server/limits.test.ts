@@ -6,10 +6,10 @@ import type { Setting } from '../../src/base/settings.js';
 import { watchWindowBytes } from '../../src/client/watch/subscription.js';
 import { kvLimits } from '../../src/kv/commands.js';
 import { nodeSettings } from '../../src/server/config/node-config.js';
-import { callerHeavyWaitingMax, heavyWaitingMax } from '../../src/server/api/heavy-reads.js';
+import { queuedHeavyReadsPerCallerMax, queuedHeavyReadsMax } from '../../src/server/api/heavy-reads.js';
 import { tickFramesMax } from '../../src/server/api/request-scheduler.js';
 import { connectionSessionsMax } from '../../src/server/api/session-limiter.js';
-import { loadingFilesMin } from '../../src/server/resources/open-files.js';
+import { startupFileLimitMin } from '../../src/server/resources/open-files.js';
 import { defaultTransportLimits } from '../../src/transport/limits.js';
 import { wireLimits } from '../../src/wire/limits.js';
 
@@ -31,15 +31,15 @@ test.each(Object.entries<Setting>(nodeSettings.limits))('limits.%s is documented
 });
 
 test.each([
-  ['file descriptors', loadingFilesMin],
+  ['file descriptors', startupFileLimitMin],
   ['unauthenticated connections', defaultTransportLimits.unauthenticatedMax],
   ['concurrent TLS handshakes', defaultTransportLimits.handshakesMax],
   ['unread responses', defaultTransportLimits.clientBufferedBytesMax],
   ['one message', wireLimits.messageBytesMax],
   ['one message', wireLimits.elementsMax],
   ['requests handled per', tickFramesMax],
-  ['… waiting', heavyWaitingMax],
-  ['… waiting', callerHeavyWaitingMax],
+  ['… waiting', queuedHeavyReadsMax],
+  ['… waiting', queuedHeavyReadsPerCallerMax],
   ['… ranges per watch', wireLimits.watchRangesMax],
   ['… ranges per watch', wireLimits.streamArgumentBytesMax],
   ['… data sent ahead', watchWindowBytes],

@@ -5,7 +5,7 @@ import type { Done } from '../../src/base/env.js';
 import { defaultRaftConfig } from '../../src/raft/config.js';
 import type { Message } from '../../src/raft/messages.js';
 import { Raft } from '../../src/raft/raft.js';
-import { RaftLoop, type LoopSink } from '../../src/server/replica/loop.js';
+import { RaftLoop, type RaftOutputHandler } from '../../src/server/replica/loop.js';
 import type { Wal } from '../../src/storage/wal/wal.js';
 import { VirtualTime } from './snapshot-world.js';
 
@@ -38,7 +38,7 @@ class Follower {
       raft: this.raft,
       wal: wal as unknown as Wal,
       ...this.time,
-      sink: new Proxy({}, { get: () => ignore }) as LoopSink,
+      sink: new Proxy({}, { get: () => ignore }) as RaftOutputHandler,
       peers: { send: (message) => void this.sent.push(message) },
       lateTimerMs: 50,
     });

@@ -300,11 +300,11 @@ describe('an empty node of a restored cluster', () => {
   test('is added once this node leads, as long as it is connected', () => {
     const world = new World();
     world.lead('b');
-    world.changes.expect(node);
+    world.changes.queueExpectedNode(node);
     world.lead('a');
     expect(world.view.addressOf('d')).toBe('d:1');
     world.lead('b');
-    world.changes.expect({ name: 'e', instanceId: 'e1'.repeat(16), address: 'e:1' });
+    world.changes.queueExpectedNode({ name: 'e', instanceId: 'e1'.repeat(16), address: 'e:1' });
     world.nowMs += 3_600_000;
     world.lead('a');
     world.apply();
@@ -313,7 +313,7 @@ describe('an empty node of a restored cluster', () => {
 
   test('keeps its new address if it has joined and moved since', () => {
     const world = new World();
-    world.changes.expect(node);
+    world.changes.queueExpectedNode(node);
     world.request(world.introduce('d', { instanceId: node.instanceId, address: 'far:1' }));
     world.apply();
     world.apply();

@@ -76,10 +76,10 @@ describe('the metrics', () => {
     const events = new EventCounts();
     const staged = { store: 'db1', index: 9, term: 2 };
     for (const index of [8, 9]) {
-      events.count({ kind: 'snapshotDelivered', peer: 'n2', sendingId: index, index, bytesSent: 150 });
+      events.record({ kind: 'snapshotDelivered', peer: 'n2', sendingId: index, index, bytesSent: 150 });
     }
-    events.count({ kind: 'snapshotArrived', ...staged });
-    events.count({ kind: 'snapshotInstalled', ...staged });
+    events.record({ kind: 'snapshotArrived', ...staged });
+    events.record({ kind: 'snapshotInstalled', ...staged });
     const status = (): object => ({ state, logBytes: 0, dbBytes: 0, formatLevel: 1, formatLevelMax: 1 });
     const time = new VirtualTime();
     const stats = metricsOf({ events, snapshotStats, status }, time);
@@ -162,9 +162,9 @@ describe('the metrics for alerts', () => {
 
   it('count elections, leaders, lost lines and syncs, and name the version', async () => {
     const events = new EventCounts();
-    events.count({ kind: 'electionBegun', term: 2 });
+    events.record({ kind: 'electionBegun', term: 2 });
     for (const leaderId of ['n1', undefined, 'n2']) {
-      events.count({ kind: 'leaderChanged', leaderId, term: 2, isLeader: false });
+      events.record({ kind: 'leaderChanged', leaderId, term: 2, isLeader: false });
     }
     const syncTimes = new DurationHistogram();
     for (const ms of [0.2, 1, 1.1, 99, 7_000]) syncTimes.add(ms);

@@ -1,8 +1,8 @@
 // What a node does about another cluster at a member's address. Time is virtual.
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { compareLineage, describeLineage, mustYield } from '../../src/server/cluster/lineage.js';
-import { OtherClusters } from '../../src/server/cluster/other-clusters.js';
+import { compareLineage, describeLineage, mustStopForSuccessor } from '../../src/server/cluster/lineage.js';
+import { OtherClusterDetector } from '../../src/server/cluster/other-clusters.js';
 import { systemTimers } from '../../src/server/platform.js';
 
 beforeEach(() => void vi.useFakeTimers());
@@ -30,13 +30,13 @@ test.each([
   ['successor', false, true, false],
   ['other', false, false, false],
 ] as const)('for %s, with a leader %s and the flag %s, a node yields: %s', (relation, led, ignores, yields) => {
-  expect(mustYield(relation, { hasHadLeader: led, ignoresRestored: ignores })).toBe(yields);
+  expect(mustStopForSuccessor(relation, { hasHadLeader: led, ignoresRestored: ignores })).toBe(yields);
 });
 
 /** The address `silent` never responds, and `a` responds with `node.page`. */
 function setUp(page: string | undefined) {
   const node = { page, hasHadLeader: false, addresses: ['silent', 'a'], failures: [] as Error[] };
-  const others = new OtherClusters({
+  const others = new OtherClusterDetector({
     timers: systemTimers,
     report: () => undefined,
     ignoresRestored: false,

@@ -110,7 +110,7 @@ export class Bench {
       bootstrapFrameFor: (_peer, _instanceId, echoes) => ({
         kind: 'bootstrap',
         bootstrap: encodeBootstrap(bootstrap),
-        secret: secret.forMember(),
+        secret: secret.toWireBytes(),
         formatLevel: 1,
         echoes,
       }),

@@ -28,7 +28,7 @@ const leakedSecrets = (value: unknown): string[] => {
   );
   const secrets = [
     bootstrap.clusterId,
-    secret.forRecord(),
+    secret.toStoredText(),
     'a'.repeat(32),
     'incarnation',
     'currentTerm',
@@ -54,7 +54,7 @@ describe('two members authenticate', () => {
     const side = memberSide('n2');
     const hello = buildHandshakeContext(side, buildHello(side, 'n1', nonceOf(1)), buildHello(side, 'n2', nonceOf(2)));
     const input = authTranscript('acceptor', hello, undefined);
-    const expected = createHmac('sha256', secret.forMember()).update(input).digest();
+    const expected = createHmac('sha256', secret.toWireBytes()).update(input).digest();
     expect(Buffer.from(acceptorProof(side, hello))).toEqual(expected);
   });
 
@@ -410,7 +410,7 @@ describe('a node without a cluster', () => {
     bench.side = emptySide('n1');
     const frame = (echoes: Uint8Array[]): PeerBootstrap => {
       const bytes = encodeBootstrap(bootstrap);
-      return { kind: 'bootstrap', bootstrap: bytes, secret: secret.forMember(), formatLevel: 1, echoes };
+      return { kind: 'bootstrap', bootstrap: bytes, secret: secret.toWireBytes(), formatLevel: 1, echoes };
     };
     bench.peers.dialed(1, 'n2');
     const { nonce } = bench.hello(1);

@@ -31,8 +31,8 @@ test.each([
     isAvailable: parts[1] !== 'down',
   }));
   const readyIds = all.filter(({ parts }) => parts.length === 1).map(({ nodeId }) => nodeId);
-  const steps = (['log', 'store'] as const).map((what) =>
-    nextCorruptionStep({ nodeId: 'n0', what, members, readyIds }),
+  const steps = (['log', 'store'] as const).map((corruptPart) =>
+    nextCorruptionStep({ nodeId: 'n0', corruptPart, members, readyIds }),
   );
   expect(steps).toEqual([forLog, forStore]);
 });
@@ -52,7 +52,9 @@ function corruptNode(nodeId: string, down: Set<string>, what: 'log' | 'store') {
     // The others notice the stop only after a while.
     fail: () => void (calls.push('fail'), systemTimers.set(1_500, () => down.add(nodeId))),
   });
-  repair.found(new KvorumError('CORRUPT', 'a bad bit', { details: what === 'store' ? { store: 'db' } : {} }));
+  repair.onCorruptionFound(
+    new KvorumError('CORRUPT', 'a bad bit', { details: what === 'store' ? { store: 'db' } : {} }),
+  );
   return { repair, calls, state };
 }
 
@@ -60,7 +62,7 @@ test('a node with a corrupt store serves nothing, and stops when the member is b
   const down = new Set(['n3']);
   const { repair, calls } = corruptNode('n1', down, 'store');
   await vi.advanceTimersByTimeAsync(100_000);
-  repair.foundIntact();
+  repair.onCleanScrub();
   expect([calls, repair.isPending]).toEqual([['withdraw', 'repairPostponed', 'stepDown'], true]);
   down.clear();
   await vi.advanceTimersByTimeAsync(1_000);
@@ -80,7 +82,7 @@ test('a finding ends with the data that it concerns', async () => {
   const down = new Set(['n3']);
   const [compacted, replaced] = [corruptNode('n1', down, 'log'), corruptNode('n2', down, 'store')];
   await vi.advanceTimersByTimeAsync(1_000);
-  compacted.repair.foundIntact();
+  compacted.repair.onCleanScrub();
   replaced.state.generation++;
   await vi.advanceTimersByTimeAsync(1_000);
   expect([compacted.repair.warning, replaced.repair.warning, vi.getTimerCount()]).toEqual(['', '', 0]);

@@ -4,7 +4,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { RepairCatchUp } from '../../src/server/replica/repair-gate.js';
-import { repairRequestIds } from '../../src/wire/peers/read-index-ids.js';
+import { firstRepairRequestId } from '../../src/wire/peers/read-index-ids.js';
 import type { LoopInput } from '../../src/server/replica/loop.js';
 import { Incarnations } from '../../src/server/peers/incarnations.js';
 import { RecoveryRule } from '../../src/server/lifecycle/recovery-rule.js';
@@ -157,14 +157,14 @@ describe('the current process of a peer', () => {
 
   test('retracts lost acknowledgements once', () => {
     const received = new Incarnations();
-    expect(received.claimReset('n2', true)).toBe(false);
+    expect(received.claimProgressReset('n2', true)).toBe(false);
     proved(received, 'a');
-    expect(received.claimReset('n2', false)).toBe(false);
+    expect(received.claimProgressReset('n2', false)).toBe(false);
     proved(received, 'b');
-    expect(received.claimReset('n2', true)).toBe(true);
-    expect(received.claimReset('n2', true)).toBe(false);
+    expect(received.claimProgressReset('n2', true)).toBe(true);
+    expect(received.claimProgressReset('n2', true)).toBe(false);
     proved(received, 'c');
-    expect(received.claimReset('n2', true)).toBe(true);
+    expect(received.claimProgressReset('n2', true)).toBe(true);
   });
 });
 
@@ -197,8 +197,8 @@ describe('catching up', () => {
     view.leaderId = 'n1';
     catchUp.check();
     catchUp.check();
-    expect(requested).toEqual([repairRequestIds + 101]);
-    catchUp.confirm([{ requestId: repairRequestIds + 101, readIndex: 50 }]);
+    expect(requested).toEqual([firstRepairRequestId + 101]);
+    catchUp.confirm([{ requestId: firstRepairRequestId + 101, readIndex: 50 }]);
     catchUp.check();
     expect(isOver()).toBe(false);
     view.appliedIndex = 50;

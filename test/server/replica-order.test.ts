@@ -41,7 +41,7 @@ test.each([1, 3])('the applier rejects entry %i after entry 1', (index) => {
       store,
       fail: ignore,
     },
-    { proposedEntries: { findBatch: ignore }, mustWait: () => false, applied: ignore, reached: ignore },
+    { proposedEntries: { findBatch: ignore }, isStoreBehind: () => false, applied: ignore, onSliceApplied: ignore },
   );
   const entry = { index: 1, term: 1, kind: 'noop', payload: new Uint8Array() } as const;
   applier.enqueue([entry]);

@@ -151,13 +151,13 @@ describe('a response that cannot be built', () => {
     const context = { env: time, config: { sliceMs: 2 }, software, stateMachine, store, fail };
     const applier = new Applier(context, {
       proposedEntries: proposals,
-      mustWait: () => false,
+      isStoreBehind: () => false,
       // Pretend that there was an earlier write, since nothing is read for a response at revision 0.
       applied: (index, term, results) =>
         proposals.applied(index, term, results, (write, result) =>
           requests.respondToWrite(write, result && { ...result, revision: 1 }),
         ),
-      reached: () => undefined,
+      onSliceApplied: () => undefined,
     });
     const keys = ['whole', 'broken', 'whole'];
     for (const round of [0, 1]) {

@@ -3,8 +3,8 @@
 import { expect, test } from 'vitest';
 import { requiredFormatVersion } from '../../src/backup/header.js';
 import { rankBackups } from '../../src/backup/ranking.js';
-import { checkComplete } from '../../src/server/backup/restore.js';
-import { applicableLog, reportUnapplied } from '../../src/server/backup/salvage-log.js';
+import { checkDataLossAccepted } from '../../src/server/backup/restore.js';
+import { contiguousLogAfter, reportUnapplied } from '../../src/server/backup/salvage-log.js';
 import { SalvageReport } from '../../src/server/backup/salvage-report.js';
 import type { SalvagedLog } from '../../src/storage/wal/salvage.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
@@ -12,19 +12,19 @@ import { encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
 import { header } from '../backup/samples.js';
 import { command, put } from '../kv/helpers.js';
 
-function logOf(indexes: number[], hasEnd: boolean): SalvagedLog {
+function logOf(indexes: number[], isEndKnown: boolean): SalvagedLog {
   const times = { clusterTimeMs: 1, wallTimeMs: 1 };
   const entries = indexes.map((index) => {
     const payload = encodeEntryPayload(times, 1, [encodeCommand(command(put(`k${index}`, 'v'), index))]);
     return { index, term: 1, kind: 'command' as const, payload };
   });
-  return { owner: undefined, entries, lastIndex: indexes.at(-1) ?? 0, commitIndex: 0, hasEnd, problems: [] };
+  return { owner: undefined, entries, lastIndex: indexes.at(-1) ?? 0, commitIndex: 0, isEndKnown, problems: [] };
 }
 
 test('entries after a gap in the log are not applied, and their keys are listed', () => {
   const log = logOf([4, 5, 6, 8], true);
   expect(
-    applicableLog(log, 4, 1)
+    contiguousLogAfter(log, 4, 1)
       .entriesFrom(5, Infinity)
       .map(({ index }) => index),
   ).toEqual([5, 6]);
@@ -51,8 +51,8 @@ test('a salvaged backup cannot pass for a complete one', () => {
     index: 99,
     salvage: { lost: ['history'], affectedKeys: 0, isAccessLost: false },
   };
-  expect(() => checkComplete(salvaged)).toThrow('incomplete (lost: history)');
-  expect(() => checkComplete(salvaged, true)).not.toThrow();
+  expect(() => checkDataLossAccepted(salvaged)).toThrow('incomplete (lost: history)');
+  expect(() => checkDataLossAccepted(salvaged, true)).not.toThrow();
   expect(requiredFormatVersion(salvaged)).toBe(3);
   expect(rankBackups([{ header: salvaged }, { header }])).toEqual([[{ header }, { header: salvaged }]]);
 });

@@ -7,7 +7,7 @@ import type { Clock, Done, Report, NodeTimers, Timers } from '../../src/base/env
 import type { ClientOperation } from '../../src/kv/commands.js';
 import { currentFormatSupport } from '../../src/kv/format-level.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
-import type { OpenStore, Stores } from '../../src/kv/store.js';
+import type { ClosableStore, Stores } from '../../src/kv/store.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { EventLog } from '../../src/server/observability/event-log.js';
 import { SnapshotReceiver, type StagedSnapshot } from '../../src/server/snapshots/receiver.js';
@@ -83,7 +83,7 @@ export class MemoryStores implements Stores {
     this.time = time;
   }
 
-  open(name: string, done: (error: Error | undefined, store: OpenStore | undefined) => void): void {
+  open(name: string, done: (error: Error | undefined, store: ClosableStore | undefined) => void): void {
     if (this.opened.has(name)) throw new Error(`the store ${name} is open already`);
     const error = this.openError;
     this.openError = undefined;
@@ -118,7 +118,7 @@ export class MemoryStores implements Stores {
     return dump(this.stores.get(name)?.snapshot() ?? []);
   }
 
-  private attached(name: string, store: MemoryStore): OpenStore {
+  private attached(name: string, store: MemoryStore): ClosableStore {
     return {
       getSync: (key) => store.getSync(key),
       fetchRange: (range, done) => store.fetchRange(range, done),

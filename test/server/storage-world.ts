@@ -9,7 +9,7 @@ import { appliedKey, configurationPrefix, encodeApplied } from '../../src/kv/rec
 import { configurationRecord, type AppliedConfiguration } from '../../src/kv/tables/configuration.js';
 import { hashTableRecord } from '../../src/kv/tables/table.js';
 import { currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
-import type { OpenStore, Stores } from '../../src/kv/store.js';
+import type { ClosableStore, Stores } from '../../src/kv/store.js';
 import { openDataDir, type BootOptions } from '../../src/server/lifecycle/data-dir.js';
 import { writeClusterRecord, type ClusterRecord } from '../../src/server/cluster/cluster-record.js';
 import { ClusterSecret } from '../../src/server/peers/secret.js';
@@ -35,7 +35,7 @@ export class MemoryStores implements Stores {
     this.defer = defer;
   }
 
-  open(name: string, done: (error: Error | undefined, store: OpenStore | undefined) => void): void {
+  open(name: string, done: (error: Error | undefined, store: ClosableStore | undefined) => void): void {
     const refused = this.openError;
     this.openError = undefined;
     if (refused !== undefined) return this.defer(() => done(refused, undefined));

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import { openDataDir } from '../../src/server/lifecycle/data-dir.js';
 import {
-  Installer,
+  SnapshotInstaller,
   installSnapshot,
   type InstallHost,
   type InstallOutcome,
@@ -136,7 +136,7 @@ describe('a snapshot install', () => {
     const refused: SnapshotFrame[] = [];
     // Committed through 5, with entries of term 3 after that.
     const raft = { commitIndex: 5, termAt: (index: number) => (index <= 8 ? 3 : undefined) };
-    const { receiver } = new Installer(bench.options, {
+    const { receiver } = new SnapshotInstaller(bench.options, {
       installTarget: () => ({ current: initialCurrentFile, replica: { raft } }),
       send: (_peer: string, frame: SnapshotFrame) => refused.push(frame),
     } as unknown as InstallHost);
@@ -150,7 +150,7 @@ describe('a snapshot install', () => {
   it('is rejected if its index is already committed, even where the log is compacted', () => {
     const responses: SnapshotFrame[] = [];
     const raft = { commitIndex: 20, termAt: () => undefined };
-    const { receiver } = new Installer(StorageBench.fresh(1).options, {
+    const { receiver } = new SnapshotInstaller(StorageBench.fresh(1).options, {
       installTarget: () => ({ current: initialCurrentFile, replica: { raft } }),
       send: (_peer: string, frame: SnapshotFrame) => responses.push(frame),
     } as unknown as InstallHost);

@@ -44,7 +44,7 @@ function heldWriter(): {
   const fail = (error: Error): void => expect.unreachable(error.message);
   const writer = new StoreWriter(
     { env, config, stateMachine, store, fail },
-    { mayFreeze: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
+    { mayFreezeMemtable: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
   );
   const applyNoop = (index: number): void => {
     stateMachine.applyEntry({ index, term: 1, times: undefined, commands: [] });
@@ -88,7 +88,7 @@ it('stops the node when a batch fails, and treats none of it as durable', () => 
   store.writeBatch = (_operations, done) => done(rejection);
   const writer = new StoreWriter(
     { env: envOf(timers), config, stateMachine, store, fail: (error) => failures.push(error) },
-    { mayFreeze: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
+    { mayFreezeMemtable: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
   );
   stateMachine.applyEntry({ index: 1, term: 1, times: undefined, commands: [] });
   writer.noteApplied();
@@ -107,7 +107,7 @@ describe('compacted history', () => {
   const fail = (error: Error): void => expect.unreachable(error.message);
   const writer = new StoreWriter(
     { env, config, stateMachine, store, fail },
-    { mayFreeze: () => true, onProgress: () => undefined, mayCollectGarbage: () => mayRemove },
+    { mayFreezeMemtable: () => true, onProgress: () => undefined, mayCollectGarbage: () => mayRemove },
   );
   const versions = (): number => [...store.records.keys()].filter((key) => key.startsWith('V/')).length;
   const apply = (...operations: ClientOperation[]): void => {
@@ -127,14 +127,14 @@ describe('compacted history', () => {
 
   it('is removed once the compaction is durable and no reader needs it', () => {
     apply(put('a', '1'), put('a', '2'), put('b', '1'), put('a', '3'), { kind: 'compact', revision: 4 });
-    writer.runBetweenFlushes();
+    writer.runMaintenance();
     settle();
     expect(versions()).toBe(4);
-    writer.runBetweenFlushes();
+    writer.runMaintenance();
     settle();
     expect(versions()).toBe(4);
     mayRemove = true;
-    writer.runBetweenFlushes();
+    writer.runMaintenance();
     settle();
     expect(versions()).toBe(2);
     expect(stateMachine.gc.isDue).toBe(false);
@@ -146,7 +146,7 @@ describe('compacted history', () => {
     apply(put('c', '1'));
     timers.shift()?.();
     // The flush is in progress.
-    writer.runBetweenFlushes();
+    writer.runMaintenance();
     store.drain();
     let isDrained = false;
     apply(put('d', '1'));
@@ -154,7 +154,7 @@ describe('compacted history', () => {
     settle();
     expect(isDrained).toBe(true);
     expect(stateMachine.durableAppliedIndex).toBe(stateMachine.appliedIndex);
-    writer.runBetweenFlushes();
+    writer.runMaintenance();
     settle();
     expect(store.records.has('V/\x00\x00\x00\x00\x00\x00\x00\x05\x00\x00\x00\x00')).toBe(true);
   });

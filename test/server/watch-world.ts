@@ -41,7 +41,7 @@ export class WatchWorld {
       clock: this.time.clock,
       timers: this.time.timers,
       sliceMs: 2,
-      confirmMs: 1_000,
+      readBarrierIntervalMs: 1_000,
       waitingBytesMax,
       reserve: () => this.hasMemory,
       seed: 1,

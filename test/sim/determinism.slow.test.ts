@@ -1,7 +1,7 @@
 // Two runs of one plan are the same; where they are not, the first event that differs is named.
 
 import { describe, expect, it } from 'vitest';
-import { Checkpoints, findDivergence } from '../../src/sim/run/determinism.js';
+import { RunHashCheckpoints, findDivergence } from '../../src/sim/run/determinism.js';
 import { planOf } from '../../src/sim/plan/generate.js';
 import { Scheduler } from '../../src/sim/world/scheduler.js';
 import { runSimulation, type SimulationOptions, type SimulationResult } from '../../src/sim/run/simulator.js';
@@ -57,13 +57,13 @@ describe('two runs of one plan', () => {
 
 describe('checkpoints', () => {
   it('stay bounded and evenly spaced however long the run is', () => {
-    const checkpoints = new Checkpoints();
+    const checkpoints = new RunHashCheckpoints();
     fakeRun(300_000, 0, 1)(plan, { observer: checkpoints });
     expect(checkpoints.hashes.length).toBeGreaterThanOrEqual(500);
     expect(checkpoints.hashes.length).toBeLessThan(1_024);
     const { interval, hashes } = checkpoints;
     expect(Math.floor(300_000 / interval)).toBe(hashes.length);
-    const again = new Checkpoints();
+    const again = new RunHashCheckpoints();
     fakeRun(interval * 2, 0, 1)(plan, { observer: again });
     expect(hashes[1]).toBe(again.hashes.at(-1));
   });

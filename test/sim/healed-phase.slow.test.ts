@@ -2,18 +2,18 @@
 // reported.
 
 import { describe, expect, it } from 'vitest';
-import type { PermanentFault, CorePlan, Fault } from '../../src/sim/plan/faults.js';
+import type { PermanentFault, HealedQuorumPlan, Fault } from '../../src/sim/plan/faults.js';
 import { planOf } from '../../src/sim/plan/generate.js';
 import { leaderPlaceholder } from '../../src/sim/plan/faults.js';
 import type { Plan } from '../../src/sim/plan/plan.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 
-function planFor(nodes: number, core: CorePlan, faults: readonly Fault[] = [], seed = 1): Plan {
+function planFor(nodes: number, core: HealedQuorumPlan, faults: readonly Fault[] = [], seed = 1): Plan {
   const plan = planOf(seed, { nodes, safetyMs: 4_000, families: [] });
   return { ...plan, core, faults };
 }
 
-const coreWithout = (nodes: number, states: Readonly<Record<number, PermanentFault>>): CorePlan => ({
+const coreWithout = (nodes: number, states: Readonly<Record<number, PermanentFault>>): HealedQuorumPlan => ({
   nodes: Array.from({ length: nodes }, (_, i) => i).filter((node) => states[node] === undefined),
   others: Object.entries(states).map(([node, state]) => ({ node: Number(node), state })),
 });

@@ -2,7 +2,7 @@
 // committed entries lost in a rollback.
 
 import { describe, expect, it } from 'vitest';
-import { checkOneHistory } from '../../src/sim/checkers/raft/divergence.js';
+import { checkNoDivergence } from '../../src/sim/checkers/raft/divergence.js';
 import type { RaftView } from '../../src/sim/checkers/raft/node-view.js';
 import { Violations } from '../../src/sim/checkers/violations.js';
 import type { Fault } from '../../src/sim/plan/faults.js';
@@ -19,7 +19,7 @@ it('members may lag and differ in uncommitted entries, but not in committed ones
   const found = (one: RaftView | undefined, other: RaftView): number => {
     const violations = new Violations(() => 0);
     const members = [one, other].map((raft, i) => ({ name: `n${i + 1}`, raft }));
-    checkOneHistory(members, violations);
+    checkNoDivergence(members, violations);
     return violations.list.length;
   };
   const other = memberWith([1, 1, 3], 3);

@@ -10,7 +10,7 @@ import {
   isolate,
   leaderWithoutClients,
   topologyRoutes,
-  splitBySize,
+  uniformSizePartition,
   routesBetween,
 } from '../../src/sim/plan/topologies.js';
 import { Scheduler } from '../../src/sim/world/scheduler.js';
@@ -214,7 +214,7 @@ describe('topologies', () => {
       expect(degrees(topologyRoutes(random, 'chain', nodes))).toEqual([1, 1, 2, 2, 2]);
       expect(degrees(topologyRoutes(random, 'bridge', nodes))).toEqual([2, 2, 2, 2, 4]);
       expect(degrees(isolate('n2', nodes))).toEqual([0, 3, 3, 3, 3]);
-      const [smallest, ...others] = degrees(splitBySize(random, nodes));
+      const [smallest, ...others] = degrees(uniformSizePartition(random, nodes));
       expect(smallest === 0 ? others : [smallest, ...others]).toEqual(smallest === 0 ? [3, 3, 3, 3] : [1, 1, 2, 2, 2]);
     }
   });

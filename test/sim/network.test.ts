@@ -3,13 +3,13 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { linkBacklogBytes, type LinkId, type Network, type NetworkHandler } from '../../src/base/env.js';
 import { Scheduler } from '../../src/sim/world/scheduler.js';
-import type { Conditions, LinkMode } from '../../src/sim/world/network/connection.js';
+import type { NetworkConditions, LinkMode } from '../../src/sim/world/network/connection.js';
 import { VirtualClientNetwork } from '../../src/sim/world/network/client-network.js';
 import { VirtualNetwork } from '../../src/sim/world/network/network.js';
 import type { VirtualProcess } from '../../src/sim/world/machine/process.js';
 import { processOn, runFor } from './world.js';
 
-const calm: Conditions = { latencyUsMin: 100, latencyUsMean: 100, loss: 0, duplication: 0, reordering: 0 };
+const calm: NetworkConditions = { latencyUsMin: 100, latencyUsMean: 100, loss: 0, duplication: 0, reordering: 0 };
 
 /** A node that records what it receives. */
 class Host {
@@ -55,7 +55,7 @@ class Host {
   }
 }
 
-function build(mode: LinkMode, conditions: Partial<Conditions> = {}, seed = 1) {
+function build(mode: LinkMode, conditions: Partial<NetworkConditions> = {}, seed = 1) {
   const scheduler = new Scheduler();
   const world = new VirtualNetwork(scheduler, seed, mode, { ...calm, ...conditions });
   const a = new Host(world, 'a', 1);

@@ -9,7 +9,7 @@ import type { Fault } from '../../src/sim/plan/faults.js';
 import type { Plan, PlannedOperation } from '../../src/sim/plan/plan.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 import { World } from '../../src/sim/run/world.js';
-import { newerLevel } from '../../src/sim/world/machine/versions.js';
+import { futureFormatLevel } from '../../src/sim/world/machine/versions.js';
 import type { ServerFrame } from '../../src/wire/clients/responses.js';
 import { planWith } from './regressions.js';
 
@@ -95,14 +95,14 @@ describe('a leader whose cluster may not support principals', () => {
 
   it('accepts authenticated writes only once it knows the level, and others immediately', () => {
     // In a mixed-version run, principals belong to the newer version.
-    expect(responsesFor(newerLevel - 1, ada)).toEqual(['UNAVAILABLE', undefined]);
-    expect(responsesFor(newerLevel - 1, { principal: anonymousPrincipal })).toEqual([undefined, undefined]);
-    expect(responsesFor(newerLevel, ada)).toEqual([undefined, undefined]);
+    expect(responsesFor(futureFormatLevel - 1, ada)).toEqual(['UNAVAILABLE', undefined]);
+    expect(responsesFor(futureFormatLevel - 1, { principal: anonymousPrincipal })).toEqual([undefined, undefined]);
+    expect(responsesFor(futureFormatLevel, ada)).toEqual([undefined, undefined]);
   });
 
   it('makes the client retry a write by slot until it has applied the upgrade', () => {
     const caller = { principal: anonymousPrincipal };
-    expect(responsesFor(newerLevel - 1, caller, { slot: 0 })).toEqual(['UNAVAILABLE', 'UNAVAILABLE']);
-    expect(responsesFor(newerLevel, caller, { slot: 0 })).toEqual([undefined, undefined]);
+    expect(responsesFor(futureFormatLevel - 1, caller, { slot: 0 })).toEqual(['UNAVAILABLE', 'UNAVAILABLE']);
+    expect(responsesFor(futureFormatLevel, caller, { slot: 0 })).toEqual([undefined, undefined]);
   });
 });

@@ -1,7 +1,7 @@
 // Three real node processes and the built CLI: put and get, the loss of the leader, and a network partition.
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Links } from '../../src/chaos/links.js';
+import { ProxiedLinks } from '../../src/chaos/links.js';
 import { LocalCluster } from '../../src/local/local-cluster.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import {
@@ -18,13 +18,13 @@ import { freePorts } from '../ports.js';
 import { until, untilMetricsExpire } from '../waiting.js';
 
 let cluster: LocalCluster;
-let links: Links;
+let links: ProxiedLinks;
 let client: KvorumClient;
 
 beforeAll(async () => {
   const ports = await freePorts(3);
   const nodes = ports.map((port, index) => ({ id: `n${index + 1}`, address: `127.0.0.1:${port}` }));
-  links = new Links(
+  links = new ProxiedLinks(
     nodes,
     nodes.map(({ id }) => id),
     1,

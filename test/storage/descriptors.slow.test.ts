@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
-import { Descriptors, isOutOfDescriptors, type DescriptorCalls } from '../../src/storage/disk/descriptors.js';
+import { DescriptorReserve, isOutOfDescriptors, type DescriptorCalls } from '../../src/storage/disk/descriptors.js';
 import type { StorageEvent } from '../../src/storage/events.js';
 
 const missing = (code: string): Error => Object.assign(new Error(`${code}: open`), { code });
@@ -31,8 +31,8 @@ class System implements DescriptorCalls {
     this.onPause();
   }
 
-  descriptors(spareCount = 2): Descriptors {
-    return new Descriptors({
+  descriptors(spareCount = 2): DescriptorReserve {
+    return new DescriptorReserve({
       spareCount,
       calls: this,
       report: (event) => this.events.push(event),

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { StoreRange } from '../../src/kv/store.js';
-import { Descriptors } from '../../src/storage/disk/descriptors.js';
+import { DescriptorReserve } from '../../src/storage/disk/descriptors.js';
 import { openDatabase, type Database } from '../../src/storage/leveldb/database.js';
 import { readPage, readPages } from '../../src/storage/leveldb/pages.js';
 
@@ -147,7 +147,7 @@ describe('opening a database', () => {
       Object.assign(shortage, { code: 'LEVEL_IO_ERROR' }),
     );
     await database.close();
-    database = await new Descriptors().retryAsync('open', () => openDatabase(directory));
+    database = await new DescriptorReserve().retryAsync('open', () => openDatabase(directory));
     expect(await keysIn({})).toEqual(['c', 'e']);
   });
 

@@ -47,7 +47,7 @@ const remove = (keys: string[]): Promise<void> => write(keys.map((key) => ({ typ
 
 async function settledMiB(): Promise<number> {
   await store.reclaimer.idle();
-  await store.measure();
+  await store.measureBytesOnDisk();
   return Math.round(store.bytesOnDisk() / mebibyte);
 }
 

@@ -7,7 +7,7 @@ import type { ByteString } from '../../src/base/bytes.js';
 import type { Done } from '../../src/base/env.js';
 import {
   truncatePage,
-  type OpenStore,
+  type ClosableStore,
   type StoreOperation,
   type StoreRange,
   type StoreRecord,
@@ -17,7 +17,7 @@ import {
 /** Everything that a store holds, sorted by key. */
 export type StoreSnapshot = readonly StoreRecord[];
 
-export class MemoryStore implements OpenStore {
+export class MemoryStore implements ClosableStore {
   private readonly defer: (callback: () => void) => void;
   private values = new Map<ByteString, Uint8Array>();
   /** The keys of `values`, ascending. */

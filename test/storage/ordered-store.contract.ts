@@ -3,12 +3,12 @@
 import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { ByteString } from '../../src/base/bytes.js';
-import type { OpenStore, OrderedStore, StoreOperation, StoreRange, StoreRecord } from '../../src/kv/store.js';
+import type { ClosableStore, OrderedStore, StoreOperation, StoreRange, StoreRecord } from '../../src/kv/store.js';
 
 export interface StoreUnderTest {
-  readonly store: OpenStore;
+  readonly store: ClosableStore;
   /** Closes the store and opens what it left. */
-  reopen(): Promise<OpenStore>;
+  reopen(): Promise<ClosableStore>;
   close(): Promise<void>;
 }
 
@@ -24,7 +24,7 @@ export function write(store: OrderedStore, operations: readonly StoreOperation[]
   });
 }
 
-export function close(store: OpenStore): Promise<void> {
+export function close(store: ClosableStore): Promise<void> {
   return new Promise((resolve, reject) => {
     store.close((error) => (error === undefined ? resolve() : reject(error)));
   });
@@ -67,7 +67,7 @@ const queries = fc.record({
 export function describeOrderedStore(name: string, open: () => Promise<StoreUnderTest>): void {
   describe(name, () => {
     let subject: StoreUnderTest;
-    let store: OpenStore;
+    let store: ClosableStore;
     beforeEach(async () => {
       subject = await open();
       store = subject.store;

@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
-import type { OpenStore } from '../../src/kv/store.js';
+import type { ClosableStore } from '../../src/kv/store.js';
 import { lockDataDirectory } from '../../src/storage/data-dir/lock.js';
 import { LevelStore, openLevelStore } from '../../src/storage/leveldb/store.js';
 import { LevelStores } from '../../src/storage/leveldb/stores.js';
@@ -110,7 +110,7 @@ describe('LevelStore', () => {
     const store = await openLevelStore(join(certDirectory, 'size'));
     const before = store.bytesOnDisk();
     await write(store, [{ type: 'put', key: 'a', value: Buffer.alloc(100_000, 1) }]);
-    await store.measure();
+    await store.measureBytesOnDisk();
     expect(store.bytesOnDisk() - before).toBeGreaterThan(100_000);
     await close(store);
   });
@@ -132,7 +132,7 @@ describe('LevelStore', () => {
 });
 
 describe('LevelStores', () => {
-  const openIn = (stores: LevelStores, name: string): Promise<OpenStore> =>
+  const openIn = (stores: LevelStores, name: string): Promise<ClosableStore> =>
     new Promise((resolve, reject) => {
       stores.open(name, (error, store) => (store === undefined ? reject(error as Error) : resolve(store)));
     });

@@ -7,7 +7,7 @@ import { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import { createWal, type WalOptions } from '../../src/storage/wal/wal.js';
 import { decodeSegmentHeader, segmentHeaderBytes, segmentSeed } from '../../src/storage/wal/format.js';
-import { SegmentBatches } from '../../src/storage/wal/batches.js';
+import { SegmentBatchReader } from '../../src/storage/wal/batches.js';
 import { listSegments, segmentPath } from '../../src/storage/wal/segments.js';
 import { Contents } from './fault-disk.js';
 import { readState, WalModel, World } from './wal-world.js';
@@ -63,13 +63,13 @@ beforeAll(() => {
 
 function listBatches(world: World): BatchLocation[] {
   const found: BatchLocation[] = [];
-  let previous: ReturnType<SegmentBatches['next']>;
+  let previous: ReturnType<SegmentBatchReader['next']>;
   for (const segmentNumber of listSegments(world.disk, 'wal')) {
     const path = segmentPath('wal', segmentNumber);
     const file = world.disk.openSync(path, { create: false });
     const header = decodeSegmentHeader(file.readSync(0, segmentHeaderBytes));
     if (typeof header === 'string') throw new Error(header);
-    const reader = new SegmentBatches(file, segmentSeed(header), segmentHeaderBytes, previous);
+    const reader = new SegmentBatchReader(file, segmentSeed(header), segmentHeaderBytes, previous);
     for (let batch = reader.next(); batch !== undefined; batch = reader.next()) {
       found.push({ path, from: batch.offset, to: batch.end });
       previous = batch;

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { LruValueCache } from '../../src/base/sharing.js';
-import { Reservations, selectEvictions, type BufferHolder } from '../../src/transport/buffer-budget.js';
+import { OutputReservations, selectEvictions, type BufferHolder } from '../../src/transport/buffer-budget.js';
 import { SendQueue } from '../../src/transport/send-queue.js';
 import { encodeServerFrames, encodeStreamDataPrefix } from '../../src/wire/clients/response-codec.js';
 
@@ -71,12 +71,12 @@ describe('the budget', () => {
 
   test('grants reservations up to a quarter, not counting what stalled readers hold', () => {
     const all: BufferHolder[] = [];
-    const reservations = new Reservations(() => all, 1_600);
+    const reservations = new OutputReservations(() => all, 1_600);
     while (all.length < 100 && reservations.reserve(10, 0)) all.push(holding(new Uint8Array(10), 0));
     expect(all.length).toBe(40);
-    reservations.retry();
+    reservations.allowRemeasure();
     expect(reservations.reserve(10, 1_000)).toBe(false);
-    reservations.retry();
+    reservations.allowRemeasure();
     expect(reservations.reserve(10, 3_000)).toBe(true);
   });
 });

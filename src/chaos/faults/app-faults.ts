@@ -3,7 +3,7 @@
 
 import type { Prng } from '../../base/prng.js';
 import type { RunClock } from '../clock.js';
-import type { Links } from '../links.js';
+import type { ProxiedLinks } from '../links.js';
 import type { AppControl } from '../programs.js';
 
 const signalByFault = { 'app-kill': 'SIGKILL', 'app-restart': 'SIGTERM', 'app-pause': 'SIGSTOP' } as const;
@@ -20,14 +20,14 @@ interface AppStartup {
 
 export class AppFaults {
   private readonly apps: AppControl;
-  private readonly links: Pick<Links, 'dialCount'>;
+  private readonly links: Pick<ProxiedLinks, 'dialCount'>;
   private readonly clock: Pick<RunClock, 'nowNs'>;
-  private readonly busyIds = new Set<string>();
+  private readonly idsUnderFault = new Set<string>();
   private readonly startupById = new Map<string, AppStartup>();
   /** The services that have had no fault in this round. */
-  private waitingIds: string[] = [];
+  private idsLeftInRound: string[] = [];
 
-  constructor(apps: AppControl, links: Pick<Links, 'dialCount'>, clock: Pick<RunClock, 'nowNs'>) {
+  constructor(apps: AppControl, links: Pick<ProxiedLinks, 'dialCount'>, clock: Pick<RunClock, 'nowNs'>) {
     this.apps = apps;
     this.links = links;
     this.clock = clock;
@@ -36,11 +36,13 @@ export class AppFaults {
   /** Resolves with a description when the fault has ended, or with `undefined` if no service is available. */
   async inject(kind: keyof typeof signalByFault, prng: Prng, wait: () => Promise<void>): Promise<string | undefined> {
     const signal = signalByFault[kind];
-    if (this.waitingIds.length === 0) this.waitingIds = prng.shuffle(this.apps.appIds);
-    const id = this.waitingIds.find((one) => !this.busyIds.has(one) && (signal === 'SIGSTOP' || this.hasStarted(one)));
+    if (this.idsLeftInRound.length === 0) this.idsLeftInRound = prng.shuffle(this.apps.appIds);
+    const id = this.idsLeftInRound.find(
+      (one) => !this.idsUnderFault.has(one) && (signal === 'SIGSTOP' || this.hasStarted(one)),
+    );
     if (id === undefined) return undefined;
-    this.waitingIds = this.waitingIds.filter((other) => other !== id);
-    this.busyIds.add(id);
+    this.idsLeftInRound = this.idsLeftInRound.filter((other) => other !== id);
+    this.idsUnderFault.add(id);
     if (signal === 'SIGSTOP') {
       this.apps.signalApp(id, signal);
       await wait();
@@ -48,7 +50,7 @@ export class AppFaults {
     } else {
       await this.restart(id, signal, wait);
     }
-    this.busyIds.delete(id);
+    this.idsUnderFault.delete(id);
     return `${signal} to ${id}`;
   }
 

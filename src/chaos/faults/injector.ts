@@ -9,12 +9,19 @@ import { Prng } from '../../base/prng.js';
 import { pause, type RunClock } from '../clock.js';
 import type { ChaosNode, NodeControl } from '../control.js';
 import { corruptLog, setSyncsBlocked, corruptTable, setDiskFull, tearTail } from './disk-faults.js';
-import type { LinkRule, Links } from '../links.js';
+import type { LinkRule, ProxiedLinks } from '../links.js';
 import { loseAllNodes, loseMajority, type ClusterLoss, type ClusterLossContext } from './cluster-loss.js';
 import { planNetworkFault, type NetworkFault } from './network-faults.js';
 import type { AppControl } from '../programs.js';
 import { AppFaults } from './app-faults.js';
-import { appFaults, faultKinds, fatalFaults, type FaultName, type PlannedFault, type FaultScope } from '../plan.js';
+import {
+  appFaults,
+  faultKinds,
+  clusterLossFaults,
+  type FaultName,
+  type PlannedFault,
+  type FaultScope,
+} from '../plan.js';
 
 /** The outcome of a planned fault: one line of faults.jsonl. */
 export interface FaultRecord {
@@ -41,7 +48,7 @@ export interface InjectorOptions {
   readonly control: NodeControl | undefined;
   /** The user's services, if any. */
   readonly apps?: AppControl | undefined;
-  readonly links: Links;
+  readonly links: ProxiedLinks;
   readonly clock: RunClock;
   /** The current leader, if known. */
   leader(): string | undefined;
@@ -53,9 +60,9 @@ export interface InjectorOptions {
 }
 
 /** The range for the duration of each up or down phase of flapping. */
-const flapMs = [300, 2_500] as const;
+const flapPhaseRangeMs = [300, 2_500] as const;
 /** The range for the time between blocking syncs and the kill, in a torn-tail fault. */
-const blockedSyncMs = [5, 60] as const;
+const killAfterSyncBlockRangeMs = [5, 60] as const;
 
 /** Long enough for every running node to report its status. */
 const healthPollMs = 1_000;
@@ -98,7 +105,7 @@ export class FaultInjector {
       await pause(fault.atMs - (this.options.clock.nowNs() - startNs) / 1e6, signal);
       if (signal.aborted) break;
       // A fatal fault affects every node, so no other fault may overlap it.
-      const isAlone = fatalFaults.includes(fault.kind);
+      const isAlone = clusterLossFaults.includes(fault.kind);
       if (isAlone) await Promise.all(running);
       running.push(this.inject(fault));
       if (isAlone) await Promise.all(running);
@@ -196,7 +203,7 @@ export class FaultInjector {
         return toEffect(await this.appFaults?.inject(kind, prng, wait));
       case 'reset': {
         const isTheirs = (from: string, to: string): boolean => nodes.includes(from) || nodes.includes(to);
-        const count = this.options.links.reset(isTheirs);
+        const count = this.options.links.resetConnections(isTheirs);
         return { words: `${count} connections of ${names} reset`, pairs: this.affectedPairs(isTheirs) };
       }
       case 'one-way':
@@ -284,7 +291,7 @@ export class FaultInjector {
     if (kind === 'torn-tail') {
       // Make sure that some data is written but not synced.
       await this.forEachNode(nodes, (node) => setSyncsBlocked(node, true));
-      await pause(prng.integer(blockedSyncMs[0], blockedSyncMs[1]), this.stopController.signal);
+      await pause(prng.integer(killAfterSyncBlockRangeMs[0], killAfterSyncBlockRangeMs[1]), this.stopController.signal);
     }
     await this.forEachNode(nodes, (node, control) => control.kill(node.id));
     await this.forEachNode(nodes, (node) => setSyncsBlocked(node, false));
@@ -315,8 +322,8 @@ export class FaultInjector {
     }
     const endNs = clock.nowNs() + durationMs * 1e6;
     while (clock.nowNs() < endNs && !signal.aborted) {
-      await this.applyRuleFor(rule, prng.integer(flapMs[0], flapMs[1]));
-      await pause(prng.integer(flapMs[0], flapMs[1]), signal);
+      await this.applyRuleFor(rule, prng.integer(flapPhaseRangeMs[0], flapPhaseRangeMs[1]));
+      await pause(prng.integer(flapPhaseRangeMs[0], flapPhaseRangeMs[1]), signal);
     }
     links.remove(rule);
     return { words: description, pairs };

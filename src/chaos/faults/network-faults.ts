@@ -27,7 +27,7 @@ export interface NetworkFaultEffect {
   readonly description: string;
 }
 
-const cutFlow = { mode: 'hold' } as const;
+const heldTraffic = { mode: 'hold' } as const;
 
 export function planNetworkFault(kind: NetworkFault, situation: NetworkFaultContext): NetworkFaultEffect {
   const { nodes, victims, prng } = situation;
@@ -39,7 +39,8 @@ export function planNetworkFault(kind: NetworkFault, situation: NetworkFaultCont
       const isInboundCut = prng.chance(0.5);
       return {
         rule: {
-          flow: (from, to) => (isNode(from) && isNode(to) && isVictim(isInboundCut ? to : from) ? cutFlow : undefined),
+          flow: (from, to) =>
+            isNode(from) && isNode(to) && isVictim(isInboundCut ? to : from) ? heldTraffic : undefined,
         },
         description: isInboundCut
           ? `${names} can send to the other nodes but not receive from them`
@@ -50,7 +51,7 @@ export function planNetworkFault(kind: NetworkFault, situation: NetworkFaultCont
     case 'flapping':
       return {
         rule: {
-          flow: (from, to) => (isNode(from) && isNode(to) && isVictim(from) !== isVictim(to) ? cutFlow : undefined),
+          flow: (from, to) => (isNode(from) && isNode(to) && isVictim(from) !== isVictim(to) ? heldTraffic : undefined),
         },
         description: `${names} cut off from the other nodes${kind === 'flapping' ? ', intermittently' : ''}`,
       };
@@ -76,7 +77,7 @@ function splitNetwork({ nodes, clients, prng }: NetworkFaultContext): NetworkFau
   for (const client of clients) if (prng.chance(0.5)) inFirst.add(client);
   const side = (first: boolean): string => [...nodes, ...clients].filter((id) => inFirst.has(id) === first).join(', ');
   return {
-    rule: { flow: (from, to) => (inFirst.has(from) === inFirst.has(to) ? undefined : cutFlow) },
+    rule: { flow: (from, to) => (inFirst.has(from) === inFirst.has(to) ? undefined : heldTraffic) },
     description: `${side(true)} | ${side(false)}`,
   };
 }
@@ -90,7 +91,7 @@ function partitionAsRing({ nodes, prng }: NetworkFaultContext): NetworkFaultEffe
   const reaches = (steps: number): boolean => steps === 1 || (order.length > 3 && steps === order.length - 1);
   return {
     rule: {
-      flow: (from, to) => (isNode(from) && isNode(to) && !reaches(distance(from, to)) ? cutFlow : undefined),
+      flow: (from, to) => (isNode(from) && isNode(to) && !reaches(distance(from, to)) ? heldTraffic : undefined),
     },
     description: `${[...order, order[0]].join(order.length > 3 ? ' – ' : ' → ')}, all other links cut`,
   };
@@ -139,12 +140,12 @@ function partitionClients({ clients, victims, prng }: NetworkFaultContext): Netw
   switch (prng.integer(0, 2)) {
     case 0:
       return {
-        rule: { flow: (from, to) => (between(from, to) || between(to, from) ? cutFlow : undefined) },
+        rule: { flow: (from, to) => (between(from, to) || between(to, from) ? heldTraffic : undefined) },
         description: `clients cut off from ${names}`,
       };
     case 1:
       return {
-        rule: { flow: (from, to) => (between(to, from) ? cutFlow : undefined) },
+        rule: { flow: (from, to) => (between(to, from) ? heldTraffic : undefined) },
         description: `requests reach ${names}, but its responses are blocked`,
       };
     default:

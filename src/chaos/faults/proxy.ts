@@ -19,14 +19,14 @@ export interface TrafficShape {
   readonly bytesPerSecond: number;
 }
 
-export const unimpairedFlow: TrafficShape = {
+export const unimpairedTraffic: TrafficShape = {
   mode: 'pass',
   delayMs: 0,
   lossProbability: 0,
   bytesPerSecond: Number.POSITIVE_INFINITY,
 };
 
-function isSameFlow(a: TrafficShape, b: TrafficShape): boolean {
+function isSameTrafficShape(a: TrafficShape, b: TrafficShape): boolean {
   const isSamePace = a.delayMs === b.delayMs && a.bytesPerSecond === b.bytesPerSecond;
   return isSamePace && a.mode === b.mode && a.lossProbability === b.lossProbability;
 }
@@ -50,8 +50,8 @@ export class Proxy {
   private readonly connections = new Set<ProxiedConnection>();
   private isRefusing = false;
   /** `forward` is from the dialer to the node. */
-  private forwardFlow = unimpairedFlow;
-  private backwardFlow = unimpairedFlow;
+  private forwardShape = unimpairedTraffic;
+  private backwardShape = unimpairedTraffic;
 
   constructor(target: ProxyTarget, prng: Prng) {
     this.target = target;
@@ -75,10 +75,10 @@ export class Proxy {
     return this.connections.size;
   }
 
-  setFlows(forward: TrafficShape, backward: TrafficShape): void {
-    this.forwardFlow = forward;
-    this.backwardFlow = backward;
-    for (const connection of this.connections) connection.setFlows(forward, backward);
+  setTrafficShapes(forward: TrafficShape, backward: TrafficShape): void {
+    this.forwardShape = forward;
+    this.backwardShape = backward;
+    for (const connection of this.connections) connection.setTrafficShapes(forward, backward);
   }
 
   /** While refusing, new connections are reset and open ones are kept. */
@@ -107,7 +107,7 @@ export class Proxy {
     const node = connect({ ...this.target, allowHalfOpen: true, noDelay: true });
     const connection = new ProxiedConnection(dialer, node, this.prng, () => this.connections.delete(connection));
     this.connections.add(connection);
-    connection.setFlows(this.forwardFlow, this.backwardFlow);
+    connection.setTrafficShapes(this.forwardShape, this.backwardShape);
   }
 }
 
@@ -130,9 +130,9 @@ class ProxiedConnection {
     node.once('close', closed);
   }
 
-  setFlows(forward: TrafficShape, backward: TrafficShape): void {
-    this.forwardPipe.setFlow(forward);
-    this.backwardPipe.setFlow(backward);
+  setTrafficShapes(forward: TrafficShape, backward: TrafficShape): void {
+    this.forwardPipe.setTrafficShape(forward);
+    this.backwardPipe.setTrafficShape(backward);
   }
 
   reset(): void {
@@ -163,7 +163,7 @@ class Pipe {
   private readonly sink: Socket;
   private readonly prng: Prng;
   private readonly onBroken: () => void;
-  private flow = unimpairedFlow;
+  private trafficShape = unimpairedTraffic;
   private readonly chunks: Chunk[] = [];
   private bufferedBytes = 0;
   /** The due time of the last queued chunk. No later chunk is due earlier, which preserves the order. */
@@ -189,13 +189,13 @@ class Pipe {
     sink.once('close', () => this.stop());
   }
 
-  setFlow(flow: TrafficShape): void {
-    if (this.flow.mode === 'drop' && flow.mode !== 'drop' && this.hasDropped) {
+  setTrafficShape(flow: TrafficShape): void {
+    if (this.trafficShape.mode === 'drop' && flow.mode !== 'drop' && this.hasDropped) {
       this.onBroken();
       return;
     }
-    if (isSameFlow(flow, this.flow)) return;
-    this.flow = flow;
+    if (isSameTrafficShape(flow, this.trafficShape)) return;
+    this.trafficShape = flow;
     // The delays of queued chunks came from the previous flow and no longer apply.
     this.lastDueMs = 0;
     for (const chunk of this.chunks) chunk.dueMs = 0;
@@ -219,18 +219,18 @@ class Pipe {
 
   private onData(bytes: Buffer): void {
     if (this.sink.destroyed) return;
-    if (this.flow.mode !== 'drop') this.bufferedBytes += bytes.length;
+    if (this.trafficShape.mode !== 'drop') this.bufferedBytes += bytes.length;
     this.push(bytes);
     if (this.bufferedBytes >= bufferedBytesMax) this.source.pause();
   }
 
   private push(content: Chunk['content']): void {
     if (this.sink.destroyed) return;
-    if (this.flow.mode === 'drop') {
+    if (this.trafficShape.mode === 'drop') {
       this.hasDropped = true;
       return;
     }
-    const { delayMs, lossProbability, bytesPerSecond } = this.flow;
+    const { delayMs, lossProbability, bytesPerSecond } = this.trafficShape;
     const length = typeof content === 'string' ? 0 : content.length;
     const nowMs = performance.now();
     const lost = lossProbability > 0 && this.prng.chance(lossProbability) ? retransmitMs : 0;
@@ -242,7 +242,7 @@ class Pipe {
   }
 
   private pump(): void {
-    if (this.flow.mode === 'hold' || this.waitsForDrain) return;
+    if (this.trafficShape.mode === 'hold' || this.waitsForDrain) return;
     for (let chunk = this.chunks[0]; chunk !== undefined; chunk = this.chunks[0]) {
       const waitMs = chunk.dueMs - performance.now();
       if (waitMs > 0) {

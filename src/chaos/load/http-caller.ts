@@ -47,7 +47,7 @@ type Write = Pick<HistoryOperation, 'op' | 'k' | 'v' | 'exp'>;
 
 const attemptsMax = 8;
 /** The statuses of requests that failed because of a fault, and had no effect. */
-const faultStatuses: readonly number[] = [408, 429, 500, 503, 507];
+const noEffectStatuses: readonly number[] = [408, 429, 500, 503, 507];
 
 export class HttpCaller {
   private readonly name: string;
@@ -134,7 +134,7 @@ export class HttpCaller {
     this.switchNode();
     if (typeof result === 'string') return result;
     if (result.status === 504) return 'lost';
-    if (faultStatuses.includes(result.status)) return 'unsent';
+    if (noEffectStatuses.includes(result.status)) return 'unsent';
     throw new Error(`${method} /v1/kv?${query} got the status ${result.status}: ${result.body}`);
   }
 

@@ -9,7 +9,7 @@ import { readCredentials } from '../../client/links/tls-credentials.js';
 import type { HttpRequest, HttpResult } from './http-caller.js';
 
 /** How long after the node's own timeout a response is still awaited. */
-const graceMs = 1_000;
+const responseGraceMs = 1_000;
 
 export class HttpTransport {
   private readonly endpoints: readonly string[];
@@ -31,7 +31,7 @@ export class HttpTransport {
     const target = `${this.endpoints[node]}/v1/kv?${query}`;
     const request =
       this.tls === undefined ? plainRequest(`http://${target}`, options) : secureRequest(`https://${target}`, options);
-    const timer = setTimeout(() => request.destroy(new Error('no response')), timeoutMs + graceMs);
+    const timer = setTimeout(() => request.destroy(new Error('no response')), timeoutMs + responseGraceMs);
     const result = await awaitResponse(request.end(body), this.tls === undefined ? 'connect' : 'secureConnect');
     clearTimeout(timer);
     // The certificate files may have been replaced, so the next request reads them again.

@@ -36,8 +36,8 @@ const readIntervalMs = 250;
  * Multiples of the TTL: how long a lease is renewed at most, and how long it is relied on after a renewal (as
  * in the client library).
  */
-const renewedTtlsMax = 1.5;
-const aliveFraction = 0.9;
+const renewalSpanInTtlsMax = 1.5;
+const trustedTtlFraction = 0.9;
 
 export class Leaseholder {
   private readonly client: KvorumClient;
@@ -58,9 +58,11 @@ export class Leaseholder {
     const { clock, stopSignal } = this.context;
     while (!stopSignal.aborted) {
       const ttlMs = this.prng.pick(leaseTtlsMs);
-      const renewUntilNs = clock.nowNs() + this.prng.fraction() * renewedTtlsMax * ttlMs * 1e6;
+      const renewUntilNs = clock.nowNs() + this.prng.fraction() * renewalSpanInTtlsMax * ttlMs * 1e6;
       const lease = await undefinedOnError(
-        this.prng.chance(0.5) ? this.grantToRevoke(ttlMs, renewUntilNs) : this.grantToAbandon(ttlMs, renewUntilNs),
+        this.prng.chance(0.5)
+          ? this.grantAutoRenewedLease(ttlMs, renewUntilNs)
+          : this.grantManuallyRenewedLease(ttlMs, renewUntilNs),
       );
       if (lease !== undefined) this.context.report(await this.exerciseLease(lease));
       await pause(readIntervalMs, stopSignal);
@@ -68,7 +70,7 @@ export class Leaseholder {
   }
 
   /** Grants a lease that the client library renews. */
-  private async grantToRevoke(ttlMs: number, renewUntilNs: number): Promise<GrantedLease> {
+  private async grantAutoRenewedLease(ttlMs: number, renewUntilNs: number): Promise<GrantedLease> {
     const { context } = this;
     const lease = await this.client.lease({ ttlMs, ...context.options() });
     return {
@@ -84,14 +86,14 @@ export class Leaseholder {
    * Grants a lease that is renewed by hand, because the library never stops renewing. Reads continue after
    * the last renewal for as long as the lease must last.
    */
-  private async grantToAbandon(ttlMs: number, renewUntilNs: number): Promise<GrantedLease> {
+  private async grantManuallyRenewedLease(ttlMs: number, renewUntilNs: number): Promise<GrantedLease> {
     const { client, context } = this;
     const { clock, stopSignal } = context;
     let sentNs = clock.nowNs();
     const id = await client.grantLease({ ttlMs, ...context.options() });
     return {
       id,
-      isAlive: () => clock.nowNs() < sentNs + aliveFraction * ttlMs * 1e6,
+      isAlive: () => clock.nowNs() < sentNs + trustedTtlFraction * ttlMs * 1e6,
       shouldContinue: async () => {
         const nowNs = clock.nowNs();
         if (nowNs < renewUntilNs && (await didSucceed(client.keepLease(id, context.options())))) sentNs = nowNs;
@@ -115,7 +117,7 @@ export class Leaseholder {
     }
     const record = { name, written, reads, revoked: await lease.release() };
     if (written !== 'ok' || !record.revoked) return record;
-    return { ...record, afterRevoke: await this.countKeys(prefix), deletion: await this.findDeletion(prefix) };
+    return { ...record, keyCountAfterRevoke: await this.countKeys(prefix), deletion: await this.findDeletion(prefix) };
   }
 
   private async write(prefix: string, lease: number): Promise<LeaseRecord['written']> {

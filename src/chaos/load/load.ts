@@ -18,7 +18,7 @@ import { HttpTransport } from './http-transport.js';
 import { LockHolder } from './lock-holder.js';
 import { Leaseholder } from './leaseholder.js';
 import { ShopClient } from './shop.js';
-import { Watcher } from './watcher.js';
+import { RecordingWatcher } from './watcher.js';
 
 /**
  * Each operation picks one of these timeouts. Short timeouts produce unknown outcomes, and long timeouts
@@ -104,13 +104,13 @@ export class LoadGenerator {
   }
 
   private async runClientLoop(client: KvorumClient, name: string, prng: Prng): Promise<void> {
-    const logical = new LogicalClient(client, name, prng, {
+    const logical = new SequentialClient(client, name, prng, {
       signal: this.abortController.signal,
       timeoutsMs: this.timeoutsMs,
       key: () => this.drawKey(prng),
       performAndRecord: (operation, run) => this.performAndRecord(name, operation, run),
     });
-    await this.repeat(logical, prng);
+    await this.stepUntilStopped(logical, prng);
   }
 
   private async httpLoop(name: string, prng: Prng): Promise<void> {
@@ -128,13 +128,13 @@ export class LoadGenerator {
       record: (operation) => this.operations.push(operation),
     });
     try {
-      await this.repeat(caller, prng);
+      await this.stepUntilStopped(caller, prng);
     } finally {
       transport.close();
     }
   }
 
-  private async repeat(logical: { step(): Promise<void> }, prng: Prng): Promise<void> {
+  private async stepUntilStopped(logical: { step(): Promise<void> }, prng: Prng): Promise<void> {
     const { signal } = this.stopController;
     while (!signal.aborted) {
       await logical.step();
@@ -159,7 +159,7 @@ export class LoadGenerator {
 
   private runWatcher(prng: Prng): Promise<void> {
     const { id, keyPrefix, endpoints, tls } = this.settings;
-    const watcher = new Watcher({ name: `${id}.watcher`, keyPrefix, endpoints, tls }, prng, {
+    const watcher = new RecordingWatcher({ name: `${id}.watcher`, keyPrefix, endpoints, tls }, prng, {
       clock: this.clock,
       report: (record) => this.watcherRecords.push(record),
     });
@@ -212,7 +212,7 @@ export class LoadGenerator {
   }
 }
 
-interface LogicalContext {
+interface SequentialClientContext {
   readonly signal: AbortSignal;
   readonly timeoutsMs: readonly number[];
   key(): string;
@@ -223,16 +223,16 @@ interface LogicalContext {
 }
 
 /** A sequential client. Its conditional writes are based on its own earlier reads. */
-class LogicalClient {
+class SequentialClient {
   private readonly client: KvorumClient;
   private readonly name: string;
   private readonly prng: Prng;
-  private readonly context: LogicalContext;
+  private readonly context: SequentialClientContext;
   /** The last entry read. It may be stale by the time a condition uses it. */
   private lastRead: { readonly key: string; readonly entry: Entry } | undefined;
   private writeCount = 0;
 
-  constructor(client: KvorumClient, name: string, prng: Prng, context: LogicalContext) {
+  constructor(client: KvorumClient, name: string, prng: Prng, context: SequentialClientContext) {
     this.client = client;
     this.name = name;
     this.prng = prng;

@@ -26,7 +26,7 @@ type Product = (typeof products)[number];
 
 const doneOutcome: Outcome = { out: 'done' };
 const refusedOutcome: Outcome = { out: 'refused' };
-const outcomes = {
+const orderOutcomeByErrorOutcome = {
   none: 'fail',
   unknown: 'unknown',
   // The write was applied, and only its response was lost.
@@ -44,7 +44,7 @@ export class ShopClient {
   private readonly report: (record: OrderRecord) => void;
   private readonly orderIds: string[] = [];
   private orderCount = 0;
-  private isOpen = false;
+  private isStockInitialized = false;
 
   constructor(
     client: KvorumClient,
@@ -62,7 +62,7 @@ export class ShopClient {
 
   /** Performs one operation. Errors from the cluster never make it reject. */
   async step(): Promise<void> {
-    if (!this.isOpen) return this.openShop();
+    if (!this.isStockInitialized) return this.initializeStock();
     const roll = this.prng.fraction();
     if (roll < 0.1) return this.audit();
     if (roll < 0.25) return this.moveStock();
@@ -81,14 +81,14 @@ export class ShopClient {
       outcome = await run();
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      outcome = { out: outcomes[error.outcome] };
+      outcome = { out: orderOutcomeByErrorOutcome[error.outcome] };
     }
     const ret = this.clock.nowNs();
     this.report({ c: this.settings.name, op, ...(id === undefined ? {} : { id }), call, ret, ...outcome });
     return outcome;
   }
 
-  private async openShop(): Promise<void> {
+  private async initializeStock(): Promise<void> {
     const { out } = await this.performAndRecord('open', undefined, async () => {
       const { succeeded } = await this.client.txn(
         {
@@ -99,7 +99,7 @@ export class ShopClient {
       );
       return succeeded ? doneOutcome : refusedOutcome;
     });
-    this.isOpen = out === 'done' || out === 'refused';
+    this.isStockInitialized = out === 'done' || out === 'refused';
   }
 
   /** Places an order with either a single `txn` or a read-then-write `transact`. */
@@ -107,7 +107,7 @@ export class ShopClient {
     const good = this.prng.pick(products);
     const id = `${this.settings.name}/${++this.orderCount}`;
     const { out } = await this.performAndRecord('order', id, async () => {
-      const isDone = await (this.prng.chance(0.5) ? this.orderByTxn(id, good) : this.orderByReading(id, good));
+      const isDone = await (this.prng.chance(0.5) ? this.orderByTxn(id, good) : this.orderByTransact(id, good));
       return isDone ? doneOutcome : refusedOutcome;
     });
     if (out === 'done') this.orderIds.push(id);
@@ -118,7 +118,7 @@ export class ShopClient {
     return this.decrementStock(good, [order]);
   }
 
-  private orderByReading(id: string, good: Product): Promise<boolean> {
+  private orderByTransact(id: string, good: Product): Promise<boolean> {
     const keys = { stock: this.stockKey(good), order: this.orderKey(id) };
     return this.client.transact((scope) => orderInScope(scope, keys, good), this.callOptions());
   }
@@ -159,7 +159,7 @@ export class ShopClient {
 
   private async audit(): Promise<void> {
     await this.performAndRecord('look', undefined, async () => {
-      const { lastRead, revision } = await audit(this.client, this.settings.keyPrefix, this.callOptions());
+      const { lastRead, revision } = await readInventory(this.client, this.settings.keyPrefix, this.callOptions());
       if (this.settings.compacts && revision > retainedRevisionCount && this.prng.chance(0.1)) {
         await this.client.compact(revision - retainedRevisionCount, this.callOptions());
       }
@@ -190,7 +190,7 @@ export async function orderInScope(
 }
 
 /** Reads the stock and the number of orders at one revision. */
-async function audit(
+async function readInventory(
   client: KvorumClient,
   keyPrefix: string,
   options: CallOptions,
@@ -208,7 +208,7 @@ export async function readFinalInventory(
   keyPrefix: string,
   signal: AbortSignal,
 ): Promise<FinalInventory> {
-  const { lastRead } = await audit(client, keyPrefix, { signal });
+  const { lastRead } = await readInventory(client, keyPrefix, { signal });
   const prefix = `${keyPrefix}orders/`;
   const orders = await client.range({ prefix, keysOnly: true, signal }).all();
   return { ...lastRead, ids: orders.map(({ keyText }) => keyText.slice(prefix.length)) };

@@ -29,7 +29,7 @@ const drainMsMax = 8_000;
 const retryMs = 200;
 const pollMs = 50;
 
-export class Watcher {
+export class RecordingWatcher {
   private readonly settings: WatcherSettings;
   private readonly prng: Prng;
   private readonly clock: RunClock;
@@ -55,14 +55,14 @@ export class Watcher {
       await this.withClient(async (client) => {
         this.position ??= await this.openWatch(client, stopping);
         const lifetime = AbortSignal.any([stopping, AbortSignal.timeout(this.prng.integer(1, clientLifetimeMsMax))]);
-        await this.read(client, lifetime);
+        await this.readEvents(client, lifetime);
       });
     }
     if (this.position === undefined) return;
     const last = AbortSignal.any([giveUp, AbortSignal.timeout(drainMsMax)]);
     await this.withClient(async (client) => {
       const { revision } = await client.getWithRevision(this.settings.keyPrefix, { signal: last });
-      await this.read(client, last, revision);
+      await this.readEvents(client, last, revision);
     });
     this.report({ kind: 'ended', clientId: this.settings.name, revision: this.lastReadRevision });
   }
@@ -90,7 +90,7 @@ export class Watcher {
   }
 
   /** Reads until the signal is aborted or every event up to `through` has arrived. */
-  private async read(client: KvorumClient, signal: AbortSignal, through = Infinity): Promise<void> {
+  private async readEvents(client: KvorumClient, signal: AbortSignal, through = Infinity): Promise<void> {
     const { keyPrefix: prefix } = this.settings;
     if (this.lastReadRevision >= through) return;
     const watch = client.watch({ prefix, startAfter: this.position, signal });

@@ -11,14 +11,14 @@ import type { TimelineData } from './timeline-format.js';
 
 export const operationKinds = ['get', 'put', 'delete', 'cas', 'txn'] as const;
 const operationStatuses = ['ok', 'fail', 'unknown'] as const;
-const proofFlag = 64;
+const inProofBit = 64;
 /** The most operations in the timeline, which limits the page size. An operation takes about ten bytes. */
 const operationsMax = 250_000;
 /**
  * The share of the limit reserved for successful operations, so that they stay visible in a run where most
  * failed.
  */
-const successesMin = 50_000;
+const sampledSuccessesMin = 50_000;
 
 /** The operations in `proof` are always included, even beyond the limit. */
 export function timelineData(evidence: ChaosEvidence, proof: ReadonlySet<HistoryOperation>): TimelineData {
@@ -78,7 +78,7 @@ type Sampling = Pick<TimelineData, 'oneIn' | 'othersOneIn'>;
 function chooseSampling(operations: readonly HistoryOperation[]): Sampling {
   const plain = operations.filter(({ out }) => out.st === 'ok').length;
   const others = operations.length - plain;
-  const othersOneIn = samplingInterval(others, operationsMax - Math.min(plain, successesMin));
+  const othersOneIn = samplingInterval(others, operationsMax - Math.min(plain, sampledSuccessesMin));
   return { oneIn: samplingInterval(plain, operationsMax - Math.ceil(others / othersOneIn)), othersOneIn };
 }
 
@@ -135,7 +135,7 @@ function encodeOperations(
       before = callUs;
       add(((ret ?? endNs) - call) / 1e3);
       const flags = operationKinds.indexOf(op) + 8 * operationStatuses.indexOf(out.st);
-      add(flags + (proof.has(operation) ? proofFlag : 0));
+      add(flags + (proof.has(operation) ? inProofBit : 0));
       add(keyNumbers.get(k) ?? 0);
     }
   }

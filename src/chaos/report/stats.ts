@@ -80,7 +80,7 @@ export function computeStats(evidence: ChaosEvidence): ChaosStats {
     acknowledgedReads: byOperation.get ?? 0,
     acknowledgedByKind: byOperation,
     conflicts,
-    carriedOver: countCarriedOver(evidence),
+    carriedOver: countWritesAcrossElections(evidence),
     clients: evidence.clients,
     keys: new Set(operations.map(({ k }) => k)).size,
     loadSeconds: Math.round((loadToNs - loadFromNs) / 1e8) / 10,
@@ -98,7 +98,7 @@ export function computeStats(evidence: ChaosEvidence): ChaosStats {
 }
 
 /** Counts the acknowledged writes that were in flight when a new leader appeared. */
-function countCarriedOver({ operations, leaderships }: ChaosEvidence): number {
+function countWritesAcrossElections({ operations, leaderships }: ChaosEvidence): number {
   const begins = leaderships.map(({ fromNs }) => fromNs).sort((a, b) => a - b);
   // The first leader is not a leader change.
   begins.shift();

@@ -108,7 +108,7 @@ export class MemberChurn {
   }
 
   /** Abandons all joins, because their cluster no longer exists. */
-  forget(): void {
+  abandonJoins(): void {
     this.abortController.abort();
     this.abortController = new AbortController();
     this.leavingNodes.clear();

@@ -12,7 +12,7 @@ import { Mirror } from '../../mirror/mirror.js';
 import { recordKey } from '../../mirror/record.js';
 import { systemEnv } from '../../mirror/outages.js';
 
-export interface MirroringOptions {
+export interface MirrorRunnerOptions {
   /** The directory of the single-node target cluster. */
   readonly directory: string;
   /** The source nodes' own addresses, not those of their proxies. */
@@ -36,8 +36,8 @@ interface MirrorResources {
   readonly target: KvorumClient;
 }
 
-export class Mirroring implements MirrorControl {
-  private readonly options: MirroringOptions;
+export class MirrorRunner implements MirrorControl {
+  private readonly options: MirrorRunnerOptions;
   private readonly abortController = new AbortController();
   private resources: MirrorResources | undefined;
   private mirrorDone: Promise<unknown> = Promise.resolve();
@@ -46,7 +46,7 @@ export class Mirroring implements MirrorControl {
   /** The reason to report if the switch-over does not complete. */
   private failure = 'the mirror did not catch up before the timeout';
 
-  constructor(options: MirroringOptions) {
+  constructor(options: MirrorRunnerOptions) {
     this.options = options;
   }
 
@@ -72,7 +72,7 @@ export class Mirroring implements MirrorControl {
       target: await connect({ endpoints: cluster.endpoints, lazy: true }),
     };
     this.mirrorDone = this.runMirror(this.resources, false, this.abortController.signal);
-    await untilStarted(this.resources.target, signal);
+    await waitForFirstMirroredWrite(this.resources.target, signal);
   }
 
   async finish(signal: AbortSignal): Promise<MirrorResult | undefined> {
@@ -162,7 +162,7 @@ function toTextMap(entries: readonly Entry[]): Map<string, string> {
  * Waits for the mirror's first write. Without this wait, the mirror could start after the first faults, or
  * even after a restore.
  */
-async function untilStarted(target: KvorumClient, signal: AbortSignal): Promise<void> {
+async function waitForFirstMirroredWrite(target: KvorumClient, signal: AbortSignal): Promise<void> {
   const endMs = performance.now() + startMsMax;
   while (!signal.aborted && performance.now() < endMs) {
     try {

@@ -15,7 +15,7 @@ import type {
 } from '../control.js';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
 import { pause } from '../clock.js';
-import { anyDialer, anyProgram, type Links } from '../links.js';
+import { anyDialer, sharedProgramDialerId, type ProxiedLinks } from '../links.js';
 import type { LoadReport } from '../load/messages.js';
 import type { NodeEventKind } from '../../server/events.js';
 import { usesProcessGroups, LocalCluster, type LocalCertificates } from '../../local/local-cluster.js';
@@ -50,8 +50,8 @@ export interface ChaosClusterOptions {
   /** Where each node's output goes, as `<id>.log`. */
   readonly logDirectory: string;
   readonly ports: readonly number[];
-  readonly links: Links;
-  /** Whether the nodes give clients the addresses of the `anyProgram` proxies in place of their own. */
+  readonly links: ProxiedLinks;
+  /** Whether the nodes give clients the addresses of the `sharedProgramDialerId` proxies in place of their own. */
   readonly advertisesProxies: boolean;
   /** Set to use mutual TLS. */
   readonly certificates: CertificateTools | undefined;
@@ -139,7 +139,10 @@ export class ChaosProcesses implements NodeControl {
   private proxyFlags(): string[] {
     const { advertisesProxies, links } = this.options;
     if (!advertisesProxies) return [];
-    return ['--chaos-proxies', this.nodes.map(({ id }) => `${id}=${links.addressSeenBy(anyProgram, id)}`).join()];
+    return [
+      '--chaos-proxies',
+      this.nodes.map(({ id }) => `${id}=${links.addressSeenBy(sharedProgramDialerId, id)}`).join(),
+    ];
   }
 
   private addressOf(nodeId: string): string {
@@ -186,7 +189,7 @@ export class ChaosProcesses implements NodeControl {
         const before = new Map(this.certificateLoadsByNode);
         if (rotatesCa) certificates.rotateCa(directory);
         else certificates.renewAll(directory);
-        while (!signal.aborted && !this.haveReloaded(before)) await pause(pollMs, signal);
+        while (!signal.aborted && !this.haveReloadedCertificates(before)) await pause(pollMs, signal);
         if (signal.aborted) return undefined;
         if (step < steps) await pause(pauseMs, signal);
       }
@@ -200,7 +203,7 @@ export class ChaosProcesses implements NodeControl {
    * Whether every running node has reloaded its certificates since `before`. A stopped node loads them at
    * startup.
    */
-  private haveReloaded(before: ReadonlyMap<string, number>): boolean {
+  private haveReloadedCertificates(before: ReadonlyMap<string, number>): boolean {
     return this.nodes.every(({ id }) => {
       return !this.cluster.isRunning(id) || (this.certificateLoadsByNode.get(id) ?? 0) > (before.get(id) ?? 0);
     });
@@ -229,7 +232,7 @@ export class ChaosProcesses implements NodeControl {
 
   private async terminateAll(): Promise<void> {
     // Cancel the joins first, because they keep restarting their nodes.
-    this.churn.forget();
+    this.churn.abandonJoins();
     await Promise.all(this.nodes.map(({ id }) => this.kill(id)));
   }
 

@@ -7,11 +7,11 @@ import { stripVTControlCharacters } from 'node:util';
 import type { OutputLine } from '../programs.js';
 
 /** This many lines are kept from the start, and as many from the end. */
-const keptLines = 500;
+const headAndTailLineCount = 500;
 const lineLengthMax = 1_000;
 const logLengthMax = 256 * 2 ** 20;
 /** Reading pauses after a chunk of this length, which slows down a program that floods its output. */
-const floodLength = 16_384;
+const floodChunkLength = 16_384;
 const floodPauseMs = 20;
 const echoedLinesPerSecondMax = 100;
 
@@ -30,7 +30,7 @@ export class ProgramOutput {
   private readonly firstLines: OutputLine[] = [];
   private lastLines: OutputLine[] = [];
   private lineCount = 0;
-  private echo = { second: -1, count: 0 };
+  private echoRateWindow = { second: -1, count: 0 };
 
   constructor(options: ProgramOutputOptions) {
     this.options = options;
@@ -38,14 +38,14 @@ export class ProgramOutput {
   }
 
   get lines(): OutputLine[] {
-    return [...this.firstLines, ...this.lastLines.slice(-keptLines)].map(({ atNs, text }) => ({
+    return [...this.firstLines, ...this.lastLines.slice(-headAndTailLineCount)].map(({ atNs, text }) => ({
       atNs,
       text: toPlainText(text),
     }));
   }
 
   get omittedLines(): number {
-    return Math.max(0, this.lineCount - 2 * keptLines);
+    return Math.max(0, this.lineCount - 2 * headAndTailLineCount);
   }
 
   /** Resolves when the stream has closed. */
@@ -56,7 +56,7 @@ export class ProgramOutput {
       const lines = `${partial}${chunk}`.split('\n');
       partial = lines.pop()?.slice(0, lineLengthMax + 1) ?? '';
       this.addLines(lines);
-      if (chunk.length < floodLength) return;
+      if (chunk.length < floodChunkLength) return;
       stream.pause();
       setTimeout(() => stream.resume(), floodPauseMs);
     });
@@ -83,14 +83,14 @@ export class ProgramOutput {
     const { nowNs, onLine, logPath } = this.options;
     const atNs = nowNs();
     const second = Math.floor(atNs / 1e9);
-    if (second !== this.echo.second) this.echo = { second, count: 0 };
+    if (second !== this.echoRateWindow.second) this.echoRateWindow = { second, count: 0 };
     for (const text of texts) {
-      (this.lineCount++ < keptLines ? this.firstLines : this.lastLines).push({ atNs, text });
-      const count = ++this.echo.count;
+      (this.lineCount++ < headAndTailLineCount ? this.firstLines : this.lastLines).push({ atNs, text });
+      const count = ++this.echoRateWindow.count;
       if (count <= echoedLinesPerSecondMax) onLine(toPlainText(text));
       else if (count === echoedLinesPerSecondMax + 1) onLine(`(more output is in ${logPath})`);
     }
-    if (this.lastLines.length > 2 * keptLines) this.lastLines = this.lastLines.slice(-keptLines);
+    if (this.lastLines.length > 2 * headAndTailLineCount) this.lastLines = this.lastLines.slice(-headAndTailLineCount);
   }
 }
 

@@ -10,9 +10,9 @@ import type { ProgramOutput } from './program-output.js';
 /** The time between SIGTERM and SIGKILL. */
 export const stopGraceMs = 10_000;
 /** How long the pipes may stay open after the processes have ended. A process that escaped may hold them. */
-const drainMs = 1_000;
+const pipeDrainTimeoutMs = 1_000;
 /** The exit codes with which a shell reports a command that it could not run. */
-const shellFailures = new Map([
+const shellFailureByExitCode = new Map([
   [126, 'not executable'],
   [127, 'command not found'],
 ]);
@@ -103,7 +103,7 @@ export class Program {
     if (forcedEnding === undefined) await supervisor.terminateCommand(child, stopGraceMs);
     else await supervisor.untilCommandEnds(child);
     const drainedEarly = new AbortController();
-    await Promise.race([drained, pause(drainMs, drainedEarly.signal)]);
+    await Promise.race([drained, pause(pipeDrainTimeoutMs, drainedEarly.signal)]);
     drainedEarly.abort();
     for (const stream of streams) stream.destroy();
     await drained;
@@ -120,7 +120,7 @@ function untilExit(child: ChildProcess): Promise<{ code: number | null; descript
       resolve({ code: null, description: `could not be started (${message})`, isMissing: true });
     });
     child.once('exit', (code, signal) => {
-      const reason = shellFailures.get(code ?? 0);
+      const reason = shellFailureByExitCode.get(code ?? 0);
       const how = code === null ? `was killed by ${signal}` : `exited with code ${code}`;
       resolve({
         code,

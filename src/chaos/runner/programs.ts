@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Supervisor } from '../../local/children/supervisor.js';
 import { pause, RunClock } from '../clock.js';
 import { formatCommand, formatDuration } from '../format.js';
-import { anyProgram } from '../links.js';
+import { sharedProgramDialerId } from '../links.js';
 import {
   appId,
   checkId,
@@ -47,7 +47,7 @@ export class UserPrograms implements ProgramControl {
   private clock = new RunClock();
   private onDone: () => void = () => undefined;
   /** The services that a fault has stopped. Only that fault may start them again. */
-  private readonly heldAppIds = new Set<string>();
+  private readonly appIdsStoppedByFault = new Set<string>();
   private lastAppStartNs = -Infinity;
   /** Aborted when a service cannot run, so that nothing waits for the other programs. */
   private readonly giveUpController = new AbortController();
@@ -75,7 +75,7 @@ export class UserPrograms implements ProgramControl {
   }
 
   startApp(id: string): void {
-    this.heldAppIds.delete(id);
+    this.appIdsStoppedByFault.delete(id);
     const app = this.findApp(id);
     if (app?.isRunning !== false || this.stopController.signal.aborted || this.giveUpController.signal.aborted) return;
     this.lastAppStartNs = this.clock.nowNs();
@@ -83,7 +83,7 @@ export class UserPrograms implements ProgramControl {
   }
 
   async stopApp(id: string, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
-    this.heldAppIds.add(id);
+    this.appIdsStoppedByFault.add(id);
     const ending = { outcome: 'stopped', description: `stopped with ${signal} by a fault` } as const;
     await this.findApp(id)?.stop(ending, signal === 'SIGKILL' ? 0 : undefined);
   }
@@ -97,14 +97,14 @@ export class UserPrograms implements ProgramControl {
     const signal = AbortSignal.any([interrupt, this.giveUpController.signal]);
     if (command?.isRunning === true) {
       onPhase('waiting for the command to exit');
-      await this.limitTime(command, 'after the cluster had recovered', signal);
+      await this.waitForExitOrTimeout(command, 'after the cluster had recovered', signal);
     }
     if (check === undefined || (command?.failureCount ?? 0) > 0 || signal.aborted) return;
     onPhase('running the check');
     await pause(appStartupMs - (this.clock.nowNs() - this.lastAppStartNs) / 1e6, signal);
     if (signal.aborted) return;
     check.start();
-    await this.limitTime(check, 'after its start', signal);
+    await this.waitForExitOrTimeout(check, 'after its start', signal);
   }
 
   stopAll(): Promise<void> {
@@ -112,10 +112,10 @@ export class UserPrograms implements ProgramControl {
   }
 
   records(): ProgramRecord[] {
-    return this.all.map(({ record }) => record);
+    return this.allPrograms.map(({ record }) => record);
   }
 
-  private get all(): Program[] {
+  private get allPrograms(): Program[] {
     return [this.command, ...this.apps, this.check].flatMap((program) => program ?? []);
   }
 
@@ -126,13 +126,13 @@ export class UserPrograms implements ProgramControl {
   private async stopPrograms(): Promise<void> {
     this.stopController.abort();
     const ending = { outcome: 'stopped', description: 'stopped at the end of the run' } as const;
-    await Promise.all(this.all.map((program) => program.stop(ending)));
+    await Promise.all(this.allPrograms.map((program) => program.stop(ending)));
     await this.supervisor[Symbol.asyncDispose]();
-    await Promise.all(this.all.map((program) => program.closeOutput()));
+    await Promise.all(this.allPrograms.map((program) => program.closeOutput()));
   }
 
   /** Waits for the program to exit, and ends it as failed when its time is up. */
-  private async limitTime(program: Program, since: string, signal: AbortSignal): Promise<void> {
+  private async waitForExitOrTimeout(program: Program, since: string, signal: AbortSignal): Promise<void> {
     const { timeoutMs } = this.options.settings;
     const exited = new AbortController();
     void program.ended.then(() => exited.abort());
@@ -151,7 +151,7 @@ export class UserPrograms implements ProgramControl {
     const logPath = join(logDirectory, `${id}.log`);
     const program: Program = new Program({
       ...identity,
-      environment: environmentFor(role === 'check' ? anyProgram : id),
+      environment: environmentFor(role === 'check' ? sharedProgramDialerId : id),
       supervisor: this.supervisor,
       output: new ProgramOutput({ logPath, nowNs, onLine: (line) => onOutput(id, line), onLogError }),
       nowNs,
@@ -171,7 +171,7 @@ export class UserPrograms implements ProgramControl {
       return;
     }
     void pause(restartDelayMs, this.stopController.signal).then(() => {
-      if (!this.heldAppIds.has(id)) this.startApp(id);
+      if (!this.appIdsStoppedByFault.has(id)) this.startApp(id);
     });
   }
 }

@@ -9,9 +9,9 @@ import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { progressBar, Progress } from '../terminal/progress.js';
 import type { NumberedLine } from '../import/entry-lines.js';
 import { bumpRevisionOrWarn } from '../../mirror/raise-revision.js';
-import { openSource, type SourceOptions } from '../import/source.js';
+import { openSource, type ImportSourceOptions } from '../import/source.js';
 
-export interface ImportOptions extends SourceOptions {
+export interface ImportOptions extends ImportSourceOptions {
   /** Print the keys instead of writing them. */
   readonly isDryRun?: boolean;
   /** Do not move the cluster's revision forward to the newest `modRevision` of the export. */
@@ -89,7 +89,7 @@ export async function printEntries(
   for await (const batch of splitIntoBatches(entries)) {
     const found =
       only === 'all' ? [] : await Promise.all(batch.map(({ key }) => client.get(key, { timeoutMs, signal })));
-    for (const { key, value } of batch.filter((line, at) => isWanted(only, line, found[at]))) {
+    for (const { key, value } of batch.filter((line, at) => meetsWriteCondition(only, line, found[at]))) {
       count++;
       if (json) await writeJson({ ...bytesToJson('key', key), ...bytesToJson('value', value) });
       else await writeLine(`${escapeKey(key)}\t${escapeBytes(value)}`);
@@ -98,7 +98,11 @@ export async function printEntries(
   if (!json) printMessage(`dry run: would import ${count} ${count === 1 ? 'key' : 'keys'}; nothing was written`);
 }
 
-function isWanted(only: ImportOptions['only'], { modRevision }: NumberedLine, current: Entry | undefined): boolean {
+function meetsWriteCondition(
+  only: ImportOptions['only'],
+  { modRevision }: NumberedLine,
+  current: Entry | undefined,
+): boolean {
   return only === 'all' || (only === 'absent' ? current === undefined : current?.modRevision === modRevision);
 }
 
@@ -156,7 +160,7 @@ export async function writeBatch(
             const entry = found[at];
             if (entry !== undefined && Buffer.compare(entry.value, value) === 0) {
               now.same++;
-            } else if (isWanted(only, line, entry)) {
+            } else if (meetsWriteCondition(only, line, entry)) {
               tx.put(key, value);
               now.written++;
             } else {

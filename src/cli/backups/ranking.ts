@@ -21,11 +21,11 @@ function formatRanking(backups: readonly InspectedBackup[]): string[] {
     return [name, nodeId, String(term), String(index), String(revision), history, formatDate(wallTimeMs)];
   });
   const head = ['file', 'node', 'term', 'last entry', 'revision', 'history', 'written'];
-  const verdict = backups.length > 1 ? ['', ...verdictLines(backups)] : [];
+  const verdict = backups.length > 1 ? ['', ...bestBackupLines(backups)] : [];
   return [...fitColumns([head, ...rows], [2, 3, 4], outputWidth()), ...verdict];
 }
 
-function verdictLines(backups: readonly InspectedBackup[]): string[] {
+function bestBackupLines(backups: readonly InspectedBackup[]): string[] {
   const [best, next] = backups;
   if (best === undefined || next === undefined) return [];
   const { term, index, revision, commitIndex } = best.header;

@@ -33,7 +33,7 @@ export interface SaveOptions {
 }
 
 /** Throws `UsageError` if the backup would go to a terminal. Called before any request is sent. */
-export function checkTarget(file: string | undefined): void {
+export function rejectTerminalOutput(file: string | undefined): void {
   if (file === '-' && process.stdout.isTTY) {
     throw new UsageError('cannot write a binary backup to a terminal: give a file name, or pipe the output');
   }
@@ -42,7 +42,7 @@ export function checkTarget(file: string | undefined): void {
 export async function save(source: BackupSource, options: SaveOptions): Promise<void> {
   const { json, recipients, signal } = options;
   const isEncrypted = recipients !== undefined;
-  const path = options.file ?? `${defaultName(source.header)}${isEncrypted ? '.age' : ''}`;
+  const path = options.file ?? `${defaultBackupFileName(source.header)}${isEncrypted ? '.age' : ''}`;
   const isFile = path !== '-';
   const target = isFile ? await AtomicFile.create(path) : undefined;
   const write = (bytes: Uint8Array): Promise<void> => target?.write(bytes) ?? writeData(bytes);
@@ -125,7 +125,7 @@ async function* verifyAndCompress(
     for await (const given of source) {
       // A source that reads a data directory does not observe the signal itself.
       signal.throwIfAborted();
-      for await (const frame of verifier.check(given)) yield* await packer.compressFrame(frame);
+      for await (const frame of verifier.pushWithFrames(given)) yield* await packer.compressFrame(frame);
       if (rateLimit === undefined) continue;
       const aheadMs = (1_000 * read.bytesRead) / rateLimit - (performance.now() - startedMs);
       if (aheadMs > 1) await sleep(aheadMs, undefined, { signal });
@@ -140,7 +140,7 @@ async function* verifyAndCompress(
  * For example `shop-2026-01-31T120000Z.backup`. A backup of a data directory also includes the node ID,
  * because different nodes may be saved in the same second.
  */
-function defaultName({ clusterName, clusterId, savedMs, source, nodeId, salvage }: BackupHeader): string {
+function defaultBackupFileName({ clusterName, clusterId, savedMs, source, nodeId, salvage }: BackupHeader): string {
   const date = new Date(savedMs)
     .toISOString()
     .replace(/\.\d+Z$/, 'Z')

@@ -2,7 +2,7 @@
 
 import { basename, dirname } from 'node:path';
 import { assertNever } from '../../base/assert.js';
-import { commonFiles } from '../../certificates/file-names.js';
+import { caFilePaths } from '../../certificates/file-names.js';
 import { caClusterName } from '../../certificates/issue.js';
 import { formatCount } from '../../chaos/format.js';
 import { UsageError } from '../terminal/exit-codes.js';
@@ -13,7 +13,7 @@ import { warnWithinDays } from './defaults.js';
 import { suggestedCommand } from './files.js';
 import { describeCertificates, fetchCertificate, isAddress, type CertificateReport } from './listing.js';
 import { issueCertificates, signRequests, readClusterFile, type IssuedFile } from './issue.js';
-import { renewCertificates, type Renewal } from './renewal.js';
+import { renewCertificates, type RenewalResult } from './renewal.js';
 import { nextStep, runRotationStep, type RotationStep } from './rotation.js';
 
 export interface CertFlags {
@@ -37,9 +37,9 @@ export interface RenewalFlags extends CertFlags {
 
 export async function init(cluster: string, { folder: directory, days, json }: SigningFlags): Promise<void> {
   initCa(directory, cluster, days, Date.now());
-  const { caFile: cas, caKeyFile } = commonFiles(directory);
+  const { caFile: cas, caKeyFile } = caFilePaths(directory);
   if (json) {
-    await writeReports(describeCertificates(cas, Date.now()));
+    await printReportsAsJson(describeCertificates(cas, Date.now()));
     return;
   }
   await writeLine(`${cas}: the CA certificate of ${cluster}; copy it to every node and client`);
@@ -53,12 +53,12 @@ export async function runIssue(
 ): Promise<void> {
   const clusterFile = cluster === undefined ? undefined : readClusterFile(cluster);
   const made = issueCertificates(directory, { kind, names, hosts, days, cluster: clusterFile }, Date.now());
-  await writeIssued(directory, made, json);
+  await printIssuedFiles(directory, made, json);
 }
 
 export async function sign(requests: readonly string[], flags: SigningFlags): Promise<void> {
   const { folder: directory, days, json } = flags;
-  await writeIssued(directory, signRequests(directory, requests, days, Date.now()), json);
+  await printIssuedFiles(directory, signRequests(directory, requests, days, Date.now()), json);
 }
 
 export async function renew(
@@ -85,7 +85,7 @@ export async function rotate({ folder: directory, yes, json }: CertFlags & { rea
     return;
   }
   const renewed = runRotationStep(directory, step, Date.now());
-  const trusted = describeCertificates(commonFiles(directory).caFile, Date.now());
+  const trusted = describeCertificates(caFilePaths(directory).caFile, Date.now());
   if (json) {
     const cas = trusted.map(({ fingerprint, validUntil }) => ({ fingerprint, validUntil }));
     await writeJson({
@@ -123,7 +123,7 @@ export async function show(given: string | undefined, { folder: directory, json 
   const nowMs = Date.now();
   const reports = isNode ? [await fetchCertificate(path, directory, nowMs)] : describeCertificates(path, nowMs);
   if (json) {
-    await writeReports(reports);
+    await printReportsAsJson(reports);
     return;
   }
   for (const report of reports) for (const line of reportLines(report)) await writeLine(line);
@@ -137,7 +137,7 @@ export async function show(given: string | undefined, { folder: directory, json 
   }
 }
 
-async function writeReports(reports: readonly CertificateReport[]): Promise<void> {
+async function printReportsAsJson(reports: readonly CertificateReport[]): Promise<void> {
   for (const report of reports) await writeJson(report);
 }
 
@@ -157,7 +157,7 @@ function reportLines(report: CertificateReport): string[] {
   return [file, ...alignColumns(rows).map((line) => `  ${line}`)];
 }
 
-async function writeIssued(directory: string, all: readonly IssuedFile[], json = false): Promise<void> {
+async function printIssuedFiles(directory: string, all: readonly IssuedFile[], json = false): Promise<void> {
   for (const made of all) {
     if (json) await writeJson(issuedToJson(made));
     else await writeLine(describeIssued(made));
@@ -197,13 +197,13 @@ async function printNextSteps(directory: string, all: readonly IssuedFile[]): Pr
   );
 }
 
-function renewalToJson(renewal: Renewal): Record<string, unknown> {
+function renewalToJson(renewal: RenewalResult): Record<string, unknown> {
   const { kind } = renewal;
   if (kind === 'kept') return { kind, certificate: renewal.file, reason: renewal.reason };
   return { kind, ...issuedToJson(renewal.issued) };
 }
 
-function describeRenewal(renewal: Renewal): string {
+function describeRenewal(renewal: RenewalResult): string {
   switch (renewal.kind) {
     case 'kept':
       return `kept       ${renewal.file}: ${renewal.reason}`;
@@ -223,7 +223,7 @@ interface RotationMessages {
 }
 
 function rotationMessages(directory: string, step: RotationStep): RotationMessages {
-  const { caFile: cas } = commonFiles(directory);
+  const { caFile: cas } = caFilePaths(directory);
   const again = `Then run ${suggestedCommand('rotate', directory)} again`;
   switch (step) {
     case 1:

@@ -4,8 +4,8 @@ import type { KeyObject, X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readCertificates } from '../../certificates/pem.js';
 import { checkDenyList } from '../../certificates/deny-list.js';
-import { commonFiles } from '../../certificates/file-names.js';
-import { isName, nameRuleText, identityUri } from '../../certificates/identity.js';
+import { caFilePaths } from '../../certificates/file-names.js';
+import { isValidIdentityName, nameRuleText, identityUri } from '../../certificates/identity.js';
 import {
   caClusterName,
   issueCertificate,
@@ -50,8 +50,8 @@ export function formatDay(time: string | number): string {
  * and is not trusted anywhere yet, so it is reused.
  */
 export function initCa(directory: string, cluster: string, days: number, nowMs: number): void {
-  const { caFile: cas, caKeyFile } = commonFiles(directory);
-  if (!isName(cluster)) {
+  const { caFile: cas, caKeyFile } = caFilePaths(directory);
+  if (!isValidIdentityName(cluster)) {
     throw new UsageError(`${JSON.stringify(cluster)} is not a valid cluster name: it must be ${nameRuleText}`);
   }
   if (existsSync(cas)) {
@@ -71,12 +71,12 @@ export function encodePrivateKey(key: KeyObject): string {
 
 /** The CAs in the directory's `ca.crt`, or none if that file is missing. */
 export function readTrustedCas(directory: string): X509Certificate[] {
-  const { caFile: cas } = commonFiles(directory);
+  const { caFile: cas } = caFilePaths(directory);
   return existsSync(cas) ? readCertificates(readText(cas)) : [];
 }
 
 export function hasCa(directory: string): boolean {
-  return existsSync(commonFiles(directory).caKeyFile);
+  return existsSync(caFilePaths(directory).caKeyFile);
 }
 
 /** The CA that signs in a directory, and the checks that it applies. */
@@ -93,7 +93,7 @@ export class Signer {
 
   /** Throws `UsageError` or `CONFIG`, with the file name, if the directory has no usable CA. */
   constructor(directory: string, nowMs: number) {
-    const { caFile: cas, caKeyFile, denyListFile } = commonFiles(directory);
+    const { caFile: cas, caKeyFile, denyListFile } = caFilePaths(directory);
     if (!existsSync(caKeyFile)) {
       throw new UsageError(
         `${caKeyFile} does not exist: run this where kvorum cert init was run, or give the CA's directory with --folder`,

@@ -5,9 +5,9 @@ import { createPublicKey } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { readCertificates } from '../../certificates/pem.js';
-import { commonFiles, identityFiles, type IdentityFiles } from '../../certificates/file-names.js';
+import { caFilePaths, identityFiles, type IdentityFiles } from '../../certificates/file-names.js';
 import { normalizeHost, hostRuleText, hostsMax } from '../../certificates/hosts.js';
-import { isName, nameRuleText, identityUri } from '../../certificates/identity.js';
+import { isValidIdentityName, nameRuleText, identityUri } from '../../certificates/identity.js';
 import { caClusterName, generateKey, type Subject } from '../../certificates/issue.js';
 import { readRequest, createRequest } from '../../certificates/request.js';
 import { UsageError } from '../terminal/exit-codes.js';
@@ -48,7 +48,8 @@ export function issueCertificates(directory: string, wanted: IssueOptions, nowMs
   const cluster = resolveClusterName(directory, wanted.cluster, signer);
   const validity = validityForDays(wanted.days, nowMs);
   const plans = [...new Set(wanted.names)].map((name) => {
-    if (!isName(name)) throw new UsageError(`${JSON.stringify(name)} is not a valid name: it must be ${nameRuleText}`);
+    if (!isValidIdentityName(name))
+      throw new UsageError(`${JSON.stringify(name)} is not a valid name: it must be ${nameRuleText}`);
     const identity = { cluster, kind: wanted.kind, name };
     const files = identityFiles(directory, identity);
     checkNotYetIssued(directory, name, files, signer === undefined);
@@ -108,7 +109,7 @@ export function toIssuedFile({ identity, hosts }: Subject, file: string, expires
 
 /** Takes the cluster name from the signing or trusted CA and from the cluster file, which must agree. */
 function resolveClusterName(directory: string, file: ClusterFile | undefined, signer: Signer | undefined): string {
-  const { caFile: cas } = commonFiles(directory);
+  const { caFile: cas } = caFilePaths(directory);
   const trusted = signer === undefined ? readTrustedCas(directory) : [signer.ca.certificate];
   const name = trusted.map(caClusterName).find((one) => one !== undefined);
   if (name !== undefined && file?.name !== undefined && file.name !== name) {
@@ -120,7 +121,7 @@ function resolveClusterName(directory: string, file: ClusterFile | undefined, si
       `cannot determine the cluster name from ${cas}: copy that file from the machine that has the CA, give --cluster a file with a "name", or create a new CA with ${suggestedCommand('init', directory)}`,
     );
   }
-  if (isName(cluster)) return cluster;
+  if (isValidIdentityName(cluster)) return cluster;
   throw new UsageError(`${file?.path ?? cas}: the name of the cluster must be ${nameRuleText}`);
 }
 

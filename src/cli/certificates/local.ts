@@ -3,7 +3,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { commonFiles, defaultCertDirectory, identityFiles } from '../../certificates/file-names.js';
+import { caFilePaths, defaultCertDirectory, identityFiles } from '../../certificates/file-names.js';
 import type { LocalCertificates } from '../../local/local-cluster.js';
 import { initCa } from './ca.js';
 import { issueCertificates } from './issue.js';
@@ -19,7 +19,7 @@ const validityDays = 365;
  */
 export function localCertificates(directory: string, nodeIds: readonly string[]): LocalCertificates {
   const certificateDirectory = join(directory, defaultCertDirectory);
-  const ca = commonFiles(certificateDirectory).caFile;
+  const ca = caFilePaths(certificateDirectory).caFile;
   const nowMs = Date.now();
   if (!existsSync(ca)) initCa(certificateDirectory, clusterName, validityDays, nowMs);
   const makeMissing = (kind: 'node' | 'user', all: readonly string[]): void => {

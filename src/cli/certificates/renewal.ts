@@ -26,7 +26,7 @@ export interface LeafFile {
 }
 
 /** The result for one certificate: renewed, a signing request created, or kept with a reason. */
-export type Renewal =
+export type RenewalResult =
   | { readonly kind: 'renewed' | 'requested'; readonly issued: IssuedFile }
   | { readonly kind: 'kept'; readonly file: string; readonly reason: string };
 
@@ -47,7 +47,7 @@ export function renewCertificates(
   directory: string,
   { names, isAll, hosts }: RenewalSelection,
   nowMs: number,
-): Renewal[] {
+): RenewalResult[] {
   const signer = hasCa(directory) ? new Signer(directory, nowMs) : undefined;
   const leaves = readLeaves(directory);
   const missing = names.find((name) => !leaves.some((leaf) => leaf.name === name));
@@ -60,9 +60,9 @@ export function renewCertificates(
   const isNamed = names.length > 0;
   const chosen = isNamed ? leaves.filter(({ name }) => names.includes(name)) : leaves;
   // Validate all certificates before changing any.
-  const steps = chosen.map((leaf): (() => Renewal) => {
+  const steps = chosen.map((leaf): (() => RenewalResult) => {
     const { file, certificate } = leaf;
-    const keep = (reason: string) => (): Renewal => ({ kind: 'kept', file, reason });
+    const keep = (reason: string) => (): RenewalResult => ({ kind: 'kept', file, reason });
     if (!isNamed && !isAll && daysLeft(certificate, nowMs) > renewWithinDays) {
       return keep(`it is valid until ${formatDay(certificate.validTo)}`);
     }

@@ -7,7 +7,7 @@
 import type { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { assertNever } from '../../base/assert.js';
-import { commonFiles } from '../../certificates/file-names.js';
+import { caFilePaths } from '../../certificates/file-names.js';
 import { createCa, generateKey, type Subject } from '../../certificates/issue.js';
 import { certificateFingerprint } from '../../certificates/verify.js';
 import { isSignedBy } from '../../certificates/x509.js';
@@ -34,7 +34,7 @@ export function nextStep(directory: string, nowMs: number): RotationStep {
 
 /** Returns the reissued certificates. Throws `UsageError` or `CONFIG` with the file name. */
 export function runRotationStep(directory: string, step: RotationStep, nowMs: number): IssuedFile[] {
-  const { caFile: cas, caKeyFile, nextCaKeyFile } = commonFiles(directory);
+  const { caFile: cas, caKeyFile, nextCaKeyFile } = caFilePaths(directory);
   if (step === 2 && isNextCaTrusted(directory)) moveFile(nextCaKeyFile, caKeyFile);
   const signer = new Signer(directory, nowMs);
   switch (step) {
@@ -55,7 +55,7 @@ export function runRotationStep(directory: string, step: RotationStep, nowMs: nu
 }
 
 function isNextCaTrusted(directory: string): boolean {
-  const { nextCaKeyFile } = commonFiles(directory);
+  const { nextCaKeyFile } = caFilePaths(directory);
   if (!existsSync(nextCaKeyFile)) return false;
   const key = readKeyFile(nextCaKeyFile);
   return readTrustedCas(directory).some((one) => one.checkPrivateKey(key));
@@ -66,14 +66,14 @@ function checkSigningCaIsNewest(directory: string, { clusterCas, ca }: Signer): 
   const sinceMs = Date.parse(ca.certificate.validFrom);
   const newer = clusterCas.find(({ validFrom }) => Date.parse(validFrom) > sinceMs);
   if (newer === undefined) return;
-  const { caFile: cas, caKeyFile, nextCaKeyFile } = commonFiles(directory);
+  const { caFile: cas, caKeyFile, nextCaKeyFile } = caFilePaths(directory);
   throw new UsageError(
     `${caKeyFile} is the key of the old CA, and the key of the new CA is missing: restore it as ${nextCaKeyFile}; if it is lost and has signed nothing, remove ${certificateFingerprint(newer)} from ${cas}`,
   );
 }
 
 function addCa(directory: string, { cluster, ca }: Signer, nowMs: number): void {
-  const { caFile: cas, nextCaKeyFile } = commonFiles(directory);
+  const { caFile: cas, nextCaKeyFile } = caFilePaths(directory);
   if (cluster === undefined) {
     throw new UsageError(
       `the CA in ${cas} was not created by kvorum cert init: rotate it with the tool that created it`,

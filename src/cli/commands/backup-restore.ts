@@ -6,14 +6,14 @@ import { openBackupToRestore } from '../../server/backup/file.js';
 import { checkMayRestore } from '../../server/backup/restore-node.js';
 import { restoreOffline } from '../../server/backup/restore-offline.js';
 import { loadClusterFile } from '../../server/config/cluster-file.js';
-import { checkNoMemberAt } from '../../server/local-data-dir.js';
+import { checkNotMemberDirectoryAt } from '../../server/local-data-dir.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { printMessage } from '../terminal/output.js';
 import type { IdentityFlags } from '../backups/key-options.js';
 import { readIdentities } from '../backups/keys.js';
-import { isRestoreDue, recordRestore, type OnceFlags } from './restore-once.js';
+import { isRestoreDue, recordRestore, type RestoreOnceFlags } from './restore-once.js';
 
-export interface RestoreFlags extends IdentityFlags, OnceFlags {
+export interface RestoreFlags extends IdentityFlags, RestoreOnceFlags {
   readonly cluster: string;
   readonly acceptDataLoss?: boolean;
   readonly initialAccess?: string;
@@ -36,7 +36,7 @@ export async function restore(
   process.umask(0o077);
   if (once !== undefined && !(await isRestoreDue(once, cluster, flags, signal))) return;
   checkMayRestore(nodeId, cluster.members);
-  checkNoMemberAt(dataDir);
+  checkNotMemberDirectoryAt(dataDir);
   const initialAccess =
     flags.initialAccess === undefined
       ? undefined

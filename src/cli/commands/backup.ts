@@ -56,7 +56,11 @@ function addSaveCommand(backup: Command): void {
 }
 
 async function runSave(file: string | undefined, flags: SaveFlags): Promise<void> {
-  const { save, saveDataDirectory: saveDirectory, checkTarget }: typeof Save = await import('../backups/save.js');
+  const {
+    save,
+    saveDataDirectory: saveDirectory,
+    rejectTerminalOutput: checkTarget,
+  }: typeof Save = await import('../backups/save.js');
   const { rateLimit, from, currentOnly, dataDir, timeout: timeoutMs, json = false } = flags;
   if (dataDir !== undefined && from !== undefined) {
     throw new UsageError('--data-dir cannot be used with --from: the directory already determines the node');

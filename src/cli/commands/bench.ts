@@ -27,7 +27,7 @@ import {
 
 const unlimitedOperations = Number.POSITIVE_INFINITY;
 /** Limit on the bytes of values in flight while the key space is filled. */
-const fillBytesMax = 8 * 1_048_576;
+const prefillInFlightBytesMax = 8 * 1_048_576;
 
 export function addBenchCommand(program: Command): void {
   const command = program
@@ -85,7 +85,7 @@ async function measureLoads(
   const results: BenchResult[] = [];
   let memory: BenchReport['memory'] = [];
   for (const valueBytes of flags.valueBytes) {
-    const clients = Math.max(1, Math.min(256, Math.floor(fillBytesMax / valueBytes)));
+    const clients = Math.max(1, Math.min(256, Math.floor(prefillInFlightBytesMax / valueBytes)));
     const fill = { operation: 'put', clients, valueBytes, distribution: 'sequential' } as const;
     const once = { ...options, operationsMax: flags.keys, durationMs: unlimitedOperations };
     await runWithProgress(`fill ${flags.keys} keys`, connections, fill, once);

@@ -4,12 +4,12 @@
 import { join } from 'node:path';
 import { escapeControls } from '../../base/escapes.js';
 import { formatCount } from '../../chaos/format.js';
-import { anyDialer, anyProgram, Links } from '../../chaos/links.js';
+import { anyDialer, sharedProgramDialerId, ProxiedLinks } from '../../chaos/links.js';
 import type { ObservedNode } from '../../chaos/observer.js';
 import { makePlan } from '../../chaos/plan.js';
 import { dialingProgramIds, type ProgramSettings } from '../../chaos/programs.js';
 import { ChaosRun, type ChaosEvidence, type ChaosOptions } from '../../chaos/run.js';
-import { Mirroring } from '../../chaos/runner/mirroring.js';
+import { MirrorRunner } from '../../chaos/runner/mirroring.js';
 import { ChaosProcesses, launchLoad, type CertificateTools } from '../../chaos/runner/processes.js';
 import { UserPrograms } from '../../chaos/runner/programs.js';
 import { evaluateRun, type Verdict } from '../../chaos/verdict.js';
@@ -128,9 +128,9 @@ class ChaosSession {
     const dialers = [
       ...(isOwn ? [...nodes.map(({ id }) => id), anyDialer] : []),
       ...loadIds,
-      ...(programs === undefined ? [] : [...programIds, anyProgram]),
+      ...(programs === undefined ? [] : [...programIds, sharedProgramDialerId]),
     ];
-    const links = new Links(nodes, dialers, plan.seed, programIds);
+    const links = new ProxiedLinks(nodes, dialers, plan.seed, programIds);
     await links.listen();
     const processes = isOwn ? this.createProcesses(links) : undefined;
     const tls = processes?.tls;
@@ -147,7 +147,7 @@ class ChaosSession {
       keys,
       keyPrefix,
       control: processes,
-      mirror: settings.mirror === true ? new Mirroring({ directory, endpoints, tls, prefix: keyPrefix }) : undefined,
+      mirror: settings.mirror === true ? new MirrorRunner({ directory, endpoints, tls, prefix: keyPrefix }) : undefined,
       programs: programs && this.createPrograms(programs, links, tls),
       repeatCommand: formatRepeatCommand(settings),
       launchLoad: (onReport) => processes?.launchLoad(onReport) ?? launchLoad(onReport),
@@ -158,7 +158,7 @@ class ChaosSession {
     };
   }
 
-  private createProcesses(links: Links): ChaosProcesses {
+  private createProcesses(links: ProxiedLinks): ChaosProcesses {
     const { settings, output, nodes } = this;
     return new ChaosProcesses({
       directory: join(output.path, 'data'),
@@ -179,7 +179,7 @@ class ChaosSession {
     });
   }
 
-  private createPrograms(programs: ProgramSettings, links: Links, tls: ChaosProcesses['tls']): UserPrograms {
+  private createPrograms(programs: ProgramSettings, links: ProxiedLinks, tls: ChaosProcesses['tls']): UserPrograms {
     const { settings, output, nodes } = this;
     return new UserPrograms({
       settings: programs,
@@ -218,6 +218,6 @@ class ChaosSession {
 
   private report(line: string): void {
     if (this.progress === undefined) printMessage(line);
-    else this.progress.interrupt(line);
+    else this.progress.printAbove(line);
   }
 }

@@ -7,20 +7,20 @@ import type { Term } from '../../client/index.js';
 import { Supervisor } from '../../local/children/supervisor.js';
 import { escapeKey } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
-import { guardText } from '../terminal/guard.js';
+import { formatGuard } from '../terminal/guard.js';
 import { exitCodeOfSignal, type Interruption } from '../terminal/interruption.js';
 
 /**
  * The time between SIGTERM and SIGKILL when the lock is lost, as a fraction of the TTL. It fits within the
  * margin by which the client treats its lease as lost before the lease expires.
  */
-const graceFraction = 1 / 10;
+const killGraceTtlFraction = 1 / 10;
 
 /**
  * Runs `command` until all its processes have exited. Returns the exit code of the first process, or 128 plus
  * the number of the signal that ended that process.
  */
-export async function runWhileHeld(
+export async function runWhileLockHeld(
   term: Term,
   command: readonly string[],
   connection: NodeJS.ProcessEnv,
@@ -28,7 +28,7 @@ export async function runWhileHeld(
 ): Promise<number> {
   const [program = '', ...args] = command;
   const supervisor = new Supervisor();
-  const stop = (): void => void supervisor.terminate(term.lease.ttlMs * graceFraction);
+  const stop = (): void => void supervisor.terminate(term.lease.ttlMs * killGraceTtlFraction);
   try {
     const env = { ...process.env, ...buildEnvironment(term), ...connection };
     const child = supervisor.spawn(program, args, { env, stdio: 'inherit' });
@@ -53,7 +53,7 @@ export async function runWhileHeld(
 
 function buildEnvironment(term: Term): Record<string, string> {
   return {
-    KVORUM_GUARD: guardText(term),
+    KVORUM_GUARD: formatGuard(term),
     KVORUM_LOCK_NAME: escapeKey(Buffer.from(term.name)),
     KVORUM_LOCK_KEY: escapeKey(Buffer.from(term.key)),
     KVORUM_LOCK_TOKEN: String(term.token),

@@ -4,13 +4,13 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-export interface DevControls {
+export interface DevControlEndpoint {
   readonly origin: string;
   /** The console session that a cluster with TLS requires. */
   readonly session?: string | undefined;
 }
 
-export interface DevControlFile extends DevControls {
+export interface DevControlFile extends DevControlEndpoint {
   /** The `kvorum dev` process. The file outlives it after a SIGKILL, and another may then get its port. */
   readonly pid: number;
   readonly endpoints: readonly string[];

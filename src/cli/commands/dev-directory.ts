@@ -2,12 +2,12 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { commonFiles, defaultCertDirectory } from '../../certificates/file-names.js';
+import { caFilePaths, defaultCertDirectory } from '../../certificates/file-names.js';
 import { UsageError } from '../terminal/exit-codes.js';
 
 /** Whether the cluster in the directory has certificates. */
-export function savedTls(directory: string): boolean {
-  return existsSync(commonFiles(join(directory, defaultCertDirectory)).caFile);
+export function hasSavedCertificates(directory: string): boolean {
+  return existsSync(caFilePaths(join(directory, defaultCertDirectory)).caFile);
 }
 
 /**

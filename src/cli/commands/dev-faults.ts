@@ -87,19 +87,19 @@ export class DevFaults implements FaultControls {
   onStatusReported(nodeId: string, { term, leaderId }: DevReport): void {
     const before = this.latestSampleByNode.get(nodeId);
     // Send the partition state again, because a node that was still starting may have missed it.
-    if (before?.role === 'starting') this.send(nodeId, before.isPartitioned);
+    if (before?.role === 'starting') this.sendIsolationCommand(nodeId, before.isPartitioned);
     const role = leaderId === undefined ? 'waiting' : leaderId === nodeId ? 'leader' : 'follower';
     this.record(nodeId, { role, term: Math.max(term, before?.term ?? 0) });
   }
 
   private setPartitioned(nodeId: string, isPartitioned: boolean): void {
     if (!this.cluster.isRunning(nodeId) || this.latestSampleByNode.get(nodeId)?.isPartitioned === isPartitioned) return;
-    this.send(nodeId, isPartitioned);
+    this.sendIsolationCommand(nodeId, isPartitioned);
     this.record(nodeId, { isPartitioned });
     this.report(isPartitioned ? `${nodeId} is cut off from the other nodes` : `${nodeId} is reconnected`);
   }
 
-  private send(nodeId: string, isIsolated: boolean): void {
+  private sendIsolationCommand(nodeId: string, isIsolated: boolean): void {
     this.cluster.send(nodeId, { isIsolated } satisfies DevCommand);
   }
 

@@ -46,7 +46,7 @@ export class DevMonitor {
   }
 
   /** Reports the leader after a node has exited. */
-  async afterExit(): Promise<void> {
+  async reportLeaderAfterExit(): Promise<void> {
     // The poll in progress also covers this exit.
     if (this.isPolling) return;
     this.isPolling = true;
@@ -63,7 +63,7 @@ export class DevMonitor {
   }
 
   /** Reports when a restarted node has applied everything that the leader has committed. */
-  async afterStart(nodeId: string): Promise<void> {
+  async reportWhenCaughtUp(nodeId: string): Promise<void> {
     const startedAt = performance.now();
     while (!this.isStopped && this.cluster.isRunning(nodeId)) {
       const leader = await this.poll(async () => {

@@ -15,7 +15,7 @@ import { ignoreInGit } from '../terminal/git-ignore.js';
 import { LocalCluster, findPortInUse, type NodeExit } from '../../local/local-cluster.js';
 import { localCertificates } from '../certificates/local.js';
 import { controlFileName, defaultDevDirectory, removeControlFile, writeControlFile } from './dev-control-file.js';
-import { savedPorts, savedTls } from './dev-directory.js';
+import { savedPorts, hasSavedCertificates } from './dev-directory.js';
 import { readableLogLine } from '../../local/log-lines.js';
 import { defaultDevPort } from '../terminal/endpoints.js';
 import { integerParser } from '../terminal/options.js';
@@ -69,7 +69,7 @@ export function addDevCommand(program: Command): void {
         `/${controlFileName}`,
         ...ports.map((_port, at) => `/n${at + 1}/`),
       ]);
-      const session = new DevSession(flags.dataDir, ports, flags.tls === true || savedTls(flags.dataDir));
+      const session = new DevSession(flags.dataDir, ports, flags.tls === true || hasSavedCertificates(flags.dataDir));
       if (flags.stopWithParent === true) onParentExit(() => session.stop());
       process.exitCode = await session.run();
     });
@@ -259,7 +259,7 @@ class DevSession {
     if (this.exitCode !== undefined) return;
     const text = `${nodeId}: ${readableLogLine(line)}`;
     if (this.progress === undefined || this.isReady) printMessage(text);
-    else this.progress.interrupt(text);
+    else this.progress.printAbove(text);
   }
 
   private onExit(nodeId: string, exit: NodeExit): void {
@@ -273,7 +273,7 @@ class DevSession {
       return;
     }
     printMessage(colorize('yellow', `${nodeId} ended ${how}${process.stdin.isTTY ? '; press r to restart it' : ''}`));
-    this.report(this.monitor?.afterExit());
+    this.report(this.monitor?.reportLeaderAfterExit());
   }
 
   /** Handles single key presses if stdin is a terminal. Returns a function that restores the terminal. */
@@ -339,7 +339,7 @@ class DevSession {
   private restart(nodeId: string): void {
     printMessage(`restarting ${nodeId}`);
     this.cluster.start(nodeId);
-    this.report(this.monitor?.afterStart(nodeId));
+    this.report(this.monitor?.reportWhenCaughtUp(nodeId));
   }
 
   private async showStatus(): Promise<void> {

@@ -8,9 +8,9 @@ import { defaultDevPort, parseEndpoints } from '../terminal/endpoints.js';
 import { ResultError } from '../terminal/exit-codes.js';
 import { timeoutOption } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
-import { defaultDevDirectory, type DevControls } from './dev-control-file.js';
+import { defaultDevDirectory, type DevControlEndpoint } from './dev-control-file.js';
 import type { DevState, NodeStateSample } from './dev-faults.js';
-import { callControls, findControls, type DevLocation } from './fault-controls.js';
+import { sendControlRequest, findControlEndpoint, type DevClusterLocation } from './fault-controls.js';
 import { chooseTargets } from './fault-targets.js';
 
 interface FaultFlags {
@@ -73,7 +73,7 @@ export function addFaultCommands(program: Command): void {
 
 async function runFault(fault: Fault, name: string | undefined, flags: FaultFlags, command: Command): Promise<void> {
   const signal = AbortSignal.timeout(flags.timeout);
-  const dev = new DevCluster(await findControls(locateDev(flags, command), signal), signal, flags.timeout);
+  const dev = new DevCluster(await findControlEndpoint(locateDev(flags, command), signal), signal, flags.timeout);
   const nodes = await dev.waitFor('a leader', (state) => chooseTargets(fault, name, state));
   await Promise.all(nodes.map((node) => dev.apply(fault, node)));
   if (flags.json === true) await writeJson({ fault, nodes });
@@ -81,7 +81,7 @@ async function runFault(fault: Fault, name: string | undefined, flags: FaultFlag
 }
 
 /** A named directory must not fall back to the nodes of another cluster, nor named endpoints to another directory. */
-function locateDev({ dataDir, endpoints }: FaultFlags, command: Command): DevLocation {
+function locateDev({ dataDir, endpoints }: FaultFlags, command: Command): DevClusterLocation {
   const [ofDirectory, ofEndpoints] = ['dataDir', 'endpoints'].map((name) => command.getOptionValueSource(name));
   const isDirectoryOnly =
     ofDirectory === 'cli' ? ofEndpoints !== 'cli' : ofDirectory === 'env' && ofEndpoints === 'default';
@@ -90,19 +90,20 @@ function locateDev({ dataDir, endpoints }: FaultFlags, command: Command): DevLoc
 }
 
 class DevCluster {
-  private readonly controls: DevControls;
+  private readonly controls: DevControlEndpoint;
   private readonly signal: AbortSignal;
   private readonly timeoutMs: number;
 
   /** `signal` aborts after `timeoutMs`. */
-  constructor(controls: DevControls, signal: AbortSignal, timeoutMs: number) {
+  constructor(controls: DevControlEndpoint, signal: AbortSignal, timeoutMs: number) {
     this.controls = controls;
     this.signal = signal;
     this.timeoutMs = timeoutMs;
   }
 
   async apply(fault: Fault, node: string): Promise<void> {
-    const inject = (step: Fault): Promise<DevState> => callControls(this.controls, this.signal, { fault: step, node });
+    const inject = (step: Fault): Promise<DevState> =>
+      sendControlRequest(this.controls, this.signal, { fault: step, node });
     if (fault === 'kill' || fault === 'restart') {
       await inject('kill');
       await this.waitForNode(node, 'to exit', ({ role }) => role === 'stopped');
@@ -120,7 +121,7 @@ class DevCluster {
   async waitFor<T>(what: string, find: (state: DevState) => T | undefined): Promise<T> {
     try {
       for (;;) {
-        const found = find(await callControls(this.controls, this.signal));
+        const found = find(await sendControlRequest(this.controls, this.signal));
         if (found !== undefined) return found;
         await sleep(pollMs);
       }

@@ -37,10 +37,10 @@ function addHistoryCommand(program: Command): void {
 }
 
 function changeToJson({ revision, entry }: Change): Record<string, unknown> {
-  return { revision, deleted: entry === undefined, entry: orNull(entry) };
+  return { revision, deleted: entry === undefined, entry: entryToJsonOrNull(entry) };
 }
 
-function orNull(entry: Entry | undefined): Record<string, unknown> | null {
+function entryToJsonOrNull(entry: Entry | undefined): Record<string, unknown> | null {
   return entry === undefined ? null : entryToJson(entry);
 }
 
@@ -65,7 +65,7 @@ function addDiffCommand(program: Command): void {
 }
 
 function differenceToJson({ before, after }: Difference): Record<string, unknown> {
-  return { before: orNull(before), after: orNull(after) };
+  return { before: entryToJsonOrNull(before), after: entryToJsonOrNull(after) };
 }
 
 function differenceLines({ key, before, after }: Difference): string[] {

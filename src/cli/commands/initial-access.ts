@@ -23,7 +23,8 @@ export async function loadInitialAccess(
   dataDirectory: string,
 ): Promise<InitialAccess | undefined> {
   if (path === undefined) return undefined;
-  const { localMemberAt, checkNotRestoredOpenAt } = await import('../../server/local-data-dir.js');
+  const { localMemberAt, checkRestoredWithAccessAt: checkNotRestoredOpenAt } =
+    await import('../../server/local-data-dir.js');
   if (localMemberAt(dataDirectory) === undefined) return readInitialAccess(path);
   checkNotRestoredOpenAt(dataDirectory);
   printMessage(

@@ -7,7 +7,7 @@ import type { RunningServer } from '../../server/server.js';
 
 const pollMs = 100;
 
-export interface JoinRetry {
+export interface AddressCorrectionContext {
   readonly client: Pick<KvorumClient, 'status'> & {
     readonly members: Pick<KvorumClient['members'], 'list' | 'move'>;
   };
@@ -22,7 +22,13 @@ export interface JoinRetry {
  * log. A member that has received the log keeps its address, because its command line may predate a `kvorum
  * member move`. Resolves with false if `--join` points to a different cluster.
  */
-export async function correctAddress({ client, server, options, wait, report }: JoinRetry): Promise<boolean> {
+export async function correctMemberAddress({
+  client,
+  server,
+  options,
+  wait,
+  report,
+}: AddressCorrectionContext): Promise<boolean> {
   const members = await client.members.list(options);
   const { clusterId: joinClusterId } = await client.status(options);
   while (server.status().clusterId === '') await wait(pollMs);

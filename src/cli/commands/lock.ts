@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { KvorumError, type KvorumClient, type Leader, type Term } from '../../client/index.js';
 import { escapeBytes } from '../../base/escapes.js';
 import { ChildExitError, ResultError, UsageError } from '../terminal/exit-codes.js';
-import { guardText, parseText } from '../terminal/guard.js';
+import { formatGuard, parseUtf8Argument } from '../terminal/guard.js';
 import { untilAborted, interruptible } from '../terminal/interruption.js';
 import {
   addClientFlags,
@@ -19,13 +19,13 @@ import {
   type ClientFlags,
 } from '../terminal/options.js';
 import { entryToJson, printMessage, writeJson, writeLine } from '../terminal/output.js';
-import { runWhileHeld } from './child-process.js';
+import { runWhileLockHeld } from './child-process.js';
 
-interface HoldFlags extends ClientFlags {
+interface LeaseTtlFlags extends ClientFlags {
   readonly ttl: number;
 }
 
-interface LockFlags extends HoldFlags {
+interface LockFlags extends LeaseTtlFlags {
   readonly wait?: number;
   readonly shared?: boolean;
   readonly places?: number;
@@ -48,7 +48,7 @@ function addLockCommand(program: Command): void {
     .description(
       "hold a lock while a command runs; without a command, print the lock's key and fencing token and hold it until Ctrl-C",
     )
-    .argument('<name>', 'lock name', parseText)
+    .argument('<name>', 'lock name', parseUtf8Argument)
     .argument('[command...]', 'command after --; runs once the lock is acquired, and is stopped if the lock is lost')
     .addOption(
       timeOption('--wait <time>', 'how long to wait for the lock; 0 fails immediately if it is held').argParser(
@@ -83,8 +83,8 @@ async function holdLock(
   await interruptible(async (interruption) => {
     const { signal } = interruption;
     const run = async (lock: Term): Promise<number> => {
-      if (command.length > 0) return runWhileHeld(lock, command, connectionVariables(flags), interruption);
-      await printTerm(lock, flags);
+      if (command.length > 0) return runWhileLockHeld(lock, command, connectionVariables(flags), interruption);
+      await printHeldLock(lock, flags);
       await Promise.race([untilAborted(signal), untilAborted(lock.signal)]);
       return 0;
     };
@@ -98,13 +98,13 @@ async function holdLock(
   });
 }
 
-async function printTerm(term: Term, { json }: ClientFlags): Promise<void> {
+async function printHeldLock(term: Term, { json }: ClientFlags): Promise<void> {
   const { name, key, token } = term;
   if (json) await writeJson({ name, key, token });
-  else await writeLine(guardText(term));
+  else await writeLine(formatGuard(term));
 }
 
-interface ElectFlags extends HoldFlags {
+interface ElectFlags extends LeaseTtlFlags {
   readonly value?: string;
   readonly observe?: boolean;
 }
@@ -114,7 +114,7 @@ function addElectCommand(program: Command): void {
     .description(
       'campaign in a leader election, and run a command whenever elected, until the command exits on its own',
     )
-    .argument('<name>', 'election name', parseText)
+    .argument('<name>', 'election name', parseUtf8Argument)
     .argument('[command...]', 'command after --; runs when elected, and is stopped when leadership is lost')
     .option('--value <value>', 'value that observers see while this candidate is the leader, such as its address')
     .option(
@@ -142,13 +142,13 @@ async function campaign(
     const runTerm = async (term: Term): Promise<number> => {
       let exitCode = 0;
       if (command.length > 0) {
-        exitCode = await runWhileHeld(term, command, connectionVariables(flags), interruption);
+        exitCode = await runWhileLockHeld(term, command, connectionVariables(flags), interruption);
         if (!term.isHeld) {
           interruption.forwardTo(undefined);
           interruption.applyForwardedTermination();
         }
       } else {
-        await printTerm(term, flags);
+        await printHeldLock(term, flags);
         await untilAborted(term.signal);
       }
       if (!term.isHeld && !signal.aborted && !flags.json)

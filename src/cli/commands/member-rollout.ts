@@ -7,7 +7,7 @@ import type { ClusterMember, ClusterStatus } from '../../client/index.js';
 import { ResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, parseNonEmpty, withClient, type ClientFlags } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
-import { readWholeStatus } from '../whole-status.js';
+import { readStatusOfAllMembers } from '../whole-status.js';
 import { assessHealth } from './status.js';
 
 interface RolloutFlags extends ClientFlags {
@@ -27,7 +27,7 @@ export function addCheckRolloutCommand(member: Command): void {
 
 async function runCheck(flags: RolloutFlags): Promise<void> {
   const status = await withClient(flags, async (client) => {
-    const found = await readWholeStatus(client, flags.timeout);
+    const found = await readStatusOfAllMembers(client, flags.timeout);
     const members = assessHealth(found).serving ? await client.members.list({ timeoutMs: flags.timeout }) : [];
     const refusal = findRolloutProblem(found, members, flags.nodes);
     if (refusal !== undefined) throw refusal;

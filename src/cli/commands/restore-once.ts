@@ -12,14 +12,14 @@ import type { ClusterConfig } from '../../server/config/cluster-file.js';
 import { localMemberAt } from '../../server/local-data-dir.js';
 import { httpOptionsFromFlags } from './doctor.js';
 import { joinFromTokenFile } from './join-token-file.js';
-import { HttpStatusError, NodeHttp, type HttpOptions } from '../doctor/node-http.js';
+import { HttpStatusError, NodeHttpClient, type HttpOptions } from '../doctor/node-http.js';
 import { isBootstrapping } from '../doctor/observation.js';
 import { MetricSamples } from '../doctor/samples.js';
 import { ResultError } from '../terminal/exit-codes.js';
 import type { ClientFlags } from '../terminal/options.js';
 import { printMessage } from '../terminal/output.js';
 
-export interface OnceFlags extends Pick<ClientFlags, 'ca' | 'cert' | 'key'> {
+export interface RestoreOnceFlags extends Pick<ClientFlags, 'ca' | 'cert' | 'key'> {
   readonly node: string;
   readonly dataDir: string;
   /** The path of the record file. */
@@ -37,16 +37,16 @@ const requestTimeoutMs = 5_000;
 export async function isRestoreDue(
   recordFile: string,
   cluster: ClusterConfig,
-  flags: OnceFlags,
+  flags: RestoreOnceFlags,
   signal: AbortSignal,
 ): Promise<boolean> {
   const { node, dataDir, joinTokenFile } = flags;
   const [first] = cluster.members.map(({ nodeId }) => nodeId).sort();
-  if (node !== first) return skip(`only ${first} restores`);
+  if (node !== first) return skipRestore(`only ${first} restores`);
   if (localMemberAt(dataDir) !== undefined) {
     // The restore may have been interrupted just before its record.
     await recordRestore(recordFile);
-    return skip(`${dataDir} belongs to a member`);
+    return skipRestore(`${dataDir} belongs to a member`);
   }
   const others = cluster.members.filter(({ nodeId }) => nodeId !== node);
   const endpoints = others.map(({ address }) => address);
@@ -55,7 +55,7 @@ export async function isRestoreDue(
   const advice = `to replace ${node}, give it a join token${joinTokenFile === undefined ? '' : ` in ${joinTokenFile}`}`;
   for (let reported = ''; ; await sleep(pollMs, undefined, { signal })) {
     if (joinTokenFile !== undefined && (await joinFromTokenFile(joinTokenFile, node, cluster)) !== undefined) {
-      return skip(`${joinTokenFile} has a join token`);
+      return skipRestore(`${joinTokenFile} has a join token`);
     }
     if (existsSync(recordFile)) {
       const again = `to restore again into empty nodes, delete ${recordFile}`;
@@ -89,7 +89,7 @@ export async function recordRestore(recordFile: string): Promise<void> {
   }
 }
 
-function skip(reason: string): false {
+function skipRestore(reason: string): false {
   printMessage(`nothing to restore: ${reason}`);
   return false;
 }
@@ -101,7 +101,7 @@ interface NodeState {
 }
 
 async function probe(nodeId: string, address: string, options: HttpOptions): Promise<NodeState> {
-  const http = new NodeHttp(address, options);
+  const http = new NodeHttpClient(address, options);
   try {
     const metrics = new MetricSamples((await http.get('/metrics')).body);
     if ((metrics.value('kvorum_cluster_voters') ?? 0) > 0) return { nodeId, state: 'member' };

@@ -10,7 +10,7 @@ import { ResultError, UsageError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { formatBytes, writeJson, writeLine } from '../terminal/output.js';
 import { Progress } from '../terminal/progress.js';
-import { readWholeStatus } from '../whole-status.js';
+import { readStatusOfAllMembers } from '../whole-status.js';
 
 interface ScrubFlags extends ClientFlags {
   readonly node?: string;
@@ -24,7 +24,8 @@ export function addScrubCommand(program: Command): void {
 }
 
 async function scrub(client: KvorumClient, flags: ScrubFlags): Promise<void> {
-  const readNodes = async (): Promise<readonly NodeReport[]> => (await readWholeStatus(client, flags.timeout)).nodes;
+  const readNodes = async (): Promise<readonly NodeReport[]> =>
+    (await readStatusOfAllMembers(client, flags.timeout)).nodes;
   const members = await readNodes();
   for (const { id } of nodesToScrub(members, flags.node)) {
     // Check the nodes again, because the previous scrub may have taken hours. The cluster must still tolerate

@@ -155,11 +155,11 @@ async function searchSeeds(flags: SimFlags, pool: SimPool, report: SimReport, fi
         if (failure === undefined) continue;
         if (result.report.plan !== undefined) firstPlans.push(result.report.plan);
         saveFailure(flags.out ?? defaultDirectory, failure, result.report, `seed-${seed}`);
-        progress.interrupt(`seed ${seed}: ${failure.kind}, ${failure.promise}`);
+        progress.printAbove(`seed ${seed}: ${failure.kind}, ${failure.promise}`);
       } else if (result.kind === 'error') {
         const failure = report.addError(seed, result.message);
         if (failure !== undefined) firstPlans.push(planOf(seed, options));
-        progress.interrupt(`seed ${seed}: the simulator crashed`);
+        progress.printAbove(`seed ${seed}: the simulator crashed`);
       }
     }
   };

@@ -24,7 +24,7 @@ export function addBackupFlags(command: Command): void {
     .addOption(
       new Option('--backup-interval <duration>', interval).env('KVORUM_BACKUP_INTERVAL').argParser(parseDuration),
     )
-    .addOption(new Option('--backup-keep <count>', keep).env('KVORUM_BACKUP_KEEP').argParser(parseKeep))
+    .addOption(new Option('--backup-keep <count>', keep).env('KVORUM_BACKUP_KEEP').argParser(parseRetainedCount))
     .addOption(recipientOption('--backup-recipient <key>', 'encrypt scheduled backups to this age public key'))
     .addOption(identityOption('with --restore: decrypt the backup'))
     .option('--accept-data-loss', 'with --restore: accept a salvaged backup, which is incomplete');
@@ -36,7 +36,7 @@ export function backupConfigFromFlags(flags: BackupFlags): { backup: BackupConfi
   return { backup: { directory, intervalMs, keep, recipients: flags.backupRecipient }, acceptDataLoss };
 }
 
-function parseKeep(text: string): number {
+function parseRetainedCount(text: string): number {
   if (/^\d+$/.test(text)) return Number(text);
   throw new InvalidArgumentError('It must be a whole number, such as 24.');
 }

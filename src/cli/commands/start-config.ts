@@ -12,7 +12,7 @@ import { parseEndpoints } from '../terminal/endpoints.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { withClient, type ClientFlags } from '../terminal/options.js';
 import { printMessage } from '../terminal/output.js';
-import { correctAddress, ignoredJoinFlags } from './join-retry.js';
+import { correctMemberAddress, ignoredJoinFlags } from './join-retry.js';
 import { joinFromTokenFile } from './join-token-file.js';
 
 /** The timeout of a join, which may have to wait for other membership changes. */
@@ -100,7 +100,7 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
   if (warning !== undefined) printMessage(warning);
   const joinFlags = hasJoined ? flags : await withTokenFile(flags, name, readCluster);
   const joins = hasJoined ? undefined : joinFlags.join;
-  if (joins !== undefined) checkSameTls(joins, readCluster().tls !== undefined);
+  if (joins !== undefined) checkJoinTlsMatchesNode(joins, readCluster().tls !== undefined);
   return {
     name,
     dataDirectory,
@@ -134,7 +134,7 @@ const pollTimeoutMs = 86_400_000;
  * With `--join`: corrects the node's address if needed, and reports progress until it has caught up, even if
  * it joined during an earlier start. Never rejects.
  */
-export async function followJoin(flags: JoinFlags, server: RunningServer, signal: AbortSignal): Promise<void> {
+export async function superviseJoin(flags: JoinFlags, server: RunningServer, signal: AbortSignal): Promise<void> {
   if (flags.join === undefined) return;
   const wait = (ms: number): Promise<void> => sleep(ms, undefined, { signal });
   const poll = async ({ members }: KvorumClient): Promise<CatchUpSample | undefined> => {
@@ -145,7 +145,7 @@ export async function followJoin(flags: JoinFlags, server: RunningServer, signal
   };
   const show = async (client: KvorumClient): Promise<void> => {
     const options = { timeoutMs: pollTimeoutMs, signal };
-    const isOwnCluster = await correctAddress({ client, server, options, wait, report: printMessage });
+    const isOwnCluster = await correctMemberAddress({ client, server, options, wait, report: printMessage });
     if (isOwnCluster) await showCatchUp({ sample: () => poll(client), wait, report: printMessage });
   };
   try {
@@ -188,7 +188,7 @@ function checkFlags(flags: StartConfigFlags): void {
  * The join request is sent as a client, and the node then connects as a member. Both must use TLS, or
  * neither.
  */
-function checkSameTls(endpoint: string, isNodeSecure: boolean): void {
+function checkJoinTlsMatchesNode(endpoint: string, isNodeSecure: boolean): void {
   const { ca, cert, key } = clientCertificates();
   const hasCertificates = (ca ?? cert ?? key) !== undefined;
   if (isNodeSecure && !hasCertificates && !endpoint.startsWith('wss://')) {

@@ -17,7 +17,7 @@ import { parseSize } from '../terminal/options.js';
 import { endProcess, printMessage } from '../terminal/output.js';
 import { initialAccessOption, loadInitialAccess } from './initial-access.js';
 import { addBackupFlags, backupConfigFromFlags, type BackupFlags } from './start-backup.js';
-import { followJoin, resolveStartConfig, type StartConfigFlags } from './start-config.js';
+import { superviseJoin, resolveStartConfig, type StartConfigFlags } from './start-config.js';
 
 const logLevels = ['debug', 'info', 'warn', 'error', 'silent'] as const;
 
@@ -169,7 +169,7 @@ function auditFileOption(): Option {
 }
 
 /** Opens the file of `--restore`, if the flag is given and this node may restore it. */
-async function openRestore(
+async function openRestoreFlagFile(
   flags: StartFlags,
   name: string,
   { members }: Pick<ClusterConfig, 'members'>,
@@ -180,7 +180,7 @@ async function openRestore(
   if (restore === undefined) return undefined;
   // Check before reading what may be a large file.
   (await import('../../server/backup/restore-node.js')).checkMayRestore(name, members);
-  (await import('../../server/local-data-dir.js')).checkNoMemberAt(dataDirectory);
+  (await import('../../server/local-data-dir.js')).checkNotMemberDirectoryAt(dataDirectory);
   const { openBackupToRestore } = await import('../../server/backup/file.js');
   const identities = await (await import('../backups/keys.js')).readIdentities(flags);
   return openBackupToRestore(restore, dataDirectory, signal, { acceptDataLoss, identities });
@@ -211,7 +211,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   let backup: BackupFile | undefined;
   try {
     const initialAccess = await loadInitialAccess(flags.initialAccess, dataDirectory);
-    backup = await openRestore(flags, name, cluster, dataDirectory, stopping.signal);
+    backup = await openRestoreFlagFile(flags, name, cluster, dataDirectory, stopping.signal);
     server = await startServer({
       nodeId: name,
       cluster,
@@ -246,7 +246,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   const text = `kvorum ${name} listens on ${where}, data in ${dataDirectory}, process ${process.pid}`;
   process.stdout.write(`${escapeControls(text)}\n`);
   if (flags.restore !== undefined) printMessage(`kvorum ${name} restored ${flags.restore} as a new cluster`);
-  void followJoin(joinFlags, server, stopping.signal);
+  void superviseJoin(joinFlags, server, stopping.signal);
   void stopRequested.then(() => server?.stop());
   const fatal = await server.stopped;
   if (fatal !== undefined) reportFatal(fatal, name, flags);
@@ -305,7 +305,7 @@ function listenForStop(): Promise<void> {
 
 /**
  * Loads the server layer by layer. Node opens all new imports of a module graph concurrently, so a single
- * import would need more than `loadingFilesMin` file descriptors.
+ * import would need more than `startupFileLimitMin` file descriptors.
  */
 async function loadServer(devOrigin: string | undefined): Promise<{ startServer: typeof StartServer }> {
   await import('../../server/replica/replica.js');

@@ -8,13 +8,13 @@ import { ResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, formatBytes, outputWidth, writeJson, writeLine } from '../terminal/output.js';
 import { describeOtherClusters, findOtherClusters, type OtherCluster } from '../other-clusters.js';
-import { readWholeStatus } from '../whole-status.js';
+import { readStatusOfAllMembers } from '../whole-status.js';
 
 export function addStatusCommand(program: Command): void {
   addClientFlags(program.command('status'))
     .description('show every node, the voters and learners, and how many failures are tolerated')
     .action(async (flags: ClientFlags) => {
-      const status = await withClient(flags, (client) => readWholeStatus(client, flags.timeout));
+      const status = await withClient(flags, (client) => readStatusOfAllMembers(client, flags.timeout));
       const otherClusters = await findOtherClusters(flags, status);
       if (flags.json) await writeJson({ ...statusToJson(status), ...(otherClusters.length > 0 && { otherClusters }) });
       else for (const line of statusLines(status)) await writeLine(line);

@@ -7,7 +7,7 @@ import { UsageError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, outputWidth, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { ask } from '../terminal/prompt.js';
-import { readWholeStatus } from '../whole-status.js';
+import { readStatusOfAllMembers } from '../whole-status.js';
 
 interface UpgradeFlags extends ClientFlags {
   readonly yes?: boolean;
@@ -26,9 +26,9 @@ export function addUpgradeCommand(program: Command): void {
 type UpgradeClient = Parameters<Parameters<typeof withClient>[1]>[0];
 
 async function upgrade(client: UpgradeClient, flags: UpgradeFlags): Promise<void> {
-  const status = await readWholeStatus(client, flags.timeout);
+  const status = await readStatusOfAllMembers(client, flags.timeout);
   const plan = planUpgrade(status);
-  if (!flags.json) for (const line of levelLines(status)) await writeLine(line);
+  if (!flags.json) for (const line of formatLevelTableLines(status)) await writeLine(line);
   if (plan.kind === 'nothing') {
     const { level } = plan;
     if (flags.json) await writeJson({ formatLevel: level, raised: false });
@@ -70,7 +70,7 @@ export function planUpgrade({ nodes, leader }: ClusterStatus): UpgradePlan {
 }
 
 /** Formats the format levels of all nodes as a table. */
-export function levelLines({ nodes }: ClusterStatus): string[] {
+export function formatLevelTableLines({ nodes }: ClusterStatus): string[] {
   const rows = nodes.map(({ id, reachable, version = '', formatLevel, formatLevelMax, protocolMax }) =>
     reachable ? [id, version, String(formatLevel), String(formatLevelMax), String(protocolMax)] : [id, 'unreachable'],
   );

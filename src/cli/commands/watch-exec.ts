@@ -15,7 +15,7 @@ import { noticeToJson, type WatchNotice } from './watch-notices.js';
 const variableBytesMax = 16_384;
 
 /** `undefined` removes a variable inherited from an outer command. */
-interface Variables {
+interface WatchEnvVariables {
   readonly KVORUM_KIND: string;
   readonly KVORUM_REVISION: string;
   /** Escaped, so that it can be passed to another kvorum command. */
@@ -28,7 +28,7 @@ interface Variables {
  * Resolves when the command succeeds, whether or not it read its stdin. Throws a `ResultError` if it fails,
  * because the change is then unprocessed.
  */
-export async function runCommandFor(
+export async function runCommandForNotice(
   notice: WatchNotice,
   command: string,
   connection: NodeJS.ProcessEnv,
@@ -57,7 +57,7 @@ export async function runCommandFor(
   );
 }
 
-function buildEnvironment(notice: WatchNotice): Variables {
+function buildEnvironment(notice: WatchNotice): WatchEnvVariables {
   if ('boundary' in notice) {
     const none = { KVORUM_KEY: undefined, KVORUM_VALUE: undefined, KVORUM_PREVIOUS: undefined };
     return { KVORUM_KIND: notice.boundary, KVORUM_REVISION: String(notice.revision), ...none };

@@ -16,7 +16,7 @@ import {
 import { exitCodeOfSignal } from '../terminal/interruption.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { addRangeFlags, keyHelp, rangeFromFlags, type RangeFlags } from './keys.js';
-import { runCommandFor } from './watch-exec.js';
+import { runCommandForNotice } from './watch-exec.js';
 import { formatNotice, toNotices, noticeToJson, type WatchNotice } from './watch-notices.js';
 
 interface WatchFlags extends ClientFlags, RangeFlags {
@@ -111,7 +111,7 @@ async function deliverNotice(
 ): Promise<void> {
   const { exec, json } = flags;
   if (exec !== undefined && supervisor !== undefined)
-    await runCommandFor(notice, exec, connectionVariables(flags), supervisor);
+    await runCommandForNotice(notice, exec, connectionVariables(flags), supervisor);
   else if (json) await writeJson(noticeToJson(notice));
   else await writeLine(formatNotice(notice));
 }

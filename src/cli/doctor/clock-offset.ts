@@ -26,7 +26,7 @@ export function estimateClockOffset(samples: readonly DateSample[]): ClockOffset
 }
 
 /** The smallest distance between two clocks that their ranges allow. */
-export function distanceMs(one: ClockOffset, other: ClockOffset): number {
+export function smallestSkewMs(one: ClockOffset, other: ClockOffset): number {
   return Math.max(0, one.minMs - other.maxMs, other.minMs - one.maxMs);
 }
 

@@ -2,18 +2,18 @@
 // nodes' own warnings.
 
 import { describeOtherClusters } from '../other-clusters.js';
-import type { NodeObservation, Observation } from './observation.js';
-import { checkEach, criticalProblem, warningProblem, type CheckResult, type Problem } from './results.js';
+import type { NodeObservation, ClusterObservation } from './observation.js';
+import { checkEachNode, criticalProblem, warningProblem, type CheckResult, type Problem } from './results.js';
 
 /** Prefers the cluster's view, because this machine may reach only some of the members. */
-function isAvailable({ status, nodes }: Observation, id: string): boolean {
+function isAvailable({ status, nodes }: ClusterObservation, id: string): boolean {
   if (status.unavailable !== undefined) return !status.unavailable.includes(id);
   return nodes.some((node) => node.id === id && node.reachable && node.state === 'running');
 }
 
-export function checkMembers(observation: Observation): CheckResult {
+export function checkMembers(observation: ClusterObservation): CheckResult {
   if (observation.nodes.some(({ isBootstrapping }) => isBootstrapping)) return checkBootstrap(observation);
-  const { summary, problems } = checkEach(observation.nodes, (node) => ({
+  const { summary, problems } = checkEachNode(observation.nodes, (node) => ({
     measurement: node.reachable ? (node.role ?? 'member') : 'unreachable',
     problems: memberProblems(observation, node),
   }));
@@ -31,7 +31,7 @@ function seesOtherCluster({ metrics }: NodeObservation): boolean {
   return (metrics?.value('kvorum_cluster_foreign_nodes') ?? 0) > 0;
 }
 
-function otherClusterProblems({ status, nodes, otherClusters = [] }: Observation): Problem[] {
+function otherClusterProblems({ status, nodes, otherClusters = [] }: ClusterObservation): Problem[] {
   const advice =
     'Both clusters may accept writes. Stop the nodes of one, and keep their data directories: they may hold the only copy of those writes (kvorum backup save --data-dir).';
   const fromNodes = nodes.filter(seesOtherCluster).map(({ id, difference }) => ({
@@ -43,8 +43,8 @@ function otherClusterProblems({ status, nodes, otherClusters = [] }: Observation
 }
 
 /** The member list is not available before the bootstrap, so only the given endpoints can be named. */
-function checkBootstrap({ nodes }: Observation): CheckResult {
-  const { summary } = checkEach(nodes, ({ isBootstrapping }) => ({
+function checkBootstrap({ nodes }: ClusterObservation): CheckResult {
+  const { summary } = checkEachNode(nodes, ({ isBootstrapping }) => ({
     measurement: isBootstrapping ? 'bootstrapping' : 'unreachable',
     problems: [],
   }));
@@ -63,7 +63,7 @@ function checkBootstrap({ nodes }: Observation): CheckResult {
   };
 }
 
-function memberProblems(observation: Observation, node: NodeObservation): Problem[] {
+function memberProblems(observation: ClusterObservation, node: NodeObservation): Problem[] {
   const { id, address, reachable, state, metricsError, reason = 'no response' } = node;
   const reachAdvice = `Run kvorum doctor on a machine that can reach ${address} directly.`;
   if (!reachable) {
@@ -98,7 +98,7 @@ function memberProblems(observation: Observation, node: NodeObservation): Proble
   return problems;
 }
 
-export function checkFailureTolerance(observation: Observation): CheckResult {
+export function checkFailureTolerance(observation: ClusterObservation): CheckResult {
   const { status, nodes, voters, probe } = observation;
   if (nodes.every(({ reachable }) => !reachable)) return { summary: undefined, problems: [] };
   const missing = voters.filter((id) => !isAvailable(observation, id));
@@ -131,9 +131,9 @@ export function checkFailureTolerance(observation: Observation): CheckResult {
   return { summary: `${available}, failures tolerated: ${tolerated}`, problems };
 }
 
-export function checkVersions({ nodes }: Observation): CheckResult {
+export function checkVersions({ nodes }: ClusterObservation): CheckResult {
   const describe = ({ version, formatLevelMax }: NodeObservation): string => `${version} (format ${formatLevelMax})`;
-  const { summary } = checkEach(nodes, (node) =>
+  const { summary } = checkEachNode(nodes, (node) =>
     node.reachable ? { measurement: describe(node), problems: [] } : undefined,
   );
   const reached = nodes.filter(({ reachable }) => reachable);
@@ -156,8 +156,8 @@ export function checkVersions({ nodes }: Observation): CheckResult {
   };
 }
 
-export function checkWarnings({ nodes }: Observation): CheckResult {
-  return checkEach(nodes, (node) => {
+export function checkWarnings({ nodes }: ClusterObservation): CheckResult {
+  return checkEachNode(nodes, (node) => {
     const { reachable, trouble = '', difference } = node;
     if (!reachable) return undefined;
     const problems: Problem[] = [];

@@ -1,15 +1,15 @@
-// Runs every check of `kvorum doctor` on the data collected from the cluster (an `Observation`), and formats
+// Runs every check of `kvorum doctor` on the data collected from the cluster (an `ClusterObservation`), and formats
 // the outcome. The `Diagnosis` is also the JSON output.
 
 import { escapeControls } from '../../base/escapes.js';
 import { colorize, type Color } from '../terminal/output.js';
 import { checkFailureTolerance, checkMembers, checkVersions, checkWarnings } from './cluster-checks.js';
 import { checkCertificates, checkClocks, checkRoundTrips } from './network-checks.js';
-import type { Observation } from './observation.js';
+import type { ClusterObservation } from './observation.js';
 import { checkBackups, checkDiskSpace, checkFileLimits, checkFsync, checkQuota } from './resource-checks.js';
 import type { CheckResult, Problem } from './results.js';
 
-const checks: Readonly<Record<string, (observation: Observation) => CheckResult>> = {
+const checks: Readonly<Record<string, (observation: ClusterObservation) => CheckResult>> = {
   members: checkMembers,
   'failure-tolerance': checkFailureTolerance,
   fsync: checkFsync,
@@ -41,7 +41,7 @@ export interface Diagnosis {
   })[];
 }
 
-export function diagnose(observation: Observation): Diagnosis {
+export function diagnose(observation: ClusterObservation): Diagnosis {
   const results = Object.entries(checks).map(([name, check]) => ({ name, ...check(observation) }));
   const findings = results
     .flatMap(({ name, problems }) =>

@@ -1,10 +1,10 @@
 // The `kvorum doctor` checks of what nodes need in order to work together: round trips, clocks and
 // certificates.
 
-import { distanceMs, midpointMs, type ClockOffset } from './clock-offset.js';
-import type { Observation } from './observation.js';
+import { smallestSkewMs, midpointMs, type ClockOffset } from './clock-offset.js';
+import type { ClusterObservation } from './observation.js';
 import {
-  checkEach,
+  checkEachNode,
   criticalProblem,
   dayMs,
   formatDuration,
@@ -16,14 +16,14 @@ import {
 /** The default of `raft.electionTimeoutMsMin`, for older nodes, which do not export the setting. */
 const defaultElectionTimeoutMs = 1_000;
 
-export function checkRoundTrips({ nodes, status }: Observation): CheckResult {
+export function checkRoundTrips({ nodes, status }: ClusterObservation): CheckResult {
   const leader = nodes.find(({ id }) => id === status.leader);
   const timeoutMs =
     1_000 * (leader?.metrics?.value('kvorum_raft_election_timeout_seconds') ?? defaultElectionTimeoutMs / 1_000);
   // Skip unavailable members: for a member that has stopped responding, the leader still reports the last
   // round trip.
   const followers = nodes.filter(({ id }) => id !== status.leader && status.unavailable?.includes(id) !== true);
-  const { summary, problems } = checkEach(followers, ({ id }) => {
+  const { summary, problems } = checkEachNode(followers, ({ id }) => {
     const seconds = leader?.metrics?.value('kvorum_raft_follower_round_trip_seconds', id);
     if (seconds === undefined) return undefined;
     const measurement = formatDuration(1_000 * seconds);
@@ -31,7 +31,7 @@ export function checkRoundTrips({ nodes, status }: Observation): CheckResult {
     const advice = `Check the network and the CPU of both nodes. If the latency is normal for this link, set raft.electionTimeoutMsMin to ${Math.round(10_000 * seconds)} and raft.electionTimeoutMsMax to twice that on all nodes.`;
     return { measurement, problems: 1_000 * seconds > timeoutMs / 3 ? [warningProblem(message, advice)] : [] };
   });
-  const local = checkEach(nodes, ({ roundTripMs }) =>
+  const local = checkEachNode(nodes, ({ roundTripMs }) =>
     roundTripMs === undefined ? undefined : { measurement: formatDuration(roundTripMs), problems: [] },
   );
   const parts = [
@@ -45,19 +45,19 @@ const offsetMsMax = 1_000;
 const localClock: ClockOffset = { minMs: 0, maxMs: 0 };
 
 /** Compares each clock, this machine's included, with the one that is closest to the others. */
-export function checkClocks({ nodes }: Observation): CheckResult {
+export function checkClocks({ nodes }: ClusterObservation): CheckResult {
   const clocks = [localClock, ...nodes.flatMap(({ clock }) => clock ?? [])];
-  const spreadMs = (one: ClockOffset): number => clocks.reduce((sum, other) => sum + distanceMs(one, other), 0);
+  const spreadMs = (one: ClockOffset): number => clocks.reduce((sum, other) => sum + smallestSkewMs(one, other), 0);
   const reference = clocks.reduce((best, clock) => (spreadMs(clock) < spreadMs(best) ? clock : best));
   const problemsOf = (name: string, clock: ClockOffset): Problem[] => {
-    if (distanceMs(clock, reference) <= offsetMsMax) return [];
+    if (smallestSkewMs(clock, reference) <= offsetMsMax) return [];
     const offsetMs = midpointMs(clock) - midpointMs(reference);
     const message = `${name} is ${formatDuration(Math.abs(offsetMs))} ${offsetMs > 0 ? 'ahead of' : 'behind'} the others`;
     const advice =
       'Enable NTP on that machine, and check it with timedatectl. Certificates, token expiry and revision-at depend on the wall clock.';
     return [warningProblem(message, advice)];
   };
-  const { summary, problems } = checkEach(nodes, ({ clock }) => {
+  const { summary, problems } = checkEachNode(nodes, ({ clock }) => {
     if (clock === undefined) return undefined;
     const tenths = Math.round(midpointMs(clock) / 100);
     return {
@@ -74,8 +74,8 @@ export function checkClocks({ nodes }: Observation): CheckResult {
 const certificateWarningMs = 14 * dayMs;
 const certificateCriticalMs = 3 * dayMs;
 
-export function checkCertificates({ nodes }: Observation): CheckResult {
-  return checkEach(nodes, ({ metrics }) => {
+export function checkCertificates({ nodes }: ClusterObservation): CheckResult {
+  return checkEachNode(nodes, ({ metrics }) => {
     if (metrics === undefined) return undefined;
     const problems = metrics
       .series('kvorum_certificate_left_seconds')

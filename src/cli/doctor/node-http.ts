@@ -33,7 +33,7 @@ export class HttpStatusError extends Error {
 const bodyBytesMax = 1_048_576;
 const reasonLengthMax = 200;
 
-export class NodeHttp {
+export class NodeHttpClient {
   private readonly url: string;
   private readonly options: HttpOptions;
   private readonly agent = new Agent({ keepAlive: true, maxSockets: 1 });

@@ -5,9 +5,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvorumError, type ClusterStatus, type KvorumClient, type NodeReport } from '../../client/index.js';
 import type { OtherCluster } from '../other-clusters.js';
-import { readWholeStatus } from '../whole-status.js';
+import { readStatusOfAllMembers } from '../whole-status.js';
 import { estimateClockOffset, type ClockOffset, type DateSample } from './clock-offset.js';
-import { NodeHttp, type HttpOptions } from './node-http.js';
+import { NodeHttpClient, type HttpOptions } from './node-http.js';
 import { MetricSamples } from './samples.js';
 
 export interface NodeObservation extends NodeReport {
@@ -29,7 +29,7 @@ export interface WriteProbeResult {
   readonly error?: KvorumError;
 }
 
-export interface Observation {
+export interface ClusterObservation {
   readonly status: ClusterStatus;
   readonly nodes: readonly NodeObservation[];
   readonly voters: readonly string[];
@@ -44,20 +44,24 @@ const intervalMs = 100;
 /** Clients choose lease ids at random, so a lease with this id almost certainly does not exist. */
 const absentLeaseId = Number.MAX_SAFE_INTEGER;
 
-export async function observe(client: KvorumClient, options: HttpOptions, mayProbe: boolean): Promise<Observation> {
+export async function observe(
+  client: KvorumClient,
+  options: HttpOptions,
+  mayProbe: boolean,
+): Promise<ClusterObservation> {
   const { timeoutMs } = options;
-  const status = await readWholeStatus(client, timeoutMs);
+  const status = await readStatusOfAllMembers(client, timeoutMs);
   if (status.nodes.every(({ reachable }) => !reachable)) {
     const nodes = await Promise.all(status.nodes.map((node) => observeUnreachable(node, options)));
     return { status, nodes, voters: await fetchVoters(client, status), probe: { writes: 0 } };
   }
-  const links = status.nodes.map((node) => ({ node, http: new NodeHttp(node.address, options) }));
+  const links = status.nodes.map((node) => ({ node, http: new NodeHttpClient(node.address, options) }));
   try {
     // Each node's metrics must be read once before the test writes (the probe) and once after them.
     const started = await Promise.all(
       links.map(async ({ node, http }) => ({ http, node: await beginObservation(node, http) })),
     );
-    const probing = mayProbe && status.leader !== undefined ? probeLog(client) : Promise.resolve({ writes: 0 });
+    const probing = mayProbe && status.leader !== undefined ? sendProbeWrites(client) : Promise.resolve({ writes: 0 });
     const [probe, voters, nodes] = await Promise.all([
       probing,
       fetchVoters(client, status),
@@ -71,7 +75,7 @@ export async function observe(client: KvorumClient, options: HttpOptions, mayPro
 
 /** A node that waits for the bootstrap does not report its status, but it serves its metrics. */
 async function observeUnreachable(node: NodeReport, options: HttpOptions): Promise<NodeObservation> {
-  const http = new NodeHttp(node.address, {
+  const http = new NodeHttpClient(node.address, {
     ...options,
     timeoutMs: Math.min(options.timeoutMs, measurementMs),
   });
@@ -90,7 +94,7 @@ export function isBootstrapping(metrics: MetricSamples): boolean {
   return metrics.value('kvorum_format_level') === 0 && (metrics.value('kvorum_db_bytes') ?? 0) > 0;
 }
 
-async function beginObservation(node: NodeReport, http: NodeHttp): Promise<NodeObservation> {
+async function beginObservation(node: NodeReport, http: NodeHttpClient): Promise<NodeObservation> {
   if (!node.reachable) return node;
   try {
     return { ...node, earlierMetrics: await scrapeMetrics(http) };
@@ -99,7 +103,11 @@ async function beginObservation(node: NodeReport, http: NodeHttp): Promise<NodeO
   }
 }
 
-async function measureNode(node: NodeObservation, http: NodeHttp, probing: Promise<unknown>): Promise<NodeObservation> {
+async function measureNode(
+  node: NodeObservation,
+  http: NodeHttpClient,
+  probing: Promise<unknown>,
+): Promise<NodeObservation> {
   if (node.earlierMetrics === undefined) return node;
   try {
     const samples: DateSample[] = [];
@@ -117,7 +125,7 @@ async function measureNode(node: NodeObservation, http: NodeHttp, probing: Promi
   }
 }
 
-async function scrapeMetrics(http: NodeHttp): Promise<MetricSamples> {
+async function scrapeMetrics(http: NodeHttpClient): Promise<MetricSamples> {
   const samples = new MetricSamples((await http.get('/metrics')).body);
   if (samples.value('kvorum_raft_term') === undefined) throw new Error('the response has no kvorum metrics');
   return samples;
@@ -128,7 +136,7 @@ async function scrapeMetrics(http: NodeHttp): Promise<MetricSamples> {
  * that does not exist makes every node sync its log, but changes no key and no revision, and needs no
  * permission.
  */
-async function probeLog(client: KvorumClient): Promise<WriteProbeResult> {
+async function sendProbeWrites(client: KvorumClient): Promise<WriteProbeResult> {
   let writes = 0;
   try {
     await repeatMeasurement(async () => {

@@ -1,9 +1,9 @@
 // Checks each node's disk, file limit, quota and backups. The thresholds follow the alert rules that kvorum ships.
 
 import { formatBytes } from '../terminal/output.js';
-import type { NodeObservation, Observation } from './observation.js';
+import type { NodeObservation, ClusterObservation } from './observation.js';
 import {
-  checkEach,
+  checkEachNode,
   criticalProblem,
   formatDuration,
   warningProblem,
@@ -54,8 +54,8 @@ function describeCpuStarvation(metrics: MetricSamples, syncMs: number): string |
   return `CPU starvation is the likely cause, because the p99 event-loop delay is ${formatDuration(delayMs)}`;
 }
 
-export function checkFsync({ nodes, probe }: Observation): CheckResult {
-  return checkEach(nodes, ({ metrics, earlierMetrics, state }) => {
+export function checkFsync({ nodes, probe }: ClusterObservation): CheckResult {
+  return checkEachNode(nodes, ({ metrics, earlierMetrics, state }) => {
     if (metrics === undefined) return undefined;
     const recent = syncsBetween(metrics, earlierMetrics);
     // A single test write proves nothing, because it may have ended after the node cached its metrics.
@@ -90,15 +90,15 @@ export function checkFsync({ nodes, probe }: Observation): CheckResult {
  * The free space needed for the log, in addition to space for a second copy of the store during a snapshot
  * transfer.
  */
-const reserveBytes = 2 ** 30;
+const logReserveBytes = 2 ** 30;
 
-export function checkDiskSpace({ nodes }: Observation): CheckResult {
-  return checkEach(nodes, (node) => {
+export function checkDiskSpace({ nodes }: ClusterObservation): CheckResult {
+  return checkEachNode(nodes, (node) => {
     const { diskFreeBytes, dbBytes = 0, spaceShortage } = node;
     if (diskFreeBytes === undefined) return undefined;
     const measurement = `${formatBytes(diskFreeBytes)} free`;
     const advice = 'Free space on the volume or enlarge it. To shrink the store, delete keys and run kvorum compact.';
-    const neededBytes = reserveBytes + dbBytes;
+    const neededBytes = logReserveBytes + dbBytes;
     const isLow = diskFreeBytes < neededBytes;
     if (spaceShortage !== undefined && !isAtQuota(node)) {
       const message = `${spaceShortage} (${measurement}): the node rejects puts while it leads`;
@@ -114,8 +114,8 @@ export function checkDiskSpace({ nodes }: Observation): CheckResult {
 const fileLimitMin = 8_192;
 const openFilesShareMax = 0.8;
 
-export function checkFileLimits({ nodes }: Observation): CheckResult {
-  return checkEach(nodes, ({ metrics }) => {
+export function checkFileLimits({ nodes }: ClusterObservation): CheckResult {
+  return checkEachNode(nodes, ({ metrics }) => {
     const [open, limit] = [metrics?.value('process_open_fds'), metrics?.value('process_max_fds')];
     if (open === undefined || limit === undefined) return undefined;
     const shortages = metrics?.value('kvorum_descriptor_shortages_total') ?? 0;
@@ -134,8 +134,8 @@ function isAtQuota({ quota }: NodeObservation): boolean {
   return quota !== undefined && quota.dataBytes >= quota.quotaBytes;
 }
 
-export function checkQuota({ nodes }: Observation): CheckResult {
-  return checkEach(nodes, (node) => {
+export function checkQuota({ nodes }: ClusterObservation): CheckResult {
+  return checkEachNode(nodes, (node) => {
     const { reachable, quota } = node;
     if (quota === undefined) return reachable ? { measurement: 'off', problems: [] } : undefined;
     const measurement = `${formatBytes(quota.dataBytes)} of ${formatBytes(quota.quotaBytes)}`;
@@ -152,7 +152,7 @@ export function checkQuota({ nodes }: Observation): CheckResult {
   });
 }
 
-export function checkBackups({ nodes }: Observation): CheckResult {
+export function checkBackups({ nodes }: ClusterObservation): CheckResult {
   const result = checkScheduledBackups(nodes);
   // One node with a schedule is enough.
   const isScheduled = nodes.some(({ metrics }) => (metrics?.value('kvorum_backup_interval_seconds') ?? 0) > 0);
@@ -163,7 +163,7 @@ export function checkBackups({ nodes }: Observation): CheckResult {
 }
 
 function checkScheduledBackups(nodes: readonly NodeObservation[]): CheckResult {
-  return checkEach(nodes, ({ metrics }) => {
+  return checkEachNode(nodes, ({ metrics }) => {
     if (metrics === undefined) return undefined;
     const intervalMs = 1_000 * (metrics.value('kvorum_backup_interval_seconds') ?? 0);
     if (intervalMs === 0) return { measurement: 'not scheduled', problems: [] };

@@ -29,7 +29,7 @@ export interface NodeResult {
  * Runs `check` on each node. `check` returns `undefined` for a node without data, which the summary shows as
  * unknown.
  */
-export function checkEach(
+export function checkEachNode(
   nodes: readonly NodeObservation[],
   check: (node: NodeObservation) => NodeResult | undefined,
 ): CheckResult {

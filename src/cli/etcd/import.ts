@@ -47,7 +47,7 @@ export async function importFromEtcd(
   };
 
   const summary = await summarizeKeys(read('checking', revision));
-  checkAllFit(summary);
+  checkAllKeysStorable(summary);
   if (options.isDryRun === true) return printEntries(client, toEntries(readKeys(source, range, revision)), options);
   await raisePast(revision);
   const counts = await copyKeys(client, read('importing', revision), options);
@@ -56,7 +56,7 @@ export async function importFromEtcd(
   const comparedRevision = await currentRevision();
   const hasMoved = comparedRevision > revision;
   const isOutdated = hasMoved && (await summarizeKeys(read('comparing', comparedRevision))).digest !== summary.digest;
-  if (isOutdated && !force) throw outdatedError(revision, comparedRevision);
+  if (isOutdated && !force) throw sourceChangedError(revision, comparedRevision);
   const latestRevision = hasMoved ? await currentRevision() : revision;
   if (hasMoved) await raisePast(latestRevision);
   if (isOutdated) {
@@ -81,11 +81,11 @@ async function* withProgress(keys: AsyncIterable<KeyValue>, label: string, total
   }
 }
 
-function checkAllFit({ unfitCount, unfitKeys }: ScanSummary): void {
-  if (unfitCount === 0) return;
-  const more = unfitCount > unfitKeys.length ? [`and ${unfitCount - unfitKeys.length} more`] : [];
-  const problem = `cannot import ${unfitCount} ${unfitCount === 1 ? 'key' : 'keys'} of etcd, so nothing was written; delete or shorten them in etcd, or leave them out with --prefix`;
-  for (const line of [...unfitKeys, ...more]) printMessage(`too large: ${line}`);
+function checkAllKeysStorable({ unstorableCount, unstorableKeys }: ScanSummary): void {
+  if (unstorableCount === 0) return;
+  const more = unstorableCount > unstorableKeys.length ? [`and ${unstorableCount - unstorableKeys.length} more`] : [];
+  const problem = `cannot import ${unstorableCount} ${unstorableCount === 1 ? 'key' : 'keys'} of etcd, so nothing was written; delete or shorten them in etcd, or leave them out with --prefix`;
+  for (const line of [...unstorableKeys, ...more]) printMessage(`too large: ${line}`);
   throw new KvorumError('TOO_LARGE', problem);
 }
 
@@ -113,7 +113,7 @@ async function* toEntries(keys: AsyncIterable<KeyValue>, onLeased?: () => void):
   }
 }
 
-function outdatedError(revision: number, latest: number): KvorumError {
+function sourceChangedError(revision: number, latest: number): KvorumError {
   return new KvorumError(
     'CONFLICT',
     `keys without a lease changed while etcd's revision moved from ${revision} to ${latest} during the import, so the copy is out of date; stop its writers, delete the imported keys and import again, or accept that with --force`,

@@ -16,8 +16,8 @@ export interface ScanSummary {
   /** Differs between two revisions if one of the keys was created, written, deleted or attached to a lease. */
   readonly digest: string;
   /** The number of keys that kvorum cannot store, and a description of the first ones. */
-  readonly unfitCount: number;
-  readonly unfitKeys: readonly string[];
+  readonly unstorableCount: number;
+  readonly unstorableKeys: readonly string[];
 }
 
 /**
@@ -52,17 +52,17 @@ export async function* readKeys(source: EtcdSource, range: EtcdRange, revision: 
 
 export async function summarizeKeys(keys: AsyncIterable<KeyValue>): Promise<ScanSummary> {
   const hash = createHash('sha256');
-  const unfitKeys: string[] = [];
-  let unfitCount = 0;
+  const unstorableKeys: string[] = [];
+  let unstorableCount = 0;
   for await (const kv of keys) {
     if (kv.lease !== 0) continue;
     hash.update(`${kv.mod_revision} ${kv.key.length} ${kv.key}`, 'latin1');
     const reason = findExceededLimit(kv);
-    if (reason === undefined || ++unfitCount > listedKeysMax) continue;
+    if (reason === undefined || ++unstorableCount > listedKeysMax) continue;
     const shown = escapeKey(Buffer.from(kv.key.slice(0, shownKeyBytesMax), 'latin1'));
-    unfitKeys.push(`${shown}${kv.key.length > shownKeyBytesMax ? '...' : ''}: ${reason}`);
+    unstorableKeys.push(`${shown}${kv.key.length > shownKeyBytesMax ? '...' : ''}: ${reason}`);
   }
-  return { digest: hash.digest('hex'), unfitCount, unfitKeys };
+  return { digest: hash.digest('hex'), unstorableCount, unstorableKeys };
 }
 
 function findExceededLimit({ key, value }: KeyValue): string | undefined {

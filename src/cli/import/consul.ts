@@ -2,15 +2,16 @@
 // returns the same fields with capital letters.
 
 import { FileError, quote, type FileEntry, type WarnFunction } from './entries.js';
-import type { Tree } from './tree.js';
+import type { DocumentTree } from './tree.js';
 
 /** Requires `flags`, because in any other list of keys and values the values may be plain text. */
-export function isConsulExport(root: Tree): boolean {
-  const hasFields = (item: Tree): boolean => ['key', 'flags'].every((name) => findField(item, name) !== undefined);
+export function isConsulExport(root: DocumentTree): boolean {
+  const hasFields = (item: DocumentTree): boolean =>
+    ['key', 'flags'].every((name) => findField(item, name) !== undefined);
   return root.kind === 'list' && root.items.slice(0, 1).every(hasFields);
 }
 
-export function* readConsul(root: Tree, warn: WarnFunction): Generator<FileEntry, void> {
+export function* readConsul(root: DocumentTree, warn: WarnFunction): Generator<FileEntry, void> {
   if (root.kind !== 'list') throw new FileError(root.lineNumber, 'expected the list that consul kv export writes');
   let flaggedCount = 0;
   for (const item of root.items) {
@@ -27,11 +28,11 @@ export function* readConsul(root: Tree, warn: WarnFunction): Generator<FileEntry
   if (flaggedCount > 0) warn(`kvorum does not store Consul's flags, which are set on ${flaggedCount} of the keys`);
 }
 
-function findField(item: Tree, name: string): Tree | undefined {
+function findField(item: DocumentTree, name: string): DocumentTree | undefined {
   return item.kind === 'object' ? item.fields.find((field) => field.name.toLowerCase() === name)?.value : undefined;
 }
 
-function isText(tree: Tree | undefined): tree is Tree & { readonly value: string } {
+function isText(tree: DocumentTree | undefined): tree is DocumentTree & { readonly value: string } {
   return tree?.kind === 'scalar' && tree.json.startsWith('"');
 }
 

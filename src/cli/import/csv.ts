@@ -23,12 +23,12 @@ interface Header extends Row {
 }
 
 const knownDelimiters = [',', ';', '\t', '|'];
-const totalPattern = /^(?:grand |sub)?(?:totals?|sum):?$/i;
+const totalsRowPattern = /^(?:grand |sub)?(?:totals?|sum):?$/i;
 const titleLinesMax = 50;
 const headerCharactersMax = 65_536;
 
 const isBlank = (cell: string): boolean => cell.trim() === '';
-const countFilled = ({ cells }: Row): number => cells.filter((cell) => !isBlank(cell)).length;
+const countFilledCells = ({ cells }: Row): number => cells.filter((cell) => !isBlank(cell)).length;
 const normalizeName = (name: string): string => name.trim().normalize().toLowerCase();
 
 export function* readCsv(text: string, options: CsvOptions, warn: WarnFunction): Generator<FileEntry, void> {
@@ -42,13 +42,17 @@ export function* readCsv(text: string, options: CsvOptions, warn: WarnFunction):
   if (/[^\s,;|"]/.test(text.slice(0, header.offset)))
     warn(`ignored the text above the header on line ${header.lineNumber}`);
   const lastNamedAt = names.findLastIndex((name) => name !== '');
-  const rows = parseRows(text, header).filter((row) => countFilled(row) > 0);
+  const rows = parseRows(text, header).filter((row) => countFilledCells(row) > 0);
   for (const row of rows.slice(1)) {
     const { cells, lineNumber } = row;
     // Files that were joined repeat their header.
     const isHeader = names.length > 1 && names.every((name, at) => cells[at]?.trim() === name);
     if (isHeader) continue;
-    if (row === rows.at(-1) && totalPattern.test(cells[keyAt] ?? '') && countFilled(row) < countFilled(header)) {
+    if (
+      row === rows.at(-1) &&
+      totalsRowPattern.test(cells[keyAt] ?? '') &&
+      countFilledCells(row) < countFilledCells(header)
+    ) {
       throw new FileError(
         lineNumber,
         'the last row looks like a row of totals; remove it, or move it up if it is data',
@@ -83,9 +87,9 @@ function findHeader(text: string, { keyColumn, delimiter }: CsvOptions): Header 
   const rows = listPossibleHeaders(text, delimiter === undefined ? knownDelimiters : [delimiter]);
   const naming = keyColumn === undefined ? [] : rows.filter((row) => findColumn(row, keyColumn) >= 0);
   // A title may be the same word as the key column, so prefer a row with several names.
-  const header = naming.find((row) => countFilled(row) > 1) ?? naming[0];
+  const header = naming.find((row) => countFilledCells(row) > 1) ?? naming[0];
   if (header === undefined) {
-    const [widest] = rows.sort((a, b) => countFilled(b) - countFilled(a));
+    const [widest] = rows.sort((a, b) => countFilledCells(b) - countFilledCells(a));
     const columns = widest?.cells.map((cell) => quote(cell.trim())).join(', ') ?? 'unreadable';
     const problem =
       keyColumn === undefined
@@ -93,7 +97,7 @@ function findHeader(text: string, { keyColumn, delimiter }: CsvOptions): Header 
         : `no column is named ${quote(keyColumn)}`;
     throw new FileError(widest?.lineNumber ?? 1, `${problem}; the columns are ${columns}`);
   }
-  const other = naming.find((row) => row !== header && row.offset === header.offset && countFilled(row) > 1);
+  const other = naming.find((row) => row !== header && row.offset === header.offset && countFilledCells(row) > 1);
   if (other === undefined) return header;
   const both = `${quote(header.delimiter)} or ${quote(other.delimiter)}`;
   throw new FileError(header.lineNumber, `the delimiter could be ${both}; give --delimiter`);
@@ -107,7 +111,7 @@ function listPossibleHeaders(text: string, delimiters: readonly string[]): Heade
     for (const delimiter of isBlank(line) ? [] : delimiters) {
       try {
         const start = text.slice(offset, offset + headerCharactersMax);
-        const [cells = []] = parse(start, { delimiter, to: 1, ltrim: isPadded(line, delimiter) });
+        const [cells = []] = parse(start, { delimiter, to: 1, ltrim: hasSpaceAfterDelimiters(line, delimiter) });
         rows.push({ cells, lineNumber: at + 1, delimiter, offset });
       } catch (error) {
         if (!(error instanceof CsvError)) throw error;
@@ -119,7 +123,7 @@ function listPossibleHeaders(text: string, delimiters: readonly string[]): Heade
 }
 
 /** Whether a header has a space after each delimiter, as in `id, name`. Such spaces are then not part of any cell. */
-function isPadded(line: string, delimiter: string): boolean {
+function hasSpaceAfterDelimiters(line: string, delimiter: string): boolean {
   const [, ...cells] = line.split(delimiter);
   return delimiter !== '\t' && cells.length > 0 && cells.every((cell) => cell.startsWith(' '));
 }
@@ -132,7 +136,7 @@ function parseRows(text: string, { delimiter, offset, lineNumber: firstLineNumbe
   try {
     parse(table, {
       delimiter,
-      ltrim: isPadded(table.split('\n', 1)[0] ?? '', delimiter),
+      ltrim: hasSpaceAfterDelimiters(table.split('\n', 1)[0] ?? '', delimiter),
       relax_column_count: true,
       on_record: (cells: string[], { lines }) => {
         rows.push({ cells, lineNumber });

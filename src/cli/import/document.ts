@@ -12,7 +12,7 @@ import { FileError, quote, type FileEntry, type WarnFunction } from './entries.j
 import { readEnv } from './env.js';
 import type { ImportFormat } from './formats.js';
 import { parseJsonTree } from './json.js';
-import { flatten, type Tree } from './tree.js';
+import { flatten, type DocumentTree } from './tree.js';
 import { parseYamlTree } from './yaml.js';
 
 export interface DocumentOptions extends CsvOptions {
@@ -20,7 +20,7 @@ export interface DocumentOptions extends CsvOptions {
   readonly name: string;
   readonly format: Exclude<ImportFormat, 'export'>;
   /** The format comes from the file's name, so JSON may also be an export of Consul. */
-  readonly isGuessed: boolean;
+  readonly isFormatGuessed: boolean;
   /** Put before every key. */
   readonly prefix: Uint8Array;
   readonly warn: WarnFunction;
@@ -59,14 +59,14 @@ function decode(bytes: Uint8Array, name: string): string {
 }
 
 function readEntries(text: string, options: DocumentOptions): Iterable<FileEntry> {
-  const { name, format, isGuessed, warn } = options;
+  const { name, format, isFormatGuessed, warn } = options;
   if (text.startsWith('```')) throw new FileError(1, 'remove the Markdown code fence (```) around the data');
   if (format === 'env') return readEnv(text);
   if (format === 'csv') return readCsv(text, options, warn);
   const root = format === 'yaml' ? parseYamlTree(text, name) : parseJsonTree(text);
   if (root === undefined) return [];
   if (format === 'consul') return readConsul(root, warn);
-  if (format === 'json' && isGuessed) {
+  if (format === 'json' && isFormatGuessed) {
     if (isConsulExport(root)) return readConsul(root, warn);
     rejectAmbiguousJson(root);
   }
@@ -74,8 +74,8 @@ function readEntries(text: string, options: DocumentOptions): Iterable<FileEntry
 }
 
 /** Rejects JSON that looks like keys and values in another format. */
-function rejectAmbiguousJson(root: Tree): void {
-  const isEntry = (tree: Tree | undefined): boolean =>
+function rejectAmbiguousJson(root: DocumentTree): void {
+  const isEntry = (tree: DocumentTree | undefined): boolean =>
     tree?.kind === 'object' &&
     [/^key(Base64)?$/, /^(value(Base64)?|modRevision)$/].every((name) =>
       tree.fields.some((field) => name.test(field.name)),

@@ -58,7 +58,7 @@ const scalarPattern = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|nu
 
 /** Throws `LineError`. */
 export function parseEntryLine(line: string): EntryLine {
-  const fields = new JsonLineParser(line).fields();
+  const fields = new JsonLineParser(line).parseFields();
   const modRevision = fields.get('modRevision');
   if (modRevision !== undefined && !isRevision(modRevision.value)) {
     throw new LineError(modRevision.column, 'modRevision must be a whole number of at least 1');
@@ -116,10 +116,10 @@ class JsonLineParser {
     this.line = line;
   }
 
-  fields(): Map<FieldName, Field> {
+  parseFields(): Map<FieldName, Field> {
     const fields = new Map<FieldName, Field>();
     this.expect('{', 'an object such as {"key":"a","value":"1"}');
-    if (this.next('}')) return this.end(fields);
+    if (this.accept('}')) return this.end(fields);
     do {
       const { value: given, column } = this.value('a name in quotes');
       const name = fieldNames.find((known) => known === given);
@@ -128,35 +128,35 @@ class JsonLineParser {
       }
       if (fields.has(name)) throw new LineError(column, `duplicate field "${name}"`);
       this.expect(':', 'a colon');
-      fields.set(name, this.nested() ?? this.value('text in quotes, or another JSON value'));
-    } while (this.next(','));
+      fields.set(name, this.parseNested() ?? this.value('text in quotes, or another JSON value'));
+    } while (this.accept(','));
     this.expect('}', 'a comma, or the end of the object');
     return this.end(fields);
   }
 
   private end(fields: Map<FieldName, Field>): Map<FieldName, Field> {
-    this.take(spacePattern);
+    this.consumeMatch(spacePattern);
     if (this.offset < this.line.length) throw this.syntaxError('the end of the line');
     return fields;
   }
 
   private value(expected: string): Field {
-    this.take(spacePattern);
+    this.consumeMatch(spacePattern);
     const column = this.offset + 1;
-    const found = this.take(stringPattern) ?? this.take(scalarPattern);
+    const found = this.consumeMatch(stringPattern) ?? this.consumeMatch(scalarPattern);
     if (found === undefined) throw this.syntaxError(expected);
     return { value: JSON.parse(found) as unknown, source: found, column };
   }
 
   /** Reads an object or array, if one starts here. */
-  private nested(): Field | undefined {
-    this.take(spacePattern);
+  private parseNested(): Field | undefined {
+    this.consumeMatch(spacePattern);
     const start = this.offset;
-    if (this.take(openingPattern) === undefined) return undefined;
+    if (this.consumeMatch(openingPattern) === undefined) return undefined;
     for (let depth = 1; depth > 0;) {
-      if (this.take(openingPattern) !== undefined) depth++;
-      else if (this.take(closingPattern) !== undefined) depth--;
-      else if ((this.take(stringPattern) ?? this.take(unquotedPattern)) === undefined) {
+      if (this.consumeMatch(openingPattern) !== undefined) depth++;
+      else if (this.consumeMatch(closingPattern) !== undefined) depth--;
+      else if ((this.consumeMatch(stringPattern) ?? this.consumeMatch(unquotedPattern)) === undefined) {
         throw this.syntaxError('the rest of the value');
       }
     }
@@ -168,18 +168,18 @@ class JsonLineParser {
     }
   }
 
-  private next(character: string): boolean {
-    this.take(spacePattern);
+  private accept(character: string): boolean {
+    this.consumeMatch(spacePattern);
     if (this.line[this.offset] !== character) return false;
     this.offset++;
     return true;
   }
 
   private expect(character: string, expected: string): void {
-    if (!this.next(character)) throw this.syntaxError(expected);
+    if (!this.accept(character)) throw this.syntaxError(expected);
   }
 
-  private take(pattern: RegExp): string | undefined {
+  private consumeMatch(pattern: RegExp): string | undefined {
     pattern.lastIndex = this.offset;
     const [found] = pattern.exec(this.line) ?? [];
     if (found !== undefined) this.offset = pattern.lastIndex;

@@ -22,7 +22,7 @@ export function* readEnv(text: string): Generator<FileEntry, void> {
     const parts = [line.slice(assignment.length)];
     const [, mark] = /^\s*(["'`])/.exec(parts[0] ?? '') ?? [];
     if (mark !== undefined) {
-      for (let rest = line.slice(line.indexOf(mark) + 1); !isClosed(rest, mark, at + 1, key); parts.push(rest)) {
+      for (let rest = line.slice(line.indexOf(mark) + 1); !hasClosingQuote(rest, mark, at + 1, key); parts.push(rest)) {
         if (++at === lines.length) throw new FileError(lineNumber, `the value of ${quote(key)} has no closing ${mark}`);
         rest = lines[at] ?? '';
       }
@@ -36,7 +36,7 @@ export function* readEnv(text: string): Generator<FileEntry, void> {
 }
 
 /** Whether a quoted value ends in `line`. Throws if more than a comment follows it. */
-function isClosed(line: string, mark: string, lineNumber: number, key: string): boolean {
+function hasClosingQuote(line: string, mark: string, lineNumber: number, key: string): boolean {
   for (let at = line.indexOf(mark); at >= 0; at = line.indexOf(mark, at + 1)) {
     const isEscaped = line[at - 1] === '\\';
     // In '...' a backslash escapes nothing, so a Windows path can end with one.

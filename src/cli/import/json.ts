@@ -3,19 +3,19 @@
 
 import { printParseErrorCode, visit } from 'jsonc-parser';
 import { FileError, quote } from './entries.js';
-import { checkDepth, checkUniqueNames, type Field, type Tree } from './tree.js';
+import { checkDepth, checkUniqueNames, type Field, type DocumentTree } from './tree.js';
 
 /** An object or list whose end has not been reached. */
 type UnclosedTree =
   | { readonly kind: 'object'; readonly lineNumber: number; readonly fields: Field[] }
-  | { readonly kind: 'list'; readonly lineNumber: number; readonly items: Tree[] };
+  | { readonly kind: 'list'; readonly lineNumber: number; readonly items: DocumentTree[] };
 
 /** Returns `undefined` for a file without data. */
-export function parseJsonTree(text: string): Tree | undefined {
+export function parseJsonTree(text: string): DocumentTree | undefined {
   const open: UnclosedTree[] = [];
-  let root: Tree | undefined;
+  let root: DocumentTree | undefined;
   let property = { name: '', lineNumber: 0 };
-  const add = (value: Tree): void => {
+  const add = (value: DocumentTree): void => {
     const parent = open.at(-1);
     if (parent === undefined) root = value;
     else if (parent.kind === 'list') parent.items.push(value);

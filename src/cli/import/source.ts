@@ -10,7 +10,7 @@ import { printMessage } from '../terminal/output.js';
 import type { CsvOptions } from './csv.js';
 import { formatFromName, type ImportFormat } from './formats.js';
 
-export interface SourceOptions extends CsvOptions {
+export interface ImportSourceOptions extends CsvOptions {
   /** `-` means stdin. */
   readonly file: string;
   /** Default: from the file's name and first line. */
@@ -22,7 +22,7 @@ export interface SourceOptions extends CsvOptions {
   readonly signal: AbortSignal;
 }
 
-export interface Source {
+export interface ImportSource {
   readonly name: string;
   /** Whether `entries` may be called more than once. */
   readonly isRepeatable: boolean;
@@ -34,7 +34,7 @@ const documentMiBMax = 64;
 const yamlMiBMax = 8;
 
 /** Throws `UsageError`. A format other than `export` is validated completely. */
-export async function openSource(options: SourceOptions): Promise<Source> {
+export async function openSource(options: ImportSourceOptions): Promise<ImportSource> {
   const { file, keyColumn, delimiter, prefix = new Uint8Array() } = options;
   const name = file === '-' ? 'stdin' : file;
   const format = options.format ?? (await detectFormat(options, name));
@@ -45,16 +45,16 @@ export async function openSource(options: SourceOptions): Promise<Source> {
   if (options.only === 'unchanged') {
     throw new UsageError(`--if-unchanged needs the revisions of an export, but ${name} is read as ${format}`);
   }
-  const bytes = await readWhole(options, name, format === 'yaml' ? yamlMiBMax : documentMiBMax);
+  const bytes = await readWholeFile(options, name, format === 'yaml' ? yamlMiBMax : documentMiBMax);
   const { readDocument } = await import('./document.js');
   const warn = (message: string): void => printMessage(`${name}: ${message}`);
-  const isGuessed = options.format === undefined;
-  const entries = readDocument(bytes, { name, format, isGuessed, prefix, keyColumn, delimiter, warn });
+  const isFormatGuessed = options.format === undefined;
+  const entries = readDocument(bytes, { name, format, isFormatGuessed, prefix, keyColumn, delimiter, warn });
   return { name, isRepeatable: true, entries: () => entries };
 }
 
 /** An export may have any name, so its first line decides before the name does. */
-async function detectFormat(options: SourceOptions, name: string): Promise<ImportFormat> {
+async function detectFormat(options: ImportSourceOptions, name: string): Promise<ImportFormat> {
   const named = formatFromName(options.file) ?? (options.keyColumn === undefined ? 'export' : 'csv');
   if (named === 'export') return named;
   if (!isFile(options.file)) return options.keyColumn === undefined ? 'export' : 'csv';
@@ -71,7 +71,7 @@ async function detectFormat(options: SourceOptions, name: string): Promise<Impor
   return options.keyColumn === undefined ? 'export' : named;
 }
 
-async function* readExport(options: SourceOptions, name: string): AsyncGenerator<NumberedLine, void> {
+async function* readExport(options: ImportSourceOptions, name: string): AsyncGenerator<NumberedLine, void> {
   const { file, format, only, prefix, signal } = options;
   let isKnownExport = (format ?? formatFromName(file)) === 'export';
   let lineNumber = 0;
@@ -101,7 +101,7 @@ async function* readExport(options: SourceOptions, name: string): AsyncGenerator
   }
 }
 
-async function readWhole(options: SourceOptions, name: string, sizeMiBMax: number): Promise<Uint8Array> {
+async function readWholeFile(options: ImportSourceOptions, name: string, sizeMiBMax: number): Promise<Uint8Array> {
   const chunks: Buffer[] = [];
   let bytes = 0;
   try {
@@ -118,7 +118,7 @@ async function readWhole(options: SourceOptions, name: string, sizeMiBMax: numbe
 }
 
 /** A terminal or pipe may block forever, so the read must be abortable. */
-function openStream({ file, signal }: SourceOptions): Readable {
+function openStream({ file, signal }: ImportSourceOptions): Readable {
   return addAbortSignal(signal, file === '-' ? process.stdin : createReadStream(file));
 }
 

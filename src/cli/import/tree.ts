@@ -3,9 +3,9 @@
 
 import { FileError, quote, type FileEntry } from './entries.js';
 
-export type Tree =
+export type DocumentTree =
   | { readonly kind: 'object'; readonly lineNumber: number; readonly fields: readonly Field[] }
-  | { readonly kind: 'list'; readonly lineNumber: number; readonly items: readonly Tree[] }
+  | { readonly kind: 'list'; readonly lineNumber: number; readonly items: readonly DocumentTree[] }
   /** `value` is as written, without quotes and escapes. `json` is its form within a list. */
   | {
       readonly kind: 'scalar';
@@ -17,7 +17,7 @@ export type Tree =
 export interface Field {
   readonly name: string;
   readonly lineNumber: number;
-  readonly value: Tree;
+  readonly value: DocumentTree;
 }
 
 export const depthMax = 100;
@@ -36,7 +36,7 @@ export function checkUniqueNames(fields: readonly Field[]): void {
   }
 }
 
-export function flatten(root: Tree): Iterable<FileEntry> {
+export function flatten(root: DocumentTree): Iterable<FileEntry> {
   if (root.kind === 'object') return flattenFields(root.fields, '');
   const found = root.kind === 'list' ? 'a list' : 'a single value';
   throw new FileError(root.lineNumber, `expected an object of names and values, found ${found}`);
@@ -50,7 +50,7 @@ function* flattenFields(fields: readonly Field[], prefix: string): Generator<Fil
   }
 }
 
-function toJson(tree: Tree): string {
+function toJson(tree: DocumentTree): string {
   if (tree.kind === 'scalar') return tree.json;
   if (tree.kind === 'list') return `[${tree.items.map(toJson).join(',')}]`;
   return `{${tree.fields.map(({ name, value }) => `${JSON.stringify(name)}:${toJson(value)}`).join(',')}}`;

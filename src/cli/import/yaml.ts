@@ -4,7 +4,7 @@ import { isAlias, isMap, isNode, isPair, isScalar, isSeq, type Node, type Pair, 
 import { quotingAdvice, truncatedValuePattern } from '../terminal/transaction-yaml.js';
 import { parseYamlFile, type YamlFile } from '../terminal/yaml-file.js';
 import { FileError } from './entries.js';
-import { checkDepth, checkUniqueNames, type Field, type Tree } from './tree.js';
+import { checkDepth, checkUniqueNames, type Field, type DocumentTree } from './tree.js';
 
 /** Limits on what a document expands to. A few nested aliases can stand for billions of values. */
 const nodesMax = 2_000_000;
@@ -12,7 +12,7 @@ const charactersMax = 64 * 1_048_576;
 const jsonLiteralPattern = /^(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null)$/;
 
 /** Returns `undefined` for a file without data. */
-export function parseYamlTree(text: string, name: string): Tree | undefined {
+export function parseYamlTree(text: string, name: string): DocumentTree | undefined {
   // The parser compares keys by their resolved values, so it would take 007 and 7 for duplicates.
   const file = parseYamlFile(Buffer.from(text), name, { uniqueKeys: false });
   const { contents } = file.document;
@@ -24,7 +24,7 @@ class TreeBuilder {
   private readonly file: YamlFile;
   private readonly text: string;
   /** The parser searches the whole document for each alias. */
-  private readonly targets = new Map<Node, Node | undefined>();
+  private readonly targetByAlias = new Map<Node, Node | undefined>();
   private nodeCount = 0;
   private characterCount = 0;
 
@@ -33,7 +33,7 @@ class TreeBuilder {
     this.text = text;
   }
 
-  build(given: unknown, parentLineNumber: number, depth: number): Tree {
+  build(given: unknown, parentLineNumber: number, depth: number): DocumentTree {
     const lineNumber = this.findLine(given) ?? parentLineNumber;
     const node = this.resolve(given);
     checkDepth(depth, lineNumber);
@@ -50,7 +50,7 @@ class TreeBuilder {
 
   private buildFields(pairs: readonly Pair[], parentLineNumber: number, depth: number): Field[] {
     const own: Field[] = [];
-    const merged: Tree[] = [];
+    const merged: DocumentTree[] = [];
     for (const pair of pairs) {
       const key = this.build(pair.key, parentLineNumber, depth);
       const { lineNumber } = key;
@@ -74,8 +74,8 @@ class TreeBuilder {
 
   private resolve(node: unknown): unknown {
     if (!isAlias(node)) return node;
-    if (!this.targets.has(node)) this.targets.set(node, node.resolve(this.file.document));
-    return this.targets.get(node);
+    if (!this.targetByAlias.has(node)) this.targetByAlias.set(node, node.resolve(this.file.document));
+    return this.targetByAlias.get(node);
   }
 
   private findLine(node: unknown): number | undefined {
@@ -85,18 +85,18 @@ class TreeBuilder {
 }
 
 /** A comment in place of the whole value, as in `color: #fff` or `channel: #ops`, may be the value. */
-function isTruncated({ source, range }: Scalar, fileText: string): boolean {
+function isValueLostToComment({ source, range }: Scalar, fileText: string): boolean {
   // The node's own `comment` also has the comments on the following lines.
   const [, comment = ''] = /^[ \t]*#(.*)/.exec(fileText.slice(range?.[1])) ?? [];
   return truncatedValuePattern.test(comment) || (source === '' && /^[^\s#]/.test(comment));
 }
 
-function buildScalar(node: Scalar | undefined, fileText: string, lineNumber: number): Tree {
+function buildScalar(node: Scalar | undefined, fileText: string, lineNumber: number): DocumentTree {
   const text = node?.source ?? '';
   if (node?.value instanceof Uint8Array) {
     return { kind: 'scalar', lineNumber, value: node.value, json: JSON.stringify(text.replace(/\s/g, '')) };
   }
-  if (node?.type === 'PLAIN' && isTruncated(node, fileText)) {
+  if (node?.type === 'PLAIN' && isValueLostToComment(node, fileText)) {
     const advice = `${quotingAdvice}, and otherwise put a space after the #`;
     throw new FileError(lineNumber, `the value would end before a #, which YAML reads as a comment; ${advice}`);
   }

@@ -61,14 +61,14 @@ export class SimReport {
       this.coverage.set(mark, seen);
     }
     const kind = classifyFailure(report);
-    return kind === undefined ? undefined : this.fail(kind, buildFailure(report, kind));
+    return kind === undefined ? undefined : this.recordFailure(kind, buildFailure(report, kind));
   }
 
   /** Adds a seed in which the simulator crashed. */
   addError(seed: number, message: string): Failure | undefined {
     this.seeds++;
     const facts = { promise: 'exception', where: 'simulator', message, families: [], nodes: 0, files: [] };
-    return this.fail('exception', { seed, kind: 'exception', ...facts });
+    return this.recordFailure('exception', { seed, kind: 'exception', ...facts });
   }
 
   /** Stops the clock used for the rates. */
@@ -157,7 +157,7 @@ export class SimReport {
     };
   }
 
-  private fail(kind: FailureKind, failure: Failure): Failure | undefined {
+  private recordFailure(kind: FailureKind, failure: Failure): Failure | undefined {
     this.failedSeeds++;
     this.failureCountByKind.set(kind, (this.failureCountByKind.get(kind) ?? 0) + 1);
     if (this.failures.length >= keptFailuresMax) return undefined;

@@ -19,7 +19,7 @@ export function checkArguments(argv: readonly string[]): void {
 }
 
 /** Command names in other stores, and their kvorum equivalents. */
-const foreignCommandNames: Readonly<Record<string, string>> = {
+const commandByOtherStoreName: Readonly<Record<string, string>> = {
   set: 'put',
   write: 'put',
   add: 'put',
@@ -38,8 +38,8 @@ const foreignCommandNames: Readonly<Record<string, string>> = {
 /** Throws a `UsageError` that suggests the kvorum equivalent of another store's command. */
 export function checkCommandName(argv: readonly string[]): void {
   const [name = ''] = argv;
-  if (!Object.hasOwn(foreignCommandNames, name)) return;
-  throw new UsageError(`unknown command ${name}: use kvorum ${foreignCommandNames[name]}`);
+  if (!Object.hasOwn(commandByOtherStoreName, name)) return;
+  throw new UsageError(`unknown command ${name}: use kvorum ${commandByOtherStoreName[name]}`);
 }
 
 /** Options that select a range here, in etcdctl or in Consul. */

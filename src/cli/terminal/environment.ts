@@ -8,7 +8,7 @@ import { UsageError } from './exit-codes.js';
  * `watch --exec` passes values to its command in these variables, so an empty value is meaningful and must be
  * kept.
  */
-const dataVariables = new Set(['KVORUM_VALUE', 'KVORUM_PREVIOUS']);
+const variablesKeptWhenEmpty = new Set(['KVORUM_VALUE', 'KVORUM_PREVIOUS']);
 
 const trueWords = ['true', '1', 'yes', 'on'];
 const falseWords = ['false', '0', 'no', 'off'];
@@ -19,7 +19,7 @@ const falseWords = ['false', '0', 'no', 'off'];
  */
 export function normalizeEnvironment(environment: NodeJS.ProcessEnv): void {
   for (const [name, value = ''] of Object.entries(environment)) {
-    if (!name.startsWith('KVORUM_') || dataVariables.has(name)) continue;
+    if (!name.startsWith('KVORUM_') || variablesKeptWhenEmpty.has(name)) continue;
     const trimmed = value.replace(/\r+$/, '');
     if (trimmed === '') delete environment[name];
     else environment[name] = trimmed;

@@ -47,7 +47,7 @@ export class ErrorReporter {
   }
 
   /** Reports a bug in kvorum and exits. */
-  endWithBug(error: unknown): never {
+  reportBugAndExit(error: unknown): never {
     const exitCode = exitCodes.failure;
     this.isReported = true;
     if (this.json) printMessageSync(toJsonLine({ error: { ...errorToJson(error), exitCode } }));

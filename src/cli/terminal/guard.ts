@@ -21,7 +21,7 @@ export function addGuardFlag(command: Command): Command {
   );
 }
 
-export function guardText({ key, token }: Guard): string {
+export function formatGuard({ key, token }: Guard): string {
   return `${escapeKey(Buffer.from(key))}@${token}`;
 }
 
@@ -31,11 +31,11 @@ export function parseGuard(text: string): Guard {
   if (token === undefined) {
     throw new InvalidArgumentError('It must have the form <lock key>@<fencing token>, such as jobs/1f@42.');
   }
-  return { key: parseText(key), token: Number(token) };
+  return { key: parseUtf8Argument(key), token: Number(token) };
 }
 
 /** Like `parseKey`, for arguments that must be valid UTF-8. */
-export function parseText(text: string): string {
+export function parseUtf8Argument(text: string): string {
   const decoded = decodeText(parseKey(text));
   if (decoded !== undefined) return decoded;
   throw new InvalidArgumentError('It must be text: its bytes are not UTF-8.');

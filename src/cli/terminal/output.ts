@@ -1,11 +1,11 @@
-// The CLI's output: data goes to stdout and messages to stderr. Every line passes through `sanitize`, so
+// The CLI's output: data goes to stdout and messages to stderr. Every line passes through `escapeForTerminal`, so
 // untrusted text cannot send control sequences to a terminal; raw bytes go only to pipes and files. A closed
 // pipe (`kvorum range | head`) ends a command quietly, except for backups and exports.
 
 import { Buffer } from 'node:buffer';
 import { writeSync } from 'node:fs';
 import { KvorumError } from '../../client/index.js';
-import { bytesToJson, sanitize, toJsonLine, escapeControls } from '../../base/escapes.js';
+import { bytesToJson, escapeForTerminal, toJsonLine, escapeControls } from '../../base/escapes.js';
 
 /** One stored key as commands print it. */
 export interface PrintableEntry {
@@ -68,7 +68,7 @@ function stdoutError(cause: NodeJS.ErrnoException): KvorumError {
 }
 
 export async function writeLine(line: string): Promise<void> {
-  await writeData(`${sanitize(line)}\n`);
+  await writeData(`${escapeForTerminal(line)}\n`);
 }
 
 export async function writeJson(value: unknown): Promise<void> {
@@ -88,7 +88,7 @@ export function printMessage(text: string): void {
   }
   if (droppedLines > 0) stderr.write(`(${droppedLines} lines were dropped because stderr was not being read)\n`);
   droppedLines = 0;
-  stderr.write(`${sanitize(text)}\n`);
+  stderr.write(`${escapeForTerminal(text)}\n`);
 }
 
 /** How long an exiting process waits for its output to be read. */
@@ -98,7 +98,7 @@ const flushTimeoutMs = 1_000;
 export function printMessageSync(text: string): void {
   const endMs = performance.now() + flushTimeoutMs;
   const pause = new Int32Array(new SharedArrayBuffer(4));
-  for (let rest = Buffer.from(`${sanitize(text)}\n`); rest.length > 0 && performance.now() < endMs;) {
+  for (let rest = Buffer.from(`${escapeForTerminal(text)}\n`); rest.length > 0 && performance.now() < endMs;) {
     try {
       rest = rest.subarray(writeSync(2, rest));
     } catch (error) {

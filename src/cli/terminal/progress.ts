@@ -24,7 +24,7 @@ export class Progress {
   }
 
   /** Prints a line above the progress indicator. */
-  interrupt(line: string): void {
+  printAbove(line: string): void {
     this.clear();
     printMessage(line);
   }

@@ -28,7 +28,7 @@ export function tokenFromEnvironment(variable = 'KVORUM_TOKEN'): string | undefi
 }
 
 /** Removes the value from the parser's error for `--token=…` or `--password=…`, which could end up in a log. */
-export function withoutSecretOption(message: string): string {
+export function redactSecretOption(message: string): string {
   return message.replace(
     /(unknown option '--(?:token|password))=.*'/s,
     "$1'; a token is read from KVORUM_TOKEN, and a password from a prompt or stdin",

@@ -89,8 +89,8 @@ function checkVerb(verb: unknown): Verb {
 
 function parseGrant(grant: AccessGrant, what: string): Grant {
   const given = checkObject(grant, [...selectionNames, 'read', 'write'], what);
-  const read = check.checkFlag(given.read, `read in ${what}`);
-  return { ...parseKeySelection(given, what), read, write: check.checkFlag(given.write, `write in ${what}`) };
+  const read = check.checkBooleanOption(given.read, `read in ${what}`);
+  return { ...parseKeySelection(given, what), read, write: check.checkBooleanOption(given.write, `write in ${what}`) };
 }
 
 /** Validates the keys that a grant or an `explain` call selects. */

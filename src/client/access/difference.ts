@@ -36,7 +36,7 @@ export function parseDefinitions(definitions: AccessDefinitions): Definitions {
  * access table is at its size limits.
  */
 export function changesBetween(before: Definitions, after: Definitions): AccessChange[] {
-  const users = diffByName(before.users, after.users, (user) => new AccessWriter().user(user).bytes);
+  const users = diffByName(before.users, after.users, (user) => new AccessWriter().writeUser(user).bytes);
   const roles = diffByName(before.roles, after.roles, (role) => new AccessWriter().writeRole(role).bytes);
   return [
     ...users.removed.map((name) => ({ kind: 'removeUser', name }) as const),

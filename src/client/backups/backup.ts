@@ -8,7 +8,7 @@ import { KvorumError } from '../../base/errors.js';
 import { backupTopic, encodeBackupRequest } from '../../wire/clients/backups.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
 import { isAborted, cancelOnAbort, abortReason, stopListening } from '../abort-signals.js';
-import { checkFlag, checkSignal, checkTimeout } from '../arguments.js';
+import { checkBooleanOption, checkSignal, checkTimeout } from '../arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { StreamHandle } from '../engine/streams.js';
 import { retryActionFor } from '../engine/retry-policy.js';
@@ -29,15 +29,15 @@ export function openBackup(
   defaultTimeoutMs: number,
 ): Promise<Backup> {
   const request: BackupRequest = {
-    argument: encodeBackupRequest({ currentOnly: checkFlag(currentOnly, 'currentOnly') }),
+    argument: encodeBackupRequest({ currentOnly: checkBooleanOption(currentOnly, 'currentOnly') }),
     from: checkNodeOption(from),
     idleTimeoutMs: checkTimeout(timeoutMs, defaultTimeoutMs),
     signal: checkSignal(signal),
   };
-  const isVerified = verify === undefined || checkFlag(verify, 'verify');
+  const isVerified = verify === undefined || checkBooleanOption(verify, 'verify');
   return new Promise((resolve, reject) => {
     const opened = (backup: Backup): void => resolve(isVerified ? new VerifiedBackup(backup) : backup);
-    new OpenBackup(engine, request, { resolve: opened, reject }).beginStream();
+    new BackupDownload(engine, request, { resolve: opened, reject }).beginStream();
   });
 }
 
@@ -58,7 +58,7 @@ interface PendingOpen {
   readonly reject: (error: KvorumError) => void;
 }
 
-class OpenBackup implements Backup {
+class BackupDownload implements Backup {
   readonly #engine: ClientEngine;
   readonly #request: BackupRequest;
   readonly #pendingReads: PendingReads<Uint8Array>;
@@ -94,7 +94,7 @@ class OpenBackup implements Backup {
   beginStream(): void {
     const { signal } = this.#request;
     if (signal !== undefined) cancelOnAbort(signal, this.#abortListener);
-    this.#engine.beginWait();
+    this.#engine.beginCallerWait();
     this.#resetIdleTimeout();
     if (isAborted(signal)) this.#end(abortedError(abortReason(signal)));
     else this.#open();
@@ -202,7 +202,7 @@ class OpenBackup implements Backup {
     const header = first === undefined ? 'its header is incomplete' : decodeHeader(first.body);
     if (typeof header === 'string') throw new KvorumError('PROTOCOL', `the node sent an invalid backup: ${header}`);
     this.#header = header;
-    this.#engine.endWait();
+    this.#engine.endCallerWait();
     this.#pendingOpen?.resolve(this);
     this.#pendingOpen = undefined;
     this.#idleTimeout.clear();
@@ -248,7 +248,7 @@ class OpenBackup implements Backup {
     this.#stream?.close();
     if (signal !== undefined) stopListening(signal, this.#abortListener);
     if (this.#pendingOpen !== undefined) {
-      this.#engine.endWait();
+      this.#engine.endCallerWait();
       this.#pendingOpen.reject(error ?? new KvorumError('CLOSED', 'the backup was closed before it began'));
       this.#pendingOpen = undefined;
       return;

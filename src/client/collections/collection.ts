@@ -40,7 +40,7 @@ import type {
   WithPrevious,
 } from './types.js';
 
-export class OpenCollection<Value, Input> implements Collection<Value, Input> {
+export class CollectionClient<Value, Input> implements Collection<Value, Input> {
   readonly prefix: string;
   readonly #client: Kvorum;
   readonly #format: ValueFormat<Value, Input>;
@@ -134,7 +134,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
 
   watch(options: WithIds<WatchOptions> = check.noOptions): CollectionWatch<Value> {
     const given = check.checkOptions<WatchOptions>(options, 'watch');
-    const withPrevious = check.checkFlag(given.previous, 'previous');
+    const withPrevious = check.checkBooleanOption(given.previous, 'previous');
     // Only the previous entry shows whether a deleted key was a lock key.
     const watch = this.#client.watch({ ...given, ...this.#toWatchSelection(given), previous: true });
     return new TypedWatch(watch, this.prefix, this.#toEntry(given.keysOnly), withPrevious);
@@ -170,7 +170,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   }
 
   #toEntry(keysOnly: boolean | undefined): (stored: Entry) => CollectionEntry<Value> {
-    const decode = keysOnly === true ? withoutValue : this.#decode;
+    const decode = keysOnly === true ? throwKeysOnlyError : this.#decode;
     const { prefix } = this;
     return (stored) => {
       const { keyText } = stored;
@@ -234,6 +234,6 @@ function rejectLockKey(key: string, lease: PutOptions['lease']): void {
   );
 }
 
-function withoutValue(): never {
+function throwKeysOnlyError(): never {
   throw check.invalid('the entry was read with keysOnly, without its value');
 }

@@ -11,11 +11,11 @@ import type { DeleteResult, RangeOptions, RangeSelection, WriteOptions } from '.
 type Client = Pick<Kvorum, 'range' | 'txn' | 'delete'>;
 
 /**
- * Limits on one transaction of a range delete. `partKeysMax` is the most keys that one command may delete.
- * `partBytesMax` keeps the transaction well below its limit of 2 MiB.
+ * Limits on one transaction of a range delete. `deleteBatchKeysMax` is the most keys that one command may delete.
+ * `deleteBatchBytesMax` keeps the transaction well below its limit of 2 MiB.
  */
-const partKeysMax = 10_000;
-const partBytesMax = 1_048_576;
+const deleteBatchKeysMax = 10_000;
+const deleteBatchBytesMax = 1_048_576;
 
 /** Whether the last segment of a key is the id of its own lease. */
 export function isLockKey({ keyText, leaseId }: Pick<Entry, 'keyText' | 'leaseId'>): boolean {
@@ -110,7 +110,7 @@ async function deleteListedKeys(client: Client, range: RangeSelection, options: 
   let deleted = 0;
   let revision = 0;
   try {
-    for await (const keys of splitIntoParts(entries)) {
+    for await (const keys of splitIntoDeleteBatches(entries)) {
       const result = await client.txn({ success: keys.map((key) => ({ delete: key })) }, options);
       for (const step of result.results) deleted += step.deleted ?? 0;
       revision = result.revision;
@@ -130,13 +130,13 @@ async function deleteListedKeys(client: Client, range: RangeSelection, options: 
   return { deleted, revision: revision || (entries.revision ?? 0) };
 }
 
-async function* splitIntoParts(entries: AsyncIterable<Entry>): AsyncGenerator<Uint8Array[]> {
+async function* splitIntoDeleteBatches(entries: AsyncIterable<Entry>): AsyncGenerator<Uint8Array[]> {
   let keys: Uint8Array[] = [];
   let bytes = 0;
   for await (const { key } of entries) {
     keys.push(key);
     bytes += key.length;
-    if (keys.length < partKeysMax && bytes < partBytesMax) continue;
+    if (keys.length < deleteBatchKeysMax && bytes < deleteBatchBytesMax) continue;
     yield keys;
     keys = [];
     bytes = 0;

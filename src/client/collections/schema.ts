@@ -57,7 +57,7 @@ function formatPathSegment(segment: PropertyKey | { readonly key: PropertyKey })
 }
 
 /** A check or transform of a schema threw instead of reporting an issue. `cause` is what it threw. */
-export class SchemaException extends Error {
+export class SchemaThrewError extends Error {
   constructor(cause: unknown) {
     super(`a check in the schema threw: ${cause instanceof Error ? cause.message : String(cause)}`, {
       cause,
@@ -65,13 +65,13 @@ export class SchemaException extends Error {
   }
 }
 
-/** Returns the schema's output for a value. Throws a `ValidationError` or a `SchemaException`. */
+/** Returns the schema's output for a value. Throws a `ValidationError` or a `SchemaThrewError`. */
 export function validateValue<Value>(schema: StandardSchema<unknown, Value>, value: unknown): Value {
   let result: SchemaResult<Value> | Promise<SchemaResult<Value>>;
   try {
     result = schema['~standard'].validate(value);
   } catch (error) {
-    throw new SchemaException(error);
+    throw new SchemaThrewError(error);
   }
   if ('then' in result) {
     // Prevents an unhandled rejection.
@@ -86,7 +86,7 @@ export function validateValue<Value>(schema: StandardSchema<unknown, Value>, val
 }
 
 /**
- * Throws a `SchemaException` if a zod check threw. zod's `validate` returns a promise both when a check is
+ * Throws a `SchemaThrewError` if a zod check threw. zod's `validate` returns a promise both when a check is
  * asynchronous and when a check threw. `safeParse` throws in both cases, and only its error message
  * distinguishes them in both zod 3 and zod 4.
  */
@@ -95,6 +95,6 @@ function throwIfZodCheckThrows(schema: StandardSchema<unknown, unknown>, value: 
   try {
     if (schema['~standard'].vendor === 'zod') zod.safeParse?.(value);
   } catch (error) {
-    if (!(error instanceof Error && /synchronous parse/i.test(error.message))) throw new SchemaException(error);
+    if (!(error instanceof Error && /synchronous parse/i.test(error.message))) throw new SchemaThrewError(error);
   }
 }

@@ -8,7 +8,7 @@ import { withKeyContext } from '../call-errors.js';
 import type { Entry } from '../entry.js';
 import type { AmbiguousCodec, Codec } from './codecs.js';
 import { findDifference, type Difference } from './difference.js';
-import { ValidationError, SchemaException, validateValue, type StandardSchema } from './schema.js';
+import { ValidationError, SchemaThrewError, validateValue, type StandardSchema } from './schema.js';
 
 /**
  * The prefix of stored values of version 2 and above. One version byte follows it. No JSON, protobuf or
@@ -49,7 +49,7 @@ export class ValueFormat<Value, Input> {
       body = this.#codec.encode(output);
     } catch (error) {
       const messagePrefix =
-        error instanceof ValidationError || error instanceof SchemaException ? '' : 'the value cannot be encoded: ';
+        error instanceof ValidationError || error instanceof SchemaThrewError ? '' : 'the value cannot be encoded: ';
       throw valueError('INVALID_ARGUMENT', operation, toBytes(key), messagePrefix, error);
     }
     this.#checkRoundTrip(operation, key, output, checkValue(body));
@@ -63,7 +63,7 @@ export class ValueFormat<Value, Input> {
   #checkRoundTrip(operation: string, key: string, written: Value, body: Uint8Array): void {
     try {
       const difference = findDifference(written, this.#validate(this.#codec.decode(body)));
-      if (difference !== undefined) throw new ValidationError([{ message: describe(difference) }]);
+      if (difference !== undefined) throw new ValidationError([{ message: describeDifference(difference) }]);
     } catch (error) {
       const messagePrefix = 'the value would not read back as written, after decoding and validating it again: ';
       throw valueError('INVALID_ARGUMENT', operation, toBytes(key), messagePrefix, error);
@@ -76,7 +76,7 @@ export class ValueFormat<Value, Input> {
       return this.#read(value);
     } catch (error) {
       const messagePrefix =
-        error instanceof ValidationError || error instanceof SchemaException
+        error instanceof ValidationError || error instanceof SchemaThrewError
           ? 'the stored value does not fit the schema: '
           : 'the stored value cannot be decoded: ';
       throw valueError('INVALID_VALUE', 'read', key, messagePrefix, error);
@@ -113,7 +113,7 @@ export class ValueFormat<Value, Input> {
   }
 }
 
-function describe({ path, written, read }: Difference): string {
+function describeDifference({ path, written, read }: Difference): string {
   const part = path.length === 0 ? 'it' : path.join('.');
   return `${part} is written as ${describeValue(written)} and read as ${describeValue(read)}; use a codec that can hold the value, and a schema that leaves its own output unchanged`;
 }
@@ -144,7 +144,7 @@ function valueError(
   reason: unknown,
 ): KvorumError {
   const message = `${messagePrefix}${reason instanceof Error ? reason.message : String(reason)}`;
-  const cause = reason instanceof SchemaException ? reason.cause : reason;
+  const cause = reason instanceof SchemaThrewError ? reason.cause : reason;
   const options = reason instanceof ValidationError ? { details: { issues: reason.issues } } : { cause };
   return withKeyContext(operation, toByteString(key), new KvorumError(code, message, options));
 }

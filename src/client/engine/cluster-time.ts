@@ -19,7 +19,7 @@ import { Timer } from './timer-queue.js';
 /** Called once: with the time, or with `undefined` when it was not learned. */
 type ProbeDone = (clusterTimeMs: number | undefined) => void;
 
-class ClockProbe implements LinkOwner {
+class HandshakeTimeProbe implements LinkOwner {
   private readonly context: EngineContext;
   private readonly nodeId: string;
   private readonly done: ProbeDone;
@@ -74,7 +74,7 @@ class ClockProbe implements LinkOwner {
 }
 
 /** Waits for the pong that carries the time. */
-class PingProbe {
+class PingTimeProbe {
   readonly requestId: number;
   private readonly done: ProbeDone;
   private readonly timeout: Timer;
@@ -107,7 +107,7 @@ export class ClusterTime implements ClusterTimeSource {
   private receivedAtMs = -Infinity;
   private nodeId: string | undefined;
   private readonly ping: () => number | undefined;
-  private probe: ClockProbe | PingProbe | undefined;
+  private probe: HandshakeTimeProbe | PingTimeProbe | undefined;
   /** Delays the next probe after a failed one. */
   private readonly backoffTimer: Timer;
 
@@ -132,11 +132,11 @@ export class ClusterTime implements ClusterTimeSource {
   }
 
   get isPinging(): boolean {
-    return this.probe instanceof PingProbe;
+    return this.probe instanceof PingTimeProbe;
   }
 
   onPong({ requestId, clusterTimeMs }: PongResponse): void {
-    if (!(this.probe instanceof PingProbe) || this.probe.requestId !== requestId) return;
+    if (!(this.probe instanceof PingTimeProbe) || this.probe.requestId !== requestId) return;
     this.isUnavailable = clusterTimeMs === undefined;
     this.probe.end(clusterTimeMs);
   }
@@ -171,8 +171,8 @@ export class ClusterTime implements ClusterTimeSource {
     const requestId = this.ping();
     this.probe =
       requestId === undefined
-        ? new ClockProbe(this.context, this.address, nodeId, done)
-        : new PingProbe(this.context, requestId, done);
+        ? new HandshakeTimeProbe(this.context, this.address, nodeId, done)
+        : new PingTimeProbe(this.context, requestId, done);
     return undefined;
   }
 }

@@ -226,7 +226,7 @@ export class Connection implements LinkOwner, RequestConnection {
   }
 
   /** Adds a request to the next message. The caller flushes in the same tick. */
-  add(request: PendingRequest, nowMs: number): void {
+  enqueueRequest(request: PendingRequest, nowMs: number): void {
     const requestId = this.context.nextRequestId();
     request.send(this, requestId);
     if (this.link !== undefined) this.context.env.network.onRequest?.(this.link, requestId, request);
@@ -244,7 +244,7 @@ export class Connection implements LinkOwner, RequestConnection {
   /**
    * Removes and returns the outstanding requests that `choose` selects, so that they can be sent elsewhere.
    */
-  withdrawRequest(choose: (request: SentRequest) => boolean): SentRequest[] {
+  withdrawRequests(choose: (request: SentRequest) => boolean): SentRequest[] {
     const taken = this.requestsInFlight.values().filter(choose);
     for (const request of taken) this.forgetRequest(request, true);
     return taken;
@@ -404,7 +404,7 @@ export class Connection implements LinkOwner, RequestConnection {
       this.events.onLateResponse(frame);
       return;
     }
-    if (frame.kind !== 'error' && frame.kind !== request.rule.responseKind) {
+    if (frame.kind !== 'error' && frame.kind !== request.traits.responseKind) {
       throw new KvorumError(
         'PROTOCOL',
         `the node sent an unexpected ${frame.kind} response to a ${request.request.kind} request`,

@@ -162,7 +162,7 @@ export class Connections {
       if (!connection.hasCapacity(nowMs)) continue;
       if (best === undefined || isBetterForRead(connection, best, request, nearest, nowMs)) best = connection;
     }
-    if (nearest && best !== undefined && ++best.reads.recentReads > recentReadsMax) {
+    if (nearest && best !== undefined && ++best.reads.recentReads > halveRecentReadsAbove) {
       for (const { reads } of this.byAddress.values()) reads.recentReads >>>= 1;
       // A high latency may be one bad sample, such as the handshake of a busy client, so measure again.
       this.probeAll(nowMs);
@@ -485,17 +485,17 @@ export class Connections {
  * When a node's count of recent reads (`recentReads`) exceeds this, the counts of all nodes are halved. Otherwise a
  * node that was down would get a long run of reads until its count caught up.
  */
-const recentReadsMax = 16_384;
+const halveRecentReadsAbove = 16_384;
 
 /**
  * Balancing by outstanding reads alone would give a slightly faster node at least twice as many reads as
  * another. Reads are therefore spread evenly until one node has this many times the outstanding reads of the
  * other.
  */
-const backlogFactor = 2;
+const readImbalanceFactor = 2;
 
 function hasSimilarLoad({ readsOutstanding: a }: Connection, { readsOutstanding: b }: Connection): boolean {
-  return Math.max(a, b) < Math.min(a, b) * backlogFactor;
+  return Math.max(a, b) < Math.min(a, b) * readImbalanceFactor;
 }
 
 /**

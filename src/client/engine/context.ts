@@ -62,9 +62,9 @@ export class EngineContext {
 }
 
 /** How many earlier cluster ids are remembered; the oldest is dropped first. */
-const earlierIdsMax = 64;
+const supersededClusterIdsMax = 64;
 
-type Origin = Pick<ServerHello, 'clusterId' | 'earlierIds' | 'compactedRevision'>;
+type ClusterOrigin = Pick<ServerHello, 'clusterId' | 'earlierIds' | 'compactedRevision'>;
 
 /**
  * Records the clusters from which the client's cluster was restored. This lets the client follow a second
@@ -83,7 +83,7 @@ export class RestoreLineage {
   }
 
   /** Records the hello of a node of the client's cluster. */
-  recordHello({ earlierIds = [], compactedRevision = 0 }: Origin): void {
+  recordHello({ earlierIds = [], compactedRevision = 0 }: ClusterOrigin): void {
     for (const clusterId of earlierIds) this.markSuperseded(clusterId);
     this.compactedRevision = Math.max(this.compactedRevision, compactedRevision);
   }
@@ -92,7 +92,7 @@ export class RestoreLineage {
   markSuperseded(clusterId: string): void {
     this.supersededIds.add(clusterId);
     const [oldest = ''] = this.supersededIds;
-    if (this.supersededIds.size > earlierIdsMax) this.supersededIds.delete(oldest);
+    if (this.supersededIds.size > supersededClusterIdsMax) this.supersededIds.delete(oldest);
   }
 
   /**
@@ -100,7 +100,7 @@ export class RestoreLineage {
    * know of each other, so the test is whether the other cluster has compacted every revision that the client
    * has seen. Watches then get a resync, and no revision condition can hold by coincidence.
    */
-  isLaterRestore({ clusterId, earlierIds = [], compactedRevision = 0 }: Origin, seen: Revision): boolean {
+  isLaterRestore({ clusterId, earlierIds = [], compactedRevision = 0 }: ClusterOrigin, seen: Revision): boolean {
     if (this.supersededIds.has(clusterId) || !earlierIds.some((id) => this.supersededIds.has(id))) return false;
     return compactedRevision > Math.max(seen, this.compactedRevision);
   }

@@ -74,7 +74,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.deadlines = new TimerQueue(env.clock, env.timers);
     this.sessions = new Sessions(env.entropy, limits.sessionIdleMs);
     this.abandonedFirstWrite = new AbandonedFirstWrite(this.context, (session, isOpen) => {
-      this.sessions.firstWriteEnded(session, isOpen);
+      this.sessions.onAbandonedFirstWriteEnd(session, isOpen);
       this.sender.schedule();
     });
     this.connections = new Connections(this.context, options, this, (leader) => this.onLeaderChange(leader));
@@ -210,12 +210,12 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /**
-   * A hook for subclasses: a caller waits for something other than a response, until `endWait`.
+   * A hook for subclasses: a caller waits for something other than a response, until `endCallerWait`.
    * `IdleExitEngine` uses it to keep the process alive.
    */
-  beginWait(): void {}
+  beginCallerWait(): void {}
 
-  endWait(): void {}
+  endCallerWait(): void {}
 
   start(): void {
     if (this.phase !== 'idle') return;
@@ -233,9 +233,9 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   /** Like `submit`, and returns a handle that cancels the request. */
   submitCancellable(request: EngineRequest, timeoutMs: number, done: EngineCallback): Pick<PendingRequest, 'cancel'> {
-    const callback = this.beginCall(request, done);
+    const callback = this.wrapCallback(request, done);
     const pending = createRequest(this, this.seenRevision.withMinRevision(request), this.nowMs(), timeoutMs, callback);
-    this.accept(pending);
+    this.admitOrReject(pending);
     return pending;
   }
 
@@ -243,7 +243,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
    * A hook for subclasses: a caller starts to wait for a response. The returned function is called instead of
    * `done`.
    */
-  protected beginCall(_request: EngineRequest, done: EngineCallback): EngineCallback {
+  protected wrapCallback(_request: EngineRequest, done: EngineCallback): EngineCallback {
     return done;
   }
 
@@ -292,7 +292,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       limits.closeTimeoutMs,
       () => this.context.env.timers.defer(() => this.finishClose()),
     );
-    closeRequest.stamp(session, session.takeSequence());
+    closeRequest.setSessionStamp(session, session.takeSequence());
     this.admit(closeRequest);
   }
 
@@ -312,7 +312,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /** Whether the session of a first write counts as open after this error. */
-  protected opensSession(response: ErrorResponse): boolean {
+  protected isSessionOpenAfter(response: ErrorResponse): boolean {
     return wasExecuted(response);
   }
 
@@ -330,7 +330,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       const message = `the pending requests of this client hold ${this.pendingBytes} bytes and the limit is ${requestBytesMax}; wait for some to complete`;
       return new KvorumError('OVERLOADED', message, { details: { requestBytesMax } });
     }
-    const endpoint = request.rule.endpoint(request.request);
+    const endpoint = request.traits.endpoint(request.request);
     if (endpoint !== undefined) {
       const connection = this.connections.forEndpoint(request, endpoint);
       if (connection === undefined) {
@@ -342,13 +342,13 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     return undefined;
   }
 
-  private accept(request: PendingRequest): void {
+  private admitOrReject(request: PendingRequest): void {
     const rejection = this.findRejection(request);
     if (rejection === undefined) this.admit(request);
     else this.rejectLater(request, rejection);
   }
 
-  /** Separate from `accept`, so that accepted requests do not pay for the closure's allocation. */
+  /** Separate from `admitOrReject`, so that accepted requests do not pay for the closure's allocation. */
   private rejectLater(request: PendingRequest, rejection: KvorumError): void {
     request.finish();
     this.context.env.timers.defer(() => request.done(rejection));
@@ -381,7 +381,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     for (const request of [...this.deadlines.items()]) {
       this.abandon(request, abandonedError(request, 'UNAVAILABLE', message, undefined));
     }
-    this.sessions.forget();
+    this.sessions.dropAll();
   }
 
   onMembers(hello: ServerHello): void {
@@ -413,13 +413,13 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     if (this.connections.isLeaderMissing) return;
     // The caller did not choose this silent node and the leader is responsive, so resend these reads
     // elsewhere without waiting for the timeout.
-    this.rerouteRequests(connection.withdrawRequest(({ readFrom }) => readFrom === 'leaderOrFaster'));
+    this.rerouteRequests(connection.withdrawRequests(({ readFrom }) => readFrom === 'leaderOrFaster'));
     this.sender.schedule();
   }
 
   onUnsent(requests: readonly SentRequest[]): void {
     for (const request of requests) {
-      request.unsent();
+      request.requeueUnsent();
       this.queues.add(request);
     }
     this.sender.schedule();
@@ -437,7 +437,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       this.emit({ name: 'disconnected', event: { ...node, reason: message } });
     }
     for (const request of requests) {
-      request.lost({ code: 'UNAVAILABLE', message: `${connection.address}: ${message}` });
+      request.requeueAfterDisconnect({ code: 'UNAVAILABLE', message: `${connection.address}: ${message}` });
       this.queues.add(request);
     }
     this.abandonedFirstWrite.onConnectionLost(connection);
@@ -474,7 +474,10 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   onLateResponse(response: EngineResult | ErrorResponse): void {
-    this.abandonedFirstWrite.onResponse(response.requestId, response.kind !== 'error' || this.opensSession(response));
+    this.abandonedFirstWrite.onResponse(
+      response.requestId,
+      response.kind !== 'error' || this.isSessionOpenAfter(response),
+    );
   }
 
   /**
@@ -492,7 +495,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       if (connection === leader) continue;
       const isFormer = connection === former;
       this.rerouteRequests(
-        connection.withdrawRequest((sent) => sent.needsLeader || (isFormer && sent.lane !== 'status')),
+        connection.withdrawRequests((sent) => sent.needsLeader || (isFormer && sent.lane !== 'status')),
       );
     }
     for (const request of this.queues.delayedRequests) {
@@ -503,7 +506,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   private rerouteRequests(taken: readonly SentRequest[]): void {
     for (const request of taken) {
-      request.markWithdrawn();
+      request.requeueForOtherNode();
       this.queues.add(request);
     }
   }
@@ -521,7 +524,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   private handleRejection(connection: Connection, request: SentRequest, response: ErrorResponse): void {
     const { code } = response;
-    request.rejected(connection, response);
+    request.recordRejection(connection, response);
     const cannotRelay = code === 'UNAVAILABLE' && this.connections.isLeaderViaProxy;
     if ((code === 'NOT_LEADER' || cannotRelay) && request.needsLeader) this.connections.handleNotLeader(connection);
     if (code === 'UNAVAILABLE') connection.reads.onResponse(request, true);
@@ -553,7 +556,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
         return;
       case 'fail': {
         const error = errorFromResponse(code, response.message, request.outcomeForError(code));
-        this.complete(request, this.opensSession(response) ? 'executed' : 'dropped', error);
+        this.complete(request, this.isSessionOpenAfter(response) ? 'executed' : 'dropped', error);
         return;
       }
       default:
@@ -575,7 +578,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   onRetry(request: PendingRequest): void {
     this.queues.delayedRequests.delete(request);
-    request.wake();
+    request.requeueAfterDelay();
     this.enqueue(request);
   }
 

@@ -28,7 +28,7 @@ export const defaultCallTimeoutMs = 10_000;
  * is half the server's window, so a command still fits that window if it carries an older acknowledgement
  * than the command before it.
  */
-export const sessionWindow = 2_048;
+export const sessionSequenceWindow = 2_048;
 
 /** The maximum number of addresses that the client dials, counting both endpoints and members. */
 export const addressesMax = 64;

@@ -10,8 +10,8 @@ import type { PendingRequest, SentRequest } from './pending-request.js';
 /**
  * The maximum number of encoded values in one frame, counting the frame itself. See `wireLimits.elementsMax`.
  */
-const frameValuesMax = 16;
-const framesPerMessageMax = Math.floor(wireLimits.elementsMax / frameValuesMax) - 1;
+const valuesPerFrameMax = 16;
+const framesPerMessageMax = Math.floor(wireLimits.elementsMax / valuesPerFrameMax) - 1;
 /** The size of a frame apart from keys and values. */
 const frameOverheadBytes = 128;
 
@@ -54,7 +54,7 @@ export class Outbox {
   /** Sends all frames. Returns false if the link rejects a message; unsent frames stay buffered. */
   flush(nowMs: number): boolean {
     if (this.frames.length === 0) return true;
-    this.retainWhere(isWanted);
+    this.retainWhere(shouldStillSend);
     const { frames, requests, frameSizes } = this;
     let first = 0;
     let bytes = 0;
@@ -116,6 +116,6 @@ export class Outbox {
   }
 }
 
-function isWanted(request: PendingRequest | undefined): boolean {
+function shouldStillSend(request: PendingRequest | undefined): boolean {
   return request === undefined || request.state === 'sent';
 }

@@ -12,13 +12,13 @@ import { assert } from '../../base/assert.js';
 import type { Outcome } from '../../base/errors.js';
 import type { ErrorResponse } from '../../wire/clients/responses.js';
 import {
-  requestRule,
+  requestTraits,
   type EngineCallback,
   type EngineRequest,
   type Lane,
   type ReadFrom,
   type RequestFrame,
-  type RequestRule,
+  type RequestTraits,
 } from './requests.js';
 import type { Session } from './session.js';
 import { Timer, type TimerItem, type TimerQueue } from './timer-queue.js';
@@ -61,7 +61,7 @@ export interface RequestBase extends TimerItem {
   readonly needsSeenRevision: boolean;
   /** Counted against `requestBytesMax`; an estimate of the frame's size without its fixed part. */
   readonly bytes: number;
-  readonly rule: RequestRule<EngineRequest>;
+  readonly traits: RequestTraits<EngineRequest>;
   readonly done: EngineCallback;
   readonly submittedAtMs: number;
   readonly timeoutMs: number;
@@ -88,27 +88,27 @@ export interface RequestBase extends TimerItem {
   frame(requestId: number, nowMs: number): RequestFrame;
 
   /** Assigns a stamp to a queued write that has none. */
-  stamp(session: Session, sequence: number): void;
+  setSessionStamp(session: Session, sequence: number): void;
   /** Removes the stamp of a queued write of which no copy can take effect. */
-  unstamp(): void;
+  clearSessionStamp(): void;
   /** queued -> sent: the connection takes it into its next message. */
   send(connection: RequestConnection, requestId: number): void;
   /** Records that the request was transmitted, and may take effect from now on. */
   markTransmitted(nowMs: number): void;
   /** sent -> queued: its message could not be transmitted. */
-  unsent(): void;
+  requeueUnsent(): void;
   /** sent -> queued: its connection is lost. The copy may still take effect. */
-  lost(cause: FailureCause): void;
+  requeueAfterDisconnect(cause: FailureCause): void;
   /** sent -> queued: it moves to another node. The copy may still take effect. */
-  markWithdrawn(): void;
+  requeueForOtherNode(): void;
   /** Records the node's rejection. A separate call makes the transition. */
-  rejected(connection: RequestConnection, response: ErrorResponse): void;
+  recordRejection(connection: RequestConnection, response: ErrorResponse): void;
   /** sent -> queued, after a rejection. */
   retry(): void;
   /** sent -> delayed, after a rejection. Calls `onRetry` at `untilMs`. */
   delay(alarms: TimerQueue, untilMs: number): void;
   /** delayed -> queued. */
-  wake(): void;
+  requeueAfterDelay(): void;
   /** Any but done -> done. */
   finish(): void;
 
@@ -166,7 +166,7 @@ function cannotTakeEffect(response: ErrorResponse): boolean {
 class RequestRecord implements RequestBase {
   state: PendingRequest['state'] = 'queued';
   readonly request: EngineRequest;
-  readonly rule: RequestRule<EngineRequest>;
+  readonly traits: RequestTraits<EngineRequest>;
   readonly isWrite: boolean;
   readonly readFrom: ReadFrom;
   readonly needsLatestState: boolean;
@@ -195,10 +195,10 @@ class RequestRecord implements RequestBase {
   private readonly owner: RequestOwner;
 
   constructor(owner: RequestOwner, request: EngineRequest, nowMs: number, timeoutMs: number, done: EngineCallback) {
-    const rule = requestRule(request);
+    const rule = requestTraits(request);
     this.owner = owner;
     this.request = request;
-    this.rule = rule;
+    this.traits = rule;
     this.isWrite = rule.lane === 'write';
     this.readFrom = rule.readFrom(request);
     this.needsLatestState = rule.needsLatestState(request);
@@ -211,7 +211,7 @@ class RequestRecord implements RequestBase {
   }
 
   get lane(): Lane {
-    return this.rule.lane;
+    return this.traits.lane;
   }
 
   get needsLeader(): boolean {
@@ -234,10 +234,10 @@ class RequestRecord implements RequestBase {
   frame(requestId: number, nowMs: number): RequestFrame {
     // The node gets the caller's remaining time.
     const timeoutMs = Math.max(1, Math.ceil(this.atMs - nowMs));
-    return this.rule.frame(this.request, requestId, timeoutMs, this.session?.buildWriteHeader(this.sequence));
+    return this.traits.frame(this.request, requestId, timeoutMs, this.session?.buildWriteHeader(this.sequence));
   }
 
-  stamp(session: Session, sequence: number): void {
+  setSessionStamp(session: Session, sequence: number): void {
     this.assertState('queued', 'stamped');
     assert(
       this.isWrite && this.session === undefined,
@@ -247,7 +247,7 @@ class RequestRecord implements RequestBase {
     this.sequence = sequence;
   }
 
-  unstamp(): void {
+  clearSessionStamp(): void {
     this.assertState('queued', 'unstamped');
     assert(
       this.attemptsInDoubt === 0,
@@ -272,31 +272,31 @@ class RequestRecord implements RequestBase {
     assert(!this.isTransmitted, 'one attempt of a request was sent twice');
     this.isTransmitted = true;
     this.sentAtMs = nowMs;
-    if (this.rule.isMutation) this.attemptsInDoubt++;
+    if (this.traits.isMutation) this.attemptsInDoubt++;
   }
 
-  unsent(): void {
+  requeueUnsent(): void {
     this.assertState('sent', 'returned');
     assert(!this.isTransmitted, 'a request that was already sent was marked as unsent');
     this.toQueued();
   }
 
-  lost(cause: FailureCause): void {
+  requeueAfterDisconnect(cause: FailureCause): void {
     this.assertInFlight('lost');
     this.cause = cause;
     this.toQueued();
   }
 
-  markWithdrawn(): void {
+  requeueForOtherNode(): void {
     this.assertInFlight('taken back');
     this.toQueued();
   }
 
-  rejected(connection: RequestConnection, response: ErrorResponse): void {
+  recordRejection(connection: RequestConnection, response: ErrorResponse): void {
     this.assertInFlight('refused');
     this.isRejected = true;
     if (this.isWrite && provesNoEffect(response)) this.attemptsInDoubt = 0;
-    else if (this.rule.isMutation && cannotTakeEffect(response)) this.attemptsInDoubt--;
+    else if (this.traits.isMutation && cannotTakeEffect(response)) this.attemptsInDoubt--;
     this.cause = { code: response.code, message: `${connection.address}: ${response.message}` };
     this.avoidedNode = connection;
     this.rejections++;
@@ -315,7 +315,7 @@ class RequestRecord implements RequestBase {
     this.retryTimer.set(untilMs);
   }
 
-  wake(): void {
+  requeueAfterDelay(): void {
     this.assertState('delayed', 'woken');
     this.retryTimer?.clear();
     this.toQueued();

@@ -18,7 +18,7 @@ export class ReadStats {
    * `ReadRoute`) began.
    */
   sampleCount = 0;
-  triedAtMs = -Infinity;
+  lastTrialAtMs = -Infinity;
   sampledAtMs = -Infinity;
   private readonly context: EngineContext;
   private isBehindUntilMs = -Infinity;
@@ -36,7 +36,7 @@ export class ReadStats {
 
   /** Starts a trial: the next sample replaces the outdated average. */
   beginTrial(nowMs: number): void {
-    this.triedAtMs = nowMs;
+    this.lastTrialAtMs = nowMs;
     this.sampleCount = 0;
   }
 
@@ -45,7 +45,7 @@ export class ReadStats {
    * time.
    */
   recordLatency(request: SentRequest, nowMs: number): void {
-    if (request.sentAtMs < this.sampledAtMs || !isMeasured(request)) return;
+    if (request.sentAtMs < this.sampledAtMs || !isLatencySample(request)) return;
     const tookMs = nowMs - request.sentAtMs;
     this.readLatencyMs = this.sampleCount++ === 0 ? tookMs : 0.75 * this.readLatencyMs + 0.25 * tookMs;
     this.sampledAtMs = nowMs;
@@ -68,7 +68,7 @@ export class ReadStats {
  * Whether the request's duration depends only on the route to the node. The duration of a range depends on
  * its size, and a read with `minRevision` may have to wait.
  */
-function isMeasured({ request, needsLatestState }: PendingRequest): boolean {
+function isLatencySample({ request, needsLatestState }: PendingRequest): boolean {
   return needsLatestState && request.kind === 'get' && request.minRevision === 0;
 }
 
@@ -86,8 +86,8 @@ export function isSlower(latencyMs: number, thanMs: number): boolean {
 /**
  * The minimum gets and time between trials, so that trial reads are too rare to affect the 99th percentile.
  */
-const trialGetsMin = 256;
-const trialMsMin = 5_000;
+const getsBetweenTrialsMin = 256;
+const trialIntervalMsMin = 5_000;
 /**
  * How many consecutive trial reads a follower must serve quickly to become preferred. The first slow one ends
  * the trial.
@@ -105,7 +105,7 @@ const dropFollowerRatio = 0.9;
  * A follower also stops being preferred after this long without a sample. Otherwise a workload of only ranges
  * would stay on that follower however slow it became.
  */
-const sampleMsMax = 60_000;
+const latencySampleAgeMsMax = 60_000;
 
 /** The part of a connection that `ReadRoute` uses. */
 export interface ReadCandidate {
@@ -148,12 +148,12 @@ export class ReadRoute<Node extends ReadCandidate> {
     if (follower !== undefined) {
       const isQuicker =
         follower.reads.sampleCount > 0 && follower.reads.readLatencyMs < dropFollowerRatio * leader.reads.readLatencyMs;
-      const isSampleRecent = nowMs - follower.reads.sampledAtMs < sampleMsMax;
+      const isSampleRecent = nowMs - follower.reads.sampledAtMs < latencySampleAgeMsMax;
       if (!isQuicker || !isSampleRecent || !isEligible(follower, request, nowMs)) this.follower = undefined;
     }
     const usual = this.follower ?? leader;
-    if (!isMeasured(request)) return usual;
-    if (++this.getsSinceTrial >= trialGetsMin && nowMs >= this.trialAtMs + trialMsMin) {
+    if (!isLatencySample(request)) return usual;
+    if (++this.getsSinceTrial >= getsBetweenTrialsMin && nowMs >= this.trialAtMs + trialIntervalMsMin) {
       this.beginTrial(request, usual, leader, nowMs);
     }
     return this.continueTrial(request, usual, leader, nowMs) ?? usual;
@@ -170,7 +170,7 @@ export class ReadRoute<Node extends ReadCandidate> {
       if (node === usual || !isEligible(node, request, nowMs)) continue;
       const hasChance =
         node === leader ? dropFollowerRatio * node.latencyMs < usualMs : isSlower(usualMs, node.latencyMs);
-      if (hasChance && (next === undefined || node.reads.triedAtMs < next.reads.triedAtMs)) next = node;
+      if (hasChance && (next === undefined || node.reads.lastTrialAtMs < next.reads.lastTrialAtMs)) next = node;
     }
     this.trialNode = next;
     if (next === undefined) return;

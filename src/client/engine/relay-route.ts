@@ -22,12 +22,12 @@ const noProxy: ProxyChoice = { connection: undefined, recheckAtMs: Infinity };
 
 export class ForwardingRoute {
   private leaderId: string | undefined;
-  private sinceMs = 0;
+  private leaderChangedAtMs = 0;
   private proxyConnection: Connection | undefined;
 
   /** `leaderId` is the leader if it is known but not connected, and otherwise `undefined`. */
   choose(leaderId: string | undefined, connections: Iterable<Connection>, nowMs: number): ProxyChoice {
-    if (leaderId !== this.leaderId) this.sinceMs = nowMs;
+    if (leaderId !== this.leaderId) this.leaderChangedAtMs = nowMs;
     this.leaderId = leaderId;
     const previous = this.proxyConnection;
     this.proxyConnection = undefined;
@@ -35,7 +35,7 @@ export class ForwardingRoute {
     const all = [...connections];
     const candidates = all.filter((each) => each.state === 'ready' && each.canForward && each.leaderId === leaderId);
     if (candidates.length === 0) return noProxy;
-    const startAtMs = this.sinceMs + delayMs(leaderId, all);
+    const startAtMs = this.leaderChangedAtMs + forwardingDelayMs(leaderId, all);
     if (nowMs < startAtMs) return { connection: undefined, recheckAtMs: startAtMs };
     const eligible = candidates.filter(({ notLeaderUntilMs }) => notLeaderUntilMs <= nowMs);
     const best = eligible.length > 0 ? eligible : candidates;
@@ -44,7 +44,7 @@ export class ForwardingRoute {
   }
 }
 
-function delayMs(leaderId: string, all: readonly Connection[]): number {
+function forwardingDelayMs(leaderId: string, all: readonly Connection[]): number {
   if (all.some(({ nodeId }) => nodeId === leaderId)) return forwardingDelayAfterLossMs;
   const isFirstDial = ({ state, nodeId, lastError }: Connection): boolean =>
     state === 'dialing' && nodeId === undefined && lastError === undefined;

@@ -106,7 +106,7 @@ export class RequestSender {
     // Identify the session by its full id if this node is too old to decode the short form (slot). Such a
     // node can be a leader from before the format upgrade that does not yet know it was deposed.
     if (leader.formatLevelMax < commandLevels.sessionSlot) request.session?.forgetSlot();
-    leader.add(request, nowMs);
+    leader.enqueueRequest(request, nowMs);
   }
 
   private pumpReads(waiting: RequestQueue, nowMs: number): void {
@@ -114,13 +114,13 @@ export class RequestSender {
       const connection = this.connections.forRead(request, nowMs);
       if (connection === undefined) return;
       waiting.remove(request);
-      if (!this.failIfUnsupported(request, connection)) connection.add(request, nowMs);
+      if (!this.failIfUnsupported(request, connection)) connection.enqueueRequest(request, nowMs);
     }
   }
 
   /** Fails a request that the node's older version could not decode. */
   private failIfUnsupported(request: PendingRequest, { nodeId, formatLevelMax }: Connection): boolean {
-    const level = request.rule.level(request.request);
+    const level = request.traits.level(request.request);
     if (level <= formatLevelMax) return false;
     const message = `${nodeId} runs an older version, which supports format levels up to ${formatLevelMax}, but this request needs level ${level}: upgrade all nodes, then run kvorum upgrade`;
     this.fail(request, new KvorumError('UNSUPPORTED', message, { outcome: request.outcome }));
@@ -131,14 +131,14 @@ export class RequestSender {
     for (const request of this.queues.statusRequests.values()) {
       // The callback of a failed request may have cancelled others.
       if (request.state !== 'queued') continue;
-      const endpoint = request.rule.endpoint(request.request);
+      const endpoint = request.traits.endpoint(request.request);
       const connection =
         endpoint === undefined
           ? this.connections.forRead(request, nowMs)
           : this.connections.forEndpoint(request, endpoint);
       if (connection?.hasCapacity(nowMs) === true) {
         this.queues.statusRequests.remove(request);
-        connection.add(request, nowMs);
+        connection.enqueueRequest(request, nowMs);
       } else if (endpoint !== undefined && connection !== undefined) {
         this.failUnreachable(request, connection);
       }

@@ -74,7 +74,7 @@ export interface EngineStatus {
 }
 
 /** Upgrades the cluster to this format level. The node at `endpoint` must be the leader. */
-export interface EngineRaiseFormat {
+export interface EngineUpgradeFormat {
   readonly kind: 'raiseFormat';
   readonly level: number;
   readonly endpoint: string;
@@ -86,14 +86,14 @@ export type EngineRequest =
   | EngineReadTransaction
   | EngineRead
   | EngineStatus
-  | EngineRaiseFormat
+  | EngineUpgradeFormat
   | RequestFromFrame<'members' | 'changeMember' | 'join' | 'login'>;
 
 export type RequestKind = EngineRequest['kind'];
 
 /** The response type of each request kind. A conflict is a result, not an error: `written` with that code. */
 export type EngineResponses = {
-  readonly [Kind in RequestKind]: Extract<ResponseFrame, { kind: (typeof requestRules)[Kind]['responseKind'] }>;
+  readonly [Kind in RequestKind]: Extract<ResponseFrame, { kind: (typeof traitsByRequestKind)[Kind]['responseKind'] }>;
 };
 
 export type EngineResult = EngineResponses[RequestKind];
@@ -109,7 +109,7 @@ export type Lane = 'write' | 'read' | 'status';
 
 export type RequestFrame = OutgoingFrame & { readonly requestId: number };
 
-export interface RequestRule<Request extends EngineRequest> {
+export interface RequestTraits<Request extends EngineRequest> {
   readonly lane: Lane;
   /** Whether the request changes state, so that an attempt without a response may have taken effect. */
   readonly isMutation: boolean;
@@ -130,10 +130,10 @@ export interface RequestRule<Request extends EngineRequest> {
   frame(request: Request, requestId: number, timeoutMs: number, stamp: SessionHeader | undefined): RequestFrame;
 }
 
-const writeRule = {
+const writeTraits = {
   lane: 'write',
   isMutation: true,
-  bytes: ({ operation }: EngineWrite | EngineTransaction): number => operationRule(operation).bytes(operation),
+  bytes: ({ operation }: EngineWrite | EngineTransaction): number => operationTraits(operation).bytes(operation),
   readFrom: (): ReadFrom => 'leaderOnly',
   needsLatestState: (): boolean => false,
   needsSeenRevision: (): boolean => false,
@@ -150,7 +150,7 @@ const writeRule = {
   },
 } as const;
 
-const readRule = {
+const readTraits = {
   lane: 'read',
   isMutation: false,
   readFrom: ({ readFrom, consistency }: ReadRequestBase): ReadFrom =>
@@ -162,13 +162,13 @@ const readRule = {
 } as const;
 
 /** The rule of a read that needs format level `level`. `bytes` is the size of its keys. */
-function baseReadRule<Response extends ResponseFrame['kind'], Request = unknown>(
+function baseReadTraits<Response extends ResponseFrame['kind'], Request = unknown>(
   responseKind: Response,
   level: number,
   bytes: (request: Request) => number = () => 0,
 ) {
   return {
-    ...readRule,
+    ...readTraits,
     responseKind,
     bytes,
     level: () => level,
@@ -183,7 +183,7 @@ function baseReadRule<Response extends ResponseFrame['kind'], Request = unknown>
 /**
  * Membership requests are retried on the next leader, which gives the same response to a repeated request.
  */
-const memberRequestRule = {
+const memberRequestTraits = {
   lane: 'read',
   isMutation: false,
   bytes: (): number => 0,
@@ -195,18 +195,18 @@ const memberRequestRule = {
 } as const;
 
 /** Requests that may name the node that they are sent to. */
-const statusRule = {
-  ...memberRequestRule,
+const statusTraits = {
+  ...memberRequestTraits,
   lane: 'status',
   readFrom: (): ReadFrom => 'leader',
   endpoint: ({ endpoint }: Extract<EngineRequest, { kind: 'status' | 'raiseFormat' }>) => endpoint,
 } as const;
 
-const requestRules = {
-  write: { ...writeRule, responseKind: 'written' },
-  transaction: { ...writeRule, responseKind: 'transacted' },
+const traitsByRequestKind = {
+  write: { ...writeTraits, responseKind: 'written' },
+  transaction: { ...writeTraits, responseKind: 'transacted' },
   readTransaction: {
-    ...readRule,
+    ...readTraits,
     responseKind: 'transacted',
     bytes: ({ operation }) => transactionBytes(operation),
     level: () => commandLevels.transaction,
@@ -221,7 +221,7 @@ const requestRules = {
     }),
   },
   get: {
-    ...baseReadRule('getResponse', formatLevels.min, keyBytes),
+    ...baseReadTraits('getResponse', formatLevels.min, keyBytes),
     // Written out, because copying with a spread is slower.
     frame: ({ consistency, revision, minRevision, key }, requestId, timeoutMs) => ({
       kind: 'get',
@@ -233,19 +233,23 @@ const requestRules = {
       key,
     }),
   },
-  range: baseReadRule('page', formatLevels.min, rangeBytes),
-  count: baseReadRule('counted', formatLevels.min, rangeBytes),
+  range: baseReadTraits('page', formatLevels.min, rangeBytes),
+  count: baseReadTraits('counted', formatLevels.min, rangeBytes),
   // History came with the format level of compaction.
-  history: baseReadRule('changesResponse', commandLevels.compact, keyBytes),
-  changes: baseReadRule('changesResponse', commandLevels.compact, rangeBytes),
-  revisionAt: baseReadRule('revisionAtResponse', commandLevels.compact),
-  leases: baseReadRule('leases', commandLevels.grantLease),
-  leaseKeys: baseReadRule('leaseKeys', commandLevels.grantLease, ({ after }: EngineRead<'leaseKeys'>) => after.length),
-  listAccess: baseReadRule('accessPage', commandLevels.changeAccess),
-  explainAccess: baseReadRule('accessExplained', commandLevels.changeAccess),
-  whoami: baseReadRule('identity', commandLevels.changeAccess),
+  history: baseReadTraits('changesResponse', commandLevels.compact, keyBytes),
+  changes: baseReadTraits('changesResponse', commandLevels.compact, rangeBytes),
+  revisionAt: baseReadTraits('revisionAtResponse', commandLevels.compact),
+  leases: baseReadTraits('leases', commandLevels.grantLease),
+  leaseKeys: baseReadTraits(
+    'leaseKeys',
+    commandLevels.grantLease,
+    ({ after }: EngineRead<'leaseKeys'>) => after.length,
+  ),
+  listAccess: baseReadTraits('accessPage', commandLevels.changeAccess),
+  explainAccess: baseReadTraits('accessExplained', commandLevels.changeAccess),
+  whoami: baseReadTraits('identity', commandLevels.changeAccess),
   status: {
-    ...statusRule,
+    ...statusTraits,
     responseKind: 'status',
     frame: ({ nodeId }, requestId, timeoutMs) => ({
       kind: 'status',
@@ -255,49 +259,49 @@ const requestRules = {
     }),
   },
   raiseFormat: {
-    ...statusRule,
+    ...statusTraits,
     isMutation: true,
     responseKind: 'formatRaised',
     frame: ({ level }, requestId, timeoutMs) => ({ kind: 'raiseFormat', requestId, timeoutMs, level }),
   },
   members: {
-    ...memberRequestRule,
+    ...memberRequestTraits,
     responseKind: 'members',
     frame: (_request, requestId, timeoutMs) => ({ kind: 'members', requestId, timeoutMs }),
   },
   changeMember: {
-    ...memberRequestRule,
+    ...memberRequestTraits,
     isMutation: true,
     responseKind: 'memberChanged',
     frame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
   },
   join: {
-    ...memberRequestRule,
+    ...memberRequestTraits,
     isMutation: true,
     responseKind: 'joined',
     frame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
   },
   // Retrying a login may create an extra token. That is harmless: nobody receives the token, and it expires.
   login: {
-    ...memberRequestRule,
+    ...memberRequestTraits,
     responseKind: 'loggedIn',
     level: () => commandLevels.login,
     frame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
   },
-} satisfies { readonly [Kind in RequestKind]: RequestRule<Extract<EngineRequest, { kind: Kind }>> };
+} satisfies { readonly [Kind in RequestKind]: RequestTraits<Extract<EngineRequest, { kind: Kind }>> };
 
-export function requestRule(request: EngineRequest): RequestRule<EngineRequest> {
-  return requestRules[request.kind] as RequestRule<EngineRequest>;
+export function requestTraits(request: EngineRequest): RequestTraits<EngineRequest> {
+  return traitsByRequestKind[request.kind] as RequestTraits<EngineRequest>;
 }
 
-export interface OperationRule<Operation extends ClientOperation> {
+export interface OperationTraits<Operation extends ClientOperation> {
   /** Bytes of keys and values. */
   bytes(operation: Operation): number;
   /** The operation's precondition; it fails with CONFLICT if that does not hold. */
   condition(operation: Operation): Condition | undefined;
 }
 
-const operationRules = {
+const traitsByOperationKind = {
   put: {
     bytes: ({ key, value }) => key.length + value.length,
     condition: ({ condition }) => condition,
@@ -317,11 +321,11 @@ const operationRules = {
   revokeLease: { bytes: () => 0, condition: () => undefined },
   changeAccess: { bytes: (operation) => changeAccessCodec.size(operation), condition: () => undefined },
 } satisfies {
-  readonly [Kind in ClientOperation['kind']]: OperationRule<Extract<ClientOperation, { kind: Kind }>>;
+  readonly [Kind in ClientOperation['kind']]: OperationTraits<Extract<ClientOperation, { kind: Kind }>>;
 };
 
-export function operationRule(operation: ClientOperation): OperationRule<ClientOperation> {
-  return operationRules[operation.kind] as OperationRule<ClientOperation>;
+export function operationTraits(operation: ClientOperation): OperationTraits<ClientOperation> {
+  return traitsByOperationKind[operation.kind] as OperationTraits<ClientOperation>;
 }
 
 function keyBytes({ key }: { key: ByteString }): number {

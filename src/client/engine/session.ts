@@ -9,7 +9,7 @@ import {
   type SessionHeader,
   type SlotClaim,
 } from '../../kv/commands.js';
-import { sessionWindow } from './limits.js';
+import { sessionSequenceWindow } from './limits.js';
 
 /**
  * `opening`: only sequence 1 is in flight. `open`: writes are pipelined. `dead`: the session has expired or
@@ -57,15 +57,15 @@ export class Session {
   }
 
   get hasCapacity(): boolean {
-    return this.nextSequence - this.acknowledgedThrough <= sessionWindow;
+    return this.nextSequence - this.acknowledgedThrough <= sessionSequenceWindow;
   }
 
   /**
    * Whether the window is full although most of its writes are settled. An old pending write then keeps the
    * window from advancing.
    */
-  get isStuck(): boolean {
-    return !this.hasCapacity && this.unsettledCount < sessionWindow / 2;
+  get isBlockedByOldWrite(): boolean {
+    return !this.hasCapacity && this.unsettledCount < sessionSequenceWindow / 2;
   }
 
   takeSequence(): number {

@@ -49,7 +49,7 @@ export class Sessions {
   assignSequence(request: PendingRequest, source: ClusterTimeSource, nowMs: number): boolean {
     const session = this.usableSession(source, nowMs);
     if (session === undefined) return false;
-    request.stamp(session, session.takeSequence());
+    request.setSessionStamp(session, session.takeSequence());
     return true;
   }
 
@@ -63,7 +63,7 @@ export class Sessions {
     if (session.state !== 'dead' && !this.isIdle(session, nowMs)) return false;
     if (session.state !== 'open') this.markExpired(session);
     this.settle(session, request.sequence);
-    request.unstamp();
+    request.clearSessionStamp();
     return true;
   }
 
@@ -88,7 +88,7 @@ export class Sessions {
    * Drops all sessions after a restore. The new cluster knows none of them, and their writes have already
    * failed.
    */
-  forget(): void {
+  dropAll(): void {
     this.current = undefined;
     this.retiredSessions.clear();
   }
@@ -104,7 +104,7 @@ export class Sessions {
         if (session.state === 'opening') session.state = 'open';
         break;
       case 'abandonedInFlight':
-        // A session in the state `opening` stays in that state until `firstWriteEnded` is called.
+        // A session in the state `opening` stays in that state until `onAbandonedFirstWriteEnd` is called.
         break;
       case 'dropped':
         if (session.state === 'opening') this.markExpired(session);
@@ -119,7 +119,7 @@ export class Sessions {
    * Called when the abandoned first write of a session was executed (`isOpen`), or when the client stops
    * waiting for its response.
    */
-  firstWriteEnded(session: Session, isOpen: boolean): void {
+  onAbandonedFirstWriteEnd(session: Session, isOpen: boolean): void {
     if (session.state !== 'opening') return;
     if (isOpen) session.state = 'open';
     else this.markExpired(session);
@@ -133,7 +133,7 @@ export class Sessions {
   private usableSession(source: ClusterTimeSource, nowMs: number): Session | undefined {
     let session = this.current;
     if (session?.state === 'open') {
-      const replace = this.isIdle(session, nowMs) || session.isStuck;
+      const replace = this.isIdle(session, nowMs) || session.isBlockedByOldWrite;
       if (!replace) return session.hasCapacity ? session : undefined;
       if (session.unsettledCount > 0 && this.retiredSessions.size >= retiredSessionsMax) return undefined;
       this.retire(session);

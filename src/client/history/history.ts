@@ -8,20 +8,20 @@ import { subRevisionMax, wireLimits } from '../../wire/limits.js';
 import { formatKey } from '../call-errors.js';
 import { storeLimits } from '../engine/limits.js';
 import { Entry } from '../entry.js';
-import { revisionReadSteps, namedKeysMax, revisionReadAt } from '../transactions/changed-keys.js';
+import { revisionReadSteps, conflictErrorKeysMax, revisionReadByStep } from '../transactions/changed-keys.js';
 import type { Change, Difference, UndoResult } from './types.js';
 
 /** The requests that these calls make. Each is limited to the call's remaining time. */
 export interface HistoryCalls {
   keyHistory(key: ByteString, revision: Revision, limit: number): Promise<ChangesResponse>;
   /** A `revision` of 0 means up to the latest. */
-  changes(span: KeySpan, after: Position, revision: Revision): Promise<ChangesResponse>;
+  changes(span: KeySpan, after: ChangePosition, revision: Revision): Promise<ChangesResponse>;
   /** `revision` must be at least 1. */
   get(key: ByteString, revision: Revision): Promise<GetResponse>;
   commit(operation: TransactionOperation): Promise<TransactionResponse>;
 }
 
-interface Position {
+interface ChangePosition {
   readonly revision: Revision;
   readonly subRevision: number;
 }
@@ -34,7 +34,7 @@ const concurrentReads = 64;
  * The maximum number of deleted keys for which `undo` uses one range compare each. The rest of a
  * transaction's range limit is reserved for the reads that name the changed keys in a CONFLICT error.
  */
-const deletedKeyComparesMax = storeLimits.transactionRangesMax - namedKeysMax;
+const deletedKeyComparesMax = storeLimits.transactionRangesMax - conflictErrorKeysMax;
 
 type WriteOperation = Extract<TransactionOperation['success'][number], { kind: 'put' | 'delete' }>;
 
@@ -82,12 +82,12 @@ export async function undo(calls: HistoryCalls, revision: Revision, span: KeySpa
   });
   const compare = unchangedSinceCompares(revision, keys, last);
   const operationsLeft = storeLimits.transactionOperationsMax - success.length - compare.length;
-  const named = keys.slice(0, Math.max(0, Math.min(namedKeysMax, operationsLeft)));
+  const named = keys.slice(0, Math.max(0, Math.min(conflictErrorKeysMax, operationsLeft)));
   const failure = revisionReadSteps(named);
   const response = await calls.commit({ kind: 'transaction', compare, success, failure });
   if (response.path.charCodeAt(0) === 1) return { revision: response.revision, keys: success.length };
   const written = named.flatMap((key, at) => {
-    const now = revisionReadAt(response, at);
+    const now = revisionReadByStep(response, at);
     return now === (last.get(key)?.deleted === true ? 0 : revision) ? [] : [{ key: formatKey(key), revision: now }];
   });
   const names = written.map(({ key, revision: now }) => `${key} (now at ${now})`);
@@ -149,7 +149,7 @@ async function lastChanges(
   to: Revision,
 ): Promise<Map<ByteString, ChangeRecord>> {
   const last = new Map<ByteString, ChangeRecord>();
-  let after: Position = { revision: from, subRevision: subRevisionMax };
+  let after: ChangePosition = { revision: from, subRevision: subRevisionMax };
   let through = to;
   for (;;) {
     const { changes, more, revision } = await calls.changes(span, after, through);

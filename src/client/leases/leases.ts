@@ -35,7 +35,7 @@ export interface ClusterCalls {
 const leaseKeysPageMax = wireLimits.pageRecordsMax;
 
 /** Options with a resolved timeout. */
-export interface TimedOptions extends WriteOptions {
+export interface OptionsWithTimeout extends WriteOptions {
   readonly timeoutMs: number;
 }
 
@@ -69,11 +69,11 @@ export class Leases {
   #closedError: KvorumError | undefined;
   readonly #leaseCalls: LeaseCalls = {
     revoke: (lease, options) =>
-      this.#whileInFlight(toRevocable(lease), async ({ id, mayExist }) => {
+      this.#whileInFlight(toInFlightLease(lease), async ({ id, mayExist }) => {
         if (await mayExist) await this.#revoke(id, options);
       }),
     revokeAndCheck: (lease, guard, options) =>
-      this.#whileInFlight(toRevocable(lease), ({ id }) => this.#revokeAndCheck(id, guard, options)),
+      this.#whileInFlight(toInFlightLease(lease), ({ id }) => this.#revokeAndCheck(id, guard, options)),
     keys: (id, options) => this.listKeys(id, options),
     ended: (lease) => void this.#openLeases.delete(lease),
   };
@@ -95,7 +95,7 @@ export class Leases {
   }
 
   /** Grants a lease that this client renews. `timeoutMs` covers all attempts. */
-  async grant(ttlMs: number, options: TimedOptions): Promise<OpenLease> {
+  async grant(ttlMs: number, options: OptionsWithTimeout): Promise<OpenLease> {
     const { timeoutMs, ...rest } = options;
     const untilMs = this.#engine.nowMs() + timeoutMs;
     for (;;) {
@@ -112,7 +112,7 @@ export class Leases {
    * Requests a lease and returns it before the response arrives, so that writes under it can be pipelined.
    * The lease's `grantError` reports whether the grant failed.
    */
-  beginCall(ttlMs: number, options: TimedOptions): OpenLease {
+  startGrant(ttlMs: number, options: OptionsWithTimeout): OpenLease {
     if (this.#closedError !== undefined) throw this.#closedError;
     const [id, sent] = [this.#engine.randomId(), this.#engine.readClocks()];
     const granting = this.#calls.write({ kind: 'grantLease', leaseId: id, ttlMs }, options);
@@ -151,7 +151,7 @@ export class Leases {
   }
 
   /** Resolves once the first registration has succeeded. */
-  async keep(register: RegisterFunction, ttlMs: number, options: TimedOptions): Promise<Registration> {
+  async keepRegistered(register: RegisterFunction, ttlMs: number, options: OptionsWithTimeout): Promise<Registration> {
     const lease = await this.grant(ttlMs, options);
     try {
       await register(lease);
@@ -172,11 +172,11 @@ export class Leases {
     const closed = new KvorumError('CLOSED', 'the client was closed');
     this.#closedError = closed;
     const returns = this.lockCallbacks.completionsByLease(this.#openLeases);
-    const leases = [...this.#inFlightLeases, ...[...this.#openLeases].map(toRevocable)];
+    const leases = [...this.#inFlightLeases, ...[...this.#openLeases].map(toInFlightLease)];
     for (const lease of [...this.#openLeases]) lease.close(closed);
     // End the watches first, because a `withLock` or `lead` function may be waiting for one.
     endSubscriptions(this.#engine, closed);
-    this.#engine.beginWait();
+    this.#engine.beginCallerWait();
     await Promise.allSettled(
       leases.map(async ({ id, mayExist }) => {
         const returned = returns.get(id);
@@ -187,7 +187,7 @@ export class Leases {
         await this.#awaitWithTimeout(closeTimeoutMs, revoked, closed);
       }),
     );
-    this.#engine.endWait();
+    this.#engine.endCallerWait();
   }
 
   async #awaitWithTimeout(timeMs: number, awaited: Promise<unknown>, error: KvorumError): Promise<void> {
@@ -261,7 +261,7 @@ export class Leases {
   }
 }
 
-function toRevocable({ id, grantError: rejection }: OpenLease): InFlightLease {
+function toInFlightLease({ id, grantError: rejection }: OpenLease): InFlightLease {
   return { id, mayExist: rejection.then((error) => error === undefined || mayHaveBeenGranted(error)) };
 }
 

@@ -25,11 +25,11 @@ export interface LeaseCalls {
 /**
  * Fractions of the TTL: when to renew, and how much earlier than the cluster to consider the lease expired.
  */
-const renewFraction = 1 / 3;
-const marginFraction = 1 / 10;
-/** Renewals due within this fraction of the TTL, and at most `batchMsMax`, share one write. */
-const batchFraction = 1 / 30;
-const batchMsMax = 100;
+const renewAfterTtlFraction = 1 / 3;
+const expiryMarginTtlFraction = 1 / 10;
+/** Renewals due within this fraction of the TTL, and at most `renewalBatchWindowMsMax`, share one write. */
+const renewalBatchTtlFraction = 1 / 30;
+const renewalBatchWindowMsMax = 100;
 
 export class OpenLease implements Lease, RenewedLease {
   readonly id: LeaseId;
@@ -63,7 +63,7 @@ export class OpenLease implements Lease, RenewedLease {
     this.ttlMs = lease.ttlMs;
     this.#lastRenewalSentAt = lease.sent;
     this.#timer = engine.createTimer(() => this.#onTimer());
-    this.#scheduleTimer(this.ttlMs * renewFraction);
+    this.#scheduleTimer(this.ttlMs * renewAfterTtlFraction);
     this.grantError = granting.then(
       () => void (this.#isGranted = true),
       (error: unknown) => {
@@ -154,11 +154,12 @@ export class OpenLease implements Lease, RenewedLease {
   onRenewed(sent: ClockReading): void {
     if (this.#end !== undefined || sent.nowMs < this.#lastRenewalSentAt.nowMs) return;
     this.#lastRenewalSentAt = sent;
-    this.#scheduleTimer(this.ttlMs * renewFraction);
+    this.#scheduleTimer(this.ttlMs * renewAfterTtlFraction);
   }
 
   onRenewalFailed(): void {
-    if (this.isAlive) this.#scheduleTimer(this.#engine.elapsedMs(this.#lastRenewalSentAt) + this.ttlMs * batchFraction);
+    if (this.isAlive)
+      this.#scheduleTimer(this.#engine.elapsedMs(this.#lastRenewalSentAt) + this.ttlMs * renewalBatchTtlFraction);
   }
 
   onNotFound(): void {
@@ -167,12 +168,12 @@ export class OpenLease implements Lease, RenewedLease {
 
   /** How long the lease counts as alive after its last confirmation. */
   get #ttlMs(): number {
-    return this.ttlMs * (1 - marginFraction);
+    return this.ttlMs * (1 - expiryMarginTtlFraction);
   }
 
   /** Sets the alarm for `afterMs` after the last confirmation, or for the expiry if that is earlier. */
   #scheduleTimer(afterMs: number): void {
-    const stepMs = Math.min(batchMsMax, this.ttlMs * batchFraction);
+    const stepMs = Math.min(renewalBatchWindowMsMax, this.ttlMs * renewalBatchTtlFraction);
     const atMs = this.#lastRenewalSentAt.nowMs + afterMs;
     // Rounded down, so that renewals are batched.
     this.#timer.set(Math.min(Math.floor(atMs / stepMs) * stepMs, this.#lastRenewalSentAt.nowMs + this.#ttlMs));

@@ -19,7 +19,7 @@ export interface LeaseRequests {
 }
 
 export interface SharedLease {
-  readonly bucket: Bucket;
+  readonly bucket: ExpiryBucket;
   readonly ttlMs: number;
   readonly grantedId: Promise<LeaseId>;
   /** The lease id, or `undefined` until the grant has succeeded. */
@@ -38,7 +38,7 @@ export interface SharedLease {
 }
 
 /** A group of keys that expire at about the same time and can therefore share a lease. */
-interface Bucket {
+interface ExpiryBucket {
   readonly name: string;
   /** No key falls into the bucket after this time. */
   readonly endMs: number;
@@ -51,7 +51,7 @@ interface Bucket {
   readonly isRenewed: boolean;
 }
 
-export interface Reservation {
+export interface LeaseReservation {
   readonly leaseByTtl: ReadonlyMap<number, SharedLease>;
   /** The distinct leases in `leaseByTtl`. */
   readonly leases: readonly SharedLease[];
@@ -63,7 +63,7 @@ export interface Reservation {
  * earlier keys by up to this time. Even with one rounding step added, the delay is below a twentieth of 29
  * days, and all such keys have a longer TTL than that.
  */
-const renewedForMs = 2 ** 25;
+const renewedBucketSpanMs = 2 ** 25;
 
 export class SharedLeases {
   readonly #engine: ClientEngine;
@@ -79,9 +79,9 @@ export class SharedLeases {
    * Reserves capacity on shared leases for one key per element of `ttlsMs`. Starts any grants and renewals
    * that are needed, with `untilMs` as their deadline.
    */
-  reserve(ttlsMs: readonly number[], untilMs: number): Reservation {
+  reserve(ttlsMs: readonly number[], untilMs: number): LeaseReservation {
     const now = this.#engine.readClocks();
-    const groups = new Map<string, { readonly bucket: Bucket; readonly ttlsMs: number[] }>();
+    const groups = new Map<string, { readonly bucket: ExpiryBucket; readonly ttlsMs: number[] }>();
     for (const ttlMs of ttlsMs) {
       const bucket = bucketFor(ttlMs, now.nowMs);
       const group = groups.get(bucket.name) ?? { bucket, ttlsMs: [] };
@@ -111,7 +111,7 @@ export class SharedLeases {
     else this.#leasesByBucket.set(name, others);
   }
 
-  #leaseFor(bucket: Bucket, ttlMs: number, keys: number, now: ClockReading, untilMs: number): SharedLease {
+  #leaseFor(bucket: ExpiryBucket, ttlMs: number, keys: number, now: ClockReading, untilMs: number): SharedLease {
     for (const lease of this.#leasesByBucket.get(bucket.name) ?? []) {
       if (lease.reservedKeyCount + keys > storeLimits.leaseKeysMax) continue;
       // Round down to whole milliseconds, so that writes within one millisecond do not each renew the lease.
@@ -125,7 +125,7 @@ export class SharedLeases {
     return this.#grant(bucket, now, untilMs);
   }
 
-  #grant(bucket: Bucket, now: ClockReading, untilMs: number): SharedLease {
+  #grant(bucket: ExpiryBucket, now: ClockReading, untilMs: number): SharedLease {
     for (const [name, [first]] of this.#leasesByBucket) {
       if (first === undefined || first.bucket.endMs < now.nowMs) this.#leasesByBucket.delete(name);
     }
@@ -173,13 +173,13 @@ export class SharedLeases {
   }
 }
 
-function bucketFor(ttlMs: number, nowMs: number): Bucket {
+function bucketFor(ttlMs: number, nowMs: number): ExpiryBucket {
   const { leaseTtlMsMax } = storeLimits;
   const stepMs = 2 ** Math.floor(Math.log2(ttlMs / 21));
   const endMs = Math.ceil((nowMs + ttlMs) / stepMs) * stepMs;
   // A margin for the cluster's clock, which may run a little faster than this one.
   const leaseTtlMs = Math.ceil(endMs - nowMs + stepMs / 64);
   if (leaseTtlMs <= leaseTtlMsMax) return { name: `${stepMs}/${endMs}`, endMs, leaseTtlMs, isRenewed: false };
-  const periodEndMs = (Math.floor(nowMs / renewedForMs) + 1) * renewedForMs;
+  const periodEndMs = (Math.floor(nowMs / renewedBucketSpanMs) + 1) * renewedBucketSpanMs;
   return { name: `renewed/${periodEndMs}`, endMs: periodEndMs, leaseTtlMs: leaseTtlMsMax, isRenewed: true };
 }

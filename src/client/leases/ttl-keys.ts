@@ -30,7 +30,7 @@ interface TtlKeysRequests extends LeaseRequests {
   countKeys(id: LeaseId, options: CallOptions): Promise<number | undefined>;
 }
 
-type Write<T> = (leaseOf: (ttlMs: number) => LeaseId, timeoutMs: number) => Promise<T>;
+type LeasedWriteFunction<T> = (leaseOf: (ttlMs: number) => LeaseId, timeoutMs: number) => Promise<T>;
 
 /**
  * How often a write may be retried with another lease. One more retry is allowed for each lease that the
@@ -54,7 +54,7 @@ export class TtlKeys {
   /**
    * Calls `write` with a lease for each TTL. Each lease lasts at least that TTL from the time of this call.
    */
-  async write<T>(timed: TtlWrite, write: Write<T>): Promise<T> {
+  async write<T>(timed: TtlWrite, write: LeasedWriteFunction<T>): Promise<T> {
     const untilMs = this.#engine.nowMs() + timed.timeoutMs;
     const remainingMs = (): number => timeLeftMs(untilMs, this.#engine.nowMs());
     // The signal cancels this call's wait for a lease, but not the grant, because other calls may be waiting
@@ -74,7 +74,9 @@ export class TtlKeys {
           );
         } catch (error) {
           if (!isLeaseRejection(error) || leases.some(({ id }) => id === undefined)) throw error;
-          const unusable = timed.isTransaction ? await this.#findEndedOrFull(leases, timed, remainingMs()) : leases;
+          const unusable = timed.isTransaction
+            ? await this.#findEndedOrFullLeases(leases, timed, remainingMs())
+            : leases;
           for (const lease of unusable) this.#sharedLeases.discard(lease);
           const mayRetry = retries++ < retriesMax + leases.length && this.#engine.nowMs() < untilMs;
           if (unusable.length === 0 || !mayRetry) throw error;
@@ -91,7 +93,7 @@ export class TtlKeys {
    * Returns the leases that have ended or may be full. It queries each lease, because no field of the
    * transaction's error names the lease that failed.
    */
-  async #findEndedOrFull(
+  async #findEndedOrFullLeases(
     leases: readonly SharedLease[],
     { ttlsMs, signal }: TtlWrite,
     timeoutMs: number,
@@ -146,7 +148,7 @@ export class TtlKeys {
   #waitUntil(untilMs: number, expire: () => void): () => void {
     let isWaiting = true;
     const end = (): void => {
-      if (isWaiting) this.#engine.endWait();
+      if (isWaiting) this.#engine.endCallerWait();
       isWaiting = false;
       alarm.clear();
     };
@@ -154,7 +156,7 @@ export class TtlKeys {
       end();
       expire();
     });
-    this.#engine.beginWait();
+    this.#engine.beginCallerWait();
     alarm.set(untilMs);
     return end;
   }

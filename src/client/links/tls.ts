@@ -18,7 +18,7 @@ export interface Target {
 
 type SocketCallback = (error: Error | null, socket?: TLSSocket) => void;
 
-const namesCharactersMax = 200;
+const altNamesCharactersMax = 200;
 
 /** One attempt to connect to a node. */
 export class TlsDial {
@@ -81,7 +81,7 @@ export class TlsDial {
       lookup: lookupHost,
       secureContext: credentials.context,
       // SNI does not allow IP addresses.
-      servername: isAddress(expected) ? '' : expected,
+      servername: isIpAddress(expected) ? '' : expected,
       ALPNProtocols: ['http/1.1'],
       rejectUnauthorized: true,
       checkServerIdentity: () => verifyNodeIdentity(certificate(), credentials.cluster, expected),
@@ -105,7 +105,7 @@ export class TlsDial {
   }
 }
 
-function isAddress(host: string): boolean {
+function isIpAddress(host: string): boolean {
   return /^[\d.]+$|:/.test(host);
 }
 
@@ -147,7 +147,7 @@ function verifyNodeIdentity(
   const { subjectAltName = 'no host at all' } = peerCertificate;
   return certificateRejection(
     peerCertificate,
-    `it is valid for ${subjectAltName.slice(0, namesCharactersMax)}, not for ${host}`,
+    `it is valid for ${subjectAltName.slice(0, altNamesCharactersMax)}, not for ${host}`,
   );
 }
 

@@ -23,7 +23,7 @@ export function checkTokenOption(given: unknown, file?: unknown): TokenSource | 
     return () => Promise.resolve(file).then(readTokenFile);
   }
   if (given === undefined) return undefined;
-  if (typeof given === 'function') return sharedCalls(given as () => unknown);
+  if (typeof given === 'function') return coalesceTokenCalls(given as () => unknown);
   const token = parseToken(given);
   if (token === undefined) throw check.invalid(`token must be ${tokenFormatHint}, or a function that returns one`);
   return () => Promise.resolve(token);
@@ -57,17 +57,17 @@ export function parseToken(given: unknown): string | undefined {
  * How long connections share one pending call of the `token` function. The limit lets a later connection try
  * again if that call hangs.
  */
-const sharedCallMsMax = 5_000;
+const coalesceTokenCallMsMax = 5_000;
 
 /**
  * Wraps the user's `token` function, so that connections that open together share one call. Each call may be
  * a login.
  */
-function sharedCalls(read: () => unknown): TokenSource {
+function coalesceTokenCalls(read: () => unknown): TokenSource {
   let pending: { readonly token: Promise<string>; readonly startedMs: number } | undefined;
   return () => {
     const nowMs = platform.nowMs();
-    if (pending !== undefined && nowMs - pending.startedMs < sharedCallMsMax) return pending.token;
+    if (pending !== undefined && nowMs - pending.startedMs < coalesceTokenCallMsMax) return pending.token;
     const call = { token: readToken(read), startedMs: nowMs };
     const forget = (): void => {
       if (pending === call) pending = undefined;

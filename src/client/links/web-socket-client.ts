@@ -81,7 +81,7 @@ export class WebSocketClient implements ClientNetwork {
         maxPayload: wireLimits.messageBytesMax,
         followRedirects: false,
         generateMask: masks.generate,
-        finishRequest: (request: UpgradeRequest) => endUpgrade(request, keepsProcessAlive, token),
+        finishRequest: (request: UpgradeRequest) => sendUpgradeRequest(request, keepsProcessAlive, token),
         // This bypasses the agent and its TLS session cache. The types of ws declare a different signature.
         ...(dial === undefined ? {} : { createConnection: dial.open.bind(dial) as never }),
       } as WebSocket.ClientOptions);
@@ -182,7 +182,7 @@ type UpgradeRequest = Parameters<NonNullable<WebSocket.ClientOptions['finishRequ
  * Sends the request for the upgrade. The token is fetched only once the node has accepted the connection, so
  * dialing a node that is down costs no login. With TLS, the node has also been verified by then.
  */
-function endUpgrade(request: UpgradeRequest, keepsProcessAlive: boolean, token: TokenSource | undefined): void {
+function sendUpgradeRequest(request: UpgradeRequest, keepsProcessAlive: boolean, token: TokenSource | undefined): void {
   if (!keepsProcessAlive) request.once('socket', (socket) => socket.unref());
   if (token === undefined) return void request.end();
   const authorize = (): void => {

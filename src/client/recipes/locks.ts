@@ -17,7 +17,7 @@ import { permitCount, type LockMode, type ContenderMode } from './modes.js';
 import { OpenLock } from './open-lock.js';
 import { LocalMutex } from './local-mutex.js';
 import type { Lock } from './types.js';
-import { Waiter } from './waiter.js';
+import { LockWaiter } from './waiter.js';
 
 /** The validated options of a lock call. */
 export interface LockRequest {
@@ -41,14 +41,14 @@ export interface LocksCalls {
   /** The client's default call timeout. */
   readonly timeoutMs: number;
   /** Starts granting a lease and returns it immediately. */
-  beginCall(ttlMs: number): OpenLease;
+  startGrant(ttlMs: number): OpenLease;
 }
 
 /**
  * A contender that joins the wait queue also reads some of its keys: the number of permits plus this many.
  * One request then covers a short wait queue.
  */
-const extraSampleKeys = 3;
+const extraContendersToRead = 3;
 
 export class Locks {
   readonly #engine: ClientEngine;
@@ -98,17 +98,17 @@ export class Locks {
       scope.endOnAbort(signal, (cause) => new KvorumError('ABORTED', `lock ${name} was aborted`, { cause }));
       if (waitMs !== undefined && waitMs > 0) {
         scope.endAfter(this.#engine, waitMs, () =>
-          heldError(name, `it was not released within ${waitMs} ms`, { waitMs }),
+          lockHeldError(name, `it was not released within ${waitMs} ms`, { waitMs }),
         );
       }
       if (scope.end !== undefined) throw scope.end;
-      if (request.lease !== undefined) return await this.#acquireWith(request.lease, request, scope);
+      if (request.lease !== undefined) return await this.#acquireWithLease(request.lease, request, scope);
       let hasQueued = isRetry;
       for (;;) {
         // Do not wait for the lease grant: the write of the contender's key is pipelined after it.
-        const lease = this.#calls.beginCall(request.ttlMs);
+        const lease = this.#calls.startGrant(request.ttlMs);
         try {
-          return await this.#acquireWith(lease, request, scope, lease);
+          return await this.#acquireWithLease(lease, request, scope, lease);
         } catch (error) {
           // Evaluate both conditions before revoking the lease, because revoking changes the lease's state.
           const isLost = !lease.isAlive || KvorumError.is(error, 'LEASE_NOT_FOUND');
@@ -126,7 +126,7 @@ export class Locks {
     }
   }
 
-  async #acquireWith(
+  async #acquireWithLease(
     lease: LeaseState,
     request: ContenderRequest,
     waiting: WaitScope,
@@ -142,7 +142,7 @@ export class Locks {
     try {
       scope.endOnAbort(lease.signal, lost);
       if (waitMs === 0 && this.#mutex.isTaken(waitQueue.key) && lease.isAlive) {
-        throw heldError(name, 'another caller with the same lease already holds it or waits for it', {
+        throw lockHeldError(name, 'another caller with the same lease already holds it or waits for it', {
           waitMs,
         });
       }
@@ -196,12 +196,12 @@ export class Locks {
     const { name, mode, value, waitMs } = request;
     const localWaiters = this.#waitersByName.get(name) ?? new LocalWaiters(name);
     const onBlocked = ({ token }: Contender): void => {
-      if (waitMs === 0) throw heldError(name, `its holder has fencing token ${token}`, { waitMs, token });
+      if (waitMs === 0) throw lockHeldError(name, `its holder has fencing token ${token}`, { waitMs, token });
       warnIfNested(name);
     };
     const awaitLock = async (position: QueuePosition): Promise<void> => {
       const [{ kv }, { key }] = [this.#calls, waitQueue];
-      const waiter = new Waiter(
+      const waiter = new LockWaiter(
         { kv, engine: this.#engine, name, key, mode, localWaiters, waitScope: scope, onBlocked },
         position,
       );
@@ -222,7 +222,7 @@ export class Locks {
     // If earlier calls of this client already want all permits, this call will sleep first. It reads no keys
     // on entry, because they would be outdated when it wakes.
     const isBehind = waitMs !== 0 && mode !== 'shared' && localWaiters.activeCallCount >= permitCount(mode);
-    const sampleSize = isBehind ? 0 : permitCount(mode) + extraSampleKeys;
+    const sampleSize = isBehind ? 0 : permitCount(mode) + extraContendersToRead;
     this.#waitersByName.set(name, localWaiters);
     localWaiters.activeCallCount++;
     try {
@@ -259,7 +259,7 @@ function noResponseError(name: string, timeoutMs: number): KvorumError {
 }
 
 /** The error for a caller that stops waiting while others hold the lock. */
-function heldError(name: string, reason: string, details: { waitMs: number; token?: Revision }): KvorumError {
+function lockHeldError(name: string, reason: string, details: { waitMs: number; token?: Revision }): KvorumError {
   return new KvorumError('TIMEOUT', `lock ${name}: ${reason}`, {
     details: { operation: 'lock', name, ...details },
   });

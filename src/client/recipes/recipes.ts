@@ -5,7 +5,7 @@ import { fromByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Guard } from '../../kv/commands.js';
 import { timeoutMsMax } from '../../wire/limits.js';
-import { checkListenable } from '../abort-signals.js';
+import { checkSignalAcceptsListener } from '../abort-signals.js';
 import * as check from '../arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { defaultCallTimeoutMs } from '../engine/limits.js';
@@ -54,7 +54,7 @@ export class Recipes {
     this.#locks = new Locks(engine, {
       kv,
       timeoutMs,
-      beginCall: (ttlMs) => leases.beginCall(ttlMs, grantOptions(ttlMs)),
+      startGrant: (ttlMs) => leases.startGrant(ttlMs, grantOptions(ttlMs)),
     });
   }
 
@@ -92,7 +92,7 @@ export class Recipes {
 
   leader(name: string, options: LeaderOptions): AsyncGenerator<Leader | undefined, void> {
     const signal = check.checkSignal(check.checkOptions(options, 'leader').signal);
-    checkListenable(signal);
+    checkSignalAcceptsListener(signal);
     return leaders({ kv: this.#kv, engine: this.#engine, name: check.checkLockName(name), signal });
   }
 

@@ -21,7 +21,7 @@ import type { LocalWaiters } from './local-waiters.js';
 import { findConflicting, permitCount, type ContenderMode } from './modes.js';
 import { noTimeout } from './retry-txn.js';
 
-export interface WaiterOptions {
+export interface LockWaiterOptions {
   readonly kv: WaitQueueCalls;
   readonly engine: ClientEngine;
   readonly name: string;
@@ -34,38 +34,38 @@ export interface WaiterOptions {
 }
 
 /** History is read backwards in growing windows, up to this many revisions each. */
-const windowRevisionsMax = 16_384;
+const historyWindowRevisionsMax = 16_384;
 /**
  * Limits on the number and total length of the keys that a watch names; beyond them it watches the prefix.
  */
 const watchedKeysMax = 64;
 const watchedCharactersMax = 10_000;
 
-export class Waiter {
-  readonly #options: WaiterOptions;
+export class LockWaiter {
+  readonly #options: LockWaiterOptions;
   readonly #prefix: string;
   readonly #token: Revision;
   readonly #permits: number;
   /** The known blockers, oldest first. Some may have left the wait queue already. */
   #blockers: readonly Contender[] = [];
-  #floorRevision: Revision;
+  #searchedDownToRevision: Revision;
   /**
    * A revision at which all blockers and the waiter's own key existed, or `undefined` if they must be checked
    * again.
    */
   #confirmedRevision: Revision | undefined;
 
-  constructor(options: WaiterOptions, { token, sample }: QueuePosition) {
+  constructor(options: LockWaiterOptions, { token, sample }: QueuePosition) {
     this.#options = options;
     this.#prefix = `${options.name}/`;
     this.#token = token;
     this.#permits = permitCount(options.mode);
-    this.#floorRevision = token;
+    this.#searchedDownToRevision = token;
     if (sample === undefined) return;
     const earlier = sample.contenders.filter((contender) => contender.token < token);
     const blockers = findConflicting(options.name, options.mode, earlier);
     if (!sample.isComplete) return;
-    [this.#blockers, this.#floorRevision, this.#confirmedRevision] = [blockers, 0, token];
+    [this.#blockers, this.#searchedDownToRevision, this.#confirmedRevision] = [blockers, 0, token];
   }
 
   /**
@@ -80,8 +80,8 @@ export class Waiter {
     // an old revision makes the node read history.
     if (expectsBlockers) this.#confirmedRevision = undefined;
     for (;;) {
-      if (hasOlder && !this.#isComplete) {
-        await scope.race(this.#lowerFloor(mayUseHistory));
+      if (hasOlder && !this.#knowsAllBlockers) {
+        await scope.race(this.#findEarlierBlockers(mayUseHistory));
         mayUseHistory = false;
       }
       hasOlder = this.#confirmedRevision === undefined && (await scope.race(this.#confirmBlockers()));
@@ -90,7 +90,7 @@ export class Waiter {
         onBlocked(nearest[0]);
         await this.#waitForRelease(nearest, this.#confirmedRevision ?? this.#token);
         [this.#confirmedRevision, mayUseHistory] = [undefined, true];
-      } else if (this.#isComplete) {
+      } else if (this.#knowsAllBlockers) {
         break;
       } else {
         this.#confirmedRevision = undefined;
@@ -102,26 +102,26 @@ export class Waiter {
       localWaiters.lowestTokenBound = Math.max(localWaiters.lowestTokenBound, this.#blockers[0]?.token ?? this.#token);
   }
 
-  get #isComplete(): boolean {
-    return this.#floorRevision <= this.#options.localWaiters.lowestTokenBound;
+  get #knowsAllBlockers(): boolean {
+    return this.#searchedDownToRevision <= this.#options.localWaiters.lowestTokenBound;
   }
 
   /** Finds further blockers below the floor. */
-  async #lowerFloor(mayUseHistory: boolean): Promise<void> {
+  async #findEarlierBlockers(mayUseHistory: boolean): Promise<void> {
     const { kv, localWaiters } = this.#options;
     const changesMax = 16 * this.#permits + 32;
     this.#confirmedRevision = undefined;
-    for (let size = 2 * this.#permits + 2; mayUseHistory && size <= windowRevisionsMax; size *= 4) {
+    for (let size = 2 * this.#permits + 2; mayUseHistory && size <= historyWindowRevisionsMax; size *= 4) {
       const window = {
-        from: Math.max(this.#floorRevision - size, localWaiters.lowestTokenBound, 1),
-        below: this.#floorRevision,
+        from: Math.max(this.#searchedDownToRevision - size, localWaiters.lowestTokenBound, 1),
+        below: this.#searchedDownToRevision,
       };
       const arrived = await contendersBetween(kv, this.#prefix, window, changesMax);
       if (arrived === undefined) break;
       this.#prependBlockers(arrived, window.from === 1 ? 0 : window.from);
-      if (this.#isComplete || this.#blockers.length >= this.#permits) return;
+      if (this.#knowsAllBlockers || this.#blockers.length >= this.#permits) return;
     }
-    this.#prependBlockers(await contendersBelow(kv, this.#prefix, this.#floorRevision), 0);
+    this.#prependBlockers(await contendersBelow(kv, this.#prefix, this.#searchedDownToRevision), 0);
   }
 
   /**
@@ -132,7 +132,7 @@ export class Waiter {
     const { name, mode } = this.#options;
     const all = [...findConflicting(name, mode, contenders), ...this.#blockers];
     this.#blockers = all.slice(-this.#permits);
-    this.#floorRevision = all.length > this.#permits ? (this.#blockers[0]?.token ?? floor) : floor;
+    this.#searchedDownToRevision = all.length > this.#permits ? (this.#blockers[0]?.token ?? floor) : floor;
   }
 
   /**
@@ -140,15 +140,16 @@ export class Waiter {
    * blockers are known, it also checks for keys below the floor, and returns true if such a key may exist.
    */
   async #confirmBlockers(): Promise<boolean> {
-    const needsRevisionBelow = !this.#isComplete && this.#blockers.length < this.#permits;
+    const needsRevisionBelow = !this.#knowsAllBlockers && this.#blockers.length < this.#permits;
     try {
-      const below = await this.#read(needsRevisionBelow ? [this.#noKeyBelowFloorStep()] : []);
-      if (below?.succeeded === true || below?.results[0]?.transaction?.succeeded === true) this.#floorRevision = 0;
+      const below = await this.#read(needsRevisionBelow ? [this.#noEarlierKeyStep()] : []);
+      if (below?.succeeded === true || below?.results[0]?.transaction?.succeeded === true)
+        this.#searchedDownToRevision = 0;
     } catch (error) {
       // There are more keys under the name than a transaction may compare.
       if (!needsRevisionBelow || !KvorumError.is(error, 'TOO_LARGE')) throw error;
     }
-    return needsRevisionBelow && !this.#isComplete;
+    return needsRevisionBelow && !this.#knowsAllBlockers;
   }
 
   async #read(extraSteps: readonly Step[]): Promise<TransactionOutcome | undefined> {
@@ -171,11 +172,13 @@ export class Waiter {
    * Builds a step that checks, without returning any keys, that no key was created below the floor. For a
    * shared waiter it is also enough that all keys are shared, because shared holders do not block each other.
    */
-  #noKeyBelowFloorStep(): Step {
+  #noEarlierKeyStep(): Step {
     const prefix = this.#prefix;
     const allShared = { transaction: { compare: [{ prefix, value: 'shared' }] } };
     const failure = this.#options.mode === 'shared' ? [allShared] : [];
-    return { transaction: { compare: [{ prefix, createRevision: { '>': this.#floorRevision - 1 } }], failure } };
+    return {
+      transaction: { compare: [{ prefix, createRevision: { '>': this.#searchedDownToRevision - 1 } }], failure },
+    };
   }
 
   /**

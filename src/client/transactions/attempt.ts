@@ -20,7 +20,7 @@ import { storeLimits } from '../engine/limits.js';
 import { Entry } from '../entry.js';
 import type { BytesLike } from '../options.js';
 import type { WaitScope } from '../wait-scope.js';
-import { revisionReadSteps, namedKeysMax, revisionReadAt } from './changed-keys.js';
+import { revisionReadSteps, conflictErrorKeysMax, revisionReadByStep } from './changed-keys.js';
 import { scopeControl, type DetachedCommit, type ScopeControl } from './control.js';
 import {
   parseCompares,
@@ -132,7 +132,7 @@ export class Attempt implements TransactionScope {
   }
 
   /** Whether `commit` sends a request. A read-only attempt saw one snapshot and needs no validation. */
-  get hasCommit(): boolean {
+  get needsCommitRequest(): boolean {
     return this.buffer.operationCount > 0 && !this.isDetached;
   }
 
@@ -168,7 +168,7 @@ export class Attempt implements TransactionScope {
     // may follow a few promise callbacks later.
     await nextTick(this.context.engine);
     if (this.commitPrerequisites.length > 0) await this.context.waitScope.race(Promise.all(this.commitPrerequisites));
-    if (this.isUnawaited) throw unawaitedError();
+    if (this.wasUsedAfterReturn) throw unawaitedError();
     this.state = this.isCompacted ? 'failed' : 'finished';
     return this.isCompacted ? undefined : { result };
   }
@@ -187,7 +187,7 @@ export class Attempt implements TransactionScope {
    */
   private async trackRead<T>(read: () => Promise<T>): Promise<T> {
     this.recordScopeUse();
-    if (this.isUnawaited) return neverSettles();
+    if (this.wasUsedAfterReturn) return neverSettles();
     if (this.state === 'failed' && !this.hasLeftoverWork) throw this.context.waitScope.end ?? scopeClosedError();
     let failure: unknown;
     this.pendingReadCount++;
@@ -195,7 +195,7 @@ export class Attempt implements TransactionScope {
       return await read();
     } catch (error) {
       failure = error;
-      if (this.isUnawaited) return neverSettles();
+      if (this.wasUsedAfterReturn) return neverSettles();
       throw error;
     } finally {
       this.pendingReadCount--;
@@ -203,7 +203,7 @@ export class Attempt implements TransactionScope {
     }
   }
 
-  private get isUnawaited(): boolean {
+  private get wasUsedAfterReturn(): boolean {
     return this.state === 'unawaited';
   }
 
@@ -269,9 +269,9 @@ export class Attempt implements TransactionScope {
   /** Commits the buffered writes. On a conflict, the transaction instead reads which keys have changed. */
   async commit(): Promise<{ readonly revision: Revision } | Conflict> {
     const timeLeftMs = this.timeLeftMs();
-    if (!this.hasCommit) return { revision: this.pinnedRevision ?? 0 };
+    if (!this.needsCommitRequest) return { revision: this.pinnedRevision ?? 0 };
     const plain = this.buildCommit(emptyTransaction);
-    const candidates = [...this.keysRead].slice(0, namedKeysMax);
+    const candidates = [...this.keysRead].slice(0, conflictErrorKeysMax);
     const withKeyReads = { ...plain, failure: revisionReadSteps(candidates.map(([key]) => key)) };
     // Omit the reads that identify changed keys if they would push the transaction over a limit.
     const named = candidates.length > 0 && this.context.calls.isWithinLimits(withKeyReads) ? candidates : [];
@@ -281,7 +281,7 @@ export class Attempt implements TransactionScope {
     this.state = 'failed';
     if (failedExpectation) throw expectationFailedError();
     const changed = named.flatMap(([key, readRevision], at) => {
-      const revision = revisionReadAt(response, at);
+      const revision = revisionReadByStep(response, at);
       return revision === readRevision ? [] : [{ key, readRevision, revision }];
     });
     const fallback = this.spansRead[0]?.start ?? candidates[0]?.[0] ?? '';
@@ -424,10 +424,10 @@ function nextTick(engine: ClientEngine): Promise<void> {
   const tick =
     nextTickByEngine.get(engine) ??
     new Promise((resolve) => {
-      engine.beginWait();
+      engine.beginCallerWait();
       engine.defer(() => {
         nextTickByEngine.delete(engine);
-        engine.endWait();
+        engine.endCallerWait();
         resolve();
       });
     });

@@ -6,7 +6,7 @@ import type { RangeStep, Revision } from '../../kv/commands.js';
 import type { TransactionResponse } from '../../wire/clients/responses.js';
 
 /** The most keys that a conflict error names. */
-export const namedKeysMax = 32;
+export const conflictErrorKeysMax = 32;
 
 /** Returns one read step per key, in the order of `keys`. */
 export function revisionReadSteps(keys: readonly ByteString[]): RangeStep[] {
@@ -16,6 +16,6 @@ export function revisionReadSteps(keys: readonly ByteString[]): RangeStep[] {
 }
 
 /** The revision that the step at this index read; 0 if the key does not exist. */
-export function revisionReadAt({ results }: TransactionResponse, at: number): Revision {
+export function revisionReadByStep({ results }: TransactionResponse, at: number): Revision {
   return results[at]?.records[0]?.modRevision ?? 0;
 }

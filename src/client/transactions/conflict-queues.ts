@@ -15,9 +15,9 @@ const burstCommitsMax = 16;
 const permitConflictsMax = 8;
 /** An attempt loses its turn if it takes this much longer than twice the previous attempt. */
 const attemptSlackMs = 100;
-const pauseMsMax = 200;
+const burstPauseMsMax = 200;
 
-interface Queue {
+interface KeyConflictQueue {
   readonly key: ByteString;
   /** In arrival order, each with the duration of its latest attempt. */
   readonly waiters: Map<() => void, number>;
@@ -38,7 +38,7 @@ let queueCount = 0;
 /** The queues of one client, by key. A queue exists while a transaction holds its turn. */
 export class ConflictQueues {
   readonly #engine: ClientEngine;
-  readonly #queues = new Map<ByteString, Queue>();
+  readonly #queues = new Map<ByteString, KeyConflictQueue>();
   #waiterCount = 0;
 
   constructor(engine: ClientEngine) {
@@ -74,19 +74,19 @@ export class ConflictQueues {
    * The end of a running attempt that holds the turn of one of `keys`. A transaction without a turn commits only after
    * it, or a stream of new transactions could starve the queue.
    */
-  findAttemptEnd(keys: () => readonly ByteString[]): Promise<void> | undefined {
+  findBlockingAttempt(keys: () => readonly ByteString[]): Promise<void> | undefined {
     if (this.#queues.size === 0 || isNested()) return undefined;
     return keys()
       .map((key) => this.#queues.get(key)?.attemptEnd)
       .find((end) => end !== undefined);
   }
 
-  #wait({ waiters }: Queue, attemptMs: number, scope: WaitScope): Promise<void> {
+  #wait({ waiters }: KeyConflictQueue, attemptMs: number, scope: WaitScope): Promise<void> {
     return new Promise((resolve, reject) => {
       const leave = (): boolean => {
         if (!waiters.delete(start)) return false;
         this.#waiterCount--;
-        this.#engine.endWait();
+        this.#engine.endCallerWait();
         return true;
       };
       const start = (): void => {
@@ -95,14 +95,14 @@ export class ConflictQueues {
       };
       waiters.set(start, attemptMs);
       this.#waiterCount++;
-      this.#engine.beginWait();
+      this.#engine.beginCallerWait();
       scope.onEnd((error) => {
         if (leave()) reject(error);
       });
     });
   }
 
-  #handOver(queue: Queue): void {
+  #handOver(queue: KeyConflictQueue): void {
     const [next] = queue.waiters.keys();
     if (next !== undefined) return next();
     this.#queues.delete(queue.key);
@@ -119,7 +119,7 @@ function isNested(): boolean {
  * Moves the waiters that are much quicker than an attempt of `attemptMs` to the front, and returns whether there are
  * any. They can commit between the writes of other clients, which may defeat the slow transaction indefinitely.
  */
-function promoteQuickerWaiters({ waiters }: Queue, attemptMs: number): boolean {
+function promoteQuickerWaiters({ waiters }: KeyConflictQueue, attemptMs: number): boolean {
   if (attemptMs <= attemptSlackMs) return false;
   const others = [...waiters].filter(([, waiterMs]) => 2 * waiterMs + attemptSlackMs >= attemptMs);
   if (others.length === waiters.size) return false;
@@ -133,12 +133,12 @@ function promoteQuickerWaiters({ waiters }: Queue, attemptMs: number): boolean {
 /** The right to be this client's only retrying transaction on a key. */
 export class QueuePermit {
   readonly #engine: ClientEngine;
-  readonly #queue: Queue;
+  readonly #queue: KeyConflictQueue;
   readonly #handOver: () => void;
   #isHeld = true;
   #conflictCount = 0;
 
-  constructor(engine: ClientEngine, queue: Queue, handOver: () => void) {
+  constructor(engine: ClientEngine, queue: KeyConflictQueue, handOver: () => void) {
     this.#engine = engine;
     this.#queue = queue;
     this.#handOver = handOver;
@@ -163,10 +163,10 @@ export class QueuePermit {
     };
     const timer = this.#engine.createTimer(() => {
       // In `kvorum/testing`, the end of a wait lets the promises that are settled here run before time moves on.
-      this.#engine.beginWait();
+      this.#engine.beginCallerWait();
       end();
       this.release();
-      this.#engine.endWait();
+      this.#engine.endCallerWait();
     });
     timer.set(this.#engine.nowMs() + 2 * expectedMs + attemptSlackMs);
     try {
@@ -195,7 +195,7 @@ export class QueuePermit {
     queue.conflictCount = 0;
     if (++queue.commitCount % burstCommitsMax !== 0 || queue.waiters.size === 0) return this.release();
     this.#isHeld = false;
-    const pauseMs = Math.min(2 * attemptMs, pauseMsMax);
+    const pauseMs = Math.min(2 * attemptMs, burstPauseMsMax);
     this.#engine.pause(pauseMs, 2 * pauseMs, this.#handOver);
   }
 

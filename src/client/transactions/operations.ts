@@ -244,7 +244,7 @@ function parseStep(given: unknown, name: string, depth: number): Operation[] {
       throw check.invalid(`${name} has a ${field}, which a ${kind} step does not accept`);
   }
   const operation = stepToOperation(step, kind, name, depth);
-  if (!check.checkFlag(step.previous, `previous in ${name}`)) return [operation];
+  if (!check.checkBooleanOption(step.previous, `previous in ${name}`)) return [operation];
   if (operation.kind !== 'put' && operation.kind !== 'delete' && operation.kind !== 'mutate') {
     throw check.invalid(`${name} has previous, which is for a single key`);
   }
@@ -318,8 +318,8 @@ export function encodeInteger(given: unknown, name: string): Uint8Array {
 /** Validates the range of a range step, or of `scope.range` in a `transact` function. */
 export function parseRangeStep(given: RangeStep['range'], name: string): Omit<RangeOperation, 'kind'> {
   const range = checkStepFields(given, rangeNames, name);
-  const reverse = check.checkFlag(range.reverse, 'reverse');
-  const keysOnly = check.checkFlag(range.keysOnly, 'keysOnly');
+  const reverse = check.checkBooleanOption(range.reverse, 'reverse');
+  const keysOnly = check.checkBooleanOption(range.keysOnly, 'keysOnly');
   return { ...check.checkRange(range), limit: check.checkLimit(range.limit), reverse, keysOnly };
 }
 
@@ -329,7 +329,7 @@ export function parseCompares(given: CompareOptions, name: string): Compare[] {
   const compares: Compare[] = [];
   const { exists, value } = wanted;
   if (exists !== undefined) {
-    const relation = check.checkFlag(exists, `exists in ${name}`) ? '>' : '=';
+    const relation = check.checkBooleanOption(exists, `exists in ${name}`) ? '>' : '=';
     compares.push({ kind: 'createRevision', of, relation, number: 0 });
   }
   if (value !== undefined) {

@@ -21,7 +21,7 @@ export interface TransactBounds {
 const backoffMsMax = 2_000;
 const backoffAttemptsMax = 64;
 /** A pause takes at most this part of the remaining time, so a call tries more often as its deadline nears. */
-const backoffFractionMax = 1 / 16;
+const backoffTimeLeftFractionMax = 1 / 16;
 
 export function transact<T>(
   fn: TransactionFunction<T>,
@@ -112,7 +112,7 @@ class TransactCall<T> implements TransactContext {
     const done = await attempt.run(this.#fn, isLast);
     this.#attemptMs = this.engine.nowMs() - startMs;
     if (done === undefined) return undefined;
-    const delay = attempt.hasCommit ? this.#findCommitDelay(attempt, isLast) : undefined;
+    const delay = attempt.needsCommitRequest ? this.#waitBeforeCommit(attempt, isLast) : undefined;
     if (delay !== undefined) await this.waitScope.race(delay);
     const sentMs = this.engine.nowMs();
     // The commit is not raced against the deadline, because only the request's own error shows whether the
@@ -126,7 +126,7 @@ class TransactCall<T> implements TransactContext {
     return undefined;
   }
 
-  #findCommitDelay(attempt: Attempt, isLast: boolean): Promise<void> | undefined {
+  #waitBeforeCommit(attempt: Attempt, isLast: boolean): Promise<void> | undefined {
     if (this.#conflict !== undefined) {
       // A commit that the deadline would cut off has an unknown outcome. Let the deadline pass instead.
       const leftMs = this.deadlineMs - this.engine.nowMs();
@@ -134,10 +134,10 @@ class TransactCall<T> implements TransactContext {
       if (leftMs > 0 && leftMs < neededMs) return randomPause(this.engine, leftMs + 1, leftMs + 1);
     }
     if (this.#queuePermit !== undefined || isLast) return undefined;
-    const attemptEnd = this.#queues.findAttemptEnd(() => attempt.modifiedKeys());
+    const attemptEnd = this.#queues.findBlockingAttempt(() => attempt.modifiedKeys());
     if (attemptEnd === undefined) return undefined;
-    this.engine.beginWait();
-    return this.waitScope.race(attemptEnd).finally(() => this.engine.endWait());
+    this.engine.beginCallerWait();
+    return this.waitScope.race(attemptEnd).finally(() => this.engine.endCallerWait());
   }
 
   async #waitToRetry(attempts: number): Promise<void> {
@@ -151,7 +151,7 @@ class TransactCall<T> implements TransactContext {
     if (conflictCount === 0) return;
     // Pauses scale with the attempts, so that the share of wasted attempts does not depend on the cluster's speed.
     const backoffMs = Math.max(1, attemptMs) * Math.min(2 ** conflictCount, backoffAttemptsMax);
-    const limitMs = Math.max(1, (this.deadlineMs - this.engine.nowMs()) * backoffFractionMax);
+    const limitMs = Math.max(1, (this.deadlineMs - this.engine.nowMs()) * backoffTimeLeftFractionMax);
     await this.waitScope.race(randomPause(this.engine, 0, Math.min(backoffMs, limitMs, backoffMsMax)));
   }
 

@@ -43,7 +43,7 @@ export function withLeases(operation: TransactionOperation, leaseOf: (ttlMs: num
 }
 
 /** The limit that the transaction will exceed once it has its leases. All lease ids have the same encoded size. */
-export function findLeasedLimitError(
+export function findLimitErrorWithLeases(
   operation: TransactionOperation,
   guard: Guard | undefined,
 ): KvorumError | undefined {

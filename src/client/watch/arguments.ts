@@ -10,7 +10,7 @@ import type { WatchQuery } from './subscription.js';
 
 export function parseWatchQuery(options: WatchOptions): WatchQuery {
   const { startRevision, startAfter, filter } = options;
-  const current = check.checkFlag(options.current, 'current');
+  const current = check.checkBooleanOption(options.current, 'current');
   const starts = [startRevision !== undefined, startAfter !== undefined, current].filter(Boolean).length;
   if (starts > 1) {
     throw check.invalid('startRevision, startAfter and current exclude each other; give one of them');
@@ -29,9 +29,9 @@ export function parseWatchQuery(options: WatchOptions): WatchQuery {
     from: current ? 'current' : starts === 0 ? 'now' : 'place',
     position,
     only: filter ?? 'all',
-    keysOnly: check.checkFlag(options.keysOnly, 'keysOnly'),
-    previous: check.checkFlag(options.previous, 'previous'),
-    resync: options.resync === undefined || check.checkFlag(options.resync, 'resync'),
+    keysOnly: check.checkBooleanOption(options.keysOnly, 'keysOnly'),
+    previous: check.checkBooleanOption(options.previous, 'previous'),
+    resync: options.resync === undefined || check.checkBooleanOption(options.resync, 'resync'),
     readFrom: options.readFrom === undefined ? 'nearest' : check.checkReadFrom(options.readFrom),
   };
   checkSize(query);

@@ -121,14 +121,14 @@ export class OpenLiveView implements LiveView {
           if (!this.#waiters.delete(waiter)) return;
           alarm.clear();
           if (signal !== undefined) stopListening(signal, abort);
-          this.#engine.endWait();
+          this.#engine.endCallerWait();
           if (error === undefined) resolve();
           else reject(error);
         },
       };
       if (signal !== undefined) cancelOnAbort(signal, abort);
       this.#waiters.add(waiter);
-      this.#engine.beginWait();
+      this.#engine.beginCallerWait();
       alarm.set(this.#engine.nowMs() + timeoutMs);
     });
   }

@@ -1,6 +1,6 @@
 // The pending `next` calls of one of the client's async iterators (watches, backups), served in order. Each
-// pending call is reported to the engine with `beginWait`, which keeps the process alive and must be matched
-// by an `endWait`.
+// pending call is reported to the engine with `beginCallerWait`, which keeps the process alive and must be matched
+// by an `endCallerWait`.
 
 import type { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
@@ -33,7 +33,7 @@ export class PendingReads<T> {
     this.#error = undefined;
     if (error !== undefined) return Promise.reject(error);
     if (this.#hasEnded) return Promise.resolve(doneResult);
-    this.#engine.beginWait();
+    this.#engine.beginCallerWait();
     return new Promise((resolve, reject) => this.#reads.push({ resolve, reject }));
   }
 
@@ -41,7 +41,7 @@ export class PendingReads<T> {
   deliver(value: T): boolean {
     const pending = this.#reads.shift();
     if (pending === undefined) return false;
-    this.#engine.endWait();
+    this.#engine.endCallerWait();
     pending.resolve({ done: false, value });
     return true;
   }
@@ -52,7 +52,7 @@ export class PendingReads<T> {
     this.#hasEnded = true;
     this.#error = error?.code === 'CLOSED' ? undefined : error;
     for (const pending of this.#reads.splice(0)) {
-      this.#engine.endWait();
+      this.#engine.endCallerWait();
       if (this.#error === undefined) pending.resolve(doneResult);
       else pending.reject(this.#error);
       this.#error = undefined;

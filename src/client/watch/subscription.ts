@@ -174,7 +174,7 @@ export class Subscription {
 
   private onStreamLost(error: KvorumError = new KvorumError('UNAVAILABLE', 'the node ended the watch')): void {
     const { code } = error;
-    this.leaveNode(this.stream?.nodeId);
+    this.dropStreamAndAvoidNode(this.stream?.nodeId);
     const isUnsupported = code === 'UNSUPPORTED' && ++this.unsupportedCount < unsupportedAttemptsMax;
     if (retryActionFor(code, false, false) === 'fail' && !isUnsupported) {
       this.fail(error);
@@ -188,14 +188,14 @@ export class Subscription {
   /** Moves to another node, if there is one. */
   private switchNode(): void {
     const { stream } = this;
-    this.leaveNode(stream?.nodeId);
+    this.dropStreamAndAvoidNode(stream?.nodeId);
     this.state = 'stalled';
     stream?.close();
     // Jitter, so that a node's many watchers do not all reach the next node at once.
     this.engine.pause(0, switchDelayMsMax, () => this.open());
   }
 
-  private leaveNode(nodeId: string | undefined): void {
+  private dropStreamAndAvoidNode(nodeId: string | undefined): void {
     // Once all nodes have been tried, all are eligible again.
     if (this.avoidedNodes.size + 1 >= this.engine.nodes().length) this.avoidedNodes.clear();
     if (nodeId !== undefined) this.avoidedNodes.add(nodeId);

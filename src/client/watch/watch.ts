@@ -81,7 +81,7 @@ export class OpenWatch implements Watch {
     this.#next++;
     // Drop the batches that were read once they are half of the buffer. Waiting until it is empty would leak,
     // because a slow reader never drains it.
-    if (2 * this.#next >= this.#batches.length) this.#releaseReadBatch();
+    if (2 * this.#next >= this.#batches.length) this.#discardReadBatches();
     this.#take(waiting);
     return Promise.resolve({ done: false, value: waiting.batch });
   }
@@ -108,7 +108,7 @@ export class OpenWatch implements Watch {
     return this.#next < this.#batches.length;
   }
 
-  #releaseReadBatch(): void {
+  #discardReadBatches(): void {
     this.#batches = this.#batches.slice(this.#next);
     this.#next = 0;
   }
@@ -133,9 +133,9 @@ export class OpenWatch implements Watch {
         else reject(this.#endError ?? new KvorumError('CLOSED', 'the watch was closed before it began'));
       };
       if (this.#startRevision !== undefined || this.#hasEnded) return settle();
-      this.#engine.beginWait();
+      this.#engine.beginCallerWait();
       this.#settleStarted = () => {
-        this.#engine.endWait();
+        this.#engine.endCallerWait();
         settle();
       };
     });

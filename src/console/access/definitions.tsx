@@ -8,7 +8,7 @@ import { useLoad } from '../data/load.js';
 import { encode, readBytesField, showKey } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
 import { proposeAction } from '../ui/action.js';
-import { Badge, Card, Empty, Notice, Result, Table, WriteButton } from '../ui/parts.js';
+import { Badge, Card, Empty, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
 import { DiffView } from '../ui/values.js';
 
 interface Grant {
@@ -47,9 +47,9 @@ export function Definitions(): VNode {
   );
   return (
     <Card title="Users and roles" tools={edit}>
-      <Result of={loaded}>
+      <LoadResultView of={loaded}>
         {(data) => (draft.value ? <DocumentEditor table={data} {...draft.value} /> : <Tables table={data} />)}
-      </Result>
+      </LoadResultView>
     </Card>
   );
 }

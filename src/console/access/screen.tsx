@@ -8,7 +8,7 @@ import { currentUser } from '../data/session.js';
 import { encode, parseKey, toPrintableLines } from '../text/bytes.js';
 import type { Query } from '../text/curl.js';
 import { describeSpan } from '../text/spans.js';
-import { Card, Empty, PropertyList, Form, Heading, Notice, Result } from '../ui/parts.js';
+import { Card, Empty, PropertyList, Form, Heading, Notice, LoadResultView } from '../ui/parts.js';
 import { Definitions } from './definitions.js';
 import { Tokens } from './tokens.js';
 
@@ -85,12 +85,12 @@ function Explanation({ query }: { readonly query: Query }): VNode {
     [query],
   );
   return (
-    <Result of={result}>
+    <LoadResultView of={result}>
       {({ isAllowed, reason }) => (
         <Notice tone={isAllowed ? 'good' : 'warn'}>
           {isAllowed ? 'Allowed' : 'Denied'}: {toPrintableLines(reason)}.
         </Notice>
       )}
-    </Result>
+    </LoadResultView>
   );
 }

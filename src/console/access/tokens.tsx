@@ -9,7 +9,7 @@ import { toPrintableLines } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
 import { formatDuration, formatTime } from '../text/format.js';
 import { proposeAction } from '../ui/action.js';
-import { Card, Form, Name, Notice, Result, Table, WriteButton } from '../ui/parts.js';
+import { Card, Form, Name, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
 
 interface Token {
   readonly id: string;
@@ -28,7 +28,7 @@ export function Tokens(): VNode {
   });
   return (
     <Card title="Tokens">
-      <Result of={loaded}>
+      <LoadResultView of={loaded}>
         {({ tokens }) =>
           tokens.length === 0 ? (
             <p class="muted">No tokens.</p>
@@ -40,7 +40,7 @@ export function Tokens(): VNode {
             </Table>
           )
         }
-      </Result>
+      </LoadResultView>
       <NewToken />
     </Card>
   );

@@ -8,7 +8,7 @@ import { config } from '../data/session.js';
 import { jsonCall } from '../text/curl.js';
 import { formatDuration } from '../text/format.js';
 import { showToast } from '../ui/action.js';
-import { Card, Result } from '../ui/parts.js';
+import { Card, LoadResultView } from '../ui/parts.js';
 
 const windowMsMin = 10_000;
 const windowMsMax = 120_000;
@@ -59,7 +59,7 @@ export function Timeline({ hasNodeCards }: { readonly hasNodeCards: boolean }): 
   );
   return (
     <Card title="Terms and leaders" tools={tools}>
-      <Result of={devClusterState.value}>
+      <LoadResultView of={devClusterState.value}>
         {(state) => (
           <div class="timeline">
             <NodeLanes state={state} hasButtons={!hasNodeCards} />
@@ -73,7 +73,7 @@ export function Timeline({ hasNodeCards }: { readonly hasNodeCards: boolean }): 
             </ol>
           </div>
         )}
-      </Result>
+      </LoadResultView>
     </Card>
   );
 }

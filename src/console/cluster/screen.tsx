@@ -34,7 +34,7 @@ function collectWarnings(cluster: Status): (readonly [Tone, string])[] {
 }
 
 /** Members compare their hashes continuously and report a difference. Those at the same index are compared here too. */
-function hashAgreement({ nodes }: Status): string {
+function describeHashAgreement({ nodes }: Status): string {
   const differs = (a: NodeReport): boolean =>
     nodes.some((b) => a.stateHashIndex === b.stateHashIndex && a.stateHash !== b.stateHash);
   if (nodes.some((node) => node.difference || differs(node))) return 'Differ';
@@ -72,7 +72,7 @@ export function ClusterScreen(): VNode {
                 Term: formatCount(cluster.term),
                 Revision: formatCount(samples.at(-1)?.revision),
                 'Failures tolerated': formatCount(cluster.failuresTolerated ?? undefined),
-                'State hashes': hashAgreement(cluster),
+                'State hashes': describeHashAgreement(cluster),
                 'Certificate expiry': <CertificateExpiry />,
               }}
             />

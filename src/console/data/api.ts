@@ -2,7 +2,7 @@
 
 import { toUint8Array } from '../text/bytes.js';
 import { formatCurl, queryText, type ApiCall, type Query } from '../text/curl.js';
-import { apiBase, config, consoleSession, isSignInOpen, rejection, token } from './session.js';
+import { apiBase, config, consoleSession, isSignInOpen, authRejection, token } from './session.js';
 
 /** Longer than the 10 s after which a node gives up. */
 const timeoutMs = 15_000;
@@ -60,8 +60,8 @@ export async function send(call: ApiCall, options: SendOptions = {}): Promise<Re
   // A proxy's own error has no problem document, and says nothing of the outcome.
   const problem = (await response.json().catch(() => ({}))) as { detail?: string; outcome?: string };
   const { detail = `the response has the status ${status}`, outcome } = problem;
-  if (status === 401 && options.token === undefined && used === token.peek() && rejection.peek() === undefined) {
-    rejection.value = describeRejection(used, detail);
+  if (status === 401 && options.token === undefined && used === token.peek() && authRejection.peek() === undefined) {
+    authRejection.value = describeRejection(used, detail);
     isSignInOpen.value = true;
   }
   throw new ApiError(detail, status, isWrite && (outcome === undefined ? status >= 500 : outcome !== 'none'));

@@ -46,7 +46,10 @@ export async function readEntry(key: Bytes, signal: AbortSignal): Promise<Entry 
   }
 }
 
-export async function readLevel(query: Query, signal: AbortSignal): Promise<{ children: TreeChild[]; more: boolean }> {
+export async function readTreeChildren(
+  query: Query,
+  signal: AbortSignal,
+): Promise<{ children: TreeChild[]; more: boolean }> {
   const { children, more } = await getJson<{ children: TreeChild[]; more: boolean }>('/v1/tree', query, signal);
   return { children: children.map((child) => ({ ...child, key: readBytesField(child, 'key') ?? '' })), more };
 }

@@ -5,7 +5,7 @@ import { effect, signal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
 import type { Bytes } from '../text/bytes.js';
 import { asApiError, type ApiError } from './api.js';
-import { apiBase, isVisible, rejection, token } from './session.js';
+import { apiBase, isVisible, authRejection, token } from './session.js';
 
 /** After an error, `data` is still the last good result. Both are `undefined` during the first request. */
 export interface LoadResult<T> {
@@ -47,7 +47,7 @@ export function pollWhileVisible<T>(
   let timer: number | undefined;
   const run = async (): Promise<void> => {
     isStale = true;
-    if (isBusy || stopped.signal.aborted || !isVisible.peek() || rejection.peek() !== undefined) return;
+    if (isBusy || stopped.signal.aborted || !isVisible.peek() || authRejection.peek() !== undefined) return;
     [isBusy, isStale] = [true, false];
     clearTimeout(timer);
     const startedMs = performance.now();
@@ -72,7 +72,7 @@ export function pollWhileVisible<T>(
   };
   listeners.add(listener);
   const stopEffect = effect(() => {
-    void [reloadCount.value, apiBase.value, token.value, rejection.value, isVisible.value];
+    void [reloadCount.value, apiBase.value, token.value, authRejection.value, isVisible.value];
     queueMicrotask(() => void run());
   });
   return () => {

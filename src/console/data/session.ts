@@ -48,7 +48,7 @@ export const token = persistentSignal('sessionStorage', 'kvorum-token');
 export const consoleSession = persistentSignal('sessionStorage', 'kvorum-session');
 export const currentUser = signal<CurrentUser | undefined>(undefined);
 /** Why the node has rejected the credentials. Nothing is loaded until they are replaced. */
-export const rejection = signal<string | undefined>(undefined);
+export const authRejection = signal<string | undefined>(undefined);
 export const isSignInOpen = signal(false);
 export const isReadOnly = signal(true);
 export const isVisible = signal(!document.hidden);

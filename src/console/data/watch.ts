@@ -6,7 +6,7 @@ import { readBytesField } from '../text/bytes.js';
 import type { Span } from '../text/spans.js';
 import { send } from './api.js';
 import { notifyChanged, reloadAll } from './load.js';
-import { apiBase, isVisible, rejection, token } from './session.js';
+import { apiBase, isVisible, authRejection, token } from './session.js';
 
 const retryMs = 1_000;
 /** A node sends progress about every 15 s. */
@@ -15,7 +15,7 @@ const silenceMsMax = 40_000;
 /** Watches while the tab is visible. Returns whether the watch is running. */
 export function useWatch(span: Span): boolean {
   const [isLive, setLive] = useState(false);
-  const isWanted = isVisible.value && rejection.value === undefined;
+  const isWanted = isVisible.value && authRejection.value === undefined;
   useEffect(() => {
     const stopped = new AbortController();
     const run = async (): Promise<void> => {

@@ -9,7 +9,7 @@ import { route, setParameters } from '../data/route.js';
 import { showKey, type Bytes } from '../text/bytes.js';
 import { formatBytes, formatCount, formatTime } from '../text/format.js';
 import { CurlButton, proposeAction } from '../ui/action.js';
-import { Badge, Empty, PropertyList, Result, Tabs, WriteButton } from '../ui/parts.js';
+import { Badge, Empty, PropertyList, LoadResultView, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';
 import { drafts, startEdit, startNewKey } from './drafts.js';
 import { Editor, LeaseWarning } from './editor.js';
@@ -37,7 +37,7 @@ export function KeyPane({ name }: { readonly name: Bytes }): VNode {
       {draft ? (
         <Editor id={name} draft={draft} current={entry} />
       ) : (
-        <Result of={loaded}>
+        <LoadResultView of={loaded}>
           {(current) =>
             tab === 'History' ? (
               <Versions name={name} current={current} />
@@ -45,7 +45,7 @@ export function KeyPane({ name }: { readonly name: Bytes }): VNode {
               <CurrentValue name={name} entry={current} />
             )
           }
-        </Result>
+        </LoadResultView>
       )}
     </>
   );
@@ -117,7 +117,7 @@ function Versions({ name, current }: { readonly name: Bytes; readonly current: E
   const oldest = history.data?.changes.at(-1)?.revision ?? 0;
   return (
     <>
-      <Result of={history}>
+      <LoadResultView of={history}>
         {({ changes }) =>
           changes.length === 0 ? (
             <Empty title="No versions">This key was never written, or its history was compacted.</Empty>
@@ -140,7 +140,7 @@ function Versions({ name, current }: { readonly name: Bytes; readonly current: E
             ))
           )
         }
-      </Result>
+      </LoadResultView>
       <footer>
         {upTo !== undefined && <button onClick={() => setUpTo(undefined)}>Newest versions</button>}
         {history.data?.more && <button onClick={() => setUpTo(oldest - 1)}>Older versions</button>}

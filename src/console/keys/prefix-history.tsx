@@ -7,12 +7,12 @@ import { parseEntry, type Entry } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route, setParameters } from '../data/route.js';
 import { currentUser } from '../data/session.js';
-import { showKey, toField, type Bytes } from '../text/bytes.js';
+import { showKey, toBytesField, type Bytes } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
 import { formatCount, plural } from '../text/format.js';
 import { readablePart, type Span } from '../text/spans.js';
 import { proposeAction, showToast } from '../ui/action.js';
-import { Badge, Card, Empty, Heading, Notice, Result, WriteButton } from '../ui/parts.js';
+import { Badge, Card, Empty, Heading, Notice, LoadResultView, WriteButton } from '../ui/parts.js';
 import { DiffView } from '../ui/values.js';
 import { Grants, PrefixField } from './screen.js';
 
@@ -37,7 +37,7 @@ interface Comparison {
 
 const keysMax = 1_000;
 const shownDifferencesMax = 50;
-const slidingPauseMs = 120;
+const sliderDebounceMs = 120;
 
 async function compareWithRevision(span: Span, revision: number, stop: AbortSignal): Promise<Comparison> {
   const read = async (at: number | undefined): Promise<{ entries: Map<Bytes, Entry>; last: Bytes | undefined }> => {
@@ -71,7 +71,7 @@ export function HistoryScreen(): VNode {
       <section class="card" aria-label="Point in time">
         <PrefixField label="Prefix" prefix={prefix} />
         {readable.length > 0 && <Grants readable={readable} span={span} />}
-        <Result of={revisions}>{(range) => <Slider range={range} chosen={chosen} />}</Result>
+        <LoadResultView of={revisions}>{(range) => <Slider range={range} chosen={chosen} />}</LoadResultView>
       </section>
       {chosen === undefined || currentUser.value === undefined ? (
         <Empty title="Move the slider back">The keys that have changed since that revision appear here.</Empty>
@@ -89,7 +89,7 @@ function Slider({ range, chosen }: { readonly range: RevisionRange; readonly cho
     const timer = setTimeout(() => {
       setParameters({ revision: dragged }, 'replace');
       setDragged(undefined);
-    }, slidingPauseMs);
+    }, sliderDebounceMs);
     return () => clearTimeout(timer);
   }, [dragged]);
   const goToTime = (text: string): void => {
@@ -125,7 +125,7 @@ function Slider({ range, chosen }: { readonly range: RevisionRange; readonly cho
 
 function Changes({ span, revision }: { readonly span: Span; readonly revision: number }): VNode {
   const comparison = useLoad((stop) => compareWithRevision(span, revision, stop), [revision], { keepsPrevious: true });
-  return <Result of={comparison}>{(data) => <Differences {...data} />}</Result>;
+  return <LoadResultView of={comparison}>{(data) => <Differences {...data} />}</LoadResultView>;
 }
 
 function Differences({ revision, differences, lastKey }: Comparison): VNode {
@@ -167,13 +167,13 @@ function Differences({ revision, differences, lastKey }: Comparison): VNode {
 /** One transaction, which fails if any of the keys has changed since it was compared. */
 function proposeRestore(differences: readonly Difference[], revision: number): void {
   const conditions = differences.map(({ key, now }) => ({
-    ...toField('key', key),
+    ...toBytesField('key', key),
     ...(now === undefined ? { exists: false } : { modRevision: now.modRevision }),
   }));
   const success = differences.map(({ key, past, now }) =>
     past === undefined
-      ? toField('delete', key)
-      : { ...toField('put', key), ...toField('value', past.value), lease: now?.leaseId || undefined },
+      ? toBytesField('delete', key)
+      : { ...toBytesField('put', key), ...toBytesField('value', past.value), lease: now?.leaseId || undefined },
   );
   const deleted = differences.filter(({ past }) => past === undefined).length;
   const leased = differences.filter(({ past, now }) => past?.leaseId && now === undefined).length;

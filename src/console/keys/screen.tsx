@@ -6,7 +6,7 @@ import { asApiError, getJson } from '../data/api.js';
 import { linkTo, route, setParameters } from '../data/route.js';
 import { currentUser } from '../data/session.js';
 import { useWatch } from '../data/watch.js';
-import { parseKey, showKey, toField, type Bytes } from '../text/bytes.js';
+import { parseKey, showKey, toBytesField, type Bytes } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
 import { plural } from '../text/format.js';
 import { contains, describeSpan, readablePart, type Span } from '../text/spans.js';
@@ -166,7 +166,7 @@ async function proposeDeletion(prefix: Bytes): Promise<void> {
         at the moment.
       </p>
     ),
-    call: jsonCall('POST', '/v1/txn', { success: [{ delete: toField('prefix', prefix) }] }),
+    call: jsonCall('POST', '/v1/txn', { success: [{ delete: toBytesField('prefix', prefix) }] }),
     confirmLabel: 'Delete',
     successMessage: 'The prefix was deleted.',
     isDangerous: true,

@@ -3,12 +3,12 @@
 import { signal } from '@preact/signals';
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { readLevel, type TreeChild } from '../data/entries.js';
+import { readTreeChildren, type TreeChild } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
 import { showKey, toPrintable, type Bytes } from '../text/bytes.js';
 import type { Span } from '../text/spans.js';
-import { Empty, Result } from '../ui/parts.js';
+import { Empty, LoadResultView } from '../ui/parts.js';
 
 const pageSize = 100;
 
@@ -58,13 +58,13 @@ function Level({ prefix, span, isRoot }: LevelProps & { readonly isRoot?: boolea
   // The last child of each earlier page.
   const [pages, setPages] = useState<readonly Bytes[]>([]);
   const after = pages.at(-1);
-  const level = useLoad((stop) => readLevel({ prefix, ...span, after, limit: pageSize }, stop), [after], {
+  const level = useLoad((stop) => readTreeChildren({ prefix, ...span, after, limit: pageSize }, stop), [after], {
     dependsOn: (key) => key.startsWith(prefix),
   });
   // The matches of a prefix that ends inside a name are shown as whole keys.
   const nameAt = prefix.endsWith('/') ? prefix.length : 0;
   return (
-    <Result of={level}>
+    <LoadResultView of={level}>
       {({ children, more }) => (
         <ul>
           {after !== undefined && <PageLink label="Previous page" onClick={() => setPages(pages.slice(0, -1))} />}
@@ -82,7 +82,7 @@ function Level({ prefix, span, isRoot }: LevelProps & { readonly isRoot?: boolea
           )}
         </ul>
       )}
-    </Result>
+    </LoadResultView>
   );
 }
 

@@ -6,7 +6,7 @@ import { useLoad } from '../data/load.js';
 import { linkTo, route, setParameters } from '../data/route.js';
 import { encode, parseKey, showKey, toPrintableLines, type Bytes } from '../text/bytes.js';
 import { formatTime } from '../text/format.js';
-import { Badge, Card, Empty, Form, Name, Result, Table } from '../ui/parts.js';
+import { Badge, Card, Empty, Form, Name, LoadResultView, Table } from '../ui/parts.js';
 import type { ValuePreview } from './model.js';
 import { Pager, Preview } from './parts.js';
 
@@ -47,7 +47,7 @@ export function Events({ prefix }: { readonly prefix: Bytes }): VNode {
         />
         <button>Show</button>
       </Form>
-      <Result of={page}>
+      <LoadResultView of={page}>
         {({ events }) =>
           events.length === 0 ? (
             <Empty title="No events">Events appear here when they are published.</Empty>
@@ -59,7 +59,7 @@ export function Events({ prefix }: { readonly prefix: Bytes }): VNode {
             </Table>
           )
         }
-      </Result>
+      </LoadResultView>
       <Pager after={after} next={page.data?.next} onChange={(cursor) => setParameters({ after: cursor })} />
     </Card>
   );

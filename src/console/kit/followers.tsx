@@ -7,7 +7,7 @@ import { decode, showKey, toPrintableLines, type Bytes } from '../text/bytes.js'
 import { jsonCall } from '../text/curl.js';
 import { formatTime, plural } from '../text/format.js';
 import { proposeAction } from '../ui/action.js';
-import { Badge, Card, Empty, Name, Notice, Result, Table, WriteButton } from '../ui/parts.js';
+import { Badge, Card, Empty, Name, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
 import type { KitError } from './model.js';
 
 interface Follower {
@@ -24,7 +24,7 @@ export function Followers({ prefix }: { readonly prefix: Bytes }): VNode {
   });
   return (
     <Card title={`Followers of ${showKey(prefix)}`}>
-      <Result of={loaded}>
+      <LoadResultView of={loaded}>
         {({ followers }) =>
           followers.length === 0 ? (
             <Empty title="No followers">A follower appears when a process first calls follow() or on().</Empty>
@@ -47,7 +47,7 @@ export function Followers({ prefix }: { readonly prefix: Bytes }): VNode {
             </Table>
           )
         }
-      </Result>
+      </LoadResultView>
       {loaded.data?.followers.map((follower) => (
         <BlockingEventNotice prefix={prefix} follower={follower} />
       ))}

@@ -5,7 +5,7 @@ import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { showKey, toPrintableLines, type Bytes } from '../text/bytes.js';
 import { formatCount, formatDuration } from '../text/format.js';
-import { Card, Empty, Name, Result, Table } from '../ui/parts.js';
+import { Card, Empty, Name, LoadResultView, Table } from '../ui/parts.js';
 
 interface InstanceList {
   readonly instances: readonly {
@@ -26,7 +26,7 @@ export function Instances({ prefix }: { readonly prefix: Bytes }): VNode {
     loaded.data && `${formatCount(loaded.data.instances.length)}${loaded.data.more ? ' or more' : ''} healthy`;
   return (
     <Card title={`Instances of ${showKey(prefix)}`} tools={<span class="muted">{count}</span>}>
-      <Result of={loaded}>
+      <LoadResultView of={loaded}>
         {({ instances }) =>
           instances.length === 0 ? (
             <Empty title="No healthy instances">An instance is listed while it renews its registration.</Empty>
@@ -46,7 +46,7 @@ export function Instances({ prefix }: { readonly prefix: Bytes }): VNode {
             </Table>
           )
         }
-      </Result>
+      </LoadResultView>
     </Card>
   );
 }

@@ -8,7 +8,7 @@ import { linkTo, route } from '../data/route.js';
 import { currentUser } from '../data/session.js';
 import { encode, parseKey, showKey, type Bytes } from '../text/bytes.js';
 import type { Span } from '../text/spans.js';
-import { Empty, Form, Heading, Result } from '../ui/parts.js';
+import { Empty, Form, Heading, LoadResultView } from '../ui/parts.js';
 import { Events } from './events.js';
 import { Followers } from './followers.js';
 import { Instances } from './instances.js';
@@ -50,9 +50,9 @@ export function KitScreen(): VNode {
       <Heading title="Kit" about="Events, followers, tasks, schedules and services of kvorum/kit." />
       <div class="split kit">
         <section class="card" aria-label="Found">
-          <Result of={items}>
+          <LoadResultView of={items}>
             {(found) => kindNames.map((one) => <KitItemList kind={one} found={found.items} selected={selected} />)}
-          </Result>
+          </LoadResultView>
           {items.data?.more && <p class="muted">Some directories were not searched.</p>}
           <Form onSubmit={open}>
             <h3>Open by prefix</h3>

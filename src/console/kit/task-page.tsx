@@ -7,7 +7,7 @@ import { useLoad } from '../data/load.js';
 import { linkTo, route } from '../data/route.js';
 import { encode, showKey, toPrintableLines, type Bytes } from '../text/bytes.js';
 import { formatDuration, formatTime } from '../text/format.js';
-import { Badge, Card, Name, Notice, PropertyList, Result, type Tone } from '../ui/parts.js';
+import { Badge, Card, Name, Notice, PropertyList, LoadResultView, type Tone } from '../ui/parts.js';
 import { linkToTask, type KitError, type Task, type TaskState, type TaskWait, type ValuePreview } from './model.js';
 import { Preview, TaskActions, WaitDescription } from './parts.js';
 
@@ -46,7 +46,7 @@ export function TaskPage({ prefix, id }: { readonly prefix: Bytes; readonly id: 
       <a ref={backLink} href={linkTo('kit', { kind: 'queue', prefix, state: route.value.parameters['state'] })}>
         ← Tasks of {showKey(prefix)}
       </a>
-      <Result of={details}>
+      <LoadResultView of={details}>
         {({ task, input, result, eventType, stepReports }) => (
           <>
             <Summary prefix={prefix} task={task} />
@@ -64,7 +64,7 @@ export function TaskPage({ prefix, id }: { readonly prefix: Bytes; readonly id: 
             <Timeline task={task} steps={stepReports} />
           </>
         )}
-      </Result>
+      </LoadResultView>
     </>
   );
 }

@@ -9,7 +9,7 @@ import { decode, encode, parseKey, showKey, toPrintableLines, type Bytes } from 
 import { jsonCall } from '../text/curl.js';
 import { formatCount, formatTime, plural } from '../text/format.js';
 import { proposeAction, showToast } from '../ui/action.js';
-import { Badge, Card, Empty, Form, Name, Result, Table, Tabs, WriteButton } from '../ui/parts.js';
+import { Badge, Card, Empty, Form, Name, LoadResultView, Table, Tabs, WriteButton } from '../ui/parts.js';
 import { linkToTask, taskStates, type Task, type TaskState } from './model.js';
 import { Pager, TaskActions, WaitDescription } from './parts.js';
 
@@ -56,7 +56,7 @@ export function Tasks({ prefix }: { readonly prefix: Bytes }): VNode {
         describe={describe}
       />
       {state === 'dead' && Boolean(counts['dead']) && <BulkRetry prefix={prefix} />}
-      <Result of={list}>
+      <LoadResultView of={list}>
         {({ tasks }) =>
           tasks.length === 0 ? (
             <Empty title={state === 'dead' ? 'No dead letters' : `No ${state} tasks`}>
@@ -70,7 +70,7 @@ export function Tasks({ prefix }: { readonly prefix: Bytes }): VNode {
             </Table>
           )
         }
-      </Result>
+      </LoadResultView>
       <Pager after={after} next={next} onChange={(cursor) => setParameters({ after: cursor })} />
     </Card>
   );

@@ -105,7 +105,7 @@ export function readBytesField(json: object, name: string): Bytes | undefined {
 }
 
 /** The field `name` or `nameBase64` for the API's JSON. */
-export function toField(name: string, bytes: Bytes): Record<string, string> {
+export function toBytesField(name: string, bytes: Bytes): Record<string, string> {
   const text = decode(bytes);
   return text === undefined ? { [`${name}Base64`]: btoa(bytes) } : { [name]: text };
 }

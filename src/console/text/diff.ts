@@ -11,7 +11,7 @@ export interface DiffLine {
 
 const contextLines = 3;
 /** Larger changes are shown as one removal and one addition. */
-const cellsMax = 1_000_000;
+const alignmentCellsMax = 1_000_000;
 const runLinesMax = 200;
 const linesMax = 1_000;
 const lineLengthMax = 400;
@@ -44,7 +44,7 @@ export function diffLines(before: string | undefined, after: string | undefined)
 /** Aligns the lines along their longest common subsequence. */
 function alignLines(a: readonly string[], b: readonly string[]): DiffLine[] {
   const width = b.length + 1;
-  const isSmall = a.length * b.length <= cellsMax;
+  const isSmall = a.length * b.length <= alignmentCellsMax;
   const lengths = new Uint16Array(isSmall ? (a.length + 1) * width : 0);
   const common = (i: number, j: number): number => lengths[i * width + j] ?? 0;
   for (let i = a.length - 1; isSmall && i >= 0; i--) {

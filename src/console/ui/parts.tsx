@@ -99,7 +99,7 @@ export function PropertyList({ facts }: { readonly facts: Readonly<Record<string
 }
 
 /** Shows the result's error above its last good data. */
-export function Result<T>(props: {
+export function LoadResultView<T>(props: {
   readonly of: LoadResult<T>;
   readonly children: (data: T) => ComponentChildren;
 }): VNode {

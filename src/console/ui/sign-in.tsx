@@ -4,14 +4,14 @@ import { batch } from '@preact/signals';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { asApiError, fetchJson, send } from '../data/api.js';
-import { isSignInOpen, rejection, token } from '../data/session.js';
+import { isSignInOpen, authRejection, token } from '../data/session.js';
 import { jsonCall } from '../text/curl.js';
 import { Dialog, Form, Notice, Tabs } from './parts.js';
 
 function setToken(text: string): void {
   batch(() => {
     token.value = text;
-    rejection.value = undefined;
+    authRejection.value = undefined;
     isSignInOpen.value = false;
   });
 }
@@ -44,7 +44,7 @@ export function SignIn(): VNode {
   return (
     <Dialog title="Sign in" onClose={close}>
       <Form class="narrow" onSubmit={submit}>
-        {rejection.value && <p>{rejection.value}</p>}
+        {authRejection.value && <p>{authRejection.value}</p>}
         <Tabs label="Method" options={['Password', 'Token']} value={method} onChange={setMethod} />
         {method === 'Password' ? (
           <>

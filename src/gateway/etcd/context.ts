@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import type { Millis } from '../../base/env.js';
 import type { Revision } from '../../kv/commands.js';
-import type { Backend, Call, ClusterInfo } from '../backend.js';
+import type { Backend, BackendCallOptions, ClusterInfo } from '../backend.js';
 import { gatewayPrincipal } from '../context.js';
 import { EtcdError, etcdErrors, grpcCodes } from './errors.js';
 import type { MessageInit } from './proto/schema.js';
@@ -82,7 +82,7 @@ export class EtcdContext {
    * backend call is not aborted once it has started, so a cancelled call counts against the limits on
    * concurrent calls until its work ends.
    */
-  backendCall(call: EtcdCall, timeoutMsMax = stepTimeoutMs): Call {
+  backendCall(call: EtcdCall, timeoutMsMax = stepTimeoutMs): BackendCallOptions {
     if (call.isCancelled) throw etcdErrors.cancelled;
     const leftMs = Math.ceil(call.deadlineMs - this.nowMs());
     if (leftMs <= 0) throw etcdErrors.timedOut;
@@ -93,7 +93,7 @@ export class EtcdContext {
    * Moves an empty store past revision 0. etcd's clients read revision 0 as "the latest", so no response may
    * report it.
    */
-  async beginRevisions(call: EtcdCall): Promise<void> {
+  async ensureNonZeroRevision(call: EtcdCall): Promise<void> {
     const command = { kind: 'write', operation: { kind: 'beginRevisions' } } as const;
     const { revision } = await this.backend.execute(command, this.backendCall(call));
     await this.backend.waitForRevision(revision, this.backendCall(call));

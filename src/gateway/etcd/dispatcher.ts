@@ -4,7 +4,7 @@
 
 import { etcdLevel } from '../../kv/format-level.js';
 import type { Principal } from '../backend.js';
-import { hasLostToken } from './auth/caller.js';
+import { isTokenExpiredOrRevoked } from './auth/caller.js';
 import { ConnectionSlots } from './auth/connection-slots.js';
 import type { EtcdContext } from './context.js';
 import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from './errors.js';
@@ -117,7 +117,7 @@ export class EtcdDispatcher implements EtcdServer {
     // Keep-alives are exempt from the connection limit, so that a user at that limit does not lose its
     // leases.
     if (name !== 'Lease.LeaseKeepAlive') slots.take(context.backend, call.principal);
-    if (!isPrepared && context.cluster().revision === 0) await context.beginRevisions(call);
+    if (!isPrepared && context.cluster().revision === 0) await context.ensureNonZeroRevision(call);
   }
 
   private async awaitLeader(call: EtcdCall): Promise<void> {
@@ -143,7 +143,9 @@ export class EtcdDispatcher implements EtcdServer {
   private async explainFailure(name: MethodName, call: EtcdCall, error: unknown): Promise<EtcdError> {
     const status = this.toGrpcStatus(name, error);
     const mayBeToken = status === etcdErrors.permissionDenied && call.principal.tokenId !== undefined;
-    return mayBeToken && (await hasLostToken(this.options.context, call)) ? etcdErrors.invalidAuthToken : status;
+    return mayBeToken && (await isTokenExpiredOrRevoked(this.options.context, call))
+      ? etcdErrors.invalidAuthToken
+      : status;
   }
 
   private toGrpcStatus(name: MethodName, error: unknown): EtcdError {

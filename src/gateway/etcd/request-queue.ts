@@ -11,7 +11,7 @@ export class RequestQueue<Request> implements AsyncIterable<Request> {
   private readonly source: RequestSource | undefined;
   private queuedRequests: Request[] = [];
   private queuedBytes = 0;
-  private readingBytes = 0;
+  private takenBytes = 0;
   private isEnded = false;
   private isDiscarded = false;
   private wake: (() => void) | undefined;
@@ -22,7 +22,7 @@ export class RequestQueue<Request> implements AsyncIterable<Request> {
 
   /** The encoded size of the requests that the handler has not finished with. */
   get heldBytes(): number {
-    return this.queuedBytes + this.readingBytes;
+    return this.queuedBytes + this.takenBytes;
   }
 
   push(request: Request, bytes = 0): void {
@@ -57,9 +57,9 @@ export class RequestQueue<Request> implements AsyncIterable<Request> {
         this.wake = undefined;
       }
       const batch = this.queuedRequests.splice(0);
-      [this.readingBytes, this.queuedBytes] = [this.queuedBytes, 0];
+      [this.takenBytes, this.queuedBytes] = [this.queuedBytes, 0];
       for (const request of batch) if (!this.isDiscarded) yield request;
-      this.readingBytes = 0;
+      this.takenBytes = 0;
     }
   }
 }

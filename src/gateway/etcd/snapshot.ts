@@ -29,7 +29,7 @@ export async function sendSnapshot(
   const writer = new FrameWriter();
   try {
     for await (const chunk of context.backend.backup(context.backendCall(call, chunkTimeoutMs))) {
-      for await (const frame of verifier.check(chunk)) {
+      for await (const frame of verifier.pushWithFrames(chunk)) {
         out.send({ header: context.header(), blob: encodeFrame(writer, frame) });
         await out.drained();
         await yieldToEventLoop();

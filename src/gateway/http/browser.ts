@@ -35,7 +35,7 @@ export class BrowserRules {
   private readonly origins: ReadonlySet<string>;
   private readonly memberAddresses: () => readonly string[];
   /** The last `Host` that was accepted regardless of the members. Most requests repeat it. */
-  private acceptedHost = 'localhost';
+  private lastAcceptedHost = 'localhost';
 
   constructor({ hosts = [], origins = [] }: HttpConfig, memberAddresses: () => readonly string[]) {
     this.hosts = new Set(['localhost', ...hosts].map((host) => host.toLowerCase()));
@@ -46,11 +46,11 @@ export class BrowserRules {
   /** Prevents DNS rebinding. With TLS the browser does that, by verifying the node's certificate. */
   checkHost({ headers, isSecure }: Request): void {
     const host = readHeader(headers, 'host') ?? '';
-    if (isSecure || host === this.acceptedHost) return;
+    if (isSecure || host === this.lastAcceptedHost) return;
     const name = parseHostName(host);
     if (name !== undefined) {
       if (isIP(name) !== 0 || this.hosts.has(name) || this.hosts.has(host.toLowerCase())) {
-        this.acceptedHost = host;
+        this.lastAcceptedHost = host;
         return;
       }
       if (this.memberAddresses().some((address) => parseHostName(address) === name)) return;

@@ -11,7 +11,7 @@ import type { WatchEvent } from '../backend.js';
 import { readHeader } from './headers.js';
 import { toProblem, type Problem } from './problem.js';
 import { eventToJson, recordToJson, type Reply } from './reply.js';
-import { stalledError, type Delivery } from './watch-queue.js';
+import { stalledError, type WatchEventBatch } from './watch-queue.js';
 
 /** The interval of progress events. It is shorter than the idle timeouts of common proxies. */
 const progressIntervalMs = 15_000;
@@ -51,10 +51,10 @@ export function errorEventReply(problem: Problem): Reply {
 
 type WatchEventByKind<Kind> = Extract<WatchEvent, { kind: Kind }>;
 /** Returns the text of one event. */
-type Format = () => string;
+type EventFormatter = () => string;
 
 /** The text of a delivery is encoded once for all streams whose encoders are in the same state. */
-const encodedTextsByDelivery = new WeakMap<Delivery, Map<string, Uint8Array>>();
+const encodedTextsByDelivery = new WeakMap<WatchEventBatch, Map<string, Uint8Array>>();
 
 export class EventEncoder {
   private readonly clock: Clock;
@@ -82,7 +82,7 @@ export class EventEncoder {
   }
 
   /** Throws if the node reports that it has stalled. */
-  add(delivery: Delivery): void {
+  add(delivery: WatchEventBatch): void {
     if (!delivery.every(({ kind }) => kind === 'changes' || kind === 'entries')) {
       for (const event of delivery) this.addText(this.advance(event)?.());
       return;
@@ -105,7 +105,7 @@ export class EventEncoder {
   }
 
   /** Moves the position past the event. Returns a function that formats it, if it is to be sent. */
-  private advance(event: WatchEvent): Format | undefined {
+  private advance(event: WatchEvent): EventFormatter | undefined {
     switch (event.kind) {
       case 'begun':
         return this.addProgress(event.revision);
@@ -126,13 +126,13 @@ export class EventEncoder {
     }
   }
 
-  private addProgress(revision: Revision): Format {
+  private addProgress(revision: Revision): EventFormatter {
     this.position = revision;
     this.progressDueMs = this.clock.nowMs() + progressIntervalMs;
     return this.addEvent('progress', revision, () => ({ revision }));
   }
 
-  private addChanges({ revision, more, changes }: WatchEventByKind<'changes'>): Format {
+  private addChanges({ revision, more, changes }: WatchEventByKind<'changes'>): EventFormatter {
     this.position = more ? undefined : revision;
     return this.addEvent('changes', this.position, () => {
       const events = changes.map(({ key, value, createRevision, version, leaseId, previous }) => {
@@ -145,7 +145,7 @@ export class EventEncoder {
     });
   }
 
-  private addEntries({ records, more }: WatchEventByKind<'entries'>): Format {
+  private addEntries({ records, more }: WatchEventByKind<'entries'>): EventFormatter {
     const { revision, reason, isFirst } = defined(this.resync, 'the resync of a page of entries');
     this.resync = more ? { revision, reason, isFirst: false } : undefined;
     if (!more) this.position = revision;
@@ -155,7 +155,7 @@ export class EventEncoder {
     });
   }
 
-  private addEvent(name: string, id: Revision | undefined, data: () => unknown): Format {
+  private addEvent(name: string, id: Revision | undefined, data: () => unknown): EventFormatter {
     const { isFirst } = this;
     this.isFirst = false;
     return () => formatEvent(name, id, data(), isFirst);

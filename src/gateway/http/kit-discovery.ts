@@ -14,7 +14,7 @@ export interface KitItem {
 
 /** A directory costs one seek to find, and one to list. */
 const seeksMax = 4_000;
-const topChildrenMax = 1_000;
+const rootChildrenMax = 1_000;
 /** A directory with more children probably holds records. */
 const childrenMax = 200;
 const instancesTriedMax = 3;
@@ -29,7 +29,7 @@ export async function discoverKit(
   let revision: number | undefined;
   for (const prefix of pending) {
     if (seeks >= seeksMax || context.request.signal.aborted) return { items, more: true };
-    const wanted = prefix === '' ? topChildrenMax : childrenMax;
+    const wanted = prefix === '' ? rootChildrenMax : childrenMax;
     const level = await readChildren(
       context,
       { ...span, prefix, revision, keysOnly: true, isRevisionApplied: revision !== undefined },

@@ -18,7 +18,7 @@ import { TaskAdmin } from '../../kit/task/admin.js';
 import { Layout } from '../../kit/task/layout.js';
 import { parseRecord } from '../../kit/task/records.js';
 import { parseRetryOptions } from '../../kit/task/settings.js';
-import { OpenTask } from '../../kit/task/task.js';
+import { TaskQueueClient } from '../../kit/task/task.js';
 import type { ValuePreview } from '../../kit/task/types.js';
 import { taskNotFoundError } from './kit-admin.js';
 import { commitOnce, type KitResponse } from './kit-idempotency.js';
@@ -64,7 +64,7 @@ export function publishEvent(
       return;
     }
     const { id, value } = preparePublish(store, event);
-    await store.check();
+    await store.checkSettingsAndPosition();
     if (store.keepMs !== undefined && kv.clock.random() < trimProbability)
       await trim(client, keys).catch(() => undefined);
     respondWith({ id });
@@ -96,14 +96,18 @@ export async function startTask(
     ['start', checkPrefix(prefix)],
     async (kv, respondWith) => {
       respondWith({ ...generated, isNew: true });
-      const { isNew } = await new OpenTask(kv, prefix, formats, parseRetryOptions({})).start(input, { id, key, at });
+      const { isNew } = await new TaskQueueClient(kv, prefix, formats, parseRetryOptions({})).start(input, {
+        id,
+        key,
+        at,
+      });
       respondWith({ ...generated, isNew });
     },
   );
   return { body: { id, ...(body as object) }, isReplayed };
 }
 
-export interface TaskAddress {
+export interface TaskRef {
   readonly prefix: string;
   readonly id: string;
 }
@@ -117,7 +121,7 @@ export interface MessageRequest {
 export function sendMessage(
   context: Context,
   client: KvorumClient,
-  { prefix, id }: TaskAddress,
+  { prefix, id }: TaskRef,
   message: MessageRequest,
 ): Promise<KitResponse> {
   return commitOnce(context, client, ['send', checkPrefix(prefix), id], async (kv, respondWith) => {
@@ -131,7 +135,7 @@ export function sendMessage(
   });
 }
 
-export function cancelTask(context: Context, client: KvorumClient, { prefix, id }: TaskAddress): Promise<KitResponse> {
+export function cancelTask(context: Context, client: KvorumClient, { prefix, id }: TaskRef): Promise<KitResponse> {
   return commitOnce(context, client, ['cancel', checkPrefix(prefix), checkName(id, 'id')], async (kv, respondWith) => {
     const admin = new TaskAdmin(kv, prefix);
     respondWith({});
@@ -147,7 +151,7 @@ export function cancelTask(context: Context, client: KvorumClient, { prefix, id 
 export async function awaitTask(
   context: Context,
   kv: KvorumClient,
-  { prefix, id }: TaskAddress,
+  { prefix, id }: TaskRef,
   waitMs: number,
 ): Promise<object> {
   const { clock } = context.backend.env;

@@ -7,7 +7,7 @@ import type { Report, TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { nextKey } from '../../client/internal.js';
 import type { NodeEvent } from '../../server/events.js';
-import type { Backend, Call } from '../backend.js';
+import type { Backend, BackendCallOptions } from '../backend.js';
 import { epochHour, recordsPrefix } from './idempotency.js';
 
 const checkIntervalMs = 5_000;
@@ -22,7 +22,7 @@ const hourDirectoryPattern = new RegExp(`^${recordsPrefix}[^/]+/(\\d+)/`);
  * The sweeper's identity. No certificate or token yields this name. It needs only to read and delete the
  * records.
  */
-const sweeperCall: Call = { principal: { name: 'kvorum://system/requests' } };
+const sweeperCall: BackendCallOptions = { principal: { name: 'kvorum://system/requests' } };
 
 export class RequestSweeper {
   private readonly backend: Backend;

@@ -3,7 +3,7 @@
 
 import type { z } from 'zod';
 import type { ApiRequest } from '../../base/http.js';
-import type { Backend, Call } from '../backend.js';
+import type { Backend, BackendCallOptions } from '../backend.js';
 import type { HeaderName } from './headers.js';
 import type { ParsedParameters, ParameterSchemas } from './parameters.js';
 import type { Reply } from './reply.js';
@@ -13,7 +13,7 @@ export interface Context<Parameters = unknown, Body = unknown> {
   readonly backend: Backend;
   readonly request: ApiRequest;
   /** It has no signal: a write continues when its caller disconnects. */
-  readonly call: Call;
+  readonly call: BackendCallOptions;
   readonly parameters: Parameters;
   /** The body as it was sent. */
   readonly bytes: Uint8Array;

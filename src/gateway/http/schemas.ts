@@ -5,7 +5,7 @@ import { z } from 'zod';
 export const components = z.registry<{ id: string }>();
 
 /** Makes the schema a component of the OpenAPI document. Generated clients name a type after it. */
-export function component<Schema extends z.ZodType>(id: string, schema: Schema): Schema {
+export function openApiComponent<Schema extends z.ZodType>(id: string, schema: Schema): Schema {
   components.add(schema, { id });
   return schema;
 }
@@ -31,9 +31,9 @@ const entryFields = {
   leaseId: countSchema.describe('0 if the key has no lease.'),
 };
 
-export const entrySchema = component('Entry', z.object(entryFields));
+export const entrySchema = openApiComponent('Entry', z.object(entryFields));
 
-export const eventSchema = component(
+export const eventSchema = openApiComponent(
   'Event',
   z.object({
     kind: z.enum(['put', 'delete']),
@@ -43,7 +43,7 @@ export const eventSchema = component(
   }),
 );
 
-export const writeResultSchema = component(
+export const writeResultSchema = openApiComponent(
   'WriteResult',
   z.object({
     revision: countSchema,
@@ -52,7 +52,7 @@ export const writeResultSchema = component(
   }),
 );
 
-export const problemSchema = component(
+export const problemSchema = openApiComponent(
   'Problem',
   z.object({
     type: z.string(),

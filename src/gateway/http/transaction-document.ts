@@ -4,10 +4,10 @@
 
 import { z } from 'zod';
 import type { Transaction } from '../../client/index.js';
-import { allowAnyNotation, describeIssue, NumberLiteral } from './json-body.js';
+import { allowFloatNotation, describeIssue, NumberLiteral } from './json-body.js';
 import { integerSchema, leaseIdSchema, ttlMsSchema } from './parameters.js';
 import type { Json } from './reply.js';
-import { component, referenceTo } from './schemas.js';
+import { openApiComponent, referenceTo } from './schemas.js';
 
 /** As on the command line, a number or a boolean in the place of text means the text that was written. */
 function scalarToText(given: unknown): unknown {
@@ -80,9 +80,9 @@ const spanFields = bytesFields({
   end: 'The end of the range, exclusive.',
 });
 
-const numberComparison = comparisonSchema(allowAnyNotation(integerSchema(0)), 'an integer of at least 0');
+const numberComparison = comparisonSchema(allowFloatNotation(integerSchema(0)), 'an integer of at least 0');
 
-const compareSchema = component(
+const compareSchema = openApiComponent(
   'Compare',
   z
     .strictObject({
@@ -99,14 +99,14 @@ const compareSchema = component(
     .transform(mergeBase64),
 );
 
-const spanSchema = component('Span', z.strictObject(spanFields).transform(mergeBase64));
+const spanSchema = openApiComponent('Span', z.strictObject(spanFields).transform(mergeBase64));
 
-const rangeStep = component(
+const rangeStep = openApiComponent(
   'RangeStep',
   z
     .strictObject({
       ...spanFields,
-      limit: allowAnyNotation(integerSchema(1)).optional(),
+      limit: allowFloatNotation(integerSchema(1)).optional(),
       reverse: z.boolean().optional(),
       keysOnly: z.boolean().optional(),
     })
@@ -119,11 +119,11 @@ function exactInteger(given: unknown): unknown {
   return typeof written === 'string' && /^-?\d{1,20}$/.test(written) ? BigInt(written) : written;
 }
 
-function withOperand(step: Json): Json {
+function withExactMinMaxValue(step: Json): Json {
   return 'min' in step || 'max' in step ? { ...step, value: exactInteger(step['value']) } : step;
 }
 
-const stepSchema: z.ZodType = component(
+const stepSchema: z.ZodType = openApiComponent(
   'Step',
   z
     .strictObject({
@@ -145,13 +145,13 @@ const stepSchema: z.ZodType = component(
       },
       by: z.unknown().meta({ type: 'integer' }).transform(exactInteger).optional().describe('Default 1.'),
       previous: z.boolean().optional().describe("Also returns the key's entry before the write."),
-      lease: allowAnyNotation(leaseIdSchema).optional(),
-      ttlMs: allowAnyNotation(ttlMsSchema).optional(),
+      lease: allowFloatNotation(leaseIdSchema).optional(),
+      ttlMs: allowFloatNotation(ttlMsSchema).optional(),
     })
-    .transform((given, context) => withOperand(mergeBase64(given, context))),
+    .transform((given, context) => withExactMinMaxValue(mergeBase64(given, context))),
 );
 
-export const transactionDocument = component(
+export const transactionDocument = openApiComponent(
   'Transaction',
   z.strictObject({
     compare: arraySchema('Compare', () => compareSchema),

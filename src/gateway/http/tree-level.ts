@@ -12,7 +12,7 @@ const valueBytesMax = 8 * 1_048_576;
 /** The size of the first read after a seek. Reads double in size until one runs into a subtree. */
 const batchKeysMin = 4;
 
-export interface LevelQuery {
+export interface TreeChildrenQuery {
   readonly prefix?: ByteString | undefined;
   readonly start?: ByteString | undefined;
   readonly end?: ByteString | undefined;
@@ -33,7 +33,7 @@ export interface TreeChild {
 /** Reads `wanted` children, if there are that many. */
 export async function readChildren(
   { backend, call }: Context,
-  given: LevelQuery,
+  given: TreeChildrenQuery,
   wanted: number,
 ): Promise<{ children: TreeChild[]; revision: Revision }> {
   const { prefix = '' } = given;
@@ -75,7 +75,7 @@ export async function readChildren(
   return { children, revision: revision ?? (await backend.readIndex(call)) };
 }
 
-function firstKeyToRead({ prefix = '', start = '', after }: LevelQuery): ByteString | undefined {
+function firstKeyToRead({ prefix = '', start = '', after }: TreeChildrenQuery): ByteString | undefined {
   if (after !== undefined && !after.startsWith(prefix))
     throw invalid('after must start with prefix; give the last child of the previous page');
   const first = after === undefined ? prefix : keyAfterChild(after, prefix);

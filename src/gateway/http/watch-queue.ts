@@ -13,7 +13,7 @@ import type { Context } from './route.js';
 const creditBytes = 16_384;
 
 /** The events of one delivery, in an array that other watches may have received too. */
-export type Delivery = readonly WatchEvent[];
+export type WatchEventBatch = readonly WatchEvent[];
 
 /** A watch of all changes after `revision`, which ends with `COMPACTED` if they are gone. */
 export function changesAfter(ranges: readonly KeySpan[], revision: Revision): WatchRequest {
@@ -39,7 +39,7 @@ export class WatchQueue {
   private readonly handle: WatchHandle;
   private readonly onAbort = (): void =>
     this.end(new KvorumError('UNAVAILABLE', 'the node is stopping; resume on another node'));
-  private deliveries: Delivery[] = [];
+  private deliveries: WatchEventBatch[] = [];
   private queuedBytes = 0;
   private takenBytes = 0;
   private error: KvorumError | undefined;
@@ -61,7 +61,7 @@ export class WatchQueue {
   }
 
   /** Waits for events. Returns none after `timeoutMs`. Throws once the watch has ended and all were taken. */
-  async next(timeoutMs?: number): Promise<Delivery[]> {
+  async next(timeoutMs?: number): Promise<WatchEventBatch[]> {
     if (this.takenBytes > 0) this.handle.consumed(this.takenBytes);
     if (this.deliveries.length === 0 && this.error === undefined) await this.wait(timeoutMs);
     const { deliveries } = this;
@@ -101,7 +101,7 @@ export class WatchQueue {
   }
 }
 
-export interface WaitResult {
+export interface AwaitedChanges {
   /** The first changes of the watch, in whole revisions. Empty if there was none in time. */
   readonly changes: readonly ChangeRecord[];
   /** There is no other change up to this revision. */
@@ -114,7 +114,7 @@ export interface WaitResult {
  * Waits for the first changes of a watch, or until `untilMs` on the node's monotonic clock. Their values are
  * shared with other watches.
  */
-export async function awaitChanges(context: Context, watch: WatchRequest, untilMs: number): Promise<WaitResult> {
+export async function awaitChanges(context: Context, watch: WatchRequest, untilMs: number): Promise<AwaitedChanges> {
   const { clock } = context.backend.env;
   const queue = new WatchQueue(context, watch);
   const changes: ChangeRecord[] = [];

@@ -12,7 +12,7 @@ type Client = Pick<Kvorum, 'clock' | 'access'>;
 const toleranceMs = 1_000;
 const refreshIntervalMs = 60_000;
 
-interface Measurement {
+interface OffsetMeasurement {
   /** The monotonic time of the response. */
   readonly atMs: number;
   readonly localWallMs: number;
@@ -24,7 +24,7 @@ const clocks = new WeakMap<Client, ClusterClock>();
 
 export class ClusterClock {
   readonly #kv: Client;
-  #lastMeasurement: Measurement | undefined;
+  #lastMeasurement: OffsetMeasurement | undefined;
   #pendingMeasurement: Promise<void> | undefined;
 
   private constructor(kv: Client) {
@@ -40,7 +40,7 @@ export class ClusterClock {
 
   /** Whole Unix milliseconds. It is the local time until `sync` has resolved once. */
   wallMs(): number {
-    const jumpMs = this.#jumpMs();
+    const jumpMs = this.#wallClockJumpMs();
     const correctionMs = (this.#lastMeasurement?.offsetMs ?? 0) - (Math.abs(jumpMs) > toleranceMs ? jumpMs : 0);
     return Math.floor(this.#kv.clock.wallMs() + correctionMs);
   }
@@ -50,20 +50,21 @@ export class ClusterClock {
    * refreshed in the background. Fails as `get` does.
    */
   async sync(): Promise<void> {
-    if (this.#lastMeasurement === undefined || Math.abs(this.#jumpMs()) > toleranceMs) return this.#measureShared();
+    if (this.#lastMeasurement === undefined || Math.abs(this.#wallClockJumpMs()) > toleranceMs)
+      return this.#measureCoalesced();
     if (this.#kv.clock.nowMs() - this.#lastMeasurement.atMs > refreshIntervalMs) {
-      this.#measureShared().catch(() => undefined);
+      this.#measureCoalesced().catch(() => undefined);
     }
   }
 
   /** How far the local wall clock was set since the last measurement. */
-  #jumpMs(): number {
+  #wallClockJumpMs(): number {
     const { clock } = this.#kv;
     if (this.#lastMeasurement === undefined) return 0;
     return clock.wallMs() - this.#lastMeasurement.localWallMs - (clock.nowMs() - this.#lastMeasurement.atMs);
   }
 
-  #measureShared(): Promise<void> {
+  #measureCoalesced(): Promise<void> {
     return (this.#pendingMeasurement ??= this.#measure().finally(() => (this.#pendingMeasurement = undefined)));
   }
 

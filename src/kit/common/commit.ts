@@ -30,7 +30,7 @@ export function isTransient(error: unknown): boolean {
  * Calls `send` until it has a response. An error with the outcome `none` on the first try is thrown at once.
  * After a minute, or when `signal` aborts, it throws the first error, whose outcome is not `none`.
  */
-export async function retryUntilKnown<Response>(
+export async function retryUntilResponse<Response>(
   kv: Pick<Kvorum, 'clock'>,
   send: () => Promise<Response>,
   signal?: AbortSignal,

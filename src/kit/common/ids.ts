@@ -11,7 +11,7 @@ interface IdSource {
   readonly parentId: string;
   readonly onUse: (() => Promise<void> | undefined) | undefined;
   count: number;
-  pendingStore?: Promise<void> | undefined;
+  pendingPersist?: Promise<void> | undefined;
 }
 
 const idSources = new WeakMap<TransactionScope, IdSource>();
@@ -28,13 +28,13 @@ export function deriveIdsFrom(tx: TransactionScope, parentId: string, onUse?: Id
 export function newId(kv: Pick<Kvorum, 'clock'>, tx?: TransactionScope): string {
   const source = tx === undefined ? undefined : idSources.get(tx);
   if (source === undefined) return timeOrderedId(kv.clock);
-  source.pendingStore = source.onUse?.();
+  source.pendingPersist = source.onUse?.();
   return digest(`${source.parentId}\0${source.count++}`);
 }
 
 /** Resolves once every later run is certain to derive the ids that `tx` has generated. */
 export function untilIdsAreStable(tx: TransactionScope): Promise<void> | undefined {
-  return idSources.get(tx)?.pendingStore;
+  return idSources.get(tx)?.pendingPersist;
 }
 
 /** Whether `id` is a generated id from the minute before `timeMs`, and so too young to have been reused. */

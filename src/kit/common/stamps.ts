@@ -27,7 +27,7 @@ export function stampAfter(revision: number): string {
  * Throws FUTURE_REVISION if the store has not reached a stamp's revision. New keys would then sort before the
  * stamp, where a reader that has passed it never sees them. `what` names the owner of the stamp.
  */
-export function checkNotAhead(what: string, stamp: string, storeRevision: number): void {
+export function checkStampNotInFuture(what: string, stamp: string, storeRevision: number): void {
   const revision = isStamp(stamp) ? stampRevision(stamp) : 0;
   if (revision <= storeRevision) return;
   const message = `${what} has a position from revision ${revision}, but the store is only at ${storeRevision}; its keys were copied from another cluster, so run: kvorum raise-revision ${revision}`;

@@ -39,7 +39,7 @@ export type SpecInput<Spec extends ValueSpec> = SchemaInput<SchemaOf<Spec>>;
 export type SpecValue<Spec extends ValueSpec> = SchemaValue<SchemaOf<Spec>>;
 
 /** Encodes and decodes the values of one type. `key` only names the value in error messages. */
-export interface Format<Value = unknown> {
+export interface ValueSerializer<Value = unknown> {
   /** Throws INVALID_ARGUMENT or TOO_LARGE. `operation` names the call in the error. */
   encode(operation: string, key: string, value: unknown): Uint8Array;
   /** Throws INVALID_VALUE. */
@@ -53,7 +53,7 @@ export function createFormat<Value = unknown>(
   spec: ValueSpec,
   what: string,
   defaults: Omit<VersionedSchema, 'schema'> = {},
-): Format<Value> {
+): ValueSerializer<Value> {
   const isVersioned = typeof spec === 'object' && spec !== null && !('~standard' in spec) && 'schema' in spec;
   const { schema, ...own } = isVersioned
     ? checkOptions(spec, what, ['schema', 'codec', 'version', 'upgrade'])
@@ -111,7 +111,7 @@ export const msgpackTag = 1;
  * The format of a result that has no schema. `undefined` is stored as no bytes, and other values as JSON or,
  * where JSON would change them (dates, bytes, bigints), as MessagePack.
  */
-export const schemalessFormat: Format = {
+export const schemalessFormat: ValueSerializer = {
   encode(operation, key, value) {
     if (value === undefined) return new Uint8Array(0);
     try {

@@ -5,16 +5,16 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, TransactionScope } from '../../client/index.js';
 import { requireScopeControl, type DetachedCommit } from '../../client/internal.js';
-import { isTransient, retryUntilKnown } from '../common/commit.js';
+import { isTransient, retryUntilResponse } from '../common/commit.js';
 import type { HandlerContext } from '../common/context.js';
 import { toErrorRecord } from '../common/errors.js';
 import { deriveIdsFrom } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
 import { buildCursorUpdate, isSamePosition, readCursor, writeCursor, type CursorState } from './cursors.js';
 import type { PageEvent } from './event-reader.js';
-import { HandlerScope, unawaitedError } from './handler-scope.js';
+import { HandlerScope, unawaitedCallError } from './handler-scope.js';
 import type { Cursor, EventRecord } from './layout.js';
-import type { Shutdown } from './shutdown.js';
+import type { StagedShutdown } from './shutdown.js';
 import { isOverTimeLimit, runWithTimeLimit } from './time-limit.js';
 import type { FollowOptions } from './types.js';
 
@@ -23,7 +23,7 @@ const batchBytesMax = 1_024 * 1_024;
 /** No handler begins later than this after the first, so a crash repeats little work of slow handlers. */
 const batchMsMax = 1_000;
 
-export interface BatchWork {
+export interface BatchHandler {
   readonly kv: Kvorum;
   /** A handler's `ctx.id` is this prefix followed by the event's id. */
   readonly idPrefix: string;
@@ -34,7 +34,7 @@ export interface BatchWork {
   handle(record: EventRecord, position: string, context: HandlerContext): unknown;
 }
 
-interface Failure {
+interface EventFailure {
   readonly event: PageEvent;
   readonly error: unknown;
 }
@@ -48,20 +48,20 @@ export type BatchOutcome =
   | {
       readonly kind: 'moved';
       readonly cursor: Cursor;
-      readonly failure: Failure | undefined;
+      readonly failure: EventFailure | undefined;
       readonly revision?: number;
     }
   | { readonly kind: 'retry'; readonly size: number }
   | { readonly kind: 'stalled'; readonly outage?: unknown };
 
 export interface BatchConditions {
-  readonly shutdown: Shutdown;
+  readonly shutdown: StagedShutdown;
   /** Whether the first event has stalled for so long that another stall counts as its failure. */
   readonly isStalledTooLong: boolean;
 }
 
 /** The cursor after `event` has failed. */
-export function blockedCursor(cursor: Cursor, { event, error }: Failure, nowMs: number): Cursor {
+export function blockedCursor(cursor: Cursor, { event, error }: EventFailure, nowMs: number): Cursor {
   const { id, type, position } = event;
   const earlier = cursor.blocked?.position === position ? cursor.blocked : undefined;
   const [attempts, sinceMs] = [(earlier?.attempts ?? 0) + 1, earlier?.sinceMs ?? Math.floor(nowMs)];
@@ -69,8 +69,8 @@ export function blockedCursor(cursor: Cursor, { event, error }: Failure, nowMs: 
   return { kind: cursor.kind, position: cursor.position, types: cursor.types, blocked };
 }
 
-export class Batch {
-  readonly #work: BatchWork;
+export class FollowerBatch {
+  readonly #work: BatchHandler;
   readonly #state: CursorState;
   readonly #events: readonly [PageEvent, ...PageEvent[]];
   readonly #conditions: BatchConditions;
@@ -80,12 +80,12 @@ export class Batch {
   readonly #scopesByEventIndex = new Map<number, HandlerScope>();
   /** The number of events that the commit covers. */
   #eventCount = 0;
-  #failure: Failure | undefined;
+  #failure: EventFailure | undefined;
   /** The error of a handler that failed because the cluster was unavailable. */
   #outageError: unknown;
 
   constructor(
-    work: BatchWork,
+    work: BatchHandler,
     state: CursorState,
     events: readonly [PageEvent, ...PageEvent[]],
     conditions: BatchConditions,
@@ -120,7 +120,7 @@ export class Batch {
       return this.#eventCount > 1 ? { kind: 'retry', size: 1 } : this.#markBlocked(error);
     }
     const [late] = [...this.#scopesByEventIndex].find(([, scope]) => scope.isUsedLate) ?? [];
-    if (late !== undefined) return late > 0 ? { kind: 'retry', size: late } : this.#markBlocked(unawaitedError());
+    if (late !== undefined) return late > 0 ? { kind: 'retry', size: late } : this.#markBlocked(unawaitedCallError());
     return this.#commit(commit);
   }
 
@@ -185,7 +185,7 @@ export class Batch {
       throw error;
     }
     await tx.close(true);
-    if (tx.isUsedLate) throw unawaitedError();
+    if (tx.isUsedLate) throw unawaitedCallError();
     this.#scopesByEventIndex.set(this.#eventCount, tx);
   }
 
@@ -214,7 +214,7 @@ export class Batch {
       const moved = { kind, types, position: this.#events[this.#eventCount - 1]?.position ?? position };
       const cursor = failure === undefined ? moved : blockedCursor(moved, failure, kv.clock.wallMs());
       const move = buildCursorUpdate(state, cursor);
-      const { response } = await retryUntilKnown(kv, () => commit(move), signal);
+      const { response } = await retryUntilResponse(kv, () => commit(move), signal);
       if (response.succeeded) return { kind: 'moved', cursor, failure, revision: response.revision };
       if (response.unmet) return 'unmet';
       // A new release registers its types while this batch runs. That must not make the handlers run again.

@@ -4,7 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
-import { retryUntilKnown } from '../common/commit.js';
+import { retryUntilResponse } from '../common/commit.js';
 import { blockedCursor } from './batch.js';
 import { buildCursorUpdate, type CursorState } from './cursors.js';
 import type { PageEvent } from './event-reader.js';
@@ -13,7 +13,7 @@ import type { PageEvent } from './event-reader.js';
  * How many times in a row a lost lock is blamed on the cluster. After that, the likely cause is a handler that blocks
  * the event loop.
  */
-const lockLossesForgivenMax = 2;
+const toleratedLockLossesMax = 2;
 
 export class CrashMarker {
   readonly #kv: Kvorum;
@@ -33,7 +33,7 @@ export class CrashMarker {
     const failure = { event, error: new KvorumError('LOCK_LOST', message) };
     const cursor = starts < 2 ? state.cursor : blockedCursor(state.cursor, failure, kv.clock.wallMs());
     const move = buildCursorUpdate(state, { ...cursor, starts: starts + 1 });
-    const { response } = await retryUntilKnown(kv, () => kv.txn(move, { signal }), signal);
+    const { response } = await retryUntilResponse(kv, () => kv.txn(move, { signal }), signal);
     if (response.succeeded) this.#cursorBeforeMark = { ...state, modRevision: response.revision };
   }
 
@@ -44,7 +44,7 @@ export class CrashMarker {
   }
 
   onLockLost(): void {
-    if (this.#cursorBeforeMark !== undefined && ++this.#lockLossCount > lockLossesForgivenMax)
+    if (this.#cursorBeforeMark !== undefined && ++this.#lockLossCount > toleratedLockLossesMax)
       this.#cursorBeforeMark = undefined;
   }
 

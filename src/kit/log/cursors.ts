@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { CallOptions, Entry, Kvorum, Transaction } from '../../client/index.js';
-import { retryUntilKnown } from '../common/commit.js';
+import { retryUntilResponse } from '../common/commit.js';
 import { parseCursor, type Cursor, type LogKeys } from './layout.js';
 
 /** A cursor as it was read at `revision`. */
@@ -60,7 +60,7 @@ export async function writeCursor(
   next: Cursor,
   signal?: AbortSignal,
 ): Promise<boolean> {
-  const { response } = await retryUntilKnown(kv, () => kv.txn(buildCursorUpdate(state, next), { signal }), signal);
+  const { response } = await retryUntilResponse(kv, () => kv.txn(buildCursorUpdate(state, next), { signal }), signal);
   return response.succeeded;
 }
 

@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry } from '../../client/index.js';
-import { checkNotAhead, extractStamp } from '../common/stamps.js';
+import { checkStampNotInFuture, extractStamp } from '../common/stamps.js';
 import { toCursorState, type CursorState } from './cursors.js';
 import {
   parseLogSettings,
@@ -23,7 +23,7 @@ export interface PageEvent {
   readonly record: EventRecord | KvorumError | undefined;
 }
 
-export interface Page {
+export interface EventPage {
   readonly state: CursorState<Cursor | undefined>;
   readonly events: readonly PageEvent[];
 }
@@ -52,7 +52,7 @@ export class EventReader {
     if (position !== '') this.#expectedPosition = position;
   }
 
-  async read(limit: number, signal: AbortSignal): Promise<Page> {
+  async read(limit: number, signal: AbortSignal): Promise<EventPage> {
     for (;;) {
       const count = Math.min(limit, this.#eventsPerRead);
       try {
@@ -81,7 +81,7 @@ export class EventReader {
       const { results, revision } = await kv.txn({ success: steps }, { signal });
       const [cursor, about] = results.map(({ entry }) => entry);
       if (cursor === undefined || (about !== undefined && parseLogSettings(about).floor > position)) return undefined;
-      const events = await this.#resolveEvents(results[2]?.entries ?? [], parseCursor(cursor), revision, signal);
+      const events = await this.#loadEventData(results[2]?.entries ?? [], parseCursor(cursor), revision, signal);
       return { cursorRevision: cursor.modRevision, events };
     } catch {
       return undefined;
@@ -89,7 +89,7 @@ export class EventReader {
   }
 
   /** Returns `undefined` if the cursor was not where it was expected. */
-  async #tryRead(limit: number, signal: AbortSignal): Promise<Page | undefined> {
+  async #tryRead(limit: number, signal: AbortSignal): Promise<EventPage | undefined> {
     const { kv, keys } = this.#store;
     const key = keys.cursorKey(this.#name);
     const expected = this.#expectedPosition;
@@ -104,12 +104,12 @@ export class EventReader {
     if (about !== undefined) this.#store.checkKeepMs(about);
     this.#expectedPosition = this.#resolveStart(cursor.position, about?.floor ?? '', revision);
     if (this.#expectedPosition !== expected) return undefined;
-    return { state, events: await this.#resolveEvents(results[2]?.entries ?? [], cursor, revision, signal) };
+    return { state, events: await this.#loadEventData(results[2]?.entries ?? [], cursor, revision, signal) };
   }
 
   #resolveStart(position: string, floor: string, revision: number): string {
     const what = `the follower ${this.#name} of the log ${this.#store.keys.prefix}`;
-    checkNotAhead(what, position, revision);
+    checkStampNotInFuture(what, position, revision);
     if (position === '') return floor;
     if (position >= floor) return position;
     const message = `${what} is at ${position}, but events up to ${floor} were trimmed; forget it and follow under a new name`;
@@ -120,7 +120,7 @@ export class EventReader {
    * Turns the log's entries into events. The entry of an event that was appended to a stream holds only a
    * header, so its data is fetched from that stream.
    */
-  async #resolveEvents(
+  async #loadEventData(
     entries: readonly Entry[],
     { types }: Cursor,
     revision: number,

@@ -6,22 +6,22 @@ import type { KvorumError } from '../../base/errors.js';
 import { backoffMs, pause } from '../common/backoff.js';
 import { singleKeyRange, waitForChange } from '../common/changes.js';
 import { toErrorRecord } from '../common/errors.js';
-import { Batch, type BatchOutcome } from './batch.js';
+import { FollowerBatch, type BatchOutcome } from './batch.js';
 import type { CrashMarker } from './crash-marker.js';
 import { writeCursor, type CursorState } from './cursors.js';
-import { EventReader, type Page, type PageEvent } from './event-reader.js';
-import { mismatchError, wantedTypes, type FollowerPlan } from './plan.js';
-import { fenceTrims, startTrimming } from './retention.js';
-import type { Shutdown } from './shutdown.js';
+import { EventReader, type EventPage, type PageEvent } from './event-reader.js';
+import { incompatibleEventError, wantedTypes, type FollowerSettings } from './plan.js';
+import { invalidatePendingTrims, startTrimming } from './retention.js';
+import type { StagedShutdown } from './shutdown.js';
 
 const firstRetryDelayMs = 100;
 const retryMsMax = 30_000;
 /** Conflicts and outages become a failure of the event once they have recurred this often and lasted this long. */
-const stallsMin = 3;
+const stallsBeforeFailureMin = 3;
 const stallMsMax = 10_000;
 
-export interface LoopHost {
-  readonly shutdown: Shutdown;
+export interface FollowLoopHost {
+  readonly shutdown: StagedShutdown;
   readonly marker: CrashMarker;
   report(error: unknown): void;
   /** Called when the cursor was written by a batch, or no event is waiting. */
@@ -29,14 +29,14 @@ export interface LoopHost {
 }
 
 /** An event that only other software can handle. */
-export interface Mismatch {
+export interface IncompatibleEvent {
   readonly event: PageEvent;
   readonly error: KvorumError;
 }
 
 export class FollowLoop {
-  readonly #plan: FollowerPlan;
-  readonly #host: LoopHost;
+  readonly #plan: FollowerSettings;
+  readonly #host: FollowLoopHost;
   /** Ends everything but a running batch. */
   readonly #signal: AbortSignal;
   readonly #reader: EventReader;
@@ -45,15 +45,15 @@ export class FollowLoop {
    * How many more batches are limited to one event. After a crash, this isolates an event that kills the
    * process.
    */
-  #singleEventBatches = 0;
+  #singleEventBatchesLeft = 0;
   #hasStarted = false;
-  #hasReportedMismatch = false;
+  #hasReportedIncompatible = false;
   /** Consecutive batches that committed nothing. */
   #retryCount = 0;
   /** Those of them that stalled at the first event. */
   #stalls: { readonly count: number; readonly sinceMs: number } | undefined;
 
-  constructor(plan: FollowerPlan, host: LoopHost) {
+  constructor(plan: FollowerSettings, host: FollowLoopHost) {
     this.#plan = plan;
     this.#host = host;
     this.#signal = host.shutdown.drainSignal;
@@ -62,12 +62,13 @@ export class FollowLoop {
   }
 
   /** Handles events until the follower stops, the cursor changes kind, or the next event needs other software. */
-  async run(): Promise<Mismatch | undefined> {
+  async run(): Promise<IncompatibleEvent | undefined> {
     const { store, kind } = this.#plan;
     const { kv, keys } = store;
     const signal = this.#signal;
-    for (let next: Page | undefined; !signal.aborted;) {
-      const page: Page = next ?? (await this.#reader.read(this.#singleEventBatches > 0 ? 1 : this.#batchSize, signal));
+    for (let next: EventPage | undefined; !signal.aborted;) {
+      const page: EventPage =
+        next ?? (await this.#reader.read(this.#singleEventBatchesLeft > 0 ? 1 : this.#batchSize, signal));
       next = undefined;
       const { cursor } = page.state;
       if (cursor?.kind !== kind) break;
@@ -78,10 +79,10 @@ export class FollowLoop {
         await writeCursor(kv, state, { ...cursor, types }, signal);
         continue;
       }
-      const mismatch = this.#findMismatch(page.events);
+      const mismatch = this.#findIncompatibleEvent(page.events);
       const [first, ...rest] = page.events.slice(0, mismatch && page.events.indexOf(mismatch.event));
       if (first === undefined && mismatch !== undefined) {
-        await this.#recordMismatch(state, mismatch);
+        await this.#recordIncompatibleEvent(state, mismatch);
         return mismatch;
       } else if (first === undefined) {
         this.#host.onProgress();
@@ -98,15 +99,15 @@ export class FollowLoop {
   }
 
   /** Returns the first event that this process must not pass. */
-  #findMismatch(events: readonly PageEvent[]): Mismatch | undefined {
+  #findIncompatibleEvent(events: readonly PageEvent[]): IncompatibleEvent | undefined {
     const isOn = this.#plan.kind === 'on';
-    if (isOn && this.#hasReportedMismatch) return undefined;
+    if (isOn && this.#hasReportedIncompatible) return undefined;
     for (const event of events) {
-      const error = mismatchError(this.#plan, event);
+      const error = incompatibleEventError(this.#plan, event);
       if (error === undefined) continue;
       if (!isOn) return { event, error };
       // `on` only starts the event's task, and that task waits for a worker that can run it.
-      this.#hasReportedMismatch = true;
+      this.#hasReportedIncompatible = true;
       this.#host.report(error);
       break;
     }
@@ -114,7 +115,7 @@ export class FollowLoop {
   }
 
   /** Shows the event to operators as blocking, so that they can skip it. No attempt is counted. */
-  async #recordMismatch(state: CursorState, { event, error }: Mismatch): Promise<void> {
+  async #recordIncompatibleEvent(state: CursorState, { event, error }: IncompatibleEvent): Promise<void> {
     const { kv } = this.#plan.store;
     const { id, type, position } = event;
     // This keeps the error of a handler that has tried the event, which says more.
@@ -125,13 +126,13 @@ export class FollowLoop {
   }
 
   /** Runs a batch. While the follower catches up, it reads the next page meanwhile and returns it. */
-  async #runBatch(state: CursorState, events: readonly [PageEvent, ...PageEvent[]]): Promise<Page | undefined> {
+  async #runBatch(state: CursorState, events: readonly [PageEvent, ...PageEvent[]]): Promise<EventPage | undefined> {
     const { work, batchSize } = this.#plan;
     const end = events.at(-1)?.position ?? '';
     const isFull = batchSize > 1 && events.length === batchSize;
     const reading = isFull ? this.#reader.readAhead(end, batchSize, this.#signal) : undefined;
     const conditions = { shutdown: this.#host.shutdown, isStalledTooLong: this.#isStalledTooLong() };
-    const outcome = await new Batch(work, state, events, conditions).run();
+    const outcome = await new FollowerBatch(work, state, events, conditions).run();
     await this.#handleOutcome(outcome, state);
     if (outcome.kind !== 'moved' || outcome.cursor.position !== end) return undefined;
     const { cursor, revision } = outcome;
@@ -145,7 +146,7 @@ export class FollowLoop {
   }
 
   #isStalledTooLong(): boolean {
-    if (this.#stalls === undefined || this.#stalls.count < stallsMin) return false;
+    if (this.#stalls === undefined || this.#stalls.count < stallsBeforeFailureMin) return false;
     const { kv, timeoutMs } = this.#plan.work;
     return kv.clock.nowMs() - this.#stalls.sinceMs >= Math.min(timeoutMs, stallMsMax);
   }
@@ -153,10 +154,10 @@ export class FollowLoop {
   async #start(state: CursorState, event: PageEvent): Promise<void> {
     const { kv, keys, keepMs } = this.#plan.store;
     const { starts = 0, position, blocked } = state.cursor;
-    if (keepMs !== undefined && position === '') await fenceTrims(kv, keys, this.#signal);
+    if (keepMs !== undefined && position === '') await invalidatePendingTrims(kv, keys, this.#signal);
     // A close waits for this write, because only a write that is known to have happened can be withdrawn.
     await this.#host.marker.mark(state, event, this.#host.shutdown.endSignal);
-    if (starts > 0) this.#singleEventBatches = this.#plan.batchSize;
+    if (starts > 0) this.#singleEventBatchesLeft = this.#plan.batchSize;
     if (blocked !== undefined) this.#batchSize = 1;
     this.#hasStarted = true;
   }
@@ -179,7 +180,7 @@ export class FollowLoop {
     const { cursor, failure } = outcome;
     this.#reader.expectCursorAt(cursor.position);
     this.#retryCount = 0;
-    this.#singleEventBatches = Math.max(0, this.#singleEventBatches - 1);
+    this.#singleEventBatchesLeft = Math.max(0, this.#singleEventBatchesLeft - 1);
     this.#batchSize = failure === undefined ? Math.min(this.#batchSize * 2, this.#plan.batchSize) : 1;
     if (failure === undefined) return;
     this.#host.report(failure.error);

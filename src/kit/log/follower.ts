@@ -16,23 +16,23 @@ import { isStamp, stampAfter } from '../common/stamps.js';
 import { CrashMarker } from './crash-marker.js';
 import { readCursor, skipEvent, writeCursor } from './cursors.js';
 import { readFollowerReport } from './inspect.js';
-import type { FollowerPlan } from './plan.js';
-import { FollowLoop, type Mismatch } from './follow-loop.js';
-import { Shutdown } from './shutdown.js';
+import type { FollowerSettings } from './plan.js';
+import { FollowLoop, type IncompatibleEvent } from './follow-loop.js';
+import { StagedShutdown } from './shutdown.js';
 import type { Follower, FollowerStatus } from './types.js';
 
 /** How long a follower that stops tries to release its lock. After that, the lock ends with its lease. */
-const releaseMsMax = 1_000;
+const lockReleaseMsMax = 1_000;
 /** How long a process leaves an event to other software before it looks again. The event may have been erased. */
 const standByMsMax = 30_000;
 
-export class OpenFollower implements Follower {
+export class LogFollower implements Follower {
   readonly started: Promise<void>;
-  readonly #plan: FollowerPlan;
+  readonly #plan: FollowerSettings;
   readonly #key: string;
   readonly #errors: ErrorListeners;
   /** Ends when the follower stops permanently. `started` and `reached` fail with the reason. */
-  readonly #shutdown = new Shutdown();
+  readonly #shutdown = new StagedShutdown();
   readonly #marker: CrashMarker;
   /** The pending `reached` calls. */
   readonly #waitControllers = new Set<AbortController>();
@@ -46,9 +46,9 @@ export class OpenFollower implements Follower {
   #isFollowing = false;
   #error: ErrorRecord | undefined;
   /** The position of the last event that was reported as needing other software. */
-  #reportedMismatchPosition = '';
+  #reportedIncompatiblePosition = '';
 
-  constructor(plan: FollowerPlan) {
+  constructor(plan: FollowerSettings) {
     this.#plan = plan;
     this.#key = plan.store.keys.cursorKey(plan.name);
     this.#errors = new ErrorListeners(`follower ${plan.name} of ${plan.store.keys.prefix}`);
@@ -64,7 +64,7 @@ export class OpenFollower implements Follower {
     this.started.catch(() => undefined);
     const registering = this.#register();
     this.#firstAttempt = registering.catch(() => undefined);
-    plan.store.noteRegistering(this.#firstAttempt);
+    plan.store.trackRegistration(this.#firstAttempt);
     this.done = this.#run(registering).then(() => this.#shutdown.end(closedError()));
   }
 
@@ -161,7 +161,7 @@ export class OpenFollower implements Follower {
       } catch (error) {
         if (signal.aborted) return;
         if (!KvorumError.is(error, 'CLOSED')) this.#report(error);
-        if (isFinal(error)) this.#shutdown.end(error);
+        if (isUnrecoverable(error)) this.#shutdown.end(error);
         failures = kv.clock.nowMs() - startMs > 10_000 ? 1 : failures + 1;
         if (!(await pause(kv.clock, backoffMs(kv.clock, failures, 100, 5_000), signal))) return;
       }
@@ -175,7 +175,7 @@ export class OpenFollower implements Follower {
   async #register(): Promise<void> {
     const { store, kind, from, types } = this.#plan;
     const signal = this.#shutdown.drainSignal;
-    await store.check(signal);
+    await store.checkSettingsAndPosition(signal);
     for (let isDone = false; !isDone;) {
       const state = await this.#readOwnCursor();
       this.#startRevision = Math.min(this.#startRevision, state.revision);
@@ -189,10 +189,10 @@ export class OpenFollower implements Follower {
   }
 
   /** Leaves the lock to other processes until the event is done or its type is dropped. */
-  async #standBy({ event, error }: Mismatch): Promise<void> {
+  async #standBy({ event, error }: IncompatibleEvent): Promise<void> {
     const { kv } = this.#plan.store;
-    if (this.#reportedMismatchPosition !== event.position) this.#errors.emit(error);
-    this.#reportedMismatchPosition = event.position;
+    if (this.#reportedIncompatiblePosition !== event.position) this.#errors.emit(error);
+    this.#reportedIncompatiblePosition = event.position;
     this.#error = toErrorRecord(error);
     const endMs = kv.clock.nowMs() + standByMsMax;
     for (let leftMs = standByMsMax; leftMs > 0; leftMs = endMs - kv.clock.nowMs()) {
@@ -205,15 +205,15 @@ export class OpenFollower implements Follower {
     }
   }
 
-  async #follow(): Promise<Mismatch | undefined> {
+  async #follow(): Promise<IncompatibleEvent | undefined> {
     const { store, name, ttlMs } = this.#plan;
     const marker = this.#marker;
     const lock = await store.kv.lock(store.keys.lockName(name), { ttlMs, signal: this.#shutdown.drainSignal });
-    const shutdown = new Shutdown();
-    const unlink = shutdown.linkToSignal(this.#shutdown);
+    const shutdown = new StagedShutdown();
+    const unlink = shutdown.linkToParent(this.#shutdown);
     let withdrawing: Promise<void> | undefined;
     const withdraw = (): Promise<void> =>
-      (withdrawing ??= marker.clearMark({ timeoutMs: releaseMsMax }).catch(() => undefined));
+      (withdrawing ??= marker.clearMark({ timeoutMs: lockReleaseMsMax }).catch(() => undefined));
     const onLost = (): void => {
       if (!KvorumError.is(lock.signal.reason, 'CLOSED')) marker.onLockLost();
       // A closing client accepts requests only until it has revoked its leases, so this cannot wait.
@@ -229,12 +229,12 @@ export class OpenFollower implements Follower {
       this.#isFollowing = false;
       unlink();
       lock.signal.removeEventListener('abort', onLost);
-      const time = this.#shutdown.drainSignal.aborted ? { timeoutMs: releaseMsMax } : {};
+      const time = this.#shutdown.drainSignal.aborted ? { timeoutMs: lockReleaseMsMax } : {};
       await Promise.all([withdraw(), lock.release(time).catch(() => undefined)]);
     }
   }
 
-  async #runLoop(shutdown: Shutdown): Promise<Mismatch | undefined> {
+  async #runLoop(shutdown: StagedShutdown): Promise<IncompatibleEvent | undefined> {
     const loop = new FollowLoop(this.#plan, {
       shutdown,
       marker: this.#marker,
@@ -277,7 +277,7 @@ export class OpenFollower implements Follower {
 }
 
 /** Whether a follower cannot recover from the error by waiting. */
-function isFinal(error: unknown): boolean {
+function isUnrecoverable(error: unknown): boolean {
   if (!KvorumError.is(error)) return false;
   // Compacted history only interrupts a read, but trimmed events are gone.
   if (error.code === 'COMPACTED') return 'floor' in error.details;

@@ -3,7 +3,7 @@
 import { KvorumError } from '../../base/errors.js';
 import { describeArgument, invalid, isArray } from '../../client/internal.js';
 import { checkFunction, checkName } from '../common/arguments.js';
-import { createFormat, type Format } from '../common/values.js';
+import { createFormat, type ValueSerializer } from '../common/values.js';
 import type { EventRecord } from './layout.js';
 import type { EventSchemas, LogEvent, LogOptions } from './types.js';
 
@@ -16,7 +16,7 @@ export type Handler<Context> = (event: LogEvent, context: Context) => unknown;
 
 export class EventFormats {
   readonly #prefix: string;
-  readonly #formats = new Map<string, Format>();
+  readonly #formats = new Map<string, ValueSerializer>();
 
   constructor(prefix: string, schemas: EventSchemas, codec: LogOptions['codec']) {
     this.#prefix = prefix;
@@ -51,7 +51,7 @@ export class EventFormats {
   }
 
   /** Whether the event has a later schema version than this software knows. */
-  isNewer({ header, body }: EventRecord): boolean {
+  hasNewerSchemaVersion({ header, body }: EventRecord): boolean {
     return this.#formats.get(header.type)?.isNewer(body) === true;
   }
 

@@ -5,10 +5,10 @@ import type { Entry, RangeStep, TransactionScope } from '../../client/index.js';
 import { formatKey, invalid, checkKey, type BytesLike } from '../../client/internal.js';
 import { ForwardingScope } from '../common/forwarding-scope.js';
 
-export const unawaitedError = (): Error =>
+export const unawaitedCallError = (): Error =>
   invalid('the handler returned while it was still reading or writing; await every call that uses its tx');
 
-const namedKeysMax = 5;
+const describedKeysMax = 5;
 
 export class HandlerScope extends ForwardingScope {
   readonly #reads = new Set<Promise<unknown>>();
@@ -23,7 +23,7 @@ export class HandlerScope extends ForwardingScope {
     super(() => {
       if (!state.isClosed) return tx;
       state.isUsedLate = true;
-      throw unawaitedError();
+      throw unawaitedCallError();
     });
     this.#state = state;
   }
@@ -44,7 +44,7 @@ export class HandlerScope extends ForwardingScope {
 
   override async get(key: BytesLike): Promise<Entry | undefined> {
     const entry = await this.#trackRead(() => super.get(key));
-    if (this.#keysRead.length < namedKeysMax) this.#keysRead.push(key);
+    if (this.#keysRead.length < describedKeysMax) this.#keysRead.push(key);
     else this.#hasUnlistedReads = true;
     return entry;
   }

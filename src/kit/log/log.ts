@@ -6,13 +6,13 @@ import { checkTimeout } from '../../client/internal.js';
 import { checkFunction, checkKeepMs, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import type { HandlerContext } from '../common/context.js';
 import { forgetFollower } from './cursors.js';
-import { OpenFollower } from './follower.js';
+import { LogFollower } from './follower.js';
 import { EventFormats } from './formats.js';
 import { LogKeys } from './layout.js';
-import { checkFollowerName, createFollowerPlan } from './plan.js';
+import { checkFollowerName, createFollowerSettings } from './plan.js';
 import { LogStore } from './store.js';
 import { eraseStream, readStream } from './streams.js';
-import { eventTasks, OpenSubscription } from './subscription.js';
+import { eventTasks, LogSubscription } from './subscription.js';
 import type { EventSchemas, EventTasks, Follower, FollowOptions, Log, LogOptions, Recorded } from './types.js';
 import { append, appendInScope, publish, publishInScope } from './writes.js';
 
@@ -61,7 +61,7 @@ export function createLog<Schemas extends EventSchemas>(store: LogStore): Log<Sc
       append: (stream, events, given) => appendInScope(store, tx, stream, events, given),
     }),
     follow: (name, handlers, given = {}) => follow(store, name, handlers, given),
-    on: (name, handlers, given = {}) => new OpenSubscription(store, name, handlers, given),
+    on: (name, handlers, given = {}) => new LogSubscription(store, name, handlers, given),
     tasks: <Result>(name: string) => eventTasks(store, name) as EventTasks<Result>,
   };
 }
@@ -77,7 +77,7 @@ function follow(store: LogStore, name: string, given: unknown, options: FollowOp
     'timeoutMs',
     'ttlMs',
   ]);
-  const plan = createFollowerPlan(store, 'follow', name, handlers, rest, {
+  const plan = createFollowerSettings(store, 'follow', name, handlers, rest, {
     kv,
     idPrefix,
     timeoutMs: checkTimeout(timeoutMs, handlerTimeoutMsDefault),
@@ -85,5 +85,5 @@ function follow(store: LogStore, name: string, given: unknown, options: FollowOp
     handle: (record, position, context) =>
       handlers.get(record.header.type)?.(formats.decodeEvent(record, position), context),
   });
-  return new OpenFollower(plan);
+  return new LogFollower(plan);
 }

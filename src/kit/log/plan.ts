@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import { describeArgument, invalid, checkTtl } from '../../client/internal.js';
 import { checkInteger, checkName } from '../common/arguments.js';
-import type { BatchWork } from './batch.js';
+import type { BatchHandler } from './batch.js';
 import type { PageEvent } from './event-reader.js';
 import type { Cursor } from './layout.js';
 import type { LogStore } from './store.js';
@@ -14,7 +14,7 @@ const batchEventsMax = 256;
 const ttlMsDefault = 10_000;
 
 /** The settings of one follower. */
-export interface FollowerPlan {
+export interface FollowerSettings {
   readonly store: LogStore;
   readonly name: string;
   readonly kind: 'follow' | 'on';
@@ -25,20 +25,20 @@ export interface FollowerPlan {
   readonly droppedTypes: readonly string[];
   readonly batchSize: number;
   readonly ttlMs: number;
-  readonly work: BatchWork;
+  readonly work: BatchHandler;
 }
 
 /**
  * The types that a cursor should list while this software follows. Those of other releases stay unless they are dropped,
  * so that their events are not passed over.
  */
-export function wantedTypes({ types, droppedTypes }: FollowerPlan, cursor: Cursor): string[] {
+export function wantedTypes({ types, droppedTypes }: FollowerSettings, cursor: Cursor): string[] {
   return [...new Set([...cursor.types.filter((type) => !droppedTypes.includes(type)), ...types])].sort();
 }
 
 /** Says why an event needs other software than this, if it does. */
-export function mismatchError(
-  { store, name, types }: FollowerPlan,
+export function incompatibleEventError(
+  { store, name, types }: FollowerSettings,
   { type, record }: PageEvent,
 ): KvorumError | undefined {
   if (record === undefined || record instanceof KvorumError) return undefined;
@@ -46,7 +46,7 @@ export function mismatchError(
     const message = `the follower ${name} also handles ${type}, so events of that type wait for a process with the handler; add it, or give it as undefined to drop the type`;
     return new KvorumError('CONFLICT', message, { details: { missing: [type] } });
   }
-  if (!store.formats.isNewer(record)) return undefined;
+  if (!store.formats.hasNewerSchemaVersion(record)) return undefined;
   const message = `an event of the type ${type} has a newer version than this process knows, so it waits for a process of the follower ${name} that knows that version`;
   return new KvorumError('INVALID_VALUE', message, { details: { id: record.header.id, type } });
 }
@@ -57,14 +57,14 @@ export function checkFollowerName(name: unknown): string {
   throw invalid(`a follower's name must not contain a slash, but it is ${describeArgument(name)}`);
 }
 
-export function createFollowerPlan(
+export function createFollowerSettings(
   store: LogStore,
-  kind: FollowerPlan['kind'],
+  kind: FollowerSettings['kind'],
   name: string,
   handlers: ReadonlyMap<string, unknown>,
   { from = 'first', batch = batchEventsMax, ttlMs = ttlMsDefault }: FollowOptions,
-  work: BatchWork,
-): FollowerPlan {
+  work: BatchHandler,
+): FollowerSettings {
   if (from !== 'first' && from !== 'now') throw invalid(`from must be 'first' or 'now', not ${describeArgument(from)}`);
   const named = [...handlers.keys()].sort();
   return {

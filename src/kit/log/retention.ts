@@ -19,14 +19,14 @@ const trimEventsMax = 5_000;
 const clockSkewMsMax = 60_000;
 
 /** For each client, the prefixes that it is trimming, and whether each was used since its last round began. */
-const trimmedPrefixes = new WeakMap<Kvorum, Map<string, boolean>>();
+const trimmingPrefixesByClient = new WeakMap<Kvorum, Map<string, boolean>>();
 
 /** Trims the log in the background, until it is empty and unused or the client is closed. */
 export function startTrimming(store: LogStore): void {
   const { kv, keys, keepMs } = store;
   if (keepMs === undefined) return;
-  const logs = trimmedPrefixes.get(kv) ?? new Map<string, boolean>();
-  trimmedPrefixes.set(kv, logs);
+  const logs = trimmingPrefixesByClient.get(kv) ?? new Map<string, boolean>();
+  trimmingPrefixesByClient.set(kv, logs);
   const isRunning = logs.has(keys.prefix);
   logs.set(keys.prefix, true);
   if (!isRunning) void keepTrimming(store, logs);
@@ -41,7 +41,7 @@ async function keepTrimming(store: LogStore, logs: Map<string, boolean>): Promis
       while (outcome === 'trimmed') outcome = await trim(kv, keys);
       // A restore can remove the settings key (`about`). Running publishers check that key only once and
       // would not notice, so it is created again here.
-      if (outcome === 'unconfigured') await store.create();
+      if (outcome === 'unconfigured') await store.createSettingsIfMissing();
       if (outcome === 'empty' && logs.get(keys.prefix) === false) break;
     } catch (error) {
       // A consumer may lack write permission on the log. It then stops, and leaves trimming to the
@@ -128,7 +128,7 @@ function readEventTime(entry: Entry, { seen }: LogSettings): number | undefined 
  * fails if it listed the cursors before the new one was created. A follower without write permission on that
  * key is not protected, and may later fail with COMPACTED.
  */
-export async function fenceTrims(kv: Kvorum, keys: LogKeys, signal: AbortSignal): Promise<void> {
+export async function invalidatePendingTrims(kv: Kvorum, keys: LogKeys, signal: AbortSignal): Promise<void> {
   try {
     await kv.txn(
       { compare: [{ key: keys.settingsKey, exists: true }], success: [{ append: keys.settingsKey, value: '' }] },

@@ -6,7 +6,7 @@ import type { Kvorum } from '../../client/index.js';
 /** How long a closing follower may take to flush and commit after its grace period. */
 const commitMsMax = 2_000;
 
-export class Shutdown {
+export class StagedShutdown {
   readonly #stages = [new AbortController(), new AbortController(), new AbortController()] as const;
   /** No further handler may begin, and waits end. */
   readonly drainSignal: AbortSignal = this.#stages[0].signal;
@@ -31,7 +31,7 @@ export class Shutdown {
   }
 
   /** Makes this shutdown reach each stage with `parent`, until the returned function is called. */
-  linkToSignal(parent: Shutdown): () => void {
+  linkToParent(parent: StagedShutdown): () => void {
     const unlinks = [parent.drainSignal, parent.handlerAbortSignal, parent.endSignal].map((signal, at) => {
       const follow = (): void => this.#stages[at]?.abort(signal.reason);
       signal.addEventListener('abort', follow);

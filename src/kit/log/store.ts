@@ -3,8 +3,8 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
-import { retryUntilKnown } from '../common/commit.js';
-import { checkNotAhead, extractStamp } from '../common/stamps.js';
+import { retryUntilResponse } from '../common/commit.js';
+import { checkStampNotInFuture, extractStamp } from '../common/stamps.js';
 import type { EventFormats } from './formats.js';
 import { parseLogSettings, type LogSettings, type LogKeys } from './layout.js';
 
@@ -27,7 +27,7 @@ export class LogStore {
   }
 
   /** Verifies `keepMs` and the newest position. It only reads, because a follower may lack write permission. */
-  async check(signal?: AbortSignal): Promise<LogSettings | undefined> {
+  async checkSettingsAndPosition(signal?: AbortSignal): Promise<LogSettings | undefined> {
     const { kv, keys } = this;
     const entry = await kv.get(keys.settingsKey, { signal });
     const about = entry === undefined ? undefined : parseLogSettings(entry);
@@ -35,7 +35,7 @@ export class LogStore {
     const floor = about?.floor ?? '';
     const range = kv.range({ ...keys.eventsAfter(floor), reverse: true, limit: 1, keysOnly: true, signal });
     const [last] = await range.all();
-    checkNotAhead(
+    checkStampNotInFuture(
       `the log ${keys.prefix}`,
       last === undefined ? floor : extractStamp(last.keyText),
       range.revision ?? 0,
@@ -55,7 +55,7 @@ export class LogStore {
    * receives what is published right after the call of `follow`.
    */
   writable(): Promise<unknown> {
-    this.#writable ??= this.create().catch((error: unknown) => {
+    this.#writable ??= this.createSettingsIfMissing().catch((error: unknown) => {
       this.#writable = undefined;
       // The caller's event has not been sent, so its outcome is `none` even if the write of the settings has
       // an unknown outcome.
@@ -68,20 +68,20 @@ export class LogStore {
   }
 
   /** `attempt` must not reject. */
-  noteRegistering(attempt: Promise<unknown>): void {
+  trackRegistration(attempt: Promise<unknown>): void {
     this.#pendingRegistrations.add(attempt);
     void attempt.then(() => this.#pendingRegistrations.delete(attempt));
   }
 
   /** Writes the log's `about` key unless it exists. */
-  async create(): Promise<void> {
+  async createSettingsIfMissing(): Promise<void> {
     const { kv, keys, keepMs } = this;
-    while ((await this.check()) === undefined) {
+    while ((await this.checkSettingsAndPosition()) === undefined) {
       const create = {
         compare: [{ key: keys.settingsKey, exists: false }],
         success: [{ put: keys.settingsKey, value: JSON.stringify({ keepMs, floor: '' } satisfies LogSettings) }],
       };
-      if ((await retryUntilKnown(kv, () => kv.txn(create))).response.succeeded) return;
+      if ((await retryUntilResponse(kv, () => kv.txn(create))).response.succeeded) return;
     }
   }
 }

@@ -1,7 +1,7 @@
 // Reads and erases the events of one stream, a versioned sequence of events within an event log.
 
 import { checkInteger, checkName, checkOptions } from '../common/arguments.js';
-import { retryUntilKnown } from '../common/commit.js';
+import { retryUntilResponse } from '../common/commit.js';
 import { readPages } from '../common/pages.js';
 import { encodeEvent, parseEvent, streamVersionMax, parseStreamVersion } from './layout.js';
 import type { LogStore } from './store.js';
@@ -50,7 +50,7 @@ export async function eraseStream({ kv, keys }: LogStore, stream: string): Promi
           value: encodeEvent({ ...parseEvent(entry).header, erased: true }),
         })),
       };
-      const { response, isRepeat } = await retryUntilKnown(kv, () => kv.txn(erase));
+      const { response, isRepeat } = await retryUntilResponse(kv, () => kv.txn(erase));
       if (response.succeeded || isRepeat) count += entries.length;
       isDone &&= response.succeeded;
     }

@@ -5,22 +5,22 @@
 
 import { checkOptions } from '../common/arguments.js';
 import { parseGraceMs, type CloseOptions, type Running } from '../common/running.js';
-import { schemalessFormat, type Format } from '../common/values.js';
+import { schemalessFormat, type ValueSerializer } from '../common/values.js';
 import { Layout } from '../task/layout.js';
 import { retryOptionNames, parseRetryOptions } from '../task/settings.js';
-import { OpenTask } from '../task/task.js';
+import { TaskQueueClient } from '../task/task.js';
 import type { RetryOptions, TaskContext, WorkerStatus } from '../task/types.js';
-import type { BatchWork } from './batch.js';
-import { OpenFollower } from './follower.js';
+import type { BatchHandler } from './batch.js';
+import { LogFollower } from './follower.js';
 import { encodeEvent, parseEvent, type EventHeader } from './layout.js';
-import { checkFollowerName, createFollowerPlan } from './plan.js';
+import { checkFollowerName, createFollowerSettings } from './plan.js';
 import type { LogStore } from './store.js';
 import type { EventTasks, LogEvent, OnOptions, Subscription, SubscriptionStatus } from './types.js';
 
 /** The header of an event that is the input of a task. */
-type InputHeader = EventHeader & { readonly position: string };
+type TaskInputEventHeader = EventHeader & { readonly position: string };
 
-type EventTask = OpenTask<never, unknown, LogEvent, unknown>;
+type EventTask = TaskQueueClient<never, unknown, LogEvent, unknown>;
 
 /** The time limit for creating an event's task. That is synchronous, so the limit is never reached. */
 const startTimeoutMs = 60_000;
@@ -37,20 +37,20 @@ function openEventTask(
 ): EventTask {
   const { kv, keys, formats } = store;
   const prefix = keys.followerPrefix(checkFollowerName(name));
-  const input: Format = {
+  const input: ValueSerializer = {
     encode: () => {
       throw new TypeError('the tasks of log.on are started by its events');
     },
     decode(keyText, value) {
       const record = parseEvent({ keyText, value });
-      return formats.decodeEvent(record, (record.header as InputHeader).position);
+      return formats.decodeEvent(record, (record.header as TaskInputEventHeader).position);
     },
     isNewer(value) {
       const record = parseEvent({ keyText: prefix, value });
-      return !isKnown(record.header.type) || formats.isNewer(record);
+      return !isKnown(record.header.type) || formats.hasNewerSchemaVersion(record);
     },
   };
-  return new OpenTask(kv, prefix, { input, output: schemalessFormat }, parseRetryOptions(options), code);
+  return new TaskQueueClient(kv, prefix, { input, output: schemalessFormat }, parseRetryOptions(options), code);
 }
 
 export function eventTasks(store: LogStore, name: string): EventTasks {
@@ -76,7 +76,7 @@ export function eventTasks(store: LogStore, name: string): EventTasks {
  * event's task then gets the event's position as a suffix. Only the active follower creates these tasks, so
  * the lookup needs no compare.
  */
-function createTasksWork({ kv }: LogStore, tasks: EventTask): BatchWork {
+function createTaskPerEventWork({ kv }: LogStore, tasks: EventTask): BatchHandler {
   const { recordPrefix } = new Layout(tasks.prefix);
   let taken = new Set<string>();
   return {
@@ -98,15 +98,15 @@ function createTasksWork({ kv }: LogStore, tasks: EventTask): BatchWork {
     handle({ header, body }, position, { tx }) {
       const id = taken.has(header.id) ? `${header.id}.${position}` : header.id;
       taken.add(id);
-      const input: InputHeader = { ...header, position };
+      const input: TaskInputEventHeader = { ...header, position };
       tasks.startEncoded(tx, encodeEvent(input, body), { id, key: header.stream });
     },
   };
 }
 
-export class OpenSubscription implements Subscription {
+export class LogSubscription implements Subscription {
   readonly started: Promise<void>;
-  readonly #follower: OpenFollower;
+  readonly #follower: LogFollower;
   readonly #worker: Running<WorkerStatus>;
   #isClosing = false;
 
@@ -115,12 +115,19 @@ export class OpenSubscription implements Subscription {
     const { from, parallel, ttlMs, ...retry } = checkOptions(options, 'on', known);
     const handlers = store.formats.checkHandlers<TaskContext>(given);
     const tasks = openEventTask(store, name, retry, (type) => handlers.has(type));
-    const plan = createFollowerPlan(store, 'on', name, handlers, { from, ttlMs }, createTasksWork(store, tasks));
+    const plan = createFollowerSettings(
+      store,
+      'on',
+      name,
+      handlers,
+      { from, ttlMs },
+      createTaskPerEventWork(store, tasks),
+    );
     this.#worker = tasks.work((event, context) => handlers.get(event.type)?.(event, context), {
       parallel,
       ttlMs,
     });
-    this.#follower = new OpenFollower(plan);
+    this.#follower = new LogFollower(plan);
     this.started = this.#follower.started;
     // If the follower stops permanently, for example after `log.forget`, its worker must stop too.
     void this.#follower.done.then(() => (this.#isClosing ? undefined : this.#worker.close()));

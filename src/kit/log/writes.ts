@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { CompareOptions, TransactionScope } from '../../client/index.js';
 import { requireScopeControl, describeArgument, invalid, isArray } from '../../client/internal.js';
 import { checkInteger, checkName, checkOptions } from '../common/arguments.js';
-import { retryUntilKnown } from '../common/commit.js';
+import { retryUntilResponse } from '../common/commit.js';
 import { newId } from '../common/ids.js';
 import { readPages } from '../common/pages.js';
 import { stampAfter, extractStamp } from '../common/stamps.js';
@@ -45,7 +45,7 @@ export function preparePublish(
 /** The arguments of `append`, not yet validated. */
 type AppendArguments = readonly [stream: string, events: readonly unknown[], options: AppendOptions];
 
-export interface Append {
+export interface PreparedAppend {
   readonly stream: string;
   readonly expected: number;
   /** The stream's version afterwards. */
@@ -66,7 +66,7 @@ export function prepareAppend(
   store: LogStore,
   [stream, events, options]: AppendArguments,
   tx?: TransactionScope,
-): Append {
+): PreparedAppend {
   const { kv, keys, formats } = store;
   if (store.keepMs !== undefined) {
     throw invalid(`the log ${keys.prefix} has keepMs, so it has no streams; use publish, or a log without keepMs`);
@@ -103,7 +103,7 @@ export async function append(store: LogStore, ...given: AppendArguments): Return
   return commitAppend(store, prepareAppend(store, given));
 }
 
-export async function commitAppend(store: LogStore, prepared: Append): ReturnType<Log['append']> {
+export async function commitAppend(store: LogStore, prepared: PreparedAppend): ReturnType<Log['append']> {
   const { kv, keys } = store;
   const { version, ids, lastKey, nextKey, records } = prepared;
   await store.writable();
@@ -113,10 +113,10 @@ export async function commitAppend(store: LogStore, prepared: Append): ReturnTyp
     { put: key, value },
     { putStamped: keys.eventsPrefix, value: header },
   ]);
-  const { response, isRepeat } = await retryUntilKnown(kv, () => kv.txn({ compare, success }));
+  const { response, isRepeat } = await retryUntilResponse(kv, () => kv.txn({ compare, success }));
   const position = response.succeeded
     ? extractStamp(defined(response.results.at(-1)?.entry, 'the appended event').keyText)
-    : isRepeat && (await positionOfEarlierCopy(store, prepared).catch(throwUnknownOutcome));
+    : isRepeat && (await findAppliedAppendPosition(store, prepared).catch(throwUnknownOutcome));
   if (typeof position === 'string') return { version, position, ids };
   const newest = { prefix: keys.streamPrefix(prepared.stream), reverse: true, limit: 1, keysOnly: true };
   const [last] = await kv.range(newest).all();
@@ -124,7 +124,7 @@ export async function commitAppend(store: LogStore, prepared: Append): ReturnTyp
 }
 
 /** Finds the last event of an append whose response was lost; `undefined` if that append was not applied. */
-async function positionOfEarlierCopy({ kv, keys }: LogStore, sent: Append): Promise<string | undefined> {
+async function findAppliedAppendPosition({ kv, keys }: LogStore, sent: PreparedAppend): Promise<string | undefined> {
   const id = sent.ids.at(-1);
   const entry = await kv.get(keys.streamEventKey(sent.stream, sent.version));
   if (entry === undefined || parseEvent(entry).header.id !== id) return undefined;
@@ -172,7 +172,7 @@ export async function appendInScope(
   return { version, ids };
 }
 
-function versionConflict({ stream, expected }: Append, newestKey: string | undefined): KvorumError {
+function versionConflict({ stream, expected }: PreparedAppend, newestKey: string | undefined): KvorumError {
   const version = newestKey === undefined ? 0 : parseStreamVersion(newestKey);
   const message = `append: the stream ${JSON.stringify(stream)} is at version ${version}, but ${expected} was expected; read it again and retry`;
   return new KvorumError('CONFLICT', message, { details: { stream, expected, version } });

@@ -3,7 +3,14 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, Lock } from '../../client/index.js';
-import { describeArgument, checkFlag, invalid, isArray, checkSignal, checkTtl } from '../../client/internal.js';
+import {
+  describeArgument,
+  checkBooleanOption,
+  invalid,
+  isArray,
+  checkSignal,
+  checkTtl,
+} from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import { pause } from '../common/backoff.js';
 import { singleKeyRange, waitForChange } from '../common/changes.js';
@@ -49,7 +56,7 @@ export async function migrate(
   const { dryRun, ttlMs, signal } = checkOptions(options, 'migrate', ['dryRun', 'ttlMs', 'signal']);
   checkSignal(signal);
   if (ttlMs !== undefined) checkTtl(ttlMs);
-  if (checkFlag(dryRun, 'dryRun')) {
+  if (checkBooleanOption(dryRun, 'dryRun')) {
     const done = countApplied(await migrationStatus(kv, prefix, { signal }), list);
     return { applied: [], pending: list.slice(done).map(({ id }) => id) };
   }

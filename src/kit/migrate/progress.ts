@@ -10,7 +10,7 @@ import type { Progress } from './layout.js';
 import type { Migration } from './types.js';
 
 /** Identifies one call of `each` within a run of `up`. */
-export interface CallIdentity {
+export interface EachCallIdentity {
   /** The number of earlier calls. */
   readonly index: number;
   readonly range: RangeSelection;
@@ -21,7 +21,7 @@ export interface CallIdentity {
 }
 
 /** Throws INVALID_ARGUMENT for an invalid range. Two spellings of the same range are equal. */
-export function identifyCall(range: RangeSelection, previous: CallIdentity | undefined): CallIdentity {
+export function identifyEachCall(range: RangeSelection, previous: EachCallIdentity | undefined): EachCallIdentity {
   const { start, end } = parseRangeStep(range, 'the range of each');
   const rangesHashBefore = previous?.rangesHashAfter ?? '';
   return {
@@ -38,7 +38,7 @@ export function hasSameFinishedCalls({ finished }: Progress, hash: string): bool
 }
 
 /** Whether `call`, the first that is not finished, may continue from the stored progress. */
-export function canContinue(progress: Progress, call: CallIdentity): boolean {
+export function canContinue(progress: Progress, call: EachCallIdentity): boolean {
   if (!hasSameFinishedCalls(progress, call.rangesHashBefore)) return false;
   if (progress.after === undefined) return true;
   if (progress.begun !== undefined) return progress.begun === call.rangesHashAfter;

@@ -16,8 +16,8 @@ import {
   changedRangesError,
   hasOtherChecksum,
   hasSameFinishedCalls,
-  identifyCall,
-  type CallIdentity,
+  identifyEachCall,
+  type EachCallIdentity,
 } from './progress.js';
 import type { Migration, MigrationContext } from './types.js';
 
@@ -30,7 +30,7 @@ const pageBytesMax = 1_024 * 1_024;
 type EachFunction = Parameters<MigrationContext['each']>[1];
 
 /** One call of `each`. */
-interface EachCall extends CallIdentity {
+interface EachCall extends EachCallIdentity {
   readonly fn: EachFunction;
 }
 
@@ -44,11 +44,11 @@ export class MigrationRun {
   #pageScope: TransactionScope | undefined;
   #isInEach = false;
   /** The latest call of `each` in this run of `up`. */
-  #lastCall: CallIdentity | undefined;
+  #lastCall: EachCallIdentity | undefined;
   /** The stored progress, if it made the latest call of `each` return without any work. */
-  #skippingProgress: Progress | undefined;
+  #progressThatSkippedCall: Progress | undefined;
   /** Whether the stored progress was found to belong to other code. */
-  #hasChanged = false;
+  #hasCodeChanged = false;
   /** Whether `up` has returned, so that a later error is one of the final commit. */
   isCommitting = false;
 
@@ -65,10 +65,10 @@ export class MigrationRun {
     try {
       await this.#apply(index);
     } catch (error) {
-      if (!this.#hasChanged || this.#migration.ifChanged !== 'restart') throw error;
+      if (!this.#hasCodeChanged || this.#migration.ifChanged !== 'restart') throw error;
       const { guard, signal } = this.#options;
       await this.#kv.delete(this.#keys.progressKey, { guard, signal });
-      this.#hasChanged = false;
+      this.#hasCodeChanged = false;
       await this.#apply(index);
     }
   }
@@ -97,7 +97,7 @@ export class MigrationRun {
     const tx = new ForwardingScope(() => this.#pageScope ?? own);
     deriveIdsFrom(tx, id);
     this.#lastCall = undefined;
-    this.#skippingProgress = undefined;
+    this.#progressThatSkippedCall = undefined;
     let failure: { readonly error: unknown } | undefined;
     const each: MigrationContext['each'] = async (range, fn) => {
       // The stored cursor is that of the call that failed, so no later call may run.
@@ -121,20 +121,20 @@ export class MigrationRun {
 
   /** A call that does work verifies the calls before it. This covers a run that ends with skipped calls. */
   #verifySkippedCalls(): void {
-    const [progress, call] = [this.#skippingProgress, this.#lastCall];
+    const [progress, call] = [this.#progressThatSkippedCall, this.#lastCall];
     if (progress === undefined || call === undefined) return;
     if (progress.calls !== call.index + 1 || !hasSameFinishedCalls(progress, call.rangesHashAfter))
-      this.#throwChangedError();
+      this.#throwChangedRangesError();
   }
 
-  #throwChangedError(): never {
-    this.#hasChanged = true;
+  #throwChangedRangesError(): never {
+    this.#hasCodeChanged = true;
     throw changedRangesError(this.#migration.id);
   }
 
   async #each(range: RangeSelection, fn: EachFunction, outer: TransactionScope): Promise<void> {
     const call: EachCall = {
-      ...identifyCall(checkOptions(range, 'each', ['prefix', 'start', 'end']), this.#lastCall),
+      ...identifyEachCall(checkOptions(range, 'each', ['prefix', 'start', 'end']), this.#lastCall),
       fn: checkFunction(fn, 'the second argument of each'),
     };
     if (this.#isInEach) throw invalid('each() was called while another each() was running; await one before the next');
@@ -148,7 +148,7 @@ export class MigrationRun {
           limit = Math.min(limit * 2, pageEntriesMax);
         } catch (error) {
           const isTooMuch = KvorumError.is(error) && ['TOO_LARGE', 'CONFLICT', 'COMPACTED'].includes(error.code);
-          if (!isTooMuch || this.#hasChanged || limit === 1) throw error;
+          if (!isTooMuch || this.#hasCodeChanged || limit === 1) throw error;
           limit = Math.floor(limit / 2);
         }
       }
@@ -164,10 +164,10 @@ export class MigrationRun {
     const { id, checksum, ifChanged } = this.#migration;
     const stored = await tx.get(keys.progressKey);
     const progress: Progress = stored === undefined ? { id, calls: 0, entries: 0 } : parseProgress(stored);
-    if (ifChanged === 'restart' && hasOtherChecksum(progress, this.#migration)) this.#throwChangedError();
-    this.#skippingProgress = progress.calls > call.index ? progress : undefined;
+    if (ifChanged === 'restart' && hasOtherChecksum(progress, this.#migration)) this.#throwChangedRangesError();
+    this.#progressThatSkippedCall = progress.calls > call.index ? progress : undefined;
     if (progress.calls > call.index) return true;
-    if (!canContinue(progress, call)) this.#throwChangedError();
+    if (!canContinue(progress, call)) this.#throwChangedRangesError();
     const rest = rangeAfter(call.range, progress.after);
     const page = rest === undefined ? [] : await tx.range({ ...rest, limit });
     let { entries } = progress;

@@ -8,7 +8,7 @@ import { kitLimits } from '../common/limits.js';
 import { parseInstance } from './layout.js';
 import type { Discovery, Instance } from './types.js';
 
-export class OpenDiscovery<Meta> implements Discovery<Meta> {
+export class ServiceDiscovery<Meta> implements Discovery<Meta> {
   readonly #kv: Kvorum;
   readonly #prefix: string;
   readonly #watch: Watch;
@@ -28,8 +28,8 @@ export class OpenDiscovery<Meta> implements Discovery<Meta> {
     this.#prefix = prefix;
     // Start the round-robin at a random index, or all new clients would call the same instance first.
     this.#roundRobinIndex = Math.floor(kv.clock.random() * 2 ** 30);
-    for (const entry of entries) this.#set(entry.keyText, entry);
-    this.#publish();
+    for (const entry of entries) this.#updateInstance(entry.keyText, entry);
+    this.#publishInstances();
     this.#watch = kv.watch({ prefix, startRevision: revision + 1 });
     void this.#follow();
   }
@@ -86,20 +86,20 @@ export class OpenDiscovery<Meta> implements Discovery<Meta> {
       for (const [key, { ttlMs }] of this.#instancesByKey)
         if (!this.#cancelRemovalByKey.has(key)) this.#removeLater(key, ttlMs);
     }
-    for (const { keyText, entry } of events) this.#set(keyText, entry);
-    if (!more) this.#publish();
+    for (const { keyText, entry } of events) this.#updateInstance(keyText, entry);
+    if (!more) this.#publishInstances();
   }
 
   #removeLater(key: string, ttlMs: number): void {
     const cancel = this.#kv.clock.setTimer(Math.max(0, Math.min(ttlMs, kitLimits.delayMsMax)), (isClosed) => {
       if (isClosed) return;
-      this.#set(key, undefined);
-      this.#publish();
+      this.#updateInstance(key, undefined);
+      this.#publishInstances();
     });
     this.#cancelRemovalByKey.set(key, cancel);
   }
 
-  #set(key: string, entry: Entry | undefined): void {
+  #updateInstance(key: string, entry: Entry | undefined): void {
     this.#cancelRemovalByKey.get(key)?.();
     this.#cancelRemovalByKey.delete(key);
     const found = entry && parseInstance(entry);
@@ -113,7 +113,7 @@ export class OpenDiscovery<Meta> implements Discovery<Meta> {
       this.#instancesByKey.set(key, instance);
   }
 
-  #publish(): void {
+  #publishInstances(): void {
     const instances = [...this.#instancesByKey.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
     if (instances.length === this.size && instances.every((one, at) => one === this.#instances[at])) return;
     this.#instances = Object.freeze(instances);

@@ -15,7 +15,7 @@ export interface InstanceRecord {
   readonly healthy: RegisterOptions['healthy'];
 }
 
-export class OpenRegistration implements ServiceRegistration {
+export class InstanceRegistration implements ServiceRegistration {
   readonly id: string;
   readonly #kv: Kvorum;
   readonly #record: InstanceRecord;
@@ -37,12 +37,12 @@ export class OpenRegistration implements ServiceRegistration {
 
   async start(call: CallOptions): Promise<void> {
     const { key, value, ttlMs, healthy } = this.#record;
-    this.#isHealthy = await this.#check();
+    this.#isHealthy = await this.#checkHealth();
     this.#registration = await this.#kv.keepAlive(
       (lease) => (this.#isHealthy ? this.#kv.put(key, value, { lease }) : undefined),
       { ttlMs, ...call },
     );
-    if (healthy !== undefined) void this.#keepChecking();
+    if (healthy !== undefined) void this.#runHealthCheckLoop();
   }
 
   async close(): Promise<void> {
@@ -54,9 +54,9 @@ export class OpenRegistration implements ServiceRegistration {
     return this.close();
   }
 
-  async #keepChecking(): Promise<void> {
+  async #runHealthCheckLoop(): Promise<void> {
     while (await pause(this.#kv.clock, this.#intervalMs, this.#stopController.signal)) {
-      this.#isHealthy = await this.#check();
+      this.#isHealthy = await this.#checkHealth();
       // A failed write is repeated after the next check.
       await this.#reconcile().catch(() => undefined);
     }
@@ -72,7 +72,7 @@ export class OpenRegistration implements ServiceRegistration {
     if (!isListed && this.#isHealthy && lease !== undefined) await this.#kv.put(key, value, { lease, ...call });
   }
 
-  async #check(): Promise<boolean> {
+  async #checkHealth(): Promise<boolean> {
     const { healthy } = this.#record;
     if (healthy === undefined) return true;
     const answered = new AbortController();

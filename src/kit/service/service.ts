@@ -6,8 +6,8 @@ import { invalid, checkTtl } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import { toErrorRecord } from '../common/errors.js';
 import { randomId } from '../common/ids.js';
-import { OpenDiscovery } from './discovery.js';
-import { OpenRegistration } from './registration.js';
+import { ServiceDiscovery } from './discovery.js';
+import { InstanceRegistration } from './registration.js';
 import type { InstanceDescription, Service } from './types.js';
 
 const ttlMsDefault = 10_000;
@@ -37,14 +37,14 @@ export function service<Meta = unknown>(kv: Kvorum, prefix: string): Service<Met
       if (healthy !== undefined) checkFunction(healthy, 'healthy');
       const value = encodeInstance(instance, checkTtl(ttlMs));
       const id = randomId(kv.clock);
-      const registration = new OpenRegistration(kv, { id, key: prefix + id, value, ttlMs, healthy });
+      const registration = new InstanceRegistration(kv, { id, key: prefix + id, value, ttlMs, healthy });
       await registration.start(call);
       return registration;
     },
     async discover(options = {}) {
       const range = kv.range({ prefix, ...checkOptions(options, 'discover', ['timeoutMs', 'signal']) });
       const entries = await range.all();
-      return new OpenDiscovery(kv, prefix, entries, range.revision ?? 0);
+      return new ServiceDiscovery(kv, prefix, entries, range.revision ?? 0);
     },
   };
 }

@@ -6,8 +6,8 @@ import type { Entry, Kvorum, Step } from '../../client/index.js';
 import { describeArgument, invalid } from '../../client/internal.js';
 import { checkOptions } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
-import { retryUntilKnown } from '../common/commit.js';
-import { buildOutcome, noReport, planReport } from './child-report.js';
+import { retryUntilResponse } from '../common/commit.js';
+import { buildOutcome, noReport, planReportToParent } from './child-report.js';
 import { changeDeadLetters, readDeadLetters, selectionNames } from './dead-letters.js';
 import { inspectTask } from './details.js';
 import { unwrapEnvelope } from './envelope.js';
@@ -18,7 +18,13 @@ import { Layout, parseTimedKey, taskStates, timedKey } from './layout.js';
 import { pauseQueue, readLimits, resumeQueue, setLimits } from './limits.js';
 import { locate, findLocation, buildStatus, type LocatedTask, type TaskLocation, type TaskReader } from './locate.js';
 import { Mailbox } from './mailbox.js';
-import { planRelease, toDelayed, toEnd, toReady, type TaskTransition } from './moves.js';
+import {
+  planOrderingKeyRelease,
+  buildMoveToDelayed,
+  buildMoveToEnd,
+  buildMoveToReady,
+  type TaskTransition,
+} from './moves.js';
 import { encodeStored, noPayload, parseHistoryEntry, parseRecord, type HistoryEntry } from './records.js';
 import { prepareMessage, send } from './send.js';
 import { checkTime } from './settings.js';
@@ -53,11 +59,11 @@ interface ListedTask {
   readonly status: TaskStatus;
 }
 
-interface Scan {
+interface IndexScan {
   readonly keysMax: number;
   readonly afterKey?: string | undefined;
   /** Set when an index has more than `keysMax` keys. */
-  cutAfterKey?: string | undefined;
+  truncatedAfterKey?: string | undefined;
 }
 
 /** How many records `list` reads at once. */
@@ -154,9 +160,9 @@ export class TaskAdmin {
     afterKey?: string,
   ): Promise<{ tasks: TaskStatus[]; more: boolean; lastKey: string | undefined }> {
     const found: ListedTask[] = [];
-    const scan: Scan = { keysMax: scannedMax, afterKey };
+    const scan: IndexScan = { keysMax: scannedMax, afterKey };
     for await (const listed of this.#list(state, scan)) if (found.push(listed) > limit) break;
-    const [lastKey] = [scan.cutAfterKey, found.length > limit ? found[limit - 1]?.key : undefined].sort();
+    const [lastKey] = [scan.truncatedAfterKey, found.length > limit ? found[limit - 1]?.key : undefined].sort();
     return { tasks: found.slice(0, limit).map(({ status }) => status), more: lastKey !== undefined, lastKey };
   }
 
@@ -168,7 +174,7 @@ export class TaskAdmin {
   cancel(id: string): Promise<boolean> {
     const layout = this.#layout;
     const request = { put: layout.cancelPrefix + id, value: '' };
-    return this.#apply(id, async ({ record, location }) => {
+    return this.#commitStateChange(id, async ({ record, location }) => {
       if (location === undefined) return record.header.outcome === 'cancelled';
       if (location.state === 'dead' || record.header.decision === 'confirm') return false;
       if (location.state === 'running') return { compare: [], success: [request], isLast: true };
@@ -176,7 +182,7 @@ export class TaskAdmin {
       if (!hasJournal) return this.#end(record, location, 'cancelled', [request]);
       // Only a worker can undo the steps.
       const makeReady =
-        location.state === 'delayed' ? [{ delete: location.key }, toReady(layout, location.ticket)] : [];
+        location.state === 'delayed' ? [{ delete: location.key }, buildMoveToReady(layout, location.ticket)] : [];
       return { compare: [], success: [request, ...makeReady], isLast: true };
     });
   }
@@ -195,10 +201,10 @@ export class TaskAdmin {
     const plan = ({ record, location }: LocatedTask): AdminStep => {
       if (location?.state !== 'delayed' || !hasNeverRun(location.ticket, record.header)) return false;
       if (location.key === timedKey(layout.delayed, dueMs, id)) return true;
-      const success = [{ delete: location.key }, ...toDelayed(layout, location.ticket, record, dueMs)];
+      const success = [{ delete: location.key }, ...buildMoveToDelayed(layout, location.ticket, record, dueMs)];
       return { compare: [], success, isLast: true };
     };
-    return this.#apply(id, plan, ({ record }) => record.header.dueMs === dueMs);
+    return this.#commitStateChange(id, plan, ({ record }) => record.header.dueMs === dueMs);
   }
 
   #retry(id: string, steps: RetryTaskOptions['steps'], applies: (place: TaskLocation) => boolean): Promise<boolean> {
@@ -206,10 +212,10 @@ export class TaskAdmin {
       if (location === undefined || !applies(location)) return false;
       if (location.state === 'dead') return this.#planRetry(record, location, steps);
       if (location.state !== 'delayed') return true;
-      const success = [{ delete: location.key }, toReady(this.#layout, location.ticket)];
+      const success = [{ delete: location.key }, buildMoveToReady(this.#layout, location.ticket)];
       return { compare: [], success, isLast: true };
     };
-    return this.#apply(id, plan, ({ record }) => record.header.outcome !== 'discarded');
+    return this.#commitStateChange(id, plan, ({ record }) => record.header.outcome !== 'discarded');
   }
 
   /** Plans the next round of a dead letter. */
@@ -230,7 +236,7 @@ export class TaskAdmin {
       { delete: place.key },
       ...(history === undefined || isKept ? [] : [{ delete: { prefix: history } }]),
       { put: layout.recordPrefix + id, value: encodeStored(header, record.payload) },
-      toReady(layout, { id, key, holdsKey, waitedAt, code, isResumed: true }),
+      buildMoveToReady(layout, { id, key, holdsKey, waitedAt, code, isResumed: true }),
     ];
     return { compare: [], success, isLast: true };
   }
@@ -253,7 +259,7 @@ export class TaskAdmin {
   }
 
   #discard(id: string, applies: (place: TaskLocation) => boolean): Promise<boolean> {
-    return this.#apply(
+    return this.#commitStateChange(
       id,
       ({ record, location }) =>
         location !== undefined && applies(location) && this.#end(record, location, 'discarded', []),
@@ -280,17 +286,17 @@ export class TaskAdmin {
     if (state === 'ready' && (ticket.holdsKey === true || parent?.prefix === layout.prefix)) {
       // The next task with this ordering key, or the parent, may join the lane that this task leaves. One transaction
       // cannot both delete a key and add a sequential key under one prefix, so this task is delayed first.
-      const success = [{ delete: key }, ...toDelayed(layout, ticket, record, nowMs + 5_000), ...ifDeferred];
+      const success = [{ delete: key }, ...buildMoveToDelayed(layout, ticket, record, nowMs + 5_000), ...ifDeferred];
       return { compare: [], success, isLast: false };
     }
-    const release = await planRelease(this.#kv, layout, ticket);
+    const release = await planOrderingKeyRelease(this.#kv, layout, ticket);
     const ended = { header: buildOutcome(outcome, record.header.error), payload: noPayload };
-    const report = parent === undefined ? noReport : await planReport(this.#kv, parent, ticket.id, ended);
+    const report = parent === undefined ? noReport : await planReportToParent(this.#kv, parent, ticket.id, ended);
     const success: Step[] = [
       { delete: key },
       { delete: { prefix: new Mailbox(layout, ticket.id, record.header.createdMs).prefix } },
       { delete: layout.cancelPrefix + ticket.id },
-      ...toEnd(layout, ticket, { header: record.header, payload: noPayload }, outcome, nowMs),
+      ...buildMoveToEnd(layout, ticket, { header: record.header, payload: noPayload }, outcome, nowMs),
       ...release.success,
       ...report.success,
     ];
@@ -307,7 +313,7 @@ export class TaskAdmin {
    * meanwhile. After an unknown outcome, `showsEffect` says whether the task is in a state that the change
    * would have led to.
    */
-  async #apply(
+  async #commitStateChange(
     id: string,
     plan: (found: LocatedTask) => AdminStep | Promise<AdminStep>,
     showsEffect: (found: LocatedTask) => boolean = () => false,
@@ -325,7 +331,7 @@ export class TaskAdmin {
         ...move.compare,
       ];
       const transaction = { compare, success: move.success };
-      const { response, isRepeat } = await retryUntilKnown(this.#kv, () => this.#kv.txn(transaction));
+      const { response, isRepeat } = await retryUntilResponse(this.#kv, () => this.#kv.txn(transaction));
       if (response.succeeded && move.isLast) return true;
       isUncertain ||= isRepeat;
     }
@@ -333,14 +339,14 @@ export class TaskAdmin {
     throw new KvorumError('CONFLICT', message);
   }
 
-  async *#list(state: TaskState, scan: Scan): AsyncGenerator<ListedTask> {
-    for (const source of sourcesForState(state)) {
+  async *#list(state: TaskState, scan: IndexScan): AsyncGenerator<ListedTask> {
+    for (const source of indexesForState(state)) {
       let page: Entry[] = [];
       let scanned = 0;
       let lastKey: string | undefined;
       for await (const entry of this.#kv.range({ prefix: this.#layout[source], after: scan.afterKey })) {
         if (++scanned > scan.keysMax) {
-          scan.cutAfterKey ??= lastKey;
+          scan.truncatedAfterKey ??= lastKey;
           break;
         }
         lastKey = entry.keyText;
@@ -376,7 +382,7 @@ function checkSteps(steps: unknown): RetryTaskOptions['steps'] {
 type TaskIndexName = TaskLocation['state'] | 'ended';
 
 /** The indexes are in key order, so that one key marks a position in all of them. */
-function sourcesForState(state: TaskState): readonly TaskIndexName[] {
+function indexesForState(state: TaskState): readonly TaskIndexName[] {
   if (state === 'stuck') return ['delayed', 'ready', 'running'];
   return state === 'succeeded' || state === 'cancelled' || state === 'discarded' ? ['ended'] : [state];
 }

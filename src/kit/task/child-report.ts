@@ -8,11 +8,11 @@ import { parseRecord } from '../common/json-record.js';
 import type { ParentLink } from './envelope.js';
 import { Layout } from './layout.js';
 import { Mailbox } from './mailbox.js';
-import { toReady, type KeyRelease } from './moves.js';
+import { buildMoveToReady, type OrderingKeyRelease } from './moves.js';
 import { encodeStored, type StoredOutcome, type StoredRecord, type Ticket } from './records.js';
 
 /** The value of c/wake. Each suspension rewrites it, so that a child need not read its parent's record. */
-export interface WakePlan {
+export interface ParentWakeRecord {
   /** Names the children that the parent waits for. */
   readonly idPrefix: string;
   readonly key: string;
@@ -23,7 +23,7 @@ export interface WakePlan {
 /** The errors of 500 children must fit into the result of one step. */
 const errorCharactersMax = 200;
 
-export const noReport: KeyRelease = { compare: [], success: [], expectedState: '' };
+export const noReport: OrderingKeyRelease = { compare: [], success: [], expectedState: '' };
 
 export function buildOutcome(state: StoredOutcome['state'], error: ErrorRecord | undefined): StoredOutcome {
   const message = error?.message.slice(0, errorCharactersMax).replace(/\p{Surrogate}$/u, '') ?? '';
@@ -31,7 +31,7 @@ export function buildOutcome(state: StoredOutcome['state'], error: ErrorRecord |
 }
 
 /** Stores a child's outcome, unless it has one: a child that died may be retried and end again. */
-export function buildReportStep(
+export function buildStoreOutcomeStep(
   mailbox: Mailbox,
   childId: string,
   { header, payload }: StoredRecord<StoredOutcome>,
@@ -51,12 +51,12 @@ export function buildReportStep(
 }
 
 /** The compare fails if the parent has suspended again, or has stopped waiting, since the read. */
-export async function planReport(
+export async function planReportToParent(
   kv: Pick<Kvorum, 'get'>,
   parent: ParentLink,
   childId: string,
   outcome: StoredRecord<StoredOutcome>,
-): Promise<KeyRelease> {
+): Promise<OrderingKeyRelease> {
   const layout = new Layout(parent.prefix);
   const mailbox = new Mailbox(layout, parent.id, parent.createdMs);
   const entry = await kv.get(mailbox.wakeKey).catch((error: unknown) => {
@@ -66,18 +66,18 @@ export async function planReport(
   });
   if (entry === undefined) return noReport;
   const required = { idPrefix: 'string', key: 'string', ticket: 'string' } as const;
-  const { idPrefix, key, ticket } = parseRecord<WakePlan>(entry, 'the state of a waiting task', required);
+  const { idPrefix, key, ticket } = parseRecord<ParentWakeRecord>(entry, 'the state of a waiting task', required);
   if (!childId.startsWith(idPrefix)) return noReport;
   const wake = {
     compare: [
       { key: mailbox.openChildrenKey, value: '1' },
       { key, value: ticket },
     ],
-    success: [{ delete: key }, toReady(layout, JSON.parse(ticket) as Ticket)],
+    success: [{ delete: key }, buildMoveToReady(layout, JSON.parse(ticket) as Ticket)],
   };
   return {
     compare: [{ key: mailbox.wakeKey, modRevision: entry.modRevision }],
-    success: [buildReportStep(mailbox, childId, outcome, [{ transaction: wake }])],
+    success: [buildStoreOutcomeStep(mailbox, childId, outcome, [{ transaction: wake }])],
     expectedState: `${entry.modRevision}`,
   };
 }

@@ -10,7 +10,7 @@ import { fingerprint } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
 import { schemalessFormat } from '../common/values.js';
 import { TaskAdmin } from './admin.js';
-import { buildOutcome, buildReportStep, type WakePlan } from './child-report.js';
+import { buildOutcome, buildStoreOutcomeStep, type ParentWakeRecord } from './child-report.js';
 import type { Claim } from './claim.js';
 import { taskFormat, wrapInEnvelope } from './envelope.js';
 import { checkOrFatal, JournalMismatch } from './errors.js';
@@ -18,7 +18,7 @@ import { Layout, timedKey } from './layout.js';
 import { parseCounter } from './mailbox.js';
 import { encodeTicket, noPayload, parseOutcome, parseRecord, type StoredOutcome } from './records.js';
 import type { Queue } from './settings.js';
-import { startersByTask, type NewTask, type Starter } from './starter.js';
+import { startersByTask, type NewTask, type TaskStarter } from './starter.js';
 import type { ChildrenOptions, ChildTasks, TaskWait } from './types.js';
 import type { StepEnvironment, WaitDefinition } from './waits.js';
 
@@ -33,7 +33,7 @@ const recheckIntervalMs = 300_000;
 const concurrency = 32;
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-type Parent = Pick<StepEnvironment, 'queue' | 'claim' | 'index'>;
+type ParentStepEnvironment = Pick<StepEnvironment, 'queue' | 'claim' | 'index'>;
 type ChildWait = TaskWait & { readonly children: ChildTasks };
 type Options = ChildrenOptions<unknown, unknown>;
 
@@ -43,7 +43,7 @@ interface RecordedOutcome extends StoredOutcome {
   readonly result?: string | Uint8Array | undefined;
 }
 
-export function defineChildren(
+export function defineChildrenStep(
   task: object,
   inputs: unknown,
   options: Options = {},
@@ -62,7 +62,7 @@ export function defineChildren(
     undo: undo === undefined ? undefined : checkFunction(undo, 'undo'),
     decode: (id, result) => decodeOutcomes(starter.queue, id, result),
     async execute(site) {
-      const wait = site.claim.journal.openWait(site.index);
+      const wait = site.claim.journal.unfinishedWaitAt(site.index);
       if (wait?.children === undefined) return startChildren(site, starter, inputs, key);
       if (await collectOutcomes(site, { ...wait, children: wait.children }, () => Promise.resolve())) return;
       const message = `the outcomes of the children exceed the limit of ${kitLimits.valueBytesMax} bytes; store large results under their own keys and return those keys`;
@@ -73,17 +73,17 @@ export function defineChildren(
 
 /** Cancels the children that a task is waiting for. It suspends the task unless all of them have ended. */
 export async function cancelChildren(queue: Queue, claim: Claim): Promise<void> {
-  const index = claim.journal.all().findIndex((_, at) => claim.journal.openWait(at)?.children !== undefined);
-  const wait = claim.journal.openWait(index);
+  const index = claim.journal.all().findIndex((_, at) => claim.journal.unfinishedWaitAt(at)?.children !== undefined);
+  const wait = claim.journal.unfinishedWaitAt(index);
   if (wait?.children === undefined) return;
   const admin = new TaskAdmin(queue.kv, wait.children.prefix);
-  const cancel = (ids: readonly string[]): Promise<void> => mapInGroups(ids, (id) => admin.cancel(id));
+  const cancel = (ids: readonly string[]): Promise<void> => forEachInBatches(ids, (id) => admin.cancel(id));
   await collectOutcomes({ queue, claim, index }, { ...wait, children: wait.children }, cancel);
 }
 
 async function startChildren(
   site: StepEnvironment,
-  starter: Starter,
+  starter: TaskStarter,
   inputs: unknown[],
   key: Options['key'],
 ): Promise<void> {
@@ -124,10 +124,14 @@ function checkChildren(tasks: readonly NewTask[], parentKey: string | undefined)
 }
 
 /** `starts` is given by the first suspension of a step. Returns false if the last child has ended meanwhile. */
-function suspend({ queue, claim, index }: Parent, wait: ChildWait, starts?: readonly Step[]): Promise<boolean> {
+function suspend(
+  { queue, claim, index }: ParentStepEnvironment,
+  wait: ChildWait,
+  starts?: readonly Step[],
+): Promise<boolean> {
   const { mailbox, ticket } = claim;
   const dueMs = queue.clusterClock.wallMs() + recheckIntervalMs;
-  const plan: WakePlan = {
+  const plan: ParentWakeRecord = {
     idPrefix: wait.children.idPrefix,
     key: timedKey(queue.layout.delayed, dueMs, ticket.id),
     ticket: encodeTicket(claim.suspendedTicket),
@@ -142,7 +146,7 @@ function suspend({ queue, claim, index }: Parent, wait: ChildWait, starts?: read
  * task. Returns false if the outcomes are too large, in which case the step stays unfinished.
  */
 async function collectOutcomes(
-  parent: Parent,
+  parent: ParentStepEnvironment,
   wait: ChildWait,
   onOpen: (ids: readonly string[]) => Promise<void>,
 ): Promise<boolean> {
@@ -156,7 +160,7 @@ async function collectOutcomes(
     const keys = new Set(stored.map(({ keyText }) => keyText));
     const open = ids.filter((id) => !keys.has(mailbox.outcomeKey(id)));
     await onOpen(open);
-    await mapInGroups(open, (id) => reportIfEnded(parent, new Layout(wait.children.prefix), id));
+    await forEachInBatches(open, (id) => reportIfEnded(parent, new Layout(wait.children.prefix), id));
     await claim.withRetries(() => queue.clusterClock.sync());
     if (await suspend(parent, wait)) return true;
   }
@@ -167,19 +171,19 @@ async function collectOutcomes(
 }
 
 /** Stores the outcome of a child that has ended, or is gone, without reporting. */
-async function reportIfEnded({ queue, claim }: Parent, layout: Layout, id: string): Promise<void> {
+async function reportIfEnded({ queue, claim }: ParentStepEnvironment, layout: Layout, id: string): Promise<void> {
   const entry = await claim.withRetries(() => queue.kv.get(layout.recordPrefix + id));
   const record = entry && parseRecord(entry);
   const state = record === undefined ? 'missing' : record.header.outcome;
   if (state === undefined) return;
   const payload = (state === 'succeeded' ? record?.payload : undefined) ?? noPayload;
   const outcome = { header: buildOutcome(state, record?.header.error), payload };
-  await claim.write({ compare: [], success: [buildReportStep(claim.mailbox, id, outcome, [])] });
+  await claim.write({ compare: [], success: [buildStoreOutcomeStep(claim.mailbox, id, outcome, [])] });
 }
 
 /** Returns the result of the step, or `undefined` if it would be too large. */
 async function readOutcomes(
-  { queue, claim }: Parent,
+  { queue, claim }: ParentStepEnvironment,
   idPrefix: string,
   ids: readonly string[],
 ): Promise<Uint8Array | undefined> {
@@ -222,6 +226,6 @@ function decodeOutcomes({ layout, output }: Queue, stepId: string, recorded: Uin
   }
 }
 
-async function mapInGroups(ids: readonly string[], action: (id: string) => Promise<unknown>): Promise<void> {
+async function forEachInBatches(ids: readonly string[], action: (id: string) => Promise<unknown>): Promise<void> {
   for (let at = 0; at < ids.length; at += concurrency) await Promise.all(ids.slice(at, at + concurrency).map(action));
 }

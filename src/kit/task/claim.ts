@@ -9,21 +9,21 @@ import type { DetachedCommit } from '../../client/internal.js';
 import { backoffMs, pause } from '../common/backoff.js';
 import { isTransient } from '../common/commit.js';
 import { wasGeneratedAt } from '../common/ids.js';
-import { buildOutcome, noReport, planReport } from './child-report.js';
+import { buildOutcome, noReport, planReportToParent } from './child-report.js';
 import { taskFormat, unwrapEnvelope, wrapInEnvelope, type Envelope, type ParentLink } from './envelope.js';
 import { interruptedError } from './errors.js';
 import { needsOtherCodeVersion } from './first-run.js';
 import { currentHistory, historyWrites } from './history.js';
 import { Journal, type StepState } from './journal.js';
 import { Mailbox } from './mailbox.js';
-import type { Members } from './members.js';
+import type { QueueWorkers } from './members.js';
 import {
-  planRelease,
+  planOrderingKeyRelease,
   releaseIfNoWaiters,
-  toDelayed,
-  toEnd,
-  toReady,
-  type KeyRelease,
+  buildMoveToDelayed,
+  buildMoveToEnd,
+  buildMoveToReady,
+  type OrderingKeyRelease,
   type TaskTransition,
 } from './moves.js';
 import {
@@ -104,7 +104,7 @@ export class Claim {
   /** The task has left this worker to wait. */
   isSuspended = false;
   readonly #queue: Queue;
-  readonly #members: Members;
+  readonly #members: QueueWorkers;
   /** Ends the retries when the worker's session is over. */
   readonly #signal: AbortSignal;
   readonly #isFirstRun: boolean;
@@ -115,7 +115,7 @@ export class Claim {
   /** The write of the envelope while it is under way. Other writes wait for it. */
   #envelopeWrite: Promise<void> | undefined;
 
-  constructor(queue: Queue, members: Members, claimed: ClaimedTask, signal: AbortSignal) {
+  constructor(queue: Queue, members: QueueWorkers, claimed: ClaimedTask, signal: AbortSignal) {
     const { ticket, record, revision, isCancelled } = claimed;
     const { envelope: stored, input } = unwrapEnvelope(record);
     // A child's first envelope only names its parent. The child gets its code and nonce like any other task.
@@ -255,10 +255,10 @@ export class Claim {
     // An error that asks for other code would make `DeferredTasks` claim the task again at once.
     const keepsError = isUndoing && !needsOtherCodeVersion(this.record);
     const header = { ...this.record, waitingFor: wait, error: keepsError ? this.record.error : error };
-    const delayed = toDelayed(layout, this.suspendedTicket, { header, payload: this.#payload }, dueMs);
+    const delayed = buildMoveToDelayed(layout, this.suspendedTicket, { header, payload: this.#payload }, dueMs);
     const move = { compare, success: [{ delete: layout.running + this.ticket.id }, ...delayed, ...success] };
     const committed =
-      this.journal.openWait(step) === undefined
+      this.journal.unfinishedWaitAt(step) === undefined
         ? this.append({ kind: 'wait', step, name: wait.name, wait }, noPayload, undefined, move)
         : this.#commit({ ...move, unlessCancelled: !isUndoing });
     // After a lost response, the repeated commit finds that its first attempt has ended the claim.
@@ -313,10 +313,13 @@ export class Claim {
     if (previous !== undefined) success.push({ delete: { prefix: previous } });
     const record = { header: { ...this.record, error, repeatFrom: undefined }, payload: this.#payload };
     const ticket = { ...this.#nextTicket(true), isResumed: undefined };
-    success.push({ delete: layout.running + id }, ...toEnd(layout, ticket, record, 'dead', clusterClock.wallMs()));
+    success.push(
+      { delete: layout.running + id },
+      ...buildMoveToEnd(layout, ticket, record, 'dead', clusterClock.wallMs()),
+    );
     for (let isDone = false; !isDone;) {
-      const report = await this.#planReport('dead', error, noPayload);
-      isDone = await this.#commitEnd({ compare: [], success, unlessCancelled: true }, report);
+      const report = await this.#planParentReport('dead', error, noPayload);
+      isDone = await this.#commitTaskEnd({ compare: [], success, unlessCancelled: true }, report);
     }
   }
 
@@ -326,7 +329,11 @@ export class Claim {
     error: Failure,
     { isCounted, isStuck }: { readonly isCounted: boolean; readonly isStuck: boolean },
   ): Promise<void> {
-    await this.#wait({ ...this.#nextTicket(isCounted), stuckAt: this.#findStuckIndex(isStuck) }, error, delayMs);
+    await this.#retryAfterError(
+      { ...this.#nextTicket(isCounted), stuckAt: this.#stuckJournalIndex(isStuck) },
+      error,
+      delayMs,
+    );
   }
 
   /** Leaves a task that this worker cannot run to the others, without counting the attempt. */
@@ -338,27 +345,30 @@ export class Claim {
       ...ticket,
       declinedBy: this.ticket.declinedBy,
     });
-    const declined = { ...ticket, declinedBy, stuckAt: this.#findStuckIndex(isStuck) };
-    await this.#wait(declined, error, isHandedOn ? undefined : incompatibleDelayMs);
+    const declined = { ...ticket, declinedBy, stuckAt: this.#stuckJournalIndex(isStuck) };
+    await this.#retryAfterError(declined, error, isHandedOn ? undefined : incompatibleDelayMs);
   }
 
   /** Returns the task to the ready queue without counting the attempt. */
   async requeue(): Promise<void> {
-    await this.#commitWithKeyRelease([toReady(this.#queue.layout, this.#nextTicket(false))], false);
+    await this.#commitWithKeyRelease([buildMoveToReady(this.#queue.layout, this.#nextTicket(false))], false);
   }
 
   /** Records the error, and delays the task or, without `delayMs`, makes it ready. */
-  async #wait(ticket: Ticket, error: Failure, delayMs: number | undefined): Promise<void> {
+  async #retryAfterError(ticket: Ticket, error: Failure, delayMs: number | undefined): Promise<void> {
     const { layout, clusterClock } = this.#queue;
     const [header, payload] = [{ ...this.record, error }, this.#payload];
     const steps =
       delayMs === undefined
-        ? [{ put: layout.recordPrefix + ticket.id, value: encodeStored(header, payload) }, toReady(layout, ticket)]
-        : toDelayed(layout, ticket, { header, payload }, clusterClock.wallMs() + 1 + delayMs);
+        ? [
+            { put: layout.recordPrefix + ticket.id, value: encodeStored(header, payload) },
+            buildMoveToReady(layout, ticket),
+          ]
+        : buildMoveToDelayed(layout, ticket, { header, payload }, clusterClock.wallMs() + 1 + delayMs);
     await this.#commitWithKeyRelease(steps, !this.isCancelled && this.record.decision === undefined);
   }
 
-  #findStuckIndex(isStuck: boolean): number | undefined {
+  #stuckJournalIndex(isStuck: boolean): number | undefined {
     return isStuck ? this.journal.length : undefined;
   }
 
@@ -373,11 +383,15 @@ export class Claim {
     this.#payload = wrapInEnvelope({ header: this.record, payload: this.input }, this.#envelope);
   }
 
-  async #planReport(state: Outcome, error: Failure | undefined, payload: Uint8Array): Promise<KeyRelease> {
+  async #planParentReport(
+    state: Outcome,
+    error: Failure | undefined,
+    payload: Uint8Array,
+  ): Promise<OrderingKeyRelease> {
     const parent = this.#parent;
     if (parent === undefined) return noReport;
     const outcome = { header: buildOutcome(state, error), payload };
-    return this.withRetries(() => planReport(this.#queue.kv, parent, this.ticket.id, outcome));
+    return this.withRetries(() => planReportToParent(this.#queue.kv, parent, this.ticket.id, outcome));
   }
 
   #journalDeletes(): Step[] {
@@ -403,29 +417,30 @@ export class Claim {
     const steps = [
       { delete: layout.running + ticket.id },
       ...(outcome === 'cancelled' ? [{ delete: layout.cancelPrefix + ticket.id }] : []),
-      ...toEnd(layout, ticket, { header: { ...header, keepMs }, payload }, outcome, clusterClock.wallMs()),
+      ...buildMoveToEnd(layout, ticket, { header: { ...header, keepMs }, payload }, outcome, clusterClock.wallMs()),
       ...(hasHistory ? [{ delete: { prefix: layout.historiesPrefix(ticket.id) } }] : []),
       ...(this.journal.usesMailbox || outcome === 'cancelled' ? [{ delete: { prefix: this.mailbox.prefix } }] : []),
       ...this.#journalDeletes(),
     ];
-    const plan = (): ReturnType<typeof planRelease> => this.withRetries(() => planRelease(kv, layout, ticket));
+    const plan = (): ReturnType<typeof planOrderingKeyRelease> =>
+      this.withRetries(() => planOrderingKeyRelease(kv, layout, ticket));
     // If this task had to wait for its ordering key, others probably wait too, so read the waiters first.
     let release = ticket.waitedAt === undefined ? releaseIfNoWaiters(layout, ticket) : await plan();
     // A task without a parent sends its commit in this tick, ahead of the next claim.
-    let report = this.#parent === undefined ? noReport : await this.#planReport(outcome, header.error, payload);
+    let report = this.#parent === undefined ? noReport : await this.#planParentReport(outcome, header.error, payload);
     for (;;) {
       const { compare, success } = release;
       const expectedState = `${release.expectedState} ${report.expectedState}`;
       const unlessCancelled = outcome === 'succeeded';
       const write = { compare, success: [...steps, ...success], draft, unlessCancelled };
-      if (await this.#commitEnd(write, report)) return true;
-      [release, report] = await Promise.all([plan(), this.#planReport(outcome, header.error, payload)]);
+      if (await this.#commitTaskEnd(write, report)) return true;
+      [release, report] = await Promise.all([plan(), this.#planParentReport(outcome, header.error, payload)]);
       if (draft !== undefined && `${release.expectedState} ${report.expectedState}` === expectedState) return false;
     }
   }
 
   /** A child whose worker may not write its parent's keys ends without the report. The parent's next check finds it. */
-  #commitEnd(write: ClaimWrite, report: TaskTransition): Promise<boolean> {
+  #commitTaskEnd(write: ClaimWrite, report: TaskTransition): Promise<boolean> {
     if (report === noReport) return this.#commit(write);
     const compare = [...write.compare, ...report.compare];
     return this.#commit({ ...write, compare, success: [...write.success, ...report.success] }).catch(

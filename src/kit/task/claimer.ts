@@ -8,13 +8,13 @@ import type { ClaimedTask } from './claim.js';
 import { DeferredTasks } from './deferred.js';
 import { leaseLostError } from './errors.js';
 import { hasNeverRun, isUnclaimed } from './first-run.js';
-import type { Gate, Permit } from './gate.js';
-import { allLanes, Lanes, needsKey, type ClaimableTask } from './lanes.js';
-import type { Members } from './members.js';
-import { batchMax } from './moves.js';
+import type { ClaimLimiter, ClaimPermit } from './gate.js';
+import { allLanes, ReadyLanes, needsOrderingKey, type ClaimableTask } from './lanes.js';
+import type { QueueWorkers } from './members.js';
+import { tasksPerTransactionMax } from './moves.js';
 import { encodeTicket, noPayload, parseRecord, type Ticket } from './records.js';
 import type { Queue } from './settings.js';
-import type { Slots } from './slots.js';
+import type { ExecutionSlots } from './slots.js';
 
 /**
  * How long a worker's own lanes must be empty before it takes tasks from other lanes. The owners of those
@@ -28,9 +28,9 @@ const transactionsMax = 8;
 
 export interface ClaimerHost {
   readonly queue: Queue;
-  readonly gate: Gate;
-  readonly members: Members;
-  readonly slots: Slots;
+  readonly gate: ClaimLimiter;
+  readonly members: QueueWorkers;
+  readonly slots: ExecutionSlots;
   readonly report: (error: unknown) => void;
   readonly onClaimed: (claimed: ClaimedTask, isAlone: boolean) => void;
   /** Ends the worker's session (its lease). */
@@ -38,14 +38,14 @@ export interface ClaimerHost {
 }
 
 export class Claimer {
-  readonly lanes: Lanes;
+  readonly lanes: ReadyLanes;
   readonly deferredTasks: DeferredTasks;
   /** The ids of claims with an unknown outcome. The session ends, and gives back those that were applied. */
   readonly uncertainTaskIds = new Set<string>();
   readonly #host: ClaimerHost;
   #ownLanes = allLanes;
   /** The most tasks in one transaction. It is lowered while their inputs are large. */
-  #tasksPerClaimMax = batchMax;
+  #tasksPerClaimMax = tasksPerTransactionMax;
   #idleSinceMs: number | undefined;
   #nextScanAtMs = 0;
   #haveMembersChanged = false;
@@ -54,11 +54,11 @@ export class Claimer {
 
   constructor(host: ClaimerHost) {
     this.#host = host;
-    this.lanes = new Lanes(host.queue, host.report, (ticket) => host.members.accepts(ticket));
+    this.lanes = new ReadyLanes(host.queue, host.report, (ticket) => host.members.accepts(ticket));
     this.deferredTasks = new DeferredTasks(host.queue, host.members);
   }
 
-  noteMembers(): void {
+  onMembersChanged(): void {
     const [rank, workers] = this.#host.members.rank;
     this.#haveMembersChanged = true;
     const workerCount = Math.min(workers, allLanes.length);
@@ -73,26 +73,26 @@ export class Claimer {
   async claimNext(): Promise<number | undefined> {
     const { slots, queue, gate } = this.#host;
     if (slots.freeCount <= 0) return undefined;
-    if (gate.isStale) await gate.refresh();
+    if (gate.areLimitsStale) await gate.refreshLimits();
     if (this.#haveMembersChanged) this.lanes.rewind();
     this.#haveMembersChanged = false;
-    if (gate.isLimited) return this.#claimLimited();
+    if (gate.isLimited) return this.#claimWithinLimits();
     if (!this.deferredTasks.isEmpty) await this.#claimDeferred();
     const waitMs = slots.freeCount > 0 ? await this.#claimReady(queue.kv.clock.nowMs()) : undefined;
     return this.deferredTasks.isEmpty ? waitMs : 0;
   }
 
-  async #claimLimited(): Promise<number | undefined> {
+  async #claimWithinLimits(): Promise<number | undefined> {
     const { queue, gate } = this.#host;
     if (this.deferredTasks.isEmpty && !this.lanes.mayHaveWork(allLanes)) return (this.#idleSinceMs = undefined);
-    const permit = await gate.request();
+    const permit = await gate.requestPermit();
     if (typeof permit !== 'object') return permit;
     if (this.deferredTasks.isEmpty) return this.#claimReady(queue.kv.clock.nowMs(), permit);
     await this.#claimDeferred(permit);
     return 0;
   }
 
-  async #claimDeferred(permit?: Permit): Promise<void> {
+  async #claimDeferred(permit?: ClaimPermit): Promise<void> {
     const deferred = await this.deferredTasks.take(Math.min(this.#host.slots.freeCount, permit?.count ?? Infinity));
     await this.#claimAll(
       deferred.filter(({ ticket }) => !this.#mustRunAlone(ticket)),
@@ -101,7 +101,7 @@ export class Claimer {
     );
   }
 
-  async #claimReady(nowMs: number, permit?: Permit): Promise<number | undefined> {
+  async #claimReady(nowMs: number, permit?: ClaimPermit): Promise<number | undefined> {
     const { slots } = this.#host;
     let lanes = this.#ownLanes;
     if (this.lanes.mayHaveWork(lanes)) {
@@ -141,7 +141,7 @@ export class Claimer {
     return deaths >= (this.#host.queue.attempts > 2 ? 2 : 1);
   }
 
-  async #claimAll(entries: readonly ClaimableTask[], isAlone: boolean, permit: Permit | undefined): Promise<void> {
+  async #claimAll(entries: readonly ClaimableTask[], isAlone: boolean, permit: ClaimPermit | undefined): Promise<void> {
     const batches = splitClaims(entries, this.#tasksPerClaimMax).slice(0, permit === undefined ? undefined : 1);
     this.#cancelRevisionsById = new Map();
     const claims = await Promise.allSettled(batches.map((batch) => this.#claim(batch, isAlone, permit)));
@@ -156,11 +156,11 @@ export class Claimer {
   async #claim(
     batch: readonly ClaimableTask[],
     isAlone: boolean,
-    permit: Permit | undefined,
+    permit: ClaimPermit | undefined,
   ): Promise<ClaimableTask[]> {
     const { queue, gate, members, fail } = this.#host;
     const registration = queue.layout.workers + members.ownId;
-    const limits = gate.plan(permit, batch.length);
+    const limits = gate.buildClaimTransition(permit, batch.length);
     const followers = batch.map((entry) => this.lanes.tasksQueuedBehind(entry));
     try {
       const { succeeded, results, revision } = await queue.kv.txn({
@@ -170,23 +170,24 @@ export class Claimer {
       });
       if (!succeeded) {
         if (results[0]?.entry === undefined) fail(leaseLostError());
-        gate.isStale = true;
+        gate.areLimitsStale = true;
         return [];
       }
-      this.#tasksPerClaimMax = Math.min(batchMax, this.#tasksPerClaimMax + 1);
+      this.#tasksPerClaimMax = Math.min(tasksPerTransactionMax, this.#tasksPerClaimMax + 1);
       const lost = batch.filter((entry, at) => {
         const [outcome, behind = []] = [results[at]?.transaction, followers[at]];
         const hasMoved = outcome?.succeeded === true || wasQueuedBehindKey(outcome);
         // If a follower had left, the entry itself may still be in its lane.
         if (hasMoved || behind.length === 0) for (const gone of [entry, ...behind]) this.lanes.remove(gone);
         if (outcome?.succeeded !== true) return !hasMoved;
-        const claimed = this.#toClaimed(entry.ticket, outcome.results, revision);
+        const claimed = this.#toClaimedTask(entry.ticket, outcome.results, revision);
         const isCancelled = claimed.isCancelled || (this.#cancelRevisionsById?.get(entry.ticket.id) ?? 0) > revision;
         this.#host.onClaimed({ ...claimed, isCancelled }, isAlone);
         return false;
       });
       const claimedCount = results.filter(({ transaction }) => transaction?.succeeded === true).length;
-      if (permit !== undefined && claimedCount < batch.length) await gate.refund(permit, claimedCount, revision);
+      if (permit !== undefined && claimedCount < batch.length)
+        await gate.refundUnusedStarts(permit, claimedCount, revision);
       return lost;
     } catch (error) {
       if (!KvorumError.is(error) || error.outcome !== 'none') {
@@ -221,7 +222,7 @@ export class Claimer {
         value: encodeTicket({ ...claimedTicket(ticket, queue.code), worker: members.ownId }),
       },
     ];
-    if (!needsKey(ticket)) return { transaction: { compare: [isQueued], success: claim } };
+    if (!needsOrderingKey(ticket)) return { transaction: { compare: [isQueued], success: claim } };
     const counter = layout.orderingKeyPrefix + ticket.key;
     const waiters = layout.waitersPrefix(ticket.key);
     const toWaiters = (entries: readonly ClaimableTask[]): Step[] =>
@@ -238,7 +239,7 @@ export class Claimer {
     };
   }
 
-  #toClaimed(ticket: Ticket, [stored, cancel]: readonly StepResult[], revision: number): ClaimedTask {
+  #toClaimedTask(ticket: Ticket, [stored, cancel]: readonly StepResult[], revision: number): ClaimedTask {
     const { code, layout } = this.#host.queue;
     const claimed = {
       ticket: claimedTicket(ticket, code),
@@ -261,9 +262,9 @@ function splitClaims(entries: readonly ClaimableTask[], countMax: number): Claim
   let nested = 0;
   for (const entry of entries) {
     // An entry that needs its key uses a second nested transaction.
-    const needed = needsKey(entry.ticket) ? 2 : 1;
+    const needed = needsOrderingKey(entry.ticket) ? 2 : 1;
     const last = batches.at(-1);
-    const fits = last !== undefined && last.length < countMax && nested + needed <= batchMax;
+    const fits = last !== undefined && last.length < countMax && nested + needed <= tasksPerTransactionMax;
     if (fits) last.push(entry);
     else batches.push([entry]);
     nested = fits ? nested + needed : needed;

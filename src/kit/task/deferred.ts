@@ -3,7 +3,7 @@
 
 import { needsOtherCodeVersion } from './first-run.js';
 import type { ClaimableTask } from './lanes.js';
-import type { Members } from './members.js';
+import type { QueueWorkers } from './members.js';
 import { parseRecord, parseTicket } from './records.js';
 import type { Queue } from './settings.js';
 
@@ -13,10 +13,10 @@ const readsMax = 32;
 
 export class DeferredTasks {
   readonly #queue: Queue;
-  readonly #members: Members;
+  readonly #members: QueueWorkers;
   readonly #deferredKeys = new Set<string>();
 
-  constructor(queue: Queue, members: Members) {
+  constructor(queue: Queue, members: QueueWorkers) {
     this.#queue = queue;
     this.#members = members;
   }

@@ -65,12 +65,12 @@ async function readSteps(
     name: step.name,
     id: stepId(layout.prefix + id, index, step),
     state: step.state,
-    ...listTimes(step),
+    ...definedStepTimes(step),
     ...(step.state !== 'undone' && step.result && { result: step.result }),
   }));
 }
 
-function listTimes({ wait, startedMs = wait?.sinceMs, endedMs, settledMs }: StepTimes): StepTimes {
+function definedStepTimes({ wait, startedMs = wait?.sinceMs, endedMs, settledMs }: StepTimes): StepTimes {
   return Object.fromEntries(
     Object.entries({ startedMs, endedMs, settledMs, wait }).filter(([, value]) => value !== undefined),
   );

@@ -14,9 +14,9 @@ import { checkOrFatal, interruptedError, isRetriable, JournalMismatch, requested
 import { newerInputMessage } from './first-run.js';
 import type { StepState } from './journal.js';
 import { noPayload, type Failure } from './records.js';
-import { Run, type RunningCalls } from './run.js';
+import { HandlerRun, type UserCallCounter } from './run.js';
 import type { Queue } from './settings.js';
-import { Steps, type ReachedStep } from './steps.js';
+import { StepRunner, type ReachedStep } from './steps.js';
 import type { TaskHandler, UndoContext } from './types.js';
 
 const backoffMsMax = 60_000;
@@ -28,19 +28,19 @@ export interface ExecutionHost {
   readonly report: (error: unknown) => void;
 }
 
-export class Execution {
+export class TaskExecution {
   readonly claim: Claim;
   readonly #host: ExecutionHost;
-  readonly #calls: RunningCalls;
+  readonly #calls: UserCallCounter;
   readonly #id: string;
-  #run: Run | undefined;
+  #run: HandlerRun | undefined;
   /** The steps to confirm or undo, if a run of the handler has reached all of them. */
   #steps: readonly ReachedStep[] | undefined;
   /** No further step, undo or confirm begins. */
   #isDraining = false;
   #isStopping = false;
 
-  constructor(host: ExecutionHost, claim: Claim, calls: RunningCalls) {
+  constructor(host: ExecutionHost, claim: Claim, calls: UserCallCounter) {
     this.claim = claim;
     this.#host = host;
     this.#calls = calls;
@@ -70,7 +70,7 @@ export class Execution {
     try {
       if (claim.mayHaveSteps) await claim.loadJournal();
       if (claim.hasNewerFormat || claim.codeVersion > this.#host.queue.code) return await this.#declineNewerTask();
-      if (claim.record.decision === undefined && !(await this.#advance())) return;
+      if (claim.record.decision === undefined && !(await this.#runHandlerIfAllowed())) return;
       await this.#applyDecision();
     } catch (error) {
       if (!claim.isLost) throw error;
@@ -78,7 +78,7 @@ export class Execution {
   }
 
   /** Runs the handler if it may run. Returns true if the task is a saga that has just been decided. */
-  async #advance(): Promise<boolean> {
+  async #runHandlerIfAllowed(): Promise<boolean> {
     const { claim } = this;
     try {
       if (claim.isCancelled) return await this.#giveUp(claim.record.error);
@@ -87,7 +87,7 @@ export class Execution {
       if (claim.attempt > this.#host.queue.attempts) return await this.#giveUp(this.#attemptsExhaustedError());
       // Workers of 0.2.0 know no `code`, so only the envelope keeps them from continuing the task.
       if (claim.codeVersion > 1) await claim.ensureEnvelope();
-      return await this.#runForward().catch((error: unknown) => this.#handleFailure(error));
+      return await this.#runHandler().catch((error: unknown) => this.#handleFailure(error));
     } catch (error) {
       // The last transaction found a cancellation request.
       if (claim.isCancelled && !claim.isLost) return this.#giveUp(claim.record.error);
@@ -95,13 +95,13 @@ export class Execution {
     }
   }
 
-  async #runForward(): Promise<boolean> {
+  async #runHandler(): Promise<boolean> {
     const { claim } = this;
     const run = this.#beginRun('the handler');
     const steps = this.#createSteps(run);
     const isContinued = claim.journal.length > 0;
     const commit = async (value: unknown, draft: DetachedCommit, canConflict: boolean): Promise<boolean> => {
-      steps.checkReturn();
+      steps.checkAfterHandlerReturn();
       const result = this.#encodeResult(value, isContinued);
       if (steps.reachedSteps.length === 0) {
         const succeeded = claim.succeed(result, draft);
@@ -125,9 +125,9 @@ export class Execution {
       run.abort(error);
       await steps.close();
       // Code that fits a saga passes its recorded steps, so a failure before that is no reason to undo them.
-      if (!steps.coversJournal) throw mismatchUnlessRetry(error);
+      if (!steps.hasReachedRequiredSteps) throw mismatchUnlessRetry(error);
       if (error instanceof JournalMismatch) this.#steps = undefined;
-      else if (hasNoNextStep || steps.endsInOpenStep) this.#steps = steps.reachedSteps;
+      else if (hasNoNextStep || steps.endsInUnfinishedStep) this.#steps = steps.reachedSteps;
       throw error;
     } finally {
       run.stopTimer();
@@ -148,13 +148,13 @@ export class Execution {
     });
   }
 
-  #createSteps(run: Run): Steps {
+  #createSteps(run: HandlerRun): StepRunner {
     const beforeStep = (): void => this.#throwIfStopping();
     const report = (error: unknown): void => void this.#report(error);
-    return new Steps({ queue: this.#host.queue, claim: this.claim, taskId: this.#id, beforeStep, report }, run);
+    return new StepRunner({ queue: this.#host.queue, claim: this.claim, taskId: this.#id, beforeStep, report }, run);
   }
 
-  #callHandler(tx: TransactionScope, run: Run, steps: Steps): unknown {
+  #callHandler(tx: TransactionScope, run: HandlerRun, steps: StepRunner): unknown {
     const { queue, handler } = this.#host;
     const input = checkOrFatal(() => queue.input.decode(this.#id, this.claim.input));
     const { codeVersion, ticket } = this.claim;
@@ -164,7 +164,7 @@ export class Execution {
       attempt: ticket.attempt,
       code: codeVersion,
       signal: run.signal,
-      ...steps.bind(tx),
+      ...steps.createStepFunctions(tx),
     });
   }
 
@@ -176,7 +176,7 @@ export class Execution {
       await claim.decline(this.#report(error), true);
       return false;
     }
-    const reason = this.#report(error, claim.journal.openStep);
+    const reason = this.#report(error, claim.journal.unfinishedStepName);
     if (!isRetriable(error) || claim.attempt >= this.#host.queue.attempts) return this.#giveUp(reason);
     await claim.delay(requestedDelayMs(error) ?? this.#backoffMs(), reason, {
       isCounted: true,
@@ -226,7 +226,7 @@ export class Execution {
       for (const [index, step] of kind === 'undo' ? steps.reverse() : steps) {
         if (step[kind] === undefined || claim.journal.step(index)?.state === settled) continue;
         current = step;
-        await this.#settleStep(kind, index, step);
+        await this.#confirmOrUndoStep(kind, index, step);
       }
     } catch (error) {
       if (await this.#leaveIfInterrupted(error)) return;
@@ -255,12 +255,12 @@ export class Execution {
     const run = this.#beginRun('the handler');
     const steps = this.#createSteps(run);
     try {
-      await run.draftCommit(this.#id, (tx) => this.#callHandler(tx, run, steps));
-      steps.checkReturn();
+      await run.callAndDraftCommit(this.#id, (tx) => this.#callHandler(tx, run, steps));
+      steps.checkAfterHandlerReturn();
     } catch (error) {
       run.abort(error);
       if (this.#isStopping) throw error;
-      if (error instanceof JournalMismatch || !steps.coversJournal) throw mismatchUnlessRetry(error);
+      if (error instanceof JournalMismatch || !steps.hasReachedRequiredSteps) throw mismatchUnlessRetry(error);
     } finally {
       run.stopTimer();
       await steps.close();
@@ -268,7 +268,7 @@ export class Execution {
     return steps.reachedSteps;
   }
 
-  async #settleStep(kind: 'undo' | 'confirm', index: number, step: ReachedStep): Promise<void> {
+  async #confirmOrUndoStep(kind: 'undo' | 'confirm', index: number, step: ReachedStep): Promise<void> {
     const { claim } = this;
     const { id, name } = step;
     const recorded = claim.journal.step(index)?.result;
@@ -291,9 +291,9 @@ export class Execution {
     }
   }
 
-  #beginRun(what: string): Run {
+  #beginRun(what: string): HandlerRun {
     this.#throwIfStopping();
-    this.#run = new Run(this.#host.queue, this.#calls, this.claim);
+    this.#run = new HandlerRun(this.#host.queue, this.#calls, this.claim);
     this.#run.startTimer(what);
     return this.#run;
   }
@@ -341,7 +341,7 @@ export class Execution {
   #attemptsExhaustedError(): Failure {
     const { deaths = 0, attempt } = this.claim.ticket;
     const message = `no attempts are left: its worker died or lost its lease in ${deaths} of ${attempt - 1} attempts`;
-    return this.#report(new Error(message), this.claim.journal.openStep);
+    return this.#report(new Error(message), this.claim.journal.unfinishedStepName);
   }
 
   #report(cause: unknown, step?: string): Failure {

@@ -14,13 +14,13 @@ import { addStarts, countStarts, trimStarts, type StartLog } from './start-log.j
 const recheckMsMax = 10_000;
 
 /** Allows one transaction to claim up to `count` tasks of a limited queue. */
-export interface Permit {
+export interface ClaimPermit {
   readonly count: number;
   readonly gateRevision: number;
   readonly starts: StartLog;
 }
 
-export interface GateHost {
+export interface ClaimLimiterHost {
   readonly queue: Queue;
   /** Aborts when the worker's session ends. */
   readonly signal: AbortSignal;
@@ -29,10 +29,10 @@ export interface GateHost {
   readonly fail: (error: unknown) => void;
 }
 
-export class Gate {
+export class ClaimLimiter {
   /** The limits must be read before the next claim. */
-  isStale = true;
-  readonly #host: GateHost;
+  areLimitsStale = true;
+  readonly #host: ClaimLimiterHost;
   #limits: StoredLimits = {};
   #limitsRevision = 0;
   /** run/ was full, and no key has left it since. */
@@ -41,7 +41,7 @@ export class Gate {
   #opensAtMs = 0;
   #runningWatch: AbortController | undefined;
 
-  constructor(host: GateHost) {
+  constructor(host: ClaimLimiterHost) {
     this.#host = host;
     host.signal.addEventListener('abort', () => this.#runningWatch?.abort());
   }
@@ -50,15 +50,15 @@ export class Gate {
     return isLimited(this.#limits);
   }
 
-  async refresh(): Promise<void> {
+  async refreshLimits(): Promise<void> {
     const { kv, layout } = this.#host.queue;
     // Reset it before the await, so that a change during the read is not missed.
-    this.isStale = false;
+    this.areLimitsStale = false;
     try {
       const entry = await kv.get(layout.limits);
       [this.#limits, this.#limitsRevision] = [parseLimits(entry), entry?.modRevision ?? 0];
     } catch (error) {
-      this.isStale = true;
+      this.areLimitsStale = true;
       throw error;
     }
     [this.#isFull, this.#opensAtMs] = [false, 0];
@@ -66,7 +66,7 @@ export class Gate {
   }
 
   /** Returns a permit, or how long to wait for one; `undefined` waits for `onOpen` or for new limits. */
-  async request(): Promise<Permit | number | undefined> {
+  async requestPermit(): Promise<ClaimPermit | number | undefined> {
     const { kv, layout, clusterClock } = this.#host.queue;
     const { running, starts: startsMax = Infinity, perMs = 0 } = this.#limits;
     if (isPaused(this.#limits) || this.#isFull) return undefined;
@@ -80,12 +80,12 @@ export class Gate {
       this.#opensAtMs = kv.clock.nowMs() + waitMs;
       return waitMs;
     }
-    const count = Math.min(startsLeft, running === undefined ? Infinity : await this.#countFree(running));
+    const count = Math.min(startsLeft, running === undefined ? Infinity : await this.#countFreeRunningSlots(running));
     return count > 0 ? { count, gateRevision: gate?.modRevision ?? 0, starts } : undefined;
   }
 
   /** What the transaction that claims `count` tasks must add. Every claim compares the limits that it has followed. */
-  plan(permit: Permit | undefined, count: number): TaskTransition {
+  buildClaimTransition(permit: ClaimPermit | undefined, count: number): TaskTransition {
     const { layout, clusterClock } = this.#host.queue;
     const limits = { key: layout.limits, modRevision: this.#limitsRevision };
     if (permit === undefined) return { compare: [limits], success: [] };
@@ -101,12 +101,14 @@ export class Gate {
    * Corrects the rate after the commit at `revision` has claimed only `count` of its tasks. If that fails, the queue
    * only runs below its rate for one window.
    */
-  async refund(permit: Permit, count: number, revision: number): Promise<void> {
+  async refundUnusedStarts(permit: ClaimPermit, count: number, revision: number): Promise<void> {
     if (this.#limits.perMs === undefined) return;
-    await this.#host.queue.kv.txn(this.plan({ ...permit, gateRevision: revision }, count)).catch(() => undefined);
+    await this.#host.queue.kv
+      .txn(this.buildClaimTransition({ ...permit, gateRevision: revision }, count))
+      .catch(() => undefined);
   }
 
-  async #countFree(runningMax: number): Promise<number> {
+  async #countFreeRunningSlots(runningMax: number): Promise<number> {
     const { kv, layout } = this.#host.queue;
     // Set before the count, so that a task that leaves meanwhile resets it.
     this.#isFull = true;

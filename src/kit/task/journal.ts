@@ -84,12 +84,12 @@ export class Journal<Result = Uint8Array> {
   }
 
   /** The name of the step that was begun in this round and has not finished. */
-  get openStep(): string | undefined {
+  get unfinishedStepName(): string | undefined {
     return this.#steps.find((step) => step?.state === 'begun' && step.isInherited !== true)?.name;
   }
 
   /** What the step at `index` waits for, if it has suspended the task in this round and has not finished. */
-  openWait(index: number): TaskWait | undefined {
+  unfinishedWaitAt(index: number): TaskWait | undefined {
     const step = this.#steps[index];
     return step?.state === 'begun' && step.isInherited !== true ? step.wait : undefined;
   }
@@ -120,7 +120,7 @@ export class Journal<Result = Uint8Array> {
    * Whether a handler that has passed `count` steps must call another one. It must reach every step of this round.
    * It need not reach an inherited step once an earlier one runs again, because that may return another result.
    */
-  requiresMoreThan(count: number): boolean {
+  requiresMoreStepsThan(count: number): boolean {
     if (this.#steps.slice(count).some((step) => step !== undefined && step.isInherited !== true)) return true;
     const isReplayed = (step: StepState<Result> | undefined): boolean =>
       step?.isInherited === true && step.state === 'done';

@@ -37,11 +37,11 @@ export interface ReadyTask extends ClaimableTask {
 export const allLanes: readonly number[] = Array.from({ length: laneCount }, (_, index) => index);
 
 /** Whether claiming the task means taking its ordering key, or waiting for it. */
-export function needsKey(ticket: Ticket): ticket is Ticket & { readonly key: string } {
+export function needsOrderingKey(ticket: Ticket): ticket is Ticket & { readonly key: string } {
   return ticket.key !== undefined && ticket.holdsKey !== true;
 }
 
-export class Lanes {
+export class ReadyLanes {
   readonly #queue: Queue;
   readonly #report: (error: unknown) => void;
   readonly #accepts: (ticket: Ticket) => boolean;
@@ -92,7 +92,7 @@ export class Lanes {
     while (batch.length < countMax) {
       const entry = takeOldest(heads);
       if (entry === undefined) break;
-      if (needsKey(entry.ticket)) {
+      if (needsOrderingKey(entry.ticket)) {
         if (keys.has(entry.ticket.key)) continue;
         keys.add(entry.ticket.key);
       }
@@ -105,9 +105,9 @@ export class Lanes {
 
   /** The buffered entries that wait behind `entry` for its ordering key, if that key is busy. */
   tasksQueuedBehind({ key, ticket, lane }: ClaimableTask): ReadyTask[] {
-    if (lane === undefined || !needsKey(ticket)) return [];
+    if (lane === undefined || !needsOrderingKey(ticket)) return [];
     const later = lane.buffer.filter(
-      (other) => other.ticket.key === ticket.key && needsKey(other.ticket) && other.key > key,
+      (other) => other.ticket.key === ticket.key && needsOrderingKey(other.ticket) && other.key > key,
     );
     return later.length < busyKeyBacklogMin ? [] : later;
   }

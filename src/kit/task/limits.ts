@@ -5,7 +5,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum } from '../../client/index.js';
 import { invalid } from '../../client/internal.js';
 import { checkInteger, checkOptions } from '../common/arguments.js';
-import { retryUntilKnown } from '../common/commit.js';
+import { retryUntilResponse } from '../common/commit.js';
 import { parseRecord } from '../common/json-record.js';
 import type { Layout } from './layout.js';
 import { readWorkers } from './members.js';
@@ -48,7 +48,7 @@ export async function setLimits(kv: Store, layout: Layout, limits: QueueLimits):
   if (running !== undefined) checkInteger(running, 'running', 0, 1_000_000);
   if (starts !== undefined) checkInteger(starts, 'starts', 1, 1_000_000_000);
   if (perMs !== undefined) checkInteger(perMs, 'perMs', 1, 31 * 86_400_000);
-  await update(
+  await updateLimits(
     kv,
     layout,
     (stored) => ({ running, starts, perMs, isPaused: stored.isPaused }),
@@ -57,7 +57,7 @@ export async function setLimits(kv: Store, layout: Layout, limits: QueueLimits):
 }
 
 export function pauseQueue(kv: Store, layout: Layout): Promise<void> {
-  return update(kv, layout, (stored) => ({ ...stored, isPaused: true }), true);
+  return updateLimits(kv, layout, (stored) => ({ ...stored, isPaused: true }), true);
 }
 
 export function resumeQueue(kv: Store, layout: Layout): Promise<void> {
@@ -66,11 +66,11 @@ export function resumeQueue(kv: Store, layout: Layout): Promise<void> {
     running: stored.running === 0 ? undefined : stored.running,
     isPaused: undefined,
   });
-  return update(kv, layout, resume, false);
+  return updateLimits(kv, layout, resume, false);
 }
 
 /** `mustBeFollowed`: refuse the change if a worker would ignore it. */
-async function update(
+async function updateLimits(
   kv: Store,
   layout: Layout,
   change: (stored: StoredLimits) => StoredLimits,
@@ -89,7 +89,7 @@ async function update(
       compare: [{ key, modRevision: entry?.modRevision ?? 0 }],
       success: value === undefined ? [{ delete: key }, { delete: layout.gate }] : [{ put: key, value }],
     };
-    if ((await retryUntilKnown(kv, () => kv.txn(transaction))).response.succeeded) return;
+    if ((await retryUntilResponse(kv, () => kv.txn(transaction))).response.succeeded) return;
   }
   const message = `the limits of ${layout.prefix} changed ${conflictRetriesMax} times during the call; retry the call`;
   throw new KvorumError('CONFLICT', message);

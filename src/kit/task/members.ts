@@ -15,7 +15,7 @@ export interface Registration {
   readonly isClosing?: boolean | undefined;
 }
 
-export interface Member {
+export interface QueueWorker {
   readonly id: string;
   /** `undefined` for a worker of 0.2.0, which registers with an empty value. */
   readonly registration: Registration | undefined;
@@ -24,32 +24,32 @@ export interface Member {
 /** The most workers that a ticket lists as unable to run its task. */
 const declinesMax = 64;
 
-export async function readWorkers(kv: Pick<Kvorum, 'range'>, layout: Layout): Promise<Member[]> {
+export async function readWorkers(kv: Pick<Kvorum, 'range'>, layout: Layout): Promise<QueueWorker[]> {
   return (await kv.range({ prefix: layout.workers }).all()).map(({ keyText, value }) => ({
     id: keyText.slice(layout.workers.length),
     registration: tryParseRecord(value, { format: 'number', code: 'number', keepMs: 'number' }),
   }));
 }
 
-export function longestKeepMs(workers: readonly Member[]): number | undefined {
+export function longestKeepMs(workers: readonly QueueWorker[]): number | undefined {
   const longest = workers.reduce((ms, { registration }) => Math.max(ms, registration?.keepMs ?? 0), 0);
   return longest === 0 ? undefined : longest;
 }
 
-export class Members {
+export class QueueWorkers {
   readonly ownId: string;
   readonly #ownCodeVersion: number;
   #lowestCodeVersion = 1;
-  #all: readonly Member[] = [];
+  #all: readonly QueueWorker[] = [];
   /** Those that claim tasks. */
-  #claimingMembers: readonly Member[] = [];
+  #claimingMembers: readonly QueueWorker[] = [];
 
   constructor(ownId: string, ownCodeVersion: number) {
     this.ownId = ownId;
     this.#ownCodeVersion = ownCodeVersion;
   }
 
-  update(workers: readonly Member[]): void {
+  update(workers: readonly QueueWorker[]): void {
     this.#all = workers;
     this.#claimingMembers = workers.filter(({ registration }) => registration?.isClosing !== true);
     const codes = this.#claimingMembers.map(({ registration }) => registration?.code ?? 1);
@@ -89,18 +89,18 @@ export class Members {
    */
   accepts({ code = 1, declinedBy }: Ticket): boolean {
     if (code > this.#ownCodeVersion) return false;
-    return declinedBy?.includes(this.ownId) !== true || !this.#hasCandidate(code, declinedBy);
+    return declinedBy?.includes(this.ownId) !== true || !this.#hasEligibleWorker(code, declinedBy);
   }
 
   /** Returns the ticket's new `declinedBy`, and whether another worker should try the task at once. */
   decline({ code = 1, declinedBy = [] }: Ticket): { declinedBy: string[]; isHandedOn: boolean } {
     const others = declinedBy.filter((id) => id !== this.ownId && this.#all.some((live) => live.id === id));
     const all = [...others, this.ownId];
-    const isHandedOn = all.length <= declinesMax && this.#hasCandidate(code, all);
+    const isHandedOn = all.length <= declinesMax && this.#hasEligibleWorker(code, all);
     return { declinedBy: all.slice(-declinesMax), isHandedOn };
   }
 
-  #hasCandidate(code: number, declinedBy: readonly string[]): boolean {
+  #hasEligibleWorker(code: number, declinedBy: readonly string[]): boolean {
     return this.#claimingMembers.some(
       ({ id, registration }) => (registration?.code ?? 1) >= code && !declinedBy.includes(id),
     );

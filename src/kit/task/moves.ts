@@ -17,19 +17,19 @@ import {
 /**
  * The most tasks that one transaction moves. Each takes a nested transaction, and the limit for those is 64.
  */
-export const batchMax = 63;
+export const tasksPerTransactionMax = 63;
 
 export interface TaskTransition {
   readonly compare: readonly CompareOptions[];
   readonly success: readonly Step[];
 }
 
-export function toReady(layout: Layout, ticket: Ticket): PutStampedStep {
+export function buildMoveToReady(layout: Layout, ticket: Ticket): PutStampedStep {
   return { putStamped: layout.lanePrefixFor(ticket), value: encodeTicket({ ...ticket, worker: undefined }) };
 }
 
 /** The record keeps `dueMs`, so that the key of a delayed task can be found from its id. */
-export function toDelayed(
+export function buildMoveToDelayed(
   layout: Layout,
   ticket: Ticket,
   { header, payload }: StoredRecord<TaskRecord>,
@@ -45,7 +45,7 @@ export function toDelayed(
 }
 
 /** Ends a task, or makes it a dead letter. Does not release its ordering key. */
-export function toEnd(
+export function buildMoveToEnd(
   layout: Layout,
   ticket: Ticket,
   { header, payload }: StoredRecord<TaskRecord>,
@@ -64,13 +64,13 @@ export function toEnd(
   return [{ put: layout.recordPrefix + id, value: record }, place];
 }
 
-export interface KeyRelease extends TaskTransition {
+export interface OrderingKeyRelease extends TaskTransition {
   /** Identifies the state that the compare expects. */
   readonly expectedState: string;
 }
 
 /** Releases the task's ordering key without a read. The compare fails if another task waits for that key. */
-export function releaseIfNoWaiters(layout: Layout, { key, holdsKey }: Ticket): KeyRelease {
+export function releaseIfNoWaiters(layout: Layout, { key, holdsKey }: Ticket): OrderingKeyRelease {
   if (key === undefined || holdsKey !== true) return { compare: [], success: [], expectedState: '' };
   const counter = layout.orderingKeyPrefix + key;
   return { compare: [{ key: counter, value: '1' }], success: [{ delete: counter }], expectedState: '' };
@@ -80,7 +80,11 @@ export function releaseIfNoWaiters(layout: Layout, { key, holdsKey }: Ticket): K
  * Releases the ticket's ordering key, or hands it to the first waiter. Tasks that start to wait meanwhile sort
  * after that waiter, so they do not invalidate the move.
  */
-export async function planRelease(kv: Pick<Kvorum, 'txn'>, layout: Layout, ticket: Ticket): Promise<KeyRelease> {
+export async function planOrderingKeyRelease(
+  kv: Pick<Kvorum, 'txn'>,
+  layout: Layout,
+  ticket: Ticket,
+): Promise<OrderingKeyRelease> {
   const { key, holdsKey, waitedAt = '' } = ticket;
   if (key === undefined || holdsKey !== true) return releaseIfNoWaiters(layout, ticket);
   const [counter, waiters] = [layout.orderingKeyPrefix + key, layout.waitersPrefix(key)];
@@ -92,7 +96,7 @@ export async function planRelease(kv: Pick<Kvorum, 'txn'>, layout: Layout, ticke
     // The search starts at this task's own former position among the waiters. If the queue was copied to a
     // store with lower revisions, later waiters sort before that position, so search again from the start.
     if (waitedAt !== '' && results[0]?.entry?.text() !== '1') {
-      return planRelease(kv, layout, { ...ticket, waitedAt: undefined });
+      return planOrderingKeyRelease(kv, layout, { ...ticket, waitedAt: undefined });
     }
     const modRevision = results[0]?.entry?.modRevision ?? 0;
     return {
@@ -104,7 +108,7 @@ export async function planRelease(kv: Pick<Kvorum, 'txn'>, layout: Layout, ticke
   const next = { ...parseTicket(waiter), holdsKey: true, waitedAt: waiter.keyText.slice(-stampDigits) };
   return {
     compare: [{ key: waiter.keyText, exists: true }],
-    success: [{ delete: waiter.keyText }, { increment: counter, by: -1 }, toReady(layout, next)],
+    success: [{ delete: waiter.keyText }, { increment: counter, by: -1 }, buildMoveToReady(layout, next)],
     expectedState: waiter.keyText,
   };
 }

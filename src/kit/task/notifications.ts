@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, WatchEvent } from '../../client/index.js';
 
-export interface Notifications {
+export interface WatchKeysOptions {
   readonly prefixes: readonly string[];
   readonly filter?: 'puts' | 'deletes';
   /** Called once the watch has started, and after every gap: any key may have changed before. */
@@ -13,7 +13,7 @@ export interface Notifications {
 }
 
 /** Runs until `signal` aborts. Fails as a watch does, and with CLOSED when the client is closed. */
-export async function watchKeys(kv: Kvorum, wanted: Notifications, signal: AbortSignal): Promise<void> {
+export async function watchKeys(kv: Kvorum, wanted: WatchKeysOptions, signal: AbortSignal): Promise<void> {
   const ranges = wanted.prefixes.map((prefix) => ({ prefix }));
   try {
     for (let hasGap = true; hasGap;) {

@@ -5,12 +5,12 @@ import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, TransactionFunction, TransactionScope, TransactOptions } from '../../client/index.js';
 import { checkFunction, checkKeepMs, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
-import { retryUntilKnown } from '../common/commit.js';
+import { retryUntilResponse } from '../common/commit.js';
 import { fingerprint } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
 import { schemalessFormat } from '../common/values.js';
 import { Layout } from './layout.js';
-import { toEnd } from './moves.js';
+import { buildMoveToEnd } from './moves.js';
 import { parseRecord } from './records.js';
 import { expiredIndexKey, Sweeper } from './sweeper.js';
 
@@ -77,7 +77,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     const payload = schemalessFormat.encode('the result of once', layout.prefix + id, await fn(tx));
     const nowMs = time.wallMs();
     const record = { header: { hash, createdMs: nowMs }, payload };
-    for (const { put, value } of toEnd(layout, { id }, record, 'succeeded', nowMs)) tx.put(put, value);
+    for (const { put, value } of buildMoveToEnd(layout, { id }, record, 'succeeded', nowMs)) tx.put(put, value);
     return payload;
   }
 
@@ -87,7 +87,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     const hash = fingerprint(input);
     // A repeat reads the record again, and its commit compares it.
     const send = (): Promise<Uint8Array> => kv.transact((tx) => apply(tx, id, hash, fn), given);
-    const { response } = await retryUntilKnown(kv, send, given?.signal);
+    const { response } = await retryUntilResponse(kv, send, given?.signal);
     sweepIfDue();
     return schemalessFormat.decode(layout.recordPrefix + id, response) as Result;
   };

@@ -2,7 +2,7 @@
 // compares the claim, and worker ids are never reused, so a dead owner cannot return.
 
 import type { Step } from '../../client/index.js';
-import { batchMax, toReady } from './moves.js';
+import { tasksPerTransactionMax, buildMoveToReady } from './moves.js';
 import { parseTicket, type Ticket } from './records.js';
 import type { Queue } from './settings.js';
 
@@ -24,9 +24,10 @@ export async function requeueOrphans({ kv, layout }: Queue, report: (error: unkn
     if (alive.has(layout.workers + worker)) continue;
     const orphan = { ...ticket, deaths: deaths + 1, isOrphan: true, isResumed: true };
     const compare = [{ key: claim.keyText, modRevision: claim.modRevision }];
-    steps.push({ transaction: { compare, success: [{ delete: claim.keyText }, toReady(layout, orphan)] } });
+    steps.push({ transaction: { compare, success: [{ delete: claim.keyText }, buildMoveToReady(layout, orphan)] } });
   }
-  for (let at = 0; at < steps.length; at += batchMax) await kv.txn({ success: steps.slice(at, at + batchMax) });
+  for (let at = 0; at < steps.length; at += tasksPerTransactionMax)
+    await kv.txn({ success: steps.slice(at, at + tasksPerTransactionMax) });
 }
 
 /** Gives back those of `ids` that a worker has claimed without learning it. They never ran, so no attempt counts. */
@@ -36,13 +37,13 @@ export async function releaseUnknownClaims(
   ids: ReadonlySet<string>,
 ): Promise<void> {
   const all = [...ids];
-  for (let at = 0; at < all.length; at += batchMax) {
-    const claims = await kv.getMany(all.slice(at, at + batchMax).map((id) => layout.running + id));
+  for (let at = 0; at < all.length; at += tasksPerTransactionMax) {
+    const claims = await kv.getMany(all.slice(at, at + tasksPerTransactionMax).map((id) => layout.running + id));
     const steps = claims.flatMap((claim): Step[] => {
       const ticket = claim && parseTicket(claim);
       if (claim === undefined || ticket?.worker !== workerId) return [];
       const { keyText: key, modRevision } = claim;
-      const ready = toReady(layout, { ...ticket, attempt: (ticket.attempt ?? 1) - 1, isResumed: true });
+      const ready = buildMoveToReady(layout, { ...ticket, attempt: (ticket.attempt ?? 1) - 1, isResumed: true });
       return [{ transaction: { compare: [{ key, modRevision }], success: [{ delete: key }, ready] } }];
     });
     if (steps.length > 0) await kv.txn({ success: steps });

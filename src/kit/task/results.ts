@@ -20,7 +20,7 @@ interface Waiter {
 
 const retryDelayMs = 500;
 
-export class Results {
+export class ResultWaiters {
   readonly #queue: Queue;
   readonly #waiters = new Map<string, Set<Waiter>>();
   #watch: AbortController | undefined;

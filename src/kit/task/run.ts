@@ -15,7 +15,7 @@ import type { Queue } from './settings.js';
  * Counts the calls of user code that have not returned. While there are any, the task counts against the
  * worker's `parallel` limit.
  */
-export interface RunningCalls {
+export interface UserCallCounter {
   begin(): void;
   end(): void;
   /** No further call will begin, and the task's last commit has been sent. */
@@ -23,7 +23,7 @@ export interface RunningCalls {
 }
 
 /** What the ids that user code generates depend on, besides the id of that code. */
-export interface IdSource {
+export interface GeneratedIdSeed {
   readonly nonce: string | undefined;
   /** Stores the nonce. */
   ensureEnvelope(): Promise<void> | undefined;
@@ -36,10 +36,10 @@ interface DraftedCommit<T> {
   readonly canConflict: boolean;
 }
 
-export class Run {
+export class HandlerRun {
   readonly #queue: Queue;
-  readonly #calls: RunningCalls;
-  readonly #ids: IdSource;
+  readonly #calls: UserCallCounter;
+  readonly #ids: GeneratedIdSeed;
   readonly #controller = new AbortController();
   /** The calls of user code that count as running. */
   readonly #openCalls = new Set<TransactionScope>();
@@ -49,7 +49,7 @@ export class Run {
   /** The first reason to abort. */
   failure: { readonly error: unknown } | undefined;
 
-  constructor(queue: Queue, calls: RunningCalls, ids: IdSource) {
+  constructor(queue: Queue, calls: UserCallCounter, ids: GeneratedIdSeed) {
     this.#ids = ids;
     this.#queue = queue;
     this.#calls = calls;
@@ -89,7 +89,7 @@ export class Run {
   }
 
   /** Calls `fn` with a new scope. Fails as soon as the run is aborted, even if `fn` has not returned. */
-  async draftCommit<T>(id: string, fn: (tx: TransactionScope) => T | Promise<T>): Promise<DraftedCommit<T>> {
+  async callAndDraftCommit<T>(id: string, fn: (tx: TransactionScope) => T | Promise<T>): Promise<DraftedCommit<T>> {
     const call = async (tx: TransactionScope): Promise<DraftedCommit<T>> => {
       const { nonce } = this.#ids;
       if (nonce === undefined) deriveIdsFrom(tx, id);
@@ -125,7 +125,7 @@ export class Run {
   ): Promise<void> {
     const { clock } = this.#queue.kv;
     for (let conflicts = 1; ; conflicts++) {
-      const { result, draft, canConflict } = await this.draftCommit(id, fn);
+      const { result, draft, canConflict } = await this.callAndDraftCommit(id, fn);
       this.throwIfAborted();
       this.stopTimer();
       if (await commit(result, draft, canConflict)) return;

@@ -2,7 +2,7 @@
 
 import type { Kvorum, Step } from '../../client/index.js';
 import { checkInteger, checkName, checkOptions } from '../common/arguments.js';
-import { retryUntilKnown } from '../common/commit.js';
+import { retryUntilResponse } from '../common/commit.js';
 import { timedKey, type Layout } from './layout.js';
 import { encodeStored, parseSchedule, type ScheduleRecord, type StoredRecord } from './records.js';
 import type { SchedulePage, SchedulePageOptions, ScheduleStatus } from './schedule-types.js';
@@ -71,7 +71,7 @@ export async function removeSchedule(
       compare: [{ key, modRevision: entry.modRevision }],
       success: [{ delete: key }, { delete: timer }],
     };
-    const { response, isRepeat } = await retryUntilKnown(kv, () => kv.txn(transaction));
+    const { response, isRepeat } = await retryUntilResponse(kv, () => kv.txn(transaction));
     if (response.succeeded) return true;
     mayHaveRemoved ||= isRepeat;
   }

@@ -3,7 +3,7 @@
 
 import type { Entry, Step } from '../../client/index.js';
 import { prefixRangeEnd, parseTimedKey, timedKey, type Layout } from './layout.js';
-import { batchMax } from './moves.js';
+import { tasksPerTransactionMax } from './moves.js';
 import { parseTicket } from './records.js';
 import type { Queue } from './settings.js';
 
@@ -15,20 +15,20 @@ type DueHandler = (due: readonly Entry[], nowMs: number) => Promise<void>;
 
 export class Scheduler {
   readonly #queue: Queue;
-  readonly #directory: string;
+  readonly #timedKeyPrefix: string;
   readonly #onDue: DueHandler;
   /** No entry is due before this time. Infinity if there is none. */
   #earliestMs = 0;
 
   constructor(queue: Queue, directory: string, onDue: DueHandler) {
     this.#queue = queue;
-    this.#directory = directory;
+    this.#timedKeyPrefix = directory;
     this.#onDue = onDue;
   }
 
   /** Notes that a key was added or, without a key, that any may have been. */
   noteAdded(key?: string): void {
-    const dueMs = key === undefined ? 0 : parseTimedKey(this.#directory, key).timeMs;
+    const dueMs = key === undefined ? 0 : parseTimedKey(this.#timedKeyPrefix, key).timeMs;
     this.#earliestMs = Math.min(this.#earliestMs, dueMs);
   }
 
@@ -52,12 +52,14 @@ export class Scheduler {
   /** Returns the earliest time at which an entry may remain. */
   async #move(fromMs: number, nowMs: number): Promise<number> {
     const { kv } = this.#queue;
-    const start = timedKey(this.#directory, fromMs);
-    const entries = await kv.range({ start, end: prefixRangeEnd(this.#directory), limit: batchMax }).all();
-    const times = entries.map(({ keyText }) => parseTimedKey(this.#directory, keyText).timeMs);
+    const start = timedKey(this.#timedKeyPrefix, fromMs);
+    const entries = await kv
+      .range({ start, end: prefixRangeEnd(this.#timedKeyPrefix), limit: tasksPerTransactionMax })
+      .all();
+    const times = entries.map(({ keyText }) => parseTimedKey(this.#timedKeyPrefix, keyText).timeMs);
     const due = entries.filter((_, at) => (times[at] ?? 0) <= nowMs);
     if (due.length > 0) await this.#onDue(due, nowMs);
-    return times[Math.min(due.length, batchMax - 1)] ?? Infinity;
+    return times[Math.min(due.length, tasksPerTransactionMax - 1)] ?? Infinity;
   }
 }
 

@@ -4,12 +4,12 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Entry } from '../../client/index.js';
 import { checkOptions } from '../common/arguments.js';
-import { isTransient, retryUntilKnown } from '../common/commit.js';
+import { isTransient, retryUntilResponse } from '../common/commit.js';
 import { fingerprint } from '../common/ids.js';
 import { splitVersion } from '../common/values.js';
 import { nextTimeMs, parseTiming } from './cron.js';
 import { parseTimedKey, timedKey } from './layout.js';
-import { toReady, type TaskTransition } from './moves.js';
+import { buildMoveToReady, type TaskTransition } from './moves.js';
 import { encodeStored, parseRecord, parseSchedule, type ScheduleRecord, type StoredRecord } from './records.js';
 import { buildScheduleSteps, checkScheduleName, scheduleFormat } from './schedule-records.js';
 import type { ScheduleOptions } from './schedule-types.js';
@@ -59,7 +59,7 @@ export async function defineSchedule(queue: Queue, name: string, options: Schedu
         ...buildScheduleSteps(layout, name, { header, payload }),
       ],
     };
-    const { response, isRepeat } = await retryUntilKnown(kv, () => kv.txn(transaction));
+    const { response, isRepeat } = await retryUntilResponse(kv, () => kv.txn(transaction));
     if (response.succeeded) return true;
     mayHaveChanged ||= isRepeat;
   }
@@ -80,7 +80,7 @@ export async function fireSchedules(
   const fireOrPostpone = async ({ keyText: timer }: Entry): Promise<void> => {
     const name = parseTimedKey(layout.scheduleTimers, timer).id;
     try {
-      await fire(queue, name, timer, nowMs);
+      await fireSchedule(queue, name, timer, nowMs);
     } catch (cause) {
       if (isTransient(cause) || KvorumError.is(cause, 'CLOSED')) throw cause;
       const reason = cause instanceof Error ? cause.message : String(cause);
@@ -98,14 +98,14 @@ export async function fireSchedules(
 }
 
 /** A timer is only a hint: the schedule's own `nextMs` decides. */
-async function fire(queue: Queue, name: string, timer: string, nowMs: number): Promise<void> {
+async function fireSchedule(queue: Queue, name: string, timer: string, nowMs: number): Promise<void> {
   const { kv, layout } = queue;
   const key = layout.schedules + name;
   for (;;) {
     const entry = await kv.get(key);
     const schedule = entry && parseSchedule(entry);
     const isDue = schedule !== undefined && schedule.header.nextMs <= nowMs;
-    const run = isDue ? await planRun(queue, name, schedule, nowMs) : { compare: [], success: [] };
+    const run = isDue ? await planScheduledRun(queue, name, schedule, nowMs) : { compare: [], success: [] };
     const { succeeded } = await kv.txn({
       compare: [{ key, modRevision: entry?.modRevision ?? 0 }, ...run.compare],
       success: [{ delete: timer }, ...run.success],
@@ -115,7 +115,12 @@ async function fire(queue: Queue, name: string, timer: string, nowMs: number): P
 }
 
 /** Plans one run for all the times that are due, or skips them while the previous run is unfinished. */
-async function planRun(queue: Queue, name: string, schedule: Schedule, nowMs: number): Promise<TaskTransition> {
+async function planScheduledRun(
+  queue: Queue,
+  name: string,
+  schedule: Schedule,
+  nowMs: number,
+): Promise<TaskTransition> {
   const { kv, layout } = queue;
   const { header, payload } = schedule;
   if (header.format > scheduleFormat) throw new Error(`it has format ${header.format}; upgrade the workers`);
@@ -139,6 +144,6 @@ async function planRun(queue: Queue, name: string, schedule: Schedule, nowMs: nu
   const record = encodeStored({ hash: header.hash, createdMs: nowMs }, payload);
   return {
     compare: [{ key: recordKey, exists: false }],
-    success: [...advance({ lastTaskId: id }), { put: recordKey, value: record }, toReady(layout, { id })],
+    success: [...advance({ lastTaskId: id }), { put: recordKey, value: record }, buildMoveToReady(layout, { id })],
   };
 }

@@ -7,12 +7,12 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum, Step, TransactionScope } from '../../client/index.js';
 import { checkName, checkOptions } from '../common/arguments.js';
-import { retryUntilKnown } from '../common/commit.js';
+import { retryUntilResponse } from '../common/commit.js';
 import { newId } from '../common/ids.js';
 import { schemalessFormat } from '../common/values.js';
 import { timedKey, type Layout } from './layout.js';
 import { Mailbox, parseCounter } from './mailbox.js';
-import { toReady } from './moves.js';
+import { buildMoveToReady } from './moves.js';
 import { parseRecord, parseTicket, type TaskRecord } from './records.js';
 import type { SendOptions } from './types.js';
 
@@ -28,15 +28,15 @@ export interface Message {
   readonly id: string | undefined;
 }
 
-type Reader = (keys: string[]) => Promise<(Entry | undefined)[]>;
+type KeysReader = (keys: string[]) => Promise<(Entry | undefined)[]>;
 
 /** What a send has read. */
-interface Delivery {
+interface RecipientState {
   readonly mailbox: Mailbox;
   readonly record: Entry;
   readonly sent: Entry | undefined;
   /** How many more messages fit. */
-  readonly freeCount: number;
+  readonly freeMessageCount: number;
   /** The task's key in at/, if it waits for this message. */
   readonly suspended: Entry | undefined;
 }
@@ -66,14 +66,14 @@ export async function send(
   const message = { ...given, id: given.id ?? newId(kv) };
   let isUncertain = false;
   for (let races = 0; races < conflictRetriesMax; races++) {
-    const delivery = await readDelivery((keys) => kv.getMany(keys), layout, message, isUncertain);
+    const delivery = await readRecipientState((keys) => kv.getMany(keys), layout, message, isUncertain);
     if (delivery === undefined) return isUncertain;
-    const { mailbox, record, sent, freeCount, suspended } = delivery;
+    const { mailbox, record, sent, freeMessageCount, suspended } = delivery;
     const compare = [
       { key: record.keyText, modRevision: record.modRevision },
       { key: mailbox.messageIdKey(message.id), exists: false },
       // Each send adds one version, so concurrent senders conflict only when the mailbox is about to be full.
-      { key: mailbox.sentCountKey, version: { '<': (sent?.version ?? 0) + freeCount } },
+      { key: mailbox.sentCountKey, version: { '<': (sent?.version ?? 0) + freeMessageCount } },
     ];
     const success: Step[] = [
       { putStamped: mailbox.messagesPrefix(message.name), value: message.data },
@@ -81,7 +81,7 @@ export async function send(
       { increment: mailbox.sentCountKey },
       ...(suspended === undefined ? [] : [buildWakeStep(layout, suspended)]),
     ];
-    const { response, isRepeat } = await retryUntilKnown(kv, () => kv.txn({ compare, success }));
+    const { response, isRepeat } = await retryUntilResponse(kv, () => kv.txn({ compare, success }));
     if (response.succeeded) return true;
     isUncertain ||= isRepeat;
   }
@@ -92,14 +92,19 @@ export async function send(
 /** Like `send`. The transaction compares every key that it reads. */
 export function sendIn(tx: TransactionScope, layout: Layout, message: Message): Promise<boolean> {
   const write = async (): Promise<boolean> => {
-    const delivery = await readDelivery((keys) => Promise.all(keys.map((key) => tx.get(key))), layout, message, false);
+    const delivery = await readRecipientState(
+      (keys) => Promise.all(keys.map((key) => tx.get(key))),
+      layout,
+      message,
+      false,
+    );
     if (delivery === undefined) return false;
     const { mailbox, sent, suspended } = delivery;
     tx.putStamped(mailbox.messagesPrefix(message.name), message.data);
     if (message.id !== undefined) tx.put(mailbox.messageIdKey(message.id), '');
     tx.put(mailbox.sentCountKey, `${parseCounter(sent) + 1}`);
     if (suspended === undefined) return true;
-    const ready = toReady(layout, parseTicket(suspended));
+    const ready = buildMoveToReady(layout, parseTicket(suspended));
     tx.delete(suspended.keyText);
     tx.putStamped(ready.putStamped, ready.value);
     return true;
@@ -115,17 +120,17 @@ export function sendIn(tx: TransactionScope, layout: Layout, message: Message): 
 /** A timer or another message may have made the task ready meanwhile. */
 function buildWakeStep(layout: Layout, suspended: Entry): Step {
   const { keyText: key, modRevision } = suspended;
-  const success = [{ delete: key }, toReady(layout, parseTicket(suspended))];
+  const success = [{ delete: key }, buildMoveToReady(layout, parseTicket(suspended))];
   return { transaction: { compare: [{ key, modRevision }], success } };
 }
 
 /** Returns `undefined` if the message's id is known. Throws if the task cannot take the message. */
-async function readDelivery(
-  read: Reader,
+async function readRecipientState(
+  read: KeysReader,
   layout: Layout,
   { taskId, name, id }: Message,
   isUncertain: boolean,
-): Promise<Delivery | undefined> {
+): Promise<RecipientState | undefined> {
   const [record] = await read([layout.recordPrefix + taskId]);
   if (record === undefined) throw refusalError(layout, taskId, undefined, isUncertain);
   const { header } = parseRecord(record);
@@ -141,8 +146,11 @@ async function readDelivery(
   if (known !== undefined) return undefined;
   if ((header.outcome ?? header.decision) !== undefined) throw refusalError(layout, taskId, header, isUncertain);
   const sentCount = parseCounter(sent);
-  const freeCount = Math.min(unreadMessagesMax - sentCount + parseCounter(taken), lifetimeMessagesMax - sentCount);
-  if (freeCount > 0) return { mailbox, record, sent, freeCount, suspended };
+  const freeMessageCount = Math.min(
+    unreadMessagesMax - sentCount + parseCounter(taken),
+    lifetimeMessagesMax - sentCount,
+  );
+  if (freeMessageCount > 0) return { mailbox, record, sent, freeMessageCount, suspended };
   const cause =
     sentCount < lifetimeMessagesMax
       ? `${unreadMessagesMax} messages wait, which is the limit; send again once it has received some`

@@ -14,15 +14,15 @@ import { Claimer } from './claimer.js';
 import { taskFormat } from './envelope.js';
 import { leaseLostError } from './errors.js';
 import type { ExecutionHost } from './execution.js';
-import { Gate } from './gate.js';
+import { ClaimLimiter } from './gate.js';
 import { sweepHistories } from './history.js';
 import { sweepMailboxes } from './mailbox.js';
-import { Members, readWorkers, type Registration } from './members.js';
+import { QueueWorkers, readWorkers, type Registration } from './members.js';
 import { watchKeys } from './notifications.js';
 import { releaseUnknownClaims, requeueOrphans } from './recovery.js';
 import { makeReady, Scheduler } from './scheduler.js';
 import { fireSchedules } from './schedules.js';
-import type { Slots } from './slots.js';
+import type { ExecutionSlots } from './slots.js';
 import { StallDetector } from './stalls.js';
 import { Sweeper } from './sweeper.js';
 
@@ -35,15 +35,15 @@ const historySweepIntervalMs = 3_600_000;
 /** Does some work, and returns how long to wait before the next call; `undefined` waits for a wakeup. */
 type LoopIteration = () => Promise<number | undefined> | undefined;
 
-export class Session {
+export class WorkerSession {
   /** The session ended because the cluster was out of reach. */
   hasLostContact = false;
   readonly #host: ExecutionHost;
-  readonly #slots: Slots;
+  readonly #slots: ExecutionSlots;
   readonly #lease: Lease;
-  readonly #members: Members;
+  readonly #members: QueueWorkers;
   readonly #claimer: Claimer;
-  readonly #gate: Gate;
+  readonly #gate: ClaimLimiter;
   readonly #delayedTasks: Scheduler;
   readonly #scheduleTimers: Scheduler;
   readonly #wakeups: Readonly<
@@ -66,9 +66,9 @@ export class Session {
   #watchStartCount = 0;
   #checkedWatchStartCount = 0;
 
-  constructor(host: ExecutionHost, slots: Slots, lease: Lease, recoveryDelayMs: number) {
+  constructor(host: ExecutionHost, slots: ExecutionSlots, lease: Lease, recoveryDelayMs: number) {
     const { queue, report } = host;
-    const members = new Members(newId(queue.kv), queue.code);
+    const members = new QueueWorkers(newId(queue.kv), queue.code);
     this.#host = host;
     this.#slots = slots;
     this.#lease = lease;
@@ -90,7 +90,7 @@ export class Session {
     };
     const fail = (error: unknown): void => this.end(error);
     const onOpen = (): void => this.#wakeups.claim.notify();
-    this.#gate = new Gate({ queue, signal: this.#endingController.signal, onOpen, fail });
+    this.#gate = new ClaimLimiter({ queue, signal: this.#endingController.signal, onOpen, fail });
     this.#claimer = new Claimer({
       queue,
       gate: this.#gate,
@@ -180,7 +180,7 @@ export class Session {
       {
         prefixes: [layout.ready, layout.delayed, layout.scheduleTimers, layout.cancelPrefix],
         filter: 'puts' as const,
-        onStart: () => this.#onQueueGap(),
+        onStart: () => this.#onQueueWatchStart(),
         onEvent: (event: WatchEvent) => this.#onQueueEvent(event),
       },
       {
@@ -197,21 +197,21 @@ export class Session {
       (job: LoopIteration): LoopIteration =>
       () =>
         this.#members.runsTimers ? job() : undefined;
-    void this.#repeat(members, () => this.#updateMembers());
-    void this.#repeat(clock, () => clusterClock.sync().then(() => clockSyncIntervalMs));
-    void this.#repeat(
+    void this.#runLoop(members, () => this.#updateMembers());
+    void this.#runLoop(clock, () => clusterClock.sync().then(() => clockSyncIntervalMs));
+    void this.#runLoop(
       delayed,
       ifFirst(() => this.#delayedTasks.moveDue()),
     );
-    void this.#repeat(
+    void this.#runLoop(
       schedules,
       ifFirst(() => this.#scheduleTimers.moveDue()),
     );
-    void this.#repeat(
+    void this.#runLoop(
       sweep,
       ifFirst(() => sweeper.sweep()),
     );
-    void this.#repeat(
+    void this.#runLoop(
       histories,
       ifFirst(async () => {
         for (const sweepKeys of [sweepHistories, sweepMailboxes])
@@ -220,10 +220,10 @@ export class Session {
       }),
     );
     const claimNext: LoopIteration = () => (this.#watchStartCount > 0 ? this.#claimNext() : undefined);
-    this.#claimLoop = this.#repeat(claim, claimNext, this.#drainController.signal);
+    this.#claimLoop = this.#runLoop(claim, claimNext, this.#drainController.signal);
   }
 
-  async #repeat(wakeup: Wakeup, job: LoopIteration, signal = this.#endingController.signal): Promise<void> {
+  async #runLoop(wakeup: Wakeup, job: LoopIteration, signal = this.#endingController.signal): Promise<void> {
     const { clock } = this.#host.queue.kv;
     for (let failures = 0; !signal.aborted;) {
       try {
@@ -238,7 +238,7 @@ export class Session {
     }
   }
 
-  #onQueueGap(): void {
+  #onQueueWatchStart(): void {
     this.#watchStartCount++;
     this.#claimer.lanes.noteAdded();
     this.#delayedTasks.noteAdded();
@@ -276,7 +276,7 @@ export class Session {
 
   /** Also called when the limits have changed. */
   #onWorkersChanged(mayHaveDied: boolean): void {
-    this.#gate.isStale = true;
+    this.#gate.areLimitsStale = true;
     this.#wakeups.claim.notify();
     this.#needsRecovery ||= mayHaveDied;
     this.#wakeups.members.notify();
@@ -304,7 +304,7 @@ export class Session {
     }
     const wasFirst = this.#members.runsTimers;
     this.#members.update(workers);
-    this.#claimer.noteMembers();
+    this.#claimer.onMembersChanged();
     for (const name of ['claim', 'delayed', 'schedules', 'sweep'] as const) this.#wakeups[name].notify();
     if (!wasFirst) this.#wakeups.histories.notify();
     if (!this.#needsRecovery) return undefined;

@@ -5,7 +5,7 @@ import { describeArgument, invalid } from '../../client/internal.js';
 import { checkInteger, checkKeepMs } from '../common/arguments.js';
 import type { ClusterClock } from '../common/cluster-clock.js';
 import { kitLimits } from '../common/limits.js';
-import type { Format } from '../common/values.js';
+import type { ValueSerializer } from '../common/values.js';
 import { timeMsMax, type Layout } from './layout.js';
 import type { RetryOptions, WorkOptions } from './types.js';
 
@@ -13,8 +13,8 @@ export type RetrySettings = Readonly<Record<keyof RetryOptions, number>>;
 export type WorkSettings = Readonly<Record<keyof WorkOptions, number>>;
 
 export interface Formats {
-  readonly input: Format;
-  readonly output: Format;
+  readonly input: ValueSerializer;
+  readonly output: ValueSerializer;
 }
 
 export interface Queue extends Formats, RetrySettings {

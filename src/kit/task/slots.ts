@@ -6,23 +6,23 @@
 // sent right after that commit, and the cluster applies them in that order.
 
 import type { Claim } from './claim.js';
-import { Execution, type ExecutionHost } from './execution.js';
+import { TaskExecution, type ExecutionHost } from './execution.js';
 import type { WorkerStatus } from './types.js';
 
 const overdueReportMs = 10_000;
 
-export class Slots {
+export class ExecutionSlots {
   /** The tasks that this worker has claimed, and the promise of each one's execution. */
-  readonly activeExecutions = new Map<Execution, Promise<void>>();
+  readonly activeExecutions = new Map<TaskExecution, Promise<void>>();
   /** Called when a slot is freed or a task leaves. */
   onChange: () => void = () => undefined;
   readonly #host: ExecutionHost;
   readonly #capacity: number;
   /** Tasks that have left while their user code still runs, and since when. */
-  readonly #overdue = new Map<Execution, number>();
+  readonly #overdue = new Map<TaskExecution, number>();
   /** Active tasks that have freed their slot early. At most `parallel`. */
-  readonly #finishingExecutions = new Set<Execution>();
-  #exclusiveExecution: Execution | undefined;
+  readonly #finishingExecutions = new Set<TaskExecution>();
+  #exclusiveExecution: TaskExecution | undefined;
 
   constructor(host: ExecutionHost, parallel: number) {
     this.#host = host;
@@ -49,7 +49,7 @@ export class Slots {
   ): void {
     let calls = 0;
     let cancelReport: (() => void) | undefined;
-    const execution: Execution = new Execution(this.#host, claim, {
+    const execution: TaskExecution = new TaskExecution(this.#host, claim, {
       begin: () => calls++,
       end: () => {
         if (--calls > 0 || !this.#overdue.delete(execution)) return;
@@ -74,7 +74,7 @@ export class Slots {
     this.activeExecutions.set(execution, execution.execute().catch(onError).then(left));
   }
 
-  #markOverdue(execution: Execution): () => void {
+  #markOverdue(execution: TaskExecution): () => void {
     const { queue, report } = this.#host;
     this.#overdue.set(execution, Math.floor(queue.kv.clock.wallMs()));
     return queue.kv.clock.setTimer(overdueReportMs, (isClosed) => {

@@ -1,7 +1,7 @@
 // Rejects a task queue that was copied to a cluster with lower revisions. Tasks are ordered by the revision
 // that created them, so new ones would sort before the workers' read positions and never run.
 
-import { checkNotAhead, extractStamp } from '../common/stamps.js';
+import { checkStampNotInFuture, extractStamp } from '../common/stamps.js';
 import { allLanes } from './lanes.js';
 import { prefixRangeEnd, firstStampAt } from './layout.js';
 import type { Queue } from './settings.js';
@@ -18,6 +18,6 @@ export async function checkStamps({ kv, layout }: Queue, signal?: AbortSignal): 
   });
   const { results, revision } = await kv.txn({ success: newest }, { signal });
   for (const { keyText } of results.flatMap(({ entries = [] }) => entries)) {
-    checkNotAhead(`task ${layout.prefix}`, extractStamp(keyText), revision);
+    checkStampNotInFuture(`task ${layout.prefix}`, extractStamp(keyText), revision);
   }
 }

@@ -4,11 +4,11 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, PutStampedStep, PutStep, TransactionScope } from '../../client/index.js';
 import { checkName, checkOptions } from '../common/arguments.js';
-import { retryUntilKnown } from '../common/commit.js';
+import { retryUntilResponse } from '../common/commit.js';
 import { fingerprint, newId, untilIdsAreStable } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
 import { longestKeepMs, readWorkers } from './members.js';
-import { toDelayed, toReady } from './moves.js';
+import { buildMoveToDelayed, buildMoveToReady } from './moves.js';
 import { encodeStored, parseRecord } from './records.js';
 import { checkTime, type Queue } from './settings.js';
 import { checkStamps } from './stamps.js';
@@ -28,9 +28,9 @@ export interface NewTask {
 const startsInScope = new WeakMap<TransactionScope, { readonly keys: Set<string>; last: Promise<unknown> }>();
 
 /** The starter of each object that `task` has returned, for `ctx.children`. */
-export const startersByTask = new WeakMap<object, Starter>();
+export const startersByTask = new WeakMap<object, TaskStarter>();
 
-export class Starter {
+export class TaskStarter {
   readonly #queue: Queue;
   #stampCheck: Promise<void> | undefined;
 
@@ -70,7 +70,7 @@ export class Starter {
         success: [...(replaced === undefined ? [] : [{ delete: replaced.endedKey }]), ...steps],
         failure: [{ get: key }],
       };
-      const { response, isRepeat } = await retryUntilKnown(kv, () => kv.txn(transaction));
+      const { response, isRepeat } = await retryUntilResponse(kv, () => kv.txn(transaction));
       if (response.succeeded) return true;
       const existing = response.results[0]?.entry;
       const endedKey = existing && (await this.#expiredIndexKey(task, existing));
@@ -147,9 +147,12 @@ export class Starter {
     const { layout, clusterClock } = this.#queue;
     const header = { hash, key, createdMs };
     if (dueMs !== undefined && dueMs > clusterClock.wallMs()) {
-      return toDelayed(layout, { id, key }, { header, payload: input }, dueMs);
+      return buildMoveToDelayed(layout, { id, key }, { header, payload: input }, dueMs);
     }
-    return [{ put: layout.recordPrefix + id, value: encodeStored(header, input) }, toReady(layout, { id, key })];
+    return [
+      { put: layout.recordPrefix + id, value: encodeStored(header, input) },
+      buildMoveToReady(layout, { id, key }),
+    ];
   }
 
   #prepareStart({ dueMs }: NewTask): Promise<unknown> {

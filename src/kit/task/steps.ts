@@ -7,19 +7,19 @@ import { requireScopeControl } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions } from '../common/arguments.js';
 import { Fatal } from '../common/errors.js';
 import { schemalessFormat } from '../common/values.js';
-import { defineChildren } from './children.js';
+import { defineChildrenStep } from './children.js';
 import type { Claim } from './claim.js';
 import { checkOrFatal, interruptedError, JournalMismatch } from './errors.js';
 import { stepId } from './journal.js';
 import { noPayload } from './records.js';
-import type { Run } from './run.js';
+import type { HandlerRun } from './run.js';
 import type { Queue } from './settings.js';
 import type { ChildrenOptions, StepDefinition, TaskContext } from './types.js';
 import { defineReceive, defineSleep, type WaitDefinition } from './waits.js';
 
 const stepsMax = 1_000;
 
-type Definition = Omit<StepDefinition<unknown>, 'run'> &
+type StepOrWaitDefinition = Omit<StepDefinition<unknown>, 'run'> &
   Pick<WaitDefinition, 'decode'> &
   (WaitDefinition | (Pick<StepDefinition<unknown>, 'run'> & { readonly kind?: undefined }));
 
@@ -37,31 +37,31 @@ export interface StepHost {
 }
 
 /** A step that the handler has reached. */
-export type ReachedStep = Definition & {
+export type ReachedStep = StepOrWaitDefinition & {
   readonly name: string;
   /** The `id` that the step's `run`, `undo` and `confirm` functions receive. */
   readonly id: string;
 };
 
-export class Steps {
+export class StepRunner {
   readonly reachedSteps: ReachedStep[] = [];
   readonly #claim: Claim;
-  readonly #run: Run;
+  readonly #run: HandlerRun;
   readonly #host: StepHost;
   #handlerTx: TransactionScope | undefined;
   #runningStep: Promise<unknown> | undefined;
   #isClosed = false;
 
-  constructor(host: StepHost, run: Run) {
+  constructor(host: StepHost, run: HandlerRun) {
     this.#host = host;
     this.#claim = host.claim;
     this.#run = run;
   }
 
   /** Returns the step functions for a call of the handler whose scope is `tx`. */
-  bind(tx: TransactionScope): StepFunctions {
+  createStepFunctions(tx: TransactionScope): StepFunctions {
     this.#handlerTx = tx;
-    const call = (name: string, define: () => Definition): Promise<never> => {
+    const call = (name: string, define: () => StepOrWaitDefinition): Promise<never> => {
       const result = this.#step(name, define);
       // The task reports the failure, even if the handler does not await the step.
       result.catch(() => undefined);
@@ -72,25 +72,29 @@ export class Steps {
       sleep: (name, duration) => call(name, () => defineSleep(duration)),
       receive: (name, options) => call(name, () => defineReceive(options)),
       children: (name, task, inputs, options) =>
-        call(name, () => defineChildren(task, inputs, options as ChildrenOptions<unknown, unknown>) as Definition),
+        call(
+          name,
+          () => defineChildrenStep(task, inputs, options as ChildrenOptions<unknown, unknown>) as StepOrWaitDefinition,
+        ),
     };
   }
 
   /** Throws unless the handler, which has just returned, followed the rules for steps. */
-  checkReturn(): void {
+  checkAfterHandlerReturn(): void {
     if (this.#runningStep !== undefined) throw new Fatal('the handler returned while a step ran; await every step');
     if (this.reachedSteps.length > 0) this.#checkHandlerTx();
     const count = this.reachedSteps.length;
-    if (!this.coversJournal) throw JournalMismatch.forStepNames(count, this.#claim.journal.nameAt(count), undefined);
+    if (!this.hasReachedRequiredSteps)
+      throw JournalMismatch.forStepNames(count, this.#claim.journal.nameAt(count), undefined);
   }
 
   /** Whether the handler has reached every step that the journal requires. */
-  get coversJournal(): boolean {
-    return !this.#claim.journal.requiresMoreThan(this.reachedSteps.length);
+  get hasReachedRequiredSteps(): boolean {
+    return !this.#claim.journal.requiresMoreStepsThan(this.reachedSteps.length);
   }
 
   /** Whether the last step that the handler has reached has no result. */
-  get endsInOpenStep(): boolean {
+  get endsInUnfinishedStep(): boolean {
     return this.reachedSteps.length > 0 && this.#resultAt(this.reachedSteps.length - 1) === undefined;
   }
 
@@ -100,7 +104,7 @@ export class Steps {
     await this.#runningStep?.catch(() => undefined);
   }
 
-  async #step(name: string, define: () => Definition): Promise<unknown> {
+  async #step(name: string, define: () => StepOrWaitDefinition): Promise<unknown> {
     this.#run.throwIfAborted();
     if (this.#isClosed) throw new Fatal('step() was called after the handler had returned; await every step');
     try {
@@ -126,7 +130,7 @@ export class Steps {
     }
   }
 
-  #reachStep(name: string, define: () => Definition): ReachedStep {
+  #reachStep(name: string, define: () => StepOrWaitDefinition): ReachedStep {
     const index = this.reachedSteps.length;
     if (this.#runningStep !== undefined) {
       throw new Fatal('steps run one at a time: await each step before the next, and do not nest them');
@@ -139,7 +143,8 @@ export class Steps {
     const recorded = journal.nameAt(index);
     if (recorded !== name && (recorded !== undefined || record.decision === 'confirm')) {
       // Only steps of an earlier round remain, and those need no undo.
-      if (record.decision === 'undo' && this.coversJournal) throw interruptedError('the task is being undone');
+      if (record.decision === 'undo' && this.hasReachedRequiredSteps)
+        throw interruptedError('the task is being undone');
       throw JournalMismatch.forStepNames(index, recorded, name);
     }
     const { wait, state, isInherited } = journal.step(index) ?? {};
@@ -198,7 +203,7 @@ export class Steps {
   }
 }
 
-function defineStep(definition: StepDefinition<unknown>): Definition {
+function defineStep(definition: StepDefinition<unknown>): StepOrWaitDefinition {
   const { run, undo, confirm } = checkOptions(definition, 'step', ['run', 'undo', 'confirm']);
   return {
     decode: (id, result) => schemalessFormat.decode(id, result),

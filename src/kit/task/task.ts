@@ -9,7 +9,7 @@ import { TaskAdmin } from './admin.js';
 import { unwrapEnvelope } from './envelope.js';
 import { Layout } from './layout.js';
 import { parseRecord } from './records.js';
-import { Results } from './results.js';
+import { ResultWaiters } from './results.js';
 import { readSchedules, removeSchedule } from './schedule-records.js';
 import type { ScheduleOptions, SchedulePage, SchedulePageOptions } from './schedule-types.js';
 import { defineSchedule } from './schedules.js';
@@ -24,7 +24,7 @@ import {
   type Queue,
   type RetrySettings,
 } from './settings.js';
-import { Starter, startersByTask } from './starter.js';
+import { TaskStarter, startersByTask } from './starter.js';
 import type {
   DeadLetterChanges,
   DeadLetterOptions,
@@ -81,10 +81,10 @@ export function task<Input extends ValueSpec, Output extends ValueSpec | undefin
     input: createFormat(input, 'input', { codec, version, upgrade }),
     output: output === undefined ? schemalessFormat : createFormat(output, 'output', { codec }),
   };
-  return new OpenTask(checkClient(kv, 'task'), checkPrefix(prefix), formats, parseRetryOptions(retries), code);
+  return new TaskQueueClient(checkClient(kv, 'task'), checkPrefix(prefix), formats, parseRetryOptions(retries), code);
 }
 
-export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output = Result> implements Task<
+export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, Output = Result> implements Task<
   Input,
   Result,
   Value,
@@ -93,8 +93,8 @@ export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output =
   readonly prefix: string;
   readonly #queue: Queue;
   readonly #admin: TaskAdmin;
-  readonly #starter: Starter;
-  readonly #results: Results;
+  readonly #starter: TaskStarter;
+  readonly #results: ResultWaiters;
 
   constructor(kv: Kvorum, prefix: string, formats: Formats, settings: RetrySettings, code?: number) {
     this.prefix = prefix;
@@ -107,9 +107,9 @@ export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output =
       ...settings,
     };
     this.#admin = new TaskAdmin(kv, prefix);
-    this.#starter = new Starter(this.#queue);
+    this.#starter = new TaskStarter(this.#queue);
     startersByTask.set(this, this.#starter);
-    this.#results = new Results(this.#queue);
+    this.#results = new ResultWaiters(this.#queue);
   }
 
   async start(input: Input, options: StartOptions = {}): Promise<StartedHandle<Result, Value>> {

@@ -10,7 +10,7 @@ import { schemalessFormat } from '../common/values.js';
 import type { Claim } from './claim.js';
 import { JournalMismatch } from './errors.js';
 import { noPayload, type Failure } from './records.js';
-import type { Run } from './run.js';
+import type { HandlerRun } from './run.js';
 import { checkTime, type Queue } from './settings.js';
 import type { ReceiveOptions, TaskWait } from './types.js';
 
@@ -22,7 +22,7 @@ const clockErrorMsMax = 2_000;
 export interface StepEnvironment {
   readonly queue: Queue;
   readonly claim: Claim;
-  readonly run: Run;
+  readonly run: HandlerRun;
   readonly index: number;
   readonly name: string;
   readonly report: (error: unknown) => void;
@@ -44,7 +44,7 @@ export function defineSleep(duration: unknown): WaitDefinition {
     decode: () => undefined,
     async execute(site) {
       const { claim, index: step, name } = site;
-      const wait = await beginWait(site, 'sleep', (nowMs) => (duration instanceof Date ? ms : nowMs + ms));
+      const wait = await resumeOrCreateWait(site, 'sleep', (nowMs) => (duration instanceof Date ? ms : nowMs + ms));
       if (await hasExpired(site, wait)) await claim.append({ kind: 'run', step, name, wait }, noPayload);
       else await claim.suspend({ step, wait, dueMs: wait.untilMs });
     },
@@ -75,7 +75,7 @@ export function defineReceive(options: ReceiveOptions): WaitDefinition {
 async function receive(site: StepEnvironment, schema: StandardSchema | undefined, timeoutMs: number): Promise<void> {
   const { queue, claim, run, index: step, name } = site;
   const { mailbox } = claim;
-  const wait = await beginWait(site, 'receive', (nowMs) => nowMs + timeoutMs);
+  const wait = await resumeOrCreateWait(site, 'receive', (nowMs) => nowMs + timeoutMs);
   const entry = { kind: 'run', step, name, wait } as const;
   const read = {
     success: [{ get: mailbox.sentCountKey }, { range: { prefix: mailbox.messagesPrefix(name), limit: 1 } }],
@@ -122,20 +122,21 @@ async function parseMessage(
 }
 
 /** Returns the wait that the journal has for this step, or else a new one. */
-async function beginWait(
+async function resumeOrCreateWait(
   { queue, claim, index, name }: StepEnvironment,
   kind: TaskWait['kind'],
   deadline: (nowMs: number) => number,
 ): Promise<TaskWait & { readonly untilMs: number }> {
   await claim.withRetries(() => queue.clusterClock.sync());
-  const { sinceMs = queue.clusterClock.wallMs(), untilMs = deadline(sinceMs) } = claim.journal.openWait(index) ?? {};
+  const { sinceMs = queue.clusterClock.wallMs(), untilMs = deadline(sinceMs) } =
+    claim.journal.unfinishedWaitAt(index) ?? {};
   return { kind, name, sinceMs, untilMs };
 }
 
 async function hasExpired({ queue, claim, run, index }: StepEnvironment, { untilMs = 0 }: TaskWait): Promise<boolean> {
   const leftMs = untilMs - queue.clusterClock.wallMs();
   if (leftMs <= 0) return true;
-  if (leftMs > clockErrorMsMax || claim.journal.openWait(index) === undefined) return false;
+  if (leftMs > clockErrorMsMax || claim.journal.unfinishedWaitAt(index) === undefined) return false;
   // The worker that runs the timers is ahead of this one, and would wake the task again at once.
   await pause(queue.kv.clock, leftMs, run.signal);
   run.throwIfAborted();

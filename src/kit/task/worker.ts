@@ -7,9 +7,9 @@ import { toErrorRecord } from '../common/errors.js';
 import { parseGraceMs, ErrorListeners, type CloseOptions, type Running } from '../common/running.js';
 import type { ExecutionHost } from './execution.js';
 import { describeIgnoredLimits, readLimits } from './limits.js';
-import { Session } from './session.js';
+import { WorkerSession } from './session.js';
 import type { Queue, WorkSettings } from './settings.js';
-import { Slots } from './slots.js';
+import { ExecutionSlots } from './slots.js';
 import { checkStamps } from './stamps.js';
 import type { TaskHandler, WorkerStatus } from './types.js';
 
@@ -18,19 +18,19 @@ const reconnectMsMax = 5_000;
 
 export class Worker implements Running<WorkerStatus> {
   readonly #host: ExecutionHost;
-  readonly #slots: Slots;
+  readonly #slots: ExecutionSlots;
   readonly #errors: ErrorListeners;
   readonly #closeController = new AbortController();
   readonly #closeRequested = new Promise((resolve) => this.#closeController.signal.addEventListener('abort', resolve));
   readonly #done: Promise<void>;
-  #session: Session | undefined;
+  #session: WorkerSession | undefined;
   #state: WorkerStatus['state'] = 'connecting';
   #blocked: WorkerStatus['blocked'];
 
   constructor(queue: Queue, handler: TaskHandler<unknown, unknown>, { parallel, ttlMs }: WorkSettings) {
     this.#errors = new ErrorListeners(`worker of ${queue.layout.prefix}`);
     this.#host = { queue, handler, report: (error) => this.#errors.emit(error) };
-    this.#slots = new Slots(this.#host, parallel);
+    this.#slots = new ExecutionSlots(this.#host, parallel);
     this.#done = this.#run(ttlMs);
   }
 
@@ -103,7 +103,7 @@ export class Worker implements Running<WorkerStatus> {
     const lease = await queue.kv.lease({ ttlMs, signal });
     if (signal.aborted) return lease[Symbol.asyncDispose]();
     const recoveryDelayMs = this.#session?.hasLostContact === true ? Math.min(ttlMs, reconnectMsMax) : 0;
-    this.#session = new Session(this.#host, this.#slots, lease, recoveryDelayMs);
+    this.#session = new WorkerSession(this.#host, this.#slots, lease, recoveryDelayMs);
     return this.#session.run(() => {
       this.#state = 'working';
       this.#blocked = undefined;

@@ -65,7 +65,7 @@ export class AccessWriter {
     return this;
   }
 
-  user({ name, roles, limits }: Omit<User, 'passwordHash'>): this {
+  writeUser({ name, roles, limits }: Omit<User, 'passwordHash'>): this {
     this.writeLengthPrefixed(name, 1).writeUint(roles.length, 2);
     for (const role of roles) this.writeLengthPrefixed(role, 1);
     for (const limit of userLimitNames) this.writeUint(limits[limit] ?? 0, 8);
@@ -102,7 +102,7 @@ export class AccessWriter {
       case 'disable':
         return this;
       case 'putUser':
-        return this.user(change);
+        return this.writeUser(change);
       case 'removeUser':
       case 'removeRole':
         return this.writeLengthPrefixed(change.name, 1);

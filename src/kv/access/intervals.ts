@@ -82,12 +82,12 @@ export class Intervals {
   /** Like `covers` for the range of one key. */
   has(key: ByteString): boolean {
     // A service's keys mostly lie in one interval, so the last match usually saves the search.
-    if (this.containsAt(this.lastMatchIndex, key)) return true;
+    if (this.intervalContains(this.lastMatchIndex, key)) return true;
     this.lastMatchIndex = this.findLastStartingAtOrBefore(key);
-    return this.containsAt(this.lastMatchIndex, key) || key === '';
+    return this.intervalContains(this.lastMatchIndex, key) || key === '';
   }
 
-  private containsAt(at: number, key: ByteString): boolean {
+  private intervalContains(at: number, key: ByteString): boolean {
     if (at < 0) return false;
     const end = this.ends[at];
     return (this.starts[at] as ByteString) <= key && (end === undefined || key < end);

@@ -13,7 +13,7 @@ import type { SavedVersion } from './types.js';
 export type VersionLink = Pick<SavedVersion, 'deleted' | 'createRevision' | 'version'>;
 
 /** Throws `CORRUPT` unless a cluster can start from the state once its revisions are raised by `revisionOffset`. */
-export function checkState({ index, revision }: SavedState, revisionOffset: number): void {
+export function checkRestorableState({ index, revision }: SavedState, revisionOffset: number): void {
   if (revision + revisionOffset + revisionMarginMin > Number.MAX_SAFE_INTEGER || index === 0) {
     throw incompleteBackupError(`entry ${index} and revision ${revision} are not valid`);
   }
@@ -40,7 +40,7 @@ export function followsVersion(
 }
 
 /** Throws `CORRUPT` unless the versions, which end at `lastRevision`, result in the state of the header. */
-export function checkContent(saved: SavedState, lastRevision: Revision, content: ContentHash): void {
+export function checkContentMatchesHeader(saved: SavedState, lastRevision: Revision, content: ContentHash): void {
   const { revision, compactedRevision, contentHash } = saved;
   if (lastRevision !== revision && revision > compactedRevision && !mayFollowGap(revision)) {
     throw incompleteBackupError(`it ends at revision ${lastRevision}, expected ${revision}`);

@@ -19,7 +19,7 @@ import {
   type GcProgress,
   type Version,
 } from '../records/schema.js';
-import { readViewState } from '../snapshot/reader.js';
+import { readStoreViewMetadata } from '../snapshot/reader.js';
 import { hashHex } from '../state-hash.js';
 import type { StoreRecord, StoreView } from '../store.js';
 import { revisionTimeRecord } from '../tables/revision-times.js';
@@ -63,7 +63,7 @@ export class BackupStateReader {
    * missing or corrupt, or with a store error.
    */
   readState(done: (error: Error | undefined, state: SavedState | undefined) => void): void {
-    readViewState(this.view, (error, found) => {
+    readStoreViewMetadata(this.view, (error, found) => {
       if (found === undefined) return done(error, undefined);
       this.revision = found.applied.revision;
       if (this.currentOnly) this.currentVersions = new CurrentVersions(this.view, this.revision);

@@ -10,7 +10,7 @@ import type { ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
 import type { AccessChange } from '../access/model.js';
 import { kvLimits, type LeaseId, type Revision } from '../commands.js';
-import { headGrowth } from '../data-size.js';
+import { dataGrowthBytes } from '../data-size.js';
 import { checkKnownLevel, type FormatSupport } from '../format-level.js';
 import { putSize } from '../records/size-record.js';
 import { noSkipLinks, skipLinksFor } from '../records/skip-list.js';
@@ -24,19 +24,25 @@ import {
   gcProgressKey,
   tombstoneKey,
   versionKey,
-  type Head,
+  type KeyHead,
   type Version,
 } from '../records/schema.js';
 import { decodeVersion, encodeVersion, withHeadLinks } from '../records/version-record.js';
 import { revisionMarginMin, revisionMarginAfterLoss, revisionBumpUnit } from '../revision-gaps.js';
-import { pushHead, type KeyChange } from '../snapshot/writer.js';
+import { pushHeadOperations, type KeyChange } from '../snapshot/writer.js';
 import { ContentHash, hashDeletion, hashRecord } from '../state-hash.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from '../store.js';
 import { revisionTimeKey, revisionTimeRecord, type RevisionTime } from '../tables/revision-times.js';
 import { hashTableRecord } from '../tables/table.js';
 import { restoredAccessRecord } from './access.js';
 import { withInitialAccess } from './initial-access.js';
-import { checkContent, checkState, followsVersion, hashSavedVersion, incompleteBackupError } from './integrity.js';
+import {
+  checkContentMatchesHeader,
+  checkRestorableState,
+  followsVersion,
+  hashSavedVersion,
+  incompleteBackupError,
+} from './integrity.js';
 import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
@@ -65,7 +71,7 @@ interface RestoredChange extends KeyChange {
 }
 
 /**
- * Call `addPart` for each part in order, then `endLeases` until it returns false, then `end`. `takeBatch` may be
+ * Call `addPart` for each part in order, then `deleteLeasedKeys` until it returns false, then `end`. `takeBatch` may be
  * called after any of these calls, and its batch must then be written before the next call. Every call throws
  * `CORRUPT` if the backup is incomplete.
  */
@@ -128,7 +134,7 @@ export class RestoreWriter {
     this.wallTimeMs = Math.max(saved.wallTimeMs, wallTimeMs);
     this.revision = saved.revision + this.revisionOffset;
     this.supersededBytes = saved.supersededBytes;
-    checkState(saved, this.revisionOffset);
+    checkRestorableState(saved, this.revisionOffset);
   }
 
   /** The estimated size of the pending batch. */
@@ -139,7 +145,7 @@ export class RestoreWriter {
   takeBatch(): StoreOperation[] {
     const { operations } = this;
     for (const [key, change] of this.changes) {
-      pushHead(operations, key, change);
+      pushHeadOperations(operations, key, change);
       this.hasTombstones ||= change.head.deleted;
     }
     this.operations = [];
@@ -172,12 +178,13 @@ export class RestoreWriter {
   }
 
   /** Deletes leased keys, using one revision per lease. Returns false when none remain. */
-  endLeases(): boolean {
-    if (!this.isComplete) this.endVersions();
+  deleteLeasedKeys(): boolean {
+    if (!this.isComplete) this.verifyRevisionAndHash();
     for (const id of [...this.keysByLease.keys()].sort((a, b) => a - b)) {
       const keys = [...(this.keysByLease.get(id) ?? [])].sort((a, b) => (a < b ? -1 : 1));
       this.revision++;
-      for (const [sub, key] of keys.entries()) this.write({ ...tombstoneFields, revision: this.revision, sub, key });
+      for (const [sub, key] of keys.entries())
+        this.writeAsHead({ ...tombstoneFields, revision: this.revision, sub, key });
       if (this.operations.length >= kvLimits.commandKeysMax) break;
     }
     return this.keysByLease.size > 0;
@@ -229,21 +236,21 @@ export class RestoreWriter {
       version,
       leaseId,
     };
-    this.write(raised, hashSavedVersion(saved));
+    this.writeAsHead(raised, hashSavedVersion(saved));
   }
 
   /**
    * Makes the version the head (latest state) of its key. `savedHash` is the version's hash in the original
    * cluster.
    */
-  private write(saved: SavedVersion, savedHash: RestoredChange['savedHash'] = zeroHash): void {
+  private writeAsHead(saved: SavedVersion, savedHash: RestoredChange['savedHash'] = zeroHash): void {
     const { key, deleted, value, revision, sub, createRevision, version, leaseId } = saved;
     const known = this.changes.get(key);
     const previousHead = known === undefined ? this.storedHead(saved) : known.previousHead;
     const replaced = known === undefined ? previousHead : known.head;
     if (!followsVersion(saved, replaced, this.compactedRevision))
       throw incompleteBackupError(`a version of key ${formatKey(key)} is missing`);
-    if (replaced?.deleted === false) this.replace(key, replaced, known?.savedHash);
+    if (replaced?.deleted === false) this.removeSupersededHead(key, replaced, known?.savedHash);
     const historyLength = (replaced?.historyLength ?? 0) + 1;
     const headLinks = replaced?.headLinks ?? noSkipLinks;
     const [hashHigh, hashLow] = deleted
@@ -273,7 +280,7 @@ export class RestoreWriter {
       this.savedContentHash.add(...savedHash);
       if (leaseId !== 0) this.attachToLease(leaseId, key);
     }
-    this.dataBytes += headGrowth(key, replaced, next);
+    this.dataBytes += dataGrowthBytes(key, replaced, next);
     const record = encodeVersion(next);
     this.operations.push({ type: 'put', key: versionKey(revision, sub), value: record });
     this.bytes += record.length + key.length;
@@ -281,7 +288,11 @@ export class RestoreWriter {
   }
 
   /** Removes a superseded head from the content hashes and from its lease. */
-  private replace(key: ByteString, head: Head, knownHash: RestoredChange['savedHash'] | undefined): void {
+  private removeSupersededHead(
+    key: ByteString,
+    head: KeyHead,
+    knownHash: RestoredChange['savedHash'] | undefined,
+  ): void {
     this.contentHash.subtract(head.hashHigh, head.hashLow);
     if (!this.isComplete) this.savedContentHash.subtract(...(knownHash ?? this.originalHash(key, head)));
     const keys = this.keysByLease.get(head.leaseId);
@@ -289,7 +300,7 @@ export class RestoreWriter {
     if (keys?.size === 0) this.keysByLease.delete(head.leaseId);
   }
 
-  private originalHash(key: ByteString, head: Head): RestoredChange['savedHash'] {
+  private originalHash(key: ByteString, head: KeyHead): RestoredChange['savedHash'] {
     const { modRevision, sub, createRevision, version, leaseId } = head;
     const { value } = decodeVersion(this.store.getSync(versionKey(modRevision, sub)), key, modRevision, sub);
     return hashRecord(
@@ -308,7 +319,7 @@ export class RestoreWriter {
   }
 
   /** The state of a key before the batch. */
-  private storedHead({ key, deleted, version }: SavedVersion): Head | undefined {
+  private storedHead({ key, deleted, version }: SavedVersion): KeyHead | undefined {
     // A key that is being created has no live record, so only its tombstone needs to be looked up.
     if (deleted || version > 1) {
       const live = this.store.getSync(liveKey(key));
@@ -330,9 +341,9 @@ export class RestoreWriter {
   }
 
   /** Verifies the backup's revision and content hash after its last part. */
-  private endVersions(): void {
+  private verifyRevisionAndHash(): void {
     const { saved, savedContentHash, lastRevision, revision, clusterTimeMs, wallTimeMs, supersededBytes } = this;
-    checkContent(saved, lastRevision, savedContentHash);
+    checkContentMatchesHeader(saved, lastRevision, savedContentHash);
     this.isComplete = true;
     const access = this.initialAccess === undefined ? [] : withInitialAccess(this.savedAccess, this.initialAccess);
     for (const { key, value } of access) this.addTableRecord(key, value);

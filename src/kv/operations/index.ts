@@ -17,7 +17,7 @@ import { expireLeases } from './leases/expire-leases.js';
 import { grantLease } from './leases/grant-lease.js';
 import { keepLeases } from './leases/renew-leases.js';
 import { revokeLease } from './leases/revoke-lease.js';
-import type { LeaderCommandRule, OperationRule, TouchVisitor } from './rule.js';
+import type { LeaderCommandRule, OperationRule, TouchedKeyVisitor } from './rule.js';
 import { closeSession } from './sessions/close-session.js';
 import { transaction } from './transactions/transaction.js';
 
@@ -51,7 +51,7 @@ export const operationRules: Readonly<Record<OperationKind, OperationRule<Client
 export const leaderCommandRules: Readonly<Record<LeaderCommandKind, LeaderCommandRule<LeaderCommand>>> = leaderCommands;
 
 /** Visits every key and range that an operation may read or write. */
-export function visitTouchedKeys(operation: ClientOperation, visitor: TouchVisitor): void {
+export function visitTouchedKeys(operation: ClientOperation, visitor: TouchedKeyVisitor): void {
   operationRules[operation.kind].visitKeys(operation, visitor);
 }
 

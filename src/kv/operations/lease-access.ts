@@ -65,7 +65,7 @@ function mayControlLease(tables: Tables, lease: Lease, principal: PrincipalName 
 function mayWriteKeys({ access, leases }: Tables, lease: Lease, principal: PrincipalName | undefined): boolean {
   const permissions = access.permissions.forPrincipal(principal);
   if (permissions === undefined) return false;
-  return leases.checkKeys(lease, permissions, () => {
+  return leases.memoizeKeyCheck(lease, permissions, () => {
     const records = idempotencyRecordSpan(permissions.user.name).start;
     for (const key of lease.keys) if (!permissions.write.has(key) && !key.startsWith(records)) return false;
     return true;

@@ -12,7 +12,7 @@ import type { Tables } from '../tables/index.js';
 import type { Session } from '../tables/sessions.js';
 
 /** The state that operations work on. A state machine has one instance. */
-export interface Scope {
+export interface OperationState {
   readonly memtables: Memtables;
   /** Already started for the current command. */
   readonly txn: WriteTxn;
@@ -23,7 +23,7 @@ export interface Scope {
 export type Access = 'read' | 'write';
 
 /** Receives the keys and ranges that an operation touches, in order. */
-export interface TouchVisitor {
+export interface TouchedKeyVisitor {
   key(access: Access, key: ByteString): void;
   /** `start` (inclusive) .. `end` (exclusive; `undefined`: to the last key). */
   range(access: Access, start: ByteString, end: ByteString | undefined): void;
@@ -40,18 +40,18 @@ export interface OperationRule<O extends ClientOperation> {
    * Visits every key and range that the operation may read or write in any state, with bounds as decoded. A
    * written key is not also reported as read, even if a condition examines it.
    */
-  visitKeys(operation: O, visitor: TouchVisitor): void;
+  visitKeys(operation: O, visitor: TouchedKeyVisitor): void;
   /**
    * Returns what the operation must wait for, or `undefined` if it can be applied. Called again after each
    * fetch or tick. Changes only `context.load`. Operations that read only single keys need no fetch and omit
    * this method.
    */
-  neededRange?(scope: Scope, context: ApplyContext, operation: O): PendingFetch | undefined;
+  neededRange?(scope: OperationState, context: ApplyContext, operation: O): PendingFetch | undefined;
   /**
    * Applies the operation, writing only through `scope.txn`. Returns `undefined` to yield; it is then
    * called again on a later tick, and its writes stay invisible meanwhile.
    */
-  apply(scope: Scope, context: ApplyContext, operation: O, session: Session): CachedResult | undefined;
+  apply(scope: OperationState, context: ApplyContext, operation: O, session: Session): CachedResult | undefined;
 }
 
 export interface LeaderCommandRule<C extends LeaderCommand> {
@@ -59,5 +59,5 @@ export interface LeaderCommandRule<C extends LeaderCommand> {
    * Applies the command and adds its changes to `context.effects`. Returns `undefined` to yield, like an
    * operation, and keeps its progress in `context.load`.
    */
-  apply(scope: Scope, context: ApplyContext, command: C): CachedResult | undefined;
+  apply(scope: OperationState, context: ApplyContext, command: C): CachedResult | undefined;
 }

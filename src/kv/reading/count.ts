@@ -8,7 +8,7 @@ import type { Done } from '../../base/env.js';
 import type { KeySpan, Revision } from '../commands.js';
 import type { Memtables } from '../memtables.js';
 import { catchKvorumError } from '../records/failure.js';
-import { liveRange, withoutPrefix, type Head } from '../records/schema.js';
+import { liveRange, withoutPrefix, type KeyHead } from '../records/schema.js';
 import { firstLinkBack, nextLinkBack } from '../records/version-record.js';
 import { recordsBytes, type StoreRecord } from '../store.js';
 import { wasCompactedDuringRead, sliceKeysMax } from './pages.js';
@@ -67,8 +67,9 @@ class KeyCounter {
   add(span: KeySpan): void {
     const { source, revision } = this;
     const { store, memtables } = source;
-    const isRecent = revision === source.newestRevision() || revision + 1 >= (memtables.unflushedFrom ?? Infinity);
-    if (!isRecent || isEmpty(span) || isOneKey(span) || this.findRejection() !== undefined) return this.scan(span);
+    const isRecent =
+      revision === source.newestRevision() || revision + 1 >= (memtables.oldestUnflushedRevision ?? Infinity);
+    if (!isRecent || isEmpty(span) || isOneKey(span) || this.findRevisionError() !== undefined) return this.scan(span);
     const hold = memtables.openHold();
     const range = {
       ...liveRange(span.start, span.end, keysPerSliceMax, false),
@@ -78,7 +79,7 @@ class KeyCounter {
     store.fetchRange(range, (error, stored) => {
       let next: ByteString | undefined;
       const failure =
-        error ?? this.findRejection() ?? catchKvorumError(() => void (next = this.addSlice(span, stored)));
+        error ?? this.findRevisionError() ?? catchKvorumError(() => void (next = this.addSlice(span, stored)));
       memtables.closeHold(hold);
       if (failure !== undefined || next === undefined) return this.done(failure);
       const rest = { start: next, end: span.end };
@@ -113,7 +114,7 @@ class KeyCounter {
     scan(source, { span, reverse: false, revision, requiredData: 'nothing', ...limits, throttle }, visit, this.done);
   }
 
-  private findRejection(): Error | undefined {
+  private findRevisionError(): Error | undefined {
     return revisionError(this.revision, this.source.newestRevision(), this.source.compactedRevision());
   }
 }
@@ -124,7 +125,7 @@ function countBelow(stored: readonly StoreRecord[], key: ByteString): number {
 }
 
 /** Whether the key existed at `revision`. Reads only versions after it, and those are in memory. */
-function existedAt(memtables: Memtables, key: ByteString, head: Head | undefined, revision: Revision): boolean {
+function existedAt(memtables: Memtables, key: ByteString, head: KeyHead | undefined, revision: Revision): boolean {
   if (head === undefined) return false;
   if (head.modRevision <= revision) return !head.deleted;
   if (!head.deleted && head.createRevision <= revision) return true;

@@ -40,18 +40,23 @@ export interface ChangesPage {
   readonly more: boolean;
 }
 
-type Done = (error: Error | undefined, page: ChangesPage) => void;
+type ChangesPageCallback = (error: Error | undefined, page: ChangesPage) => void;
 
 /**
  * The most versions of one key, and the most value bytes, that one slice reads. A single larger value is
  * allowed.
  */
-const stepsMax = 16;
+const sliceVersionsMax = 16;
 const sliceBytes = 65_536;
 
 /** The changes of one key, the newest first. `done` is never called before this returns. */
-export function readKeyHistory(source: ScanSource, query: KeyHistoryQuery, pace: Throttle, done: Done): void {
-  const page = new Page(source, query);
+export function readKeyHistory(
+  source: ScanSource,
+  query: KeyHistoryQuery,
+  pace: Throttle,
+  done: ChangesPageCallback,
+): void {
+  const page = new ChangesPageBuilder(source, query);
   let last: Version | undefined;
   let nextBytes = 0;
   const read = (): void => {
@@ -65,7 +70,7 @@ export function readKeyHistory(source: ScanSource, query: KeyHistoryQuery, pace:
     let bytes = 0;
     for (let steps = 0; position.revision !== 0; steps++) {
       bytes += position.valueBytes;
-      if (steps === stepsMax || (steps > 0 && bytes > sliceBytes)) {
+      if (steps === sliceVersionsMax || (steps > 0 && bytes > sliceBytes)) {
         nextBytes = position.valueBytes;
         return;
       }
@@ -76,7 +81,7 @@ export function readKeyHistory(source: ScanSource, query: KeyHistoryQuery, pace:
     page.end();
   };
   const proceed = (error: Error | undefined): void => {
-    const failure = error ?? page.findRejection() ?? catchKvorumError(read);
+    const failure = error ?? page.findRevisionError() ?? catchKvorumError(read);
     if (failure !== undefined || page.hasEnded) page.finish(failure, done);
     else pace(proceed, nextBytes);
   };
@@ -107,14 +112,14 @@ function positionBefore(version: Version, revision: Revision, compacted: Revisio
 }
 
 /** The changes of a span, the oldest first. `done` is never called before this returns. */
-export function readChanges(source: ScanSource, query: ChangesQuery, pace: Throttle, done: Done): void {
-  const page = new Page(source, query);
+export function readChanges(source: ScanSource, query: ChangesQuery, pace: Throttle, done: ChangesPageCallback): void {
+  const page = new ChangesPageBuilder(source, query);
   let position = query.after;
   const take = (version: Version): boolean => !isInSpan(version.key, query) || page.add(version);
   const proceed = (error: Error | undefined): void => {
     const { revision, sub } = query.after;
     // Tombstones of the compacted revision itself may be gone, so that revision cannot be read in part.
-    const failure = error ?? page.findRejection(sub === subRevisionMax ? revision : revision - 1);
+    const failure = error ?? page.findRevisionError(sub === subRevisionMax ? revision : revision - 1);
     if (failure !== undefined || page.hasEnded) return page.finish(failure, done);
     readSlice(source, position, page.revision, (rejection, { versions, endPosition }) => {
       if (rejection !== undefined) return page.finish(rejection, done);
@@ -131,7 +136,7 @@ function isPastRevision({ revision: reached, sub }: HistoryPosition, revision: R
   return reached > revision || (reached === revision && sub === subRevisionMax);
 }
 
-class Page {
+class ChangesPageBuilder {
   readonly revision: Revision;
   private readonly source: ScanSource;
   private readonly limit: number;
@@ -170,7 +175,7 @@ class Page {
   }
 
   /** `from` is the oldest revision to be read. */
-  findRejection(from: Revision = this.revision): KvorumError | undefined {
+  findRevisionError(from: Revision = this.revision): KvorumError | undefined {
     const { source, revision } = this;
     const newest = source.newestRevision();
     return revisionError(revision, newest, 0) ?? revisionError(from, newest, source.compactedRevision());
@@ -180,7 +185,7 @@ class Page {
    * Completes through the store's callback, as range reads do, so that reads served from memory do not starve
    * others.
    */
-  finish(failure: Error | undefined, done: Done): void {
+  finish(failure: Error | undefined, done: ChangesPageCallback): void {
     const { revision, changes, more } = this;
     this.source.store.fetchMany([], (error) => done(failure ?? error, { revision, changes, more }));
   }

@@ -7,7 +7,7 @@ import type { KeyRecord, Revision } from '../commands.js';
 import { toKeyOnly } from './reads.js';
 import { toKeyRecord } from '../records/version-record.js';
 import { scan, type Throttle, type ScanPlan, type ScanSource, type RecordVisitor } from './scan.js';
-import type { Head, Version } from '../records/schema.js';
+import type { KeyHead, Version } from '../records/schema.js';
 
 export interface RangeQuery {
   readonly start: ByteString;
@@ -46,8 +46,8 @@ export function readPage(
   pace: Throttle,
   done: (error: Error | undefined, page: RangePage) => void,
 ): void {
-  const page = new Page(source, query);
-  scan(source, page.plan(pace), page.visit, (error) => {
+  const page = new RangePageBuilder(source, query);
+  scan(source, page.buildScanPlan(pace), page.visit, (error) => {
     if (wasCompactedDuringRead(query, error)) readPage(source, query, pace, done);
     else done(error, page.toResponse(error));
   });
@@ -64,7 +64,7 @@ export function wasCompactedDuringRead(
   return revision === 0 && KvorumError.is(error, 'COMPACTED');
 }
 
-class Page {
+class RangePageBuilder {
   readonly revision: Revision;
   private readonly query: RangeQuery;
   private readonly recordsMax: number;
@@ -78,7 +78,7 @@ class Page {
     this.recordsMax = Math.min(query.limit, query.pageRecordsMax);
   }
 
-  plan(throttle: Throttle): ScanPlan {
+  buildScanPlan(throttle: Throttle): ScanPlan {
     const { start, end, reverse, keysOnly, pageBytesMax } = this.query;
     return {
       span: { start, end },
@@ -92,7 +92,7 @@ class Page {
     };
   }
 
-  readonly visit: RecordVisitor = (key: ByteString, head: Head, version: Version | undefined): boolean => {
+  readonly visit: RecordVisitor = (key: ByteString, head: KeyHead, version: Version | undefined): boolean => {
     const { keysOnly, pageBytesMax } = this.query;
     const recordBytes = key.length + (keysOnly ? 0 : head.valueBytes);
     const fits = this.records.length < this.recordsMax && this.bytes + recordBytes <= pageBytesMax;

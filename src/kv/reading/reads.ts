@@ -6,7 +6,7 @@ import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../commands.js';
 import type { Memtables } from '../memtables.js';
-import type { Head } from '../records/schema.js';
+import type { KeyHead } from '../records/schema.js';
 import { firstLinkBack, nextLinkBack, toKeyRecord } from '../records/version-record.js';
 
 const emptyBytes = new Uint8Array(0);
@@ -15,7 +15,7 @@ const emptyBytes = new Uint8Array(0);
 export function readAt(memtables: Memtables, key: ByteString, revision: Revision): KeyRecord | undefined {
   const head = memtables.head(key);
   if (head === undefined) return undefined;
-  if (head.modRevision <= revision) return head.deleted ? undefined : memtables.current(key, head);
+  if (head.modRevision <= revision) return head.deleted ? undefined : memtables.recordForHead(key, head);
   let position = firstLinkBack(head, revision);
   while (position.revision !== 0) {
     const version = memtables.version(key, position.revision, position.sub);
@@ -29,11 +29,11 @@ export function readAt(memtables: Memtables, key: ByteString, revision: Revision
 export type HeavyRead = 'heavy';
 
 /** The number of versions that a synchronous read of a past revision may visit. */
-const stepsMax = 9;
+const syncVersionsVisitedMax = 9;
 
 /**
  * Like `readAt`, but returns `'heavy'` instead of reading more than `bytesMax` of values or more than
- * `stepsMax` versions. Each version's size is known before it is read.
+ * `syncVersionsVisitedMax` versions. Each version's size is known before it is read.
  */
 export function readWithinBudget(
   memtables: Memtables,
@@ -45,11 +45,11 @@ export function readWithinBudget(
   if (head === undefined) return undefined;
   if (head.modRevision <= revision) {
     if (head.deleted) return undefined;
-    return head.valueBytes > bytesMax ? 'heavy' : memtables.current(key, head);
+    return head.valueBytes > bytesMax ? 'heavy' : memtables.recordForHead(key, head);
   }
   let bytes = 0;
   let position = firstLinkBack(head, revision);
-  for (let steps = 0; steps < stepsMax; steps++) {
+  for (let steps = 0; steps < syncVersionsVisitedMax; steps++) {
     if (position.revision === 0) return undefined;
     bytes += position.valueBytes;
     if (bytes > bytesMax) return 'heavy';
@@ -61,7 +61,7 @@ export function readWithinBudget(
 }
 
 /** A record without its value. */
-export function toKeyOnly(key: ByteString, head: Head): KeyRecord {
+export function toKeyOnly(key: ByteString, head: KeyHead): KeyRecord {
   return {
     key,
     value: emptyBytes,

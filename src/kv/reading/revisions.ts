@@ -42,7 +42,7 @@ export function readSlice(
   done: (error: Error | undefined, piece: HistorySlice) => void,
 ): void {
   // The memtables start at a revision boundary, and all earlier revisions are durable in the store.
-  const inStore = Math.min(through, (memtables.historyFrom ?? Infinity) - 1);
+  const inStore = Math.min(through, (memtables.oldestRevisionInMemory ?? Infinity) - 1);
   if (position.revision > inStore || (position.revision === inStore && position.sub === subRevisionMax)) {
     const versions = memtables.versionsAfterPosition(position, through, sliceRecords);
     const endPosition = versions.length < sliceRecords ? revisionEnd(through) : lastPosition(versions, position);
@@ -75,10 +75,10 @@ export function readRevisions(
   const found: Version[] = [];
   const read = (from: HistoryPosition): void => {
     readSlice(source, from, through, (error, { versions, endPosition }) => {
-      const failure = error ?? compactedSince(source, position);
+      const failure = error ?? findCompactedError(source, position);
       if (failure !== undefined) return done(failure, { versions: [], throughRevision: position.revision });
       for (const version of versions) found.push(version);
-      const complete = completeRevisions(found, endPosition);
+      const complete = dropIncompleteRevision(found, endPosition);
       if (complete === undefined) read(endPosition);
       else done(undefined, complete);
     });
@@ -88,11 +88,11 @@ export function readRevisions(
 
 /** The next revisions after `after`, up to about one slice, or `undefined` if they are not in memory. */
 export function revisionsInMemory(memtables: Memtables, after: Revision, through: Revision): RevisionBatch | undefined {
-  if (after < through && after + 1 < (memtables.historyFrom ?? Infinity)) return undefined;
+  if (after < through && after + 1 < (memtables.oldestRevisionInMemory ?? Infinity)) return undefined;
   for (let limit = sliceRecords; ; limit *= 2) {
     const versions = memtables.versionsAfterPosition(revisionEnd(after), through, limit);
     const reached = versions.length < limit ? revisionEnd(through) : lastPosition(versions, revisionEnd(after));
-    const complete = completeRevisions(versions, reached);
+    const complete = dropIncompleteRevision(versions, reached);
     if (complete !== undefined) return complete;
   }
 }
@@ -106,7 +106,7 @@ export function previousRecord(memtables: Memtables, version: Version): KeyRecor
 }
 
 /** Drops the last revision if it may be incomplete. Returns `undefined` if no complete revision remains. */
-function completeRevisions(versions: readonly Version[], reached: HistoryPosition): RevisionBatch | undefined {
+function dropIncompleteRevision(versions: readonly Version[], reached: HistoryPosition): RevisionBatch | undefined {
   if (reached.sub === subRevisionMax) return { versions, throughRevision: reached.revision };
   const first = versions.findIndex(({ modRevision }) => modRevision === reached.revision);
   return first <= 0 ? undefined : { versions: versions.slice(0, first), throughRevision: reached.revision - 1 };
@@ -117,7 +117,7 @@ function completeRevisions(versions: readonly Version[], reached: HistoryPositio
  * whose changes may have been garbage-collected. Its own tombstones may be gone, so a read cannot start
  * inside it.
  */
-function compactedSince(source: ScanSource, { revision, sub }: HistoryPosition): Error | undefined {
+function findCompactedError(source: ScanSource, { revision, sub }: HistoryPosition): Error | undefined {
   const from = sub === subRevisionMax ? revision : revision - 1;
   return revisionError(from, source.newestRevision(), source.prunedRevision());
 }

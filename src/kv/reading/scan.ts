@@ -9,9 +9,9 @@ import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KeySpan, Revision } from '../commands.js';
-import type { Candidate, Memtables } from '../memtables.js';
+import type { KeyWithHead, Memtables } from '../memtables.js';
 import type { SkipLink } from '../records/skip-list.js';
-import { liveRange, tombstoneRange, versionKey, type Head, type Version } from '../records/schema.js';
+import { liveRange, tombstoneRange, versionKey, type KeyHead, type Version } from '../records/schema.js';
 import type { OrderedStore, StoreRecord } from '../store.js';
 import { decodeVersion, firstLinkBack, nextLinkBack, verifyAgainstHead } from '../records/version-record.js';
 import { revisionError } from './reads.js';
@@ -52,12 +52,12 @@ export interface ScanSource {
  * Called for each record in order. `version` is set if `ScanPlan.requiredData` is `'values'`. `head`, the key's
  * metadata, is meaningless if `requiredData` is `'emptySpan'`. Returning `false` ends the scan.
  */
-export type RecordVisitor = (key: ByteString, head: Head, version: Version | undefined) => boolean;
+export type RecordVisitor = (key: ByteString, head: KeyHead, version: Version | undefined) => boolean;
 
 /** The progress of resolving one key to its version at the plan's revision. */
 interface KeyResolution {
   readonly key: ByteString;
-  readonly head: Head;
+  readonly head: KeyHead;
   /**
    * The history position to read next, and the length of its value. Revision 0 means that nothing remains to
    * be read.
@@ -79,7 +79,7 @@ const batchKeys = 256;
 const syncKeysMax = 8;
 const syncReadsMax = 64;
 /** Up to this many value bytes are read without pacing. */
-const unpacedBytesMax = 65_536;
+const unthrottledBytesMax = 65_536;
 
 /**
  * Visits the records of a span at a revision. `done` is never called before this returns. It gets
@@ -96,7 +96,7 @@ class Scan {
   private readonly done: Done;
   /** The part of the span that remains to be fetched. */
   private remainingSpan: KeySpan;
-  private candidates: readonly Candidate[] = [];
+  private candidates: readonly KeyWithHead[] = [];
   private position = 0;
   private finished = false;
 
@@ -109,18 +109,18 @@ class Scan {
   }
 
   beginScan(): void {
-    const rejection = this.findRejection();
+    const rejection = this.findRevisionError();
     if (rejection !== undefined || isEmpty(this.remainingSpan)) {
       // Go through the store so that the callback is asynchronous here too.
       this.source.store.fetchMany([], (error) => this.finish(error ?? rejection));
       return;
     }
-    if (isOneKey(this.remainingSpan)) this.pause(() => this.lookUp());
+    if (isOneKey(this.remainingSpan)) this.pause(() => this.readSingleKey());
     else this.fetchSlice();
   }
 
   /** Reads a single key like a point read. Its state is usually cached, and an iterator would cost more. */
-  private lookUp(): void {
+  private readSingleKey(): void {
     const { memtables } = this.source;
     const key = this.remainingSpan.start;
     const version = memtables.versionInMemory(key);
@@ -139,7 +139,7 @@ class Scan {
     // tombstone. Deletions that are not flushed yet, and future ones, stay in the memtables while the hold is
     // open. If every write after the revision is still unflushed, the stored tombstones are therefore not
     // needed. Skip them, because they are numerous where keys churn, as under a lock.
-    const isWritten = revision + 1 < (memtables.unflushedFrom ?? Infinity);
+    const isWritten = revision + 1 < (memtables.oldestUnflushedRevision ?? Infinity);
     const tombstonesToo = isWritten && this.source.newestRevision() > revision;
     const merged = (error: Error | undefined, live: readonly StoreRecord[], deleted: readonly StoreRecord[]): void => {
       this.catchStoreErrors(() => {
@@ -178,13 +178,13 @@ class Scan {
   private resolveBatch(): void {
     const batch: KeyResolution[] = [];
     while (this.position < this.candidates.length && batch.length < batchKeys) {
-      const step = this.firstStep(this.candidates[this.position++] as Candidate);
+      const step = this.createKeyResolution(this.candidates[this.position++] as KeyWithHead);
       if (!step.isAbsent) batch.push(step);
     }
     this.findOlderVersion(batch);
   }
 
-  private firstStep({ key, head, version }: Candidate): KeyResolution {
+  private createKeyResolution({ key, head, version }: KeyWithHead): KeyResolution {
     const step: KeyResolution = {
       key,
       head,
@@ -223,19 +223,19 @@ class Scan {
   /** Follows the history of each key in the batch back until none is newer than the plan's revision. */
   private findOlderVersion(batch: readonly KeyResolution[]): void {
     const newer = batch.filter(({ nextRevision }) => nextRevision > this.plan.revision);
-    if (newer.length === 0) return this.readFrom(batch, 0);
-    const chunk = newer.slice(0, this.countFitting(newer));
+    if (newer.length === 0) return this.readAndDeliverFrom(batch, 0);
+    const chunk = newer.slice(0, this.countFittingInOneRead(newer));
     const proceed = (): void => this.findOlderVersion(batch);
     const bytes = bytesToRead(chunk);
     this.pause(() => {
       if (chunk.length > syncKeysMax) return this.fetchVersions(chunk, proceed);
-      this.readSynchronously(chunk, Math.max(bytes, unpacedBytesMax));
+      this.readSynchronously(chunk, Math.max(bytes, unthrottledBytesMax));
       proceed();
     }, bytes);
   }
 
   /** How many of the steps fit in one read; at least one. */
-  private countFitting(steps: readonly KeyResolution[]): number {
+  private countFittingInOneRead(steps: readonly KeyResolution[]): number {
     let bytes = 0;
     for (const [at, step] of steps.entries()) {
       bytes += step.nextValueBytes + step.key.length;
@@ -287,7 +287,7 @@ class Scan {
   }
 
   /** Reads the versions that the visitor needs, one bounded chunk at a time, and delivers them. */
-  private readFrom(batch: readonly KeyResolution[], from: number): void {
+  private readAndDeliverFrom(batch: readonly KeyResolution[], from: number): void {
     const wanted: KeyResolution[] = [];
     let to = from;
     let bytes = 0;
@@ -301,7 +301,7 @@ class Scan {
     if (wanted.length === 0) return this.deliver(batch, from, to);
     const read = (): void => this.fetchVersions(wanted, () => this.deliver(batch, from, to));
     const nextValueBytes = bytesToRead(wanted);
-    if (nextValueBytes > unpacedBytesMax) this.pause(read, nextValueBytes);
+    if (nextValueBytes > unthrottledBytesMax) this.pause(read, nextValueBytes);
     else read();
   }
 
@@ -320,7 +320,7 @@ class Scan {
       step.version = undefined;
       if (!this.visit(step.key, version ?? step.head, version)) return this.finish(undefined);
     }
-    if (to < batch.length) return this.readFrom(batch, to);
+    if (to < batch.length) return this.readAndDeliverFrom(batch, to);
     const isDone = this.position >= this.candidates.length;
     if (isDone && isEmpty(this.remainingSpan)) return this.finish(undefined);
     this.pause(() => (isDone ? this.fetchSlice() : this.resolveBatch()));
@@ -333,7 +333,7 @@ class Scan {
     }, bytes);
   }
 
-  private findRejection(): KvorumError | undefined {
+  private findRevisionError(): KvorumError | undefined {
     const { source, plan } = this;
     return revisionError(plan.revision, source.newestRevision(), source.compactedRevision());
   }
@@ -343,7 +343,7 @@ class Scan {
    * from what was just read.
    */
   private resume(work: () => void): void {
-    const rejection = this.findRejection();
+    const rejection = this.findRevisionError();
     if (rejection === undefined) this.catchStoreErrors(work);
     else this.finish(rejection);
   }

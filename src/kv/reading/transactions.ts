@@ -16,10 +16,10 @@ import {
   type Revision,
   type TransactionOperation,
 } from '../commands.js';
-import { numberHolds, valueHolds } from '../operations/transactions/compare.js';
-import { KeyCount } from '../operations/transactions/key-count.js';
+import { numberCompareHolds, valueCompareHolds } from '../operations/transactions/compare.js';
+import { TransactionKeyCounter } from '../operations/transactions/key-count.js';
 import { sequentialKey } from '../operations/transactions/sequential-keys.js';
-import { isSpan, isInSpan, executedSteps, writesValue, type PlainStep } from '../operations/transactions/walk.js';
+import { isSpan, isInSpan, executedSteps, writesValue, type LeafStep } from '../operations/transactions/walk.js';
 import type { RangePage, RangeQuery } from './pages.js';
 import type { HeavyRead } from './reads.js';
 
@@ -57,7 +57,7 @@ export function* readStepResults(
   // The revision before the transaction is normally `revision - 1`. It is `revision` itself if the
   // transaction wrote nothing, or if the result has no path and so belongs to another kind of write.
   const before = count === 0 || path === undefined ? revision : revision - 1;
-  const results = new StepResultReader(before, revision, new Reader(readNow), verifiesDeletes);
+  const results = new StepResultReader(before, revision, new TransactionReader(readNow), verifiesDeletes);
   return yield* results.readResults(executedSteps(operation, path ?? ''));
 }
 
@@ -67,8 +67,8 @@ export function* readTransaction(
   revision: Revision,
   readNow: SyncRead,
 ): ReadCoroutine<{ readonly path: ByteString; readonly results: StepResult[] }> {
-  const budget = new Budget();
-  const reader = new Reader(readNow, budget);
+  const budget = new ReadBudget();
+  const reader = new TransactionReader(readNow, budget);
   let path = '';
   const reach = function* ({ compare, success, failure }: TransactionOperation): ReadCoroutine<void> {
     let holds = true;
@@ -85,18 +85,19 @@ export function* readTransaction(
   return { path, results };
 }
 
-function* evaluate(reader: Reader, compare: Compare, revision: Revision): ReadCoroutine<boolean> {
+function* evaluate(reader: TransactionReader, compare: Compare, revision: Revision): ReadCoroutine<boolean> {
   if (compare.kind === 'unchanged') {
     throw new KvorumError('INVALID_ARGUMENT', 'an `unchanged` compare is allowed only in a transaction that writes');
   }
   const { of, kind } = compare;
   const keysOnly = kind !== 'value';
   const records = isSpan(of)
-    ? (yield* reader.span({ ...of, limit: Infinity, reverse: false, keysOnly }, revision, () => true)).records
+    ? (yield* reader.readSpan({ ...of, limit: Infinity, reverse: false, keysOnly }, revision, () => true)).records
     : yield* reader.key(of, revision);
-  if (records.length === 0) return keysOnly && numberHolds(compare, undefined);
+  if (records.length === 0) return keysOnly && numberCompareHolds(compare, undefined);
   for (const record of records) {
-    const holds = compare.kind === 'value' ? valueHolds(compare, record.value) : numberHolds(compare, record);
+    const holds =
+      compare.kind === 'value' ? valueCompareHolds(compare, record.value) : numberCompareHolds(compare, record);
     if (!holds) return false;
   }
   return true;
@@ -108,8 +109,8 @@ type RangeStepOptions = Omit<RangeStep, 'kind'>;
  * Enforces the read limits for a read-only transaction. A transaction that writes has its reads counted
  * during planning (operations/transactions/plan.ts) instead.
  */
-class Budget {
-  private readonly count = new KeyCount(true);
+class ReadBudget {
+  private readonly count = new TransactionKeyCounter(true);
   /** Set once the compares are done. All further reads go into the response. */
   isReadingResults = false;
   private bytes = 0;
@@ -127,12 +128,12 @@ class Budget {
   }
 }
 
-class Reader {
+class TransactionReader {
   private readonly readNow: SyncRead;
-  private readonly budget: Budget | undefined;
+  private readonly budget: ReadBudget | undefined;
 
   /** Omit `budget` if the reads were already counted when the transaction was planned. */
-  constructor(readNow: SyncRead, budget?: Budget) {
+  constructor(readNow: SyncRead, budget?: ReadBudget) {
     this.readNow = readNow;
     this.budget = budget;
   }
@@ -146,11 +147,11 @@ class Reader {
       return [record];
     }
     const one = { start: key, end: `${key}\x00`, limit: 1, reverse: false, keysOnly };
-    return (yield* this.span(one, revision, () => true)).records;
+    return (yield* this.readSpan(one, revision, () => true)).records;
   }
 
   /** The first records of a span that pass `isWanted`, and whether there are more. */
-  *span(
+  *readSpan(
     selection: RangeStepOptions,
     revision: Revision,
     isWanted: (key: ByteString, record: KeyRecord) => boolean,
@@ -183,7 +184,7 @@ class Reader {
 class StepResultReader {
   private readonly previousRevision: Revision;
   private readonly commitRevision: Revision;
-  private readonly reader: Reader;
+  private readonly reader: TransactionReader;
   private readonly verifiesDeletes: boolean;
   private readonly putKeys = new Set<ByteString>();
   private readonly deletedKeys = new Set<ByteString>();
@@ -191,14 +192,14 @@ class StepResultReader {
   /** The number of keys that the steps so far have changed, which is the position of the next one. */
   private changedCount = 0;
 
-  constructor(before: Revision, after: Revision, reader: Reader, verifiesDeletes = false) {
+  constructor(before: Revision, after: Revision, reader: TransactionReader, verifiesDeletes = false) {
     this.verifiesDeletes = verifiesDeletes;
     this.previousRevision = before;
     this.commitRevision = after;
     this.reader = reader;
   }
 
-  *readResults(steps: readonly PlainStep[]): ReadCoroutine<StepResult[]> {
+  *readResults(steps: readonly LeafStep[]): ReadCoroutine<StepResult[]> {
     const results: StepResult[] = [];
     for (const step of steps) {
       const result = yield* this.readStepResult(step);
@@ -208,7 +209,7 @@ class StepResultReader {
     return results;
   }
 
-  private *readStepResult(step: PlainStep): ReadCoroutine<StepResult | undefined> {
+  private *readStepResult(step: LeafStep): ReadCoroutine<StepResult | undefined> {
     switch (step.kind) {
       case 'put':
         this.putKeys.add(step.key);
@@ -226,8 +227,8 @@ class StepResultReader {
         return { count, more: false, records: [] };
       }
       case 'deleteRange': {
-        let count = yield* this.countOlderKeys(step, this.previousRevision);
-        if (count > 0 && this.verifiesDeletes) count -= yield* this.countOlderKeys(step, this.commitRevision);
+        let count = yield* this.countPreexistingKeys(step, this.previousRevision);
+        if (count > 0 && this.verifiesDeletes) count -= yield* this.countPreexistingKeys(step, this.commitRevision);
         this.deletedSpans.push(step);
         return { count, more: false, records: [] };
       }
@@ -246,10 +247,10 @@ class StepResultReader {
   }
 
   /** Counts the span's keys at `revision` that predate the transaction and that no earlier step has deleted. */
-  private *countOlderKeys({ start, end }: KeySpan, revision: Revision): ReadCoroutine<number> {
+  private *countPreexistingKeys({ start, end }: KeySpan, revision: Revision): ReadCoroutine<number> {
     const whole = { start, end, limit: Infinity, reverse: false, keysOnly: true };
     let count = 0;
-    yield* this.reader.span(whole, revision, (key, { createRevision }) => {
+    yield* this.reader.readSpan(whole, revision, (key, { createRevision }) => {
       if (createRevision <= this.previousRevision && !this.isDeleted(key)) count++;
       return false;
     });
@@ -260,7 +261,7 @@ class StepResultReader {
    * The record that a `putStamped` step created under its sequential key. It follows from the revision and
    * the earlier steps, without a read.
    */
-  private stampedRecord({ prefix, value, leaseId = 0 }: Extract<PlainStep, { kind: 'putStamped' }>): KeyRecord {
+  private stampedRecord({ prefix, value, leaseId = 0 }: Extract<LeafStep, { kind: 'putStamped' }>): KeyRecord {
     const key = sequentialKey(prefix, this.commitRevision, this.changedCount);
     this.putKeys.add(key);
     return { key, value, createRevision: this.commitRevision, modRevision: this.commitRevision, version: 1, leaseId };
@@ -270,7 +271,7 @@ class StepResultReader {
   private *range(step: RangeStep): ReadCoroutine<{ records: KeyRecord[]; more: boolean }> {
     const { limit, reverse, keysOnly } = step;
     const isOld = (key: ByteString) => !this.putKeys.has(key) && !this.isDeleted(key);
-    const { records, more } = yield* this.reader.span(step, this.previousRevision, isOld);
+    const { records, more } = yield* this.reader.readSpan(step, this.previousRevision, isOld);
     const own = [...this.putKeys].filter((key) => isInSpan(key, step));
     if (own.length === 0) return { records, more };
     for (const key of own) {

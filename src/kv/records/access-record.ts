@@ -54,7 +54,7 @@ function writeItem(into: AccessWriter, item: AccessItem): AccessWriter {
     case 'token':
       return into.writeToken(item.token);
     case 'user':
-      return into.user(item.user).writePasswordHash(item.user.passwordHash);
+      return into.writeUser(item.user).writePasswordHash(item.user.passwordHash);
     default:
       return assertNever(item);
   }

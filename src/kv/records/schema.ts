@@ -44,14 +44,14 @@ const storeFormatVersion = 6;
  * The format version of an applied record (`M/applied`) without compaction fields. This version is written as
  * long as those fields are 0.
  */
-const plainFormatVersion = 5;
+const preCompactionFormatVersion = 5;
 /** The version of an applied record with flags. It is written only while a flag is set. */
 const flaggedFormatVersion = 7;
 const keepsCompactedChangesFlag = 1;
 const hasLargeValuesFlag = 2;
 
 /** The latest state of a key without its value: the contents of its `L/` or `T/` record. */
-export interface Head {
+export interface KeyHead {
   /** True for a tombstone, which has no value and has 0 in the fields that describe a value. */
   readonly deleted: boolean;
   /** Revision of this version or of the deletion. */
@@ -76,7 +76,7 @@ export interface Head {
 }
 
 /** One version of a key: the contents of a `V/` record. */
-export interface Version extends Head {
+export interface Version extends KeyHead {
   readonly key: ByteString;
   readonly value: Uint8Array;
   /** The key's previous version or tombstone, or 0 if there is none. */
@@ -179,7 +179,7 @@ const tombstoneRecordBytes = 20;
 export const skipLinkBytes = 16;
 /** The length of the applied record, by its version. */
 const appliedRecordBytesByVersion: Readonly<Record<number, number | undefined>> = {
-  [plainFormatVersion]: 72 + checksumBytes,
+  [preCompactionFormatVersion]: 72 + checksumBytes,
   [storeFormatVersion]: 88 + checksumBytes,
   [flaggedFormatVersion]: 92 + checksumBytes,
 };
@@ -279,7 +279,7 @@ const historyPageRecords = 512;
 const historyPageBytes = 262_144;
 
 /** The last history record, or the last one at or before a position. */
-export function historyEnd(through: HistoryPosition | undefined): StoreRange {
+export function lastHistoryRecordRange(through: HistoryPosition | undefined): StoreRange {
   const end = through === undefined ? 'V0' : `${versionKey(through.revision, through.sub)}\x00`;
   return { start: 'V/', end, limit: 1, reverse: true };
 }
@@ -293,19 +293,19 @@ export const firstStateRecordRange: StoreRange = { start: 'L/', end: 'V/', limit
  * u64 modRevision, u32 sub, u64 createRevision, u64 version, u64 leaseId, u32 valueBytes, 2 × u32 hash, u64
  * historyLength, head links.
  */
-export function encodeLive(head: Head): Uint8Array {
+export function encodeLive(head: KeyHead): Uint8Array {
   const bytes = pooledBytes(headBytes(head) + checksumBytes);
   writeHead(bytes, head, 0);
   return writeChecksum(bytes);
 }
 
 /** The number of bytes that `writeHead` writes. */
-export function headBytes({ headLinks }: Head): number {
+export function headBytes({ headLinks }: KeyHead): number {
   return liveRecordBytes + skipLinkBytes * headLinks.length;
 }
 
 /** Writes an `L/` record without its checksum. In memory, tombstones use the same layout with version 0. */
-export function writeHead(target: Buffer, head: Head, at: number): void {
+export function writeHead(target: Buffer, head: KeyHead, at: number): void {
   putUint64(target, head.modRevision, at);
   putUint32(target, head.sub, at + 8);
   putUint64(target, head.createRevision, at + 12);
@@ -319,7 +319,7 @@ export function writeHead(target: Buffer, head: Head, at: number): void {
 }
 
 /** Reads what `writeHead` wrote. It verifies nothing, so the bytes must not have left this process. */
-export function readHead(source: Buffer, at: number): Head {
+export function readHead(source: Buffer, at: number): KeyHead {
   const version = uint64At(source, at + 20);
   const historyLength = uint64At(source, at + 48);
   return {
@@ -338,9 +338,9 @@ export function readHead(source: Buffer, at: number): Head {
 }
 
 /** Throws CORRUPT. `storeKey` is for the message. */
-export function decodeLive(record: Uint8Array, storeKey: ByteString): Head {
+export function decodeLive(record: Uint8Array, storeKey: ByteString): KeyHead {
   const bytes = asBuffer(record);
-  const { historyLength, headLinks } = readHistory(bytes, liveRecordBytes, storeKey);
+  const { historyLength, headLinks } = readHeadHistoryFields(bytes, liveRecordBytes, storeKey);
   return {
     deleted: false,
     modRevision: readNumber(bytes, 0, storeKey),
@@ -357,7 +357,7 @@ export function decodeLive(record: Uint8Array, storeKey: ByteString): Head {
 }
 
 /** u64 modRevision, u32 sub, u64 historyLength, head links. */
-export function encodeTombstone(head: Head): Uint8Array {
+export function encodeTombstone(head: KeyHead): Uint8Array {
   const bytes = Buffer.allocUnsafe(tombstoneRecordBytes + skipLinkBytes * head.headLinks.length + checksumBytes);
   putUint64(bytes, head.modRevision, 0);
   bytes.writeUInt32BE(head.sub, 8);
@@ -367,9 +367,9 @@ export function encodeTombstone(head: Head): Uint8Array {
 }
 
 /** Throws CORRUPT. `storeKey` is for the message. */
-export function decodeTombstone(record: Uint8Array, storeKey: ByteString): Head {
+export function decodeTombstone(record: Uint8Array, storeKey: ByteString): KeyHead {
   const bytes = asBuffer(record);
-  const { historyLength, headLinks } = readHistory(bytes, tombstoneRecordBytes, storeKey);
+  const { historyLength, headLinks } = readHeadHistoryFields(bytes, tombstoneRecordBytes, storeKey);
   return {
     deleted: true,
     modRevision: readNumber(bytes, 0, storeKey),
@@ -415,11 +415,11 @@ export function readSkipLinks(
 /**
  * Reads the history length and head links of a head, whose head links start at `fixedBytes`. Throws CORRUPT.
  */
-function readHistory(
+function readHeadHistoryFields(
   bytes: Buffer,
   fixedBytes: number,
   storeKey: ByteString,
-): Pick<Head, 'historyLength' | 'headLinks'> {
+): Pick<KeyHead, 'historyLength' | 'headLinks'> {
   const leastBytes = fixedBytes + checksumBytes;
   if (bytes.length < leastBytes) {
     throw corruptRecordError(storeKey, `has ${bytes.length} bytes, not ${leastBytes} or more`);
@@ -507,7 +507,7 @@ export function encodeApplied(record: AppliedRecord): Uint8Array {
     (record.keepsCompactedChanges === true ? keepsCompactedChangesFlag : 0) |
     (record.hasLargeValues === true ? hasLargeValuesFlag : 0);
   const isPlain = record.compactedRevision === 0 && record.supersededBytes === 0 && flags === 0;
-  const version = isPlain ? plainFormatVersion : flags === 0 ? storeFormatVersion : flaggedFormatVersion;
+  const version = isPlain ? preCompactionFormatVersion : flags === 0 ? storeFormatVersion : flaggedFormatVersion;
   const bytes = Buffer.allocUnsafe(defined(appliedRecordBytesByVersion[version], 'the length of an applied record'));
   bytes.writeUInt32BE(version, 0);
   putUint64(bytes, record.appliedIndex, 4);
@@ -546,7 +546,7 @@ export function decodeApplied(record: Uint8Array): AppliedRecord {
     );
   }
   if (!hasValidChecksum(bytes)) throw checksumError(appliedKey);
-  const isPlain = version === plainFormatVersion;
+  const isPlain = version === preCompactionFormatVersion;
   const bytesExpected = appliedRecordBytesByVersion[version];
   if (bytesExpected === undefined) throw corruptRecordError(appliedKey, `has format ${version}, which is unknown`);
   if (bytes.length !== bytesExpected) {

@@ -12,11 +12,11 @@ import { computePrunedRevision, versionKey, type GcProgress, type Version } from
 import { CurrentVersions } from './current-versions.js';
 import type { OrderedStore, StoreOperation, StoreRecord, StoreView } from '../store.js';
 import type { TableKinds } from '../tables/index.js';
-import { SnapshotReader, type ViewState } from './reader.js';
+import { SnapshotReader, type StoreViewMetadata } from './reader.js';
 import { prepareStaging } from './staging.js';
 import type { SnapshotWriter } from './writer.js';
 
-export interface CopyPlan {
+export interface StoreCopyOptions {
   readonly source: OrderedStore;
   readonly target: OrderedStore;
   readonly software: FormatSupport;
@@ -37,22 +37,22 @@ const chunkLimits = { bytesMax: 4 * 1_048_576, recordsMax: 8_192 };
  * applied record is written last, and only if the hashes match. `done` gets `CORRUPT` or `PROTOCOL` if the
  * source is inconsistent, `FORMAT` if its format level is unsupported, or a store error.
  */
-export function copyVerified(plan: CopyPlan, done: Done): void {
+export function copyVerified(plan: StoreCopyOptions, done: Done): void {
   new StoreCopier(plan, done).start();
 }
 
 class StoreCopier {
-  private readonly plan: CopyPlan;
+  private readonly plan: StoreCopyOptions;
   private readonly view: StoreView;
   private readonly reader: SnapshotReader;
   private readonly done: Done;
   private writer: SnapshotWriter | undefined;
-  private state: ViewState | undefined;
+  private state: StoreViewMetadata | undefined;
   private part: 'history' | 'tables' = 'history';
   /** Absent if all history is copied. */
   private compactedHistory: { readonly end: string; readonly current: CurrentVersions } | undefined;
 
-  constructor(plan: CopyPlan, done: Done) {
+  constructor(plan: StoreCopyOptions, done: Done) {
     this.plan = plan;
     this.view = openIdleStoreView(plan.source, tablePrefixes(plan.tableKinds));
     this.reader = new SnapshotReader(this.view, chunkLimits, plan.tableKinds);
@@ -78,7 +78,7 @@ class StoreCopier {
   }
 
   /** Decides which compacted history the copy omits, and returns the target's garbage collection progress. */
-  private planGcProgress({ applied, gcProgress }: ViewState): GcProgress {
+  private planGcProgress({ applied, gcProgress }: StoreViewMetadata): GcProgress {
     const pruned = computePrunedRevision(applied);
     if (!this.plan.dropsCompacted || pruned === 0) return gcProgress;
     const current = new CurrentVersions(this.view, pruned);

@@ -21,7 +21,7 @@ import {
   subRevisionMax,
   tombstoneKey,
   versionKey,
-  type Head,
+  type KeyHead,
   type HistoryPosition,
   type Version,
 } from '../records/schema.js';
@@ -91,7 +91,7 @@ export class CurrentVersions {
     return revision === 0 ? 'cut' : revision;
   }
 
-  private readHead(key: ByteString): Head | undefined {
+  private readHead(key: ByteString): KeyHead | undefined {
     const live = this.readLiveHead(key);
     if (live !== undefined) return live;
     const tombstone = this.view.getLatest(tombstoneKey(key));
@@ -100,7 +100,7 @@ export class CurrentVersions {
     return this.readLiveHead(key);
   }
 
-  private readLiveHead(key: ByteString): Head | undefined {
+  private readLiveHead(key: ByteString): KeyHead | undefined {
     const record = this.view.getLatest(liveKey(key));
     return record === undefined ? undefined : decodeLive(record, liveKey(key));
   }

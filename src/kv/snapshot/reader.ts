@@ -26,7 +26,7 @@ import { orderedKinds, type TableKinds } from '../tables/index.js';
 import type { TableKind } from '../tables/table.js';
 
 /** The metadata of a store view. */
-export interface ViewState {
+export interface StoreViewMetadata {
   readonly applied: AppliedRecord;
   /**
    * The encoded applied record (`M/applied`: the store's applied index, revision and hashes), as it is sent.
@@ -74,8 +74,8 @@ export class SnapshotReader {
   }
 
   /** Reads the view's metadata. Fails with `CORRUPT` if the applied record is missing or corrupt. */
-  readApplied(done: (error: Error | undefined, found: ViewState | undefined) => void): void {
-    readViewState(this.view, (error, found) => {
+  readApplied(done: (error: Error | undefined, found: StoreViewMetadata | undefined) => void): void {
+    readStoreViewMetadata(this.view, (error, found) => {
       this.revision = found?.applied.revision;
       done(error, found);
     });
@@ -182,16 +182,16 @@ export class SnapshotReader {
 }
 
 /** See `SnapshotReader.readApplied`. */
-export function readViewState(
+export function readStoreViewMetadata(
   view: StoreView,
-  done: (error: Error | undefined, found: ViewState | undefined) => void,
+  done: (error: Error | undefined, found: StoreViewMetadata | undefined) => void,
 ): void {
   const range: StoreRange = { start: appliedKey, end: `${gcProgressKey}\x00`, limit: 2, reverse: false };
   view.fetchRange(range, (error, records) => {
     const record = records.find(({ key }) => key === appliedKey);
     if (error !== undefined) return done(error, undefined);
     if (record === undefined) return done(corruptRecordError(appliedKey, 'is missing'), undefined);
-    let found: ViewState | undefined;
+    let found: StoreViewMetadata | undefined;
     const failure = catchKvorumError(() => {
       const gcProgress = decodeGcProgress(records.find(({ key }) => key === gcProgressKey)?.value);
       found = { applied: decodeApplied(record.value), record, gcProgress };

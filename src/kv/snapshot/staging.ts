@@ -16,7 +16,7 @@ import {
   decodeStaging,
   encodeStaging,
   prefixRange,
-  historyEnd,
+  lastHistoryRecordRange,
   historyPageRange,
   parseHistoryKey,
   gcProgressKey,
@@ -38,7 +38,7 @@ const startPosition: HistoryPosition = { revision: 0, sub: 0 };
 const pageRecords = 64;
 
 /** Describes the snapshot that the store will receive. */
-export interface StagingPlan {
+export interface StagingOptions {
   /** The garbage collection progress of the incoming history. */
   readonly gcProgress: GcProgress;
   readonly software: FormatSupport;
@@ -53,7 +53,7 @@ export interface StagingPlan {
  */
 export function prepareStaging(
   store: OrderedStore,
-  plan: StagingPlan,
+  plan: StagingOptions,
   done: (error: Error | undefined, writer: SnapshotWriter | undefined) => void,
 ): void {
   store.fetchMany([stagingKey, appliedKey, gcProgressKey], (error, [staging, applied, gcProgress]) => {
@@ -64,7 +64,7 @@ export function prepareStaging(
     });
     if (failure !== undefined) return done(failure, undefined);
     // Ignore later records, which an interrupted batch left behind.
-    store.fetchRange(historyEnd(recorded), (rangeError, records) => {
+    store.fetchRange(lastHistoryRecordRange(recorded), (rangeError, records) => {
       if (rangeError !== undefined) return done(rangeError, undefined);
       let found: StagingRecord | undefined;
       const corruption = catchKvorumError(() => {
@@ -95,7 +95,7 @@ function canResume(
 function beginStaging(
   store: OrderedStore,
   staging: StagingRecord,
-  { software, kinds }: StagingPlan,
+  { software, kinds }: StagingOptions,
   done: (error: Error | undefined, writer: SnapshotWriter | undefined) => void,
 ): void {
   // Delete the applied record first, so that a crash cannot leave it with incomplete tables.

@@ -11,7 +11,7 @@ import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { kvLimits, type Revision } from '../commands.js';
-import { headGrowth } from '../data-size.js';
+import { dataGrowthBytes } from '../data-size.js';
 import { checkKnownLevel, type FormatSupport } from '../format-level.js';
 import { noSkipLinks, skipLinksFor, unknownHeadLinks, type SkipLink } from '../records/skip-list.js';
 import {
@@ -30,7 +30,7 @@ import {
   stagingKey,
   tombstoneKey,
   type AppliedRecord,
-  type Head,
+  type KeyHead,
   type HistoryPosition,
   type StagingRecord,
   type Version,
@@ -58,8 +58,8 @@ interface PendingBatch {
 
 /** A key that a batch changes: its stored state before the batch, and its new head. */
 export interface KeyChange {
-  readonly previousHead: Head | undefined;
-  head: Head;
+  readonly previousHead: KeyHead | undefined;
+  head: KeyHead;
 }
 
 /**
@@ -125,15 +125,15 @@ export class SnapshotWriter {
     const pending: PendingBatch = { changesByKey: new Map(), contentHash, compactedRevision: this.compactedRevision };
     let position = this.historyPosition;
     for (const { key, value } of records) {
-      const version = versionAfter(position, key, value, this.gcProgress.startedThroughRevision);
+      const version = decodeNextVersion(position, key, value, this.gcProgress.startedThroughRevision);
       position = { revision: version.modRevision, sub: version.sub };
       this.setHead(pending, version, key);
       operations.push({ type: 'put', key, value });
     }
     for (const [key, change] of pending.changesByKey) {
-      pushHead(operations, key, change);
+      pushHeadOperations(operations, key, change);
       this.hasTombstones ||= change.head.deleted;
-      if (this.dataBytes !== undefined) this.dataBytes += headGrowth(key, change.previousHead, change.head);
+      if (this.dataBytes !== undefined) this.dataBytes += dataGrowthBytes(key, change.previousHead, change.head);
     }
     this.historyPosition = position;
     this.compactedRevision = pending.compactedRevision;
@@ -264,7 +264,7 @@ export class SnapshotWriter {
   private headLinksBefore(
     pending: PendingBatch,
     version: Version,
-    replaced: Head | undefined,
+    replaced: KeyHead | undefined,
   ): readonly SkipLink[] | undefined {
     const { previousRevision, previousSub, previousValueBytes, historyLength } = version;
     if (previousRevision === 0) {
@@ -304,7 +304,7 @@ export class SnapshotWriter {
   }
 
   /** The state of a key before the batch. */
-  private storedHead({ key, previousRevision }: Version): Head | undefined {
+  private storedHead({ key, previousRevision }: Version): KeyHead | undefined {
     // A version without a predecessor creates its key, so the store can hold at most a compacted tombstone
     // for that key.
     if (previousRevision !== 0) {
@@ -318,7 +318,7 @@ export class SnapshotWriter {
 }
 
 /** Decodes and validates a version, which must directly follow `position`. */
-function versionAfter(
+function decodeNextVersion(
   position: HistoryPosition,
   storeKey: ByteString,
   value: Uint8Array,
@@ -339,7 +339,11 @@ function versionAfter(
 }
 
 /** Appends the operations that store a key's head. A key has `L/` or `T/`, never both. */
-export function pushHead(operations: StoreOperation[], key: ByteString, { previousHead, head }: KeyChange): void {
+export function pushHeadOperations(
+  operations: StoreOperation[],
+  key: ByteString,
+  { previousHead, head }: KeyChange,
+): void {
   if (head.deleted) {
     if (previousHead?.deleted === false) operations.push({ type: 'delete', key: liveKey(key) });
     operations.push({ type: 'put', key: tombstoneKey(key), value: encodeTombstone(head) });

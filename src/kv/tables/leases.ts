@@ -8,7 +8,7 @@
 import { countBelow } from '../../base/collections.js';
 import { defined } from '../../base/assert.js';
 import { asBuffer, pooledBytes, putUint64, type ByteString } from '../../base/bytes.js';
-import { kvLimits, type CachedCode, type LeaseId, type PrincipalName } from '../commands.js';
+import { kvLimits, type ExecutedResultCode, type LeaseId, type PrincipalName } from '../commands.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
 import type { RecordKind } from '../records/record-kind.js';
 import { corruptRecordError, leasePrefix, readNumber, checksumError } from '../records/schema.js';
@@ -52,7 +52,7 @@ export type LeaseRecord =
   | { readonly kind: 'page'; readonly deadlines: readonly Deadline[] };
 
 /** Why a lease cannot be used. */
-export type LeaseRejection = Extract<CachedCode, 'LEASE_NOT_FOUND' | 'LEASE_LIMIT' | 'DENIED'>;
+export type LeaseRejection = Extract<ExecutedResultCode, 'LEASE_NOT_FOUND' | 'LEASE_LIMIT' | 'DENIED'>;
 
 // The bytes charged against the table's limit per lease and per key. Part of the format: replicas must agree.
 const leaseOverheadBytes = 256;
@@ -82,8 +82,8 @@ export class LeaseTable implements ReplicatedTable {
    * that flush.
    */
   private readonly dirtyKeys = new Map<ByteString, { readonly id: LeaseId; readonly wasStored: boolean }>();
-  /** The last result of `checkKeys` for each lease, until its keys change. It is not replicated. */
-  private readonly keyChecks = new WeakMap<Lease, { readonly subject: object; readonly result: boolean }>();
+  /** The last result of `memoizeKeyCheck` for each lease, until its keys change. It is not replicated. */
+  private readonly keyCheckCache = new WeakMap<Lease, { readonly subject: object; readonly result: boolean }>();
   private dirtyBytes = 0;
   /** The estimated size of all leases and their keys. */
   private bytes = 0;
@@ -118,12 +118,12 @@ export class LeaseTable implements ReplicatedTable {
    */
   nextDeadlineAt(nowMs: number): number | undefined {
     if (this.leases.size === 0) return undefined;
-    if (this.deadlineLowerBoundMs <= nowMs) this.findDeadlineBound();
+    if (this.deadlineLowerBoundMs <= nowMs) this.recomputeDeadlineBound();
     return this.deadlineLowerBoundMs;
   }
 
   /** Grants a lease. Returns CONFLICT if the id is in use. */
-  grant(id: LeaseId, ttlMs: number, nowMs: number, owner: PrincipalName | undefined): CachedCode {
+  grant(id: LeaseId, ttlMs: number, nowMs: number, owner: PrincipalName | undefined): ExecutedResultCode {
     if (this.leases.has(id)) return 'CONFLICT';
     const isFull = this.leases.size >= kvLimits.leasesMax || this.bytes >= kvLimits.leaseTableBytesMax;
     if (isFull) return 'LEASE_LIMIT';
@@ -137,12 +137,12 @@ export class LeaseTable implements ReplicatedTable {
    * Caches `check`, which must depend only on the lease's keys and on the immutable `subject`. A lease with
    * thousands of keys is renewed much more often than it changes.
    */
-  checkKeys(lease: Lease, subject: object, check: () => boolean): boolean {
+  memoizeKeyCheck(lease: Lease, subject: object, check: () => boolean): boolean {
     if (lease.keys.size <= uncachedKeysMax) return check();
-    const cached = this.keyChecks.get(lease);
+    const cached = this.keyCheckCache.get(lease);
     if (cached?.subject === subject) return cached.result;
     const result = check();
-    this.keyChecks.set(lease, { subject, result });
+    this.keyCheckCache.set(lease, { subject, result });
     return result;
   }
 
@@ -180,7 +180,7 @@ export class LeaseTable implements ReplicatedTable {
   attach(id: LeaseId, key: ByteString): void {
     const lease = this.mustGet(id);
     lease.keys.add(key);
-    this.keyChecks.delete(lease);
+    this.keyCheckCache.delete(lease);
     this.accountForKey(lease, key, 1);
     this.markKeyDirty(lease, key, false);
   }
@@ -189,7 +189,7 @@ export class LeaseTable implements ReplicatedTable {
   detach(id: LeaseId, key: ByteString): void {
     const lease = this.mustGet(id);
     lease.keys.delete(key);
-    this.keyChecks.delete(lease);
+    this.keyCheckCache.delete(lease);
     this.accountForKey(lease, key, -1);
     this.markKeyDirty(lease, key, true);
   }
@@ -225,7 +225,7 @@ export class LeaseTable implements ReplicatedTable {
         operations.push({ type: 'delete', key: storeKey });
         continue;
       }
-      const value = encodeTimes(lease, lease.recordDeadlineMs);
+      const value = encodeLeaseFields(lease, lease.recordDeadlineMs);
       operations.push({ type: 'put', key: storeKey, value });
       this.markStored(lease, value);
     }
@@ -233,11 +233,11 @@ export class LeaseTable implements ReplicatedTable {
       const isThere = this.leases.get(id)?.keys.has(storeKey.slice(storeKeyLength)) === true;
       if (isThere === wasStored) continue;
       if (isThere) {
-        operations.push({ type: 'put', key: storeKey, value: keyRecord });
-        this.hash.add(...hashTableRecord(storeKey, keyRecord));
+        operations.push({ type: 'put', key: storeKey, value: attachedKeyRecord });
+        this.hash.add(...hashTableRecord(storeKey, attachedKeyRecord));
       } else {
         operations.push({ type: 'delete', key: storeKey });
-        this.hash.subtract(...hashTableRecord(storeKey, keyRecord));
+        this.hash.subtract(...hashTableRecord(storeKey, attachedKeyRecord));
       }
     }
     this.pages.takeOperations(operations);
@@ -305,7 +305,7 @@ export class LeaseTable implements ReplicatedTable {
     this.hash.add(high, low);
   }
 
-  private findDeadlineBound(): void {
+  private recomputeDeadlineBound(): void {
     let earliest = Infinity;
     for (const { deadlineMs } of this.leases.values()) if (deadlineMs < earliest) earliest = deadlineMs;
     this.deadlineLowerBoundMs = earliest;
@@ -345,11 +345,11 @@ function parseLeaseKey(storeKey: ByteString): LeaseId {
 
 function encodeLease(record: LeaseRecord): Uint8Array {
   if (record.kind === 'page') return encodePage(record.deadlines);
-  return record.kind === 'key' ? keyRecord : encodeTimes(record, record.deadlineMs);
+  return record.kind === 'key' ? attachedKeyRecord : encodeLeaseFields(record, record.deadlineMs);
 }
 
 /** u64 ttlMs, u64 deadlineMs, then the owner, if any. The record of an attached key has only a checksum. */
-function encodeTimes({ ttlMs, owner }: Pick<Lease, 'ttlMs' | 'owner'>, deadlineMs: number): Uint8Array {
+function encodeLeaseFields({ ttlMs, owner }: Pick<Lease, 'ttlMs' | 'owner'>, deadlineMs: number): Uint8Array {
   const bytes = pooledBytes(unownedRecordBytes + ownerBytes(owner));
   putUint64(bytes, ttlMs, 0);
   putUint64(bytes, deadlineMs, 8);
@@ -357,7 +357,7 @@ function encodeTimes({ ttlMs, owner }: Pick<Lease, 'ttlMs' | 'owner'>, deadlineM
   return writeChecksum(bytes);
 }
 
-const keyRecord: Uint8Array = writeChecksum(Buffer.alloc(checksumBytes));
+const attachedKeyRecord: Uint8Array = writeChecksum(Buffer.alloc(checksumBytes));
 
 /** Throws CORRUPT. */
 function decodeLease(storeKey: ByteString, record: Uint8Array): LeaseRecord {

@@ -14,8 +14,8 @@ import {
   createSlotClaim,
   usesSlot,
   kvLimits,
-  type Epoch,
-  type CachedCode,
+  type SessionEpoch,
+  type ExecutedResultCode,
   type CachedResult,
   type PrincipalName,
   type RejectionCode,
@@ -37,7 +37,7 @@ import {
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { mayUse, ownerBytes, OwnerCounts, readOwner, writeOwner } from './owner.js';
-import { isSameClaim, Slots } from './slots.js';
+import { isSameClaim, SessionSlots } from './slots.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
 /** `'execute'` for a new command, a rejection code, or the cached result of a duplicate. */
@@ -91,7 +91,7 @@ const storedOutcomeBytes = 15;
 /** Set in the code byte if a u8 length and a transaction path follow. */
 const hasPathFlag = 0x80;
 /** These numbers are stored in session records and must never change. */
-const numbersByCode: Readonly<Record<CachedCode, number>> = {
+const numbersByCode: Readonly<Record<ExecutedResultCode, number>> = {
   OK: 0,
   CONFLICT: 1,
   TOO_LARGE: 2,
@@ -103,12 +103,12 @@ const numbersByCode: Readonly<Record<CachedCode, number>> = {
   COMPACTED: 20,
   FUTURE_REVISION: 21,
 };
-const codesByNumber: readonly CachedCode[] = namesByCode(numbersByCode);
+const codesByNumber: readonly ExecutedResultCode[] = namesByCode(numbersByCode);
 
 export class SessionTable implements ReplicatedTable {
   readonly hash = new ContentHash();
   private readonly sessions = new Map<SessionId, Session>();
-  private readonly slots = new Slots<Session>();
+  private readonly slots = new SessionSlots<Session>();
   /** Sessions changed since the last flush, in order of first change. */
   private dirtySessions: Session[] = [];
   private dirtyBytes = 0;
@@ -160,7 +160,7 @@ export class SessionTable implements ReplicatedTable {
    */
   check(header: SessionHeader, nowMs: number, closes: boolean, principal?: PrincipalName): SessionCheckResult {
     const session = this.find(header);
-    if (session === undefined) return this.checkOpening(header, nowMs, principal);
+    if (session === undefined) return this.checkNewSession(header, nowMs, principal);
     if (!mayUse(session.owner, principal)) return 'DENIED';
     if (session.closed) return 'SESSION_EXPIRED';
     const { sequence } = header;
@@ -181,12 +181,12 @@ export class SessionTable implements ReplicatedTable {
    * acknowledged results. Returns the session, or `undefined` if there is none or it belongs to another
    * principal. A new session gets a slot only if `epoch` is given.
    */
-  recordArrival(
+  recordCommandArrival(
     header: SessionHeader,
     nowMs: number,
     verdict: SessionCheckResult,
     principal?: PrincipalName,
-    epoch?: Epoch,
+    epoch?: SessionEpoch,
   ): Session | undefined {
     if (verdict === 'DENIED') return undefined;
     let session = this.find(header);
@@ -218,7 +218,7 @@ export class SessionTable implements ReplicatedTable {
     session.pathsBytes = 0;
     session.closed = true;
     this.freeSlot(session);
-    this.countOpen(session, -1);
+    this.adjustOpenCount(session, -1);
     session.deadlineMs = session.createdMs + kvLimits.sessionTtlMs;
     if (session.deadlineMs <= nowMs) this.remove(session);
     else this.deadlineLowerBoundMs = Math.min(this.deadlineLowerBoundMs, session.deadlineMs);
@@ -248,7 +248,7 @@ export class SessionTable implements ReplicatedTable {
     }
     for (const session of expired) {
       this.bytes -= outcomesSizeBytes(session);
-      if (!session.closed) this.countOpen(session, -1);
+      if (!session.closed) this.adjustOpenCount(session, -1);
       this.freeSlot(session);
       this.remove(session);
     }
@@ -287,7 +287,7 @@ export class SessionTable implements ReplicatedTable {
     this.markStored(session, storeKey, record);
     this.add(session);
     this.bytes += outcomesSizeBytes(session);
-    if (session.closed) this.countOpen(session, -1);
+    if (session.closed) this.adjustOpenCount(session, -1);
   }
 
   /**
@@ -321,7 +321,11 @@ export class SessionTable implements ReplicatedTable {
     this.dirtyBytes += recordBytes;
   }
 
-  private checkOpening(header: SessionHeader, nowMs: number, principal: PrincipalName | undefined): SessionCheckResult {
+  private checkNewSession(
+    header: SessionHeader,
+    nowMs: number,
+    principal: PrincipalName | undefined,
+  ): SessionCheckResult {
     if (header.sequence !== 1 || usesSlot(header)) return 'SESSION_EXPIRED';
     const ageMs = nowMs - header.createdClusterTimeMs;
     // At exactly the TTL, this same entry may already have removed a session with this id.
@@ -349,11 +353,11 @@ export class SessionTable implements ReplicatedTable {
     this.sessions.set(session.id, session);
     if (session.claim !== undefined) this.slots.take(session.claim.slot, session);
     this.bytes += sessionOverheadBytes + ownerBytes(session.owner);
-    this.countOpen(session, 1);
+    this.adjustOpenCount(session, 1);
     this.deadlineLowerBoundMs = Math.min(this.deadlineLowerBoundMs, session.deadlineMs);
   }
 
-  private countOpen({ owner }: Session, by: 1 | -1): void {
+  private adjustOpenCount({ owner }: Session, by: 1 | -1): void {
     this.openCount += by;
     this.openCountsByOwner.add(owner, by);
   }

@@ -9,7 +9,7 @@ import { kvLimits, type SlotClaim } from '../commands.js';
 const wordBits = 32;
 const allBits = -1;
 
-export class Slots<Holder> {
+export class SessionSlots<Holder> {
   private readonly holders: (Holder | undefined)[] = [];
   /** One bit for each slot that is taken. */
   private readonly takenBitmap = new Int32Array(Math.ceil(kvLimits.sessionsMax / wordBits));

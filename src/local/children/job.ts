@@ -38,7 +38,8 @@ function finishedJobs(jobs: readonly Job[]): readonly Job[] {
   const table = processTable();
   return jobs.filter((job) => {
     const mayBeMarked = ({ pid }: ProcessInfo): boolean => hasVariable(pid, job.marker) !== false;
-    const isRunning = (scope: Job): boolean => killTargets(scope, table, mayBeMarked).some((target) => send(target, 0));
+    const isRunning = (scope: Job): boolean =>
+      findKillTargets(scope, table, mayBeMarked).some((target) => sendSignal(target, 0));
     // The search for daemons reads every process's environment, so it comes last.
     if (job.includesDaemons === true && isRunning({ ...job, includesDaemons: false })) return false;
     return !isRunning(job);
@@ -48,11 +49,11 @@ function finishedJobs(jobs: readonly Job[]): readonly Job[] {
 /** Signals the processes that are known to belong to the job. */
 export function signalJob(job: Job, signal: NodeJS.Signals): void {
   const isMarked = ({ pid }: ProcessInfo): boolean => hasVariable(pid, job.marker) === true;
-  for (const target of killTargets(job, processTable(), isMarked)) send(target, signal);
+  for (const target of findKillTargets(job, processTable(), isMarked)) sendSignal(target, signal);
 }
 
 /** Returns the kill(2) targets that cover the job: pids, and negated process group IDs. */
-function killTargets(
+function findKillTargets(
   job: Job,
   table: readonly ProcessInfo[] | undefined,
   isMarked: (info: ProcessInfo) => boolean,
@@ -93,7 +94,7 @@ function addChildSessions(sessions: Set<number>, table: readonly ProcessInfo[]):
  * Sends the signal and returns whether the target exists. EPERM means that the target exists but belongs to
  * another user, as under sudo.
  */
-function send(target: number, signal: NodeJS.Signals | 0): boolean {
+function sendSignal(target: number, signal: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(target, signal);
   } catch (error) {

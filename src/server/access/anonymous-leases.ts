@@ -19,7 +19,7 @@ import type { NodeEvent } from '../events.js';
 import { anonymousPrincipal, type Caller } from '../api/caller.js';
 import type { ServerNode } from '../node.js';
 
-export interface AnonymousLeasesOptions {
+export interface AnonymousLeaseRevokerOptions {
   readonly timers: Timers;
   readonly entropy: Entropy;
   readonly report: Report<NodeEvent>;
@@ -49,12 +49,12 @@ const discardingCaller: Caller = {
   respond: () => undefined,
 };
 
-export class AnonymousLeases {
-  private readonly options: AnonymousLeasesOptions;
+export class AnonymousLeaseRevoker {
+  private readonly options: AnonymousLeaseRevokerOptions;
   private hasWarned = false;
   private timer: TimerHandle;
 
-  constructor(options: AnonymousLeasesOptions) {
+  constructor(options: AnonymousLeaseRevokerOptions) {
     this.options = options;
     this.check();
   }

@@ -74,7 +74,7 @@ export function findMissingRight(
   }
   for (const needed of rights.keys) {
     const granted = needed.right === 'read' ? permissions.read : permissions.write;
-    if (needed.isKey === true ? granted.has(needed.start) : granted.covers(needed)) continue;
+    if (needed.isSingleKey === true ? granted.has(needed.start) : granted.covers(needed)) continue;
     if (!isOwnRecordWrite(permissions, rights, needed, wallMs))
       return permissionDenial(permissions, `${needed.right} access to ${describeSpan(needed)}`);
   }

@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { LoginExtension } from '../../kv/access/model.js';
 import type { ClientCommand, CommandResult } from '../../kv/commands.js';
 import type { Lease } from '../../kv/tables/leases.js';
-import type { AccessMarker } from '../../storage/data-dir/access-marker.js';
+import type { AccessControlMarker } from '../../storage/data-dir/access-marker.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
 import type { AccessChecks, AccessQuery, AccessQueryResponse } from '../api/access-checks.js';
 import { errorResponse, loggedName, type Caller, type Principal } from '../api/caller.js';
@@ -27,7 +27,7 @@ export interface AccessGateOptions extends AuthorizerOptions, FreshnessGuardOpti
   /** The cluster name that certificates carry; `undefined` without TLS. */
   readonly certifiedCluster: string | undefined;
   readonly jwts?: JwtAuthenticator | undefined;
-  readonly accessMarker: Pick<AccessMarker, 'isSet' | 'update'>;
+  readonly accessMarker: Pick<AccessControlMarker, 'isSet' | 'update'>;
   /** Whether the node is replaying a log that it had lost, so that its table may predate `enable`. */
   mayHaveMissedEnable(): boolean;
   /** Whether the node leads, but may not have applied the access changes of earlier terms yet. */
@@ -65,9 +65,15 @@ export class AccessGate implements AccessChecks {
     const { certifiedCluster, jwts, timers } = options;
     this.tokens = new Tokens({ authorizer, freshness, certifiedCluster, jwts, timers });
     const needsFreshTable = (): boolean => this.needsFreshTable;
-    const isUndecided = (): boolean => this.isUndecided;
+    const isEnabledStateUnknown = (): boolean => this.isEnabledStateUnknown;
     const closeIfTokenInvalid = (principal: Principal): void => this.closeIfTokenInvalid(principal);
-    this.streams = new GuardedStreams({ authorizer, freshness, needsFreshTable, isUndecided, closeIfTokenInvalid });
+    this.streams = new GuardedStreams({
+      authorizer,
+      freshness,
+      needsFreshTable,
+      isEnabledStateUnknown,
+      closeIfTokenInvalid,
+    });
     this.reauthorizedRevision = this.accessRevision;
     this.lastDisabledMs = options.clock.nowMs();
     this.recentCallers = new RecentCallers(this.lastDisabledMs);
@@ -79,14 +85,14 @@ export class AccessGate implements AccessChecks {
 
   /** Whether access control is on, or must be assumed to be. */
   get isEnabled(): boolean {
-    return this.options.table.state.isEnabled || this.isUndecided;
+    return this.options.table.state.isEnabled || this.isEnabledStateUnknown;
   }
 
   /** Serves the request or responds with an error. */
   request(caller: Caller, frame: RequestFrame): void {
     // A login and a join need no user.
     if (frame.kind !== 'login' && frame.kind !== 'join') this.recentCallers.record(caller.principal.name);
-    if (this.isUndecided || (changesCluster(frame) && this.options.isLaggingLeader()))
+    if (this.isEnabledStateUnknown || (changesCluster(frame) && this.options.isLaggingLeader()))
       this.serveWhenFresh(caller, frame);
     else if (this.needsFreshTable || caller.principal.tokenId !== undefined) this.check(caller, frame, false);
     else this.options.serve(caller, frame, undefined);
@@ -96,7 +102,7 @@ export class AccessGate implements AccessChecks {
   openStream(opening: PendingStreamOpen): StreamSource {
     this.recentCallers.record(opening.caller.principal.name);
     const source = this.streams.open(opening);
-    const release = this.loginActivity.hold(opening.caller.principal.tokenId);
+    const release = this.loginActivity.markInUse(opening.caller.principal.tokenId);
     return {
       ...source,
       close: () => {
@@ -124,12 +130,12 @@ export class AccessGate implements AccessChecks {
   authorize(requester: Requester, rights: Rights, done: (error: KvorumError | undefined) => void): void {
     if (rights.privilege !== 'anyone') this.recentCallers.record(requester.principal.name);
     const decide = (): void => {
-      if (this.isUndecided) return done(new KvorumError('UNAVAILABLE', unconfirmedMessage));
+      if (this.isEnabledStateUnknown) return done(new KvorumError('UNAVAILABLE', unconfirmedMessage));
       const denial = this.authorizer.findDenial(requester.principal, rights);
       this.authorizer.reportDecision(requester, rights, denial);
       done(denial && new KvorumError('DENIED', denial.message, { details: { reason: denial.reason } }));
     };
-    if (!this.isUndecided && this.authorizer.findDenial(requester.principal, rights) === undefined) decide();
+    if (!this.isEnabledStateUnknown && this.authorizer.findDenial(requester.principal, rights) === undefined) decide();
     else this.freshness.awaitFresh(Infinity, 0, decide);
   }
 
@@ -158,7 +164,7 @@ export class AccessGate implements AccessChecks {
   stateAdvanced(): void {
     if (this.accessRevision === this.reauthorizedRevision) return;
     this.reauthorizedRevision = this.accessRevision;
-    this.updateMarker();
+    this.updateAccessMarker();
     // Connections go first: a client that loses its connection resumes its streams with a fresh token.
     this.tokens.reauthorizeAll();
     this.streams.reauthorize(false);
@@ -170,18 +176,18 @@ export class AccessGate implements AccessChecks {
     const nowMs = clock.nowMs();
     this.recentCallers.tick(nowMs);
     this.freshness.tick(this.isEnabled);
-    this.updateMarker();
+    this.updateAccessMarker();
     if (!table.state.isEnabled) this.lastDisabledMs = nowMs;
     // The first ReadIndex round after `enable` needs time too, so streams get one confirmation window before
     // they are ended.
     const isOverdue = nowMs - this.lastDisabledMs > this.freshness.windowMs;
-    if (isOverdue && !this.freshness.isFresh) this.streams.endUnconfirmed();
+    if (isOverdue && !this.freshness.isFresh) this.streams.endStreamsExposingKeys();
     const mayHaveTokens = table.tokens.size > 0 || this.options.jwts !== undefined;
     if (!mayHaveTokens || nowMs - this.expiryCheckedMs < expiryCheckMs) return;
     this.expiryCheckedMs = nowMs;
     this.tokens.reauthorizeAll();
     this.streams.reauthorize(true);
-    const extensions = this.loginActivity.findDue();
+    const extensions = this.loginActivity.findDueExtensions();
     if (extensions.length > 0) this.options.extendLogins?.(extensions);
   }
 
@@ -194,12 +200,12 @@ export class AccessGate implements AccessChecks {
    * may then predate `enable`: the node is replaying the log after a restart, a repair or a join. Nothing is
    * served until a ReadIndex round shows that access control was really disabled.
    */
-  private get isUndecided(): boolean {
+  private get isEnabledStateUnknown(): boolean {
     const { accessMarker, table } = this.options;
     return accessMarker.isSet && !table.state.isEnabled && !this.freshness.isFresh;
   }
 
-  private updateMarker(): void {
+  private updateAccessMarker(): void {
     this.options.accessMarker.update(this.isEnabled);
   }
 
@@ -262,7 +268,8 @@ export class AccessGate implements AccessChecks {
         return caller.respond(errorResponse(frame.requestId, 'ABORTED', 'the client cancelled the request'));
       }
       // No other node can report this node's status, so the local table decides that request.
-      if (isConfirmed || (frame.kind === 'status' && !this.isUndecided)) return this.check(caller, frame, true);
+      if (isConfirmed || (frame.kind === 'status' && !this.isEnabledStateUnknown))
+        return this.check(caller, frame, true);
       caller.respond(errorResponse(frame.requestId, 'UNAVAILABLE', unconfirmedMessage));
     });
   }

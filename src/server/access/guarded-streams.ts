@@ -10,7 +10,7 @@ import type { Authorizer } from './authorizer.js';
 import type { Denial } from './denials.js';
 import { unconfirmedMessage, type FreshnessGuard } from './freshness-guard.js';
 import { requiredRights, type Rights } from './rights.js';
-import { UserSlots } from './user-limits.js';
+import { UserCountLimiter } from './user-limits.js';
 
 export interface GuardedStreamsOptions {
   readonly authorizer: Authorizer;
@@ -21,7 +21,7 @@ export interface GuardedStreamsOptions {
    */
   needsFreshTable(): boolean;
   /** Whether the access table may be too old to decide anything until a ReadIndex round confirms it. */
-  isUndecided(): boolean;
+  isEnabledStateUnknown(): boolean;
   /** Closes the connections that use the principal's token, if it has ended. */
   closeIfTokenInvalid(principal: Principal): void;
 }
@@ -36,11 +36,11 @@ interface GuardedStream extends PendingStreamOpen {
 export class GuardedStreams {
   private readonly options: GuardedStreamsOptions;
   private readonly streams = new Set<GuardedStream>();
-  private readonly slots: UserSlots;
+  private readonly slots: UserCountLimiter;
 
   constructor(options: GuardedStreamsOptions) {
     this.options = options;
-    this.slots = new UserSlots('streams', () => options.authorizer.table);
+    this.slots = new UserCountLimiter('streams', () => options.authorizer.table);
   }
 
   /**
@@ -56,7 +56,9 @@ export class GuardedStreams {
         stream.source = stream.open();
       } else {
         const bytes = stream.argument.length;
-        this.options.freshness.awaitFresh(Infinity, bytes, (isConfirmed) => this.decide(stream, isConfirmed));
+        this.options.freshness.awaitFresh(Infinity, bytes, (isConfirmed) =>
+          this.authorizeAndStart(stream, isConfirmed),
+        );
       }
     } catch (error) {
       freeSlot();
@@ -95,7 +97,7 @@ export class GuardedStreams {
   }
 
   /** Ends the running streams that carry keys. Their readers resume on another node. */
-  endUnconfirmed(): void {
+  endStreamsExposingKeys(): void {
     for (const stream of this.streams) {
       if (stream.source === undefined || !exposesKeys(rightsOfStream(stream))) continue;
       stream.sink.end('UNAVAILABLE', unconfirmedMessage);
@@ -109,9 +111,9 @@ export class GuardedStreams {
   }
 
   private isAllowedNow(stream: GuardedStream): boolean {
-    const { authorizer, freshness, needsFreshTable, isUndecided } = this.options;
+    const { authorizer, freshness, needsFreshTable, isEnabledStateUnknown } = this.options;
     const { caller } = stream;
-    if (isUndecided()) return false;
+    if (isEnabledStateUnknown()) return false;
     if (!authorizer.appliesTo(caller.principal) && !needsFreshTable()) return true;
     const rights = rightsOfStream(stream);
     if (authorizer.findDenial(caller.principal, rights) !== undefined) return false;
@@ -120,7 +122,7 @@ export class GuardedStreams {
     return true;
   }
 
-  private decide(stream: GuardedStream, isConfirmed: boolean): void {
+  private authorizeAndStart(stream: GuardedStream, isConfirmed: boolean): void {
     const { authorizer } = this.options;
     const { caller, sink } = stream;
     if (!this.streams.has(stream)) return;

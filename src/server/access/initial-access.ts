@@ -47,7 +47,7 @@ export function checkFitsBootstrap(
 }
 
 /** Keeps a node that is not a member yet from serving anything until it has the cluster's access table. */
-export function closeUntilMember(disk: Disk): void {
+export function denyAccessUntilMember(disk: Disk): void {
   if (readClusterRecord(disk) === undefined) writeAccessMarker(disk);
 }
 

@@ -25,7 +25,7 @@ const tokenBytesMax = 8_192;
 /** How far the issuer's clock may be ahead. It applies to `nbf` only: a login never outlives `exp`. */
 const clockSkewSeconds = 60;
 const pollIntervalMs = 1_000;
-const verifiedMax = 10_000;
+const verifiedCacheEntriesMax = 10_000;
 const pendingMax = 1_024;
 const shownLengthMax = 200;
 
@@ -84,7 +84,7 @@ export class JwtVerifier implements JwtAuthenticator {
     }
     this.pendingCount++;
     void this.identify(text)
-      .catch((error: unknown) => (KvorumError.is(error) ? error : refusal(this.describe(error))))
+      .catch((error: unknown) => (KvorumError.is(error) ? error : invalidJwtError(this.describeVerifyError(error))))
       .then((result) => {
         this.pendingCount--;
         done(result);
@@ -93,12 +93,13 @@ export class JwtVerifier implements JwtAuthenticator {
 
   private async identify(text: string): Promise<Principal> {
     const { certifiedCluster, clock } = this.options;
-    if (text.length > tokenBytesMax) throw refusal(`it has ${text.length} bytes, and the limit is ${tokenBytesMax}`);
+    if (text.length > tokenBytesMax)
+      throw invalidJwtError(`it has ${text.length} bytes, and the limit is ${tokenBytesMax}`);
     const { claims, key } = await this.verifySignedClaims(text);
     const expiresMs = Math.min(Math.floor((claims.exp ?? 0) * 1_000), Number.MAX_SAFE_INTEGER);
-    if (expiresMs <= clock.wallMs()) throw refusal(expiredReason);
+    if (expiresMs <= clock.wallMs()) throw invalidJwtError(expiredReason);
     const user = typeof claims.sub === 'string' ? this.userBySubject.get(claims.sub) : undefined;
-    if (user === undefined) throw refusal(`its subject ${quote(claims.sub)} is not listed in jwt.subjects`);
+    if (user === undefined) throw invalidJwtError(`its subject ${quote(claims.sub)} is not listed in jwt.subjects`);
     const hash = hashToken(text);
     const principal = {
       name: tokenUri(certifiedCluster, user),
@@ -106,7 +107,7 @@ export class JwtVerifier implements JwtAuthenticator {
       jwt: { expiresMs, isKeyTrusted: () => this.jwks.has(key) },
     };
     const [oldest] = this.verified.keys();
-    if (oldest !== undefined && this.verified.size >= verifiedMax) this.verified.delete(oldest);
+    if (oldest !== undefined && this.verified.size >= verifiedCacheEntriesMax) this.verified.delete(oldest);
     this.verified.set(hash, principal);
     return principal;
   }
@@ -115,7 +116,8 @@ export class JwtVerifier implements JwtAuthenticator {
     const { jose, algorithms } = this;
     const { config, clock } = this.options;
     const { alg = '', kid } = jose.decodeProtectedHeader(text);
-    if (!algorithms.includes(alg)) throw refusal(`it must be signed with ${algorithms.join(' or ')} (jwt.algorithms)`);
+    if (!algorithms.includes(alg))
+      throw invalidJwtError(`it must be signed with ${algorithms.join(' or ')} (jwt.algorithms)`);
     const rules = {
       issuer: config.issuer,
       audience: config.audience,
@@ -136,10 +138,10 @@ export class JwtVerifier implements JwtAuthenticator {
         if ([JWTClaimValidationFailed, JWTExpired, JWTInvalid].some((type) => error instanceof type)) throw error;
       }
     }
-    throw refusal('no key in the JWKS file of this node verifies its signature');
+    throw invalidJwtError('no key in the JWKS file of this node verifies its signature');
   }
 
-  private describe(error: unknown): string {
+  private describeVerifyError(error: unknown): string {
     const { JWTClaimValidationFailed, JWTExpired } = this.jose.errors;
     if (error instanceof JWTExpired) return expiredReason;
     if (!(error instanceof JWTClaimValidationFailed)) return 'it is malformed';
@@ -154,7 +156,7 @@ export class JwtVerifier implements JwtAuthenticator {
 
 const expiredReason = 'it has expired, by the clock of this node';
 
-function refusal(reason: string): KvorumError {
+function invalidJwtError(reason: string): KvorumError {
   return new KvorumError('DENIED', `the JWT is not valid: ${reason}`, { details: { reason: 'token', isJwt: true } });
 }
 

@@ -9,13 +9,13 @@ import type { Principal } from '../api/caller.js';
 export const extensionStepMs: number = accessLimits.loginTtlMs / 6;
 
 /** A login that is used only just after it was made, as by each run of etcdctl, is never extended. */
-const negligibleMs = 10_000;
+const extensionMsMin = 10_000;
 
 export class LoginActivity {
   private readonly table: AccessView;
   private readonly wallMs: () => number;
   /** The expiry that each login has earned, until the table has it. The table's tokens bound both maps. */
-  private readonly earnedExpiryById = new Map<string, number>();
+  private readonly pendingExpiryById = new Map<string, number>();
   private readonly streamCountsById = new Map<string, number>();
 
   constructor(table: AccessView, wallMs: () => number) {
@@ -28,11 +28,11 @@ export class LoginActivity {
     const token = tokenId === undefined ? undefined : this.table.tokens.get(tokenId);
     if (token?.isSliding !== true) return;
     const nowMs = Math.floor(this.wallMs());
-    if (!isExpired(token, nowMs)) this.earnedExpiryById.set(token.id, nowMs + accessLimits.loginTtlMs);
+    if (!isExpired(token, nowMs)) this.pendingExpiryById.set(token.id, nowMs + accessLimits.loginTtlMs);
   }
 
   /** Counts the token as in use until the returned function is called. */
-  hold(tokenId: Principal['tokenId']): () => void {
+  markInUse(tokenId: Principal['tokenId']): () => void {
     if (tokenId === undefined || this.table.tokens.get(tokenId)?.isSliding !== true) return () => undefined;
     const counts = this.streamCountsById;
     counts.set(tokenId, (counts.get(tokenId) ?? 0) + 1);
@@ -48,13 +48,13 @@ export class LoginActivity {
   }
 
   /** An extension is returned again by each call until the table has it, so a lost write needs no other retry. */
-  findDue(): LoginExtension[] {
+  findDueExtensions(): LoginExtension[] {
     for (const id of this.streamCountsById.keys()) this.recordUse(id);
     const nowMs = this.wallMs();
     const due: LoginExtension[] = [];
-    for (const [id, expiresMs] of this.earnedExpiryById) {
+    for (const [id, expiresMs] of this.pendingExpiryById) {
       const storedMs = this.table.tokens.get(id)?.expiresMs ?? Infinity;
-      if (expiresMs <= Math.max(storedMs + negligibleMs, nowMs)) this.earnedExpiryById.delete(id);
+      if (expiresMs <= Math.max(storedMs + extensionMsMin, nowMs)) this.pendingExpiryById.delete(id);
       // The second condition covers the last uses of a login that has become idle.
       else if (expiresMs - storedMs >= extensionStepMs || storedMs - nowMs <= accessLimits.loginTtlMs / 2)
         due.push({ kind: 'extendLogin', id, expiresMs });

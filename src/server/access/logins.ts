@@ -36,7 +36,7 @@ interface ProposedLogin extends VerifiedLogin {
   readonly tokenText: string;
 }
 
-interface LoginEntry {
+interface ProposedLoginBatch {
   readonly index: LogIndex;
   readonly term: Term;
   readonly proposedMs: number;
@@ -46,13 +46,13 @@ interface LoginEntry {
 /** Limits on the verified logins that wait for the log, in total and per user. */
 const waitingLoginsMax = 32_768;
 const userWaitingLoginsMax = 8_192;
-const entryLoginsMax = 128;
+const loginsPerLogEntryMax = 128;
 
 /**
  * A login over its user's limit revokes a token, after which all writes in flight must be authorized again. The
  * next logins then wait for this many times the latency of the log, so that those writes can commit.
  */
-const pauseLatencies = 4;
+const pauseLatencyMultiplier = 4;
 const pauseMsMin = 25;
 const pauseMsMax = 1_000;
 
@@ -65,7 +65,7 @@ export class Logins {
   /** By user. */
   private readonly waiting = new FairQueue<VerifiedLogin>();
   /** Only one entry is in flight at a time. */
-  private entry: LoginEntry | undefined;
+  private entry: ProposedLoginBatch | undefined;
   private isScheduled = false;
   private isHalted = false;
   /** The access revision after the last entry of logins. */
@@ -112,7 +112,7 @@ export class Logins {
       else fail(login, this.replica.notLeader());
     }
     const latencyMs = this.replica.context.env.clock.nowMs() - entry.proposedMs;
-    const pauseMs = Math.min(pauseMsMax, Math.max(pauseMsMin, pauseLatencies * latencyMs));
+    const pauseMs = Math.min(pauseMsMax, Math.max(pauseMsMin, pauseLatencyMultiplier * latencyMs));
     this.schedule(this.gate.accessRevision === this.accessRevision ? 0 : pauseMs);
     this.accessRevision = this.gate.accessRevision;
   }
@@ -159,7 +159,7 @@ export class Logins {
   private propose(): void {
     if (!this.replica.acceptsWrites()) return this.leadershipEnded();
     const { env, loop, formatLevel } = this.replica.context;
-    const logins = this.waiting.take(entryLoginsMax).map((login) => this.addToken(login));
+    const logins = this.waiting.take(loginsPerLogEntryMax).map((login) => this.addToken(login));
     const commands = logins.map(({ token, passwordHash }) => encodeCommand({ kind: 'login', token, passwordHash }));
     const payload = encodeEntryPayload(this.replica.clusterClock.nextEntryTimes(), formatLevel, commands);
     const result = loop.step({ kind: 'propose', proposals: [{ kind: 'command', payload }] })?.proposal;

@@ -10,7 +10,7 @@ import type { PasswordHasher } from './password-hashers.js';
 type Report = (event: { readonly kind: 'passwordWorkerFailed'; readonly error: string }) => void;
 
 /** A single login is hashed on the thread pool, so that it waits neither for a worker nor for idle CPU time. */
-export function createBurstHasher(report: Report): PasswordHasher {
+export function createPasswordHasher(report: Report): PasswordHasher {
   const lowPriority = new LowPriorityHasher(report);
   const hash = async (password: Uint8Array, salt: Uint8Array, isBurst: boolean): Promise<ByteString> =>
     (isBurst ? await lowPriority.hash(password, salt) : undefined) ?? hashPassword(password, salt);

@@ -30,7 +30,7 @@ export interface PasswordChecksOptions {
 }
 
 /** The attempts that wait for one hash. */
-interface Check {
+interface PendingHash {
   readonly digest: ByteString;
   readonly user: string;
   readonly password: Uint8Array;
@@ -41,7 +41,7 @@ interface Check {
 }
 
 /** A password that was right. It holds only while the user's hash is `stored`. */
-interface VerifiedPassword extends Pick<Check, 'digest' | 'stored'> {
+interface VerifiedPassword extends Pick<PendingHash, 'digest' | 'stored'> {
   wrongGuesses: number;
 }
 
@@ -49,7 +49,7 @@ interface VerifiedPassword extends Pick<Check, 'digest' | 'stored'> {
  * A remembered password is forgotten after this many wrong guesses. They are answered without a hash, and the
  * back-off is per address, so nothing else would limit the guesses of many addresses.
  */
-export const unhashedGuessesMax = 100;
+export const cachedWrongGuessesMax = 100;
 
 /** Limits on the different passwords that wait to be hashed, and on the attempts that wait for one of them. */
 export const passwordCheckLimits = { checksMax: 4_096, addressChecksMax: 1_024, attemptsMax: 16_384 } as const;
@@ -58,9 +58,9 @@ export class PasswordChecks {
   private readonly options: PasswordChecksOptions;
   private readonly backOff: LoginBackOff;
   /** By the address of the first attempt. */
-  private readonly queue = new FairQueue<Check>();
+  private readonly queue = new FairQueue<PendingHash>();
   /** The queued checks and the running one. */
-  private readonly checksByDigest = new Map<ByteString, Check>();
+  private readonly checksByDigest = new Map<ByteString, PendingHash>();
   /** The last right password of each user, oldest first. */
   private readonly verifiedByUser = new Map<string, VerifiedPassword>();
   /** The key of the digests. It never leaves this process. */
@@ -86,7 +86,7 @@ export class PasswordChecks {
     if (isKnown && isSameHash(verified.digest, digest)) return this.succeed(attempt, stored);
     // The missing quick response already shows that this guess is wrong, so it counts even if it is never hashed.
     if (isKnown) this.backOff.recordFailure(address, user);
-    if (isKnown && ++verified.wrongGuesses >= unhashedGuessesMax) this.verifiedByUser.delete(user);
+    if (isKnown && ++verified.wrongGuesses >= cachedWrongGuessesMax) this.verifiedByUser.delete(user);
     const shared = this.checksByDigest.get(digest);
     if (this.isFull(address, shared)) return attempt.done(queueFullError());
     this.attemptCount++;
@@ -112,7 +112,7 @@ export class PasswordChecks {
     return hmac.update(password).digest().toString('latin1');
   }
 
-  private isFull(address: string, shared: Check | undefined): boolean {
+  private isFull(address: string, shared: PendingHash | undefined): boolean {
     const { checksMax, addressChecksMax, attemptsMax } = passwordCheckLimits;
     if (shared !== undefined) return this.attemptCount >= attemptsMax;
     return this.queue.size >= checksMax || (address !== '' && this.queue.countIn(address) >= addressChecksMax);
@@ -123,7 +123,7 @@ export class PasswordChecks {
     while (!this.isHashing && !this.isHalted) {
       const [check] = this.queue.take(1);
       if (check === undefined) return;
-      const attempts = this.finish(check).filter((attempt) => this.isStillAllowed(check, attempt));
+      const attempts = this.finish(check).filter((attempt) => this.admitOrFailAttempt(check, attempt));
       if (attempts.length === 0) continue;
       check.attempts = attempts;
       this.attemptCount += attempts.length;
@@ -135,7 +135,7 @@ export class PasswordChecks {
   }
 
   /** Fails the attempt if it is not. The back-off is checked again, or guesses that queued together would all be tried. */
-  private isStillAllowed({ isKnownWrong }: Check, attempt: PasswordAttempt): boolean {
+  private admitOrFailAttempt({ isKnownWrong }: PendingHash, attempt: PasswordAttempt): boolean {
     let error = isKnownWrong ? undefined : this.backOff.errorFor(attempt.address, attempt.user);
     if (attempt.isAbandoned())
       error = new KvorumError('OVERLOADED', 'the login timed out while waiting behind other logins; retry later');
@@ -143,7 +143,7 @@ export class PasswordChecks {
     return error === undefined;
   }
 
-  private onHashed(check: Check, hash: ByteString | undefined): void {
+  private onHashed(check: PendingHash, hash: ByteString | undefined): void {
     this.isHashing = false;
     if (this.isHalted) return;
     const { user, digest, stored, isKnownWrong } = check;
@@ -152,7 +152,7 @@ export class PasswordChecks {
     for (const attempt of this.finish(check)) {
       if (hash === undefined) attempt.done(new KvorumError('UNAVAILABLE', 'cannot hash the password; retry'));
       else if (isRight) this.succeed(attempt, stored);
-      else if (this.isStillAllowed(check, attempt)) {
+      else if (this.admitOrFailAttempt(check, attempt)) {
         if (!isKnownWrong) this.backOff.recordFailure(attempt.address, user);
         attempt.done(undefined);
       }
@@ -160,7 +160,7 @@ export class PasswordChecks {
     this.hashNext();
   }
 
-  private finish({ digest, attempts }: Check): PasswordAttempt[] {
+  private finish({ digest, attempts }: PendingHash): PasswordAttempt[] {
     this.checksByDigest.delete(digest);
     this.attemptCount -= attempts.length;
     return attempts;

@@ -18,7 +18,7 @@ const recordKeyPattern = /^kvorum\/requests\/[^/]+\/(\d{1,7})\/[0-9a-f]{64}$/;
 /** Enough for the largest response that a route of the kit records (gateway/http/kit-work.ts). */
 const recordBytesMax = 256;
 /** A record is kept until its hour has passed. This allows for a node whose clock runs ahead. */
-const hoursAheadMax = 24;
+const recordHoursAheadMax = 24;
 
 export function isRecordPut({ key, value, leaseId, keepValue }: PutOperation): boolean {
   return recordKeyPattern.test(key) && value.length <= recordBytesMax && leaseId === undefined && keepValue !== true;
@@ -39,9 +39,9 @@ export function isOwnRecordWrite(
   if (start < own.start || end === undefined || end > own.end) return false;
   if (recordWrite === 'delete') return true;
   const isOnlyRecord = keys.find((other) => other.recordWrite === 'put')?.start === start;
-  return operation === 'transaction' && write.size > 0 && isOnlyRecord && isRecent(start, wallMs());
+  return operation === 'transaction' && write.size > 0 && isOnlyRecord && isRecordHourAllowed(start, wallMs());
 }
 
-function isRecent(key: ByteString, wallMs: number): boolean {
-  return Number(recordKeyPattern.exec(key)?.[1]) <= wallMs / 3_600_000 + hoursAheadMax;
+function isRecordHourAllowed(key: ByteString, wallMs: number): boolean {
+  return Number(recordKeyPattern.exec(key)?.[1]) <= wallMs / 3_600_000 + recordHoursAheadMax;
 }

@@ -19,7 +19,7 @@ import { isRecordPut, requestRecordsPrefix, type WrittenSpan } from './request-r
 export interface KeyRight extends WrittenSpan {
   readonly right: 'read' | 'write';
   /** The range is a single key, so a check need not read `end`. */
-  readonly isKey?: boolean;
+  readonly isSingleKey?: boolean;
 }
 
 /** `anyone` includes callers without credentials or without a matching user. `user` is any existing user. */
@@ -171,9 +171,9 @@ function markRecordWrite(right: KeyRight, step: TransactionStep): KeyRight {
 }
 
 function keyRight(right: KeyRight['right'], key: ByteString): KeyRight {
-  return { right, start: key, end: `${key}\0`, isKey: true };
+  return { right, start: key, end: `${key}\0`, isSingleKey: true };
 }
 
 function spanRight(right: KeyRight['right'], { start, end }: KeySpan): KeyRight {
-  return { right, start, end, isKey: false };
+  return { right, start, end, isSingleKey: false };
 }

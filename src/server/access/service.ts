@@ -6,7 +6,7 @@ import type { ClientKind, Clock } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { principalToUserName, type LoginExtension } from '../../kv/access/model.js';
 import type { UserPermissions } from '../../kv/access/permissions.js';
-import type { AccessMarker } from '../../storage/data-dir/access-marker.js';
+import type { AccessControlMarker } from '../../storage/data-dir/access-marker.js';
 import type { Principal } from '../api/caller.js';
 import { notRunningMessage } from '../api/dispatcher.js';
 import type { ErrorBoundary } from '../error-boundary.js';
@@ -14,25 +14,30 @@ import type { Requester } from './authorizer.js';
 import type { AccessGate } from './gate.js';
 import type { Rights } from './rights.js';
 import type { AuthenticateCallback } from './tokens.js';
-import { UserRates, UserSlots } from './user-limits.js';
+import { UserRateLimiter, UserCountLimiter } from './user-limits.js';
 
 /** Callbacks run inside the node, possibly before the call returns. They must not throw. */
 export class AccessService {
-  readonly connections: UserSlots;
-  readonly rates: UserRates;
+  readonly connections: UserCountLimiter;
+  readonly rates: UserRateLimiter;
   /** Set by the gateway, which replicates the extensions that logins in use need. */
   extendLogins: ((extensions: readonly LoginExtension[]) => void) | undefined;
   private readonly gate: () => AccessGate | undefined;
-  private readonly accessMarker: AccessMarker;
+  private readonly accessMarker: AccessControlMarker;
   private readonly runGuarded: ErrorBoundary;
 
-  constructor(gate: () => AccessGate | undefined, marker: AccessMarker, runGuarded: ErrorBoundary, clock: Clock) {
+  constructor(
+    gate: () => AccessGate | undefined,
+    marker: AccessControlMarker,
+    runGuarded: ErrorBoundary,
+    clock: Clock,
+  ) {
     this.gate = gate;
     this.accessMarker = marker;
     this.runGuarded = runGuarded;
     const table = () => gate()?.authorizer.table;
-    this.connections = new UserSlots('connections', table);
-    this.rates = new UserRates(table, clock);
+    this.connections = new UserCountLimiter('connections', table);
+    this.rates = new UserRateLimiter(table, clock);
   }
 
   /** As this node knows it. Without a replica, it is `undefined` unless access control was on before. */
@@ -80,9 +85,9 @@ export class AccessService {
     });
   }
 
-  /** See `LoginActivity.hold`. */
+  /** See `LoginActivity.markInUse`. */
   holdLogin({ tokenId }: Principal): () => void {
-    return this.gate()?.loginActivity.hold(tokenId) ?? (() => undefined);
+    return this.gate()?.loginActivity.markInUse(tokenId) ?? (() => undefined);
   }
 
   /**

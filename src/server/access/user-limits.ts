@@ -9,13 +9,13 @@ import type { Principal } from '../api/caller.js';
 import type { RequestFrame } from '../api/dispatcher.js';
 import type { AuthorizerOptions } from './authorizer.js';
 
-type ChargedFrame = RequestFrame | { readonly kind: 'openStream' };
+type RateLimitedFrame = RequestFrame | { readonly kind: 'openStream' };
 
 /** The node's access table; `undefined` without a replica. */
 type TableSource = () => AuthorizerOptions['table'] | undefined;
 
 /** Counts the connections or streams of each user, also while access control is off, because they outlast `enable`. */
-export class UserSlots {
+export class UserCountLimiter {
   private readonly limitName: 'connections' | 'streams';
   private readonly table: TableSource;
   /**
@@ -57,7 +57,7 @@ interface RateBuckets {
   refilledAtMs: Millis;
 }
 
-export class UserRates {
+export class UserRateLimiter {
   private readonly table: TableSource;
   private readonly clock: Clock;
   /** Stored users are immutable, so an entry ends when its user is changed or removed. */
@@ -69,10 +69,10 @@ export class UserRates {
   }
 
   /** Charges a request or a new stream to its user. At a limit, it charges nothing and returns `OVERLOADED`. */
-  charge(principal: Principal, frame: ChargedFrame): KvorumError | undefined {
+  charge(principal: Principal, frame: RateLimitedFrame): KvorumError | undefined {
     const user = findLimitedUser(this.table, principal);
     const buckets = user && this.bucketsFor(user);
-    if (user === undefined || buckets === undefined || isExempt(frame)) return undefined;
+    if (user === undefined || buckets === undefined || isRateLimitExempt(frame)) return undefined;
     const error = rateLimitError(user, buckets, frame.kind === 'write');
     if (error !== undefined) return error;
     buckets.availableRequests--;
@@ -81,7 +81,7 @@ export class UserRates {
   }
 
   /** The error that `charge` would return now. */
-  peek(principal: Principal, isWrite: boolean): KvorumError | undefined {
+  checkWithoutCharging(principal: Principal, isWrite: boolean): KvorumError | undefined {
     const user = findLimitedUser(this.table, principal);
     const buckets = user && this.bucketsFor(user);
     return user && buckets && rateLimitError(user, buckets, isWrite);
@@ -122,7 +122,7 @@ function rateLimitError(
  * Whether the request is exempt from rate limits. A user at its limit must still be able to renew its leases
  * and close its sessions.
  */
-function isExempt(frame: ChargedFrame): boolean {
+function isRateLimitExempt(frame: RateLimitedFrame): boolean {
   // Logins and joins have their own limits, and must not depend on what `anonymous` has used.
   if (frame.kind === 'login' || frame.kind === 'join') return true;
   // A keep-alive over HTTP also reads the TTL of its lease.

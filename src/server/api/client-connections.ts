@@ -18,7 +18,7 @@ import { commandLevels } from '../../kv/format-level.js';
 import type { ClientFrame, OpenStream, PingRequest } from '../../wire/clients/requests.js';
 import type { LeaderNotice, ServerFrame, ServerHello, StreamData, StreamEnd } from '../../wire/clients/responses.js';
 import { isProtocol2Hello, protocol2Rejection, rejectProtocol2 } from '../../wire/clients/protocol-2.js';
-import { healthLevel } from '../../wire/clients/status.js';
+import { healthFieldsFormatLevel } from '../../wire/clients/status.js';
 import { agreedProtocol, largeValuesProtocol, localVersions } from '../../wire/versions.js';
 import { encodeServerMessages, encodeStreamDataPrefix } from '../../wire/clients/response-codec.js';
 import {
@@ -95,13 +95,13 @@ const idleAfterMs = 10_000;
 const streamBacklogBytes = 2 * linkBacklogBytes;
 
 /** One connection, as a `Caller`. Responses to a closed connection are dropped. */
-class Client implements StreamCaller {
+class ClientConnection implements StreamCaller {
   /** If the client presents a token, the token's principal replaces this one during the handshake. */
   principal: Principal;
   /** Set once the hello of a client with a token has arrived. */
   releaseToken: (() => void) | undefined = undefined;
   /** Set once the connection counts towards its user's limit. */
-  freeSlot: (() => void) | undefined = undefined;
+  releaseUserSlot: (() => void) | undefined = undefined;
   readonly limits: CallerLimits;
   readonly link: LinkId;
   readonly requests: PendingRequests;
@@ -109,7 +109,7 @@ class Client implements StreamCaller {
   /**
    * The client speaks protocol 2. Its requests are refused until the handshake timeout closes the connection.
    */
-  isOutdated = false;
+  isProtocol2 = false;
   supportsSlots = false;
   supportsHealth = false;
   isProtocol3 = false;
@@ -153,13 +153,13 @@ class Client implements StreamCaller {
 
 export class ClientConnections {
   private readonly options: ClientConnectionsOptions;
-  private readonly clientsByLink = new Map<LinkId, Client>();
-  private readonly scheduler: RequestScheduler<Client>;
-  private clientsToFlush: Client[] = [];
+  private readonly clientsByLink = new Map<LinkId, ClientConnection>();
+  private readonly scheduler: RequestScheduler<ClientConnection>;
+  private clientsToFlush: ClientConnection[] = [];
   /**
    * Eviction candidates, found while the node was at its connection limit. The last element is evicted first.
    */
-  private evictionCandidates: Client[] = [];
+  private evictionCandidates: ClientConnection[] = [];
   private isIdleScanRunning = false;
 
   constructor(options: ClientConnectionsOptions) {
@@ -186,10 +186,10 @@ export class ClientConnections {
   }
 
   accept(link: LinkId, principal = toPrincipal(this.options.network.identityOf(link))): void {
-    const client = new Client(link, principal, this.options.limits, this);
+    const client = new ClientConnection(link, principal, this.options.limits, this);
     this.clientsByLink.set(link, client);
     this.options.timers.set(handshakeTimeoutMs, () => {
-      if (client.isOutdated) this.disconnect(client, 'PROTOCOL', protocol2Rejection);
+      if (client.isProtocol2) this.disconnect(client, 'PROTOCOL', protocol2Rejection);
       else if (!client.isHandshakeDone)
         this.disconnect(client, 'TIMEOUT', 'the client sent no hello before the handshake timeout');
     });
@@ -215,13 +215,13 @@ export class ClientConnections {
   receive(link: LinkId, message: Uint8Array): void {
     const client = this.clientsByLink.get(link);
     if (client === undefined) return;
-    if (!client.isHandshakeDone && (client.isOutdated || isProtocol2Hello(message)))
+    if (!client.isHandshakeDone && (client.isProtocol2 || isProtocol2Hello(message)))
       this.rejectOutdated(client, message);
     else this.scheduler.receive(client, message);
   }
 
-  private rejectOutdated(client: Client, message: Uint8Array): void {
-    client.isOutdated = true;
+  private rejectOutdated(client: ClientConnection, message: Uint8Array): void {
+    client.isProtocol2 = true;
     try {
       const isSent = rejectProtocol2(message).every((response) => this.options.network.send(client.link, response));
       if (!isSent) this.disconnect(client, 'PROTOCOL', protocol2Rejection);
@@ -262,12 +262,12 @@ export class ClientConnections {
   }
 
   /** A `KvorumError` is the client's fault and closes its connection. Disk errors and bugs are rethrown. */
-  private onError(client: Client, error: unknown): void {
+  private onError(client: ClientConnection, error: unknown): void {
     if (!KvorumError.is(error) || isStorageFailure(error)) throw error;
     this.disconnect(client, error.code, error.message);
   }
 
-  private dispatch(client: Client, frame: ClientFrame): void {
+  private dispatch(client: ClientConnection, frame: ClientFrame): void {
     if (frame.kind === 'hello') {
       this.handleHello(client, frame);
       return;
@@ -300,7 +300,7 @@ export class ClientConnections {
     }
   }
 
-  private ping(client: Client, { requestId, wantsClusterTime }: PingRequest): void {
+  private ping(client: ClientConnection, { requestId, wantsClusterTime }: PingRequest): void {
     if (wantsClusterTime !== true || !client.requests.begin()) {
       this.enqueue(client, { kind: 'pong', requestId });
       return;
@@ -311,7 +311,7 @@ export class ClientConnections {
     });
   }
 
-  private request(client: Client, frame: RequestFrame): void {
+  private request(client: ClientConnection, frame: RequestFrame): void {
     client.isIdleCandidate = false;
     const requester = this.options.network.takeRequester?.(client.link, frame.requestId);
     const excess = this.options.rates?.charge(client.principal, frame);
@@ -326,7 +326,7 @@ export class ClientConnections {
     this.enqueue(client, errorResponse(frame.requestId, 'OVERLOADED', message));
   }
 
-  private handleHello(client: Client, hello: Extract<ClientFrame, { kind: 'hello' }>): void {
+  private handleHello(client: ClientConnection, hello: Extract<ClientFrame, { kind: 'hello' }>): void {
     if (client.isHandshakeDone || client.releaseToken !== undefined)
       throw new KvorumError('PROTOCOL', 'a second hello on one connection');
     client.isProtocol3 = agreedProtocol(localVersions, hello, 'this node', 'the client') < largeValuesProtocol;
@@ -345,7 +345,7 @@ export class ClientConnections {
   }
 
   /** A token wins over a certificate, and a bad token throws instead of falling back to it. */
-  private acceptToken(client: Client, result: Principal | KvorumError): void {
+  private acceptToken(client: ClientConnection, result: Principal | KvorumError): void {
     if (result instanceof KvorumError) this.rejectHandshake(client, result);
     client.principal = result;
     client.releaseToken = this.options.tokens.watchToken(result, () => {
@@ -356,13 +356,13 @@ export class ClientConnections {
   }
 
   /** Throws the error, after sending it in a frame that tells the client whether a retry can help. */
-  private rejectHandshake(client: Client, error: KvorumError): never {
+  private rejectHandshake(client: ClientConnection, error: KvorumError): never {
     const frames = [errorResponse(0, error.code, error.message)];
     for (const message of encodeServerMessages(frames)) this.options.network.send(client.link, message);
     throw error;
   }
 
-  private completeHandshake(client: Client, hello: Extract<ClientFrame, { kind: 'hello' }>): void {
+  private completeHandshake(client: ClientConnection, hello: Extract<ClientFrame, { kind: 'hello' }>): void {
     const own = this.options.hello();
     if (typeof own === 'string') throw new KvorumError('UNAVAILABLE', own);
     const ids = [undefined, own.clusterId, ...(own.earlierIds ?? [])];
@@ -371,14 +371,15 @@ export class ClientConnections {
     }
     const slot = this.options.connections?.take(client.principal);
     if (slot instanceof KvorumError) this.rejectHandshake(client, slot);
-    client.freeSlot = slot;
-    const admit = (): KvorumError | undefined => this.options.network.admit(client.link, () => this.findUsage(client));
+    client.releaseUserSlot = slot;
+    const admit = (): KvorumError | undefined =>
+      this.options.network.admit(client.link, () => this.connectionUsage(client));
     let rejection = admit();
     if (rejection?.details['isFull'] === true && this.evictIdle()) rejection = admit();
     if (rejection !== undefined) throw rejection;
     client.isHandshakeDone = true;
     client.supportsSlots = hello.formatLevelMax >= commandLevels.sessionSlot;
-    client.supportsHealth = hello.formatLevelMax >= healthLevel;
+    client.supportsHealth = hello.formatLevelMax >= healthFieldsFormatLevel;
     this.enqueue(client, own);
   }
 
@@ -386,7 +387,7 @@ export class ClientConnections {
    * A client without credentials counts as idle at once, which costs it only a reconnect. Idle users are left to
    * `evictIdle`.
    */
-  private findUsage(client: Client): SlotUsage {
+  private connectionUsage(client: ClientConnection): SlotUsage {
     const kind = this.options.classify?.(client.principal) ?? 'user';
     if (client.requests.count > 0 || this.options.streams.has(client)) return { client: kind, activity: 'busy' };
     return { client: kind, activity: kind === 'user' ? 'quiet' : 'idle' };
@@ -413,13 +414,13 @@ export class ClientConnections {
     return false;
   }
 
-  private isIdle(client: Client): boolean {
+  private isIdle(client: ClientConnection): boolean {
     const hasNothing = client.requests.count === 0 && !this.options.streams.has(client);
     return client.isIdleCandidate && !client.isGone && hasNothing;
   }
 
   /** Queues a frame for the client. It is sent at the end of the tick. */
-  enqueue(client: Client, frame: ServerFrame): void {
+  enqueue(client: ClientConnection, frame: ServerFrame): void {
     if (client.isGone) return;
     if (client.outbox.length === 0) {
       if (this.clientsToFlush.length === 0) this.options.wake();
@@ -429,20 +430,20 @@ export class ClientConnections {
   }
 
   /** The address for per-address limits. Empty for this machine, which is exempt from them. */
-  remoteAddressFor({ link }: Client): string {
+  remoteAddressFor({ link }: ClientConnection): string {
     const origin = this.options.network.originOf(link);
     return origin === undefined || origin.isLocal ? '' : origin.address;
   }
 
   /** Bytes buffered for sending to the client. */
-  bufferedBytes(client: Client): number {
+  bufferedBytes(client: ClientConnection): number {
     return this.options.network.bufferedBytes(client.link);
   }
 
   /**
    * Sends stream frames immediately. The link has space for them, and queued responses were flushed first.
    */
-  send(client: Client, frames: readonly (StreamData | StreamEnd)[]): void {
+  send(client: ClientConnection, frames: readonly (StreamData | StreamEnd)[]): void {
     if (client.isGone || this.sendStreamFrames(client.link, frames)) return;
     this.disconnect(client, 'OVERLOADED', 'the send buffer is too full for a stream frame');
   }
@@ -463,7 +464,7 @@ export class ClientConnections {
     return sendCopies(start === 0 ? frames : frames.slice(start));
   }
 
-  private flushOne(client: Client): void {
+  private flushOne(client: ClientConnection): void {
     const frames = client.outbox;
     client.outbox = [];
     if (frames.length === 0 || client.isGone) return;
@@ -475,7 +476,7 @@ export class ClientConnections {
   }
 
   /** A frame that cannot be encoded fails only its own request, or at worst this connection. */
-  private encode(client: Client, frames: readonly ServerFrame[]): Uint8Array[] {
+  private encode(client: ClientConnection, frames: readonly ServerFrame[]): Uint8Array[] {
     try {
       return encodeServerMessages(frames);
     } catch {
@@ -483,7 +484,7 @@ export class ClientConnections {
     }
   }
 
-  private encodeSingleFrame(client: Client, frame: ServerFrame): Uint8Array[] {
+  private encodeSingleFrame(client: ClientConnection, frame: ServerFrame): Uint8Array[] {
     try {
       return encodeServerMessages([frame]);
     } catch (error) {
@@ -499,17 +500,17 @@ export class ClientConnections {
     }
   }
 
-  private disconnect(client: Client, code: string, message: string): void {
+  private disconnect(client: ClientConnection, code: string, message: string): void {
     if (client.isGone) return;
     this.options.report({ kind: 'clientClosed', link: client.link, code, message });
     this.forget(client);
     this.options.network.close(client.link, `${code}: ${message}`.slice(0, 120));
   }
 
-  private forget(client: Client): void {
+  private forget(client: ClientConnection): void {
     client.isGone = true;
     client.releaseToken?.();
-    client.freeSlot?.();
+    client.releaseUserSlot?.();
     client.outbox = [];
     this.clientsByLink.delete(client.link);
     this.scheduler.forget(client);

@@ -14,12 +14,12 @@ const callersByRequester = new WeakMap<LinkRequester, DelegatedCaller>();
 
 export function delegatedCaller(link: Caller, requester: LinkRequester): Caller {
   let caller = callersByRequester.get(requester);
-  if (caller?.link !== link) callersByRequester.set(requester, (caller = new DelegatedCaller(link, requester)));
+  if (caller?.linkCaller !== link) callersByRequester.set(requester, (caller = new DelegatedCaller(link, requester)));
   return caller;
 }
 
 class DelegatedCaller implements Caller {
-  readonly link: Caller;
+  readonly linkCaller: Caller;
   readonly principal: Principal;
   readonly address: string;
   readonly limits: Caller['limits'];
@@ -27,7 +27,7 @@ class DelegatedCaller implements Caller {
   readonly supportsHealth: boolean;
 
   constructor(link: Caller, { principal, address }: LinkRequester) {
-    this.link = link;
+    this.linkCaller = link;
     this.principal = principal;
     this.address = address;
     this.limits = link.limits;
@@ -36,18 +36,18 @@ class DelegatedCaller implements Caller {
   }
 
   get isGone(): boolean {
-    return this.link.isGone;
+    return this.linkCaller.isGone;
   }
 
   get writableBytes(): number {
-    return this.link.writableBytes;
+    return this.linkCaller.writableBytes;
   }
 
   isCancelled(requestId: number): boolean {
-    return this.link.isCancelled(requestId);
+    return this.linkCaller.isCancelled(requestId);
   }
 
   respond(frame: Parameters<Caller['respond']>[0]): void {
-    this.link.respond(frame);
+    this.linkCaller.respond(frame);
   }
 }

@@ -43,9 +43,9 @@ export class FormatUpgrade {
   /** Proposes the upgrade, or responds with the reason for rejecting it. */
   request(caller: Caller, { requestId, level }: RaiseFormatRequest): void {
     try {
-      this.check(level);
+      this.checkCanUpgrade(level);
       // Already at that level: this is a retry after a lost response, or another client upgraded first.
-      if (level === this.context.formatLevel) return this.confirm(caller, requestId);
+      if (level === this.context.formatLevel) return this.respondUpgraded(caller, requestId);
       this.pending = { caller, requestId, ...this.propose(level) };
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
@@ -66,7 +66,7 @@ export class FormatUpgrade {
     const { caller, requestId, index: expected, term: proposedIn } = this.pending;
     this.pending = undefined;
     if (index === expected && term === proposedIn) {
-      this.confirm(caller, requestId);
+      this.respondUpgraded(caller, requestId);
     } else {
       caller.respond(
         errorResponse(requestId, 'NOT_LEADER', 'the upgrade was not applied because the leader changed; retry'),
@@ -84,11 +84,11 @@ export class FormatUpgrade {
     caller.respond(errorResponse(requestId, 'NOT_LEADER', message, 'unknown'));
   }
 
-  private confirm(caller: Caller, requestId: number): void {
+  private respondUpgraded(caller: Caller, requestId: number): void {
     caller.respond({ kind: 'formatRaised', requestId, formatLevel: this.context.formatLevel });
   }
 
-  private check(level: number): void {
+  private checkCanUpgrade(level: number): void {
     const { nodeId, software, formatLevel, raft } = this.context;
     if (raft.role !== 'leader' || raft.isTransferring) {
       const leaderHint = raft.leaderId === undefined ? 'no leader is known' : `the leader is node ${raft.leaderId}`;

@@ -36,14 +36,14 @@ const runningReadsPerCallerMax = 4;
  * Reads share the small thread pool with log syncs, and their results are verified on the event loop. The
  * limit keeps megabytes of reads from delaying either.
  */
-const readingBytesMax = 2 * 1_048_576;
+const inFlightReadBytesMax = 2 * 1_048_576;
 
 /** Queued reads per node and per caller. */
-export const heavyWaitingMax = 65_536;
-export const callerHeavyWaitingMax = 32_768;
+export const queuedHeavyReadsMax = 65_536;
+export const queuedHeavyReadsPerCallerMax = 32_768;
 
 /** How often the deadlines of queued reads are checked. */
-const waitCheckMs = 50;
+const deadlineCheckIntervalMs = 50;
 
 interface ReadSlice {
   readonly read: HeavyRead;
@@ -73,11 +73,11 @@ export class HeavyReads {
   private readonly queuesByCaller = new Map<Caller, CallerQueue>();
   private runningCount = 0;
   private waitingCount = 0;
-  private readingBytes = 0;
+  private inFlightReadBytes = 0;
   private slices: ReadSlice[] = [];
   private isSliceScheduled = false;
   private isStartScheduled = false;
-  private checkTimer: TimerHandle | undefined;
+  private deadlineTimer: TimerHandle | undefined;
   private halted = false;
 
   constructor(options: HeavyReadsOptions) {
@@ -95,9 +95,9 @@ export class HeavyReads {
   /** Queues the read, or rejects it with `OVERLOADED` if the queue is full. */
   add(read: HeavyRead): void {
     let queue = this.queuesByCaller.get(read.caller);
-    if (this.waitingCount >= heavyWaitingMax) return rejectQueueFull(read, heavyWaitingMax, 'on this node');
-    if (queue !== undefined && queue.waitingReads.length >= callerHeavyWaitingMax) {
-      return rejectQueueFull(read, callerHeavyWaitingMax, 'on this connection');
+    if (this.waitingCount >= queuedHeavyReadsMax) return rejectQueueFull(read, queuedHeavyReadsMax, 'on this node');
+    if (queue !== undefined && queue.waitingReads.length >= queuedHeavyReadsPerCallerMax) {
+      return rejectQueueFull(read, queuedHeavyReadsPerCallerMax, 'on this connection');
     }
     if (queue === undefined) {
       queue = { caller: read.caller, waitingReads: [], runningCount: 0 };
@@ -116,7 +116,7 @@ export class HeavyReads {
 
   halt(): void {
     this.halted = true;
-    if (this.checkTimer !== undefined) this.options.timers.clear(this.checkTimer);
+    if (this.deadlineTimer !== undefined) this.options.timers.clear(this.deadlineTimer);
   }
 
   /**
@@ -159,7 +159,7 @@ export class HeavyReads {
     this.runningCount++;
     let readingBytes = 0;
     const releaseBytes = (): void => {
-      this.readingBytes -= readingBytes;
+      this.inFlightReadBytes -= readingBytes;
       readingBytes = 0;
       this.scheduleSlice();
     };
@@ -167,7 +167,7 @@ export class HeavyReads {
       const begin: Done = (error) => {
         if (error === undefined) {
           readingBytes = bytes;
-          this.readingBytes += bytes;
+          this.inFlightReadBytes += bytes;
         }
         proceed(error);
       };
@@ -215,7 +215,7 @@ export class HeavyReads {
   }
 
   private fitsBudget(bytes: number): boolean {
-    return this.readingBytes === 0 || this.readingBytes + bytes <= readingBytesMax;
+    return this.inFlightReadBytes === 0 || this.inFlightReadBytes + bytes <= inFlightReadBytesMax;
   }
 
   /** Rejects the cancelled and expired reads at the head of the queue. */
@@ -242,9 +242,9 @@ export class HeavyReads {
   }
 
   private armDeadlineTimer(): void {
-    if (this.checkTimer !== undefined || this.halted || this.waitingCount === 0) return;
-    this.checkTimer = this.options.timers.set(waitCheckMs, () => {
-      this.checkTimer = undefined;
+    if (this.deadlineTimer !== undefined || this.halted || this.waitingCount === 0) return;
+    this.deadlineTimer = this.options.timers.set(deadlineCheckIntervalMs, () => {
+      this.deadlineTimer = undefined;
       if (this.halted) return;
       for (const queue of [...this.queuesByCaller.values()]) this.rejectExpired(queue);
       this.scheduleStart();

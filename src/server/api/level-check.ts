@@ -38,7 +38,7 @@ export function checkCommandLevel(
   if (isNewest) return unsupportedError(part);
   return new KvorumError(
     'UNAVAILABLE',
-    `${describePart(part)} needs format level ${needed}, and the new leader has not confirmed the format level yet; retry`,
+    `${describeFeature(part)} needs format level ${needed}, and the new leader has not confirmed the format level yet; retry`,
   );
 }
 
@@ -63,17 +63,17 @@ export function checkPrincipalLevel(
 export function unsupportedError(part: LevelGatedKind): KvorumError {
   return new KvorumError(
     'UNSUPPORTED',
-    `the cluster's format level does not support ${describePart(part)} yet: run kvorum upgrade once every member runs the newer version`,
+    `the cluster's format level does not support ${describeFeature(part)} yet: run kvorum upgrade once every member runs the newer version`,
   );
 }
 
-const partDescriptions: Readonly<Record<CommandFeature, string>> = {
+const featureDescriptions: Readonly<Record<CommandFeature, string>> = {
   putWithLease: 'a put with a lease',
   guard: 'a write with a guard',
   etcdOption: `a value over ${kvLimits.valueBytesMax} bytes or an option of the etcd API`,
   slidingLogin: 'extending a login',
 };
 
-function describePart(part: LevelGatedKind): string {
-  return part in partDescriptions ? partDescriptions[part as CommandFeature] : `the operation ${part}`;
+function describeFeature(part: LevelGatedKind): string {
+  return part in featureDescriptions ? featureDescriptions[part as CommandFeature] : `the operation ${part}`;
 }

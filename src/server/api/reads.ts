@@ -21,7 +21,7 @@ import { runScan, type ScanRequest } from './scans.js';
 import type { ReadIndexTimes, SlowRequests } from './slow-requests.js';
 import { TransactionResponses } from './transaction-responses.js';
 
-interface Read {
+interface PendingRead {
   readonly caller: Caller;
   readonly frame: ReadFrame;
   readonly deadlineMs: Millis;
@@ -30,7 +30,7 @@ interface Read {
   /**
    * Confirmed by the leader lease rather than a quorum. The lease must still hold when the response is sent.
    */
-  isByLease: boolean;
+  usesLeaderLease: boolean;
   /** The access revision at which the read was authorized. */
   readonly accessRevision: number;
   /** The phase times of the read's ReadIndex round, for the slow-request log. */
@@ -40,7 +40,7 @@ interface Read {
 /** Reads that share one ReadIndex. */
 interface ReadIndexBatch {
   readonly requestId: number;
-  reads: Read[];
+  reads: PendingRead[];
   readonly startedMs: Millis;
   readonly times: ReadIndexTimes;
 }
@@ -97,25 +97,25 @@ const callerRevisionWaitersMax = 256;
  * transfer) or for the leader's confirmation (say, when a disk hangs). The wait is also capped at half the
  * request's timeout, which leaves the other half for a healthier node.
  */
-const waitMsMax = 3_000;
-/** Like `waitMsMax`, for a read that waits only for a revision. A healthy follower lags only briefly. */
+const readIndexWaitMsMax = 3_000;
+/** Like `readIndexWaitMsMax`, for a read that waits only for a revision. A healthy follower lags only briefly. */
 const revisionWaitMsMax = 500;
 
 /** How often the deadlines of waiting reads are checked. */
-const waitCheckMs = 50;
+const deadlineCheckIntervalMs = 50;
 
 export class Reads {
   private readonly options: ReadsOptions;
-  private nextBatchReads: Read[] = [];
+  private nextBatchReads: PendingRead[] = [];
   /** Reads for which the leader lease is enough. */
-  private nextLeaseReads: Read[] = [];
+  private nextLeaderLeaseReads: PendingRead[] = [];
   private readonly batchesByRequestId = new AscendingMap<ReadIndexBatch>();
   private lastRequestId: number;
   /** Confirmed rounds whose read index is not applied yet. */
   private waitingForIndex: ConfirmedReadBatch[] = [];
-  private waitingForRevision: Read[] = [];
+  private waitingForRevision: PendingRead[] = [];
   private readonly revisionWaitersByCaller = new Map<Caller, number>();
-  private readyReads: Read[] = [];
+  private readyReads: PendingRead[] = [];
   private readyPosition = 0;
   private readonly heavyReads: HeavyReads;
   readonly transactions: TransactionResponses;
@@ -171,15 +171,15 @@ export class Reads {
     this.pendingCount++;
     const nowMs = this.options.clock.nowMs();
     const canSkipReadIndex = this.canSkipReadIndex(frame);
-    const rejectAtMs = nowMs + Math.min(canSkipReadIndex ? revisionWaitMsMax : waitMsMax, frame.timeoutMs / 2);
+    const rejectAtMs = nowMs + Math.min(canSkipReadIndex ? revisionWaitMsMax : readIndexWaitMsMax, frame.timeoutMs / 2);
     const deadlineMs = nowMs + frame.timeoutMs;
     const { accessRevision } = this.options.access;
-    const read: Read = {
+    const read: PendingRead = {
       caller,
       frame,
       deadlineMs,
       rejectAtMs,
-      isByLease: false,
+      usesLeaderLease: false,
       accessRevision,
       times: undefined,
     };
@@ -188,11 +188,11 @@ export class Reads {
       this.schedule();
       return;
     }
-    this.enqueue(read, frame.consistency.kind === 'leaderLease' ? this.nextLeaseReads : this.nextBatchReads);
+    this.enqueue(read, frame.consistency.kind === 'leaderLease' ? this.nextLeaderLeaseReads : this.nextBatchReads);
   }
 
-  private enqueue(read: Read, into: Read[]): void {
-    if (this.nextBatchReads.length + this.nextLeaseReads.length === 0) this.options.wake();
+  private enqueue(read: PendingRead, into: PendingRead[]): void {
+    if (this.nextBatchReads.length + this.nextLeaderLeaseReads.length === 0) this.options.wake();
     into.push(read);
   }
 
@@ -201,9 +201,9 @@ export class Reads {
     this.tickBudgetBytes = tickValueBytesMax;
     this.heavyReads.retryQueued();
     if (this.halted) return;
-    const forLease = this.nextLeaseReads;
+    const forLease = this.nextLeaderLeaseReads;
     if (forLease.length > 0) {
-      this.nextLeaseReads = [];
+      this.nextLeaderLeaseReads = [];
       if (this.options.holdsLease()) this.beginBatch(forLease, true);
       else this.nextBatchReads.push(...forLease);
     }
@@ -213,7 +213,7 @@ export class Reads {
     this.beginBatch(nextBatchReads, false);
   }
 
-  private beginBatch(reads: Read[], mayUseLease: boolean): void {
+  private beginBatch(reads: PendingRead[], mayUseLease: boolean): void {
     const requestId = ++this.lastRequestId;
     const startedMs = this.options.clock.nowMs();
     const times = { startedMs, confirmedMs: undefined, appliedMs: undefined };
@@ -229,8 +229,8 @@ export class Reads {
       if (batch === undefined) continue;
       this.batchesByRequestId.delete(requestId);
       batch.times.confirmedMs = this.options.slowRequests?.nowMs();
-      if (isByLease) for (const read of batch.reads) read.isByLease = true;
-      if (readIndex <= this.options.stateMachine.appliedIndex) this.release(batch);
+      if (isByLease) for (const read of batch.reads) read.usesLeaderLease = true;
+      if (readIndex <= this.options.stateMachine.appliedIndex) this.markBatchReady(batch);
       else this.waitingForIndex.push({ readIndex, batch });
     }
     this.armDeadlineTimer();
@@ -257,7 +257,7 @@ export class Reads {
       const waiting = this.waitingForIndex;
       this.waitingForIndex = [];
       for (const entry of waiting) {
-        if (entry.readIndex <= index) this.release(entry.batch);
+        if (entry.readIndex <= index) this.markBatchReady(entry.batch);
         else this.waitingForIndex.push(entry);
       }
     }
@@ -285,7 +285,7 @@ export class Reads {
   private armDeadlineTimer(): void {
     if (this.deadlineTimer !== undefined || this.halted) return;
     if (this.batchesByRequestId.size === 0 && this.waitingForIndex.length === 0) return;
-    this.deadlineTimer = this.options.timers.set(waitCheckMs, () => {
+    this.deadlineTimer = this.options.timers.set(deadlineCheckIntervalMs, () => {
       this.deadlineTimer = undefined;
       if (this.halted) return;
       this.rejectUnconfirmed();
@@ -340,7 +340,7 @@ export class Reads {
     }
   }
 
-  private release(round: ReadIndexBatch): void {
+  private markBatchReady(round: ReadIndexBatch): void {
     this.freshAsOfMs = Math.max(this.freshAsOfMs, round.startedMs);
     round.times.appliedMs = this.options.slowRequests?.nowMs();
     for (const read of round.reads) this.readyReads.push(read);
@@ -362,7 +362,7 @@ export class Reads {
     const { clock, sliceMs } = this.options;
     const startedMs = clock.nowMs();
     for (let count = 1; this.readyPosition < this.readyReads.length; count++) {
-      this.execute(this.readyReads[this.readyPosition++] as Read);
+      this.execute(this.readyReads[this.readyPosition++] as PendingRead);
       // Reading the clock after every short read would cost as much as the reads.
       if (count % 16 === 0 && clock.nowMs() - startedMs >= sliceMs) break;
     }
@@ -373,7 +373,7 @@ export class Reads {
     this.schedule(true);
   }
 
-  private execute(read: Read): void {
+  private execute(read: PendingRead): void {
     const { frame, caller } = read;
     if (caller.isGone || caller.isCancelled(frame.requestId)) {
       this.finish(read, errorFrame(frame, 'ABORTED', 'the client cancelled the request'));
@@ -395,19 +395,19 @@ export class Reads {
         this.finish(read, this.revisionAtResponse(frame));
         return;
       case 'leases':
-        this.executeOnTable(read, (state, principal) =>
+        this.executeTableQuery(read, (state, principal) =>
           leasesResponse(state, frame, principal, (lease) => access.maySee(principal, lease, 'lease')),
         );
         return;
       case 'leaseKeys':
-        this.executeOnTable(read, (state, principal) =>
+        this.executeTableQuery(read, (state, principal) =>
           leaseKeysResponse(state, frame, principal, (lease) => access.maySee(principal, lease, 'keys')),
         );
         return;
       case 'listAccess':
       case 'explainAccess':
       case 'whoami':
-        this.executeOnTable(read, (_state, principal) => access.query(frame, principal));
+        this.executeTableQuery(read, (_state, principal) => access.query(frame, principal));
         return;
       case 'range':
       case 'count':
@@ -421,8 +421,8 @@ export class Reads {
   }
 
   /** Queries of the lease and access tables may scan or sort a whole table, so they are scheduled as heavy reads. */
-  private executeOnTable(
-    read: Read,
+  private executeTableQuery(
+    read: PendingRead,
     buildResponse: (state: LeaseSource, principal: Principal) => ResponseFrame | undefined,
   ): void {
     const { caller, frame, deadlineMs } = read;
@@ -442,7 +442,7 @@ export class Reads {
   }
 
   /** If `buildResponse` returns `undefined`, the read is retried after more has been applied. */
-  private finishOrWait(read: Read, buildResponse: () => ResponseFrame | undefined): void {
+  private finishOrWait(read: PendingRead, buildResponse: () => ResponseFrame | undefined): void {
     let response: ResponseFrame | undefined;
     try {
       response = buildResponse();
@@ -477,7 +477,7 @@ export class Reads {
     this.heavyReads.add(toHeavyRead(request, this.options.stateMachine, () => this.halted));
   }
 
-  private executeGet(read: Read, frame: GetRequest): void {
+  private executeGet(read: PendingRead, frame: GetRequest): void {
     const { caller, deadlineMs } = read;
     const { requestId, key } = frame;
     try {
@@ -497,18 +497,23 @@ export class Reads {
     }
   }
 
-  private executeTransaction(read: Read, frame: ReadTransactionRequest): void {
+  private executeTransaction(read: PendingRead, frame: ReadTransactionRequest): void {
     const { caller, deadlineMs } = read;
     try {
-      this.transactions.forReadOnly({ caller, requestId: frame.requestId }, deadlineMs, frame, (error, response) => {
-        this.finish(read, error === undefined ? (response as ResponseFrame) : errorResponseFor(frame, error));
-      });
+      this.transactions.buildForReadOnly(
+        { caller, requestId: frame.requestId },
+        deadlineMs,
+        frame,
+        (error, response) => {
+          this.finish(read, error === undefined ? (response as ResponseFrame) : errorResponseFor(frame, error));
+        },
+      );
     } catch (error) {
       this.finish(read, errorResponseFor(frame, error));
     }
   }
 
-  private executeScan(read: Read, frame: ScanRequest): void {
+  private executeScan(read: PendingRead, frame: ScanRequest): void {
     this.heavyReads.add({
       caller: read.caller,
       requestId: frame.requestId,
@@ -523,7 +528,7 @@ export class Reads {
   }
 
   /** Makes the read wait until more entries have been applied. */
-  private awaitRevision(read: Read): void {
+  private awaitRevision(read: PendingRead): void {
     if (this.options.clock.nowMs() >= read.rejectAtMs) {
       const { revision } = this.options.stateMachine;
       this.finish(
@@ -556,13 +561,13 @@ export class Reads {
     }
     this.revisionWaitersByCaller.set(caller, ofCaller + 1);
     this.waitingForRevision.push(read);
-    this.revisionTimer ??= this.options.timers.set(waitCheckMs, () => {
+    this.revisionTimer ??= this.options.timers.set(deadlineCheckIntervalMs, () => {
       this.revisionTimer = undefined;
       this.onIndexApplied(this.options.stateMachine.appliedIndex);
     });
   }
 
-  private finish(read: Read, response: ResponseFrame): void {
+  private finish(read: PendingRead, response: ResponseFrame): void {
     const { access } = this.options;
     // If a right was revoked while the read waited or ran, the newest access table decides: the read is
     // authorized again.
@@ -571,11 +576,11 @@ export class Reads {
       access.request(read.caller, read.frame);
       return;
     }
-    if (read.isByLease) {
+    if (read.usesLeaderLease) {
       // Check the lease again after reading the state: if it still holds, the result is current however long
       // the read took. Otherwise repeat the read with a quorum round.
       if (!this.options.holdsLease()) {
-        read.isByLease = false;
+        read.usesLeaderLease = false;
         this.enqueue(read, this.nextBatchReads);
         return;
       }

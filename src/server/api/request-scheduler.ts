@@ -5,15 +5,15 @@
 
 import type { Timers } from '../../base/env.js';
 import type { ClientFrame } from '../../wire/clients/requests.js';
-import { openClientMessage } from '../../wire/clients/request-codec.js';
-import type { OpenMessage } from '../../wire/messages.js';
+import { decodeClientMessageLazily } from '../../wire/clients/request-codec.js';
+import type { LazyMessage } from '../../wire/messages.js';
 
 /** Frames handled per tick: one or two milliseconds of work on an idle machine. */
 export const tickFramesMax = 1_024;
 /** Frames handled for one connection before moving on to the next. */
-const framesPerConnection = 128;
+const framesPerConnectionRound = 128;
 /** Decoding this many frames is charged to the tick's budget like handling one frame. */
-const decodedFramesPerCharge = 8;
+const decodedFramesPerBudgetUnit = 8;
 /** A message up to this size is handled in one go. It cannot hold more frames than a tick's budget. */
 const smallMessageBytesMax = 4_096;
 /**
@@ -45,7 +45,7 @@ interface Inbox {
   bytes: number;
   isPaused: boolean;
   /** The decoded frames of the first message, once it has been started. */
-  frames: OpenMessage<ClientFrame> | undefined;
+  frames: LazyMessage<ClientFrame> | undefined;
   nextFrameIndex: number;
 }
 
@@ -86,7 +86,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
 
   private handleWholeMessage(from: Connection, message: Uint8Array): void {
     try {
-      const frames = openClientMessage(message);
+      const frames = decodeClientMessageLazily(message);
       for (let at = 0; at < frames.length && !from.isGone; at++) {
         this.options.handle(from, frames.frameAt(at));
       }
@@ -144,7 +144,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
     for (const [from, inbox] of [...this.inboxes]) {
       if (this.frameBudget <= 0) return;
       if ((inbox.messages[0]?.length ?? 0) <= smallMessageBytesMax !== isSmall) continue;
-      this.drainInbox(from, inbox, Math.max(0, this.frameBudget - framesPerConnection));
+      this.drainInbox(from, inbox, Math.max(0, this.frameBudget - framesPerConnectionRound));
       // Move this connection to the end of the round-robin order.
       if (this.inboxes.delete(from)) this.inboxes.set(from, inbox);
     }
@@ -155,7 +155,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
     try {
       while (this.frameBudget > budgetFloor && !from.isGone) {
         const message = inbox.messages[0];
-        if (message === undefined) return this.finish(from, inbox);
+        if (message === undefined) return this.removeInbox(from, inbox);
         if (message.length <= smallMessageBytesMax) this.handleWholeMessage(from, message);
         else if (!this.handleWithinBudget(from, inbox, message, budgetFloor)) return;
         inbox.messages.shift();
@@ -170,10 +170,10 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
   private handleWithinBudget(from: Connection, inbox: Inbox, message: Uint8Array, budgetFloor: number): boolean {
     if (inbox.frames === undefined) {
       if (this.partialMessageCount >= partialMessagesMax) return false;
-      inbox.frames = openClientMessage(message);
+      inbox.frames = decodeClientMessageLazily(message);
       inbox.nextFrameIndex = 0;
       this.partialMessageCount++;
-      this.frameBudget -= Math.floor(inbox.frames.length / decodedFramesPerCharge);
+      this.frameBudget -= Math.floor(inbox.frames.length / decodedFramesPerBudgetUnit);
     }
     const { frames } = inbox;
     while (inbox.nextFrameIndex < frames.length) {
@@ -188,7 +188,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
     return true;
   }
 
-  private finish(from: Connection, inbox: Inbox): void {
+  private removeInbox(from: Connection, inbox: Inbox): void {
     this.inboxes.delete(from);
     if (inbox.isPaused) this.options.resume(from);
   }

@@ -26,7 +26,7 @@ export class RequestService {
   readonly proposals: Proposals;
   readonly reads: Reads;
   private readonly replica: ReplicaHandle;
-  private readonly statuses: StatusRequests;
+  private readonly statusRequests: StatusRequests;
   private readonly formatUpgrade: FormatUpgrade;
   private readonly slowRequests: SlowRequests | undefined;
 
@@ -55,7 +55,7 @@ export class RequestService {
         context.raft.role === 'leader' ? replica.clusterClock.nextEntryTimes().clusterTimeMs : undefined,
       wake,
     });
-    this.statuses = new StatusRequests({ status, health, wake });
+    this.statusRequests = new StatusRequests({ status, health, wake });
     this.formatUpgrade = new FormatUpgrade(context, replica.clusterClock);
     this.requests = new Requests({
       proposals: this.proposals,
@@ -63,7 +63,7 @@ export class RequestService {
       checkWrite: (command, caller) => this.checkWrite(command, caller),
       growthBound: (command) => replica.quota.growthBound(command),
       clock,
-      statuses: this.statuses,
+      statuses: this.statusRequests,
       sessionLimiter: new SessionLimiter({ clock, addressPercent: config.limits.addressClientsPercent }),
       findSessionSlot: (sessionId) => stateMachine.findSessionSlot(sessionId),
       upgradeFormat: (caller, frame) => this.formatUpgrade.request(caller, frame),
@@ -85,7 +85,7 @@ export class RequestService {
     // at a time also stops a busy disk from looking hung.
     if (this.proposals.hasQueued && !this.replica.isLogBusy()) this.propose();
     this.reads.flush();
-    this.statuses.flush();
+    this.statusRequests.flush();
   }
 
   entryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void {

@@ -89,7 +89,7 @@ const conflictWaitMsMax = 5_000;
  * The timeout for a write that is authorized again because the access rules changed. The write's original
  * timeout is no longer known by then.
  */
-const reauthorizeMs = 5_000;
+const reauthorizeTimeoutMs = 5_000;
 
 export class Requests {
   private readonly options: RequestsOptions;
@@ -137,7 +137,7 @@ export class Requests {
       // The access rules changed between this node's check and the write's position in the log, so authorize
       // the write again.
       const { caller, requestId, bytes: command } = write;
-      this.options.access.request(caller, { kind: 'write', requestId, timeoutMs: reauthorizeMs, command });
+      this.options.access.request(caller, { kind: 'write', requestId, timeoutMs: reauthorizeTimeoutMs, command });
       return;
     }
     if (result !== undefined) this.options.access.writeApplied(write.caller, write.command, result);
@@ -221,9 +221,9 @@ export class Requests {
       return errorResponse(requestId, 'NOT_LEADER', 'the write was not applied because the leader changed; retry');
     }
     try {
-      return this.withSlot(write, this.responseForResult(write, result));
+      return this.withSessionSlot(write, this.responseForResult(write, result));
     } catch (error) {
-      return this.responseFailure(requestId, error);
+      return this.onResponseBuildError(requestId, error);
     }
   }
 
@@ -231,7 +231,10 @@ export class Requests {
    * Adds the session's slot to the response if the client identified its session by id. Only an applied write
    * proves that the caller may use the session, so errors and deferred responses leave this to a later write.
    */
-  private withSlot({ caller, command }: PendingWrite, response: ResponseFrame | undefined): ResponseFrame | undefined {
+  private withSessionSlot(
+    { caller, command }: PendingWrite,
+    response: ResponseFrame | undefined,
+  ): ResponseFrame | undefined {
     const { session } = command;
     if (usesSlot(session) || !caller.supportsSlots) return response;
     if (response?.kind !== 'written' && response?.kind !== 'transacted') return response;
@@ -239,7 +242,7 @@ export class Requests {
     return sessionSlot === undefined ? response : { ...response, sessionSlot };
   }
 
-  private responseFailure(requestId: number, error: unknown): ErrorResponse {
+  private onResponseBuildError(requestId: number, error: unknown): ErrorResponse {
     if (KvorumError.is(error) && isStorageFailure(error)) this.options.onCorruption(error);
     const reason = error instanceof Error ? error.message : String(error);
     const message = `the write was committed, but its response cannot be built: ${reason}`;
@@ -276,7 +279,7 @@ export class Requests {
           ),
         );
       } else {
-        caller.respond(this.responseFailure(requestId, error));
+        caller.respond(this.onResponseBuildError(requestId, error));
       }
     };
     const deadlineMs = this.options.clock.nowMs() + conflictWaitMsMax;
@@ -305,7 +308,7 @@ export class Requests {
     let now: ResponseFrame | undefined;
     const operation = command.operation as TransactionOperation;
     const outcome = result as CachedResult;
-    this.options.reads.transactions.forOutcome(
+    this.options.reads.transactions.buildForApplied(
       { caller, requestId },
       operation,
       outcome,
@@ -318,7 +321,7 @@ export class Requests {
           const canWait = KvorumError.is(error) && !isStorageFailure(error);
           given = canWait
             ? errorResponse(requestId, 'OVERLOADED', message, 'unknown')
-            : this.responseFailure(requestId, error);
+            : this.onResponseBuildError(requestId, error);
         }
         if (isReturned && given !== undefined) caller.respond(given);
         else now = given;
@@ -361,7 +364,7 @@ export class Requests {
         return errorResponse(requestId, code, leaseErrorMessage(command.operation, code, result));
       case 'COMPACTED':
       case 'FUTURE_REVISION':
-        return errorResponse(requestId, code, unreadableMessage(command.operation, result));
+        return errorResponse(requestId, code, unreadableRevisionMessage(command.operation, result));
       case 'GUARD_FAILED':
         return errorResponse(requestId, code, guardFailedMessage(command));
       case 'DENIED':
@@ -460,7 +463,7 @@ function guardFailedMessage({ guard }: ClientCommand): string {
   return `the lock that guards the write is lost: the key ${name} created at revision ${guard?.createRevision} no longer exists; nothing was changed`;
 }
 
-function unreadableMessage(operation: ClientOperation, { code, count, path = '' }: CommandResult): string {
+function unreadableRevisionMessage(operation: ClientOperation, { code, count, path = '' }: CommandResult): string {
   const step = operation.kind === 'transaction' ? executedSteps(operation, path)[count] : undefined;
   const revision = step?.kind === 'readable' ? step.revision : 0;
   const reason = code === 'COMPACTED' ? 'was compacted' : 'is in the future';

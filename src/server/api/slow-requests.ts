@@ -59,8 +59,8 @@ export class SlowRequests {
   /** Both lists are in order of arrival, and bounded by the limits on pending writes. */
   private arrivals: WriteArrival[] = [];
   private entries: TimedEntry[] = [];
-  private queuedCount = 0;
-  private takenCount = 0;
+  private queuedWriteCount = 0;
+  private dequeuedWriteCount = 0;
   private bytesSinceSample = 0;
   private syncStartedMs: Millis | undefined;
   private lastSyncMs: Millis = 0;
@@ -76,11 +76,11 @@ export class SlowRequests {
   }
 
   writeQueued(bytes: number): void {
-    if (this.queuedCount === this.takenCount || this.bytesSinceSample >= arrivalSampleBytes) {
-      this.arrivals.push({ sequence: this.queuedCount, atMs: this.nowMs() });
+    if (this.queuedWriteCount === this.dequeuedWriteCount || this.bytesSinceSample >= arrivalSampleBytes) {
+      this.arrivals.push({ sequence: this.queuedWriteCount, atMs: this.nowMs() });
       this.bytesSinceSample = 0;
     }
-    this.queuedCount++;
+    this.queuedWriteCount++;
     this.bytesSinceSample += bytes;
   }
 
@@ -113,16 +113,16 @@ export class SlowRequests {
     const entry = this.entries[0];
     if (entry?.index !== index) return;
     this.entries.shift();
-    this.checkEntry(entry, 'applied');
+    this.reportEntryIfSlow(entry, 'applied');
   }
 
   /** The pending writes have failed, because this node no longer leads. */
   writesDropped(): void {
     const [oldest] = this.entries;
-    if (oldest !== undefined) this.checkEntry(oldest, 'unknown');
+    if (oldest !== undefined) this.reportEntryIfSlow(oldest, 'unknown');
     this.entries = [];
     this.arrivals = [];
-    this.takenCount = this.queuedCount;
+    this.dequeuedWriteCount = this.queuedWriteCount;
   }
 
   /** `isSmallGet`: the read was a successful get that was served inline. */
@@ -150,8 +150,8 @@ export class SlowRequests {
 
   /** Removes the next `count` writes from the queue, and returns the arrival time of the first. */
   private takeArrival(count: number): Millis | undefined {
-    while ((this.arrivals[1]?.sequence ?? Infinity) <= this.takenCount) this.arrivals.shift();
-    this.takenCount += count;
+    while ((this.arrivals[1]?.sequence ?? Infinity) <= this.dequeuedWriteCount) this.arrivals.shift();
+    this.dequeuedWriteCount += count;
     return this.arrivals[0]?.atMs;
   }
 
@@ -164,7 +164,7 @@ export class SlowRequests {
     }
   }
 
-  private checkEntry(entry: TimedEntry, outcome: 'applied' | 'unknown'): void {
+  private reportEntryIfSlow(entry: TimedEntry, outcome: 'applied' | 'unknown'): void {
     const nowMs = this.nowMs();
     const { batch, arrivedMs, proposedMs, committedMs = nowMs } = entry;
     const [oldest] = batch.writes;

@@ -65,7 +65,7 @@ export interface StreamsOptions {
 
 /** Byte budgets per tick: for all readers together, for one reader, and for one stream. */
 const tickBytesMax = 1_048_576;
-const readerSliceBytes = 65_536;
+const callerSliceBytes = 65_536;
 const streamSliceBytes = 16_384;
 
 /** The maximum framing overhead per payload. */
@@ -74,7 +74,7 @@ const frameOverheadBytes = 32;
 class Stream implements StreamSink {
   readonly id: number;
   readonly topic: string;
-  readonly reader: CallerStreams;
+  readonly callerStreams: CallerStreams;
   /** Negative after a frame that was larger than the remaining credit. */
   creditBytes: number;
   sequence = 0;
@@ -92,7 +92,7 @@ class Stream implements StreamSink {
   constructor(frame: OpenStream, reader: CallerStreams, changed: (stream: Stream) => void) {
     this.id = frame.requestId;
     this.topic = frame.topic;
-    this.reader = reader;
+    this.callerStreams = reader;
     this.creditBytes = frame.creditBytes;
     this.onChanged = changed;
   }
@@ -133,12 +133,12 @@ class CallerStreams {
 
 export class Streams {
   private readonly options: StreamsOptions;
-  private readonly readers = new Map<StreamCaller, CallerStreams>();
+  private readonly streamsByCaller = new Map<StreamCaller, CallerStreams>();
   /** Readers with ready streams, in round-robin order. */
   private queue: CallerStreams[] = [];
   private openCount = 0;
   /** What the flushes of one backlog have used of the tick's budget. */
-  private usedBytes = 0;
+  private budgetUsedBytes = 0;
   private usedMs = 0;
   private isPaused = false;
 
@@ -153,12 +153,12 @@ export class Streams {
 
   /** Whether the caller has a stream that is open. */
   has(caller: StreamCaller): boolean {
-    return (this.readers.get(caller)?.streams.size ?? 0) > 0;
+    return (this.streamsByCaller.get(caller)?.streams.size ?? 0) > 0;
   }
 
   /** Throws `PROTOCOL`, with nothing changed, if the stream id does not ascend. */
   open(caller: StreamCaller, frame: OpenStream): void {
-    const reader = this.readers.get(caller) ?? new CallerStreams(caller);
+    const reader = this.streamsByCaller.get(caller) ?? new CallerStreams(caller);
     const { requestId } = frame;
     if (requestId <= reader.lastId) {
       throw new KvorumError(
@@ -176,7 +176,7 @@ export class Streams {
     if (reader.queue.length >= 4 * caller.limits.streamsMax) {
       reader.queue = reader.queue.filter(({ id }) => reader.streams.has(id));
     }
-    this.readers.set(caller, reader);
+    this.streamsByCaller.set(caller, reader);
     reader.lastId = requestId;
     const stream = new Stream(frame, reader, this.onChanged);
     reader.streams.set(requestId, stream);
@@ -200,7 +200,7 @@ export class Streams {
 
   /** See `StreamSource.syncedRevision`. `undefined` for a stream that is not open. */
   syncedRevision(caller: StreamCaller, requestId: number): number | undefined {
-    return this.readers.get(caller)?.streams.get(requestId)?.source?.syncedRevision?.();
+    return this.streamsByCaller.get(caller)?.streams.get(requestId)?.source?.syncedRevision?.();
   }
 
   /** Closes a stream at the reader's request. Throws `PROTOCOL` if it was never opened. */
@@ -211,41 +211,41 @@ export class Streams {
 
   /** Called when the caller's send buffer has drained. */
   drained(caller: StreamCaller): void {
-    const reader = this.readers.get(caller);
+    const reader = this.streamsByCaller.get(caller);
     if (reader !== undefined) this.enqueue(reader);
   }
 
   /** Closes all streams of a caller that has disconnected. */
   release(caller: StreamCaller): void {
-    const reader = this.readers.get(caller);
+    const reader = this.streamsByCaller.get(caller);
     if (reader === undefined) return;
-    this.readers.delete(caller);
+    this.streamsByCaller.delete(caller);
     for (const stream of reader.streams.values()) this.forget(stream);
   }
 
   /** Called at the end of a tick, possibly several times. Does nothing once the tick's budget is spent. */
   flush(): void {
-    if (!this.isPaused) this.serveReaders();
+    if (!this.isPaused) this.serveCallers();
   }
 
   /** Serves readers in order, each once, until the tick's byte or time budget is spent. */
-  serveReaders(): void {
+  serveCallers(): void {
     if (this.queue.length === 0) return;
     const { clock } = this.options;
     const startedMs = clock.nowMs() - this.usedMs;
     const readers = this.queue;
     this.queue = [];
     let served = 0;
-    for (; served < readers.length && this.usedBytes < tickBytesMax; served++) {
+    for (; served < readers.length && this.budgetUsedBytes < tickBytesMax; served++) {
       if (served > 0 && this.isSliceOver(startedMs)) break;
-      this.usedBytes += this.serve(readers[served] as CallerStreams, startedMs);
+      this.budgetUsedBytes += this.serve(readers[served] as CallerStreams, startedMs);
     }
     // Readers that were not served go first in the next tick.
     if (served < readers.length) this.queue = [...readers.slice(served), ...this.queue];
     this.usedMs = clock.nowMs() - startedMs;
-    if (this.queue.length > 0 && this.usedBytes < tickBytesMax && !this.isSliceOver(startedMs))
+    if (this.queue.length > 0 && this.budgetUsedBytes < tickBytesMax && !this.isSliceOver(startedMs))
       return this.options.wake();
-    this.usedBytes = this.usedMs = 0;
+    this.budgetUsedBytes = this.usedMs = 0;
     if (this.queue.length > 0) this.pause();
   }
 
@@ -268,7 +268,7 @@ export class Streams {
     const writableBytes = caller.writableBytes;
     // The reader is queued again when its buffer drains or it has new frames.
     if (writableBytes <= 0) return 0;
-    const sliceBytes = Math.min(readerSliceBytes, writableBytes);
+    const sliceBytes = Math.min(callerSliceBytes, writableBytes);
     const waiting = reader.queue;
     reader.queue = [];
     const frames: (StreamData | StreamEnd)[] = [];
@@ -342,9 +342,9 @@ export class Streams {
   private openSource(stream: Stream, { topic, argument }: OpenStream): void {
     stream.isCallingSource = true;
     try {
-      stream.source = this.requireTopic(stream, topic).open(argument, stream, stream.reader.caller);
+      stream.source = this.requireTopic(stream, topic).open(argument, stream, stream.callerStreams.caller);
       this.openCount++;
-      stream.reader.openCount++;
+      stream.callerStreams.openCount++;
     } catch (error) {
       this.fail(stream, error);
     } finally {
@@ -354,14 +354,14 @@ export class Streams {
   }
 
   /** Throws if the topic is unknown or a stream limit is reached. */
-  private requireTopic({ reader }: Stream, name: string): StreamTopic {
+  private requireTopic({ callerStreams }: Stream, name: string): StreamTopic {
     const { topics, streamsMax } = this.options;
     const topic = Object.hasOwn(topics, name) ? topics[name] : undefined;
     if (topic === undefined) {
       throw new KvorumError('UNSUPPORTED', `this node does not support the stream topic ${JSON.stringify(name)}`);
     }
-    const { streamsMax: callerStreamsMax } = reader.caller.limits;
-    if (reader.openCount >= callerStreamsMax) {
+    const { streamsMax: callerStreamsMax } = callerStreams.caller.limits;
+    if (callerStreams.openCount >= callerStreamsMax) {
       throw new KvorumError(
         'OVERLOADED',
         `${callerStreamsMax} streams are open on this connection; close some or raise limits.connectionStreamsMax`,
@@ -389,7 +389,7 @@ export class Streams {
   }
 
   private find(caller: StreamCaller, id: number): Stream | undefined {
-    const reader = this.readers.get(caller);
+    const reader = this.streamsByCaller.get(caller);
     if (reader === undefined || id > reader.lastId) {
       throw new KvorumError('PROTOCOL', `stream ${id} was never opened on this connection`);
     }
@@ -399,17 +399,17 @@ export class Streams {
 
   /** Removes the stream. No more frames are sent for it or pulled from its source. */
   private forget(stream: Stream): void {
-    stream.reader.streams.delete(stream.id);
+    stream.callerStreams.streams.delete(stream.id);
     stream.pendingEnd = undefined;
     this.releaseSource(stream);
   }
 
   private releaseSource(stream: Stream): void {
-    const { source, reader, topic } = stream;
+    const { source, callerStreams, topic } = stream;
     if (source === undefined) return;
     stream.source = undefined;
     this.openCount--;
-    reader.openCount--;
+    callerStreams.openCount--;
     try {
       source.close();
     } catch (error) {
@@ -424,8 +424,8 @@ export class Streams {
     if (stream.pendingEnd !== undefined) this.releaseSource(stream);
     if (stream.isQueued || !stream.isReady) return;
     stream.isQueued = true;
-    stream.reader.queue.push(stream);
-    this.enqueue(stream.reader);
+    stream.callerStreams.queue.push(stream);
+    this.enqueue(stream.callerStreams);
   };
 
   private enqueue(reader: CallerStreams): void {

@@ -28,9 +28,9 @@ export interface TransactionResponsesOptions {
   isHalted(): boolean;
 }
 
-type Step<T> = IteratorResult<RangeQuery, T>;
+type ReadIteratorResult<T> = IteratorResult<RangeQuery, T>;
 
-interface Requester {
+interface ResponseTarget {
   readonly caller: Caller;
   readonly requestId: number;
 }
@@ -52,8 +52,8 @@ export class TransactionResponses {
    * the revision has been compacted, the response has the branch taken but no step results. For
    * `verifiesDeletes`, see `readStepResults`.
    */
-  forOutcome(
-    requester: Requester,
+  buildForApplied(
+    requester: ResponseTarget,
     operation: TransactionOperation,
     outcome: CachedResult,
     verifiesDeletes: boolean,
@@ -68,7 +68,7 @@ export class TransactionResponses {
       deliver(isGone ? undefined : error, { kind: 'transacted', requestId, revision, path, results });
     };
     try {
-      this.read(requester, deadlineMs, reading, finish);
+      this.driveReads(requester, deadlineMs, reading, finish);
     } catch (error) {
       if (!KvorumError.is(error, 'COMPACTED')) throw error;
       finish(error);
@@ -76,8 +76,8 @@ export class TransactionResponses {
   }
 
   /** Evaluates a read-only transaction at the requested revision, or at the latest. */
-  forReadOnly(
-    requester: Requester,
+  buildForReadOnly(
+    requester: ResponseTarget,
     deadlineMs: number,
     frame: ReadTransactionRequest,
     deliver: ResponseCallback,
@@ -97,7 +97,7 @@ export class TransactionResponses {
     const begin = (): void => {
       const revision = frame.revision === 0 ? this.options.stateMachine.revision : frame.revision;
       const reading = readTransaction(operation, revision, this.options.readNow);
-      this.read(requester, deadlineMs, reading, (error, done) => {
+      this.driveReads(requester, deadlineMs, reading, (error, done) => {
         // The client asked for the latest revision, so start over if the one picked was compacted meanwhile.
         if (frame.revision === 0 && KvorumError.is(error, 'COMPACTED')) {
           begin();
@@ -111,8 +111,8 @@ export class TransactionResponses {
   }
 
   /** Drives `reading` to completion. If it needs range pages, it continues as a heavy read. */
-  private read<T>(
-    { caller, requestId }: Requester,
+  private driveReads<T>(
+    { caller, requestId }: ResponseTarget,
     deadlineMs: number,
     reading: ReadCoroutine<T>,
     deliver: (error: Error | undefined, result?: T) => void,
@@ -127,7 +127,7 @@ export class TransactionResponses {
         if (!this.options.isHalted()) deliver(error, result);
         ended();
       };
-      const advance = (step: Step<T>): void => {
+      const advance = (step: ReadIteratorResult<T>): void => {
         if (step.done === true) {
           end(undefined, step.value);
           return;
@@ -139,7 +139,7 @@ export class TransactionResponses {
               end(error);
               return;
             }
-            let next: Step<T>;
+            let next: ReadIteratorResult<T>;
             try {
               next = reading.next(page);
             } catch (failure) {

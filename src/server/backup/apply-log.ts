@@ -40,15 +40,15 @@ export function applyLog(
     fail: done,
   };
   const writer: StoreWriter = new StoreWriter(context, {
-    mayFreeze: () => !applier.isMidEntry,
+    mayFreezeMemtable: () => !applier.isMidEntry,
     onProgress: () => applier.resume(),
     mayCollectGarbage: () => false,
   });
   const applier: Applier = new Applier(context, {
     proposedEntries: { findBatch: () => undefined },
-    mustWait: () => writer.isBehind,
+    isStoreBehind: () => writer.mustPauseApplying,
     applied: () => undefined,
-    reached: (index) => {
+    onSliceApplied: (index) => {
       writer.noteApplied();
       if (index === enqueuedIndex) applyNextPage();
     },

@@ -46,7 +46,7 @@ export type YieldPoint = () => Promise<void>;
  * Free space is checked, and the file synced, after this many bytes. One large sync could stall the syncs of
  * the Raft log.
  */
-const checkpointBytes = 8 * mebibyte;
+const syncIntervalBytes = 8 * mebibyte;
 const nameSuffixPattern = /^\d{8}T\d{9}Z(\.backup|-[0-9a-f]{16}\.backup\.age)$/;
 
 export class BackupDirectory {
@@ -119,7 +119,7 @@ export class BackupDirectory {
   /** Reads the file only if it has changed since it was verified, or an older release has saved it. */
   private async isRestorable(file: string, header: BackupOrigin, step: YieldPoint): Promise<boolean> {
     const stats = await stat(file).catch(ignoreInvalid);
-    if (stats?.mtimeMs === verifiedMarkMs(header)) return true;
+    if (stats?.mtimeMs === verifiedMarkerMtimeMs(header)) return true;
     if ((await this.verify(file, step).catch(ignoreInvalid)) === undefined) return false;
     await markVerified(file, header);
     return true;
@@ -189,7 +189,7 @@ export class BackupDirectory {
       for await (const bytes of chunks) {
         await file.writeFile(bytes);
         unsyncedBytes += bytes.length;
-        if (unsyncedBytes < checkpointBytes) continue;
+        if (unsyncedBytes < syncIntervalBytes) continue;
         unsyncedBytes = 0;
         await file.datasync();
         await this.checkFreeSpace();
@@ -204,7 +204,7 @@ export class BackupDirectory {
     const { directory, dataDirectory, reservedBytes } = this.options;
     if ((await stat(directory)).dev !== (await stat(dataDirectory)).dev) return;
     const { bavail, bsize } = await statfs(directory);
-    if (bavail * bsize >= reservedBytes + checkpointBytes) return;
+    if (bavail * bsize >= reservedBytes + syncIntervalBytes) return;
     throw new KvorumError(
       'NO_SPACE',
       `it shares a disk with the data directory, ${bavail * bsize} bytes are free, and ${reservedBytes} are reserved for the node`,
@@ -262,12 +262,12 @@ async function readHeader(path: string): Promise<BackupHeader | undefined> {
  * The modification time that marks a file as verified. It lies just before the backup began, so any write
  * removes the mark. It is a whole number of two seconds, which every file system can store.
  */
-function verifiedMarkMs({ savedMs }: BackupOrigin): number {
+function verifiedMarkerMtimeMs({ savedMs }: BackupOrigin): number {
   return Math.max(0, savedMs - (savedMs % 2_000) - 2_000);
 }
 
 async function markVerified(path: string, header: BackupOrigin): Promise<void> {
-  const time = new Date(verifiedMarkMs(header));
+  const time = new Date(verifiedMarkerMtimeMs(header));
   // A file without the mark is only verified again.
   await utimes(path, time, time).catch(() => undefined);
 }

@@ -20,7 +20,7 @@ export interface BackupsContext extends Pick<ReplicaContext, 'nodeId' | 'bootstr
   readonly stateMachine: Pick<StateMachine, 'appliedIndex' | 'durableAppliedIndex'>;
 }
 
-type Writer = Pick<StoreWriter, 'flushSoon' | 'openView'>;
+type BackupStoreWriter = Pick<StoreWriter, 'flushSoon' | 'openView'>;
 
 /** The limit on concurrent backups. Each backup suspends the removal of compacted history. */
 const backupsMax = 2;
@@ -31,7 +31,7 @@ const haltMessage = 'the node is stopping or replacing its data; restart the bac
 export class Backups implements StreamTopic {
   private readonly context: BackupsContext;
   private readonly readBarrier: Pick<ReadBarrier, 'await'>;
-  private readonly writer: Writer;
+  private readonly writer: BackupStoreWriter;
   private readonly clusterName: string | undefined;
   private readonly openBackups = new Set<OpenBackup>();
   private isHalted = false;
@@ -39,7 +39,7 @@ export class Backups implements StreamTopic {
   constructor(
     context: BackupsContext,
     readBarrier: Pick<ReadBarrier, 'await'>,
-    writer: Writer,
+    writer: BackupStoreWriter,
     clusterName: string | undefined,
   ) {
     this.clusterName = clusterName;
@@ -63,7 +63,7 @@ export class Backups implements StreamTopic {
       this.openBackups.delete(backup),
     );
     this.openBackups.add(backup);
-    backup.startAt(this.readBarrier);
+    backup.startAfterBarrier(this.readBarrier);
     return backup;
   }
 
@@ -87,7 +87,7 @@ interface BackupOptions {
 
 class OpenBackup implements StreamSource {
   private readonly context: BackupsContext;
-  private readonly writer: Writer;
+  private readonly writer: BackupStoreWriter;
   private readonly options: BackupOptions;
   private readonly sink: StreamSink;
   private readonly onClosed: () => void;
@@ -102,7 +102,13 @@ class OpenBackup implements StreamSource {
   private state: 'starting' | 'busy' | 'idle' | 'atEnd' | 'done' = 'starting';
   private pauseTimer: TimerHandle | undefined;
 
-  constructor(context: BackupsContext, writer: Writer, options: BackupOptions, out: StreamSink, closed: () => void) {
+  constructor(
+    context: BackupsContext,
+    writer: BackupStoreWriter,
+    options: BackupOptions,
+    out: StreamSink,
+    closed: () => void,
+  ) {
     this.writer = writer;
     this.context = context;
     this.options = options;
@@ -111,7 +117,7 @@ class OpenBackup implements StreamSource {
   }
 
   /** Starts reading once the store contains everything committed before this call. */
-  startAt(readBarrier: Pick<ReadBarrier, 'await'>): void {
+  startAfterBarrier(readBarrier: Pick<ReadBarrier, 'await'>): void {
     this.cancelStart = readBarrier.await(() => {
       this.awaitedIndex = this.context.stateMachine.appliedIndex;
       this.onStoreWritten();

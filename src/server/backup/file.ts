@@ -11,7 +11,7 @@ import { checkKnownLevel, currentFormatSupport } from '../../kv/format-level.js'
 import { NodeDisk } from '../../storage/disk/node-disk.js';
 import { makePrivateDirectory } from '../../storage/data-dir/permissions.js';
 import { markRestore, unmarkRestore } from './restore-marker.js';
-import { checkComplete } from './restore.js';
+import { checkDataLossAccepted } from './restore.js';
 
 const chunkBytes = 262_144;
 
@@ -89,7 +89,7 @@ async function checkFrames(chunks: AsyncIterable<Uint8Array>, acceptDataLoss: bo
       const header = decodeHeader(body);
       if (typeof header === 'string') throw corruptBackupError(offset, header);
       checkKnownLevel(header.formatLevel, currentFormatSupport, 'the backup has');
-      checkComplete(header, acceptDataLoss);
+      checkDataLossAccepted(header, acceptDataLoss);
     }
   }
   frames.end();

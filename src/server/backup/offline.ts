@@ -80,7 +80,7 @@ export async function openOfflineBackup(options: OfflineBackupOptions): Promise<
   }
 }
 
-export type Member = Pick<BackupHeader, 'nodeId' | 'clusterId' | 'earlierIds'>;
+export type BackupMemberIdentity = Pick<BackupHeader, 'nodeId' | 'clusterId' | 'earlierIds'>;
 
 /** A node's state at the end of its log. */
 export interface OfflineContents {
@@ -98,9 +98,9 @@ class DataDirCopy {
   private readonly isLegacy: boolean;
   /** Cleanup steps, run in reverse order. */
   private readonly cleanups: (() => Promise<void>)[] = [];
-  private member: Member | undefined;
+  private member: BackupMemberIdentity | undefined;
   private guard: ReadGuard | undefined;
-  private current = initialCurrentFile;
+  private currentFile = initialCurrentFile;
 
   constructor(options: OfflineBackupOptions) {
     this.options = options;
@@ -109,7 +109,7 @@ class DataDirCopy {
     this.cleanups.push(() => this.disk.closeAll());
   }
 
-  async lock(): Promise<{ member: Member; isBehind: boolean }> {
+  async lock(): Promise<{ member: BackupMemberIdentity; isBehind: boolean }> {
     const { dataDirectory } = this.options;
     const member = this.isLegacy
       ? { ...readLegacyMember(dataDirectory), earlierIds: [] }
@@ -118,14 +118,14 @@ class DataDirCopy {
     this.cleanups.push(() => guard.release());
     this.member = member;
     this.guard = guard;
-    this.current = readCurrent(readOnlyDisk(this.disk)) ?? initialCurrentFile;
-    return { member, isBehind: this.current.catchingUp };
+    this.currentFile = readCurrent(readOnlyDisk(this.disk)) ?? initialCurrentFile;
+    return { member, isBehind: this.currentFile.catchingUp };
   }
 
   /** Finishes all reads of the data directory. The returned parts are read from the copy. */
   async read(): Promise<OfflineContents> {
     const { dataDirectory, scratchDirectory } = this.options;
-    const { store } = this.current;
+    const { store } = this.currentFile;
     // Touch the scratch directory only under the lock: it may belong to another run that holds the lock.
     this.cleanups.push(() => removeDirectory(scratchDirectory));
     try {
@@ -142,13 +142,13 @@ class DataDirCopy {
     const { scratchDirectory, currentOnly } = this.options;
     const stores = new LevelStores(scratchDirectory);
     this.cleanups.push(() => stores.closeAll());
-    return await replayOntoStore(stores, this.current.store, currentOnly, (index) => this.openLog(index).log);
+    return await replayOntoStore(stores, this.currentFile.store, currentOnly, (index) => this.openLog(index).log);
   }
 
   private async readLegacy(): Promise<OfflineContents> {
     const { dataDirectory, scratchDirectory, currentOnly } = this.options;
-    const originalStore = join(dataDirectory, this.current.store);
-    const copy = join(scratchDirectory, this.current.store);
+    const originalStore = join(dataDirectory, this.currentFile.store);
+    const copy = join(scratchDirectory, this.currentFile.store);
     const state = await LegacyState.open({ originalStore, copy, scratch: join(scratchDirectory, 'keys') });
     this.cleanups.push(() => state.close());
     const { log, commitIndex } = reportStoreGap(originalStore, () => this.openLog(state.appliedIndex));
@@ -159,7 +159,7 @@ class DataDirCopy {
   private openLog(appliedIndex: number): { log: ReadOnlyWal; commitIndex: number } {
     const log = openReadOnlyWal({
       disk: this.disk,
-      directory: this.current.log,
+      directory: this.currentFile.log,
       ...defined(this.member, "the data directory's member"),
       entropy: systemEntropy,
       segmentBytes: defaultNodeConfig.wal.segmentBytes,
@@ -231,7 +231,7 @@ function reportStoreGap<T>(store: string, openLog: () => T): T {
 }
 
 /** Throws `CONFIG` if the directory does not identify a member. */
-export function readMember(disk: NodeDisk, dataDirectory: string): Member {
+export function readMember(disk: NodeDisk, dataDirectory: string): BackupMemberIdentity {
   const directory = readOnlyDisk(disk);
   const identity = readIdentity(directory);
   const record = identity === undefined ? undefined : readClusterRecord(directory);

@@ -4,11 +4,11 @@ import { promisify } from 'node:util';
 import { defined } from '../../base/assert.js';
 import type { Done } from '../../base/env.js';
 import { currentFormatSupport } from '../../kv/format-level.js';
-import type { OpenStore, Stores } from '../../kv/store.js';
+import type { ClosableStore, Stores } from '../../kv/store.js';
 import { stagingStoreName } from '../../storage/data-dir/current.js';
 import { defaultNodeConfig } from '../config/node-config.js';
 import { loadStore, openStore, type OpenedStore } from '../lifecycle/storage.js';
-import { copyOlderStore, isUnverified } from '../lifecycle/store-rebuild.js';
+import { copyOlderStore, mustRebuildStore } from '../lifecycle/store-rebuild.js';
 
 /** Rejects with the errors of `openStore`. */
 export async function openStandaloneStore(stores: Stores, name: string): Promise<OpenedStore> {
@@ -22,9 +22,9 @@ export async function openStandaloneStore(stores: Stores, name: string): Promise
  */
 export async function openScratchStore(stores: Stores, name: string): Promise<OpenedStore> {
   const options = { stores, software: currentFormatSupport, config: defaultNodeConfig };
-  const open = promisify<OpenStore | undefined>((done) => stores.open(name, done));
+  const open = promisify<ClosableStore | undefined>((done) => stores.open(name, done));
   const store = defined(await open(), `the store ${name}`);
-  if (isUnverified(store)) {
+  if (mustRebuildStore(store)) {
     const rebuilt = stagingStoreName({ store: name });
     await promisify((done: Done) => copyOlderStore(options, store, name, rebuilt, done))();
     return await openStandaloneStore(stores, rebuilt);

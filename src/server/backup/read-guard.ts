@@ -22,9 +22,9 @@ const nodeFilePattern = /^(\w+\.json|db(-\d+)?|wal(-\d+)?)$/;
 export async function guardForReading(dataDirectory: string): Promise<ReadGuard> {
   const lock = await tryLock(dataDirectory);
   if (lock !== undefined) return { release: () => lock.release(), verify: () => Promise.resolve() };
-  const before = await listFiles(dataDirectory);
+  const before = await fingerprintFiles(dataDirectory);
   const verify = async (): Promise<void> => {
-    if ((await listFiles(dataDirectory)) === before) return;
+    if ((await fingerprintFiles(dataDirectory)) === before) return;
     throw new KvorumError(
       'IDENTITY',
       `the data directory ${dataDirectory} changed while it was read: stop its node first`,
@@ -45,7 +45,7 @@ async function tryLock(dataDirectory: string): Promise<DirectoryLock | undefined
   }
 }
 
-async function listFiles(dataDirectory: string): Promise<string> {
+async function fingerprintFiles(dataDirectory: string): Promise<string> {
   const top = (await readdir(dataDirectory, { withFileTypes: true })).filter(({ name }) => nodeFilePattern.test(name));
   const lines: string[] = [];
   for (const entry of top) {

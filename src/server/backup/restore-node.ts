@@ -54,7 +54,7 @@ export function checkMayRestore(nodeId: NodeId, members: readonly { readonly nod
  * Throws `CONFIG` if the directory belongs or belonged to a member, whose store may be the only copy. An
  * interrupted restore leaves only a store, so it passes and can be retried.
  */
-export function checkNoMember(disk: Disk): void {
+export function checkNotMemberDirectory(disk: Disk): void {
   if (readClusterRecord(disk) !== undefined) {
     throw new KvorumError(
       'CONFIG',
@@ -75,7 +75,7 @@ export function checkNoMember(disk: Disk): void {
  */
 export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
   const { disk, stores, entropy, nodeId, address, others, backup } = options;
-  checkNoMember(disk);
+  checkNotMemberDirectory(disk);
   markRestore(disk);
   const { instanceId } = openDataDirectory({ disk, entropy, nodeId });
   const { formatLevel, header } = await restoreFirstStore(

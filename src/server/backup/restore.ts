@@ -8,7 +8,7 @@ import type { BackupHeader } from '../../backup/header.js';
 import type { AccessChange } from '../../kv/access/model.js';
 import type { FormatSupport } from '../../kv/format-level.js';
 import { RestoreWriter, type RestoredState } from '../../kv/backup/writer.js';
-import type { OpenStore, Stores } from '../../kv/store.js';
+import type { ClosableStore, Stores } from '../../kv/store.js';
 
 export interface RestoreOptions {
   readonly stores: Stores;
@@ -54,7 +54,7 @@ export function restoreStore(options: RestoreOptions, done: RestoreDone): void {
 }
 
 /** Throws `CONFIG` for a salvaged backup, unless the operator accepts its losses. */
-export function checkComplete({ salvage }: BackupHeader, acceptDataLoss = false): void {
+export function checkDataLossAccepted({ salvage }: BackupHeader, acceptDataLoss = false): void {
   if (salvage === undefined || acceptDataLoss) return;
   throw new KvorumError(
     'CONFIG',
@@ -64,13 +64,13 @@ export function checkComplete({ salvage }: BackupHeader, acceptDataLoss = false)
 
 class Restore {
   private readonly options: RestoreOptions;
-  private readonly store: OpenStore;
+  private readonly store: ClosableStore;
   private readonly done: RestoreDone;
   private readonly decoder = new BackupDecoder();
   private header: BackupHeader | undefined;
   private writer: RestoreWriter | undefined;
 
-  constructor(options: RestoreOptions, store: OpenStore, done: RestoreDone) {
+  constructor(options: RestoreOptions, store: ClosableStore, done: RestoreDone) {
     this.options = options;
     this.store = store;
     this.done = done;
@@ -100,7 +100,7 @@ class Restore {
   private applyPart(part: BackupPart): void {
     if (part.kind === 'header') {
       const { wallTimeMs, software, initialAccess } = this.options;
-      checkComplete(part.header, this.options.acceptDataLoss);
+      checkDataLossAccepted(part.header, this.options.acceptDataLoss);
       this.header = part.header;
       this.writer = new RestoreWriter(this.store, part.header, wallTimeMs, software, initialAccess);
     } else if (part.kind !== 'end') {
@@ -112,7 +112,7 @@ class Restore {
     this.decoder.end();
     const { writer, header } = this;
     if (writer === undefined || header === undefined) throw new KvorumError('INTERNAL', 'the backup has no header');
-    if (writer.endLeases()) {
+    if (writer.deleteLeasedKeys()) {
       this.write(() => this.catchFailure(() => this.end()));
       return;
     }

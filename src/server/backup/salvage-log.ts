@@ -16,7 +16,7 @@ const pageEntries = 1_024;
  * The entries that follow `index` without a gap. Entries after a gap are left out: applied without the
  * missing ones, they could give different results.
  */
-export function applicableLog(log: SalvagedLog, index: LogIndex, term: number): ReadOnlyWal {
+export function contiguousLogAfter(log: SalvagedLog, index: LogIndex, term: number): ReadOnlyWal {
   const entries: LogEntry[] = [];
   for (const entry of log.entries) {
     if (entry.index <= index) continue;
@@ -42,7 +42,7 @@ export function reportUnapplied(log: SalvagedLog, savedIndex: LogIndex, report: 
     const detail = unreadable === 0 ? 'all readable' : `of which ${unreadable} are unreadable, ${anything}`;
     report.addLoss(`log entries ${savedIndex + 1} to ${log.lastIndex}, ${detail}`);
   }
-  if (!log.hasEnd || log.lastIndex < savedIndex) {
+  if (!log.isEndKnown || log.lastIndex < savedIndex) {
     report.addLoss(`log entries after ${Math.max(savedIndex, log.lastIndex)}, if there were any, ${anything}`);
   }
   const listed = new Set<ByteString>();

@@ -30,7 +30,7 @@ export class SalvageReport {
     return { lost: this.losses.slice(0, summaryLinesMax), affectedKeys, isAccessLost };
   }
 
-  corruptFiles(problems: readonly string[]): void {
+  addCorruptFiles(problems: readonly string[]): void {
     for (const text of problems) this.findings.push({ kind: 'corrupt', text });
   }
 

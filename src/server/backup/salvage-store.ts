@@ -47,8 +47,8 @@ export interface SalvagedStore {
  * Key prefixes of the scratch records that this file writes: a key's newest known write, and the history
  * positions that go into the backup.
  */
-const newestPrefix = 'k/';
-const savedPrefix = 's/';
+const newestVersionPrefix = 'k/';
+const selectedVersionPrefix = 's/';
 const pageBytes = 262_144;
 
 type NewestVersion = [revision: number, sub: number, isDeleted: boolean];
@@ -61,11 +61,11 @@ export async function salvageStore(
 ): Promise<SalvagedStore> {
   const ofMain = await records.addDatabase(directory);
   const ofHistory = await records.addDatabase(join(directory, 'history'));
-  report.corruptFiles([...ofMain, ...ofHistory]);
+  report.addCorruptFiles([...ofMain, ...ofHistory]);
   const appliedBytes = records.get(appliedKey);
   const applied = appliedBytes && unlessCorrupt(() => decodeApplied(appliedBytes));
   if (applied !== undefined) checkKnownLevel(applied.formatLevel, currentFormatSupport, 'the store has');
-  const { revision, isValid } = await findNewest(records, applied?.revision ?? 0);
+  const { revision, isValid } = await indexNewestVersions(records, applied?.revision ?? 0);
   if (applied === undefined && revision === 0) {
     throw new KvorumError('CORRUPT', `nothing can be salvaged: the store ${directory} has no readable record`);
   }
@@ -90,11 +90,11 @@ export async function salvageStore(
     ...found,
   };
   const access = applied && (await verifiedAccess(records, applied));
-  return { state, appliedIndex: applied?.appliedIndex ?? 0, access, versions: savedVersions(records) };
+  return { state, appliedIndex: applied?.appliedIndex ?? 0, access, versions: readSelectedVersions(records) };
 }
 
 /** Stores each key's newest write. Returns the highest revision, and whether every record could be decoded. */
-async function findNewest(
+async function indexNewestVersions(
   records: SalvagedRecords,
   appliedRevision: number,
 ): Promise<{ revision: number; isValid: boolean }> {
@@ -109,7 +109,7 @@ async function findNewest(
       const head = unlessCorrupt(() => kind.decode(record.key, record.value));
       found.isValid &&= head !== undefined;
       if (head === undefined) continue;
-      const key = newestPrefix + (prefix === versionPrefix ? (head as Version).key : withoutPrefix(record.key));
+      const key = newestVersionPrefix + (prefix === versionPrefix ? (head as Version).key : withoutPrefix(record.key));
       const known = records.get(key);
       if (known !== undefined && decodeNewest(known)[0] > head.modRevision) continue;
       found.revision = Math.max(found.revision, head.modRevision);
@@ -131,7 +131,7 @@ async function selectVersions(
 ): Promise<Pick<SavedState, 'contentHash' | 'hasLargeValues'>> {
   const content = new ContentHash();
   let hasLargeValues = false;
-  for await (const record of records.scanPrefix(newestPrefix)) {
+  for await (const record of records.scanPrefix(newestVersionPrefix)) {
     const key = withoutPrefix(record.key);
     const [revision, sub, isDeleted] = decodeNewest(record.value);
     const hasHead = (records.get(liveKey(key)) ?? records.get(tombstoneKey(key))) !== undefined;
@@ -147,15 +147,15 @@ async function selectVersions(
       report.addKeyFinding('uncertain', key, `it may have changed after revision ${revision}`);
     content.add(...hashRecord(key, found.value, found.createRevision, revision, found.version, found.leaseId));
     hasLargeValues ||= isLarge(found.value);
-    await records.put(savedPrefix + versionKey(revision, sub), new Uint8Array(0));
+    await records.put(selectedVersionPrefix + versionKey(revision, sub), new Uint8Array(0));
   }
   return { contentHash: hashHex(content.high, content.low), ...(hasLargeValues ? { hasLargeValues } : {}) };
 }
 
-async function* savedVersions(records: SalvagedRecords): AsyncGenerator<SavedPart, void> {
+async function* readSelectedVersions(records: SalvagedRecords): AsyncGenerator<SavedPart, void> {
   let versions: SavedVersion[] = [];
   let bytes = 0;
-  for await (const { key } of records.scanPrefix(savedPrefix)) {
+  for await (const { key } of records.scanPrefix(selectedVersionPrefix)) {
     const found = versionAt(records, withoutPrefix(key));
     if (found === undefined) throw new KvorumError('DISK', 'the scratch copy of the store is unreadable');
     versions.push({ ...found, revision: found.modRevision });

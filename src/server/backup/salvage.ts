@@ -20,9 +20,9 @@ import { LevelStores } from '../../storage/leveldb/stores.js';
 import { salvageLog, type SalvagedLog } from '../../storage/wal/salvage.js';
 import { systemClock } from '../platform.js';
 import { encodeBackup, readMember, openOfflineBackup, replayOntoStore } from './offline.js';
-import type { OfflineContents, Member, OfflineBackup, OfflineBackupOptions } from './offline.js';
+import type { OfflineContents, BackupMemberIdentity, OfflineBackup, OfflineBackupOptions } from './offline.js';
 import { guardForReading } from './read-guard.js';
-import { applicableLog, reportUnapplied } from './salvage-log.js';
+import { contiguousLogAfter, reportUnapplied } from './salvage-log.js';
 import { SalvageReport, type SalvageFinding } from './salvage-report.js';
 import { salvageStore, unlessCorrupt } from './salvage-store.js';
 import { copyStore, removeDirectory } from './store-copy.js';
@@ -95,7 +95,7 @@ class Salvage {
     const member = readMemberIdentity(dataDirectory, log);
     if (member === undefined) throw problem;
     await removeDirectory(scratchDirectory);
-    this.report.corruptFiles([problem.message, ...log.problems]);
+    this.report.addCorruptFiles([problem.message, ...log.problems]);
     const { state, commitIndex, parts, hasHistory } = await this.read(names.store, log).finally(() => guard.verify());
     const { summary, findings } = this.report;
     const header: BackupHeader = {
@@ -123,7 +123,7 @@ class Salvage {
 
   private async read(store: string, log: SalvagedLog): Promise<OfflineContents & { hasHistory: boolean }> {
     const directory = join(this.options.dataDirectory, store);
-    const hasWholeLog = log.hasEnd && applicableLog(log, 0, 0).lastIndex === log.lastIndex;
+    const hasWholeLog = log.isEndKnown && contiguousLogAfter(log, 0, 0).lastIndex === log.lastIndex;
     const replayed =
       (await this.replay('store', directory, log)) ??
       (hasWholeLog && log.lastIndex > 0 ? await this.replay('log', undefined, log) : undefined);
@@ -150,7 +150,7 @@ class Salvage {
         await copyStore(store, join(scratch, 'db'));
       }
       const contents = await replayOntoStore(stores, 'db', this.options.currentOnly, (index, term) =>
-        applicableLog(log, index, term),
+        contiguousLogAfter(log, index, term),
       );
       const parts = contents.parts[Symbol.asyncIterator]();
       while ((await parts.next()).done !== true);
@@ -187,7 +187,7 @@ class Salvage {
  * Identifies the member from its JSON files, or else from the log's headers. The headers do not name the
  * clusters that the member's cluster was restored from.
  */
-function readMemberIdentity(dataDirectory: string, { owner }: SalvagedLog): Member | undefined {
+function readMemberIdentity(dataDirectory: string, { owner }: SalvagedLog): BackupMemberIdentity | undefined {
   try {
     return readMember(new NodeDisk(dataDirectory), dataDirectory);
   } catch (error) {

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { KvorumError } from '../../base/errors.js';
 
 /** LevelDB never modifies its table files, so they can be hard-linked and take no extra space. */
-const tableName = /\.(ldb|sst)$/;
+const tableFilePattern = /\.(ldb|sst)$/;
 /** Files that the copy does not need and must not share. */
 const excludedFiles = new Set(['LOCK', 'LOG', 'LOG.old']);
 
@@ -32,7 +32,7 @@ async function copyDirectory(from: string, to: string): Promise<void> {
     const [source, target] = [join(from, entry.name), join(to, entry.name)];
     if (excludedFiles.has(entry.name)) continue;
     if (entry.isDirectory()) await copyDirectory(source, target);
-    else if (!tableName.test(entry.name) || !(await tryHardLink(source, target))) {
+    else if (!tableFilePattern.test(entry.name) || !(await tryHardLink(source, target))) {
       await copyFile(source, target, constants.COPYFILE_FICLONE);
       // The original may be read-only.
       await chmod(target, 0o600);

@@ -8,7 +8,7 @@ import { readJsonFile, writeJsonFile } from '../../storage/data-dir/json-file.js
 import type { Member } from '../../wire/clients/responses.js';
 import { decodeMembers, initialMembers } from '../../wire/commands/members.js';
 import {
-  adoptFile,
+  applyClusterFile,
   noAddressState,
   type AddressChoice,
   type AddressState,
@@ -26,14 +26,14 @@ export function loggedAddresses({ bootstrap, members }: ClusterRecord): LoggedAd
 }
 
 /** The state after reading `file`. Writes nothing. Throws `CONFIG` if an address is in doubt, or `CORRUPT`. */
-export function planAddresses(
+export function computeAddressState(
   disk: Disk,
   record: ClusterRecord | undefined,
   file: readonly Member[],
   choice: AddressChoice | undefined,
 ): AddressState {
   const listed = file.map(({ nodeId, address }) => ({ nodeId, address }));
-  return adoptFile(readAddressState(disk), listed, record && loggedAddresses(record), choice);
+  return applyClusterFile(readAddressState(disk), listed, record && loggedAddresses(record), choice);
 }
 
 /** A full disk must not stop the node. The next start derives the state again from the earlier one. */

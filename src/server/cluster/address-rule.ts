@@ -43,22 +43,22 @@ export interface LoggedAddresses {
 }
 
 /** `unknown`: the file differs from the log, and no earlier address shows which of them changed. */
-type Edit = 'none' | 'edited' | 'unknown' | 'doubtful';
+type AddressEditStatus = 'none' | 'edited' | 'unknown' | 'doubtful';
 
 interface ListedMember {
   readonly member: ClusterMember;
-  readonly entry: Member;
-  readonly edit: Edit;
+  readonly fileEntry: Member;
+  readonly edit: AddressEditStatus;
 }
 
 /** Enough for several edits of every member before the leader logs one. The oldest are dropped. */
-const retiredMax = 128;
+const retiredAddressesMax = 128;
 
 /**
  * Returns the state after reading `file`, which is empty for a node without a cluster file. Throws `CONFIG`
  * if a logged address is in doubt and `choice` does not settle it.
  */
-export function adoptFile(
+export function applyClusterFile(
   before: AddressState,
   file: readonly Member[],
   logged: LoggedAddresses | undefined,
@@ -66,29 +66,31 @@ export function adoptFile(
 ): AddressState {
   if (logged === undefined) return { ...noAddressState, listed: file };
   const known = logged.members.flatMap((member): ListedMember[] => {
-    const entry = findEntry(file, member.nodeId);
-    return entry === undefined ? [] : [{ member, entry, edit: classifyEdit(member, entry, before, logged) }];
+    const fileEntry = findEntry(file, member.nodeId);
+    return fileEntry === undefined
+      ? []
+      : [{ member, fileEntry, edit: classifyEdit(member, fileEntry, before, logged) }];
   });
   const unlisted = logged.members.filter(({ nodeId }) => findEntry(file, nodeId) === undefined);
   const isAllNew = known.length > 0 ? known.every(({ edit }) => edit !== 'none') : hasOnlyNewAddresses(file, before);
   const isDoubtful = ({ member, edit }: ListedMember): boolean =>
     edit === 'doubtful' && isAllNew && logged.founders.some(({ nodeId }) => nodeId === member.nodeId);
   // A file that keeps some address is not that of a copy, so a wrong guess cannot reach another cluster.
-  const isUndecided = ({ member, entry, edit }: ListedMember): boolean =>
+  const isUndecided = ({ member, fileEntry, edit }: ListedMember): boolean =>
     edit === 'none'
-      ? entry.address !== member.address && includes(before.undecided ?? [], entry)
+      ? fileEntry.address !== member.address && includes(before.undecided ?? [], fileEntry)
       : edit !== 'edited' && !isAllNew;
   const doubtful = known.filter(isDoubtful);
-  if (isAllNew && unlisted.length > 0 && choice !== 'logged') throw unlistedError(unlisted);
-  if (doubtful.length > 0 && choice === undefined) throw doubtfulError(doubtful);
+  if (isAllNew && unlisted.length > 0 && choice !== 'logged') throw unlistedMembersError(unlisted);
+  if (doubtful.length > 0 && choice === undefined) throw ambiguousAddressError(doubtful);
   const keepsLogged = choice === 'logged' && (doubtful.length > 0 || unlisted.length > 0);
   const edited = known.filter((one) => (isDoubtful(one) || isUndecided(one) ? choice === 'file' : one.edit !== 'none'));
-  const undecided = choice === undefined ? known.filter(isUndecided).map(({ entry }) => entry) : [];
+  const undecided = choice === undefined ? known.filter(isUndecided).map(({ fileEntry }) => fileEntry) : [];
   const stillNeeded = before.listed.filter(({ nodeId: name }) => unlisted.some((one) => hasNodeName(one.nodeId, name)));
   const listed = [...file, ...stillNeeded];
   const retired = [...before.retired, ...edited.flatMap((one) => earlierAddresses(one, before))]
     .filter((old, i, all) => !includes(listed, old) && !includes(all.slice(0, i), old))
-    .slice(-retiredMax);
+    .slice(-retiredAddressesMax);
   if (edited.length === 0) return { ...before, listed, retired, undecided };
   // Without an earlier file, the founders may have moved long ago, and a leader of that release logs no move.
   const isCertain = before.listed.length > 0 || choice === 'file' || edited.some(({ member }) => member.isMoved);
@@ -129,7 +131,12 @@ function predatesRelocation({ isRelocated, listed }: AddressState, members: read
   return isRelocated && members.every(({ nodeId, address }) => findEntry(listed, nodeId)?.address !== address);
 }
 
-function classifyEdit(member: ClusterMember, entry: Member, before: AddressState, { founders }: LoggedAddresses): Edit {
+function classifyEdit(
+  member: ClusterMember,
+  entry: Member,
+  before: AddressState,
+  { founders }: LoggedAddresses,
+): AddressEditStatus {
   if (entry.address === member.address) return 'none';
   const earlier = findEntry(before.listed, member.nodeId);
   if (earlier !== undefined) return earlier.address === entry.address ? 'none' : 'edited';
@@ -145,9 +152,9 @@ function hasOnlyNewAddresses(file: readonly Member[], { listed }: AddressState):
   return file.length > 0 && listed.length > 0 && file.every((entry) => !includes(listed, entry));
 }
 
-function earlierAddresses({ member, entry }: ListedMember, before: AddressState): Member[] {
+function earlierAddresses({ member, fileEntry }: ListedMember, before: AddressState): Member[] {
   const earlier = findEntry(before.listed, member.nodeId) ?? member;
-  return [member, earlier].map(({ address }) => ({ nodeId: entry.nodeId, address }));
+  return [member, earlier].map(({ address }) => ({ nodeId: fileEntry.nodeId, address }));
 }
 
 function findEntry(list: readonly Member[], nodeId: NodeId): Member | undefined {
@@ -158,7 +165,7 @@ function includes(list: readonly Member[], { nodeId, address }: Member): boolean
   return list.some((entry) => entry.nodeId === nodeId && entry.address === address);
 }
 
-function unlistedError(unlisted: readonly Member[]): KvorumError {
+function unlistedMembersError(unlisted: readonly Member[]): KvorumError {
   const members = unlisted.map(({ nodeId, address }) => `${nodeId} (logged at ${address})`).join(', ');
   return new KvorumError(
     'CONFIG',
@@ -166,9 +173,9 @@ function unlistedError(unlisted: readonly Member[]): KvorumError {
   );
 }
 
-function doubtfulError(doubtful: readonly ListedMember[]): KvorumError {
+function ambiguousAddressError(doubtful: readonly ListedMember[]): KvorumError {
   const members = doubtful.map(
-    ({ member, entry }) => `${member.nodeId} is logged at ${member.address} and listed at ${entry.address}`,
+    ({ member, fileEntry }) => `${member.nodeId} is logged at ${member.address} and listed at ${fileEntry.address}`,
   );
   return new KvorumError(
     'CONFIG',

@@ -69,8 +69,8 @@ interface StoredClusterRecord {
 export function readClusterRecord(disk: Disk): ClusterRecord | undefined {
   const json = readJsonFile(disk, recordPath, recordFormatVersion);
   if (json === undefined) return undefined;
-  const secret = ClusterSecret.fromRecord(json['secret']);
-  if (!isRecord(json) || secret === undefined) {
+  const secret = ClusterSecret.fromStoredText(json['secret']);
+  if (!isStoredClusterRecord(json) || secret === undefined) {
     throw new KvorumError('CORRUPT', `${recordPath} is corrupt: restore the data directory, or replace the member`);
   }
   const { state, formation: bootstrap, memberId, members, admits: admittedNodes } = json;
@@ -100,10 +100,10 @@ export function writeClusterRecord(disk: Disk, record: ClusterRecord & JoinedMem
     members: members && { index: members.index, payload: toHex(members.payload) },
     admits: record.admittedNodes,
   };
-  writeJsonFile(disk, recordPath, recordFormatVersion, { ...stored, secret: record.secret.forRecord() });
+  writeJsonFile(disk, recordPath, recordFormatVersion, { ...stored, secret: record.secret.toStoredText() });
 }
 
-function isRecord(
+function isStoredClusterRecord(
   json: Readonly<Record<string, unknown>>,
 ): json is Readonly<Record<string, unknown>> & StoredClusterRecord {
   if (json['state'] !== 'forming' && json['state'] !== 'formed') return false;
@@ -112,7 +112,7 @@ function isRecord(
   if (!Array.isArray(bootstrap.members) || bootstrap.members.length === 0) return false;
   if (!Number.isSafeInteger(bootstrap.formatLevel)) return false;
   if (typeof (bootstrap.initialAccess ?? '') !== 'string') return false;
-  if (!isMembers(json['members']) || !isOptionalId(json['memberId'])) return false;
+  if (!isStoredMembers(json['members']) || !isOptionalId(json['memberId'])) return false;
   const { admits = [] } = json;
   if (!Array.isArray(admits) || !admits.every((id) => id !== undefined && isOptionalId(id))) return false;
   return bootstrap.members.every(
@@ -130,7 +130,7 @@ function isOptionalId(given: unknown): boolean {
   return given === undefined || (typeof given === 'string' && isNodeId(given));
 }
 
-function isMembers(given: unknown): boolean {
+function isStoredMembers(given: unknown): boolean {
   if (given === undefined) return true;
   if (typeof given !== 'object' || given === null) return false;
   const { index, payload } = given as Readonly<Record<string, unknown>>;

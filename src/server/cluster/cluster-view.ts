@@ -62,7 +62,7 @@ export class ClusterView {
   /** The addresses in the cluster file. */
   private readonly addresses: Map<NodeId, string>;
   private addressState: AddressState;
-  private readonly edits: AddressEdits;
+  private readonly addressEdits: AddressEdits;
   /** The removed members according to the data directory. A node that replays an older log does not dial them. */
   private recordedRemovals: readonly NodeId[] = [];
   /** The membership in effect; `undefined` before bootstrap. */
@@ -96,7 +96,7 @@ export class ClusterView {
     edits = noEdits,
   ) {
     this.clientProxies = clientProxies;
-    this.edits = edits;
+    this.addressEdits = edits;
     this.addressState = edits.state;
     this.nodeId = nodeId;
     this.name = name;
@@ -117,7 +117,7 @@ export class ClusterView {
   }
 
   /** The membership in effect with the edits of the cluster file, on which the leader bases the next entry. */
-  get edited(): ClusterMembers {
+  get membersWithAddressEdits(): ClusterMembers {
     const { current, addressState } = this;
     const members = current.members.map((member) => ({
       ...member,
@@ -127,7 +127,7 @@ export class ClusterView {
   }
 
   /** The members whose address in the cluster file is still to be logged. */
-  get editedIds(): NodeId[] {
+  get idsWithAddressEdits(): NodeId[] {
     const { members } = this.current;
     const addresses = members.map((member) => resolveAddress(this.addressState, members, member));
     // Logging the others would make the old address of an unlisted member look current.
@@ -183,7 +183,7 @@ export class ClusterView {
 
   addressOf(nodeId: NodeId): string | undefined {
     const usesPreviousAddress = this.unreachableIds.has(nodeId) && this.effectiveIndex > this.appliedIndex;
-    return this.addressIn(usesPreviousAddress ? this.appliedMembers : this.newestWith(nodeId), nodeId);
+    return this.addressIn(usesPreviousAddress ? this.appliedMembers : this.newestMembershipWith(nodeId), nodeId);
   }
 
   /** The address of a node according to one membership and the cluster file. */
@@ -201,7 +201,7 @@ export class ClusterView {
   }
 
   /** Sets the nodes that may join without a token (`ClusterRecord.admits`). */
-  admit(nodeIds: readonly NodeId[]): void {
+  setAdmittedNodes(nodeIds: readonly NodeId[]): void {
     this.admittedIds = nodeIds;
   }
 
@@ -226,7 +226,7 @@ export class ClusterView {
   }
 
   /** Whether the applied membership contains the data directory with this instance id. */
-  hasApplied(instanceId: string): boolean {
+  hasAppliedInstance(instanceId: string): boolean {
     return this.appliedMembers?.members.some((member) => member.instanceId === instanceId) ?? false;
   }
 
@@ -258,7 +258,7 @@ export class ClusterView {
    * knows of no change since bootstrap. Returns whether the newest reported membership changed. Throws
    * `CORRUPT`.
    */
-  recordClaim(from: NodeId, claim: MembersClaim | undefined): boolean {
+  recordReportedMembers(from: NodeId, claim: MembersClaim | undefined): boolean {
     const before = this.reportedMembers;
     if (claim === undefined) {
       // Stop dialing the addresses in the member's earlier report, but keep the report for `voters`. A member
@@ -344,7 +344,7 @@ export class ClusterView {
    * Adopts the addresses of a reloaded cluster file and returns the changes. Throws `CONFIG` and changes
    * nothing if the file lists different nodes, since a file cannot add or remove members.
    */
-  move(given: readonly Member[], state: AddressState = this.addressState): AddressChange[] {
+  updateAddresses(given: readonly Member[], state: AddressState = this.addressState): AddressChange[] {
     const members = this.resolveListedMembers(given);
     const listed = members.map((member) => member.nodeId).sort();
     if (listed.join() !== this.memberIds.join()) {
@@ -365,7 +365,7 @@ export class ClusterView {
 
   private setAddressState(state: AddressState): void {
     if (state === this.addressState) return;
-    this.edits.save(state);
+    this.addressEdits.save(state);
     this.addressState = state;
   }
 
@@ -389,7 +389,7 @@ export class ClusterView {
     return members.map((member) => (member.nodeId === name ? { ...member, nodeId } : member));
   }
 
-  private newestWith(nodeId: NodeId): ClusterMembers | undefined {
+  private newestMembershipWith(nodeId: NodeId): ClusterMembers | undefined {
     const newestFirst = [
       this.isReportedNewer ? this.reportedMembers?.members : undefined,
       this.effectiveMembers,

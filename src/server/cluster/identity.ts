@@ -72,7 +72,7 @@ export function checkPeer(
       `node ${hello.nodeId} is not a member of the cluster of node ${own.nodeId}: stop it, or ${joinAdvice}`,
     );
   }
-  return hello.instanceId === member.instanceId ? undefined : reject('otherData', otherDataMessage(hello.nodeId));
+  return hello.instanceId === member.instanceId ? undefined : reject('otherData', wrongDataDirMessage(hello.nodeId));
 }
 
 function checkPeerBeforeBootstrap(
@@ -114,7 +114,7 @@ export function checkPeerLevel(
   return {
     kind: 'refusal',
     code: 'FORMAT',
-    message: tooOldMessage(nodeId, formatLevelMax, own.nodeId, formatLevel),
+    message: outdatedSoftwareMessage(nodeId, formatLevelMax, own.nodeId, formatLevel),
   };
 }
 
@@ -127,12 +127,12 @@ export function outdatedSoftwareError(
 ): KvorumError | undefined {
   const { formatLevel } = peer;
   if (formatLevel <= formatLevelMax) return undefined;
-  return new KvorumError('FORMAT', tooOldMessage(nodeId, formatLevelMax, peer.nodeId, formatLevel), {
+  return new KvorumError('FORMAT', outdatedSoftwareMessage(nodeId, formatLevelMax, peer.nodeId, formatLevel), {
     details: { formatLevel, formatLevelMax },
   });
 }
 
-function tooOldMessage(nodeId: NodeId, formatLevelMax: number, of: NodeId, formatLevel: number): string {
+function outdatedSoftwareMessage(nodeId: NodeId, formatLevelMax: number, of: NodeId, formatLevel: number): string {
   return `node ${nodeId} supports format levels up to ${formatLevelMax}, but the store of node ${of} is at level ${formatLevel}: upgrade node ${nodeId}`;
 }
 
@@ -149,7 +149,7 @@ export function checkBootstrap(
   if (member === undefined) {
     return new KvorumError('IDENTITY', `the cluster was bootstrapped without node ${own.nodeId}: ${joinAdvice}`);
   }
-  if (member.instanceId !== own.instanceId) return new KvorumError('IDENTITY', otherDataMessage(own.nodeId));
+  if (member.instanceId !== own.instanceId) return new KvorumError('IDENTITY', wrongDataDirMessage(own.nodeId));
   return outdatedSoftwareError(own, peer);
 }
 
@@ -185,6 +185,6 @@ export function removedError(nodeId: NodeId): KvorumError {
 
 const joinAdvice = 'add it by starting it with --join and a token from `kvorum member token`';
 
-function otherDataMessage(nodeId: NodeId): string {
+function wrongDataDirMessage(nodeId: NodeId): string {
   return `node ${nodeId} is a member, but was started with a different data directory: restore that directory, or replace the member (kvorum start --join, with --replace)`;
 }

@@ -10,28 +10,31 @@ export const lineagePath = '/lineage';
 export type Lineage = Pick<BootstrapRecord, 'clusterId' | 'earlierIds'>;
 
 /** `successor`: restored from this cluster's data. `unknown`: not a node, an older release, or an empty node. */
-export type Relation = 'same' | 'successor' | 'other' | 'unknown';
+export type ClusterRelation = 'same' | 'successor' | 'other' | 'unknown';
 
 export function describeLineage({ clusterId, earlierIds = [] }: Lineage): string {
-  return [line('cluster', clusterId), ...earlierIds.map((id) => line('restored-from', id))].join('\n');
+  return [hashedIdLine('cluster', clusterId), ...earlierIds.map((id) => hashedIdLine('restored-from', id))].join('\n');
 }
 
 /** How the cluster with this description relates to `own`. */
-export function compareLineage(own: Lineage, description: string | undefined): Relation {
+export function compareLineage(own: Lineage, description: string | undefined): ClusterRelation {
   const [first = '', ...ancestors] = description?.split('\n') ?? [];
   if (!/^cluster [0-9a-f]{32}$/.test(first)) return 'unknown';
-  if (first === line('cluster', own.clusterId)) return 'same';
-  return ancestors.includes(line('restored-from', own.clusterId)) ? 'successor' : 'other';
+  if (first === hashedIdLine('cluster', own.clusterId)) return 'same';
+  return ancestors.includes(hashedIdLine('restored-from', own.clusterId)) ? 'successor' : 'other';
 }
 
 /**
  * Whether a node must stop for the cluster at a member's address. One that has had a leader may belong to a
  * majority with writes that exist nowhere else, so only an operator may stop it.
  */
-export function mustYield(relation: Relation, node: { hasHadLeader: boolean; ignoresRestored: boolean }): boolean {
+export function mustStopForSuccessor(
+  relation: ClusterRelation,
+  node: { hasHadLeader: boolean; ignoresRestored: boolean },
+): boolean {
   return relation === 'successor' && !node.hasHadLeader && !node.ignoresRestored;
 }
 
-function line(label: string, clusterId: string): string {
+function hashedIdLine(label: string, clusterId: string): string {
   return `${label} ${createHash('sha256').update(`kvorum ${label} ${clusterId}`).digest('hex').slice(0, 32)}`;
 }

@@ -1,4 +1,4 @@
-// Connects `OtherClusters` to a node that runs on real sockets.
+// Connects `OtherClusterDetector` to a node that runs on real sockets.
 
 import type { Report } from '../../base/env.js';
 import type { NodeEvent } from '../events.js';
@@ -7,9 +7,9 @@ import { systemTimers } from '../platform.js';
 import { loggedAddresses } from './address-record.js';
 import type { ClusterRecord } from './cluster-record.js';
 import type { ClusterView } from './cluster-view.js';
-import { OtherClusters, type OtherClustersOptions } from './other-clusters.js';
+import { OtherClusterDetector, type OtherClusterDetectorOptions } from './other-clusters.js';
 
-export interface NodeOtherClustersOptions extends Pick<OtherClustersOptions, 'fetchPage' | 'ignoresRestored'> {
+export interface NodeClusterDetectorOptions extends Pick<OtherClusterDetectorOptions, 'fetchPage' | 'ignoresRestored'> {
   readonly node: () => ServerNode;
   readonly view: ClusterView;
   /** The record at startup, which names the cluster while the node is still opening its data. */
@@ -17,8 +17,13 @@ export interface NodeOtherClustersOptions extends Pick<OtherClustersOptions, 'fe
   readonly report: Report<NodeEvent>;
 }
 
-export function nodeOtherClusters({ node, view, record, ...rest }: NodeOtherClustersOptions): OtherClusters {
-  return new OtherClusters({
+export function createOtherClusterDetector({
+  node,
+  view,
+  record,
+  ...rest
+}: NodeClusterDetectorOptions): OtherClusterDetector {
+  return new OtherClusterDetector({
     ...rest,
     timers: systemTimers,
     lineage: () => record?.bootstrap ?? node().bootstrap,

@@ -5,11 +5,18 @@
 import type { Millis, Report, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { NodeEvent } from '../events.js';
-import { compareLineage, describeLineage, lineagePath, mustYield, type Lineage, type Relation } from './lineage.js';
+import {
+  compareLineage,
+  describeLineage,
+  lineagePath,
+  mustStopForSuccessor,
+  type Lineage,
+  type ClusterRelation,
+} from './lineage.js';
 
 const intervalMs: Millis = 2_000;
 
-export interface OtherClustersOptions {
+export interface OtherClusterDetectorOptions {
   readonly timers: Pick<Timers, 'set' | 'clear'>;
   readonly report: Report<NodeEvent>;
   /** The operator wants this node to serve beside a cluster that was restored from its data. */
@@ -24,21 +31,21 @@ export interface OtherClustersOptions {
   fail(error: KvorumError): void;
 }
 
-export class OtherClusters {
-  private readonly options: OtherClustersOptions;
+export class OtherClusterDetector {
+  private readonly options: OtherClusterDetectorOptions;
   /** The addresses at which the last response came from another cluster. */
-  private readonly found = new Map<string, Relation>();
+  private readonly relationsByAddress = new Map<string, ClusterRelation>();
   private readonly pendingAddresses = new Set<string>();
   private timer: TimerHandle | undefined;
   private phase: 'starting' | 'started' | 'stopped' = 'starting';
-  private refusal: KvorumError | undefined;
+  private fatalError: KvorumError | undefined;
 
-  constructor(options: OtherClustersOptions) {
+  constructor(options: OtherClusterDetectorOptions) {
     this.options = options;
   }
 
   get count(): number {
-    return this.found.size;
+    return this.relationsByAddress.size;
   }
 
   /** This node's own page for the checks of other nodes; `undefined` while it belongs to no cluster. */
@@ -49,7 +56,7 @@ export class OtherClusters {
 
   /** Describes the other clusters for the status; `undefined` if there are none. */
   get alarm(): string | undefined {
-    const places = [...this.found].map(([address, relation]) =>
+    const places = [...this.relationsByAddress].map(([address, relation]) =>
       relation === 'successor' ? `${address} (restored from this cluster's data)` : address,
     );
     if (places.length === 0) return undefined;
@@ -65,18 +72,18 @@ export class OtherClusters {
       this.timer = this.options.timers.set(timeoutMs, resolve);
       const checks = this.options.unconnectedAddresses().map(async (address) => {
         await this.check(address);
-        if (this.refusal !== undefined) resolve();
+        if (this.fatalError !== undefined) resolve();
       });
       void Promise.all(checks).then(() => resolve());
     });
     this.clearTimer();
-    if (this.refusal !== undefined) throw this.refusal;
+    if (this.fatalError !== undefined) throw this.fatalError;
   }
 
   start(): void {
     this.phase = 'started';
-    if (this.refusal === undefined) this.schedule();
-    else this.options.fail(this.refusal);
+    if (this.fatalError === undefined) this.schedule();
+    else this.options.fail(this.fatalError);
   }
 
   stop(): void {
@@ -87,7 +94,8 @@ export class OtherClusters {
   private schedule(): void {
     this.timer = this.options.timers.set(intervalMs, () => {
       const addresses = this.options.unconnectedAddresses();
-      for (const address of this.found.keys()) if (!addresses.includes(address)) this.found.delete(address);
+      for (const address of this.relationsByAddress.keys())
+        if (!addresses.includes(address)) this.relationsByAddress.delete(address);
       for (const address of addresses) void this.check(address);
       this.schedule();
     });
@@ -101,12 +109,13 @@ export class OtherClusters {
     const relation = compareLineage(own, await fetchPage(address, lineagePath));
     this.pendingAddresses.delete(address);
     if (this.phase === 'stopped') return;
-    if (relation === 'same' || relation === 'unknown') return void this.found.delete(address);
-    if (!this.found.has(address)) report({ kind: 'otherClusterFound', address, isRestored: relation === 'successor' });
-    this.found.set(address, relation);
-    if (!mustYield(relation, { hasHadLeader: hasHadLeader(), ignoresRestored })) return;
-    this.refusal = supersededError(address);
-    if (this.phase === 'started') fail(this.refusal);
+    if (relation === 'same' || relation === 'unknown') return void this.relationsByAddress.delete(address);
+    if (!this.relationsByAddress.has(address))
+      report({ kind: 'otherClusterFound', address, isRestored: relation === 'successor' });
+    this.relationsByAddress.set(address, relation);
+    if (!mustStopForSuccessor(relation, { hasHadLeader: hasHadLeader(), ignoresRestored })) return;
+    this.fatalError = supersededError(address);
+    if (this.phase === 'started') fail(this.fatalError);
   }
 
   private clearTimer(): void {

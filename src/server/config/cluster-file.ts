@@ -11,7 +11,7 @@ import { parseJsonStrictly } from '../../base/json.js';
 import type { Settings, SettingValues } from '../../base/settings.js';
 import { decodeFileText } from '../../base/text.js';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
-import { commonNamePrefix, parseIdentityPath, isName, nameRuleText } from '../../certificates/identity.js';
+import { commonNamePrefix, parseIdentityPath, isValidIdentityName, nameRuleText } from '../../certificates/identity.js';
 import type { Member } from '../../wire/clients/responses.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
 import { addressProblem } from './address.js';
@@ -30,7 +30,7 @@ import {
   type NodeConfig,
   type SettingGroup,
 } from './node-config.js';
-import { fitRaftTimeouts } from './raft-timeouts.js';
+import { resolveRaftTimeouts } from './raft-timeouts.js';
 import type { TlsConfig } from './tls.js';
 
 /** The contents of a cluster file. */
@@ -100,7 +100,7 @@ const tlsFields = z.strictObject({
 
 /** The shape of the file. The Helm chart derives the schema of its `settings` value from it. */
 export const clusterFileSchema = z.strictObject({
-  name: z.string().refine(isName, `must be ${nameRuleText}`).optional(),
+  name: z.string().refine(isValidIdentityName, `must be ${nameRuleText}`).optional(),
   tls: tlsFields.optional(),
   members: z
     .array(
@@ -207,17 +207,17 @@ export function loadClusterFile(path: string, memoryBudgetBytes?: number): Clust
     });
   }
   const base = dirname(path);
-  const config = withJwksAt(base, withBackupDirectoryAt(base, parseClusterConfig(json, path, memoryBudgetBytes)));
+  const config = resolveJwksPath(base, resolveBackupPath(base, parseClusterConfig(json, path, memoryBudgetBytes)));
   if (config.tls === undefined) return config;
   return { ...config, tls: { ...config.tls, folder: resolve(base, config.tls.folder) } };
 }
 
-function withJwksAt(base: string, config: ClusterConfig): ClusterConfig {
+function resolveJwksPath(base: string, config: ClusterConfig): ClusterConfig {
   const { jwt } = config;
   return jwt === undefined ? config : { ...config, jwt: { ...jwt, jwks: resolve(base, jwt.jwks) } };
 }
 
-function withBackupDirectoryAt(base: string, config: ClusterConfig): ClusterConfig {
+function resolveBackupPath(base: string, config: ClusterConfig): ClusterConfig {
   const { backup } = config;
   if (backup?.directory === undefined) return config;
   return { ...config, backup: { ...backup, directory: resolve(base, backup.directory) } };
@@ -299,7 +299,7 @@ function resolveNodeConfig(file: z.infer<typeof clusterFileSchema>, memoryBudget
   );
   const node: NodeConfig = {
     ...defaultNodeConfig,
-    raft: { ...defaultNodeConfig.raft, ...raft, ...fitRaftTimeouts(raft), entryCacheBytesMax },
+    raft: { ...defaultNodeConfig.raft, ...raft, ...resolveRaftTimeouts(raft), entryCacheBytesMax },
     wal: walConfig,
     limits: { ...defaultNodeConfig.limits, ...limits },
     store: { ...defaultNodeConfig.store, ...store, cacheBytesMax, groupBytesMax },

@@ -3,7 +3,7 @@
 
 import type { ClusterConfig } from './cluster-file.js';
 import { defaultNodeConfig, nodeSettings, type NodeConfig, type SettingGroup } from './node-config.js';
-import { fitChangedRaftTimeouts } from './raft-timeouts.js';
+import { resolveChangedRaftTimeouts } from './raft-timeouts.js';
 
 /** The settings of a node. A group or a setting that is left out has its default. */
 export type NodeOptions = { readonly [Name in keyof NodeConfig]?: Partial<NodeConfig[Name]> };
@@ -17,11 +17,11 @@ export interface ClusterOptions extends Omit<ClusterConfig, 'listenOf' | 'node'>
 }
 
 /** Fills in defaults for the omitted settings. A complete, valid configuration keeps all its values. */
-export function completeCluster({ listenOf = new Map(), node = {}, ...rest }: ClusterOptions): ClusterConfig {
+export function withClusterDefaults({ listenOf = new Map(), node = {}, ...rest }: ClusterOptions): ClusterConfig {
   const groups = (Object.keys(nodeSettings) as SettingGroup[]).map(
     (group) => [group, { ...defaultNodeConfig[group], ...node[group] }] as const,
   );
   const merged = { ...defaultNodeConfig, ...node, ...Object.fromEntries(groups) } as NodeConfig;
-  const raft = { ...merged.raft, ...fitChangedRaftTimeouts(node.raft) };
+  const raft = { ...merged.raft, ...resolveChangedRaftTimeouts(node.raft) };
   return { ...rest, listenOf, node: { ...merged, raft } };
 }

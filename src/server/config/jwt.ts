@@ -1,7 +1,7 @@
 // The `jwt` section of the cluster file: which JSON Web Tokens a node accepts, and as which users.
 
 import { z } from 'zod';
-import { isName, nameRuleText } from '../../certificates/identity.js';
+import { isValidIdentityName, nameRuleText } from '../../certificates/identity.js';
 import { anonymousUser } from '../../kv/access/model.js';
 
 /** Only asymmetric algorithms: with a shared secret, every node could issue tokens. */
@@ -37,7 +37,7 @@ export interface JwtConfig {
 const text = z.string().min(1, 'must not be empty');
 const userName = z
   .string()
-  .refine(isName, `must be a user name: ${nameRuleText}`)
+  .refine(isValidIdentityName, `must be a user name: ${nameRuleText}`)
   .refine((name) => name !== anonymousUser, `must not be ${anonymousUser}, the user of callers without credentials`);
 
 export const jwtFields = z.strictObject({

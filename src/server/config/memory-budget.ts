@@ -47,7 +47,8 @@ const { entryCacheBytesMax: entries } = nodeSettings.raft;
 export function divideMemory(options: MemoryOptions, limitBytes = Infinity): MemoryBounds {
   const { budgetBytes } = options;
   if (budgetBytes !== undefined) checkSettings('memory.', { budgetBytes }, nodeSettings.memory);
-  const share = budgetBytes === undefined ? fractionUnderLimit(limitBytes) : fractionUnderBudget(options, budgetBytes);
+  const share =
+    budgetBytes === undefined ? defaultsScaleForLimit(limitBytes) : defaultsScaleForBudget(options, budgetBytes);
   const derived = (bytes: number): number => Math.max(derivedBytesMin, Math.floor(bytes));
   const groupBytesMax = options.groupBytesMax ?? derived(share * group.default);
   // Memtables at their minimum size may have taken more than their share.
@@ -74,14 +75,14 @@ export function partBytesMax({ store, raft }: NodeConfig): Record<MemoryPart, nu
 }
 
 /** The fraction of their defaults, at most 1, that all parts get under a memory limit and without a budget. */
-function fractionUnderLimit(limitBytes: number): number {
+function defaultsScaleForLimit(limitBytes: number): number {
   return Math.min(1, Math.max(budget.min, limitBytes * cgroupLimitFraction) / budget.default);
 }
 
 /**
  * The fraction of their defaults, at most 1, that memtables and the entry cache get when they are not set.
  */
-function fractionUnderBudget(options: MemoryOptions, budgetBytes: number): number {
+function defaultsScaleForBudget(options: MemoryOptions, budgetBytes: number): number {
   const { cacheBytesMax = derivedBytesMin, groupBytesMax, entryCacheBytesMax } = options;
   const takenBytes = cacheBytesMax + memtableMemoryFactor * (groupBytesMax ?? 0) + (entryCacheBytesMax ?? 0);
   const wantedBytes =

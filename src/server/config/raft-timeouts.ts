@@ -15,7 +15,7 @@ const heartbeatsPerElection = 3;
  * if that is consistent with the given ones, and is otherwise derived from them. Given timeouts that
  * contradict each other are left for `validateRaftConfig` to report.
  */
-export function fitRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTimeouts {
+export function resolveRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTimeouts {
   const { heartbeatIntervalMs: heartbeatMs, electionTimeoutMsMin: minMs, electionTimeoutMsMax: maxMs } = given;
   const { heartbeatIntervalMs: heartbeat, electionTimeoutMsMin: min, electionTimeoutMsMax: max } = raftSettings;
   const withDefaults = {
@@ -38,12 +38,12 @@ export function fitRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTimeouts
 }
 
 /**
- * Like `fitRaftTimeouts`, but treats a timeout that equals its default as omitted. This suits a configuration
+ * Like `resolveRaftTimeouts`, but treats a timeout that equals its default as omitted. This suits a configuration
  * built as `{ ...defaultNodeConfig.raft, electionTimeoutMsMax: 900 }`.
  */
-export function fitChangedRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTimeouts {
+export function resolveChangedRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTimeouts {
   const changed = timeoutNames.filter((name) => given[name] !== raftSettings[name].default);
-  return fitRaftTimeouts(Object.fromEntries(changed.map((name) => [name, given[name]])));
+  return resolveRaftTimeouts(Object.fromEntries(changed.map((name) => [name, given[name]])));
 }
 
 function areConsistent(timeouts: RaftTimeouts): boolean {

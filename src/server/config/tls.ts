@@ -9,7 +9,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Chain } from '../../certificates/chain.js';
 import { Credentials } from '../../certificates/credentials.js';
 import { checkDenyList, parseDenyList } from '../../certificates/deny-list.js';
-import { commonFiles, identityFiles } from '../../certificates/file-names.js';
+import { caFilePaths, identityFiles } from '../../certificates/file-names.js';
 import { identityUri } from '../../certificates/identity.js';
 import { verifyCertificate, type IdentityRules } from '../../certificates/verify.js';
 import { decodeText, type NamedText } from '../../certificates/pem.js';
@@ -118,7 +118,7 @@ function readDenyList(tls: TlsConfig, nodeId: NodeId): NamedText {
 type FileField = keyof TlsFiles;
 
 function tlsFilePaths(tls: TlsConfig, nodeId: NodeId): Record<FileField, string> {
-  const { caFile, denyListFile } = commonFiles(tls.folder);
+  const { caFile, denyListFile } = caFilePaths(tls.folder);
   const { certificate, key } = identityFiles(tls.folder, { kind: 'node', name: nodeId });
   const pathOf = (field: FileField): string | undefined => {
     const name = tls.files?.[field]?.replaceAll('{id}', nodeId);

@@ -38,7 +38,7 @@ import {
 import type { Member } from '../../wire/clients/responses.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { DivergenceKind } from '../replica/divergence.js';
-import { checkLogLevels } from '../replica/entry-checks.js';
+import { checkEntryFormatLevels } from '../replica/entry-checks.js';
 import type { NodeEvent, ServerEnv } from '../events.js';
 import { spareSegmentLimit } from '../resources/log-retention.js';
 
@@ -98,7 +98,7 @@ export function openDataDir({ env, nodeId, name = nodeId, software }: BootOption
   // Without `current.json` the log in use is unknown. A wrong guess would remove the real log as unused, and
   // peers may rely on that log.
   if (inUse === undefined && record?.hasCurrentFile === true)
-    throw missingError('current.json', 'cluster.json', undefined);
+    throw missingDataError('current.json', 'cluster.json', undefined);
   const current = inUse ?? initialCurrentFile;
   const marker = readCorruptionMarker(disk, current);
   if (marker === undefined) clearCorruptionMarker(disk);
@@ -147,13 +147,14 @@ export function openDataDirLog(
 ): OpenedLog | undefined {
   const hasLog = walExists(options.env.disk, current.log);
   if (record === undefined) {
-    if (hasLog || stateMachine.appliedIndex > 0) throw missingError('cluster.json', 'the log or the store', undefined);
+    if (hasLog || stateMachine.appliedIndex > 0)
+      throw missingDataError('cluster.json', 'the log or the store', undefined);
     return undefined;
   }
   if (record.state === 'forming') {
     return finishBootstrap(options, record, current, stateMachine, hasLog);
   }
-  if (!hasLog) throw missingError('the log', 'cluster.json', current.log);
+  if (!hasLog) throw missingDataError('the log', 'cluster.json', current.log);
   return openLog(options, record.bootstrap, current, stateMachine.appliedIndex);
 }
 
@@ -172,7 +173,7 @@ export function bootstrapOnDisk(
  * Durably creates the log that will replace the current one, without switching to it. Without a `base` it
  * begins with the bootstrap entry.
  */
-export function makeNextLog(
+export function createReplacementLog(
   options: BootOptions,
   bootstrap: BootstrapRecord,
   current: CurrentFile,
@@ -213,7 +214,7 @@ export function openLog(
     const message = `the log records term ${currentTerm}, which is above the maximum of ${termMax}`;
     throw new KvorumError('CORRUPT', message, { details: { file: directory } });
   }
-  checkLogLevels(recovered.log.recentEntries, software);
+  checkEntryFormatLevels(recovered.log.recentEntries, software);
   return { wal, recovered };
 }
 
@@ -269,7 +270,7 @@ function segmentOptions(
  * Builds the `CORRUPT` error for a missing part of the data directory. `file` is set if peers can repair that
  * part.
  */
-function missingError(what: string, present: string, file: string | undefined): KvorumError {
+function missingDataError(what: string, present: string, file: string | undefined): KvorumError {
   const message = `${what} is missing from the data directory although ${present} exists`;
   const advice = file === undefined ? ': restore the data directory, or replace the member' : '';
   return new KvorumError('CORRUPT', message + advice, { details: { file } });
@@ -279,7 +280,7 @@ function missingError(what: string, present: string, file: string | undefined): 
  * Reports where the cluster file differs from the recorded membership. After bootstrap the file only supplies
  * addresses, but it should still list the members.
  */
-export function reportDifferences(
+export function reportMemberDifferences(
   report: Report<NodeEvent>,
   file: readonly Member[],
   { bootstrap, members, admittedNodes }: Pick<ClusterRecord, 'bootstrap' | 'members' | 'admittedNodes'>,

@@ -9,7 +9,7 @@ import type { ClusterView } from '../cluster/cluster-view.js';
 import type { Membership } from '../cluster/cluster-record.js';
 import type { LocalIdentity } from '../cluster/identity.js';
 import type { LocalPeerIdentity } from '../peers/local-identity.js';
-import { findFormatLevel, type Running } from './state.js';
+import { findFormatLevel, type RunningState } from './state.js';
 
 /** The handshake identity of a node that belongs to no cluster yet. */
 export function emptyIdentity({ nodeId, instanceId, memberIds, formatLevelMax }: LocalIdentity): LocalPeerIdentity {
@@ -40,11 +40,11 @@ export function bootstrapFrame(
 ): PeerBootstrap {
   const bytes = encodeBootstrap(bootstrap);
   const members = claim && { members: claim.members, membersIndex: claim.membersIndex };
-  return { kind: 'bootstrap', bootstrap: bytes, secret: secret.forMember(), formatLevel, echoes, ...members };
+  return { kind: 'bootstrap', bootstrap: bytes, secret: secret.toWireBytes(), formatLevel, echoes, ...members };
 }
 
 /** `view` supplies the members' current addresses. */
-export function buildServerHello(view: ClusterView, running: Running): ServerHello {
+export function buildServerHello(view: ClusterView, running: RunningState): ServerHello {
   const { localIdentity, bootstrap, replica, opened } = running;
   const { compactedRevision } = opened.stateMachine;
   const { earlierIds } = bootstrap;

@@ -10,7 +10,7 @@
 import { assert, assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Raft } from '../../raft/raft.js';
-import { installedState } from '../../raft/snapshot.js';
+import { stateAfterSnapshotInstall } from '../../raft/snapshot.js';
 import type { HardState, LogIndex, NodeId, Term } from '../../raft/types.js';
 import {
   clearLog,
@@ -23,7 +23,7 @@ import {
 import { isNoSpace } from '../../storage/disk/errno.js';
 import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
 import type { SnapshotFrame } from '../../wire/snapshots/frames.js';
-import { makeNextLog, openLog } from './data-dir.js';
+import { createReplacementLog, openLog } from './data-dir.js';
 import { openStore, type OpenedStore, type StorageOptions } from './storage.js';
 import type { NewStorage } from './repair.js';
 import { SnapshotReceiver, type StagedSnapshot } from '../snapshots/receiver.js';
@@ -39,10 +39,10 @@ export interface InstallTarget {
 /** The node that installs the snapshot. */
 export interface InstallHost {
   /** The node is stopping, so no install may begin. */
-  isEnding(): boolean;
+  isStopping(): boolean;
   installTarget(): InstallTarget;
   send(peer: NodeId, frame: SnapshotFrame): boolean;
-  /** Delays the node's shutdown until `ended`. */
+  /** Delays the node's shutdown until `onInstallEnded`. */
   onStarted(): void;
   /** Stops the replica and closes its log and store, then passes its final hard state to `done`. */
   endReplica(done: ReplicaEndCallback): void;
@@ -50,14 +50,14 @@ export interface InstallHost {
    * Called when the install has ended. `storage` is the new store and log, or `undefined` if the replica
    * continues unchanged. Calls `released` after cleanup.
    */
-  ended(storage: NewStorage | undefined, released: () => void): void;
+  onInstallEnded(storage: NewStorage | undefined, released: () => void): void;
 }
 
 /** After a full disk, snapshots and repairs are retried only after this delay. */
 export const noSpacePauseMs = 2_000;
 
 /** Receives snapshots one at a time and installs those that the node needs. */
-export class Installer {
+export class SnapshotInstaller {
   readonly receiver: SnapshotReceiver;
   private readonly options: StorageOptions;
   private readonly host: InstallHost;
@@ -93,7 +93,7 @@ export class Installer {
   private install(staged: StagedSnapshot, released: () => void): void {
     const { host } = this;
     // The node is stopping. The staging store, which holds the received snapshot, is left for the next start.
-    if (host.isEnding()) return;
+    if (host.isStopping()) return;
     host.onStarted();
     const { bootstrap, current, replica } = host.installTarget();
     const replaced: ReplacedReplica = {
@@ -112,11 +112,11 @@ export class Installer {
       switch (outcome.kind) {
         case 'installed':
           this.report('snapshotInstalled', staged);
-          return host.ended(outcome.storage, released);
+          return host.onInstallEnded(outcome.storage, released);
         case 'discarded':
-          return host.ended(undefined, released);
+          return host.onInstallEnded(undefined, released);
         case 'noSpace':
-          return host.ended(undefined, () => void timers.set(noSpacePauseMs, released));
+          return host.onInstallEnded(undefined, () => void timers.set(noSpacePauseMs, released));
         default:
           return assertNever(outcome);
       }
@@ -220,8 +220,8 @@ function replaceStorage(
   const { bootstrap, current } = replaced;
   const { disk, report } = options.env;
   const makeLog = (promised: HardState): string => {
-    const { hardState } = installedState(promised, { index, term, senderTerm: term });
-    return makeNextLog(options, bootstrap, current, hardState, { index, term });
+    const { hardState } = stateAfterSnapshotInstall(promised, { index, term, senderTerm: term });
+    return createReplacementLog(options, bootstrap, current, hardState, { index, term });
   };
   const next = { store: storeName, log: nextLogName(current), catchingUp: current.catchingUp };
   const before = replaced.hardState();

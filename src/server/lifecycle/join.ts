@@ -83,7 +83,7 @@ export async function joinCluster(
   const attempt = async (replaced: NodeId | undefined): Promise<Membership> => {
     const node = { name, instanceId, ...own, isLearner, replaces: replaced };
     const handshake = new JoinHandshake(node, token, entropy);
-    return handshake.open(await ask(handshake.request));
+    return handshake.decryptMembership(await ask(handshake.request));
   };
   const membership = await (isReplacementOptional ? replaceOrAdd(attempt, replaces) : attempt(replaces));
   writeClusterRecord(disk, { state: 'forming', ...membership });

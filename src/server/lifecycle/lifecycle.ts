@@ -20,7 +20,13 @@ import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
 import type { ServerHello } from '../../wire/clients/responses.js';
 import type { NodeStatus } from '../../wire/clients/status.js';
 import type { PeerBootstrap, PeerHello, PeerRejection } from '../../wire/peers/frames.js';
-import { bootstrapOnDisk, openDataDir, reportDifferences, type DataDirMetadata, type OpenedLog } from './data-dir.js';
+import {
+  bootstrapOnDisk,
+  openDataDir,
+  reportMemberDifferences,
+  type DataDirMetadata,
+  type OpenedLog,
+} from './data-dir.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
 import type { ErrorBoundary } from '../error-boundary.js';
 import type { ServerEnv } from '../events.js';
@@ -36,7 +42,7 @@ import {
   toFatalError,
   type LocalIdentity,
 } from '../cluster/identity.js';
-import { Installer, noSpacePauseMs } from './install.js';
+import { SnapshotInstaller, noSpacePauseMs } from './install.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { ClusterRecordWriter } from './record-writer.js';
 import {
@@ -60,9 +66,9 @@ import {
   findFormatLevel,
   findBootstrapRecord,
   findOpenStore,
-  type Bootstrapping,
-  type Recovering,
-  type Running,
+  type BootstrappingState,
+  type RecoveringState,
+  type RunningState,
   type LifecycleState,
 } from './state.js';
 
@@ -112,7 +118,7 @@ export class Lifecycle {
     const onFailure = (error: Error): void => options.fail(error);
     this.storageOptions = { env, nodeId, name, config, software, onFailure, stores };
     const { disk, timers } = env;
-    this.recordWriter = new ClusterRecordWriter({ disk, timers, isEnding: () => this.storageSwaps.isEnding });
+    this.recordWriter = new ClusterRecordWriter({ disk, timers, isStopping: () => this.storageSwaps.isStopping });
   }
 
   get state(): LifecycleState {
@@ -120,7 +126,7 @@ export class Lifecycle {
   }
 
   /** The lifecycle state if it is `running`; otherwise `undefined`. */
-  get running(): Running | undefined {
+  get running(): RunningState | undefined {
     return this.currentState.kind === 'running' ? this.currentState : undefined;
   }
 
@@ -146,7 +152,7 @@ export class Lifecycle {
     removeUnusedStores(this.env, this.storageOptions.stores, directory.current, () => {
       openStorage(this.storageOptions, directory, (error, found, current) => {
         if (found === undefined) throw error ?? new KvorumError('INTERNAL', 'opening the storage returned no result');
-        if (this.storageSwaps.isEnding) return;
+        if (this.storageSwaps.isStopping) return;
         this.currentState = { kind: 'opening', current };
         this.begin(own, { ...directory, current }, found);
         opened();
@@ -155,8 +161,8 @@ export class Lifecycle {
   }
 
   /** Blocks new storage replacements and calls `done` once none is in progress. */
-  settle(done: () => void): void {
-    this.storageSwaps.settle(done);
+  drainStorageSwaps(done: () => void): void {
+    this.storageSwaps.drain(done);
   }
 
   /** Stops the replica, closes its log and the store, then calls `done`. */
@@ -247,7 +253,7 @@ export class Lifecycle {
     this.options.runGuarded(() => {
       const { nodeId, members, membersIndex = 0, areMembersDecided = false } = peer;
       const claim = members && { members, membersIndex, areMembersDecided };
-      if (this.options.view.recordClaim(nodeId, claim)) this.options.membersChanged();
+      if (this.options.view.recordReportedMembers(nodeId, claim)) this.options.membersChanged();
       if (hasLost) {
         this.env.report({ kind: 'peerReset', peer: peer.nodeId });
         if (state.kind === 'running') state.replica.peerReset(peer.nodeId);
@@ -266,7 +272,7 @@ export class Lifecycle {
   }
 
   /** The node at a member's address rejected this empty node. */
-  rejected(rejection: PeerRejection): void {
+  onRejectedByPeer(rejection: PeerRejection): void {
     this.whileBootstrapping(() => {
       const error = toFatalError(rejection);
       return error === undefined ? { kind: 'wait' } : { kind: 'stop', error };
@@ -289,7 +295,7 @@ export class Lifecycle {
     if (state.bootstrap.members.some((member) => member.instanceId === instanceId)) {
       return bootstrapFrame(this.recordWriter.membership, level, echoes, undefined);
     }
-    if (view.hasApplied(instanceId)) {
+    if (view.hasAppliedInstance(instanceId)) {
       // The peer persists this membership and can never roll it back, so it must be committed.
       if (view.membersClaim?.areMembersDecided !== true) return undefined;
       return bootstrapFrame(this.recordWriter.membership, level, echoes, view.membersClaim);
@@ -301,7 +307,7 @@ export class Lifecycle {
     return undefined;
   }
 
-  private whileBootstrapping(next: (forming: Bootstrapping) => BootstrapStep): void {
+  private whileBootstrapping(next: (forming: BootstrappingState) => BootstrapStep): void {
     const forming = this.currentState;
     if (forming.kind !== 'forming') return;
     const step = next(forming);
@@ -309,7 +315,7 @@ export class Lifecycle {
     this.options.runGuarded(() => this.takeBootstrapStep(forming, step));
   }
 
-  private memberState(): Recovering | Running {
+  private memberState(): RecoveringState | RunningState {
     const { currentState } = this;
     assert(
       currentState.kind === 'recovering' || currentState.kind === 'running',
@@ -319,7 +325,7 @@ export class Lifecycle {
   }
 
   private localIdentity(
-    state: Recovering | Running,
+    state: RecoveringState | RunningState,
     currentTerm: number | undefined,
     catchingUp: boolean,
   ): LocalPeerIdentity {
@@ -335,17 +341,17 @@ export class Lifecycle {
     if (record !== undefined) this.recordWriter.begin(record);
     // A node that has just joined has only this record to find its peers.
     this.useRecordedMembers(record?.members);
-    this.options.view.admit(record?.admittedNodes ?? []);
-    if (record !== undefined) reportDifferences(this.env.report, this.options.view.members, record);
+    this.options.view.setAdmittedNodes(record?.admittedNodes ?? []);
+    if (record !== undefined) reportMemberDifferences(this.env.report, this.options.view.members, record);
     if (found.kind === 'corrupt') this.recover(own, bootstrap, found);
     else if (bootstrap === undefined || found.log === undefined) this.beginBootstrap(own, found.opened);
-    else this.run(own, bootstrap, { current, opened: found.opened, log: found.log });
+    else this.startReplica(own, bootstrap, { current, opened: found.opened, log: found.log });
   }
 
   private useRecordedMembers(noted: IndexedMembers | undefined): void {
     const { view, nodeId } = this.options;
     if (noted === undefined) return;
-    view.recordClaim(nodeId, { members: noted.payload, membersIndex: noted.index, areMembersDecided: true });
+    view.recordReportedMembers(nodeId, { members: noted.payload, membersIndex: noted.index, areMembersDecided: true });
   }
 
   private beginBootstrap(localIdentity: LocalIdentity, opened: OpenedStore): void {
@@ -354,14 +360,14 @@ export class Lifecycle {
     const newClusterId = (): string => toHex(this.env.entropy.bytes(idBytes));
     const newSecret = (): ClusterSecret => ClusterSecret.generate(this.env.entropy);
     const firstStart = new Bootstrapper({ localIdentity, view, initialAccess, newClusterId, newSecret });
-    const forming: Bootstrapping = { kind: 'forming', localIdentity, current, opened, bootstrapper: firstStart };
+    const forming: BootstrappingState = { kind: 'forming', localIdentity, current, opened, bootstrapper: firstStart };
     this.currentState = forming;
     this.takeBootstrapStep(forming, firstStart.begin());
     this.reportMissingMembers(forming);
   }
 
-  private takeBootstrapStep({ localIdentity, current, opened }: Bootstrapping, step: BootstrapStep): void {
-    if (this.storageSwaps.isEnding) return;
+  private takeBootstrapStep({ localIdentity, current, opened }: BootstrappingState, step: BootstrapStep): void {
+    if (this.storageSwaps.isStopping) return;
     switch (step.kind) {
       case 'wait':
         return;
@@ -372,7 +378,7 @@ export class Lifecycle {
         const log = bootstrapOnDisk(this.storageOptions, step.membership, current, opened.stateMachine);
         this.recordWriter.begin(step.membership);
         this.useRecordedMembers(step.membership.members);
-        this.run(localIdentity, bootstrap, { current, opened, log });
+        this.startReplica(localIdentity, bootstrap, { current, opened, log });
         // All handshakes presented this node as empty. Repeating them also announces the cluster to the
         // peers.
         this.options.peers.reconnectAll('the cluster was bootstrapped');
@@ -383,7 +389,7 @@ export class Lifecycle {
     }
   }
 
-  private reportMissingMembers(forming: Bootstrapping): void {
+  private reportMissingMembers(forming: BootstrappingState): void {
     this.env.timers.set(missingMembersReportMs, () => {
       if (this.currentState !== forming) return;
       const { missingMembers } = forming.bootstrapper;
@@ -398,14 +404,14 @@ export class Lifecycle {
     { corruption, opened }: Extract<OpenedStorage, { kind: 'corrupt' }>,
   ): void {
     const { nodeId, view } = this.options;
-    if (bootstrap !== undefined) this.followKnownMembers(bootstrap, opened);
+    if (bootstrap !== undefined) this.useNewestKnownMembers(bootstrap, opened);
     if (bootstrap === undefined || view.others.length === 0) {
       throw unrepairableError(corruption, bootstrap !== undefined);
     }
     const { report, timers } = this.env;
     const { current } = this.currentState;
     const rebuild = (termFloor: number): void => {
-      if (this.storageSwaps.isEnding) return;
+      if (this.storageSwaps.isStopping) return;
       this.storageSwaps.begin();
       repairStorage(this.storageOptions, { bootstrap, current, corruption, opened, termFloor }, (error, storage) => {
         if (storage === undefined) {
@@ -435,7 +441,7 @@ export class Lifecycle {
   }
 
   /** Without a usable log, uses the newer of the memberships in the store and in `cluster.json`. */
-  private followKnownMembers(bootstrap: BootstrapRecord, opened: OpenedStore | undefined): void {
+  private useNewestKnownMembers(bootstrap: BootstrapRecord, opened: OpenedStore | undefined): void {
     const { view } = this.options;
     const stored = opened?.stateMachine.configuration;
     const noted = this.recordWriter.membership.members;
@@ -444,7 +450,7 @@ export class Lifecycle {
     view.setConfiguration(view.firstConfiguration(bootstrap, known?.payload), known?.index ?? 0);
   }
 
-  private run(localIdentity: LocalIdentity, bootstrap: BootstrapRecord, storage: NewStorage): void {
+  private startReplica(localIdentity: LocalIdentity, bootstrap: BootstrapRecord, storage: NewStorage): void {
     const before = this.running;
     const { current, opened, log } = storage;
     const { peers } = this.options;
@@ -453,7 +459,7 @@ export class Lifecycle {
     const { configuration } = opened.stateMachine;
     if (configuration !== undefined) this.recordWriter.update(configuration);
     const replica = this.createReplica(bootstrap, current.catchingUp, opened, log);
-    const running: Running = {
+    const running: RunningState = {
       kind: 'running',
       localIdentity,
       bootstrap,
@@ -514,10 +520,10 @@ export class Lifecycle {
 
   // ---- replacing the store and the log
 
-  private createInstaller(): Installer {
+  private createInstaller(): SnapshotInstaller {
     const { peers, clients } = this.options;
-    return new Installer(this.storageOptions, {
-      isEnding: () => this.storageSwaps.isEnding,
+    return new SnapshotInstaller(this.storageOptions, {
+      isStopping: () => this.storageSwaps.isStopping,
       installTarget: () => this.runningState(),
       send: (peer, frame) => peers.sendSnapshot(peer, frame),
       onStarted: () => {
@@ -532,7 +538,7 @@ export class Lifecycle {
           done(error, isLost ? undefined : this.runningState().replica.hardState);
         });
       },
-      ended: (storage, released) => {
+      onInstallEnded: (storage, released) => {
         const running = this.runningState();
         running.isInstalling = false;
         if (storage === undefined) this.storageSwaps.end(released);
@@ -541,7 +547,7 @@ export class Lifecycle {
     });
   }
 
-  private runningState(): Running {
+  private runningState(): RunningState {
     assert(
       this.currentState.kind === 'running',
       `expected a running replica, but the lifecycle state is ${this.currentState.kind}`,
@@ -552,7 +558,7 @@ export class Lifecycle {
   /** Continues with a new store and log, removes the old ones, then calls `done`. */
   private replaceStorage(own: LocalIdentity, bootstrap: BootstrapRecord, storage: NewStorage, done: () => void): void {
     this.generationCount++;
-    this.run(own, bootstrap, storage);
+    this.startReplica(own, bootstrap, storage);
     // The new store and log may hold configuration changes that this node never applied.
     this.options.membersChanged();
     // Clear the old log synchronously, because the next replacement creates its log in the same directory.

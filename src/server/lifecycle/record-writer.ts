@@ -13,7 +13,7 @@ export interface ClusterRecordWriterOptions {
   readonly disk: Disk;
   readonly timers: Timers;
   /** The node is stopping and must not write to its directory. */
-  isEnding(): boolean;
+  isStopping(): boolean;
 }
 
 export class ClusterRecordWriter {
@@ -44,7 +44,7 @@ export class ClusterRecordWriter {
   }
 
   private write(): void {
-    const { disk, timers, isEnding } = this.options;
+    const { disk, timers, isStopping } = this.options;
     try {
       writeClusterRecord(disk, { ...this.membership, state: 'formed', hasCurrentFile: true });
     } catch (error) {
@@ -52,7 +52,7 @@ export class ClusterRecordWriter {
       this.waitsForSpace = true;
       timers.set(noSpacePauseMs, () => {
         this.waitsForSpace = false;
-        if (!isEnding()) this.write();
+        if (!isStopping()) this.write();
       });
     }
   }

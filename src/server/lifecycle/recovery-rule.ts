@@ -55,16 +55,16 @@ export class RecoveryRule {
 
   /** Records what an authenticated member reported. */
   record({ nodeId, currentTerm, catchingUp = false }: MemberReport): RecoveryStep {
-    if (nodeId === this.options.nodeId) return this.step();
+    if (nodeId === this.options.nodeId) return this.nextStep();
     if (catchingUp) this.catchingUpMembers.add(nodeId);
     else this.catchingUpMembers.delete(nodeId);
     // Keep the maximum: a reported term remains valid evidence even if the member loses it later.
     const known = this.termsByMember.get(nodeId);
     this.termsByMember.set(nodeId, currentTerm === undefined ? known : Math.max(currentTerm, known ?? 0));
-    return this.step();
+    return this.nextStep();
   }
 
-  private step(): RecoveryStep {
+  private nextStep(): RecoveryStep {
     const { missingMembers } = this;
     const floors = this.options.voters().map((voters) => this.termFloor(voters));
     const known = floors.filter((floor) => floor !== undefined);

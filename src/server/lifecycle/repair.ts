@@ -9,7 +9,7 @@ import { clearCorruptionMarker, type Corruption } from '../../storage/data-dir/c
 import { isNoSpace } from '../../storage/disk/errno.js';
 import type { LogBase } from '../../storage/wal/wal.js';
 import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
-import { bootstrapTerm, makeNextLog, openLog, type OpenedLog } from './data-dir.js';
+import { bootstrapTerm, createReplacementLog, openLog, type OpenedLog } from './data-dir.js';
 import { openStore, type OpenedStore, type StorageOptions } from './storage.js';
 
 export interface RepairRequest {
@@ -79,7 +79,7 @@ function prepareRepair(
   const currentTerm = Math.max(termFloor, base?.term ?? bootstrapTerm);
   const hardState = { currentTerm, votedFor: options.nodeId, commitIndex: base?.index ?? 1 };
   try {
-    const log = makeNextLog(options, bootstrap, current, hardState, base);
+    const log = createReplacementLog(options, bootstrap, current, hardState, base);
     const next: CurrentFile = { store, log, catchingUp: true };
     prepareCurrent(disk, next);
     return next;

@@ -13,21 +13,21 @@ import type { Replica } from '../replica/replica.js';
 import type { SnapshotStats } from '../snapshots/stats.js';
 import type { Bootstrapper } from './bootstrap.js';
 import type { LocalIdentity } from '../cluster/identity.js';
-import type { Installer } from './install.js';
+import type { SnapshotInstaller } from './install.js';
 import type { OpenedStore } from './storage.js';
 import type { RecoveryWait } from './recovery-wait.js';
 
-export type LifecycleState = Opening | Bootstrapping | Recovering | Running;
+export type LifecycleState = OpeningState | BootstrappingState | RecoveringState | RunningState;
 
 /** The data directory is being read. The node has no identity yet and accepts no peers. */
-export interface Opening {
+export interface OpeningState {
   readonly kind: 'opening';
   /** The defaults of a new directory, until `current.json` has been read. */
   readonly current: CurrentFile;
 }
 
 /** Not part of a cluster yet. */
-export interface Bootstrapping {
+export interface BootstrappingState {
   readonly kind: 'forming';
   readonly localIdentity: LocalIdentity;
   readonly current: CurrentFile;
@@ -36,7 +36,7 @@ export interface Bootstrapping {
 }
 
 /** The log or store is corrupt, and the node is waiting for its peers to respond. */
-export interface Recovering {
+export interface RecoveringState {
   readonly kind: 'recovering';
   readonly localIdentity: LocalIdentity;
   readonly bootstrap: BootstrapRecord;
@@ -46,8 +46,8 @@ export interface Recovering {
   readonly recoveryWait: RecoveryWait;
 }
 
-/** A replica runs on one store and one log. Replacing them creates a new `Running`. */
-export interface Running {
+/** A replica runs on one store and one log. Replacing them creates a new `RunningState`. */
+export interface RunningState {
   readonly kind: 'running';
   readonly localIdentity: LocalIdentity;
   readonly bootstrap: BootstrapRecord;
@@ -57,7 +57,7 @@ export interface Running {
   readonly wal: Wal;
   readonly replica: Replica;
   /** Created with the first replica of the process and shared by later ones. */
-  readonly installer: Installer;
+  readonly installer: SnapshotInstaller;
   /** A received snapshot is about to replace the log, so the log's contents are obsolete. */
   isInstalling: boolean;
   /** Snapshot bytes sent by earlier replicas of this process. */
@@ -70,7 +70,7 @@ export function findOpenStore(state: LifecycleState): OpenedStore | undefined {
 }
 
 /** The format level of this node's state, as far as it is known. */
-export function findFormatLevel({ bootstrap, opened }: Pick<Recovering, 'bootstrap' | 'opened'>): number {
+export function findFormatLevel({ bootstrap, opened }: Pick<RecoveringState, 'bootstrap' | 'opened'>): number {
   return stateFormatLevel(bootstrap, opened?.stateMachine);
 }
 

@@ -8,7 +8,7 @@ export class StorageSwaps {
   private onIdle: (() => void) | undefined;
 
   /** The node is stopping, so no replacement may begin. */
-  get isEnding(): boolean {
+  get isStopping(): boolean {
     return this.isClosed;
   }
 
@@ -24,7 +24,7 @@ export class StorageSwaps {
   }
 
   /** Blocks new replacements and calls `done` once none is in progress. */
-  settle(done: () => void): void {
+  drain(done: () => void): void {
     this.isClosed = true;
     if (this.activeCount > 0) this.onIdle = done;
     else done();

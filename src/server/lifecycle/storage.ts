@@ -5,17 +5,17 @@
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { StateMachine } from '../../kv/state-machine.js';
-import type { OpenStore, Stores } from '../../kv/store.js';
+import type { ClosableStore, Stores } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
 import { stagingStoreName, type CurrentFile } from '../../storage/data-dir/current.js';
 import { corruptionFromError, type Corruption } from '../../storage/data-dir/corruption-marker.js';
 import type { ServerEnv } from '../events.js';
 import { openDataDirLog, type BootOptions, type DataDirMetadata, type OpenedLog } from './data-dir.js';
-import { isUnverified, rebuildStore } from './store-rebuild.js';
+import { mustRebuildStore, rebuildStore } from './store-rebuild.js';
 
 /** An open store and the state machine loaded from it. */
 export interface OpenedStore {
-  readonly store: OpenStore;
+  readonly store: ClosableStore;
   readonly stateMachine: StateMachine;
 }
 
@@ -54,7 +54,7 @@ export function openStorage(
     if (store === undefined) return loaded(openError ?? notOpenedError(current.store), undefined);
     // A node that is not a member yet skips the rebuild: it serves no reads, and it has no `current.json`
     // through which to switch to a rebuilt store.
-    if (directory.record?.state !== 'formed' || !isUnverified(store)) return loadStore(options, store, loaded);
+    if (directory.record?.state !== 'formed' || !mustRebuildStore(store)) return loadStore(options, store, loaded);
     rebuildStore(options, current, store, (error, rebuilt) => {
       if (rebuilt === undefined) loaded(error, undefined);
       else openStorage(options, { ...directory, current: rebuilt }, done);
@@ -80,7 +80,7 @@ export function openStore(
 /** Like `openStore`, for a store that is already open. */
 export function loadStore(
   { software, config }: Pick<StorageOptions, 'software' | 'config'>,
-  store: OpenStore,
+  store: ClosableStore,
   done: (error: Error | undefined, opened: OpenedStore | undefined) => void,
 ): void {
   const stateMachine = new StateMachine(store, software, tableKinds, config.store.cacheBytesMax);

@@ -10,7 +10,7 @@ import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { appliedKey } from '../../kv/records/schema.js';
 import { copyVerified } from '../../kv/snapshot/copy.js';
-import type { OpenStore, Stores } from '../../kv/store.js';
+import type { ClosableStore, Stores } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
 import { stagingStoreName, writeCurrent, type CurrentFile } from '../../storage/data-dir/current.js';
@@ -23,7 +23,7 @@ type RebuildOptions = CopyOptions & Pick<BootOptions, 'env'>;
  * Whether the store must be rebuilt. A store that has no record of an applied index is exempt: it has never
  * been read and written at the same time, so the bug cannot have affected it.
  */
-export function isUnverified(store: OpenStore): boolean {
+export function mustRebuildStore(store: ClosableStore): boolean {
   return store.needsRebuild === true && store.getSync(appliedKey) !== undefined;
 }
 
@@ -35,7 +35,7 @@ export function isUnverified(store: OpenStore): boolean {
 export function rebuildStore(
   options: RebuildOptions,
   current: CurrentFile,
-  source: OpenStore,
+  source: ClosableStore,
   done: (error: Error | undefined, rebuilt: CurrentFile | undefined) => void,
 ): void {
   const { env, stores } = options;
@@ -63,7 +63,7 @@ export function rebuildStore(
  */
 export function copyOlderStore(
   options: CopyOptions,
-  source: OpenStore,
+  source: ClosableStore,
   sourceName: string,
   targetName: string,
   done: Done,
@@ -80,14 +80,14 @@ export function copyOlderStore(
     // The first attempt leaves out compacted history, and consults the records of live keys to decide what
     // that is. The bug may have made those records stale, so after a mismatch copy again and keep that
     // history.
-    if (isMismatch(error)) copyInto(options, source, targetName, false, copied);
+    if (isInvalidDataError(error)) copyInto(options, source, targetName, false, copied);
     else copied(error);
   });
 }
 
 function copyInto(
   { stores, software }: CopyOptions,
-  source: OpenStore,
+  source: ClosableStore,
   name: string,
   dropsCompacted: boolean,
   done: Done,
@@ -105,13 +105,13 @@ function copyInto(
   });
 }
 
-function isMismatch(error: Error | undefined): boolean {
+function isInvalidDataError(error: Error | undefined): boolean {
   if (KvorumError.is(error, 'CORRUPT')) return error.details['newerFormat'] !== true;
   return KvorumError.is(error, 'PROTOCOL');
 }
 
 function explainRebuildError(cause: Error, store: string, bytes: number): Error {
-  if (isMismatch(cause)) {
+  if (isInvalidDataError(cause)) {
     const message = `the store ${store}, written by an older release, failed its verification: ${cause.message}`;
     return new KvorumError('CORRUPT', message, { details: { store }, cause });
   }

@@ -16,7 +16,7 @@ const skipComparisonTerm = 0;
  * Sends the probe and returns the index that the peer must reach. The response arrives at
  * `MemberChanges.peerApplied`.
  */
-export function probeApplied({ raft, stateMachine, peers }: MemberChangesContext, peer: NodeId): LogIndex {
+export function probeAppliedIndex({ raft, stateMachine, peers }: MemberChangesContext, peer: NodeId): LogIndex {
   const { appliedIndex: index, formatLevel } = stateMachine;
   const hash = stateMachine.stateHashAt(index);
   const term = raft.termAt(index);

@@ -6,9 +6,9 @@ import type { Millis, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClusterMember } from '../../wire/commands/members.js';
 import { membersMax } from '../config/node-config.js';
-import { probeApplied } from './applied-probe.js';
+import { probeAppliedIndex } from './applied-probe.js';
 import { CatchUpRounds } from './catch-up-rounds.js';
-import { recentlyActive, isLeading, isLastChangeApplied, type MemberChangesContext } from './context.js';
+import { recentlyActivePredicate, isLeading, isLastChangeApplied, type MemberChangesContext } from './context.js';
 import { findByInstanceId, type MemberChange } from './conf-change.js';
 
 /** An empty node of a restored cluster, which needs no token. */
@@ -38,7 +38,7 @@ export class AutoPromoter {
   }
 
   /** Queues the node. It is added once no other change is in progress, if this node is then the leader. */
-  expect(node: ExpectedNode): void {
+  queueExpectedNode(node: ExpectedNode): void {
     this.expectedNodesByName.set(node.name, { ...node, lastContactMs: this.context.env.clock.nowMs() });
   }
 
@@ -47,7 +47,7 @@ export class AutoPromoter {
     if (!isLeading(this.context)) return;
     this.admitExpected();
     this.promoteReady();
-    this.logEditedAddresses();
+    this.proposeAddressEdits();
   }
 
   leadershipEnded(): void {
@@ -67,7 +67,7 @@ export class AutoPromoter {
     const { raft, view } = this.context;
     const { role } = view.current.members.find((member) => member.nodeId === nodeId) ?? {};
     if (role !== 'newcomer' && role !== 'learner') return;
-    const isReachable = recentlyActive(this.context)(nodeId);
+    const isReachable = recentlyActivePredicate(this.context)(nodeId);
     const {
       matchIndex = 0,
       appliedIndex = 0,
@@ -109,18 +109,18 @@ export class AutoPromoter {
     for (const { peer, appliedIndex } of raft.progress()) {
       if (!waiting.some(({ nodeId }) => nodeId === peer)) continue;
       this.catchUpRounds.recordProgress(peer, appliedIndex, raft.appliedIndex, nowMs);
-      if (appliedIndex < raft.appliedIndex) probeApplied(this.context, peer);
+      if (appliedIndex < raft.appliedIndex) probeAppliedIndex(this.context, peer);
     }
     const learners = waiting.filter(({ role }) => role === 'newcomer');
     const ready = learners.filter(({ nodeId }) => this.catchUpRounds.isReady(nodeId));
-    const nodeIds = nextVoters(ready, raft.configuration.voters);
+    const nodeIds = chooseNodesToPromote(ready, raft.configuration.voters);
     if (nodeIds.length > 0) this.tryPropose({ kind: 'promote', nodeIds });
   }
 
   /** Nodes that join later, or have no cluster file, know only the logged addresses. */
-  private logEditedAddresses(): void {
+  private proposeAddressEdits(): void {
     const { view, peers, nodeId } = this.context;
-    const isConfirmed = view.editedIds.some((id) => id === nodeId || peers.isUp(id));
+    const isConfirmed = view.idsWithAddressEdits.some((id) => id === nodeId || peers.isUp(id));
     if (isConfirmed && isLastChangeApplied(this.context)) this.tryPropose({ kind: 'logAddresses' });
   }
 
@@ -137,7 +137,7 @@ export class AutoPromoter {
  * Chooses the ready nodes to promote. The number of voters stays odd: a node either replaces a voter or waits
  * for a second node.
  */
-function nextVoters(ready: readonly ClusterMember[], voters: readonly NodeId[]): NodeId[] {
+function chooseNodesToPromote(ready: readonly ClusterMember[], voters: readonly NodeId[]): NodeId[] {
   // Each voter is replaced once. A further node that names the same voter counts as an addition.
   const replaceable = new Set<NodeId | undefined>(voters);
   const replacements = ready.filter(({ replaces }) => replaceable.delete(replaces));

@@ -128,7 +128,7 @@ function join(now: ClusterMembers, change: JoinChange, leaderView: LeaderView): 
   }
   // A retry: the response was lost, or the node stopped before receiving it.
   if (existing !== undefined) {
-    checkSameOptions(existing, change);
+    checkSameJoinOptions(existing, change);
     const next = move(now, existing.nodeId, address, leaderView);
     if (token === undefined || used !== undefined) return next;
     return { ...(next ?? now), usedTokens: [...usedTokens, { ...token, nodeId: existing.nodeId }] };
@@ -169,7 +169,7 @@ function resolveReplaced(now: ClusterMembers, name: string): NodeId {
  * Throws if a repeated join request asks for a different role or replacement, which would otherwise be
  * ignored.
  */
-function checkSameOptions(member: ClusterMember, change: JoinChange): void {
+function checkSameJoinOptions(member: ClusterMember, change: JoinChange): void {
   const mismatch = describeJoinMismatch(member, change);
   if (mismatch === undefined) return;
   throw new KvorumError(

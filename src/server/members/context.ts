@@ -17,7 +17,7 @@ export interface MemberChangesContext extends Pick<
 }
 
 /** A member that is silent for longer than this counts as down. */
-export function silentMsMax({ config }: Pick<MemberChangesContext, 'config'>): Millis {
+export function memberSilenceMsMax({ config }: Pick<MemberChangesContext, 'config'>): Millis {
   return config.raft.electionTimeoutMsMax;
 }
 
@@ -36,9 +36,9 @@ export function isLastChangeApplied({ raft }: Pick<MemberChangesContext, 'raft'>
  * itself. A new leader starts as if it had just heard from all members, so the test can reject a change but
  * is not enough to allow one.
  */
-export function recentlyActive(context: MemberChangesContext): (nodeId: NodeId) => boolean {
+export function recentlyActivePredicate(context: MemberChangesContext): (nodeId: NodeId) => boolean {
   const { env, nodeId, raft } = context;
   const lastContacts = new Map(raft.progress().map(({ peer, lastContactMs }) => [peer, lastContactMs]));
-  const sinceMs = env.clock.nowMs() - silentMsMax(context);
+  const sinceMs = env.clock.nowMs() - memberSilenceMsMax(context);
   return (peer) => peer === nodeId || (lastContacts.get(peer) ?? -Infinity) >= sinceMs;
 }

@@ -57,7 +57,7 @@ export class JoinHandshake {
   }
 
   /** Throws `IDENTITY` if the responder does not know the token's key. */
-  open({ publicKey, sealed }: Pick<JoinResponse, 'publicKey' | 'sealed'>): JoinedMembership {
+  decryptMembership({ publicKey, sealed }: Pick<JoinResponse, 'publicKey' | 'sealed'>): JoinedMembership {
     const key = sharedKey(this.privateKey, publicKey, this.token.key);
     const nonce = sealed.subarray(0, nonceBytes);
     const tag = sealed.subarray(sealed.length - tagBytes);
@@ -146,7 +146,7 @@ function exportPublicKey(key: KeyObject): Uint8Array {
 function writeMembership(membership: JoinedMembership): Uint8Array {
   const { bootstrap, secret, memberId, members, isAccessEnabled } = membership;
   const { index, payload } = defined(members, 'the membership for a joining node');
-  const positions = [memberId, secret.forMember(), encodeBootstrap(bootstrap), index, payload];
+  const positions = [memberId, secret.toWireBytes(), encodeBootstrap(bootstrap), index, payload];
   return packValue(isAccessEnabled === true ? [...positions, true] : positions);
 }
 

@@ -7,8 +7,8 @@ import { KvorumError } from '../../base/errors.js';
 import type { LogIndex } from '../../raft/types.js';
 import type { ChangeMemberRequest } from '../../wire/clients/requests.js';
 import { errorResponse, type Caller } from '../api/caller.js';
-import { probeApplied } from './applied-probe.js';
-import { recentlyActive, isLeading, type MemberChangesContext } from './context.js';
+import { probeAppliedIndex } from './applied-probe.js';
+import { recentlyActivePredicate, isLeading, type MemberChangesContext } from './context.js';
 
 /** Requests that wait for their target to catch up. */
 const pendingMax = 16;
@@ -32,9 +32,9 @@ interface PendingTransfer extends Transfer {
 
 export class LeadershipTransfers {
   private readonly context: MemberChangesContext;
-  private readonly pending = new Set<PendingTransfer>();
+  private readonly awaitingCatchUp = new Set<PendingTransfer>();
   /** This list stays short, because a leader accepts no new requests during a transfer. */
-  private readonly waiting: Transfer[] = [];
+  private readonly startedTransfers: Transfer[] = [];
 
   constructor(context: MemberChangesContext) {
     this.context = context;
@@ -60,36 +60,42 @@ export class LeadershipTransfers {
         `node ${nodeId} is recovering from disk corruption and cannot lead yet: wait for it, or choose another member`,
       );
     }
-    if (this.pending.size >= pendingMax) {
+    if (this.awaitingCatchUp.size >= pendingMax) {
       throw new KvorumError('OVERLOADED', `${pendingMax} leadership transfers are already pending: try again later`);
     }
     const waitMs = Math.min(timeoutMs, catchUpTimeoutFactor * config.raft.electionTimeoutMsMax);
     const deadlineMs = env.clock.nowMs() + waitMs;
-    this.pending.add({ caller, requestId, to: nodeId, deadlineMs, catchUpRound: this.beginCatchUpRound(nodeId) });
+    this.awaitingCatchUp.add({
+      caller,
+      requestId,
+      to: nodeId,
+      deadlineMs,
+      catchUpRound: this.beginCatchUpRound(nodeId),
+    });
   }
 
   /** The peer has applied the log through `index`. */
   peerApplied(peer: NodeId, index: LogIndex): void {
     const { env, config, loop } = this.context;
-    for (const transfer of this.pending) {
+    for (const transfer of this.awaitingCatchUp) {
       if (transfer.to !== peer || index < transfer.catchUpRound.index) continue;
       if (!isLeading(this.context) || isAbandoned(transfer)) continue;
       if (env.clock.nowMs() - transfer.catchUpRound.sinceMs > config.raft.electionTimeoutMsMin) {
         transfer.catchUpRound = this.beginCatchUpRound(peer);
         continue;
       }
-      this.pending.delete(transfer);
-      this.waiting.push(transfer);
+      this.awaitingCatchUp.delete(transfer);
+      this.startedTransfers.push(transfer);
       loop.step({ kind: 'transferLeadership', to: peer });
     }
   }
 
   /** Called periodically. */
   check(): void {
-    for (const transfer of this.pending) this.checkPending(transfer);
+    for (const transfer of this.awaitingCatchUp) this.checkPending(transfer);
     const { leaderId, isTransferring } = this.context.raft;
     if (isTransferring || leaderId === undefined) return;
-    for (const { caller, requestId, to } of this.waiting.splice(0)) {
+    for (const { caller, requestId, to } of this.startedTransfers.splice(0)) {
       const message = `node ${to} did not take over in time; the leader is node ${leaderId}: see kvorum member list`;
       const isDone = leaderId === to;
       caller.respond(isDone ? { kind: 'memberChanged', requestId } : errorResponse(requestId, 'TIMEOUT', message));
@@ -100,24 +106,24 @@ export class LeadershipTransfers {
     const { caller, requestId, to, deadlineMs } = transfer;
     const { env, raft } = this.context;
     if (raft.role !== 'leader') {
-      this.pending.delete(transfer);
+      this.awaitingCatchUp.delete(transfer);
       caller.respond(errorResponse(requestId, 'NOT_LEADER', 'this node lost leadership before the transfer began'));
       return;
     }
-    const isReachable = recentlyActive(this.context)(to);
+    const isReachable = recentlyActivePredicate(this.context)(to);
     if (isReachable && env.clock.nowMs() < deadlineMs && !isAbandoned(transfer)) {
       // Probe again, because the previous probe or its response may have been lost.
-      probeApplied(this.context, to);
+      probeAppliedIndex(this.context, to);
       return;
     }
-    this.pending.delete(transfer);
+    this.awaitingCatchUp.delete(transfer);
     const why = isReachable ? 'it is behind in applying the log' : 'it is not responding';
     const message = `node ${to} did not take over because ${why}: wait for it, or choose another member`;
     caller.respond(errorResponse(requestId, 'TIMEOUT', message));
   }
 
   private beginCatchUpRound(peer: NodeId): PendingTransfer['catchUpRound'] {
-    return { index: probeApplied(this.context, peer), sinceMs: this.context.env.clock.nowMs() };
+    return { index: probeAppliedIndex(this.context, peer), sinceMs: this.context.env.clock.nowMs() };
   }
 }
 

@@ -13,7 +13,7 @@ import { encodeMembers, toRaftConfiguration, type ClusterMembers } from '../../w
 import { errorResponse, type ResponseFrame, type Caller } from '../api/caller.js';
 import type { JoinedMembership } from '../cluster/cluster-record.js';
 import { removedError } from '../cluster/identity.js';
-import { recentlyActive, isLeading, isLastChangeApplied, type MemberChangesContext } from './context.js';
+import { recentlyActivePredicate, isLeading, isLastChangeApplied, type MemberChangesContext } from './context.js';
 import { hasValidProof, encryptMembershipFor } from './join-handshake.js';
 import { LeadershipTransfers } from './leadership-transfers.js';
 import { memberList } from './member-list.js';
@@ -54,9 +54,9 @@ export class MemberChanges {
     this.transfers = new LeadershipTransfers(context);
   }
 
-  /** See `AutoPromoter.expect`. */
-  expect(node: ExpectedNode): void {
-    this.promoter.expect(node);
+  /** See `AutoPromoter.queueExpectedNode`. */
+  queueExpectedNode(node: ExpectedNode): void {
+    this.promoter.queueExpectedNode(node);
   }
 
   request(caller: Caller, frame: MemberRequest): void {
@@ -207,14 +207,14 @@ export class MemberChanges {
     if (!isLastChangeApplied(this.context)) throw new KvorumError('OVERLOADED', inProgressMessage);
     const leaderView = {
       wallMs: env.clock.wallMs(),
-      isReachable: recentlyActive(this.context),
+      isReachable: recentlyActivePredicate(this.context),
       isCatchingUp: (peer: string) => peers.isCatchingUp(peer),
       addressOf: (peer: string) => view.addressOf(peer),
     };
-    this.checkNotRetired(change);
-    const next = nextMembers(view.edited, change, leaderView);
+    this.checkAddressNotRetired(change);
+    const next = nextMembers(view.membersWithAddressEdits, change, leaderView);
     if (next === undefined) return undefined;
-    this.checkSoftware();
+    this.checkSoftwareSupport();
     this.checkResponsive(next, displacedVoters(view.current, next, leaderView));
     const proposals = [{ kind: 'configuration' as const, payload: encodeMembers(next) }];
     const result = loop.step({ kind: 'propose', proposals })?.proposal;
@@ -227,7 +227,7 @@ export class MemberChanges {
   }
 
   /** Throws if the nodes would ignore the address of a change, because their cluster files have replaced it. */
-  private checkNotRetired(change: MemberChange): void {
+  private checkAddressNotRetired(change: MemberChange): void {
     if (change.kind !== 'move' && change.kind !== 'join') return;
     const nodeId = change.kind === 'move' ? change.nodeId : change.name;
     if (!this.context.view.isRetired({ nodeId, address: change.address })) return;
@@ -266,7 +266,7 @@ export class MemberChanges {
    * Throws unless the members' software supports membership changes. Older software would keep using the old
    * configuration.
    */
-  private checkSoftware(): void {
+  private checkSoftwareSupport(): void {
     const { view, peers } = this.context;
     const isOld = (peer: string): boolean => (peers.peerFormatLevelMax(peer) ?? Infinity) < memberChangesLevel;
     const tooOld = view.others.filter(({ nodeId }) => isOld(nodeId)).map(({ nodeId }) => nodeId);

@@ -4,7 +4,7 @@
 import type { MemberSummary } from '../../wire/clients/responses.js';
 import type { PeerProgress } from '../../raft/raft.js';
 import type { ClusterMember } from '../../wire/commands/members.js';
-import { silentMsMax, type MemberChangesContext } from './context.js';
+import { memberSilenceMsMax, type MemberChangesContext } from './context.js';
 import type { AutoPromoter } from './auto-promotion.js';
 
 export function memberList(context: MemberChangesContext, promoter: AutoPromoter): MemberSummary[] {
@@ -27,7 +27,7 @@ function memberWarning(
   progress: PeerProgress | undefined,
 ): string {
   const silentMs = context.env.clock.nowMs() - (progress?.lastContactMs ?? -Infinity);
-  if (silentMs > silentMsMax(context)) {
+  if (silentMs > memberSilenceMsMax(context)) {
     const since = Number.isFinite(silentMs) ? ` for ${Math.round(silentMs / 1_000)} s` : '';
     return `not responding${since}`;
   }

@@ -56,13 +56,13 @@ export function toAuditRecords(decision: AccessDecision): Json[] {
 
 function rangeToJson({ right, start, end }: KeyRight): Json {
   const json: Json = { right };
-  if (end === `${start}\0`) return withBound(json, 'key', start);
-  if (end === prefixEnd(start)) return withBound(json, 'prefix', start);
-  withBound(json, 'start', start);
-  return end === undefined ? json : withBound(json, 'end', end);
+  if (end === `${start}\0`) return addRangeBound(json, 'key', start);
+  if (end === prefixEnd(start)) return addRangeBound(json, 'prefix', start);
+  addRangeBound(json, 'start', start);
+  return end === undefined ? json : addRangeBound(json, 'end', end);
 }
 
-function withBound(json: Json, name: string, bound: ByteString): Json {
+function addRangeBound(json: Json, name: string, bound: ByteString): Json {
   const bytes = asBuffer(fromByteString(bound.slice(0, keyBytesMax)));
   if (isUtf8(bytes)) json[name] = bytes.toString();
   else json[`${name}Base64`] = bytes.toString('base64');

@@ -8,7 +8,7 @@ export class EventCounts {
   leaderChanges = 0;
   private readonly countsByKind = new Map<NodeEventKind, number>();
 
-  count(event: NodeEvent): void {
+  record(event: NodeEvent): void {
     const { kind } = event;
     this.countsByKind.set(kind, this.countFor(kind) + 1);
     if (kind === 'leaderChanged' && event.leaderId !== undefined) this.leaderChanges++;

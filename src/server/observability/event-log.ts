@@ -92,7 +92,7 @@ export class EventLog {
 
   private windowFor(event: NodeEvent, line: LogMessage<NodeEvent>): RateLimitWindow {
     const nowMs = this.options.clock.nowMs();
-    const source = line.isUnauthenticated === true ? undefined : line.source?.(event);
+    const source = line.isUnauthenticated === true ? undefined : line.rateLimitKey?.(event);
     let name: string = source === undefined ? event.kind : `${event.kind} ${source}`;
     let window = this.currentWindow(name, nowMs);
     if (window !== undefined) return window;
@@ -153,7 +153,7 @@ export class EventLog {
     const isUntrusted = line.isUnauthenticated === true;
     const fields: LogFields = {
       event: kind,
-      ...withoutReserved(isUntrusted ? truncateFields(eventFields) : eventFields),
+      ...renameReservedFields(isUntrusted ? truncateFields(eventFields) : eventFields),
     };
     const message = line.text(event);
     const text = `${isUntrusted ? truncate(message) : message}${count}`;
@@ -165,7 +165,7 @@ export class EventLog {
  * Renames event fields that collide with the standard fields of a line. Otherwise pino would write the name
  * twice, and a JSON parser would keep the wrong value.
  */
-function withoutReserved(fields: LogFields): LogFields {
+function renameReservedFields(fields: LogFields): LogFields {
   const entries = Object.entries(fields).map(([name, value]) => [reservedNames.get(name) ?? name, value]);
   return Object.fromEntries(entries) as LogFields;
 }

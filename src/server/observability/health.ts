@@ -5,7 +5,7 @@
 import type { NodeId } from '../../base/env.js';
 import type { NodeHealth } from '../../wire/clients/status.js';
 import type { ReplicaContext } from '../replica/context.js';
-import type { FreeSpace } from '../resources/free-space.js';
+import type { FreeSpaceGuard } from '../resources/free-space.js';
 import type { StoreQuota } from '../resources/store-quota.js';
 
 type HealthContext = Pick<ReplicaContext, 'nodeId' | 'env' | 'config' | 'raft' | 'peers' | 'view'>;
@@ -15,7 +15,7 @@ type RejectedWriteCounts = Readonly<Record<'NO_SPACE' | 'OVERLOADED', number>>;
 
 export function computeHealth(
   context: HealthContext,
-  space: Pick<FreeSpace, 'freeBytes' | 'shortage'>,
+  space: Pick<FreeSpaceGuard, 'freeBytes' | 'shortage'>,
   refused: RejectedWriteCounts,
   quota: Pick<StoreQuota, 'usage' | 'shortage'>,
 ): NodeHealth {

@@ -16,7 +16,7 @@ export interface LogMessage<E extends NodeEvent> {
    * Each source gets one line per window, plus a count of those omitted. Without it, the event kind shares
    * one larger limit.
    */
-  source?(event: E): string;
+  rateLimitKey?(event: E): string;
   /**
    * Anyone who can reach the port can trigger the event, from any number of addresses, so the event kind
    * shares one strict rate limit.
@@ -37,7 +37,7 @@ const logMessages = {
   ownNameUnknown: {
     level: 'warn',
     text: () => 'the listen host name does not resolve yet; retrying',
-    source: ({ listen }) => listen,
+    rateLimitKey: ({ listen }) => listen,
   },
   descriptorsPlanned: {
     level: 'info',
@@ -148,7 +148,7 @@ const logMessages = {
   backupFailed: {
     level: 'error',
     text: () => 'the scheduled backup failed; older backups are kept',
-    source: diskSource,
+    rateLimitKey: diskSource,
   },
   // Corruption and repair.
   scrubStarted: { level: 'info', text: () => 'scrub started' },
@@ -219,7 +219,7 @@ const logMessages = {
     text: ({ error, againMs }) =>
       `not enough disk space to repair this node: ${error}; free some space (retrying every ${againMs} ms)`,
     fields: noFields,
-    source: diskSource,
+    rateLimitKey: diskSource,
   },
   catchingUp: {
     level: 'info',
@@ -244,7 +244,7 @@ const logMessages = {
     text: ({ contradiction: { memberId, leaderId, index, term } }) =>
       `logs have diverged: node ${memberId} committed entry ${index}, which does not match the log of node ${leaderId}, the leader of term ${term}; a member's disk was rolled back and acknowledged writes are lost`,
     fields: ({ contradiction }) => ({ ...contradiction }),
-    source: ({ contradiction: { memberId } }) => memberId,
+    rateLimitKey: ({ contradiction: { memberId } }) => memberId,
   },
   stateHashesDiffer: {
     level: 'error',
@@ -277,26 +277,26 @@ const logMessages = {
   diskSlow: {
     level: 'warn',
     text: ({ syncMs }) => `a sync took ${syncMs} ms: the disk is slow or the CPU is overloaded, which delays writes`,
-    source: diskSource,
+    rateLimitKey: diskSource,
   },
   diskHung: {
     level: 'error',
     text: ({ forMs }) =>
       `the disk is stalled: a sync has taken ${forMs} ms so far; this node will not lead until it completes`,
-    source: diskSource,
+    rateLimitKey: diskSource,
   },
-  diskQuick: { level: 'info', text: () => 'disk latency is back to normal', source: diskSource },
+  diskQuick: { level: 'info', text: () => 'disk latency is back to normal', rateLimitKey: diskSource },
   slowWrite: {
     level: 'warn',
     text: ({ operation, totalMs, queueMs, fsyncMs, replicationMs, applyMs, lastSyncMs }) =>
       `slow write: ${operation} took ${totalMs} ms (queue ${queueMs}, fsync ${fsyncMs}, replication ${replicationMs}, apply ${applyMs}); the last sync of this node took ${lastSyncMs} ms`,
-    source: () => 'requests',
+    rateLimitKey: () => 'requests',
   },
   slowRead: {
     level: 'warn',
     text: ({ operation, totalMs, queueMs, replicationMs, applyMs, executeMs }) =>
       `slow read: ${operation} took ${totalMs} ms (queue ${queueMs}, replication ${replicationMs}, apply ${applyMs}, execute ${executeMs})`,
-    source: () => 'requests',
+    rateLimitKey: () => 'requests',
   },
   roundTripLong: {
     level: 'warn',
@@ -310,7 +310,7 @@ const logMessages = {
         : 'too high for network latency; check for CPU starvation or a network fault';
       return `a round trip to node ${peer} takes ${roundTripMs} ms, more than a third of raft.electionTimeoutMsMin (${electionTimeoutMsMin} ms): ${advice}`;
     },
-    source: peerSource,
+    rateLimitKey: peerSource,
   },
   handsOverForRoom: { level: 'warn', text: () => 'disk nearly full: transferring leadership' },
   // Members.
@@ -342,31 +342,31 @@ const logMessages = {
     level: 'warn',
     condition: 'quota',
     text: () => 'the store is close to its quota and accepts writes: delete keys, or raise store.quotaBytes',
-    source: diskSource,
+    rateLimitKey: diskSource,
   },
   storeQuotaExceeded: {
     level: 'error',
     condition: 'quota',
     text: () => 'the store quota is reached: rejecting puts until keys are deleted or store.quotaBytes is raised',
-    source: diskSource,
+    rateLimitKey: diskSource,
   },
   storeQuotaCleared: {
     level: 'info',
     condition: 'quota',
     text: () => 'the store is below its quota warning level again',
-    source: diskSource,
+    rateLimitKey: diskSource,
   },
   stagingRoomLow: {
     level: 'warn',
     condition: 'staging',
     text: () => 'disk nearly full: this member cannot receive a snapshot or catch up until space is freed',
-    source: diskSource,
+    rateLimitKey: diskSource,
   },
   stagingHasRoom: {
     level: 'info',
     condition: 'staging',
     text: () => 'disk space is available again: accepting snapshots',
-    source: diskSource,
+    rateLimitKey: diskSource,
   },
   logRoomLow: { level: 'warn', text: () => 'not enough disk space to prepare the next log segment' },
   logRoomAgain: { level: 'info', text: () => 'the log has enough disk space again' },
@@ -381,27 +381,27 @@ const logMessages = {
     level: 'warn',
     text: ({ peer, dialed, from }) =>
       `node ${peer} is unreachable at ${dialed} but connects from ${from}: if it has moved, run kvorum member move ${peer} <host:port>`,
-    source: peerSource,
+    rateLimitKey: peerSource,
   },
   peerTwice: {
     level: 'error',
     text: ({ peer }) =>
       `two processes are running as node ${peer}: stop the one that uses a copy of the data directory`,
     fields: ({ peer }) => ({ peer }),
-    source: peerSource,
+    rateLimitKey: peerSource,
   },
   termRefused: {
     level: 'error',
     text: ({ peer, term, known }) =>
       `node ${peer} sent term ${term}, far above the highest known term ${known}: ignoring the message until a new handshake confirms the term; if this repeats, check that node's memory and network`,
     fields: ({ peer, term, known }) => ({ peer, term, known }),
-    source: peerSource,
+    rateLimitKey: peerSource,
   },
   frameNotEncoded: { level: 'error', text: () => 'failed to encode a frame' },
   streamFailed: {
     level: 'error',
     text: ({ reason }) => `a stream failed: ${reason}`,
-    source: ({ topic }) => topic,
+    rateLimitKey: ({ topic }) => topic,
   },
   clientClosed: {
     level: 'debug',
@@ -414,7 +414,7 @@ const logMessages = {
     level: 'warn',
     text: ({ peerId, reason }) => `cannot connect to node ${peerId}: ${reason}`,
     fields: ({ peerId, address }) => ({ peer: peerId, address }),
-    source: ({ peerId }) => peerId,
+    rateLimitKey: ({ peerId }) => peerId,
   },
   certificateRefused: {
     level: 'warn',
@@ -440,30 +440,30 @@ const logMessages = {
   snapshotSendBegun: {
     level: 'info',
     text: ({ peer }) => `sending a snapshot to node ${peer}`,
-    source: peerSource,
+    rateLimitKey: peerSource,
   },
   snapshotDelivered: { level: 'info', text: ({ peer }) => `node ${peer} has stored the snapshot` },
   snapshotSendFailed: {
     level: 'warn',
     text: ({ peer, reason }) => `failed to send a snapshot to node ${peer}: ${reason}`,
     fields: ({ peer, sendingId, bytesSent }) => ({ peer, sendingId, bytesSent }),
-    source: peerSource,
+    rateLimitKey: peerSource,
   },
   snapshotOffered: {
     level: 'info',
     text: ({ peer }) => `receiving a snapshot from node ${peer}`,
-    source: peerSource,
+    rateLimitKey: peerSource,
   },
   snapshotOfferUnneeded: {
     level: 'debug',
     text: ({ peer }) => `the snapshot offered by node ${peer} is not needed`,
-    source: peerSource,
+    rateLimitKey: peerSource,
   },
   snapshotReceiveFailed: {
     level: 'warn',
     text: ({ peer, reason }) => `failed to receive a snapshot from node ${peer}: ${reason}`,
     fields: ({ peer, sendingId }) => ({ peer, sendingId }),
-    source: peerSource,
+    rateLimitKey: peerSource,
   },
   snapshotArrived: { level: 'info', text: () => 'received a complete snapshot' },
   stagingDamaged: {
@@ -539,13 +539,13 @@ const logMessages = {
     condition: 'descriptors',
     text: ({ action, errno }) =>
       `no file descriptor to ${action} (${errno}): retrying; raise ulimit -n if this happens often`,
-    source: diskSource,
+    rateLimitKey: diskSource,
   },
   descriptorsAgain: {
     level: 'info',
     condition: 'descriptors',
     text: () => 'file descriptors are available again',
-    source: diskSource,
+    rateLimitKey: diskSource,
   },
   tornTailCut: { level: 'warn', text: () => 'truncated a torn write left at the end of the log by a crash' },
 } satisfies { readonly [K in NodeEventKind]: LogMessage<NodeEventByKind<K>> };

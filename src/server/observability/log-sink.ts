@@ -24,7 +24,7 @@ export interface LogSinkOptions {
 
 export const logBufferBytesMax = 1_048_576;
 /** Extra capacity for error lines, so that the reason for a fatal stop is not dropped from a full buffer. */
-const errorBytesMax = 65_536;
+const errorReserveBytes = 65_536;
 /** `PIPE_BUF`: pipe writes up to this size are atomic, so lines of several writers never interleave. */
 const chunkBytesMax = 4_096;
 const retryMs: Millis = 50;
@@ -69,7 +69,7 @@ export class LogSink {
   write(json: string): void {
     const line = escapeHiddenInJson(json);
     const bytes = Buffer.byteLength(line);
-    const extraBytes = this.lastLevel >= errorLevel ? errorBytesMax : 0;
+    const extraBytes = this.lastLevel >= errorLevel ? errorReserveBytes : 0;
     if (this.isClosed || this.bytes + bytes > logBufferBytesMax + extraBytes) {
       this.countLostLines(1);
       return;

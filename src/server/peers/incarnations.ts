@@ -74,7 +74,7 @@ export class Incarnations {
    * Whether the member's acknowledgements must be retracted because it lost data. True at most once per
    * process.
    */
-  claimReset(nodeId: NodeId, catchingUp: boolean): boolean {
+  claimProgressReset(nodeId: NodeId, catchingUp: boolean): boolean {
     const processes = this.processesByPeer.get(nodeId);
     if (processes === undefined || !catchingUp || processes.wasReset) return false;
     processes.wasReset = true;

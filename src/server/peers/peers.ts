@@ -474,7 +474,7 @@ export class Peers implements ForwardingLinks {
     this.options.network.admit(link);
     this.options.network.send(link, encodePeerFrames([buildProof(own, 'acceptor', handshake)]));
     this.onAuthenticated(inbound, peer);
-    this.expectReachable(inbound, peer.nodeId);
+    this.closeLinkIfUnreachable(inbound, peer.nodeId);
   }
 
   /**
@@ -482,10 +482,10 @@ export class Peers implements ForwardingLinks {
    * may have an outdated address for the peer, and cannot learn the new one from the log while its responses
    * do not reach the peer.
    */
-  private expectReachable(inbound: InboundLink, peer: NodeId): void {
+  private closeLinkIfUnreachable(inbound: InboundLink, peer: NodeId): void {
     this.options.timers.set(unreachableMsMax, () => {
       if (this.inboundByPeer.get(peer) !== inbound) return;
-      if (this.isUp(peer)) return this.expectReachable(inbound, peer);
+      if (this.isUp(peer)) return this.closeLinkIfUnreachable(inbound, peer);
       this.close(
         inbound.link,
         'this node cannot reach the connecting peer at its recorded address: repeat the handshake',
@@ -522,7 +522,7 @@ export class Peers implements ForwardingLinks {
   private onAuthenticated({ link }: PeerLink, peer: AuthenticatedPeer): void {
     if (peer.catchingUp) this.catchingUpPeers.add(peer.nodeId);
     else this.catchingUpPeers.delete(peer.nodeId);
-    const hasLost = this.incarnations.claimReset(peer.nodeId, peer.catchingUp);
+    const hasLost = this.incarnations.claimProgressReset(peer.nodeId, peer.catchingUp);
     if (this.has(link)) this.options.onAuthenticated(peer, hasLost);
   }
 

@@ -1,6 +1,6 @@
 // The cluster secret: knowing it proves membership. The bootstrapping node generates it, and each member
 // stores it only in its bootstrap record. It is not in log entry 1, which travels with the log, nor in
-// snapshots. Only `forRecord` and `forMember` expose it; printing the object does not.
+// snapshots. Only `toStoredText` and `toWireBytes` expose it; printing the object does not.
 
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { assert } from '../../base/assert.js';
@@ -21,19 +21,19 @@ export class ClusterSecret {
     return new ClusterSecret(entropy.bytes(proofBytes));
   }
 
-  /** Parses the output of `forRecord`. Returns `undefined` for anything else. */
-  static fromRecord(text: unknown): ClusterSecret | undefined {
+  /** Parses the output of `toStoredText`. Returns `undefined` for anything else. */
+  static fromStoredText(text: unknown): ClusterSecret | undefined {
     if (typeof text !== 'string' || !/^[0-9a-f]{64}$/.test(text)) return undefined;
     return new ClusterSecret(Buffer.from(text, 'hex'));
   }
 
   /** The secret as stored in this node's bootstrap record. */
-  forRecord(): string {
+  toStoredText(): string {
     return toHex(this.#bytes);
   }
 
   /** The secret as sent to a node that the bootstrap record lists by address and instance id. */
-  forMember(): Uint8Array {
+  toWireBytes(): Uint8Array {
     return new Uint8Array(this.#bytes);
   }
 

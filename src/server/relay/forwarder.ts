@@ -36,7 +36,7 @@ export const forwarderLimits = { requestsMax: 100_000, bytesMax: 128 * 1_048_576
 
 const sweepIntervalMs = 250;
 /** The other member enforces a request's timeout. This much longer is allowed for its response to arrive. */
-const graceMs = 250;
+const responseGraceMs = 250;
 const pingTimeoutMs = 2_000;
 
 interface PendingForward {
@@ -197,7 +197,7 @@ export class Forwarder {
     this.isSweepScheduled = true;
     this.options.timers.set(sweepIntervalMs, () => {
       this.isSweepScheduled = false;
-      const overdueMs = this.options.clock.nowMs() - graceMs;
+      const overdueMs = this.options.clock.nowMs() - responseGraceMs;
       const message = 'the forwarded request got no response before its deadline';
       this.fail(({ deadlineMs }) => deadlineMs <= overdueMs, 'TIMEOUT', message);
       this.scheduleSweep();

@@ -29,11 +29,11 @@ export interface ProposedEntries {
 export interface ApplierHost {
   readonly proposedEntries: ProposedEntries;
   /** Whether the store is too far behind. Applying continues after `resume`. */
-  mustWait(): boolean;
+  isStoreBehind(): boolean;
   /** Called after each entry, with the results of its commands in order. */
   applied(index: LogIndex, term: Term, results: readonly CommandResult[]): void;
   /** Called after each slice, with everything through `index` applied. */
-  reached(index: LogIndex): void;
+  onSliceApplied(index: LogIndex): void;
 }
 
 export interface ApplierContext extends Pick<ReplicaContext, 'software' | 'stateMachine' | 'store' | 'fail'> {
@@ -51,7 +51,7 @@ export class Applier {
   private isSliceScheduled = false;
   private fetching = false;
   private halted = false;
-  private onSettled: (() => void) | undefined;
+  private onStopped: (() => void) | undefined;
 
   constructor(context: ApplierContext, host: ApplierHost) {
     this.context = context;
@@ -83,17 +83,17 @@ export class Applier {
    * Starts no further entry, and calls `done` once none is partly applied. The rest is applied after a
    * restart.
    */
-  settle(done: () => void): void {
-    this.onSettled = done;
-    if (!this.isMidEntry) this.notifySettled();
+  stopAfterEntry(done: () => void): void {
+    this.onStopped = done;
+    if (!this.isMidEntry) this.notifyStopped();
   }
 
   halt(): void {
     this.halted = true;
   }
 
-  private notifySettled(): void {
-    const done = this.onSettled;
+  private notifyStopped(): void {
+    const done = this.onStopped;
     this.halted = true;
     done?.();
   }
@@ -115,7 +115,7 @@ export class Applier {
     const { clock } = this.context.env;
     const startedMs = clock.nowMs();
     const before = stateMachine.appliedIndex;
-    while (this.queuePosition < this.queue.length && !this.fetching && !this.halted && !this.host.mustWait()) {
+    while (this.queuePosition < this.queue.length && !this.fetching && !this.halted && !this.host.isStoreBehind()) {
       if (!this.applyNext()) break;
       if (clock.nowMs() - startedMs >= config.sliceMs) break;
     }
@@ -123,8 +123,8 @@ export class Applier {
       this.queue = [];
       this.queuePosition = 0;
     }
-    if (!this.halted && stateMachine.appliedIndex > before) this.host.reached(stateMachine.appliedIndex);
-    if (this.queuePosition < this.queue.length && !this.host.mustWait()) this.schedule(true);
+    if (!this.halted && stateMachine.appliedIndex > before) this.host.onSliceApplied(stateMachine.appliedIndex);
+    if (this.queuePosition < this.queue.length && !this.host.isStoreBehind()) this.schedule(true);
   }
 
   /** Returns false if the applier should yield before it continues. */
@@ -141,7 +141,7 @@ export class Applier {
     this.currentEntry = undefined;
     this.queuePosition++;
     this.host.applied(entry.index, entry.term, step.results);
-    if (this.onSettled !== undefined) this.notifySettled();
+    if (this.onStopped !== undefined) this.notifyStopped();
     return true;
   }
 

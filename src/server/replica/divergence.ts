@@ -15,7 +15,7 @@ import type { HashDifference } from '../events.js';
 export type DivergenceKind = 'history' | 'state' | 'log';
 
 /** For a member whose committed entry is missing from the leader's log. */
-export function historyError(divergence: LogDivergence): KvorumError {
+export function divergedHistoryError(divergence: LogDivergence): KvorumError {
   const { memberId, leaderId, index, memberTerm, leaderTerm, term } = divergence;
   const own = memberTerm === undefined ? '' : ` in term ${memberTerm}`;
   const other =
@@ -28,7 +28,7 @@ export function historyError(divergence: LogDivergence): KvorumError {
 }
 
 /** For a member whose state hash differs from the majority's at the same index. */
-export function stateError(nodeId: NodeId, { index, hashes }: HashDifference): KvorumError {
+export function divergedStateError(nodeId: NodeId, { index, hashes }: HashDifference): KvorumError {
   const list = hashes.map(([node, hash]) => `${node} ${hash}`).join(', ');
   return new KvorumError(
     'DIVERGED',

@@ -28,7 +28,7 @@ export function checkPayloads(message: AppendEntries, software: FormatSupport): 
  * Throws `FORMAT` for a logged entry that this software cannot read. The software is older than its data,
  * which is not corruption.
  */
-export function checkLogLevels(entries: readonly LogEntry[], software: FormatSupport): void {
+export function checkEntryFormatLevels(entries: readonly LogEntry[], software: FormatSupport): void {
   for (const { kind, payload } of entries) {
     if (kind === 'command') checkKnownLevel(payload[0] ?? 0, software, 'the entry has');
   }

@@ -31,7 +31,7 @@ export interface ExpiryContext extends Pick<ReplicaContext, 'config' | 'software
 const unloggedMsMax = 1_000;
 const unloggedFractionMax = 1 / 60;
 
-export class Expiry {
+export class ExpiryProposer {
   private readonly context: ExpiryContext;
   private readonly clusterClock: Pick<ClusterClock, 'timeMs' | 'unloggedMs' | 'nextEntryTimes'>;
   /** An entry is in flight. */
@@ -60,7 +60,7 @@ export class Expiry {
     const { raft, formatLevel } = this.context;
     if (raft.role !== 'leader' || raft.isTransferring || this.isProposalInFlight) return;
     const commands = this.dueCommands();
-    if (commands.length === 0 && !this.mustLogTime()) return;
+    if (commands.length === 0 && !this.needsTimestampEntry()) return;
     const times = this.clusterClock.nextEntryTimes();
     const index = this.propose(encodeEntryPayload(times, formatLevel, commands.map(encodeCommand)));
     if (index === undefined) return;
@@ -76,7 +76,7 @@ export class Expiry {
    * lose the time since the last entry, and leases would expire late. A new leader immediately logs the time
    * that it counted under its predecessor.
    */
-  private mustLogTime(): boolean {
+  private needsTimestampEntry(): boolean {
     const { timeMs, unloggedMs } = this.clusterClock;
     if (this.hasLoggedTime && unloggedMs < unloggedMsMax) return false;
     const deadlineMs = this.context.stateMachine.nextLeaseDeadlineMs(timeMs);

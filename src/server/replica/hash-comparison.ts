@@ -54,8 +54,8 @@ export class HashComparison {
   private readonly reportsByIndex = new Map<LogIndex, ReportsByMember>();
   /** Open rounds for which this member has not sent its hash yet. Almost always empty. */
   private unreportedIndexes: LogIndex[] = [];
-  private openedIndex = 0;
-  private openedMs = -Infinity;
+  private lastRoundIndex = 0;
+  private lastRoundStartMs = -Infinity;
   private currentDifference: HashDifference | undefined;
   private isStopped = false;
 
@@ -71,12 +71,12 @@ export class HashComparison {
   /** On the leader, opens or repeats a round when one is due. Call it periodically. */
   tick(): void {
     const { host } = this;
-    if (this.isStopped || !host.isLeader() || host.nowMs() - this.openedMs < roundIntervalMs) return;
+    if (this.isStopped || !host.isLeader() || host.nowMs() - this.lastRoundStartMs < roundIntervalMs) return;
     const index = host.appliedIndex();
-    const isComplete = (this.reportsByIndex.get(this.openedIndex)?.size ?? 0) >= host.voters().length;
-    if (index === this.openedIndex && isComplete) return;
-    this.openedMs = host.nowMs();
-    this.openedIndex = index;
+    const isComplete = (this.reportsByIndex.get(this.lastRoundIndex)?.size ?? 0) >= host.voters().length;
+    if (index === this.lastRoundIndex && isComplete) return;
+    this.lastRoundStartMs = host.nowMs();
+    this.lastRoundIndex = index;
     this.recordLocalHash(index);
     this.broadcast(index, true);
     this.compare(index);
@@ -159,7 +159,7 @@ export class HashComparison {
     const hashes = reports.map(([node, { hash }]) => [node, hash] as const);
     const first = hashes[0]?.[1];
     if (hashes.every(([, hash]) => hash === first)) {
-      if (hashes.length === host.voters().length) this.allAgree(index);
+      if (hashes.length === host.voters().length) this.recordAgreement(index);
       return;
     }
     const difference = { index, hashes };
@@ -174,7 +174,7 @@ export class HashComparison {
   }
 
   /** Drops all earlier rounds and clears the alarm. */
-  private allAgree(index: LogIndex): void {
+  private recordAgreement(index: LogIndex): void {
     for (const older of [...this.reportsByIndex.keys()]) if (older < index) this.reportsByIndex.delete(older);
     this.unreportedIndexes = this.unreportedIndexes.filter((open) => open >= index);
     if (this.currentDifference === undefined || this.currentDifference.index > index) return;

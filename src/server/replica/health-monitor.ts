@@ -90,9 +90,9 @@ export class HealthMonitor {
     const { raft, peers, view, nodeId } = this.context;
     const reasons: string[] = [];
     if (raft.isCatchingUp) reasons.push('this node is recovering from disk corruption and cannot be a candidate');
-    const { busyMs } = this;
-    if (busyMs > this.slowSyncThresholdMs)
-      reasons.push(`a sync of this node's disk has taken ${Math.round(busyMs)} ms so far`);
+    const { diskBusyMs } = this;
+    if (diskBusyMs > this.slowSyncThresholdMs)
+      reasons.push(`a sync of this node's disk has taken ${Math.round(diskBusyMs)} ms so far`);
     for (const { nodeId: peer } of view.members) {
       if (peer === nodeId) continue;
       const response = raft.lastVoteResponse(peer);
@@ -116,7 +116,7 @@ export class HealthMonitor {
   }
 
   /** How long the current WAL write has been in progress. */
-  private get busyMs(): Millis {
+  private get diskBusyMs(): Millis {
     const { raft, env } = this.context;
     return raft.diskBusySinceMs === undefined ? 0 : env.clock.nowMs() - raft.diskBusySinceMs;
   }
@@ -124,13 +124,13 @@ export class HealthMonitor {
   private checkDisk(): void {
     const { raft, env, config } = this.context;
     const before = this.diskState;
-    const longestMs = Math.max(this.busyMs, raft.slowestSyncMs);
-    if (this.busyMs > config.raft.diskHungMs) this.diskState = 'hung';
+    const longestMs = Math.max(this.diskBusyMs, raft.slowestSyncMs);
+    if (this.diskBusyMs > config.raft.diskHungMs) this.diskState = 'hung';
     else this.diskState = longestMs > this.slowSyncThresholdMs ? 'slow' : 'normal';
     if (this.diskState === before) return;
     switch (this.diskState) {
       case 'hung':
-        env.report({ kind: 'diskHung', forMs: Math.round(this.busyMs) });
+        env.report({ kind: 'diskHung', forMs: Math.round(this.diskBusyMs) });
         return;
       case 'slow':
         env.report({ kind: 'diskSlow', syncMs: Math.round(longestMs) });
@@ -144,8 +144,8 @@ export class HealthMonitor {
   }
 
   private diskWarning(): string {
-    if (this.diskState === 'hung') return `the disk is hung: a sync has taken ${Math.round(this.busyMs)} ms so far`;
-    const longestMs = Math.max(this.busyMs, this.context.raft.slowestSyncMs);
+    if (this.diskState === 'hung') return `the disk is hung: a sync has taken ${Math.round(this.diskBusyMs)} ms so far`;
+    const longestMs = Math.max(this.diskBusyMs, this.context.raft.slowestSyncMs);
     return `a sync took ${Math.round(longestMs)} ms: the disk is slow, or the CPU is busy`;
   }
 

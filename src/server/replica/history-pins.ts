@@ -25,7 +25,7 @@ export class HistoryPins {
   /** Views that wait for a pause between two write batches of the store. They pin nothing yet. */
   private readonly requestedViews = new Set<PinnedView>();
   private readonly usageByPinnedView = new Map<PinnedView, PinUsage>();
-  private delayingSinceMs: Millis | undefined;
+  private gcDelayedSinceMs: Millis | undefined;
 
   /** `unpinned` is called when the last pin has ended. */
   constructor(store: OrderedStore, clock: Clock, unpinned: () => void) {
@@ -42,12 +42,12 @@ export class HistoryPins {
     return this.requestedViews.size > 0;
   }
 
-  /** Requests a new view. Its reads wait until `captureNext` has pinned it. */
+  /** Requests a new view. Its reads wait until `pinNextView` has pinned it. */
   request(tables: readonly ByteString[]): PinnedView {
     const view: PinnedView = new PinnedView(this.store, tables, () => {
       this.requestedViews.delete(view);
       if (!this.usageByPinnedView.delete(view) || this.isPinned) return;
-      this.delayingSinceMs = undefined;
+      this.gcDelayedSinceMs = undefined;
       this.onUnpinned();
     });
     this.requestedViews.add(view);
@@ -55,7 +55,7 @@ export class HistoryPins {
   }
 
   /** Pins the oldest requested view. No batch may be in progress until `done`. */
-  captureNext(done: () => void): void {
+  pinNextView(done: () => void): void {
     const [view] = this.requestedViews;
     if (view === undefined) return done();
     this.requestedViews.delete(view);
@@ -70,8 +70,8 @@ export class HistoryPins {
   expireOverdue(isDiskLow: boolean): void {
     if (!this.isPinned) return;
     const nowMs = this.clock.nowMs();
-    this.delayingSinceMs ??= nowMs;
-    const delayMs = nowMs - this.delayingSinceMs;
+    this.gcDelayedSinceMs ??= nowMs;
+    const delayMs = nowMs - this.gcDelayedSinceMs;
     for (const [view, usage] of [...this.usageByPinnedView]) {
       const { readCount } = view;
       if (readCount !== usage.readCount) this.usageByPinnedView.set(view, { readCount, sinceMs: nowMs });

@@ -24,7 +24,7 @@ export interface Leadership {
 }
 
 /** Receives the core's output. None of these methods may call `step` synchronously. */
-export interface LoopSink {
+export interface RaftOutputHandler {
   appended(entries: readonly LogEntry[]): void;
   commit(entries: readonly LogEntry[]): void;
   confirmReads(reads: readonly ConfirmedRead[]): void;
@@ -49,7 +49,7 @@ export interface LoopOptions {
   readonly wal: Wal;
   readonly clock: Clock;
   readonly timers: Timers;
-  readonly sink: LoopSink;
+  readonly sink: RaftOutputHandler;
   /** Sends messages to other members, and drops them if there is no link. */
   readonly peers: { send(message: Message): void };
   /** If a timer fires later than this, pending network input is processed before the timeout. */
@@ -61,7 +61,7 @@ export class RaftLoop {
   private readonly wal: Wal;
   private readonly clock: Clock;
   private readonly timers: Timers;
-  private readonly sink: LoopSink;
+  private readonly sink: RaftOutputHandler;
   private readonly peers: LoopOptions['peers'];
   private readonly lateTimerMs: number;
   /** For each WAL write in flight, oldest first: the messages to send once it is durable. */
@@ -127,7 +127,7 @@ export class RaftLoop {
     }
     for (const message of output.messages) this.peers.send(message);
     this.persist(output);
-    this.noteLeadership();
+    this.checkLeadershipChange();
     if (output.entries.length > 0) this.sink.appended(output.entries);
     if (output.committed.length > 0) this.sink.commit(output.committed);
     for (const request of output.readEntries) this.readEntries(request);
@@ -181,7 +181,7 @@ export class RaftLoop {
     });
   }
 
-  private noteLeadership(): void {
+  private checkLeadershipChange(): void {
     const before = this.leadership;
     const { leaderId, currentTerm, role } = this.raft;
     const isLeader = role === 'leader';

@@ -6,7 +6,7 @@
 import type { Millis } from '../../base/env.js';
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { LogIndex } from '../../raft/types.js';
-import { barrierRequestIds } from '../../wire/peers/read-index-ids.js';
+import { firstBarrierRequestId } from '../../wire/peers/read-index-ids.js';
 import type { ReplicaContext } from './context.js';
 
 export interface ReadBarrierContext {
@@ -39,7 +39,7 @@ export class ReadBarrier {
   /** `firstRequestId` is random, so that responses meant for an earlier process are ignored. */
   constructor(context: ReadBarrierContext, firstRequestId: number) {
     this.context = context;
-    this.lastRequestId = barrierRequestIds + firstRequestId;
+    this.lastRequestId = firstBarrierRequestId + firstRequestId;
   }
 
   /** The index that the current round waits to see applied, or `undefined` if none is confirmed. */

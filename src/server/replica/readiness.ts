@@ -26,7 +26,7 @@ const lagEntriesMax = 1_000;
 export class Readiness {
   private readonly context: ReadinessContext;
   private readonly readBarrier: Pick<ReadBarrier, 'await' | 'awaitedIndex'>;
-  private isAwaiting = false;
+  private isBarrierPending = false;
   /** The start time of the newest completed round. */
   private lastRoundStartMs = -Infinity;
   private readonly timersByCallback = new Map<ReadinessCallback, TimerHandle>();
@@ -48,9 +48,9 @@ export class Readiness {
       // Register before starting the round, which may be confirmed synchronously.
       this.timersByCallback.set(
         callback,
-        env.timers.set(this.windowMs, () => this.giveUp(callback)),
+        env.timers.set(this.windowMs, () => this.onCheckTimeout(callback)),
       );
-      this.awaitRound();
+      this.awaitReadBarrier();
     }
   }
 
@@ -73,18 +73,18 @@ export class Readiness {
     return this.context.env.clock.nowMs() - beganMs <= this.windowMs;
   }
 
-  private awaitRound(): void {
-    if (this.isAwaiting) return;
-    this.isAwaiting = true;
+  private awaitReadBarrier(): void {
+    if (this.isBarrierPending) return;
+    this.isBarrierPending = true;
     this.readBarrier.await((beganMs) => {
-      this.isAwaiting = false;
+      this.isBarrierPending = false;
       this.lastRoundStartMs = beganMs;
       if (this.isFresh(beganMs)) this.notifyAll(this.lagReason);
-      else if (this.timersByCallback.size > 0) this.awaitRound();
+      else if (this.timersByCallback.size > 0) this.awaitReadBarrier();
     });
   }
 
-  private giveUp(callback: ReadinessCallback): void {
+  private onCheckTimeout(callback: ReadinessCallback): void {
     if (!this.timersByCallback.delete(callback)) return;
     const { awaitedIndex } = this.readBarrier;
     callback(

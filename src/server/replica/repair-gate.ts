@@ -8,7 +8,7 @@
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { Raft } from '../../raft/raft.js';
 import type { LogIndex } from '../../raft/types.js';
-import { repairRequestIds } from '../../wire/peers/read-index-ids.js';
+import { firstRepairRequestId } from '../../wire/peers/read-index-ids.js';
 import type { ReplicaContext } from './context.js';
 
 export interface RepairCatchUpContext {
@@ -32,7 +32,7 @@ export class RepairCatchUp {
   constructor(context: RepairCatchUpContext, firstRequestId: number, caughtUp: () => void) {
     this.context = context;
     this.onCaughtUp = caughtUp;
-    this.lastRequestId = repairRequestIds + firstRequestId;
+    this.lastRequestId = firstRepairRequestId + firstRequestId;
   }
 
   /** Sends or retries the ReadIndex request, or finishes recovery. Call it periodically. */

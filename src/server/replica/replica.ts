@@ -20,25 +20,25 @@ import { initRaft, type InitRaftOptions } from './init-raft.js';
 import { RepairCatchUp } from './repair-gate.js';
 import { ClusterClock } from './cluster-clock.js';
 import type { ReplicaContext, ReplicaDependencies } from './context.js';
-import { FreeSpace } from '../resources/free-space.js';
+import { FreeSpaceGuard } from '../resources/free-space.js';
 import { StoreQuota } from '../resources/store-quota.js';
 import { checkPayloads } from './entry-checks.js';
 import { stateFormatLevel } from './format-level.js';
 import { HashComparison } from './hash-comparison.js';
 import type { HashDifference } from '../events.js';
-import { rollbackError, historyError, stateError } from './divergence.js';
+import { rollbackError, divergedHistoryError, divergedStateError } from './divergence.js';
 import { assertOrder } from './invariants.js';
 import { LeaderTransferWait } from './leader-transfer.js';
 import { LeaseGuard } from './lease-guard.js';
 import { LogRetention } from '../resources/log-retention.js';
 import { Readiness } from './readiness.js';
 import { ReadBarrier } from './read-barrier.js';
-import { barrierRequestIds, repairRequestIds } from '../../wire/peers/read-index-ids.js';
+import { firstBarrierRequestId, firstRepairRequestId } from '../../wire/peers/read-index-ids.js';
 import { randomUint32 } from '../../base/prng.js';
 import type { ReplicaHandle, ReplicaServices } from './services.js';
 import { RollbackDetector } from './rollback-detector.js';
-import { RaftLoop, type Leadership, type LoopSink } from './loop.js';
-import { Expiry } from './expiry.js';
+import { RaftLoop, type Leadership, type RaftOutputHandler } from './loop.js';
+import { ExpiryProposer } from './expiry.js';
 import { SnapshotSender } from '../snapshots/sender.js';
 import { StoreWriter } from './store-writer.js';
 import { HealthMonitor } from './health-monitor.js';
@@ -52,7 +52,7 @@ export interface ReplicaOptions extends ReplicaDependencies, InitRaftOptions {
   createServices(replica: ReplicaHandle): ReplicaServices;
 }
 
-export class Replica implements LoopSink {
+export class Replica implements RaftOutputHandler {
   readonly raft: Raft;
   readonly sender: SnapshotSender;
   readonly readiness: Readiness;
@@ -66,11 +66,11 @@ export class Replica implements LoopSink {
   private readonly leaseGuard: LeaseGuard;
   private readonly readBarrier: ReadBarrier;
   private tickTimer: TimerHandle | undefined;
-  private readonly expiry: Expiry;
-  private readonly retention: LogRetention;
+  private readonly expiry: ExpiryProposer;
+  private readonly logRetention: LogRetention;
   private readonly hashComparison: HashComparison;
   private readonly repairCatchUp: RepairCatchUp | undefined;
-  private readonly freeSpace: FreeSpace;
+  private readonly freeSpace: FreeSpaceGuard;
   private readonly quota: StoreQuota;
   private readonly rollbackDetector = new RollbackDetector();
   private transferWait: LeaderTransferWait | undefined;
@@ -104,15 +104,15 @@ export class Replica implements LoopSink {
     this.clusterClock = new ClusterClock(clock, config.raft.electionTimeoutMsMin / 2, stateMachine);
     this.leaseGuard = new LeaseGuard(context);
     this.observeTimestamps(options.recovered.log.recentEntries);
-    this.freeSpace = new FreeSpace(env, options.wal, config.wal, options.store);
+    this.freeSpace = new FreeSpaceGuard(env, options.wal, config.wal, options.store);
     this.quota = new StoreQuota(context, () => this.writer.flushSoon());
     this.writer = new StoreWriter(context, {
-      mayFreeze: () => !this.applier.isMidEntry,
+      mayFreezeMemtable: () => !this.applier.isMidEntry,
       onProgress: () => {
         this.applier.resume();
         this.services.storeWritten();
       },
-      mayCollectGarbage: () => !this.sender.holdsHistory,
+      mayCollectGarbage: () => !this.sender.delaysHistoryGc,
     });
     const firstReadId = randomUint32(env.entropy) * 65_536;
     this.healthMonitor = new HealthMonitor(context, () => this.notifyLeader());
@@ -120,9 +120,9 @@ export class Replica implements LoopSink {
     this.readiness = new Readiness(context, this.readBarrier);
     this.services = options.createServices(this.createHandle(firstReadId));
     this.applier = this.createApplier();
-    this.expiry = new Expiry(context, this.clusterClock);
+    this.expiry = new ExpiryProposer(context, this.clusterClock);
     this.sender = this.createSender();
-    this.retention = new LogRetention(context, this.sender);
+    this.logRetention = new LogRetention(context, this.sender);
     this.hashComparison = this.createHashComparison((error) => options.markCorruption(error));
     this.repairCatchUp = options.isCatchingUp ? this.createRepairCatchUp(() => options.caughtUp()) : undefined;
     this.armTick();
@@ -160,7 +160,7 @@ export class Replica implements LoopSink {
       return;
     }
     this.loop.step({ kind: 'message', message });
-    if (message.kind === 'readIndex' && message.requestId >= barrierRequestIds) {
+    if (message.kind === 'readIndex' && message.requestId >= firstBarrierRequestId) {
       const { env, config } = this.context;
       const untilMs = env.clock.nowMs() + 2 * config.raft.electionTimeoutMsMax;
       this.loop.step({ kind: 'peerAwaitsCommits', peer: message.from, untilMs });
@@ -218,7 +218,7 @@ export class Replica implements LoopSink {
   /** Leaves the protocol, flushes the applied state to the store, closes the log, then calls `done`. */
   close(done: (error: Error | undefined) => void): void {
     this.haltProtocol();
-    this.applier.settle(() => this.writer.drain(() => this.context.wal.close(done)));
+    this.applier.stopAfterEntry(() => this.writer.drain(() => this.context.wal.close(done)));
   }
 
   /** Stops immediately, without writing anything more. */
@@ -228,7 +228,7 @@ export class Replica implements LoopSink {
     this.writer.halt();
   }
 
-  // ---- LoopSink: called while the output of a step is processed
+  // ---- RaftOutputHandler: called while the output of a step is processed
 
   appended(entries: readonly LogEntry[]): void {
     this.observeTimestamps(entries);
@@ -241,13 +241,13 @@ export class Replica implements LoopSink {
   confirmReads(reads: readonly ConfirmedRead[]): void {
     this.repairCatchUp?.confirm(reads);
     this.readBarrier.confirm(reads);
-    this.services.confirmReads(reads.filter(({ requestId }) => requestId < repairRequestIds));
+    this.services.confirmReads(reads.filter(({ requestId }) => requestId < firstRepairRequestId));
   }
 
   failReads(requestIds: readonly number[]): void {
     this.repairCatchUp?.fail(requestIds);
     this.readBarrier.fail(requestIds);
-    this.services.failReads(requestIds.filter((requestId) => requestId < repairRequestIds));
+    this.services.failReads(requestIds.filter((requestId) => requestId < firstRepairRequestId));
   }
 
   sendSnapshots(peers: readonly NodeId[]): void {
@@ -262,7 +262,7 @@ export class Replica implements LoopSink {
     const isOwn = divergence.memberId === this.context.nodeId;
     if (isOwn && !this.rollbackDetector.isDivergenceConfirmed(this.raft)) return;
     this.context.env.report({ kind: 'historiesDiffer', contradiction: divergence });
-    if (isOwn) this.context.fail(historyError(divergence));
+    if (isOwn) this.context.fail(divergedHistoryError(divergence));
   }
 
   leadershipChanged(now: Leadership, before: Leadership): void {
@@ -319,13 +319,13 @@ export class Replica implements LoopSink {
   private createApplier(): Applier {
     return new Applier(this.context, {
       proposedEntries: this.services.proposedEntries,
-      mustWait: () => this.writer.isBehind,
+      isStoreBehind: () => this.writer.mustPauseApplying,
       applied: (index, term, results) => {
         this.services.entryApplied(index, term, results);
         const { configuration } = this.context.stateMachine;
         if (configuration?.index === index) this.membersApplied(configuration);
       },
-      reached: (index) => {
+      onSliceApplied: (index) => {
         // Before the waiting reads and watches see the state.
         assertOrder(this.raft, this.context.stateMachine);
         this.services.stateAdvanced(index);
@@ -354,7 +354,7 @@ export class Replica implements LoopSink {
       onDifference: (difference) => env.report({ kind: 'stateHashesDiffer', difference }),
       onAgreement: (index) => env.report({ kind: 'stateHashesAgree', index }),
       diverged: (difference) => {
-        const error = stateError(nodeId, difference);
+        const error = divergedStateError(nodeId, difference);
         // Record it first: the leadership transfer takes time and may be interrupted.
         markCorruption(error);
         this.stopServing();
@@ -461,12 +461,12 @@ export class Replica implements LoopSink {
     this.clusterClock.commitThrough(this.raft.commitIndex);
     this.leaseGuard.check();
     this.freeSpace.check();
-    if (this.raft.role === 'leader' && this.freeSpace.claimTransferAttempt()) this.transferOnLowDisk();
+    if (this.raft.role === 'leader' && this.freeSpace.claimLeaderTransfer()) this.transferOnLowDisk();
     this.quota.check();
     this.expiry.check();
     this.writer.checkPins(this.freeSpace.isDiskLow);
-    this.writer.runBetweenFlushes();
-    this.retention.check();
+    this.writer.runMaintenance();
+    this.logRetention.check();
     this.repairCatchUp?.check();
     this.readBarrier.check();
     this.hashComparison.tick();

@@ -7,7 +7,7 @@ import type { KvorumError } from '../../base/errors.js';
 import type { CommandResult } from '../../kv/commands.js';
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { LogIndex, Term } from '../../raft/types.js';
-import type { FreeSpace } from '../resources/free-space.js';
+import type { FreeSpaceGuard } from '../resources/free-space.js';
 import type { StoreQuota } from '../resources/store-quota.js';
 import type { ProposedEntries } from './applier.js';
 import type { ClusterClock } from './cluster-clock.js';
@@ -21,7 +21,7 @@ export interface ReplicaHandle {
   readonly clusterClock: Pick<ClusterClock, 'nextEntryTimes'>;
   readonly readBarrier: Pick<ReadBarrier, 'await'>;
   readonly writer: Pick<StoreWriter, 'flushSoon' | 'openView'>;
-  readonly freeSpace: Pick<FreeSpace, 'checkWrite' | 'hasSpaceToDelete' | 'freeBytes' | 'shortage'>;
+  readonly freeSpace: Pick<FreeSpaceGuard, 'checkWrite' | 'hasSpaceToDelete' | 'freeBytes' | 'shortage'>;
   readonly quota: Pick<StoreQuota, 'checkWrite' | 'growthBound' | 'usage' | 'shortage'>;
   /** The first ReadIndex request id for client reads. The replica's own requests use separate id ranges. */
   readonly firstReadId: number;

@@ -32,7 +32,7 @@ export interface StoreWriterContext extends Pick<ReplicaContext, 'stateMachine' 
 /** What the writer needs of its replica. */
 export interface StoreWriterHost {
   /** Whether no entry is partly applied, so that the memtable holds the state at an applied index. */
-  mayFreeze(): boolean;
+  mayFreezeMemtable(): boolean;
   /** Called after each batch, so that a waiting applier can resume. */
   onProgress(): void;
   /** Whether compacted history may be removed from the store now. */
@@ -68,7 +68,7 @@ export class StoreWriter {
   }
 
   /** Whether applying must wait for the store to catch up. */
-  get isBehind(): boolean {
+  get mustPauseApplying(): boolean {
     const { stateMachine, config } = this.context;
     return this.writing && stateMachine.activeMemtableBytes > flushBacklogFactor * config.store.groupBytesMax;
   }
@@ -77,7 +77,7 @@ export class StoreWriter {
    * Whether the store lags the applied index. Entries without effects count too, so that an idle node's store
    * catches up.
    */
-  private get isBehindApplied(): boolean {
+  private get lagsAppliedIndex(): boolean {
     const { appliedIndex, durableAppliedIndex } = this.context.stateMachine;
     return durableAppliedIndex < appliedIndex;
   }
@@ -105,7 +105,7 @@ export class StoreWriter {
    */
   openView(tables: readonly ByteString[]): StoreView {
     const view = this.pins.request(tables);
-    this.runBetweenFlushes();
+    this.runMaintenance();
     return view;
   }
 
@@ -132,23 +132,23 @@ export class StoreWriter {
   }
 
   /** Starts the work that is due between flushes: capturing a view, or removing compacted history. */
-  runBetweenFlushes(): void {
+  runMaintenance(): void {
     const { env, stateMachine } = this.context;
-    if (!this.writing) this.startBetweenFlushes();
-    if (this.isEnding || this.gcTimer !== undefined || !stateMachine.gc.isDue) return;
+    if (!this.writing) this.tryStartMaintenance();
+    if (this.isStopping || this.gcTimer !== undefined || !stateMachine.gc.isDue) return;
     if (this.pins.isPinned) return;
     if (!this.host.mayCollectGarbage()) return;
     this.gcStartedMs = env.clock.nowMs();
     this.isPreparingGcBatch = true;
     stateMachine.gc.readSlice((error) => {
       this.isPreparingGcBatch = false;
-      if (this.isEnding) return;
+      if (this.isStopping) return;
       if (error !== undefined) {
         this.context.fail(error);
         return;
       }
       this.isGcBatchReady = true;
-      if (!this.writing) this.startBetweenFlushes();
+      if (!this.writing) this.tryStartMaintenance();
     });
   }
 
@@ -162,8 +162,8 @@ export class StoreWriter {
   }
 
   /** Returns false if there is nothing to start. Requires that no batch is in progress. */
-  private startBetweenFlushes(): boolean {
-    if (this.isEnding) return false;
+  private tryStartMaintenance(): boolean {
+    if (this.isStopping) return false;
     if (this.isGcBatchReady && !this.pins.isPinned) this.writeGcBatch();
     else if (this.pins.hasRequests && !this.hasGcPriority) this.captureView();
     else return false;
@@ -178,14 +178,14 @@ export class StoreWriter {
 
   private captureView(): void {
     this.beginWrite();
-    this.pins.captureNext(() => {
+    this.pins.pinNextView(() => {
       this.writing = false;
       if (!this.halted) this.afterBatch();
     });
   }
 
   /** No optional work starts once this is true. */
-  private get isEnding(): boolean {
+  private get isStopping(): boolean {
     return this.halted || this.isDraining;
   }
 
@@ -197,7 +197,7 @@ export class StoreWriter {
   private write(): void {
     this.clearTimer();
     // `noteApplied` is called again when the entry is fully applied.
-    if (!this.host.mayFreeze()) return;
+    if (!this.host.mayFreezeMemtable()) return;
     const operations = this.context.stateMachine.freeze();
     if (operations === undefined) {
       this.onDrained();
@@ -232,10 +232,10 @@ export class StoreWriter {
       // it is removed. The store would otherwise grow without bound under a full write load.
       const isUrgent = this.pins.hasRequests || stateMachine.gc.isBehind;
       const pauseMs = isUrgent ? 0 : gcPauseFactor * (env.clock.nowMs() - this.gcStartedMs);
-      if (!this.isEnding) {
+      if (!this.isStopping) {
         this.gcTimer = env.timers.set(Math.max(pauseMs, gcPauseMsMin), () => {
           this.gcTimer = undefined;
-          this.runBetweenFlushes();
+          this.runMaintenance();
         });
       }
       this.afterBatch();
@@ -245,7 +245,7 @@ export class StoreWriter {
   /** Starts the next piece of work after a batch has finished. */
   private afterBatch(): void {
     if (this.isDraining) this.write();
-    else if (!this.startBetweenFlushes() && this.isBehindApplied) this.noteApplied();
+    else if (!this.tryStartMaintenance() && this.lagsAppliedIndex) this.noteApplied();
     this.host.onProgress();
   }
 

@@ -5,10 +5,10 @@
 import { KvorumError } from '../../base/errors.js';
 import { spareDescriptors } from '../../storage/disk/descriptors.js';
 import { storeFilesMax } from '../../storage/leveldb/store.js';
-import type { OpenFiles } from './open-files.js';
+import type { OpenFileLimit } from './open-files.js';
 
 export interface DescriptorNeeds {
-  readonly openFiles: OpenFiles;
+  readonly openFiles: OpenFileLimit;
   /** The number of members other than this node. */
   readonly peerCount: number;
   /** The configured client limit, which the plan may lower. */

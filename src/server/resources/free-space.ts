@@ -11,7 +11,7 @@ import type { OrderedStore } from '../../kv/store.js';
 import type { Wal } from '../../storage/wal/wal.js';
 import type { ServerEnv } from '../events.js';
 import type { WalConfig } from '../config/node-config.js';
-import { LowDisk } from './low-disk.js';
+import { LowDiskMonitor } from './low-disk.js';
 
 const checkIntervalMs: Millis = 500;
 /** Deletes may exceed the log quota by this fraction, because they are how an operator frees space. */
@@ -30,19 +30,19 @@ const spareSpaceFactor = 2;
 
 type WalSpace = Pick<Wal, 'isOverQuota' | 'logBytes' | 'spareBytes' | 'setSpaceLow'>;
 
-export class FreeSpace {
+export class FreeSpaceGuard {
   private readonly env: ServerEnv;
   private readonly wal: WalSpace;
   private readonly config: WalConfig;
-  private readonly lowDisk: LowDisk;
-  private nextTransferMs: Millis = 0;
+  private readonly lowDisk: LowDiskMonitor;
+  private nextLeaderTransferMs: Millis = 0;
   private transferIntervalMs = transferIntervalMsMin;
 
   constructor(env: ServerEnv, wal: WalSpace, config: WalConfig, store: Pick<OrderedStore, 'reclaimSpace'> = {}) {
     this.env = env;
     this.wal = wal;
     this.config = config;
-    this.lowDisk = new LowDisk({
+    this.lowDisk = new LowDiskMonitor({
       env,
       segmentBytes: config.segmentBytes,
       intervalMs: checkIntervalMs,
@@ -79,10 +79,10 @@ export class FreeSpace {
    * Whether the leader should attempt a leadership transfer now. Returning true counts as an attempt and
    * doubles the interval to the next one.
    */
-  claimTransferAttempt(): boolean {
+  claimLeaderTransfer(): boolean {
     const nowMs = this.env.clock.nowMs();
-    if (!this.lowDisk.isLow || nowMs < this.nextTransferMs) return false;
-    this.nextTransferMs = nowMs + this.transferIntervalMs;
+    if (!this.lowDisk.isLow || nowMs < this.nextLeaderTransferMs) return false;
+    this.nextLeaderTransferMs = nowMs + this.transferIntervalMs;
     this.transferIntervalMs = Math.min(2 * this.transferIntervalMs, transferIntervalMsMax);
     return true;
   }

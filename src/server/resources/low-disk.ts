@@ -7,7 +7,7 @@ import type { Millis, NodeEnv } from '../../base/env.js';
 /** The low-disk threshold, in WAL segments. */
 const lowDiskSegments = 4;
 /** The disk stops being low only above this multiple of the threshold. */
-const recoveredFactor = 1.25;
+const hysteresisFactor = 1.25;
 
 export interface LowDiskOptions {
   readonly env: Pick<NodeEnv, 'clock' | 'disk'>;
@@ -21,7 +21,7 @@ export interface LowDiskOptions {
   onChecked(isLow: boolean, wasLow: boolean): void;
 }
 
-export class LowDisk {
+export class LowDiskMonitor {
   readonly thresholdBytes: number;
   private readonly options: LowDiskOptions;
   private lastFreeBytes = Infinity;
@@ -55,7 +55,7 @@ export class LowDisk {
       if (error !== undefined) return;
       const wasLow = this.isBelowThreshold;
       this.lastFreeBytes = freeBytes + (spareBytes?.() ?? 0);
-      this.isBelowThreshold = this.lastFreeBytes < this.thresholdBytes * (wasLow ? recoveredFactor : 1);
+      this.isBelowThreshold = this.lastFreeBytes < this.thresholdBytes * (wasLow ? hysteresisFactor : 1);
       onChecked(this.isBelowThreshold, wasLow);
     });
   }

@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { hasProcFiles } from '../../base/platform.js';
 
-export interface OpenFiles {
+export interface OpenFileLimit {
   /** The limit on open descriptors of all kinds, including sockets. */
   readonly limit: number;
   /** Where the limit was read from. */
@@ -23,15 +23,15 @@ const unlimitedFiles = 1_048_576;
  * Loading the server opens about a hundred module files at once. With fewer descriptors than this it fails
  * midway, with an obscure error about an arbitrary file.
  */
-export const loadingFilesMin = 128;
+export const startupFileLimitMin = 128;
 
 /** Why a node cannot even be loaded into this process; `undefined` when it can. */
-export function describeLowFileLimit({ limit }: Pick<OpenFiles, 'limit'>): string | undefined {
-  if (limit >= loadingFilesMin) return undefined;
-  return `the file descriptor limit is ${limit}, but a node needs at least ${loadingFilesMin}: start it with ulimit -n ${loadingFilesMin} or more`;
+export function describeLowFileLimit({ limit }: Pick<OpenFileLimit, 'limit'>): string | undefined {
+  if (limit >= startupFileLimitMin) return undefined;
+  return `the file descriptor limit is ${limit}, but a node needs at least ${startupFileLimitMin}: start it with ulimit -n ${startupFileLimitMin} or more`;
 }
 
-export function readOpenFileLimit(): OpenFiles {
+export function readOpenFileLimit(): OpenFileLimit {
   const openCount = countOpen();
   const fromProc = procLimit();
   if (fromProc !== undefined) return { limit: fromProc, source: 'the system', openCount };

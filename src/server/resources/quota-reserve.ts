@@ -2,12 +2,12 @@
 // little before they free more, so a reserve above the quota is set aside for writes of that shape. The rule
 // looks only at the shape, so it holds for every protocol and client version.
 
-import type { Growth } from '../../kv/growth.js';
+import type { DataGrowthEstimate } from '../../kv/growth.js';
 
 const reserveFraction = 0.1;
 const reserveBytesMin = 524_288;
 /** Enough for the key of a lock or of a worker's registration. */
-const leasedBytesMax = 1_024;
+const smallLeasedWriteBytesMax = 1_024;
 
 /**
  * The part of the reserve that each kind of write may fill. A kind cannot use up the space of those below it,
@@ -30,9 +30,9 @@ export function reserveBytes(quotaBytes: number): number {
   return Math.max(reserveBytesMin, Math.floor(quotaBytes * reserveFraction));
 }
 
-export function classifyWrite({ bytes, hasDeletes, isLeased, isFenced }: Growth): WriteKind {
+export function classifyWrite({ bytes, hasDeletes, areAllWritesLeased, isFenced }: DataGrowthEstimate): WriteKind {
   if (bytes <= 0 || hasDeletes) return 'move';
-  if (isLeased && bytes <= leasedBytesMax) return 'leased';
+  if (areAllWritesLeased && bytes <= smallLeasedWriteBytesMax) return 'leased';
   return isFenced ? 'fenced' : 'ordinary';
 }
 

@@ -6,7 +6,7 @@
 import type { Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientCommand, PutOperation, TransactionOperation } from '../../kv/commands.js';
-import { estimateGrowth, growthBound, type GrowthSource } from '../../kv/growth.js';
+import { estimateGrowth, dataGrowthBytesMax, type CurrentKeyReader } from '../../kv/growth.js';
 import { operationRules } from '../../kv/operations/index.js';
 import type { Throttle, StateMachine } from '../../kv/state-machine.js';
 import type { QuotaUsage } from '../../wire/clients/status.js';
@@ -17,7 +17,7 @@ import { classifyWrite, reserveBytes, reserveBytesFor } from './quota-reserve.js
 export interface StoreQuotaContext {
   readonly env: Pick<ServerEnv, 'timers' | 'report'>;
   readonly config: { readonly store: Pick<NodeConfig['store'], 'quotaBytes' | 'quotaWarningPercent'> };
-  readonly stateMachine: GrowthSource &
+  readonly stateMachine: CurrentKeyReader &
     Pick<StateMachine, 'appliedTerm' | 'dataBytes' | 'unmeasuredSize' | 'measureData' | 'tableSize'>;
   fail(error: Error): void;
 }
@@ -31,7 +31,7 @@ const eventKinds = {
 } as const;
 
 /** The pause between two slices of the measurement. A slice takes about as long as this pause. */
-const pauseMs: Millis = 1;
+const measurePauseMs: Millis = 1;
 /** How many leases a full store may gain. Workers and lock holders need one each. */
 const reservedLeaseCount = 1_024;
 
@@ -95,7 +95,7 @@ export class StoreQuota {
 
   /** The most that the write can add. It counts as pending from its admission until it is applied. */
   growthBound({ operation }: ClientCommand): number {
-    return this.context.config.store.quotaBytes === 0 ? 0 : growthBound(operation);
+    return this.context.config.store.quotaBytes === 0 ? 0 : dataGrowthBytesMax(operation);
   }
 
   /**
@@ -108,7 +108,7 @@ export class StoreQuota {
     const { usage } = this;
     if (operation.kind === 'put' || operation.kind === 'transaction') {
       return usage === undefined
-        ? this.checkUnmeasured(operation, pendingBytes)
+        ? this.checkWriteWhileMeasuring(operation, pendingBytes)
         : this.checkGrowth(operation, pendingBytes, usage);
     }
     if (usage === undefined) return undefined;
@@ -131,7 +131,7 @@ export class StoreQuota {
     const { dataBytes, quotaBytes } = usage;
     const baseBytes = this.updateBaseline(usage);
     // The bound holds whatever the pending writes do, so only the bound may admit a write beside them.
-    const boundBytes = dataBytes + pendingBytes + growthBound(operation);
+    const boundBytes = dataBytes + pendingBytes + dataGrowthBytesMax(operation);
     const isBelow = dataBytes < quotaBytes;
     if (isBelow && boundBytes <= quotaBytes + reserveBytesFor('ordinary', quotaBytes)) return undefined;
     const growth = estimateGrowth(operation, this.context.stateMachine);
@@ -148,14 +148,14 @@ export class StoreQuota {
   }
 
   /** Until the scan has ended, the data may grow by an ordinary write's share of the reserve. */
-  private checkUnmeasured(
+  private checkWriteWhileMeasuring(
     operation: PutOperation | TransactionOperation,
     pendingBytes: number,
   ): KvorumError | undefined {
     const { config, stateMachine } = this.context;
     const { quotaBytes } = config.store;
     const { outdatedBytes, growthBytes } = stateMachine.unmeasuredSize;
-    const fits = growthBytes + pendingBytes + growthBound(operation) <= reserveBytesFor('ordinary', quotaBytes);
+    const fits = growthBytes + pendingBytes + dataGrowthBytesMax(operation) <= reserveBytesFor('ordinary', quotaBytes);
     if (fits && outdatedBytes + growthBytes < quotaBytes) return undefined;
     if (pendingBytes === 0 && estimateGrowth(operation, stateMachine).worstCaseBytes <= 0) return undefined;
     return new KvorumError('UNAVAILABLE', 'the leader is measuring its data for store.quotaBytes; retry');
@@ -183,7 +183,7 @@ export class StoreQuota {
     this.isMeasuring = true;
     const { env, stateMachine } = this.context;
     const pace: Throttle = (proceed) =>
-      void env.timers.set(pauseMs, () =>
+      void env.timers.set(measurePauseMs, () =>
         proceed(this.isHalted ? new KvorumError('ABORTED', 'the replica has stopped') : undefined),
       );
     stateMachine.measureData(pace, (error) => {

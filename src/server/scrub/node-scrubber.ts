@@ -35,11 +35,11 @@ export function nodeScrubber(options: NodeScrubberOptions): { scrubber: Scrubber
       const { storeName, raft, openLog } = node();
       const log = { raft: defined(raft, 'the core of a running member'), wal: defined(openLog, 'its log') };
       const corruption = await verifyData({ dataDirectory, storeName, ...log }, pace);
-      if (corruption === undefined) pendingRepair.foundIntact();
+      if (corruption === undefined) pendingRepair.onCleanScrub();
       return corruption;
     },
     fail: (error) => {
-      pendingRepair.found(error);
+      pendingRepair.onCorruptionFound(error);
       scrubber.resume();
     },
   });

@@ -11,7 +11,7 @@ const checkIntervalMs: Millis = 1_000;
 /** A node that can still serve gives up leadership this rarely, in case the other one is corrupt too. */
 const checksPerStepDown = 60;
 /** The delay between two corrupt nodes that wait for the same member. The second then finds the first gone. */
-const checksPerRank = 3;
+const staggerChecksPerNode = 3;
 
 export interface PendingRepairOptions {
   readonly nodeId: NodeId;
@@ -28,18 +28,18 @@ export interface PendingRepairOptions {
   fail(error: KvorumError): void;
 }
 
-interface Finding {
+interface DetectedCorruption {
   readonly error: KvorumError;
-  readonly what: CorruptNode['what'];
+  readonly corruptPart: CorruptNode['corruptPart'];
   readonly generation: number;
   /** Consecutive checks that allowed a stop; `undefined` until a check has forbidden it. */
-  passedChecks: number | undefined;
+  safeToStopChecks: number | undefined;
   checksUntilStepDown: number;
 }
 
 export class PendingRepair {
   private readonly options: PendingRepairOptions;
-  private finding: Finding | undefined;
+  private finding: DetectedCorruption | undefined;
   private timer: TimerHandle | undefined;
 
   constructor(options: PendingRepairOptions) {
@@ -56,13 +56,13 @@ export class PendingRepair {
     return `a scrub found corruption, and the repair waits until all other voters respond and can form a quorum without this node: ${this.finding.error.message}`;
   }
 
-  found(error: KvorumError): void {
-    const what = error.details['store'] === undefined ? 'log' : 'store';
-    if (this.finding?.what === 'store' || this.finding?.what === what) return;
+  onCorruptionFound(error: KvorumError): void {
+    const corruptPart = error.details['store'] === undefined ? 'log' : 'store';
+    if (this.finding?.corruptPart === 'store' || this.finding?.corruptPart === corruptPart) return;
     this.stop();
     const generation = this.options.generation();
-    this.finding = { error, what, generation, passedChecks: undefined, checksUntilStepDown: 0 };
-    if (what === 'store') this.options.withdraw();
+    this.finding = { error, corruptPart, generation, safeToStopChecks: undefined, checksUntilStepDown: 0 };
+    if (corruptPart === 'store') this.options.withdraw();
     void this.check(this.finding);
   }
 
@@ -70,8 +70,8 @@ export class PendingRepair {
    * A later scrub found nothing, so the corrupt entry was compacted away. A store stays suspect, because its
    * compaction can give a corrupt key a fresh checksum.
    */
-  foundIntact(): void {
-    if (this.finding?.what === 'log') this.stop();
+  onCleanScrub(): void {
+    if (this.finding?.corruptPart === 'log') this.stop();
   }
 
   stop(): void {
@@ -79,27 +79,28 @@ export class PendingRepair {
     if (this.timer !== undefined) this.options.timers.clear(this.timer);
   }
 
-  private async check(finding: Finding): Promise<void> {
+  private async check(finding: DetectedCorruption): Promise<void> {
     const { nodeId, timers, report, generation, members, isReady, fail } = this.options;
     const ids = members().map((member) => member.nodeId);
     const readiness = await Promise.all(ids.map(async (id) => id !== nodeId && (await isReady(id))));
     if (this.finding !== finding) return;
     if (generation() !== finding.generation) return this.stop();
     const readyIds = ids.filter((_, i) => readiness[i]);
-    if (nextCorruptionStep({ nodeId, what: finding.what, members: members(), readyIds }) === 'stop') {
-      const checksNeeded = checksPerRank * ids.sort().indexOf(nodeId);
-      if (finding.passedChecks === undefined || finding.passedChecks++ >= checksNeeded) return fail(finding.error);
+    if (nextCorruptionStep({ nodeId, corruptPart: finding.corruptPart, members: members(), readyIds }) === 'stop') {
+      const checksNeeded = staggerChecksPerNode * ids.sort().indexOf(nodeId);
+      if (finding.safeToStopChecks === undefined || finding.safeToStopChecks++ >= checksNeeded)
+        return fail(finding.error);
     } else {
-      if (finding.passedChecks === undefined) report({ kind: 'repairPostponed', what: finding.what });
-      finding.passedChecks = 0;
+      if (finding.safeToStopChecks === undefined) report({ kind: 'repairPostponed', what: finding.corruptPart });
+      finding.safeToStopChecks = 0;
     }
     this.avoidLeading(finding);
     this.timer = timers.set(checkIntervalMs, () => void this.check(finding));
   }
 
   /** A leader would read the corrupt data for a returning or joining member, and stop. */
-  private avoidLeading(finding: Finding): void {
+  private avoidLeading(finding: DetectedCorruption): void {
     if (finding.checksUntilStepDown-- > 0 || !this.options.stepDown()) return;
-    finding.checksUntilStepDown = finding.what === 'log' ? checksPerStepDown : 0;
+    finding.checksUntilStepDown = finding.corruptPart === 'log' ? checksPerStepDown : 0;
   }
 }

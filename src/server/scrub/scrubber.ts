@@ -85,7 +85,7 @@ export class Scrubber implements StreamTopic {
   private reportTimer: TimerHandle | undefined;
   private endPause: (() => void) | undefined;
   private isStopped = false;
-  private runBytes = 0;
+  private currentScrubBytes = 0;
   private totalBytes = 0;
   private completedMs: Millis;
 
@@ -114,7 +114,7 @@ export class Scrubber implements StreamTopic {
 
   stop(): void {
     this.isStopped = true;
-    for (const timer of [this.scheduleTimer, this.pauseTimer, this.reportTimer]) this.clear(timer);
+    for (const timer of [this.scheduleTimer, this.pauseTimer, this.reportTimer]) this.clearTimer(timer);
     this.endPause?.();
   }
 
@@ -147,14 +147,14 @@ export class Scrubber implements StreamTopic {
     const subscribers = new Set(this.nextScrubSubscribers);
     this.nextScrubSubscribers.clear();
     this.subscribers = subscribers;
-    this.runBytes = 0;
-    this.clear(this.scheduleTimer);
+    this.currentScrubBytes = 0;
+    this.clearTimer(this.scheduleTimer);
     this.reportPeriodically();
     const startedMs = clock.nowMs();
     let delayMs = config.intervalMs * (1 - this.options.random() / 10);
     try {
       const corruption = await this.verifyCurrent(subscribers.size > 0);
-      const verifiedBytes = this.runBytes;
+      const verifiedBytes = this.currentScrubBytes;
       const state = corruption === undefined ? 'intact' : 'corrupt';
       const problem = corruption?.message ?? '';
       for (const subscriber of subscribers) subscriber.send({ state, verifiedBytes, problem });
@@ -169,7 +169,7 @@ export class Scrubber implements StreamTopic {
       delayMs = retryDelayMs;
     } finally {
       this.subscribers = undefined;
-      this.clear(this.reportTimer);
+      this.clearTimer(this.reportTimer);
     }
     if (this.nextScrubSubscribers.size > 0) void this.run();
     else this.schedule(delayMs);
@@ -206,7 +206,7 @@ export class Scrubber implements StreamTopic {
 
   private pause(bytes: number, busyMs: number): Promise<void> {
     const { timers, config } = this.options;
-    this.runBytes += bytes;
+    this.currentScrubBytes += bytes;
     this.totalBytes += bytes;
     const delayMs = Math.max((1_000 * bytes) / config.rateBytesMax, Math.min(pauseFactor * busyMs, pauseMsMax));
     return new Promise((resolve) => {
@@ -225,10 +225,10 @@ export class Scrubber implements StreamTopic {
 
   private sendProgress(subscriber: Subscriber): void {
     const state = this.nextScrubSubscribers.has(subscriber) ? 'waiting' : 'running';
-    subscriber.send({ state, verifiedBytes: this.runBytes, problem: '' });
+    subscriber.send({ state, verifiedBytes: this.currentScrubBytes, problem: '' });
   }
 
-  private clear(timer: TimerHandle | undefined): void {
+  private clearTimer(timer: TimerHandle | undefined): void {
     if (timer !== undefined) this.options.timers.clear(timer);
   }
 }

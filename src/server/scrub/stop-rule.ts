@@ -16,22 +16,22 @@ export type CorruptionStep = 'stop' | 'serve' | 'withdraw';
 
 export interface CorruptNode {
   readonly nodeId: NodeId;
-  readonly what: 'store' | 'log';
+  readonly corruptPart: 'store' | 'log';
   readonly members: NodeHealth['members'];
   /** The members that have just shown that they can serve a linearizable read. */
   readonly readyIds: readonly NodeId[];
 }
 
-export function nextCorruptionStep({ nodeId, what, members, readyIds }: CorruptNode): CorruptionStep {
+export function nextCorruptionStep({ nodeId, corruptPart, members, readyIds }: CorruptNode): CorruptionStep {
   const voters = members.filter(({ role }) => role !== 'learner' && role !== 'newcomer');
   const others = voters.filter((voter) => voter.nodeId !== nodeId);
   if (others.length === voters.length) return 'stop';
   // A sole voter that serves no client has no use.
-  if (others.length === 0 && what === 'store') return 'stop';
+  if (others.length === 0 && corruptPart === 'store') return 'stop';
   const isChanging = voters.some(({ role }) => role !== 'voter');
   // Not all need be ready, or two of five voters with corrupt stores would wait for each other forever.
   const ready = others.filter((other) => other.isAvailable && readyIds.includes(other.nodeId));
   const keepsQuorum = ready.length > voters.length / 2;
   if (keepsQuorum && others.every(({ isAvailable }) => isAvailable) && !isChanging) return 'stop';
-  return what === 'log' ? 'serve' : 'withdraw';
+  return corruptPart === 'log' ? 'serve' : 'withdraw';
 }

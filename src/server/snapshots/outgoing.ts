@@ -11,7 +11,7 @@
 import type { Clock, Millis, NodeId, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { parseHistoryKey, type HistoryPosition } from '../../kv/records/schema.js';
-import { SnapshotReader, type ViewState } from '../../kv/snapshot/reader.js';
+import { SnapshotReader, type StoreViewMetadata } from '../../kv/snapshot/reader.js';
 import { recordsBytes, type StoreRecord, type StoreView } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
 import type { SnapshotCursor, SnapshotPart, SnapshotResult, SnapshotFrame } from '../../wire/snapshots/frames.js';
@@ -26,7 +26,7 @@ export const chunkBytesDefault = 200 * 1_024;
 const chunkRecordsMax = 512;
 
 /** Chunks that may be unacknowledged. Both sides enforce this. */
-export const windowChunks = 2;
+export const unackedChunksMax = 2;
 
 /** The transfer fails after this long without progress. */
 const stallTimeoutMs = 10_000;
@@ -44,7 +44,7 @@ const pauseMsMax: Millis = 100;
  */
 const viewsMax = 16;
 
-export interface OutgoingOptions {
+export interface OutgoingSnapshotOptions {
   readonly peer: NodeId;
   readonly sendingId: number;
   readonly clock: Clock;
@@ -77,13 +77,13 @@ export interface SendOutcome {
 
 export class OutgoingSnapshot {
   readonly sendingId: number;
-  private readonly options: OutgoingOptions;
+  private readonly options: OutgoingSnapshotOptions;
   private state: 'reading' | 'offered' | 'behind' | 'sending' | 'done' = 'reading';
   private reader: SnapshotReader | undefined;
   /** The reader of the view that will replace the current one. */
   private nextReader: SnapshotReader | undefined;
   /** The state of the newest view. */
-  private viewState: ViewState | undefined;
+  private viewState: StoreViewMetadata | undefined;
   private viewIndex = 0;
   private viewCount = 0;
   /** How many entries the previous view lagged the store when its history had been sent. */
@@ -97,13 +97,13 @@ export class OutgoingSnapshot {
   private chunksAcknowledged = 0;
   private isFilling = false;
   /** The applied index when the last page was read. */
-  private lastReadIndex = 0;
+  private appliedIndexAtLastRead = 0;
   private stallTimer: TimerHandle | undefined;
   /** Nothing is sent while this timer runs. */
   private pauseTimer: TimerHandle | undefined;
   private sentBytes = 0;
 
-  constructor(options: OutgoingOptions) {
+  constructor(options: OutgoingSnapshotOptions) {
     this.options = options;
     this.sendingId = options.sendingId;
   }
@@ -213,7 +213,7 @@ export class OutgoingSnapshot {
   private pump(): void {
     while (this.state === 'sending' && !this.isFilling && this.pauseTimer === undefined) {
       if (this.nextChunk === undefined && !this.prepareChunk()) return;
-      if (this.chunksSent - this.chunksAcknowledged >= windowChunks || !this.sendPreparedChunk()) return;
+      if (this.chunksSent - this.chunksAcknowledged >= unackedChunksMax || !this.sendPreparedChunk()) return;
     }
   }
 
@@ -285,8 +285,8 @@ export class OutgoingSnapshot {
   /** Pauses if entries were applied since the last page. */
   private pauseAfterRead(readingMs: Millis): void {
     const index = this.options.appliedIndex();
-    const pauseMs = index > this.lastReadIndex ? Math.min(pauseFraction * readingMs, pauseMsMax) : 0;
-    this.lastReadIndex = index;
+    const pauseMs = index > this.appliedIndexAtLastRead ? Math.min(pauseFraction * readingMs, pauseMsMax) : 0;
+    this.appliedIndexAtLastRead = index;
     if (pauseMs > 0) this.pauseFor(pauseMs, () => this.pump());
   }
 

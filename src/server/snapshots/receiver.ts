@@ -14,7 +14,7 @@ import type { SnapshotChunk, SnapshotOffer, SnapshotResult, SnapshotFrame } from
 import { hashChunk } from '../../wire/snapshots/codec.js';
 import type { NodeEventByKind, NodeEvent } from '../events.js';
 import { removalReasons } from './stats.js';
-import { windowChunks } from './outgoing.js';
+import { unackedChunksMax } from './outgoing.js';
 import { StagingStore } from './staging-store.js';
 
 /** A closed store that holds the complete state at an index. */
@@ -78,7 +78,7 @@ export class SnapshotReceiver {
   private readonly staging: StagingStore;
   private incoming: IncomingSnapshot | undefined;
   /** The newest snapshot that was offered and needed. */
-  private wantedOffer: SnapshotOffer | undefined;
+  private lastNeededOffer: SnapshotOffer | undefined;
   /** What to do with the staging store once it is idle. */
   private pendingCleanup: 'close' | 'remove' | undefined;
   private isHandedOver = false;
@@ -167,7 +167,7 @@ export class SnapshotReceiver {
     if (this.incoming !== undefined) this.replace(this.incoming, peer);
     this.noteActivity();
     this.startedTotal++;
-    this.wantedOffer = offer;
+    this.lastNeededOffer = offer;
     this.incoming = { peer, offer, isReady: false, nextSequence: 1, ackedSequence: 0, queue: [] };
     this.options.report({ kind: 'snapshotOffered', peer, sendingId, index: appliedIndex });
   }
@@ -181,7 +181,7 @@ export class SnapshotReceiver {
       return;
     }
     this.noteActivity();
-    if (!incoming.isReady || incoming.nextSequence - 1 - incoming.ackedSequence >= windowChunks) {
+    if (!incoming.isReady || incoming.nextSequence - 1 - incoming.ackedSequence >= unackedChunksMax) {
       const message = `node ${peer} sent snapshot chunk ${sequence} without waiting for acknowledgements`;
       this.abandon(message);
       throw new KvorumError('PROTOCOL', message);
@@ -274,7 +274,7 @@ export class SnapshotReceiver {
     const { peer, offer } = incoming;
     this.isHandedOver = true;
     this.incoming = undefined;
-    this.wantedOffer = undefined;
+    this.lastNeededOffer = undefined;
     this.staging.close((error, storeName) => {
       if (error !== undefined || this.closed) {
         // The store is still complete, so the next snapshot resumes at its end.
@@ -363,10 +363,13 @@ export class SnapshotReceiver {
     this.timer = this.options.timers.set(checkIntervalMs, () => {
       this.armCleanupTimer();
       if (this.isHandedOver || this.pendingCleanup !== undefined || this.staging.isBusy) return;
-      const { wantedOffer } = this;
+      const { lastNeededOffer } = this;
       const isIdle = this.options.clock.nowMs() - this.lastActivityMs >= idleMs;
       if (isIdle) this.removeUnused('idle');
-      else if (wantedOffer !== undefined && !this.options.isNeeded(wantedOffer.appliedIndex, wantedOffer.appliedTerm)) {
+      else if (
+        lastNeededOffer !== undefined &&
+        !this.options.isNeeded(lastNeededOffer.appliedIndex, lastNeededOffer.appliedTerm)
+      ) {
         this.removeUnused('unneeded');
       }
     });
@@ -374,7 +377,7 @@ export class SnapshotReceiver {
 
   private removeUnused(why: NodeEventByKind<'stagingRemoved'>['why']): void {
     this.noteActivity();
-    this.wantedOffer = undefined;
+    this.lastNeededOffer = undefined;
     if (this.incoming !== undefined) this.reject(this.incoming, this.incoming.nextSequence - 1, removalReasons[why]);
     this.staging.removeLeftOver((error, removed) => {
       if (error !== undefined) this.options.report({ kind: 'stagingNotEnded', error: error.message });

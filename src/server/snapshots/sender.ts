@@ -122,7 +122,7 @@ export class SnapshotSender {
    * Whether the removal of compacted history should wait. After a removal, a snapshot that switches to a
    * later view or resumes after an interruption would have to start over.
    */
-  get holdsHistory(): boolean {
+  get delaysHistoryGc(): boolean {
     return this.transfers.size > 0 && this.options.clock.nowMs() - this.busySinceMs < gcDelayMsMax;
   }
 

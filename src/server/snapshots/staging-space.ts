@@ -3,18 +3,18 @@
 
 import type { Millis, Report } from '../../base/env.js';
 import type { NodeEvent, ServerEnv } from '../events.js';
-import { LowDisk } from '../resources/low-disk.js';
+import { LowDiskMonitor } from '../resources/low-disk.js';
 
 const checkIntervalMs: Millis = 100;
 
 export class StagingSpace {
   private readonly report: Report<NodeEvent>;
-  private readonly disk: LowDisk;
+  private readonly disk: LowDiskMonitor;
 
   /** `segmentBytes` is the size of a log segment. */
   constructor(env: Pick<ServerEnv, 'clock' | 'disk' | 'report'>, segmentBytes: number) {
     this.report = env.report;
-    this.disk = new LowDisk({
+    this.disk = new LowDiskMonitor({
       env,
       segmentBytes,
       intervalMs: checkIntervalMs,

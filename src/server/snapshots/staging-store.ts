@@ -8,7 +8,7 @@ import type { FormatSupport } from '../../kv/format-level.js';
 import type { GcProgress } from '../../kv/records/schema.js';
 import { prepareStaging } from '../../kv/snapshot/staging.js';
 import type { SnapshotWriter } from '../../kv/snapshot/writer.js';
-import type { OpenStore, StoreOperation, Stores } from '../../kv/store.js';
+import type { ClosableStore, StoreOperation, Stores } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
 
 export class StagingStore {
@@ -19,7 +19,7 @@ export class StagingStore {
    * The open store and its name. The name is kept here because `currentName` may change while the store is
    * open.
    */
-  private openStore: { readonly name: string; readonly store: OpenStore } | undefined;
+  private openStore: { readonly name: string; readonly store: ClosableStore } | undefined;
   private preparedWriter: SnapshotWriter | undefined;
   private busy = false;
 
@@ -90,7 +90,7 @@ export class StagingStore {
     });
   }
 
-  private open(done: (error: Error | undefined, store: OpenStore | undefined) => void): void {
+  private open(done: (error: Error | undefined, store: ClosableStore | undefined) => void): void {
     if (this.openStore !== undefined) return done(undefined, this.openStore.store);
     const name = this.currentName();
     this.stores.open(name, (error, store) => {
@@ -109,6 +109,6 @@ export class StagingStore {
   }
 }
 
-function missingStoreError(store: OpenStore | undefined, name: string): KvorumError | undefined {
+function missingStoreError(store: ClosableStore | undefined, name: string): KvorumError | undefined {
   return store === undefined ? new KvorumError('DISK', `the store ${name} was not opened`) : undefined;
 }

@@ -25,20 +25,20 @@ const catchingUpReportMs = 10_000;
 type SentStats = Pick<SnapshotStats, 'bytesSent'>;
 
 /** The running replica, plus the totals of earlier replicas in this process. */
-export interface SnapshotSource {
+export interface SnapshotStatsSource {
   readonly earlierSnapshotStats: SentStats;
   readonly replica: { readonly sender: { readonly bytesSent: number } };
   readonly installer: { readonly receiver: { readonly bytesWritten: number } };
 }
 
 /** The bytes sent by this process, including the running replica. Zero before the first replica. */
-export function totalSent(source: Omit<SnapshotSource, 'installer'> | undefined): SentStats {
+export function totalSent(source: Omit<SnapshotStatsSource, 'installer'> | undefined): SentStats {
   if (source === undefined) return { bytesSent: 0 };
   const { earlierSnapshotStats, replica } = source;
   return { bytesSent: earlierSnapshotStats.bytesSent + replica.sender.bytesSent };
 }
 
-export function collectSnapshotStats(source: SnapshotSource | undefined): SnapshotStats {
+export function collectSnapshotStats(source: SnapshotStatsSource | undefined): SnapshotStats {
   return {
     ...totalSent(source),
     bytesReceived: source?.installer.receiver.bytesWritten ?? 0,

@@ -41,7 +41,7 @@ const concurrentReadsMax = 4;
  * How many already served watchers may stay at the front of the queue before the array is trimmed. Trimming
  * is batched because removing an array's first element takes linear time.
  */
-const consumedSlotsMax = 4_096;
+const queueTrimThreshold = 4_096;
 /** Bytes of entries per payload. A single larger entry is allowed. */
 const pageBytesMax = 65_536;
 const pageRecordsMax = 1_000;
@@ -143,7 +143,7 @@ export class WatchCatchUp {
           this.readHistory(watcher, progress.position);
           break;
         case 'entries':
-          this.readEntries(watcher, progress);
+          this.readResyncPage(watcher, progress);
           break;
         case 'starting':
         case 'live':
@@ -156,7 +156,7 @@ export class WatchCatchUp {
 
   private takeNext(): Watcher | undefined {
     const watcher = this.queue[this.queueHead++];
-    if (this.queueHead >= this.queue.length || this.queueHead > consumedSlotsMax) {
+    if (this.queueHead >= this.queue.length || this.queueHead > queueTrimThreshold) {
       this.queue = this.queue.slice(this.queueHead);
       this.queueHead = 0;
     }
@@ -198,7 +198,7 @@ export class WatchCatchUp {
     this.options.report({ kind: 'historyTold', watches: listeners.size, caughtUp });
   }
 
-  private readEntries(watcher: Watcher, progress: ResyncState): void {
+  private readResyncPage(watcher: Watcher, progress: ResyncState): void {
     const { ranges, keysOnly } = watcher.group;
     const { revision, rangeIndex, start } = progress;
     const query = { start, end: ranges[rangeIndex]?.end, revision, keysOnly, reverse: false };
@@ -209,14 +209,14 @@ export class WatchCatchUp {
       if (this.isHalted) return;
       // The watcher may have been closed or rewound during the read.
       if (this.watchers.has(watcher) && watcher.progress === progress) {
-        if (error === undefined) this.deliverEntries(watcher, progress, page);
+        if (error === undefined) this.deliverResyncPage(watcher, progress, page);
         else this.onReadFailed(watcher, error);
       }
       this.advance();
     });
   }
 
-  private deliverEntries(watcher: Watcher, progress: ResyncState, { records, more }: RangePage): void {
+  private deliverResyncPage(watcher: Watcher, progress: ResyncState, { records, more }: RangePage): void {
     const { revision, rangeIndex } = progress;
     const next = watcher.group.ranges[rangeIndex + 1];
     const last = records.at(-1);
@@ -240,7 +240,7 @@ export class WatchCatchUp {
     const { revision } = this.options.stateMachine;
     if (!KvorumError.is(error, 'COMPACTED')) this.options.corrupted(error);
     else if (progress.kind === 'entries') this.beginResync(watcher, revision, progress.reason);
-    else if (watcher.resyncs) this.beginResync(watcher, revision, 'compacted');
+    else if (watcher.resyncsIfCompacted) this.beginResync(watcher, revision, 'compacted');
     else watcher.sink.end(error.code, error.message);
   }
 }

@@ -39,7 +39,7 @@ export interface WatchHubOptions {
    * The interval between read barriers, which confirm through ReadIndex that this node is up to date. After
    * twice this long without a confirmed barrier, watches are reported as stalled.
    */
-  readonly confirmMs: Millis;
+  readonly readBarrierIntervalMs: Millis;
   /**
    * Bytes buffered for all watchers together. Above it, the buffers of those that have not read for longest
    * are dropped and later refilled from history.
@@ -63,7 +63,7 @@ const haltMessage = 'the node is stopping or replacing its data; try another nod
 /**
  * The budget of one delivery pass, in time slices and bytes. The remaining watchers catch up from history.
  */
-const deliverySlices = 5;
+const deliverySlicesMax = 5;
 const deliveryBytesMax = 16 * 1_048_576;
 /** Recent payloads are remembered up to this size, for watchers that reach the same changes at other times. */
 const payloadCacheBytesMax = 16 * 1_048_576;
@@ -88,21 +88,21 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private syncedRevision: Revision;
   private liveCount = 0;
   private waitingBytes = 0;
-  private readCount = 0;
+  private readSequence = 0;
   private isDeliveryScheduled = false;
   private nextProgressIndex = 0;
   private progressTimer: TimerHandle | undefined;
   private lastProgress: { readonly revision: Revision; readonly state: string; readonly payload: Payload } | undefined;
   /** When the newest confirmed read barrier was requested. */
-  private confirmedFromMs: Millis;
-  private isConfirming = false;
+  private confirmedBarrierStartMs: Millis;
+  private isBarrierPending = false;
   private isHalted = false;
 
   constructor(options: WatchHubOptions) {
     this.options = options;
     this.groups = new WatcherGroups(options.seed);
     this.syncedRevision = options.stateMachine.revision;
-    this.confirmedFromMs = options.clock.nowMs();
+    this.confirmedBarrierStartMs = options.clock.nowMs();
     this.source = {
       previousRecord: (version) => options.stateMachine.previousRecord(version),
       sharePayload: (name, bytes, frames) =>
@@ -140,7 +140,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     group.watchers.add(watcher);
     watcher.listIndex = this.watchers.length;
     this.watchers.push(watcher);
-    if (this.watchers.length === 1) this.beginConfirming();
+    if (this.watchers.length === 1) this.startReadBarriers();
     this.armProgressTimer();
     this.beginWatch(watcher, request);
     return watcher;
@@ -225,7 +225,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
         else this.deliver(watcher, batch, before);
       }
     }
-    this.reclaim();
+    this.dropSlowWatcherBuffers();
   }
 
   /** See `WatchCatchUpOptions.deliver`. */
@@ -243,7 +243,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
         else this.deliver(watcher, batch, undefined);
       }
     }
-    this.reclaim();
+    this.dropSlowWatcherBuffers();
     return skipped;
   }
 
@@ -253,7 +253,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
    */
   private deliveryBudget(): () => boolean {
     const { clock, sliceMs } = this.options;
-    const endMs = clock.nowMs() + deliverySlices * sliceMs;
+    const endMs = clock.nowMs() + deliverySlicesMax * sliceMs;
     const bytesMax = this.waitingBytes + deliveryBytesMax;
     let delivered = 0;
     let isSpent = false;
@@ -288,7 +288,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   onRead(watcher: Watcher): void {
-    watcher.lastReadCount = ++this.readCount;
+    watcher.lastReadSequence = ++this.readSequence;
     if (watcher.isBlocked && watcher.hasCapacity) this.catchUp.resume(watcher);
   }
 
@@ -330,10 +330,12 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   /** Drops the buffers of the watchers that have not read for longest. They catch up from history later. */
-  private reclaim(): void {
+  private dropSlowWatcherBuffers(): void {
     const { waitingBytesMax } = this.options;
     if (this.waitingBytes <= waitingBytesMax) return;
-    const holders = this.watchers.filter(({ isIdle }) => !isIdle).sort((a, b) => a.lastReadCount - b.lastReadCount);
+    const holders = this.watchers
+      .filter(({ isIdle }) => !isIdle)
+      .sort((a, b) => a.lastReadSequence - b.lastReadSequence);
     // The most recent reader keeps its buffer, so one watcher makes progress however low the limit is.
     for (const watcher of holders.slice(0, -1)) {
       if (this.waitingBytes <= waitingBytesMax / 2) return;
@@ -367,7 +369,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     this.progressTimer = this.options.timers.set(progressIntervalMs / progressBatches, () => {
       this.progressTimer = undefined;
       if (this.isHalted) return;
-      this.confirm();
+      this.runReadBarrierIfDue();
       const count = Math.ceil(this.watchers.length / progressBatches);
       for (let notified = 0; notified < count; notified++) {
         if (this.nextProgressIndex >= this.watchers.length) this.nextProgressIndex = 0;
@@ -391,30 +393,30 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   private get isStalled(): boolean {
-    const { clock, confirmMs } = this.options;
-    return clock.nowMs() - this.confirmedFromMs > 2 * confirmMs;
+    const { clock, readBarrierIntervalMs } = this.options;
+    return clock.nowMs() - this.confirmedBarrierStartMs > 2 * readBarrierIntervalMs;
   }
 
   /**
    * Starts the read barriers when the first watcher arrives. No barriers run while there are no watchers, so
    * the time without watchers must not count as a stall, unless a barrier is still pending.
    */
-  private beginConfirming(): void {
-    const { clock, confirmMs } = this.options;
-    if (this.isConfirming) return;
-    this.confirmedFromMs = Math.max(this.confirmedFromMs, clock.nowMs() - confirmMs);
-    this.confirm();
+  private startReadBarriers(): void {
+    const { clock, readBarrierIntervalMs } = this.options;
+    if (this.isBarrierPending) return;
+    this.confirmedBarrierStartMs = Math.max(this.confirmedBarrierStartMs, clock.nowMs() - readBarrierIntervalMs);
+    this.runReadBarrierIfDue();
   }
 
   /** Runs a read barrier when one is due, to check that this node is still up to date. */
-  private confirm(): void {
-    const { clock, confirmMs } = this.options;
+  private runReadBarrierIfDue(): void {
+    const { clock, readBarrierIntervalMs } = this.options;
     const requestedMs = clock.nowMs();
-    if (this.isConfirming || requestedMs - this.confirmedFromMs < confirmMs) return;
-    this.isConfirming = true;
+    if (this.isBarrierPending || requestedMs - this.confirmedBarrierStartMs < readBarrierIntervalMs) return;
+    this.isBarrierPending = true;
     this.options.awaitReadBarrier(() => {
-      this.isConfirming = false;
-      this.confirmedFromMs = requestedMs;
+      this.isBarrierPending = false;
+      this.confirmedBarrierStartMs = requestedMs;
     });
   }
 }

@@ -72,7 +72,7 @@ const waitingBytesMax = 262_144;
 export class Watcher implements StreamSource {
   readonly group: WatcherGroup;
   /** Whether to send the current state (resync) if its revision was compacted. */
-  readonly resyncs: boolean;
+  readonly resyncsIfCompacted: boolean;
   readonly sink: StreamSink;
   progress: DeliveryState = startingState;
   /** The watcher's buffer was full. Delivery resumes when its stream reads. */
@@ -84,7 +84,7 @@ export class Watcher implements StreamSource {
   /** Cancels the read barrier of a watch that has not started. */
   cancelStart: () => void = () => undefined;
   /** The hub's read counter at this watcher's last read. */
-  lastReadCount = 0;
+  lastReadSequence = 0;
   /** The client cannot decode large values, so its watch ends before the first one. */
   isProtocol3 = false;
   private waitingBytes = 0;
@@ -93,7 +93,7 @@ export class Watcher implements StreamSource {
 
   constructor(group: WatcherGroup, resyncs: boolean, out: StreamSink, owner: WatcherOwner) {
     this.group = group;
-    this.resyncs = resyncs;
+    this.resyncsIfCompacted = resyncs;
     this.sink = out;
     this.owner = owner;
   }

@@ -113,7 +113,7 @@ type StepFields = Pick<HistoryOperation, 'steps'>;
 export function parseHistory(text: string): HistoryOperation[] {
   const operations: HistoryOperation[] = [];
   const lines: number[] = [];
-  const reader = new LineReader();
+  const reader = new HistoryLineParser();
   let start = text.startsWith('\ufeff') ? 1 : 0;
   while (start < text.length) {
     const newline = text.indexOf('\n', start);
@@ -183,7 +183,7 @@ export function quote(text: string): string {
 }
 
 /** Parses lines and tracks the line number for errors. */
-class LineReader {
+class HistoryLineParser {
   /** Counted from 1. */
   line = 0;
 

@@ -4,7 +4,7 @@
 import { assertNever } from '../../base/assert.js';
 import type { Outcome } from '../../base/errors.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
-import { describeStep, type HistoryStep, isWriting } from './steps.js';
+import { describeStep, type HistoryStep, isWriteStep } from './steps.js';
 
 export type OperationCall =
   /**
@@ -90,7 +90,7 @@ export class History {
 
 /** Whether the operation created a revision. */
 export function tookEffect({ call, result }: OperationRecord): boolean {
-  if (result?.kind === 'transacted') return result.steps.some(({ op }) => isWriting(op));
+  if (result?.kind === 'transacted') return result.steps.some(({ op }) => isWriteStep(op));
   if (result?.kind !== 'written' || result.code !== 'OK') return false;
   return call.kind === 'put' || result.count > 0;
 }

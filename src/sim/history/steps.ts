@@ -32,7 +32,7 @@ export const stepKindTable: Readonly<Record<StepKind, 1>> = {
 export const stepKinds = Object.keys(stepKindTable) as readonly StepKind[];
 
 /** Whether steps of the kind change something. */
-export function isWriting(kind: StepKind): boolean {
+export function isWriteStep(kind: StepKind): boolean {
   return kind === 'append' || kind === 'add' || kind === 'increment';
 }
 

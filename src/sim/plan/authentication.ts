@@ -6,7 +6,7 @@ import type { Prng } from '../../base/prng.js';
 import type { Fault } from './faults.js';
 import type { ClientPlan, Plan } from './plan.js';
 
-const usersShare = 0.12;
+const runsWithUsersShare = 0.12;
 /** Few names, so that some clients share a user. */
 const users = ['ada', 'bob', 'eve'] as const;
 /** By this time the cluster has bootstrapped and clients have written. */
@@ -20,7 +20,7 @@ const attackerCertificatesShare = 0.5;
 
 /** Adds users, and usually a session hijacker, to some plans. */
 export function withUsers(random: Prng, plan: Plan): Plan {
-  if (!random.chance(usersShare)) return plan;
+  if (!random.chance(runsWithUsersShare)) return plan;
   const clients = plan.clients.map((client): ClientPlan => ({ ...client, user: random.pick(users) }));
   const named = { ...plan, clients };
   // No hijacker in mixed-version runs, where older sessions have no owner, or in runs that limit elections.

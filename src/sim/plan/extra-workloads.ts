@@ -9,7 +9,7 @@ const watcherRunsShare = 0.2;
 /** Larger than what a node buffers for one watcher or sends at once. */
 const largeValueBytes = 40_000;
 /** The total size of large values, chosen to fit in the log and the store. */
-const largeBytesMax = 2_000_000;
+const largeValuesTotalBytesMax = 2_000_000;
 
 /** Adds watchers to some plans. */
 export function withWatchers(random: Prng, plan: Plan): Plan {
@@ -43,7 +43,7 @@ function generateWatcher(random: Prng, { clients, safetyMs }: Plan, atMs: number
 
 /** Enlarges some values, because a slow watcher falls behind only under enough data. */
 function withLargeValues(random: Prng, operations: readonly PlannedOperation[], share: number): PlannedOperation[] {
-  let leftBytes = largeBytesMax;
+  let leftBytes = largeValuesTotalBytesMax;
   return operations.map((operation) => {
     if (operation.kind !== 'put' || leftBytes <= 0 || !random.chance(share)) return operation;
     leftBytes -= largeValueBytes;
@@ -67,7 +67,7 @@ const leaseholderRunsShare = 0.2;
  * The share of lease runs with a stalling holder. Random faults rarely hit between a lease check and the next
  * write.
  */
-const stallingShare = 0.2;
+const stallingHolderShare = 0.2;
 
 /** Adds leaseholders to some plans. */
 export function withLeaseholders(random: Prng, plan: Plan): Plan {
@@ -87,6 +87,6 @@ export function withLeaseholders(random: Prng, plan: Plan): Plan {
     };
   });
   const [first, ...others] = leaseholders;
-  if (first === undefined || !random.chance(stallingShare)) return { ...plan, leaseholders };
+  if (first === undefined || !random.chance(stallingHolderShare)) return { ...plan, leaseholders };
   return { ...plan, leaseholders: [{ ...first, endsBy: 'stalling' }, ...others] };
 }

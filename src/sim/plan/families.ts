@@ -27,19 +27,19 @@ import {
   topologyRoutes,
   topologies,
   pickRandomRoutes,
-  split,
-  splitBySize,
+  randomPartition,
+  uniformSizePartition,
   routesBetween,
 } from './topologies.js';
 import type { LinkMode } from '../world/network/connection.js';
 
 /** Generates faults between `atMs` and `endMs`; none if the family does not apply to this cluster. */
-type Family = (random: Prng, scope: FaultScope, atMs: number, endMs: number) => readonly Fault[];
+type FaultFamily = (random: Prng, scope: FaultScope, atMs: number, endMs: number) => readonly Fault[];
 
-const networkFamilies: Readonly<Record<string, Family>> = {
+const networkFamilies: Readonly<Record<string, FaultFamily>> = {
   partition: (random, scope, atMs, untilMs) => {
     const hosts = [...scope.nodes, ...(random.chance(0.5) ? scope.clients : [])];
-    const ways = random.chance(0.5) ? split(random, hosts) : splitBySize(random, hosts);
+    const ways = random.chance(0.5) ? randomPartition(random, hosts) : uniformSizePartition(random, hosts);
     return [{ kind: 'cut', atMs, untilMs, ways }];
   },
   isolation: (random, { nodes }, atMs, untilMs) => {
@@ -99,7 +99,7 @@ const networkFamilies: Readonly<Record<string, Family>> = {
   ],
 };
 
-const processFamilies: Readonly<Record<string, Family>> = {
+const processFamilies: Readonly<Record<string, FaultFamily>> = {
   kill: (random, scope, atMs, endMs) => [createCrashFault(random, scope, atMs, endMs, 'kill', 0)],
   power: (random, scope, atMs, endMs) => [createCrashFault(random, scope, atMs, endMs, 'power', 0)],
   midway: (random, scope, atMs, endMs) => {
@@ -157,7 +157,7 @@ const processFamilies: Readonly<Record<string, Family>> = {
   ],
 };
 
-const diskFamilies: Readonly<Record<string, Family>> = {
+const diskFamilies: Readonly<Record<string, FaultFamily>> = {
   slowDisk: (random, { nodes }, atMs, untilMs) => [
     { kind: 'slowDisk', atMs, untilMs, node: pickTarget(random, nodes), factor: random.pick([10, 100, 500]) },
   ],

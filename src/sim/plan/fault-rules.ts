@@ -18,7 +18,7 @@ import {
   routeListCheck,
 } from './file-validators.js';
 import { formatLevels } from '../../kv/format-level.js';
-import { newerLevel } from '../world/machine/versions.js';
+import { futureFormatLevel } from '../world/machine/versions.js';
 import type { ResumeOrder } from '../world/machine/process.js';
 import type { SurvivingWrites } from '../world/disk/file.js';
 import type { SurvivingEntries } from '../world/disk/directories.js';
@@ -71,12 +71,12 @@ interface FaultRule<F extends Fault> {
 }
 
 /** From `atMs` to `untilMs`. */
-const lastingFields = { atMs: timeCheck, untilMs: timeCheck };
-const routeFields = { ...lastingFields, ways: routeListCheck };
+const intervalFields = { atMs: timeCheck, untilMs: timeCheck };
+const routeFields = { ...intervalFields, ways: routeListCheck };
 const nodeFields = { atMs: timeCheck, node: integerCheck };
-const lastingNodeFields = { ...lastingFields, node: integerCheck };
+const nodeIntervalFields = { ...intervalFields, node: integerCheck };
 
-const formatLevelCheck = integerRangeCheck(formatLevels.min, newerLevel);
+const formatLevelCheck = integerRangeCheck(formatLevels.min, futureFormatLevel);
 const survivingWriteModes = oneOfCheck<SurvivingWrites>({ none: 1, prefix: 1, subset: 1, all: 1 });
 const survivingEntryModes = oneOfCheck<SurvivingEntries>({ none: 1, prefix: 1, subset: 1, all: 1 });
 const corruptionKinds = oneOfCheck<CorruptionKind>({
@@ -119,21 +119,21 @@ const noDiskDamage = (): DiskDamage => 'none';
 /** A fault that is instantaneous or has a duration. */
 const instantRule = { end: 'none', mayEndEarly: false, diskDamage: noDiskDamage } as const;
 /** A fault that lasts until `untilMs` or the end of the run. */
-const lastingRule = { end: 'untilMs', mayEndEarly: true, durationFields: [], diskDamage: noDiskDamage } as const;
+const intervalRule = { end: 'untilMs', mayEndEarly: true, durationFields: [], diskDamage: noDiskDamage } as const;
 
 export const faultRules = {
   cut: {
     description: 'network routes are cut',
     fields: { ...routeFields, refuses: optionalCheck(booleanCheck) },
-    ...lastingRule,
+    ...intervalRule,
   },
   flap: {
     description: 'routes are repeatedly cut and restored',
     fields: { ...routeFields, periodMs: positiveCheck, shutMs: timeCheck },
-    ...lastingRule,
+    ...intervalRule,
   },
-  clog: { description: 'messages are held, then delivered in one burst', fields: routeFields, ...lastingRule },
-  halfOpen: { description: 'connections silently drop messages, then break', fields: routeFields, ...lastingRule },
+  clog: { description: 'messages are held, then delivered in one burst', fields: routeFields, ...intervalRule },
+  halfOpen: { description: 'connections silently drop messages, then break', fields: routeFields, ...intervalRule },
   reset: {
     description: 'connections are reset',
     fields: { atMs: timeCheck, ways: routeListCheck },
@@ -151,12 +151,12 @@ export const faultRules = {
   throttle: {
     description: 'bandwidth is limited',
     fields: { ...routeFields, bytesPerSecond: positiveCheck, bufferBytesMax: positiveCheck },
-    ...lastingRule,
+    ...intervalRule,
   },
   conditions: {
     description: 'messages are lost, duplicated, reordered or delayed',
-    fields: { ...lastingFields, ways: optionalCheck(routeListCheck), ...stormFields },
-    ...lastingRule,
+    fields: { ...intervalFields, ways: optionalCheck(routeListCheck), ...stormFields },
+    ...intervalRule,
   },
   crash: {
     description: 'a process is killed, or the machine loses power',
@@ -185,14 +185,18 @@ export const faultRules = {
   },
   slowProcessor: {
     description: 'a CPU is slow',
-    fields: { ...lastingNodeFields, eventCostUs: timeCheck },
-    ...lastingRule,
+    fields: { ...nodeIntervalFields, eventCostUs: timeCheck },
+    ...intervalRule,
   },
-  slowDisk: { description: 'a disk is slow', fields: { ...lastingNodeFields, factor: positiveCheck }, ...lastingRule },
+  slowDisk: {
+    description: 'a disk is slow',
+    fields: { ...nodeIntervalFields, factor: positiveCheck },
+    ...intervalRule,
+  },
   diskSpikes: {
     description: 'a disk has latency spikes',
-    fields: { ...lastingNodeFields, chance: fractionCheck, spikeMs: timeCheck },
-    ...lastingRule,
+    fields: { ...nodeIntervalFields, chance: fractionCheck, spikeMs: timeCheck },
+    ...intervalRule,
   },
   stuckDisk: {
     description: 'a disk hangs',
@@ -206,7 +210,7 @@ export const faultRules = {
     ...instantRule,
     durationFields: [],
   },
-  fullDisk: { description: 'a disk is full', fields: { ...lastingNodeFields, freeBytes: timeCheck }, ...lastingRule },
+  fullDisk: { description: 'a disk is full', fields: { ...nodeIntervalFields, freeBytes: timeCheck }, ...intervalRule },
   wallJump: {
     description: 'the wall clock jumps',
     fields: { ...nodeFields, byMs: numberCheck },
@@ -253,8 +257,8 @@ export const faultRules = {
   },
   impostor: {
     description: 'an attacker takes over the address of an unreachable node',
-    fields: { ...lastingNodeFields, says: forgeries },
-    ...lastingRule,
+    fields: { ...nodeIntervalFields, says: forgeries },
+    ...intervalRule,
   },
   theft: {
     description: "another user tries to use a client's session",
@@ -295,18 +299,18 @@ export const faultRules = {
 /** The name of every fault. */
 export const faultKinds = Object.keys(faultRules) as readonly Fault['kind'][];
 
-const findRuleByKind: { readonly [K in Fault['kind']]: FaultRule<FaultByKind<K>> } = faultRules;
+const rulesByKind: { readonly [K in Fault['kind']]: FaultRule<FaultByKind<K>> } = faultRules;
 
 /** A `FaultRule` that accepts a fault of any kind. */
-interface AnyRule {
+interface AnyFaultRule {
   readonly end: 'untilMs' | 'backAtMs' | 'none';
   readonly mayEndEarly: boolean;
   readonly durationFields: readonly ('forMs' | 'downMs')[];
   diskDamage(fault: Fault): DiskDamage;
 }
 
-export function findFaultRule(fault: Fault): AnyRule {
-  return findRuleByKind[fault.kind] as AnyRule;
+export function findFaultRule(fault: Fault): AnyFaultRule {
+  return rulesByKind[fault.kind] as AnyFaultRule;
 }
 
 /** The fault's end time, if it has one. */

@@ -180,7 +180,7 @@ export interface ClientPause {
  * Rolls a machine's disk back to its contents at `atMs`, at the first safe moment after `backAtMs`.
  * ../README.md defines a safe moment and the guarantees that apply.
  */
-export interface Rollback extends NodeFault {
+export interface DiskRollbackFault extends NodeFault {
   readonly kind: 'rollback';
   readonly backAtMs: number;
   readonly downMs: number;
@@ -257,7 +257,7 @@ export type Fault =
   | NetworkFault
   | MachineFault
   | ClientPause
-  | Rollback
+  | DiskRollbackFault
   | UpgradeRequest
   | AttackerDial
   | AttackerListen
@@ -285,7 +285,7 @@ export type PermanentFault =
   | 'stuck';
 
 /** The nodes that must converge in the healed phase, and the permanent faults of the others. */
-export interface CorePlan {
+export interface HealedQuorumPlan {
   /** The indexes of a majority of the machines. */
   readonly nodes: readonly number[];
   /** One entry for each other machine, ascending. */

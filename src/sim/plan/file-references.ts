@@ -4,7 +4,7 @@
 
 import { checkCorruptionLimits } from './corruption-limits.js';
 import { faultEndMs, findFaultRule } from './fault-rules.js';
-import { followersPlaceholder, leaderPlaceholder, type CorePlan, type Route } from './faults.js';
+import { followersPlaceholder, leaderPlaceholder, type HealedQuorumPlan, type Route } from './faults.js';
 import { reject } from './file-validators.js';
 import type { Plan, PlannedOperation } from './plan.js';
 
@@ -53,7 +53,7 @@ export function checkReferences(plan: Plan): void {
     }
     if (Array.isArray(fields['ways'])) checkRoutes(fields['ways'] as Route[], known, `${where}.ways`);
   }
-  if (core !== undefined) checkCore(core, plan.machines.length);
+  if (core !== undefined) checkHealedQuorum(core, plan.machines.length);
   checkCorruptionLimits(plan.machines.length, faults);
 }
 
@@ -79,7 +79,7 @@ function checkSteps({ kind, key, steps = [], readsFirst }: PlannedOperation, whe
 }
 
 /** Checks that each machine is listed once, and that the nodes healed at the end are a majority. */
-function checkCore({ nodes, others }: CorePlan, machines: number): void {
+function checkHealedQuorum({ nodes, others }: HealedQuorumPlan, machines: number): void {
   const positions = [...nodes, ...others.map(({ node }) => node)].sort((a, b) => a - b);
   if (positions.length !== machines || positions.some((position, i) => position !== i)) {
     reject(

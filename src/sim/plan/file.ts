@@ -9,7 +9,7 @@ import { membersMax } from '../../server/config/node-config.js';
 import { type StepKind, stepKindTable } from '../history/steps.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
 import { wireLimits } from '../../wire/limits.js';
-import type { PermanentFault, CorePlan } from './faults.js';
+import type { PermanentFault, HealedQuorumPlan } from './faults.js';
 import {
   booleanCheck,
   type Check,
@@ -45,7 +45,7 @@ import type {
   WatcherPlan,
 } from './plan.js';
 import { buildNodeConfig } from '../world/machine/config.js';
-import { newerLevel } from '../world/machine/versions.js';
+import { futureFormatLevel } from '../world/machine/versions.js';
 
 /** The only supported version. */
 const formatVersion: Plan['formatVersion'] = 1;
@@ -78,7 +78,7 @@ const machineFields: FieldChecks<MachinePlan> = {
   clockReadCostUs: timeCheck,
   startAtMs: timeCheck,
   snapshotLogEntriesMax: optionalCheck(integerRangeCheck(1, Number.MAX_SAFE_INTEGER)),
-  formatLevelMax: optionalCheck(integerRangeCheck(formatLevels.min, newerLevel)),
+  formatLevelMax: optionalCheck(integerRangeCheck(formatLevels.min, futureFormatLevel)),
 };
 
 const clientFields: FieldChecks<ClientPlan> = {
@@ -161,10 +161,10 @@ const knobsFields: FieldChecks<Knobs> = {
   certificates: optionalCheck(booleanCheck),
 };
 
-const coreFields: FieldChecks<CorePlan> = {
+const healedQuorumFields: FieldChecks<HealedQuorumPlan> = {
   nodes: listCheck(integerCheck),
   others: listCheck(
-    objectCheck<CorePlan['others'][number]>({
+    objectCheck<HealedQuorumPlan['others'][number]>({
       node: integerCheck,
       state: oneOfCheck<PermanentFault>({ dead: 1, cut: 1, deaf: 1, mute: 1, flapping: 1, sick: 1, stuck: 1 }),
     }),
@@ -202,7 +202,7 @@ const planFields: FieldChecks<Plan> = {
   operations: listCheck(objectCheck(operationFields), limits.operations),
   families: listCheck(textCheck, limits.families),
   faults: listCheck(checkFault, limits.faults),
-  core: optionalCheck(objectCheck(coreFields)),
+  core: optionalCheck(objectCheck(healedQuorumFields)),
   steady: optionalCheck(
     objectCheck<AvailabilityGoal>({
       fromMs: timeCheck,
@@ -260,11 +260,13 @@ export function readPlan(planText: string): Plan {
  * ```
  */
 export function writePlan(plan: Plan): string {
-  const fields = Object.entries(plan).map(([name, value]) => `  ${JSON.stringify(name)}: ${formatLines(value)}`);
+  const fields = Object.entries(plan).map(
+    ([name, value]) => `  ${JSON.stringify(name)}: ${formatOneRowPerLine(value)}`,
+  );
   return `{\n${fields.join(',\n')}\n}\n`;
 }
 
-function formatLines(value: unknown): string {
+function formatOneRowPerLine(value: unknown): string {
   const isTable = Array.isArray(value) && typeof value[0] === 'object';
   if (!isTable) return JSON.stringify(value);
   return `[\n${value.map((row) => `    ${JSON.stringify(row)}`).join(',\n')}\n  ]`;
@@ -276,13 +278,13 @@ function checkKnobs(knobs: Knobs): void {
     buildNodeConfig(knobs);
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
-    const [where = '', ...rest] = error.message.replace(configNames, settingToPlanPath).split(' ');
+    const [where = '', ...rest] = error.message.replace(settingNamePattern, settingToPlanPath).split(' ');
     reject(where, rest.join(' '));
   }
 }
 
 /** Matches setting names such as `snapshot.chunkBytes` and `sliceMs`. */
-const configNames = /\b(?:([a-z]+)\.)?(\w+)\b/g;
+const settingNamePattern = /\b(?:([a-z]+)\.)?(\w+)\b/g;
 
 /** Translates a setting name to its path in the plan. Other text is returned unchanged. */
 function settingToPlanPath(description: string, group: string | undefined, name: string): string {

@@ -14,7 +14,7 @@ import { withAttacker } from './attacker.js';
 import { pickTiming, withEarlyElections } from './timings.js';
 import { withCertificates, withUsers } from './authentication.js';
 import { planClients, planOperations, withTransactions } from './workload.js';
-import type { Conditions } from '../world/network/routes.js';
+import type { NetworkConditions } from '../world/network/routes.js';
 import type { LinkMode } from '../world/network/connection.js';
 import type { DiskTimes } from '../world/disk/disk.js';
 
@@ -83,8 +83,8 @@ function generatePlan(seed: number, options: PlanOptions): Plan {
   const clients = planClients(new Prng(seed ^ 0x22222222));
   const world = new Prng(seed ^ 0x33333333);
   const peerMode: LinkMode = world.chance(0.6) ? 'tcp' : 'datagram';
-  const conditions = planConditions(world, peerMode);
-  const disk = planDisk(world);
+  const conditions = planNetworkConditions(world, peerMode);
+  const disk = planDiskTimes(world);
   const { families, faults } = planFaults(new Prng(seed ^ 0x44444444), {
     safetyMs,
     peerMode,
@@ -127,7 +127,7 @@ function drawSafetyMs(random: Prng): number {
   return sample < 0.7 ? 20_000 : sample < 0.95 ? 60_000 : 300_000;
 }
 
-function planConditions(random: Prng, peerMode: LinkMode): Conditions {
+function planNetworkConditions(random: Prng, peerMode: LinkMode): NetworkConditions {
   return {
     latencyUsMin: random.pick([50, 200, 1_000]),
     latencyUsMean: random.pick([50, 500, 5_000]),
@@ -137,7 +137,7 @@ function planConditions(random: Prng, peerMode: LinkMode): Conditions {
   };
 }
 
-function planDisk(random: Prng): DiskTimes {
+function planDiskTimes(random: Prng): DiskTimes {
   return {
     writeUsMin: 5,
     writeUsMean: random.pick([20, 100]),

@@ -4,7 +4,7 @@
 
 import type { Prng } from '../../base/prng.js';
 import { corruptedNodes, wipedNodes } from './corruption-limits.js';
-import type { PermanentFault, CorePlan, Fault } from './faults.js';
+import type { PermanentFault, HealedQuorumPlan, Fault } from './faults.js';
 import { forceLeader } from './compound-faults.js';
 
 /** `stuck` is weighted higher because it matters only in the rare case that the node was the leader. */
@@ -21,7 +21,12 @@ const permanentFaults: readonly PermanentFault[] = [
 ];
 
 /** Adds faults that make the permanently faulty node likely to be the leader when the others heal. */
-export function forceLeaderBeforeHealing(random: Prng, safetyMs: number, nodes: number, core: CorePlan): Fault[] {
+export function forceLeaderBeforeHealing(
+  random: Prng,
+  safetyMs: number,
+  nodes: number,
+  core: HealedQuorumPlan,
+): Fault[] {
   const [left, ...more] = core.others;
   if (left === undefined || more.length > 0 || left.state === 'dead' || left.state === 'sick') return [];
   if (nodes < 3 || random.chance(0.4)) return [];
@@ -29,7 +34,7 @@ export function forceLeaderBeforeHealing(random: Prng, safetyMs: number, nodes: 
 }
 
 /** Returns `undefined` if every node heals. */
-export function planHealedQuorum(random: Prng, nodes: number, faults: readonly Fault[]): CorePlan | undefined {
+export function planHealedQuorum(random: Prng, nodes: number, faults: readonly Fault[]): HealedQuorumPlan | undefined {
   const gone = wipedNodes(faults);
   // In a run with corruption, only wiped nodes are left out of the core, because a member that repairs itself
   // needs a response from every other member.

@@ -2,10 +2,10 @@
 // stays valid when parts of it are removed, by a person or by the shrinker, which minimizes a failing plan.
 // Times are virtual milliseconds since the start of the run. generate.ts generates plans.
 
-import type { CorePlan, Fault } from './faults.js';
+import type { HealedQuorumPlan, Fault } from './faults.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
 import type { StepKind } from '../history/steps.js';
-import type { Conditions, LinkMode } from '../world/network/connection.js';
+import type { NetworkConditions, LinkMode } from '../world/network/connection.js';
 import type { DiskTimes } from '../world/disk/disk.js';
 import type { StoreTimes } from '../world/disk/store.js';
 
@@ -155,7 +155,7 @@ export interface Plan {
   /** The maximum length of the healed phase that follows, in which a majority must converge. */
   readonly healMs: number;
   readonly peerMode: LinkMode;
-  readonly conditions: Readonly<Conditions>;
+  readonly conditions: Readonly<NetworkConditions>;
   readonly disk: DiskTimes;
   readonly store: StoreTimes;
   readonly knobs: Knobs;
@@ -173,7 +173,7 @@ export interface Plan {
   /** Sorted by time. */
   readonly faults: readonly Fault[];
   /** The nodes that must converge, and the permanent faults of the others. If absent, every node heals. */
-  readonly core?: CorePlan;
+  readonly core?: HealedQuorumPlan;
   /** Availability requirements for the safety phase; none if absent. */
   readonly steady?: AvailabilityGoal;
 }

@@ -5,7 +5,7 @@ import type { Prng } from '../../base/prng.js';
 import { leaderLeaseScenario } from './scenarios/leases.js';
 import type { ClientPlan, Plan } from './plan.js';
 
-const leaseShare = 0.15;
+const leaderLeaseRunsShare = 0.15;
 const weakReadsShare = 0.15;
 /** The share of leader lease runs that use the dedicated scenario. */
 const leaseScenarioShare = 0.15;
@@ -16,7 +16,7 @@ const leaseScenarioShare = 0.15;
 export function withReadLevels(random: Prng, plan: Plan, hasChosenShape = false): Plan {
   const sample = random.fraction();
   // Leases delay elections, so they are not used in runs that limit unavailability.
-  if (sample < leaseShare && plan.steady === undefined) {
+  if (sample < leaderLeaseRunsShare && plan.steady === undefined) {
     const isLarge = plan.machines.length >= 3 && plan.spares === undefined;
     if (isLarge && !hasChosenShape && random.chance(leaseScenarioShare)) return leaderLeaseScenario(random, plan);
     const clients = plan.clients.map((client): ClientPlan => {

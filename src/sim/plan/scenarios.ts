@@ -12,7 +12,7 @@ import type { Knobs, Plan, PlannedOperation } from './plan.js';
 import { highLatency, slowDisks, cpuStarvation, leaderKilledWhileStalled } from './scenarios/slowness.js';
 import { bothDirections, isolate, routesBetween } from './topologies.js';
 import { fastTiming, aggressiveTiming } from './timings.js';
-import { newerLevel } from '../world/machine/versions.js';
+import { futureFormatLevel } from '../world/machine/versions.js';
 import { planOperations } from './workload.js';
 import type { SurvivingWrites } from '../world/disk/file.js';
 import type { SurvivingEntries } from '../world/disk/directories.js';
@@ -375,11 +375,11 @@ function hungReads(random: Prng, plan: Plan): ReturnType<Scenario> {
  */
 function rollingUpgrade(random: Prng, plan: Plan): ReturnType<Scenario> {
   const { safetyMs } = plan;
-  const older = newerLevel - 1;
+  const older = futureFormatLevel - 1;
   const late = random.integer(0, plan.machines.length - 1);
   const machines = plan.machines.map((machine, node) => ({
     ...machine,
-    formatLevelMax: node !== late && random.chance(0.4) ? newerLevel : older,
+    formatLevelMax: node !== late && random.chance(0.4) ? futureFormatLevel : older,
   }));
   const isUpgraded = random.chance(0.7);
   const lastMs = random.integer(5_000, 8_000);
@@ -387,12 +387,12 @@ function rollingUpgrade(random: Prng, plan: Plan): ReturnType<Scenario> {
   const replace = (atMs: number, node: number, formatLevelMax: number): Fault => {
     return { kind: 'replaceSoftware', atMs, node, formatLevelMax, downMs: random.integer(50, 500) };
   };
-  const upgrade = (atMs: number): Fault => ({ kind: 'raiseFormat', atMs, level: newerLevel });
+  const upgrade = (atMs: number): Fault => ({ kind: 'raiseFormat', atMs, level: futureFormatLevel });
   const faults: Fault[] = [upgrade(upgradeMs)];
   for (const [node, { formatLevelMax }] of machines.entries()) {
-    if (node === late && isUpgraded) faults.push(replace(lastMs, node, newerLevel));
-    if (node === late || formatLevelMax === newerLevel) continue;
-    faults.push(replace(random.integer(2_500, lastMs - 500), node, newerLevel));
+    if (node === late && isUpgraded) faults.push(replace(lastMs, node, futureFormatLevel));
+    if (node === late || formatLevelMax === futureFormatLevel) continue;
+    faults.push(replace(random.integer(2_500, lastMs - 500), node, futureFormatLevel));
   }
   for (let atMs = 3_000; atMs < safetyMs - 1_000; atMs += random.integer(300, 1_500)) {
     if (atMs < lastMs || atMs > upgradeMs) faults.push(upgrade(atMs));
@@ -406,7 +406,7 @@ function rollingUpgrade(random: Prng, plan: Plan): ReturnType<Scenario> {
     if (random.chance(0.5)) faults.push(createCrashFault(random, { atMs, node, downMs: random.integer(500, 2_500) }));
     if (random.chance(0.5)) faults.push(replace(atMs + random.integer(0, 400), node, older));
     const isRenewed = (node !== late || isUpgraded) && random.chance(0.6);
-    if (isRenewed) faults.push(replace(atMs + random.integer(1_000, 3_500), node, newerLevel));
+    if (isRenewed) faults.push(replace(atMs + random.integer(1_000, 3_500), node, futureFormatLevel));
   }
   const knobs = random.chance(0.6) ? { ...plan.knobs, ...shortLogSettings } : plan.knobs;
   return { machines, faults, knobs };
@@ -421,7 +421,7 @@ function downgradeDuringUpgrade(random: Prng, nodes: number, upgradeMs: number):
   const leader = random.integer(0, nodes - 1);
   const victim = (leader + random.integer(1, nodes - 1)) % nodes;
   const others = Array.from({ length: nodes }, (_, node) => node).filter((node) => node !== leader && node !== victim);
-  const older = newerLevel - 1;
+  const older = futureFormatLevel - 1;
   return [
     ...forceLeader(nodes, leader, upgradeMs - 1_500, 600),
     ...others.map((node): Fault => ({ kind: 'stuckDisk', atMs: upgradeMs - 100, node, forMs: 1_500 })),
@@ -431,7 +431,7 @@ function downgradeDuringUpgrade(random: Prng, nodes: number, upgradeMs: number):
       kind: 'replaceSoftware',
       atMs: upgradeMs + 2_500,
       node: victim,
-      formatLevelMax: newerLevel,
+      formatLevelMax: futureFormatLevel,
       downMs: 100,
     },
   ];

@@ -4,7 +4,7 @@
 
 import { checkCorruptionLimits } from './corruption-limits.js';
 import { faultEndMs, findFaultRule } from './fault-rules.js';
-import type { CorePlan, Fault, Route } from './faults.js';
+import type { HealedQuorumPlan, Fault, Route } from './faults.js';
 import type { Knobs, LeaseholderPlan, Plan, WatcherPlan } from './plan.js';
 import { defaultReplicationSettings } from './timings.js';
 
@@ -57,7 +57,7 @@ export function withoutClient(plan: Plan, client: number): Plan {
     operations: plan.operations
       .filter((operation) => operation.client !== client)
       .map((operation) => ({ ...operation, client: indexAfterRemoval(operation.client, client) })),
-    faults: withoutPosition(withoutHost(plan.faults, name), 'client', client),
+    faults: removeFaultTarget(withoutHost(plan.faults, name), 'client', client),
   };
 }
 
@@ -75,7 +75,7 @@ export function withoutMachine(plan: Plan, node: number): Plan | undefined {
   const spares = plan.spares?.filter((_, position) => position + plan.machines.length !== node);
   const name = [...plan.machines, ...(plan.spares ?? [])][node]?.name ?? '';
   let faults = withoutHost(plan.faults, name);
-  for (const field of machineFields) faults = withoutPosition(faults, field, node);
+  for (const field of machineFields) faults = removeFaultTarget(faults, field, node);
   const core = planned && removeFromHealedQuorum(planned, node);
   if (core !== undefined && 2 * core.nodes.length <= machines.length) return undefined;
   try {
@@ -87,7 +87,7 @@ export function withoutMachine(plan: Plan, node: number): Plan | undefined {
   return core === undefined ? left : { ...left, core };
 }
 
-function removeFromHealedQuorum({ nodes, others }: CorePlan, removed: number): CorePlan {
+function removeFromHealedQuorum({ nodes, others }: HealedQuorumPlan, removed: number): HealedQuorumPlan {
   return {
     nodes: nodes.filter((node) => node !== removed).map((node) => indexAfterRemoval(node, removed)),
     others: others
@@ -107,7 +107,7 @@ const defaultSettings: Partial<Knobs> = {
 const electionKnobs: readonly string[] = ['heartbeatIntervalMs', 'electionTimeoutMsMin', 'electionTimeoutMsMax'];
 
 /** Optional settings, present only when a plan varies them. */
-const rareKnobs = [
+const optionalKnobs = [
   'heartbeatIntervalMs',
   'electionTimeoutMsMin',
   'electionTimeoutMsMax',
@@ -154,7 +154,7 @@ function simplifyHealedQuorum(plan: Plan): Plan[] {
 function simplifyKnobs(plan: Plan): Plan[] {
   const names = Object.keys(defaultSettings) as (keyof Knobs)[];
   const varied = names.filter((name) => plan.knobs[name] !== defaultSettings[name]);
-  const present = new Set(rareKnobs.filter((name) => plan.knobs[name] !== undefined));
+  const present = new Set(optionalKnobs.filter((name) => plan.knobs[name] !== undefined));
   const without = (left: ReadonlySet<string>): Plan => {
     const kept = Object.entries(plan.knobs).filter(([name]) => !left.has(name));
     return { ...plan, knobs: Object.fromEntries(kept) as unknown as Knobs };
@@ -288,7 +288,7 @@ function withoutHost(faults: readonly Fault[], host: string): Fault[] {
 }
 
 /** Drops the faults of a removed machine or client, and adjusts the indexes of later ones. */
-function withoutPosition(
+function removeFaultTarget(
   faults: readonly Fault[],
   field: (typeof machineFields)[number] | 'client',
   removed: number,

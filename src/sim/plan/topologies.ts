@@ -12,14 +12,14 @@ export interface Hosts {
 }
 
 /** Splits the hosts into two random sides that cannot reach each other. */
-export function split(random: Prng, hosts: readonly string[]): Route[] {
+export function randomPartition(random: Prng, hosts: readonly string[]): Route[] {
   const left = hosts.filter(() => random.chance(0.5));
   const right = hosts.filter((name) => !left.includes(name));
   return left.flatMap((a) => right.flatMap((b) => bothDirections(a, b)));
 }
 
-/** Like `split`, but the size of the smaller side is uniformly distributed. */
-export function splitBySize(random: Prng, hosts: readonly string[]): Route[] {
+/** Like `randomPartition`, but the size of the smaller side is uniformly distributed. */
+export function uniformSizePartition(random: Prng, hosts: readonly string[]): Route[] {
   const shuffled = random.shuffle(hosts);
   const size = random.integer(1, Math.max(1, Math.floor(hosts.length / 2)));
   return shuffled.slice(0, size).flatMap((a) => shuffled.slice(size).flatMap((b) => bothDirections(a, b)));
@@ -49,7 +49,7 @@ export function randomCuts(random: Prng, nodes: readonly string[]): Route[] {
  */
 export function isolateLeader(random: Prng, hosts: Hosts): Route[] {
   const { nodes, clients } = hosts;
-  if (nodes.length > 4 && random.chance(0.7)) return isolateLeaderAndOne(random, hosts);
+  if (nodes.length > 4 && random.chance(0.7)) return isolateLeaderWithPeer(random, hosts);
   const sides = clients.map((name) => ({ name, side: random.pick(['leader', 'followers', 'both']) }));
   const outward = random.chance(0.2);
   return [
@@ -62,7 +62,7 @@ export function isolateLeader(random: Prng, hosts: Hosts): Route[] {
 }
 
 /** Isolates the leader and one random node, which may be the leader itself. */
-function isolateLeaderAndOne(random: Prng, { nodes, clients }: Hosts): Route[] {
+function isolateLeaderWithPeer(random: Prng, { nodes, clients }: Hosts): Route[] {
   const companion = random.pick(nodes);
   const others = nodes.filter((name) => name !== companion);
   const cutOff = clients.filter(() => random.chance(0.3));

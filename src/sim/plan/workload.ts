@@ -40,7 +40,7 @@ export function planOperations(
   const valueBytesMax = random.pick([16, 16, 300, 20_000]);
   // In half of the runs, most requests cluster where a fault starts or ends, because bugs hide in those
   // transitions.
-  const hotspots = random.chance(0.5) ? pickHotspots(random, faults, safetyMs) : [];
+  const hotspots = random.chance(0.5) ? pickBurstTimes(random, faults, safetyMs) : [];
   const operations: PlannedOperation[] = [];
   for (const client of clients.keys()) {
     let atMs = random.integer(0, 1_000);
@@ -88,7 +88,7 @@ function faultTimes(faults: readonly Fault[], safetyMs: number): number[] {
 }
 
 /** Picks the times to cluster requests at. Some runs pick few, so that many requests coincide. */
-function pickHotspots(random: Prng, faults: readonly Fault[], safetyMs: number): readonly number[] {
+function pickBurstTimes(random: Prng, faults: readonly Fault[], safetyMs: number): readonly number[] {
   // Prefer leader isolations: the old leader keeps responding for less than an election timeout.
   const depositions = faults.filter(
     (fault) => fault.kind === 'cut' && fault.ways.some(([from]) => from === leaderPlaceholder.name),

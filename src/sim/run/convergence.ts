@@ -19,7 +19,7 @@ export interface ConvergenceOptions {
   /** Whether the machine can be a stable leader. A node with flapping links cannot. */
   readonly mayLead: (machine: Machine) => boolean;
   readonly clients: readonly ClientWorkload[];
-  readonly beginMs: number;
+  readonly healedAtMs: number;
   readonly electionTimeoutMsMax: number;
 }
 
@@ -43,8 +43,8 @@ export class ConvergenceChecker {
 
   constructor(options: ConvergenceOptions) {
     this.options = options;
-    const { scheduler, beginMs } = options;
-    scheduler.schedule(beginMs * 1000 + pollUs, 'workload', undefined, () => this.poll());
+    const { scheduler, healedAtMs } = options;
+    scheduler.schedule(healedAtMs * 1000 + pollUs, 'workload', undefined, () => this.poll());
   }
 
   /** Whether the core has converged and the quiet period has passed. */
@@ -73,8 +73,8 @@ export class ConvergenceChecker {
       const message = `an unnecessary election after convergence: term ${term} after ${this.convergedTerm}`;
       violations.add('convergence', 'cluster', message);
     }
-    for (const { name, isWiped, isGone, isStoppedByDisk } of machines) {
-      if (isWiped && !isGone && !isStoppedByDisk)
+    for (const { name, isWiped, isPermanentlyDown, isStoppedByDisk } of machines) {
+      if (isWiped && !isPermanentlyDown && !isStoppedByDisk)
         violations.add('identity', name, 'kept running although its disk was wiped');
     }
   }
@@ -83,7 +83,7 @@ export class ConvergenceChecker {
     const { scheduler, clients } = this.options;
     scheduler.schedule(pollUs, 'workload', undefined, () => this.poll());
     if (this.convergedAtUs !== undefined) return;
-    this.checkTimes();
+    this.checkDeadlines();
     if (!this.leaderSeen) {
       if (this.leader() === undefined) return;
       this.leaderSeen = true;
@@ -95,9 +95,9 @@ export class ConvergenceChecker {
     this.convergedTerm = this.term();
   }
 
-  private checkTimes(): void {
-    const { scheduler, violations, clients, beginMs, electionTimeoutMsMax } = this.options;
-    const spentMs = scheduler.nowUs / 1000 - beginMs;
+  private checkDeadlines(): void {
+    const { scheduler, violations, clients, healedAtMs, electionTimeoutMsMax } = this.options;
+    const spentMs = scheduler.nowUs / 1000 - healedAtMs;
     if (!this.leaderSeen && spentMs > leaderWithinTimeouts * electionTimeoutMsMax + graceMs) {
       const message = `no leader ${Math.floor(spentMs)} ms after healing: ${this.whyNotConverged() ?? ''}`;
       violations.add('availability', 'cluster', message);

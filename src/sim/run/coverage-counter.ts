@@ -39,7 +39,7 @@ function coveragePointFor(event: NodeEvent): CoveragePointName | undefined {
 export class CoverageCounter {
   private readonly count: (point: CoveragePointName) => void;
   /** The last node that sent each node a snapshot. */
-  private readonly lastSender = new Map<string, string>();
+  private readonly lastSnapshotSenders = new Map<string, string>();
 
   constructor(count: (point: CoveragePointName) => void) {
     this.count = count;
@@ -55,14 +55,14 @@ export class CoverageCounter {
   }
 
   /** Handles a frame sent from `from` to `to`. */
-  sent(from: string, to: string, frame: PeerFrame): void {
+  onFrameSent(from: string, to: string, frame: PeerFrame): void {
     switch (frame.kind) {
       case 'snapshotOffer':
         this.count('snapshot offered');
         return;
       case 'snapshotCursor': {
-        const before = this.lastSender.get(from);
-        this.lastSender.set(from, to);
+        const before = this.lastSnapshotSenders.get(from);
+        this.lastSnapshotSenders.set(from, to);
         if (frame.revision === 0) return;
         this.count('snapshot goes on after a break');
         if (before !== undefined && before !== to) this.count('snapshot goes on from another sender');

@@ -8,10 +8,10 @@ import { faultRules } from '../plan/fault-rules.js';
 import type { Fault } from '../plan/faults.js';
 
 /** A minimum for points that must appear within a few dozen seeds. */
-export const frequentSeedsMin = 0.1;
+export const frequentSeedShareMin = 0.1;
 /** A minimum for points that may be missing from a hundred seeds by chance. */
-const commonSeedsMin = 0.01;
-const rareSeedsMin = 0.002;
+const commonSeedShareMin = 0.01;
+const rareSeedShareMin = 0.002;
 
 /** With this many seeds every minimum must be met. With fewer, rare points may be missed by chance. */
 export const seedsForAllMinimums = 1_000;
@@ -32,47 +32,50 @@ const coverageGroups = {
   elections: {
     elections: { description: 'terms that had a leader' },
     'vote refused by log': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: "a vote was rejected because the candidate's log was behind",
     },
     'pre-vote refused, leader alive': {
-      floor: frequentSeedsMin,
+      floor: frequentSeedShareMin,
       description: 'a node that still heard the leader rejected a pre-vote',
     },
-    'election lost': { floor: commonSeedsMin, description: 'a candidate was rejected and became a follower' },
-    'leader steps down by itself': { floor: frequentSeedsMin, description: 'the leader lost contact with a majority' },
+    'election lost': { floor: commonSeedShareMin, description: 'a candidate was rejected and became a follower' },
+    'leader steps down by itself': {
+      floor: frequentSeedShareMin,
+      description: 'the leader lost contact with a majority',
+    },
     'leadership handed over': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: 'a leader transferred leadership because it was stopping or its disk was full',
     },
   },
   replication: {
     committed: { description: 'entries committed (durable on a majority)' },
     truncations: {
-      floor: frequentSeedsMin,
+      floor: frequentSeedShareMin,
       description: "a follower truncated uncommitted entries that conflicted with the new leader's log",
     },
     'append refused by log': {
-      floor: frequentSeedsMin,
+      floor: frequentSeedShareMin,
       description: "a follower's log was too short or conflicted with the leader's",
     },
     'entries of earlier terms committed by a later one': {
-      floor: frequentSeedsMin,
+      floor: frequentSeedShareMin,
       description: "a previous leader's entries committed with an entry of the new term",
     },
     'read waits for a commit in its own term': {
-      floor: frequentSeedsMin,
+      floor: frequentSeedShareMin,
       description: 'a read waited until a new leader had committed an entry of its own term',
     },
     // A seventh of the runs enable leader leases.
-    'read by a lease': { floor: commonSeedsMin, description: 'a leader served a read without a heartbeat round' },
+    'read by a lease': { floor: commonSeedShareMin, description: 'a leader served a read without a heartbeat round' },
     'entries read back from the log': {
-      floor: frequentSeedsMin,
+      floor: frequentSeedShareMin,
       description: 'a follower needed entries that were no longer in memory',
     },
   },
   disks: {
-    'torn tails': { floor: commonSeedsMin, description: 'a crash had left half a write at the end of the log' },
+    'torn tails': { floor: commonSeedShareMin, description: 'a crash had left half a write at the end of the log' },
     'damage: bitFlip': { description: 'a synced bit of the log was flipped' },
     'damage: misdirected': { description: 'a log sector was written to the wrong location' },
     'damage: storeOpen': { description: 'the store reported corruption when opened' },
@@ -80,49 +83,55 @@ const coverageGroups = {
     'damage: otherState': { description: "a store's state hash was altered" },
     'damage: wipe': { description: 'a disk was empty after a restart' },
     'rolled back': { description: 'a disk was rolled back to an older copy' },
-    'corruption detected': { floor: commonSeedsMin, description: 'a node found its log or store corrupt at startup' },
-    'member rebuilt': { floor: commonSeedsMin, description: 'corrupt data was replaced from the other members' },
-    'member votes again': { floor: commonSeedsMin, description: 'a rebuilt member caught up and resumed voting' },
-    'stopped by its disk': { floor: commonSeedsMin, description: 'a disk operation failed, or the disk was full' },
+    'corruption detected': {
+      floor: commonSeedShareMin,
+      description: 'a node found its log or store corrupt at startup',
+    },
+    'member rebuilt': { floor: commonSeedShareMin, description: 'corrupt data was replaced from the other members' },
+    'member votes again': { floor: commonSeedShareMin, description: 'a rebuilt member caught up and resumed voting' },
+    'stopped by its disk': { floor: commonSeedShareMin, description: 'a disk operation failed, or the disk was full' },
     'stopped without its identity': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: 'a node with a wiped disk refused to take part',
     },
     // Needs a disk rollback with the same leader before and after.
-    'stopped by another log': { floor: rareSeedsMin, description: 'a node had lost entries that it had acknowledged' },
+    'stopped by another log': {
+      floor: rareSeedShareMin,
+      description: 'a node had lost entries that it had acknowledged',
+    },
     // About two seeds in a thousand reach this, too few for a minimum. Tests with fixed plans require it.
     'stopped by another history': { description: 'a node held committed entries that the others had lost' },
     // Its scenario is used for only one or two percent of the larger clusters.
-    'stopped by another state': { floor: rareSeedsMin, description: "a node's state did not match its log" },
+    'stopped by another state': { floor: rareSeedShareMin, description: "a node's state did not match its log" },
     // Few seeds corrupt a value, and it must be read before it is overwritten.
     'stopped by what it read': {
-      floor: rareSeedsMin,
+      floor: rareSeedShareMin,
       description: 'a corrupt record was detected instead of returned',
     },
   },
   snapshots: {
-    'log cut': { floor: frequentSeedsMin, description: 'old log entries were compacted' },
+    'log cut': { floor: frequentSeedShareMin, description: 'old log entries were compacted' },
     'snapshot offered': {
-      floor: frequentSeedsMin,
+      floor: frequentSeedShareMin,
       description: 'a member needed entries that the leader had compacted',
     },
     'snapshot goes on after a break': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: 'an interrupted transfer resumed where it had stopped',
     },
     'snapshot goes on from another sender': {
-      floor: rareSeedsMin,
+      floor: rareSeedShareMin,
       description: 'a transfer resumed after a leader change',
     },
-    'snapshot arrived': { floor: frequentSeedsMin, description: 'a member received a complete snapshot' },
-    'snapshot installed': { floor: frequentSeedsMin, description: "a snapshot replaced a member's log and store" },
+    'snapshot arrived': { floor: frequentSeedShareMin, description: 'a member received a complete snapshot' },
+    'snapshot installed': { floor: frequentSeedShareMin, description: "a snapshot replaced a member's log and store" },
     'snapshot over an uncommitted tail': {
-      floor: frequentSeedsMin,
+      floor: frequentSeedShareMin,
       description: 'a snapshot replaced a log that ended with uncommitted entries',
     },
     // The entries must arrive while the snapshot is in transit.
     'snapshot not needed': {
-      floor: rareSeedsMin,
+      floor: rareSeedShareMin,
       description: 'a follower caught up from the log before its snapshot was installed',
     },
   },
@@ -131,11 +140,20 @@ const coverageGroups = {
     kill: { description: 'a process was killed; its unsynced writes survived in the page cache' },
     power: { description: 'a machine lost power; unsynced writes may be lost' },
     'kill midway': { description: 'a process ended just before a write, a sync or a message' },
-    'power midway': { floor: frequentSeedsMin, description: 'power failed just before a write, a sync or a message' },
-    'crash during start': { floor: frequentSeedsMin, description: 'a node crashed before it had finished starting' },
-    'crash during install': { floor: rareSeedsMin, description: 'a node crashed while it was installing a snapshot' },
+    'power midway': {
+      floor: frequentSeedShareMin,
+      description: 'power failed just before a write, a sync or a message',
+    },
+    'crash during start': {
+      floor: frequentSeedShareMin,
+      description: 'a node crashed before it had finished starting',
+    },
+    'crash during install': {
+      floor: rareSeedShareMin,
+      description: 'a node crashed while it was installing a snapshot',
+    },
     'crash during recovery': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: 'a node crashed while its corrupt data was being replaced',
     },
     'crash during delivery': { description: 'a node crashed just after another node had received its snapshot' },
@@ -146,112 +164,121 @@ const coverageGroups = {
     operations: { description: 'calls of all clients' },
     failedOperations: { description: 'client calls that failed; the last rows group them by error code' },
     'write with unknown outcome': {
-      floor: frequentSeedsMin,
+      floor: frequentSeedShareMin,
       description: 'the client cannot know whether the write was applied',
     },
-    'transaction done': { floor: frequentSeedsMin, description: 'a transaction on lists, sets or counters completed' },
+    'transaction done': {
+      floor: frequentSeedShareMin,
+      description: 'a transaction on lists, sets or counters completed',
+    },
     'transaction overtaken': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: 'a transaction conflicted because a key that it had read was modified',
     },
     // Sessions last a minute, so only five-minute runs outlive one.
     'client silent beyond its session': {
-      floor: rareSeedsMin,
+      floor: rareSeedShareMin,
       description: 'a client was paused until its session expired',
     },
     // A leader with a full disk transfers leadership before most clients notice.
-    'no space': { floor: rareSeedsMin, description: 'a write was rejected because the log or disk was full' },
+    'no space': { floor: rareSeedShareMin, description: 'a write was rejected because the log or disk was full' },
   },
   // A fifth of the runs have watches.
   watches: {
-    'watch fell behind': { floor: commonSeedsMin, description: 'events arrived faster than the watcher read them' },
-    'watch caught up': { floor: commonSeedsMin, description: 'a watcher replayed history and became synced' },
+    'watch fell behind': { floor: commonSeedShareMin, description: 'events arrived faster than the watcher read them' },
+    'watch caught up': { floor: commonSeedShareMin, description: 'a watcher replayed history and became synced' },
     'watch resynced': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: "a watcher's revision was compacted, so it received the current state",
     },
-    'watch moved': { floor: commonSeedsMin, description: 'a watch resumed on another node' },
+    'watch moved': { floor: commonSeedShareMin, description: 'a watch resumed on another node' },
     'watch went on in another process': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: 'a watch resumed from its last read position',
     },
     'watch told of a revision in parts': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: 'a transaction was larger than a message',
     },
     'history told to several watches': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: 'one history read served several watchers',
     },
   },
   // A fifth of the runs have a lease-based lock.
   leases: {
-    'lock taken': { floor: commonSeedsMin, description: 'a client acquired a lease-based lock' },
-    'lease lost': { floor: commonSeedsMin, description: 'a lock holder detected that it could not renew its lease' },
-    'guard failed': { floor: commonSeedsMin, description: 'a fenced write was rejected because its lock was lost' },
+    'lock taken': { floor: commonSeedShareMin, description: 'a client acquired a lease-based lock' },
+    'lease lost': {
+      floor: commonSeedShareMin,
+      description: 'a lock holder detected that it could not renew its lease',
+    },
+    'guard failed': { floor: commonSeedShareMin, description: 'a fenced write was rejected because its lock was lost' },
     'late write without a guard': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: 'a write without a fencing token succeeded after its lock was lost, which is allowed',
     },
   },
   // Four percent of the larger clusters run mixed versions.
   versions: {
     'stopped by a newer format': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: 'an older version refused to open data of a newer format level',
     },
     'format level raised': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: 'the cluster upgraded to a format that all members support',
     },
     'format level not raised': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: 'an upgrade was rejected because a member lacks support',
     },
   },
   // Eight percent of the larger clusters have membership changes.
   members: {
-    'members changed': { floor: commonSeedsMin, description: 'a configuration entry changed the membership' },
-    'node joined': { floor: commonSeedsMin, description: 'a node joined an existing cluster' },
+    'members changed': { floor: commonSeedShareMin, description: 'a configuration entry changed the membership' },
+    'node joined': { floor: commonSeedShareMin, description: 'a node joined an existing cluster' },
     'join refused': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: 'a join was rejected because its token, name or address was already in use',
     },
     'join tried again': {
       description: 'a join was retried because there was no leader, or another change was in progress',
     },
-    'stopped as removed': { floor: commonSeedsMin, description: 'a node learned that it had been removed' },
+    'stopped as removed': { floor: commonSeedShareMin, description: 'a node learned that it had been removed' },
     'removed while it led': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: 'a leader committed its own removal and stepped down',
     },
     'member change refused': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: 'a membership change was rejected because the cluster would have lost its quorum',
     },
   },
   // Up to 8% of the runs have an attacker.
   attackers: {
-    'stranger refused': { floor: commonSeedsMin, description: 'an attacker without the cluster secret was rejected' },
+    'stranger refused': {
+      floor: commonSeedShareMin,
+      description: 'an attacker without the cluster secret was rejected',
+    },
     'stranger dialed': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: "a node connected to an attacker that had taken over a member's address",
     },
-    'term refused': { floor: commonSeedsMin, description: 'an implausibly high term was rejected' },
+    'term refused': { floor: commonSeedShareMin, description: 'an implausibly high term was rejected' },
     // An eighth of the runs have authenticated clients, most of them with a session hijacker.
     'session denied to another': {
-      floor: commonSeedsMin,
+      floor: commonSeedShareMin,
       description: "a user was denied the use of another user's session",
     },
   },
   'permanent faults': {
     'core without a node': {
-      floor: frequentSeedsMin,
+      floor: frequentSeedShareMin,
       description: 'a majority had to converge while another node stayed faulty',
     },
     // Between one and two percent of the seeds leave a one-way fault in place.
     'node heard and deaf for ever': {
-      floor: rareSeedsMin,
+      floor: rareSeedShareMin,
       description: 'a node could send to its peers but not receive',
     },
   },
@@ -260,12 +287,12 @@ const coverageGroups = {
 type Groups = typeof coverageGroups;
 export type CoveragePointName = { [G in keyof Groups]: keyof Groups[G] }[keyof Groups];
 
-type FaultCount = `fault: ${Fault['kind']}`;
+type FaultCounterName = `fault: ${Fault['kind']}`;
 /** Includes the error code, which may come from a newer server. */
-type FailureCount = `failed with ${string}, ${Outcome}`;
+type FailureCounterName = `failed with ${string}, ${Outcome}`;
 
 /** The name of anything that is counted. */
-export type CountName = CoveragePointName | FaultCount | FailureCount;
+export type CounterName = CoveragePointName | FaultCounterName | FailureCounterName;
 
 export interface CoveragePoint extends CoveragePointSpec {
   readonly name: string;

@@ -11,7 +11,7 @@ export function memberMachines(machines: readonly Machine[], members: ClusterMem
   const ids = members?.members.map(({ nodeId }) => nodeId);
   return machines.filter((machine) => {
     const isListed = ids === undefined ? machine.isMember : ids.includes(machine.nodeId);
-    return machine.isMember && isListed && !machine.isGone;
+    return machine.isMember && isListed && !machine.isPermanentlyDown;
   });
 }
 

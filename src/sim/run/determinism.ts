@@ -18,13 +18,13 @@ export interface Divergence {
   readonly hashes: readonly [string, string];
 }
 
-type Run = (plan: Plan, options: SimulationOptions) => SimulationResult;
+type SimulationRunner = (plan: Plan, options: SimulationOptions) => SimulationResult;
 
 /** When this many checkpoints are stored, every other one is dropped and the interval doubles. */
 const checkpointsMax = 1_024;
 
 /** Records the run hash at regular event intervals, in bounded memory. */
-export class Checkpoints implements SimulationObserver {
+export class RunHashCheckpoints implements SimulationObserver {
   /** Events between two checkpoints. */
   interval = 64;
   readonly hashes: string[] = [];
@@ -44,24 +44,28 @@ export class Checkpoints implements SimulationObserver {
  * Runs the plan again and compares with the result `before`. Returns `undefined` if they match; otherwise
  * locates the divergence with up to four more runs. `run` is the simulator.
  */
-export function findDivergence(plan: Plan, before: SimulationResult, run: Run = runSimulation): Divergence | undefined {
+export function findDivergence(
+  plan: Plan,
+  before: SimulationResult,
+  run: SimulationRunner = runSimulation,
+): Divergence | undefined {
   const again = run(plan, {});
   if (again.hash === before.hash && again.events === before.events) return undefined;
   const hashes = [before.hash, again.hash] as const;
-  const one = new Checkpoints();
-  const other = new Checkpoints();
+  const one = new RunHashCheckpoints();
+  const other = new RunHashCheckpoints();
   run(plan, { observer: one });
   run(plan, { observer: other });
-  const eventsEqual = commonEvents(one, other);
+  const eventsEqual = countMatchingEvents(one, other);
   const window = one.interval > other.interval ? one.interval : other.interval;
-  const events = [new EventList(eventsEqual, window), new EventList(eventsEqual, window)] as const;
+  const events = [new EventWindowRecorder(eventsEqual, window), new EventWindowRecorder(eventsEqual, window)] as const;
   for (const observer of events) run(plan, { observer });
   const first = firstDifference(events[0].events, events[1].events);
   return { eventsEqual: eventsEqual + (first?.position ?? 0), first, hashes };
 }
 
 /** Describes `count` events of a run, after skipping the first `skipped`. */
-class EventList implements SimulationObserver {
+class EventWindowRecorder implements SimulationObserver {
   readonly events: string[] = [];
   private readonly skipCount: number;
   private readonly count: number;
@@ -80,7 +84,7 @@ class EventList implements SimulationObserver {
   }
 }
 
-function commonEvents(one: Checkpoints, other: Checkpoints): number {
+function countMatchingEvents(one: RunHashCheckpoints, other: RunHashCheckpoints): number {
   // One list may have doubled its interval once more, so compare at the larger interval.
   const interval = Math.max(one.interval, other.interval);
   let common = 0;

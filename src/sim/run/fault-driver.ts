@@ -14,12 +14,12 @@ import type {
   MachineFault,
   MemberFault,
   NetworkFault,
-  Rollback,
+  DiskRollbackFault,
   Route,
 } from '../plan/faults.js';
 import { failNext } from '../world/machine/disk-faults.js';
 import type { Machine } from '../world/machine/machine.js';
-import type { CountName } from './coverage.js';
+import type { CounterName } from './coverage.js';
 import { hasTwoOtherVoters, MemberFaults } from './member-faults.js';
 import { NetworkFaults } from './network-faults.js';
 import { bothDirections, routesBetween } from '../plan/topologies.js';
@@ -49,28 +49,28 @@ const flapClosedMs = 500;
 const foreverMs = 1e9;
 
 /** The parts of the simulation that faults act on. */
-export interface FaultTargets extends OperatorWorld {
+export interface FaultDriverWorld extends OperatorWorld {
   /** In the plan's order. */
   readonly clients: readonly PausableClient[];
   log(what: string): void;
-  count(name: CountName): void;
+  countCoverage(name: CounterName): void;
   /** Makes the checkers forget the node's votes and acknowledgements after a rollback. */
-  forget(nodeId: string): void;
+  forgetVotesAndAcks(nodeId: string): void;
   /** Records that an operator asked to promote the node, whether or not it has caught up. */
   allowPromotion(nodeId: string): void;
   /** Records that committed entries may be lost from now on. */
-  loseHistory(): void;
+  allowCommittedLoss(): void;
   /** Reports a response received by the hijacker of this client's session. */
   onHijackResponse(client: string, response: ServerFrame): void;
 }
 
-type Drivers = { readonly [K in Fault['kind']]: (fault: FaultByKind<K>) => void };
+type DriversByFaultKind = { readonly [K in Fault['kind']]: (fault: FaultByKind<K>) => void };
 
 type DiskFaultKind = 'slowDisk' | 'diskSpikes' | 'stuckDisk' | 'failDisk' | 'fullDisk';
 type ProcessFaultKind = Exclude<MachineFault['kind'], DiskFaultKind>;
 
 export class FaultDriver {
-  private readonly world: FaultTargets;
+  private readonly world: FaultDriverWorld;
   private readonly scheduler: Scheduler;
   private readonly networkFaults: NetworkFaults;
   private readonly machines: readonly Machine[];
@@ -79,11 +79,11 @@ export class FaultDriver {
   /** Created only in runs that need them. */
   private attacker: Attacker | undefined;
   private hijacker: SessionHijacker | undefined;
-  private members: MemberFaults | undefined;
+  private memberFaults: MemberFaults | undefined;
   /** The permanent fault of each node outside the core, set when the safety phase ends. */
   readonly permanentFaults = new Map<Machine, PermanentFault>();
 
-  constructor(world: FaultTargets) {
+  constructor(world: FaultDriverWorld) {
     const { plan, scheduler, network, machines, log } = world;
     this.world = world;
     this.scheduler = scheduler;
@@ -100,23 +100,23 @@ export class FaultDriver {
 
   /** Whether the operator is waiting for the response to a membership change. */
   get isMemberRequestPending(): boolean {
-    return this.members?.isRequestPending === true;
+    return this.memberFaults?.isRequestPending === true;
   }
 
   private begin(fault: Fault): void {
     if (this.healed) return;
-    this.world.count(`fault: ${fault.kind}`);
+    this.world.countCoverage(`fault: ${fault.kind}`);
     const drive = this.drivers[fault.kind] as (fault: Fault) => void;
     drive(fault);
   }
 
   /** Builds the handler for each fault kind. */
-  private makeDrivers(): Drivers {
+  private makeDrivers(): DriversByFaultKind {
     const network = (fault: NetworkFault): void => this.networkFaults.begin(fault);
     const member = (fault: MemberFault): void => {
       const machine = this.machines[fault.node] ?? this.leader();
-      this.members ??= new MemberFaults(this.world);
-      if (machine !== undefined) this.members.begin(fault, machine);
+      this.memberFaults ??= new MemberFaults(this.world);
+      if (machine !== undefined) this.memberFaults.begin(fault, machine);
     };
     return {
       cut: network,
@@ -179,7 +179,7 @@ export class FaultDriver {
 
   private get isBootstrapped(): boolean {
     const founders = this.machines.slice(0, this.world.plan.machines.length);
-    return founders.every(({ wasMember, isGone }) => wasMember || isGone);
+    return founders.every(({ wasMember, isPermanentlyDown }) => wasMember || isPermanentlyDown);
   }
 
   private getAttacker(): Attacker {
@@ -193,35 +193,35 @@ export class FaultDriver {
     return this.hijacker;
   }
 
-  private processDrivers(): Pick<Drivers, ProcessFaultKind> {
+  private processDrivers(): Pick<DriversByFaultKind, ProcessFaultKind> {
     return {
       crash: (fault) => this.resolveMachine(fault)?.crash(fault),
-      damage: this.onMachine((machine, fault) => {
+      damage: this.withTargetMachine((machine, fault) => {
         // Corrupt a disk only after bootstrap, and only while other voters have copies of its data.
-        const leaving = this.members?.leavingMembers ?? [];
+        const leaving = this.memberFaults?.leavingMembers ?? [];
         const isSafe = this.world.plan.spares === undefined || hasTwoOtherVoters(machine, this.machines, leaving);
         if (this.isBootstrapped && isSafe) machine.corrupt(fault);
       }),
-      restart: this.onMachine((machine, { downMs }) => machine.restart(downMs)),
-      pause: this.onMachine((machine, { atMs, forMs, resume }) => {
+      restart: this.withTargetMachine((machine, { downMs }) => machine.restart(downMs)),
+      pause: this.withTargetMachine((machine, { atMs, forMs, resume }) => {
         machine.pause();
         this.scheduleUnlessHealed(atMs + forMs, () => machine.resume(resume));
       }),
-      slowProcessor: this.onMachine((machine, { untilMs, eventCostUs }) => {
+      slowProcessor: this.withTargetMachine((machine, { untilMs, eventCostUs }) => {
         machine.slowDownCpu(eventCostUs);
         this.scheduleUnlessHealed(untilMs, () => machine.slowDownCpu(0));
       }),
-      wallJump: this.onMachine((machine, { byMs }) => machine.jumpWallClock(byMs)),
-      replaceSoftware: this.onMachine((machine, { formatLevelMax, downMs }) =>
+      wallJump: this.withTargetMachine((machine, { byMs }) => machine.jumpWallClock(byMs)),
+      replaceSoftware: this.withTargetMachine((machine, { formatLevelMax, downMs }) =>
         machine.replaceSoftware(formatLevelMax, downMs),
       ),
-      freezeClock: this.onMachine((machine, { forMs }) => machine.process?.freezeClock(forMs * 1000)),
+      freezeClock: this.withTargetMachine((machine, { forMs }) => machine.process?.freezeClock(forMs * 1000)),
     };
   }
 
-  private diskDrivers(): Pick<Drivers, DiskFaultKind> {
+  private diskDrivers(): Pick<DriversByFaultKind, DiskFaultKind> {
     return {
-      slowDisk: this.onMachine((machine, { untilMs, factor }) => {
+      slowDisk: this.withTargetMachine((machine, { untilMs, factor }) => {
         machine.disk.slowdownFactor = factor;
         machine.stores.slowdownFactor = factor;
         this.scheduleUnlessHealed(untilMs, () => {
@@ -229,15 +229,15 @@ export class FaultDriver {
           machine.stores.slowdownFactor = 1;
         });
       }),
-      diskSpikes: this.onMachine((machine, { untilMs, chance, spikeMs }) => {
+      diskSpikes: this.withTargetMachine((machine, { untilMs, chance, spikeMs }) => {
         machine.disk.spikes = { chance, spikeUs: spikeMs * 1000 };
         this.scheduleUnlessHealed(untilMs, () => {
           machine.disk.spikes = undefined;
         });
       }),
-      stuckDisk: this.onMachine((machine, { forMs }) => this.stallDisk(machine, forMs)),
-      failDisk: this.onMachine(({ disk, stores }, { operation }) => failNext(operation, disk, stores)),
-      fullDisk: this.onMachine(({ disk }, { untilMs, freeBytes }) => {
+      stuckDisk: this.withTargetMachine((machine, { forMs }) => this.stallDisk(machine, forMs)),
+      failDisk: this.withTargetMachine(({ disk, stores }, { operation }) => failNext(operation, disk, stores)),
+      fullDisk: this.withTargetMachine(({ disk }, { untilMs, freeBytes }) => {
         disk.capacityBytes = disk.usedBytes() + freeBytes;
         this.scheduleUnlessHealed(untilMs, () => {
           disk.capacityBytes = Number.POSITIVE_INFINITY;
@@ -253,7 +253,7 @@ export class FaultDriver {
   }
 
   /** Wraps a handler to look up the fault's machine and trace the fault. Skips machines that are gone. */
-  private onMachine<F extends MachineFault>(run: (machine: Machine, fault: F) => void): (fault: F) => void {
+  private withTargetMachine<F extends MachineFault>(run: (machine: Machine, fault: F) => void): (fault: F) => void {
     return (fault) => {
       const machine = this.resolveMachine(fault);
       if (machine === undefined) return;
@@ -264,21 +264,21 @@ export class FaultDriver {
 
   private resolveMachine({ node }: MachineFault): Machine | undefined {
     const machine = this.machines[node] ?? this.leader();
-    return machine?.isGone === true ? undefined : machine;
+    return machine?.isPermanentlyDown === true ? undefined : machine;
   }
 
   /** Rolls the machine back once the cluster no longer depends on what it would forget; see `isSafeToRollBack`. */
-  private rollBack(fault: Rollback): void {
+  private rollBack(fault: DiskRollbackFault): void {
     const machine = this.machines[fault.node];
-    if (machine === undefined || machine.isGone) return;
+    if (machine === undefined || machine.isPermanentlyDown) return;
     if (fault.atOnce === true) {
       if (!machine.isHardStateUnchanged) return;
-      this.world.loseHistory();
+      this.world.allowCommittedLoss();
     } else if (!this.isSafeToRollBack(machine)) {
       this.scheduleUnlessHealed(this.scheduler.nowUs / 1000 + rollbackPollMs, () => this.rollBack(fault));
       return;
     }
-    if (machine.rollBack(fault.downMs)) this.world.forget(machine.name);
+    if (machine.rollBack(fault.downMs)) this.world.forgetVotesAndAcks(machine.name);
   }
 
   /**

@@ -13,12 +13,12 @@ import type { World } from './world.js';
 /** How long past its TTL an unrenewed lease may take to expire. */
 const graceUs = 3_000_000;
 
-export class Leaseholders {
+export class LeaseholderRunner {
   private readonly world: World;
   private readonly leaseholders: readonly Leaseholder[];
   private readonly ttlUsMax: number;
   /** When each revision was first applied anywhere. */
-  private readonly appliedUs = new Map<number, number>();
+  private readonly appliedUsByRevision = new Map<number, number>();
   private latestRevision = 0;
   /** When the nodes converged. */
   private convergedUs: number | undefined;
@@ -27,7 +27,7 @@ export class Leaseholders {
   constructor(world: World, { leaseholders = [], safetyMs }: Plan, clients: readonly StartedClient[]) {
     this.world = world;
     this.ttlUsMax = Math.max(0, ...leaseholders.map(({ ttlMs }) => ttlMs * 1_000));
-    const context = { scheduler: world.scheduler, healedMs: safetyMs, count: world.count.bind(world) };
+    const context = { scheduler: world.scheduler, healedMs: safetyMs, count: world.countCoverage.bind(world) };
     this.leaseholders = leaseholders.flatMap((plan, i) => {
       const client = clients[plan.client];
       return client === undefined ? [] : [new Leaseholder(context, `h${i + 1}`, plan, client)];
@@ -45,8 +45,9 @@ export class Leaseholders {
   onEvent({ process }: ScheduledEvent): void {
     if (process === undefined || this.leaseholders.length === 0) return;
     const revision = this.world.machines[process.ordinal - 1]?.node?.stateMachine?.revision ?? 0;
-    while (this.latestRevision < revision) this.appliedUs.set(++this.latestRevision, this.world.scheduler.nowUs);
-    for (const leaseholder of this.leaseholders) if (leaseholder.process === process) leaseholder.observe();
+    while (this.latestRevision < revision)
+      this.appliedUsByRevision.set(++this.latestRevision, this.world.scheduler.nowUs);
+    for (const leaseholder of this.leaseholders) if (leaseholder.process === process) leaseholder.recordLeaseExpiry();
   }
 
   /** `facts`: the complete history of the store, by ascending revision. */
@@ -61,8 +62,8 @@ export class Leaseholders {
       );
     }
     const holdings = this.leaseholders.flatMap((leaseholder) => leaseholder.tenures);
-    const late = checkLeases(holdings, facts, this.appliedUs, violations);
-    for (let i = 0; i < late; i++) this.world.count('late write without a guard');
+    const late = checkLeases(holdings, facts, this.appliedUsByRevision, violations);
+    for (let i = 0; i < late; i++) this.world.countCoverage('late write without a guard');
   }
 
   /** The number of leases in the most advanced state machine. */

@@ -26,7 +26,7 @@ export class MemberFaults {
   private readonly operator: Operator;
   private lastToken: string | undefined;
   /** The number of requests that may still take effect. */
-  private undecidedCount = 0;
+  private undecidedRequestCount = 0;
   /** The nodes that those requests would remove. */
   private readonly pendingRemovals: string[] = [];
   /** The number of requests that the operator is still waiting for. */
@@ -62,7 +62,7 @@ export class MemberFaults {
         this.requestChange(fault, machine);
         return;
       case 'loss':
-        if (this.mayLose(machine)) this.loseMachine(machine);
+        if (this.mayLoseMachine(machine)) this.loseMachine(machine);
         return;
       default:
         assertNever(fault);
@@ -101,7 +101,7 @@ export class MemberFaults {
     const address = change === 'move' ? this.newAddress(machine) : undefined;
     const description = [change, nodeId, replacement, address].filter((part) => part !== undefined).join(' ');
     log(`the operator requests: ${description}`);
-    this.undecidedCount++;
+    this.undecidedRequestCount++;
     this.pendingRequests++;
     if (change === 'remove') this.pendingRemovals.push(nodeId);
     if (change === 'promote' || change === 'replace') this.world.allowPromotion(replacement ?? nodeId);
@@ -110,9 +110,9 @@ export class MemberFaults {
       this.pendingRequests--;
       // A request that timed out may still take effect, without any notification.
       const isDecided = error === undefined || isFinalRejection(error);
-      if (isDecided) this.undecidedCount--;
+      if (isDecided) this.undecidedRequestCount--;
       if (isDecided && change === 'remove') this.pendingRemovals.splice(this.pendingRemovals.indexOf(nodeId), 1);
-      const isKnown = error === undefined && this.undecidedCount === 0 && machine.address === address;
+      const isKnown = error === undefined && this.undecidedRequestCount === 0 && machine.address === address;
       if (isKnown) machine.leaveOldAddresses();
     });
   }
@@ -122,7 +122,7 @@ export class MemberFaults {
     const { machines } = this.world;
     if (!machines.some((machine) => machine.hasLostAckedData && machine !== removed)) return true;
     const configurations = knownConfigurations(machines);
-    return configurations.every(({ voters }) => voters.length - this.undecidedCount - 1 >= 3);
+    return configurations.every(({ voters }) => voters.length - this.undecidedRequestCount - 1 >= 3);
   }
 
   /** Gives the machine a new address. The old ones keep working. */
@@ -137,21 +137,21 @@ export class MemberFaults {
    * learner awaits promotion, all running nodes have the same committed configuration, and no stopped node has
    * a newer one.
    */
-  private mayLose(lost: Machine): boolean {
+  private mayLoseMachine(lost: Machine): boolean {
     const { machines } = this.world;
-    if (this.undecidedCount > 0 || machines.some(({ isJoining }) => isJoining)) return false;
+    if (this.undecidedRequestCount > 0 || machines.some(({ isJoining }) => isJoining)) return false;
     const rafts = machines.flatMap(({ node }) => (node?.raft === undefined ? [] : [node.raft]));
     const [first] = rafts;
     if (first === undefined || !rafts.some(({ nodeId }) => nodeId === lost.nodeId)) return false;
     const { voters } = first.configuration;
-    const hasNewer = ({ node, isGone, lastMembership }: Machine): boolean =>
-      node?.raft === undefined && !isGone && (lastMembership?.index ?? 0) > first.configurationIndex;
+    const hasNewer = ({ node, isPermanentlyDown, lastMembership }: Machine): boolean =>
+      node?.raft === undefined && !isPermanentlyDown && (lastMembership?.index ?? 0) > first.configurationIndex;
     if (machines.some(hasNewer)) return false;
     const isStable = rafts.every(({ configuration, configurationIndex, commitIndex }) => {
       const isSettled = configuration.outgoingVoters === undefined && configuration.learners.length === 0;
       return isSettled && configurationIndex === first.configurationIndex && configurationIndex <= commitIndex;
     });
-    const left = machines.filter(({ nodeId, isGone }) => voters.includes(nodeId) && !isGone);
+    const left = machines.filter(({ nodeId, isPermanentlyDown }) => voters.includes(nodeId) && !isPermanentlyDown);
     return isStable && 2 * left.filter((machine) => machine !== lost).length > voters.length;
   }
 }
@@ -176,7 +176,7 @@ export function hasTwoOtherVoters(
 /** Stopped nodes count too, because all running nodes may have missed the latest membership change. */
 function knownConfigurations(machines: readonly Machine[]): Configuration[] {
   return machines.flatMap(
-    ({ node, isGone, lastMembership }) =>
-      node?.raft?.configuration ?? (isGone ? undefined : lastMembership?.configuration) ?? [],
+    ({ node, isPermanentlyDown, lastMembership }) =>
+      node?.raft?.configuration ?? (isPermanentlyDown ? undefined : lastMembership?.configuration) ?? [],
   );
 }

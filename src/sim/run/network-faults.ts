@@ -8,7 +8,7 @@ import type { Machine } from '../world/machine/machine.js';
 import type { Scheduler } from '../world/scheduler.js';
 import type { Connection } from '../world/network/connection.js';
 import type { VirtualNetwork } from '../world/network/network.js';
-import type { Conditions } from '../world/network/routes.js';
+import type { NetworkConditions } from '../world/network/routes.js';
 
 type ConditionsFault = Extract<NetworkFault, { readonly kind: 'conditions' }>;
 
@@ -17,7 +17,7 @@ export interface NetworkFaultsOptions {
   readonly network: VirtualNetwork;
   readonly machines: readonly Machine[];
   /** The network conditions without faults. */
-  readonly baseline: Readonly<Conditions>;
+  readonly baseline: Readonly<NetworkConditions>;
   readonly log: (what: string) => void;
   /** Returns the current leader. */
   readonly leader: () => Machine | undefined;
@@ -55,7 +55,7 @@ export class NetworkFaults {
         this.endAt(fault.untilMs, `unclogged: ${formatRoutes(routes)}`, () => network.unclog(routes));
         return;
       case 'halfOpen': {
-        const silenced: Connection[] = network.silence(routes);
+        const silenced: Connection[] = network.makeHalfOpen(routes);
         this.endAt(fault.untilMs, `half-open links break: ${formatRoutes(routes)}`, () => {
           for (const connection of silenced) connection.reset();
         });
@@ -148,7 +148,7 @@ export class NetworkFaults {
     }
   }
 
-  private worstConditions(faults: readonly ConditionsFault[]): Conditions {
+  private worstConditions(faults: readonly ConditionsFault[]): NetworkConditions {
     const { baseline } = this.options;
     const { latencyUsMin, latencyUsMean } = baseline;
     const calm = { loss: 0, duplication: 0, reordering: 0, latencyFactor: 1 };

@@ -10,13 +10,13 @@ import type { VersionFact } from '../checkers/clients/timeline.js';
 import { checkTransactionsOfRun } from '../checkers/transactions/simulated-run.js';
 import { checkHijackResponse } from '../checkers/clients/session-hijack.js';
 import { checkHistory } from '../checkers/clients/replay.js';
-import { checkOneHistory } from '../checkers/raft/divergence.js';
+import { checkNoDivergence } from '../checkers/raft/divergence.js';
 import { ConvergenceChecker } from './convergence.js';
 import { createClient, type StartedClient } from '../world/client.js';
 import { FaultDriver } from './fault-driver.js';
 import { History } from '../history/history.js';
 import type { Machine } from '../world/machine/machine.js';
-import type { CountName } from './coverage.js';
+import type { CounterName } from './coverage.js';
 import { pendingChange, memberMachines } from './current-members.js';
 import type { ClientPlan, Plan } from '../plan/plan.js';
 import type { SimulationObserver } from './trace-recorder.js';
@@ -24,10 +24,10 @@ import { AvailabilityChecker } from './availability.js';
 import { checkStores } from './store-check.js';
 import { buildNodeConfig } from '../world/machine/config.js';
 import { ClientWorkload } from '../workloads/workload.js';
-import { Leaseholders } from './leaseholders.js';
-import { Watches } from './watches.js';
+import { LeaseholderRunner } from './leaseholders.js';
+import { WatcherRunner } from './watches.js';
 import { firstClientOrdinal, World } from './world.js';
-import { virtualCluster } from '../world/network/network.js';
+import { virtualClusterName } from '../world/network/network.js';
 
 /** The result of `runSimulation`. The run passed if `violations` is empty. */
 export interface SimulationResult {
@@ -74,8 +74,8 @@ class Simulation {
   private readonly observer: SimulationObserver | undefined;
   private readonly history = new History();
   private readonly clients: readonly ClientWorkload[];
-  private readonly watches: Watches;
-  private readonly leaseholders: Leaseholders;
+  private readonly watches: WatcherRunner;
+  private readonly leaseholders: LeaseholderRunner;
   private readonly convergence: ConvergenceChecker;
 
   constructor(plan: Plan, options: SimulationOptions) {
@@ -86,8 +86,8 @@ class Simulation {
     const { scheduler, network, machines, violations, trace } = world;
     const processes = this.startClients(world.endpoints);
     this.clients = processes.map((client, i) => this.createWorkload(client, i));
-    this.watches = new Watches(world, plan, processes);
-    this.leaseholders = new Leaseholders(world, plan, processes);
+    this.watches = new WatcherRunner(world, plan, processes);
+    this.leaseholders = new LeaseholderRunner(world, plan, processes);
     const { clients } = this;
     const driver = new FaultDriver({
       plan,
@@ -96,12 +96,12 @@ class Simulation {
       machines,
       clients,
       log: (what) => trace.add('world', what),
-      count: (mark) => world.count(mark),
-      forget: (nodeId) => world.checkers.forget(nodeId),
+      countCoverage: (mark) => world.countCoverage(mark),
+      forgetVotesAndAcks: (nodeId) => world.checkers.forget(nodeId),
       allowPromotion: (nodeId) => world.checkers.members.allowPromotion(nodeId),
-      loseHistory: () => world.loseHistory(),
+      allowCommittedLoss: () => world.allowCommittedLoss(),
       onHijackResponse: (client, response) => {
-        if (checkHijackResponse(client, response, violations)) world.count('session denied to another');
+        if (checkHijackResponse(client, response, violations)) world.countCoverage('session denied to another');
       },
     });
     if (plan.steady !== undefined) {
@@ -119,7 +119,7 @@ class Simulation {
       violations,
       machines,
       clients,
-      beginMs: plan.safetyMs,
+      healedAtMs: plan.safetyMs,
       electionTimeoutMsMax: buildNodeConfig(plan.knobs).raft.electionTimeoutMsMax,
       healedQuorumMachines: () => this.healedQuorum,
       pendingChange: () => this.pendingMemberChange(driver),
@@ -181,7 +181,7 @@ class Simulation {
     this.convergence.finish();
     if (violations.hasAny) return;
     const holders = machines.map(({ name, node }) => ({ name, raft: node?.raft }));
-    checkOneHistory(holders, violations);
+    checkNoDivergence(holders, violations);
     const facts = checkStores(this.healedQuorum, machines, violations);
     this.verifyResponses(facts);
     for (const { name, node } of machines) {
@@ -214,7 +214,7 @@ class Simulation {
   private startClients(endpoints: readonly string[]): StartedClient[] {
     const { scheduler, network } = this.world;
     const { clients, seed } = this.plan;
-    const cluster = virtualCluster;
+    const cluster = virtualClusterName;
     return clients.map(({ name, user }, i) => {
       if (user !== undefined) network.identities.set(name, { cluster, kind: 'user', name: user });
       return createClient(scheduler, network, seed, name, firstClientOrdinal + i, endpoints);
@@ -233,20 +233,20 @@ class Simulation {
     const { operations } = this.history;
     const { world } = this;
     for (const { result } of operations) {
-      if (result?.kind === 'transacted') world.count('transaction done');
-      if (result?.kind === 'transacted' && result.code === 'CONFLICT') world.count('transaction overtaken');
+      if (result?.kind === 'transacted') world.countCoverage('transaction done');
+      if (result?.kind === 'transacted' && result.code === 'CONFLICT') world.countCoverage('transaction overtaken');
       if (result?.kind !== 'failed') continue;
-      world.count(`failed with ${result.code}, ${result.outcome}`);
-      if (result.outcome === 'unknown') world.count('write with unknown outcome');
-      if (result.code === 'NO_SPACE') world.count('no space');
+      world.countCoverage(`failed with ${result.code}, ${result.outcome}`);
+      if (result.outcome === 'unknown') world.countCoverage('write with unknown outcome');
+      if (result.code === 'NO_SPACE') world.countCoverage('no space');
     }
     for (const fault of this.plan.faults) {
       const isLong = fault.kind === 'pauseClient' && fault.forMs > kvLimits.sessionTtlMs;
-      if (isLong) world.count('client silent beyond its session');
+      if (isLong) world.countCoverage('client silent beyond its session');
     }
     const others = this.plan.core?.others ?? [];
-    if (others.length > 0) world.count('core without a node');
-    if (others.some(({ state }) => state === 'deaf')) world.count('node heard and deaf for ever');
+    if (others.length > 0) world.countCoverage('core without a node');
+    if (others.some(({ state }) => state === 'deaf')) world.countCoverage('node heard and deaf for ever');
     const sums = {
       elections: world.checkers.elections.electionCount,
       truncations: world.checkers.logs.truncationCount,
@@ -254,7 +254,7 @@ class Simulation {
       operations: operations.length,
       failedOperations: operations.filter(({ result }) => result?.kind === 'failed').length,
       starts: world.machines.reduce((sum, { incarnation }) => sum + incarnation, 0),
-    } satisfies Partial<Record<CountName, number>>;
+    } satisfies Partial<Record<CounterName, number>>;
     return {
       seed: this.plan.seed,
       hash: world.scheduler.hash(),

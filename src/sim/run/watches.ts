@@ -20,7 +20,7 @@ const firstWatcherOrdinal = 200;
  */
 const graceUs = 15_000_000;
 
-export class Watches {
+export class WatcherRunner {
   private readonly world: World;
   private readonly watchers: readonly Watcher[];
   /** The highest compacted revision that any node has applied. */
@@ -47,7 +47,7 @@ export class Watches {
           return createClient(scheduler, network, own, host, firstWatcherOrdinal + i, world.endpoints);
         },
         compactedRevision: () => this.compactedRevision,
-        count: world.count.bind(world),
+        count: world.countCoverage.bind(world),
       };
       return [new Watcher(context, name, watcher, client)];
     });
@@ -62,7 +62,7 @@ export class Watches {
     if (this.watchers.length === 0 || isHistoryLost) return true;
     this.convergedUs ??= scheduler.nowUs;
     const newest = Math.max(...machines.map(({ node }) => node?.stateMachine?.revision ?? 0));
-    const late = this.watchers.filter((watcher) => !watcher.hasRead(newest));
+    const late = this.watchers.filter((watcher) => !watcher.hasReadThrough(newest));
     if (late.length === 0) return true;
     return scheduler.nowUs > this.convergedUs + graceUs && !late.every((watcher) => this.isProgressing(watcher));
   }
@@ -72,8 +72,8 @@ export class Watches {
    * watchers use, passes one payload per round trip. On a slow network the backlog of such a watch may
    * outlast the run, so the watch counts as stuck only when nothing more arrives.
    */
-  private isProgressing({ hasMinimalWindow: hasLeastWindow, advancedUs }: Watcher): boolean {
-    return hasLeastWindow && this.world.scheduler.nowUs <= advancedUs + graceUs;
+  private isProgressing({ hasMinimalWindow: hasLeastWindow, lastAdvancedAtUs }: Watcher): boolean {
+    return hasLeastWindow && this.world.scheduler.nowUs <= lastAdvancedAtUs + graceUs;
   }
 
   /** Call after each event. */
@@ -83,7 +83,7 @@ export class Watches {
     if (stateMachine !== undefined) {
       this.compactedRevision = Math.max(this.compactedRevision, stateMachine.compactedRevision);
     }
-    for (const watcher of this.watchers) if (watcher.process === process) watcher.observe();
+    for (const watcher of this.watchers) if (watcher.process === process) watcher.recordStatusRevision();
   }
 
   /** `facts`: the complete history of the store, by ascending revision. */
@@ -91,7 +91,7 @@ export class Watches {
     const { violations } = this.world;
     const newest = facts.at(-1)?.revision ?? 0;
     for (const watcher of this.watchers) {
-      if (watcher.hasRead(newest) || this.isProgressing(watcher)) continue;
+      if (watcher.hasReadThrough(newest) || this.isProgressing(watcher)) continue;
       const description = `has not received all events through revision ${newest} after healing`;
       violations.add('watchLiveness', watcher.record.name, description);
     }

@@ -17,14 +17,14 @@ import { LeaseChecker } from '../checkers/raft/leases.js';
 import { AttackerChecker } from '../checkers/raft/attacker.js';
 import { type InvariantId, Violations } from '../checkers/violations.js';
 import { CoverageCounter } from './coverage-counter.js';
-import type { CountName } from './coverage.js';
+import type { CounterName } from './coverage.js';
 import { Machine, type MachineContext } from '../world/machine/machine.js';
 import type { MachinePlan, Plan } from '../plan/plan.js';
 import type { SimulationObserver } from './trace-recorder.js';
 import { buildNodeConfig } from '../world/machine/config.js';
 import { type ScheduledEvent, Scheduler } from '../world/scheduler.js';
 import { Trace } from './trace.js';
-import { virtualCluster, VirtualNetwork } from '../world/network/network.js';
+import { virtualClusterName, VirtualNetwork } from '../world/network/network.js';
 import { attackerName } from '../world/attacker/attacker.js';
 
 /** Ordinals of processes: machines count from 1, clients from here. */
@@ -54,18 +54,18 @@ export class World {
   readonly plan: Plan;
   private readonly context: MachineContext;
   /** How often each coverage point was reached. */
-  readonly coverage = new Map<CountName, number>();
-  private readonly coverageCounter = new CoverageCounter((mark) => this.count(mark));
+  readonly coverage = new Map<CounterName, number>();
+  private readonly coverageCounter = new CoverageCounter((mark) => this.countCoverage(mark));
   private readonly attackerChecker = new AttackerChecker(this.violations, attackerName, (nodeId) =>
     this.isMember(nodeId),
   );
   /** Set only if leader leases are enabled. */
-  private readonly leases: LeaseChecker | undefined;
-  private readonly watchedRafts = new WeakSet<Raft>();
+  private readonly leaderLeaseChecker: LeaseChecker | undefined;
+  private readonly instrumentedRafts = new WeakSet<Raft>();
   /** An injected fault may have lost committed entries. ../README.md lists the guarantees that remain. */
   isHistoryLost = false;
   /** The messages sent during the current event. */
-  private sentInEvent: Message[] = [];
+  private messagesSentInEvent: Message[] = [];
 
   /** Builds the plan's network and machines, and starts the nodes. The owner adds clients and faults. */
   constructor(plan: Plan, traceDetail: 'words' | 'full', observer?: SimulationObserver, topics: StreamTopics = {}) {
@@ -75,7 +75,7 @@ export class World {
     this.network = new VirtualNetwork(scheduler, plan.seed, plan.peerMode, { ...plan.conditions });
     this.checkers = this.newCheckers();
     if (plan.knobs.leaderLease === true) {
-      this.leases = new LeaseChecker(violations, () =>
+      this.leaderLeaseChecker = new LeaseChecker(violations, () =>
         this.machines.map(({ nodeId: name, node }) => ({ name, raft: node?.raft })),
       );
     }
@@ -95,13 +95,13 @@ export class World {
       network: this.network,
       log: (who, level, message, fields) => this.trace.log(who, level, message, fields),
       processStarted: ({ nodeId }, formatLevelMax) => this.checkers.formatLevels.processStarted(nodeId, formatLevelMax),
-      highestLevel: () => this.checkers.formatLevels.highestLevel,
-      stateChanged: ({ nodeId }) => this.checkers.committed.markStateAltered(nodeId),
+      highestFormatLevel: () => this.checkers.formatLevels.highestLevel,
+      onStateAltered: ({ nodeId }) => this.checkers.committed.markStateAltered(nodeId),
       isHistoryLost: () => this.isHistoryLost,
-      restored: ({ index, term }) => this.checkers.beginAfter(index, term),
+      onStoreRestored: ({ index, term }) => this.checkers.startRestoredLogAfter(index, term),
       isRemoved: (nodeId) => this.checkers.members.isRemoved(nodeId),
       event: (machine, event) => this.onEvent(machine, event),
-      count: (mark) => this.count(mark),
+      countCoverage: (mark) => this.countCoverage(mark),
     };
     for (const machine of [...plan.machines, ...(plan.spares ?? [])]) this.addMachine(machine);
     for (const [i, { startAtMs }] of plan.machines.entries()) this.machines[i]?.startIn(startAtMs);
@@ -144,7 +144,7 @@ export class World {
    */
   private issueCertificates({ machines, seed }: Plan): void {
     const { identities } = this.network;
-    const cluster = virtualCluster;
+    const cluster = virtualClusterName;
     for (const { name } of machines) identities.set(name, { cluster, kind: 'node', name });
     const name = machines[0]?.name ?? '';
     const others: Identity[] = [
@@ -154,7 +154,7 @@ export class World {
     ];
     const shown = others[seed % (others.length + 1)];
     if (shown !== undefined) identities.set(attackerName, shown);
-    this.attackerChecker.isCertified = true;
+    this.attackerChecker.usesMutualTls = true;
   }
 
   /**
@@ -164,7 +164,7 @@ export class World {
   step(untilUs: number): ScheduledEvent | 'escaped' | undefined {
     let event: ScheduledEvent | undefined;
     // Most events send nothing.
-    if (this.sentInEvent.length > 0) this.sentInEvent = [];
+    if (this.messagesSentInEvent.length > 0) this.messagesSentInEvent = [];
     this.attackerChecker.onEventStart();
     try {
       event = this.scheduler.step(untilUs);
@@ -178,19 +178,19 @@ export class World {
   }
 
   /** Allows a majority to continue without committed entries from now on. */
-  loseHistory(): void {
+  allowCommittedLoss(): void {
     this.isHistoryLost = true;
     this.violations.suspend(singleHistoryInvariants);
   }
 
-  count(name: CountName): void {
+  countCoverage(name: CounterName): void {
     this.coverage.set(name, (this.coverage.get(name) ?? 0) + 1);
   }
 
   private checkMachine(machine: Machine): void {
     const { process, node } = machine;
     if (process?.isCrashing === false && node?.raft !== undefined) {
-      this.watchSteps(machine.nodeId, node.raft);
+      this.instrumentRaftSteps(machine.nodeId, node.raft);
       const change = this.checkers.observe(
         machine.nodeId,
         // Installing a snapshot starts a new replica in the same process, so the fraction counts replicas.
@@ -200,16 +200,16 @@ export class World {
       );
       if (change !== undefined) this.trace.changed(change.now, change.before);
       const member = { name: machine.nodeId, raft: node.raft };
-      if (this.leases?.observe(member, node.leaseReads) === true) this.count('read by a lease');
+      if (this.leaderLeaseChecker?.observe(member, node.leaseReads) === true) this.countCoverage('read by a lease');
     }
-    for (const message of this.sentInEvent) this.checkers.sent(message, process?.isCrashing !== false);
+    for (const message of this.messagesSentInEvent) this.checkers.sent(message, process?.isCrashing !== false);
     machine.afterEvent();
   }
 
   /** Wraps `raft.step` to check Raft's internal invariants around each step. A violation stops the node. */
-  private watchSteps(name: string, raft: Raft): void {
-    if (this.watchedRafts.has(raft)) return;
-    this.watchedRafts.add(raft);
+  private instrumentRaftSteps(name: string, raft: Raft): void {
+    if (this.instrumentedRafts.has(raft)) return;
+    this.instrumentedRafts.add(raft);
     this.checkers.replicaStarted(name, raft);
     const step = raft.step.bind(raft);
     // Only a step changes Raft's state, so one step's `after` is the next one's `before`.
@@ -239,18 +239,19 @@ export class World {
         continue;
       }
       if (frame.kind === 'bootstrap') this.attackerChecker.recordSecrets(frame);
-      this.coverageCounter.sent(from, to, frame);
+      this.coverageCounter.onFrameSent(from, to, frame);
       if (frame.kind !== 'raft') continue;
-      this.sentInEvent.push(frame.message);
+      this.messagesSentInEvent.push(frame.message);
       this.trace.sent(frame.message);
     }
   }
 
   private sentToAttacker(from: string, frame: PeerFrame): void {
     this.attackerChecker.sentToAttacker(from, frame);
-    if (frame.kind === 'refusal') this.count('stranger refused');
+    if (frame.kind === 'refusal') this.countCoverage('stranger refused');
     // Only the dialing side sends a hello without a proof.
-    if (frame.kind === 'hello' && frame.proof === undefined && this.isMember(from)) this.count('stranger dialed');
+    if (frame.kind === 'hello' && frame.proof === undefined && this.isMember(from))
+      this.countCoverage('stranger dialed');
   }
 
   private isMember(nodeId: string): boolean {

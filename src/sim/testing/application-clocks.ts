@@ -19,8 +19,8 @@ export class ApplicationClocks {
       wallMs: () => engine.wallMs() + this.skippedMs + this.wallOffsetMs,
       randomId: () => engine.randomId(),
       randomBytes: (length) => engine.randomBytes(length),
-      beginWait: () => engine.beginWait(),
-      endWait: () => engine.endWait(),
+      beginCallerWait: () => engine.beginCallerWait(),
+      endCallerWait: () => engine.endCallerWait(),
       setDeadline: (atMs, done) => this.setDeadline(engine, atMs, done),
     });
   }

@@ -8,12 +8,12 @@ import { KvorumClient } from '../../client/client.js';
 import { ClientEngine, type EngineOptions } from '../../client/engine/engine.js';
 import type { ClientEnv } from '../../client/engine/env.js';
 import type { EngineCallback, EngineRequest, EngineResult } from '../../client/engine/requests.js';
-import { disposedError, type OpenCalls, type VirtualTime } from './time.js';
+import { disposedError, type PendingCalls, type VirtualTime } from './time.js';
 
 /** What the test cluster provides to its client engines. */
 export interface ClientContext {
   readonly time: VirtualTime;
-  readonly calls: OpenCalls;
+  readonly calls: PendingCalls;
   /** Adds a line to the trace. */
   readonly trace: (clientName: string, what: string) => void;
   readonly isDisposed: () => boolean;
@@ -21,7 +21,7 @@ export interface ClientContext {
 
 const decoder = new TextDecoder();
 
-export class AwaitedEngine extends ClientEngine {
+export class TestClientEngine extends ClientEngine {
   private readonly name: string;
   private readonly testContext: ClientContext;
 
@@ -31,40 +31,40 @@ export class AwaitedEngine extends ClientEngine {
     this.testContext = context;
   }
 
-  protected override beginCall(request: EngineRequest, done: EngineCallback): EngineCallback {
+  protected override wrapCallback(request: EngineRequest, done: EngineCallback): EngineCallback {
     const { time, trace, isDisposed } = this.testContext;
     const description = describe(requestTexts, request);
-    time.begin();
+    time.beginCall();
     trace(this.name, description);
     return (result) => {
-      time.end();
+      time.endCall();
       const isGone = KvorumError.is(result, 'CLOSED') && isDisposed();
       trace(this.name, `  ${description}: ${KvorumError.is(result) ? result.code : describe(responseTexts, result)}`);
       done(isGone ? closedError(result) : result);
     };
   }
 
-  override beginWait(): void {
-    this.testContext.time.begin();
+  override beginCallerWait(): void {
+    this.testContext.time.beginCall();
   }
 
-  override endWait(): void {
-    this.testContext.time.end();
+  override endCallerWait(): void {
+    this.testContext.time.endCall();
   }
 
   override close(done: () => void): void {
     const { time, trace } = this.testContext;
-    time.begin();
+    time.beginCall();
     trace(this.name, 'closes');
     super.close(() => {
-      time.end();
+      time.endCall();
       done();
     });
   }
 }
 
 /** Creates the public client on `engine`, and registers every promise that it returns with `calls`. */
-export function createTrackedClient(engine: ClientEngine, timeoutMs: number, calls: OpenCalls): KvorumClient {
+export function createTrackedClient(engine: ClientEngine, timeoutMs: number, calls: PendingCalls): KvorumClient {
   const client = new KvorumClient(engine, timeoutMs, (done) => done());
   for (const name of Object.getOwnPropertyNames(KvorumClient.prototype)) {
     const method: unknown = Reflect.get(client, name);
@@ -81,7 +81,7 @@ type Method = (...parameters: unknown[]) => unknown;
  * Wraps a method so that the promise it returns, or the promises of a returned range, are registered with
  * `calls`.
  */
-function trackedCall(method: unknown, owner: object, calls: OpenCalls): Method {
+function trackedCall(method: unknown, owner: object, calls: PendingCalls): Method {
   return (...parameters) => {
     const result = calls.track(() => Reflect.apply(method as Method, owner, parameters));
     const isRange = typeof result === 'object' && result !== null && Symbol.asyncIterator in result;
@@ -93,7 +93,7 @@ function trackedCall(method: unknown, owner: object, calls: OpenCalls): Method {
  * Wraps a range or its iterator so that its methods' promises are registered with `calls`. The methods run on
  * the original object, so their internal promises are not registered.
  */
-function trackedRange(range: object, calls: OpenCalls): object {
+function trackedRange(range: object, calls: PendingCalls): object {
   return new Proxy(range, {
     get(target, name) {
       const value: unknown = Reflect.get(target, name, target);

@@ -10,7 +10,7 @@ import type { Machine } from '../world/machine/machine.js';
 import { faultFreeMachine } from './plan.js';
 
 /** Lets virtual time pass until the condition holds. */
-export type Wait = (condition: () => boolean) => Promise<unknown>;
+export type WaitUntil = (condition: () => boolean) => Promise<unknown>;
 
 /**
  * The most machines that a test cluster creates in total. Process ordinals are limited, and no reasonable
@@ -22,14 +22,14 @@ const changeTimeoutMs = 30_000;
 
 export class Membership {
   private readonly world: World;
-  private readonly wait: Wait;
+  private readonly waitUntil: WaitUntil;
   private readonly removedMachines = new Set<Machine>();
   private operator: Operator | undefined;
   private wallJumpMs = 0;
 
-  constructor(world: World, wait: Wait) {
+  constructor(world: World, wait: WaitUntil) {
     this.world = world;
-    this.wait = wait;
+    this.waitUntil = wait;
   }
 
   /** The machines whose nodes are members, or about to be. */
@@ -65,12 +65,12 @@ export class Membership {
     const order = { name: machine.name, isLearner: false, replaces: replaced?.nodeId, endpoints };
     machine.join({ ...order, token: token ?? '' });
     try {
-      await this.wait(() => (replaced === undefined ? isCaughtUp(machine) : this.isVoter(machine)));
+      await this.waitUntil(() => (replaced === undefined ? isCaughtUp(machine) : this.isVoter(machine)));
     } catch (error) {
       this.end(machine);
       throw error;
     }
-    if (replaced !== undefined) await this.leave(replaced);
+    if (replaced !== undefined) await this.destroyOnceOtherLeads(replaced);
     return machine;
   }
 
@@ -84,7 +84,7 @@ export class Membership {
     // An even number of voters would add no fault tolerance.
     const voters = machines.length - ((machines.length + 1) % 2);
     const isWhole = (): boolean => machines.filter((machine) => this.isVoter(machine)).length === voters;
-    await this.wait(() => machines.every(isCaughtUp) && (machines.length === 1 || isWhole()));
+    await this.waitUntil(() => machines.every(isCaughtUp) && (machines.length === 1 || isWhole()));
   }
 
   /** Resolves once the node is removed and its machine is destroyed. */
@@ -92,15 +92,15 @@ export class Membership {
     let response: { readonly error: KvorumError | undefined } | undefined;
     const change = { change: 'remove', nodeId: machine.nodeId, by: undefined, address: undefined } as const;
     this.getOperator().requestChange(change, changeTimeoutMs, (error) => (response = { error }));
-    await this.wait(() => response !== undefined);
+    await this.waitUntil(() => response !== undefined);
     if (response?.error !== undefined) throw response.error;
-    await this.leave(machine);
+    await this.destroyOnceOtherLeads(machine);
   }
 
   /** Waits for another node to lead, then destroys the machine. */
-  private async leave(machine: Machine): Promise<void> {
+  private async destroyOnceOtherLeads(machine: Machine): Promise<void> {
     const others = this.machines.filter((other) => other !== machine);
-    await this.wait(() => others.some(({ node }) => node?.raft?.role === 'leader'));
+    await this.waitUntil(() => others.some(({ node }) => node?.raft?.role === 'leader'));
     this.end(machine);
   }
 

@@ -12,7 +12,7 @@ const lagUsMax = 100_000;
 /** Some events, such as a new timer or a restart, are scheduled without a call to `wake`. */
 const sleepMsMax = 10;
 
-export class Pacer {
+export class RealTimePacer {
   /** Real time minus virtual time. */
   private offsetUs: number;
   private sleeping: { readonly timer: NodeJS.Timeout; readonly resume: () => void } | undefined;
@@ -22,7 +22,7 @@ export class Pacer {
   }
 
   /** The virtual time up to which events may run now. */
-  limitUs(nowUs: number): number {
+  runnableUntilUs(nowUs: number): number {
     const realUs = realNowMs() * 1000;
     this.offsetUs = Math.max(this.offsetUs, realUs - nowUs - lagUsMax);
     return Math.max(nowUs, Math.floor(realUs - this.offsetUs) + leadUsMax);

@@ -12,14 +12,14 @@ import { wallStartMs } from '../world/scheduler.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { VirtualProcess } from '../world/machine/process.js';
 import { ApplicationClocks } from './application-clocks.js';
-import { AwaitedEngine, createTrackedClient, type ClientContext } from './client.js';
+import { TestClientEngine, createTrackedClient, type ClientContext } from './client.js';
 import { violationError, compareReplicas, toNodeView } from './check.js';
 import * as check from './arguments.js';
 import type { NodeView, TestClientOptions, TestClusterOptions, WaitOptions } from './types.js';
 import { Membership } from './members.js';
 import { realWallMs } from './pacer.js';
 import { faultFreePlan } from './plan.js';
-import { disposedError, OpenCalls, VirtualTime } from './time.js';
+import { disposedError, PendingCalls, VirtualTime } from './time.js';
 import { firstClientOrdinal, World } from '../run/world.js';
 import { showFields } from '../../client/printable.js';
 
@@ -79,7 +79,7 @@ export class TestCluster implements AsyncDisposable {
   readonly seed: number;
   readonly #world: World;
   readonly #time: VirtualTime;
-  readonly #calls: OpenCalls;
+  readonly #calls: PendingCalls;
   readonly #members: Membership;
   readonly #clocks = new ApplicationClocks();
   /** The nodes' wall clocks minus the clients'. */
@@ -99,7 +99,7 @@ export class TestCluster implements AsyncDisposable {
     this.seed = seed;
     this.#world = new World(faultFreePlan(seed, nodes), 'words');
     this.#time = new VirtualTime(this.#world, () => this.#failure());
-    this.#calls = new OpenCalls();
+    this.#calls = new PendingCalls();
     this.#members = new Membership(this.#world, (condition) => this.#waitFor(condition, {}));
   }
 
@@ -164,7 +164,7 @@ export class TestCluster implements AsyncDisposable {
     if (options.token !== undefined) network.tokens.set(name, options.token);
     const { env, process } = clientProcess(scheduler, network, this.seed, name, ordinal, () => engine.handler);
     const endpoints = this.#members.machines.map(({ address }) => address);
-    const engine = new AwaitedEngine(name, this.#clientContext(), env, { endpoints, limits });
+    const engine = new TestClientEngine(name, this.#clientContext(), env, { endpoints, limits });
     engine.start();
     const client = createTrackedClient(engine, timeoutMs, this.#calls);
     Object.defineProperty(client, 'clock', { value: this.#clocks.create(engine) });
@@ -181,7 +181,7 @@ export class TestCluster implements AsyncDisposable {
   partition(...groups: readonly (readonly string[])[]): void {
     this.#assertOpen();
     check.checkGroups(groups, this.#hosts());
-    this.#record(`partition ${groups.map((group) => group.join(' ')).join(' | ')}`);
+    this.#recordAction(`partition ${groups.map((group) => group.join(' ')).join(' | ')}`);
     for (const [i, group] of groups.entries()) {
       const others = groups.filter((_, j) => j !== i).flat();
       for (const from of group) this.#block(others.map((to) => [from, to] as const));
@@ -195,14 +195,14 @@ export class TestCluster implements AsyncDisposable {
   cut(from: string, to: string): void {
     this.#assertOpen();
     check.checkRoute(from, to, this.#hosts());
-    this.#record(`cut ${from} > ${to}`);
+    this.#recordAction(`cut ${from} > ${to}`);
     this.#block([[from, to]]);
   }
 
   /** Undoes every `partition` and `cut`. Nodes that are down or paused stay that way. */
   heal(): void {
     this.#assertOpen();
-    this.#record('heal');
+    this.#recordAction('heal');
     const routes = [...this.#blockedRoutes].map((route) => route.split('>') as [string, string]);
     this.#blockedRoutes.clear();
     this.#world.network.unblock(routes);
@@ -214,7 +214,7 @@ export class TestCluster implements AsyncDisposable {
    */
   crash(node: string | undefined): void {
     const machine = this.#requireRunningMachine(node, 'crash');
-    this.#record(`crash ${machine.name}`);
+    this.#recordAction(`crash ${machine.name}`);
     this.#takeDown(machine, 'power');
   }
 
@@ -224,7 +224,7 @@ export class TestCluster implements AsyncDisposable {
    */
   kill(node: string | undefined): void {
     const machine = this.#requireRunningMachine(node, 'kill');
-    this.#record(`kill ${machine.name}`);
+    this.#recordAction(`kill ${machine.name}`);
     this.#takeDown(machine, 'kill');
   }
 
@@ -234,7 +234,7 @@ export class TestCluster implements AsyncDisposable {
     if (machine.isUp) {
       throw check.wrongStateError(machine.name, this.status(node).state, 'restart', 'crash or kill it first');
     }
-    this.#record(`restart ${machine.name}`);
+    this.#recordAction(`restart ${machine.name}`);
     machine.start();
   }
 
@@ -245,7 +245,7 @@ export class TestCluster implements AsyncDisposable {
   pause(host: string | undefined): void {
     const { name, state, pause } = this.#pausable(host, 'pause');
     if (state === 'paused') throw check.wrongStateError(name, state, 'pause', 'resume it first');
-    this.#record(`pause ${name}`);
+    this.#recordAction(`pause ${name}`);
     pause();
   }
 
@@ -253,7 +253,7 @@ export class TestCluster implements AsyncDisposable {
   resume(host: string | undefined): void {
     const { name, state, resume } = this.#pausable(host, 'resume');
     if (state !== 'paused') throw check.wrongStateError(name, state, 'resume', 'only a paused host can be resumed');
-    this.#record(`resume ${name}`);
+    this.#recordAction(`resume ${name}`);
     resume();
   }
 
@@ -263,7 +263,7 @@ export class TestCluster implements AsyncDisposable {
    * majority; rejects with TIMEOUT after 10 s of virtual time.
    */
   add(): Promise<string> {
-    return this.#change('add a node', async () => (await this.#members.add()).name);
+    return this.#runClusterChange('add a node', async () => (await this.#members.add()).name);
   }
 
   /**
@@ -272,7 +272,7 @@ export class TestCluster implements AsyncDisposable {
    * last node.
    */
   remove(node: string | undefined): Promise<void> {
-    return this.#change(`remove ${node}`, () => this.#members.remove(this.#machine(node)));
+    return this.#runClusterChange(`remove ${node}`, () => this.#members.remove(this.#machine(node)));
   }
 
   /**
@@ -280,7 +280,7 @@ export class TestCluster implements AsyncDisposable {
    * node is a voter and the old one is gone from `nodes`. Rejects like `add`.
    */
   replace(node: string | undefined): Promise<string> {
-    return this.#change(`replace ${node}`, async () => (await this.#members.add(this.#machine(node))).name);
+    return this.#runClusterChange(`replace ${node}`, async () => (await this.#members.add(this.#machine(node))).name);
   }
 
   /**
@@ -290,7 +290,7 @@ export class TestCluster implements AsyncDisposable {
    * corrupt.
    */
   restore(backup: readonly Uint8Array[]): Promise<void> {
-    return this.#change('restore', () => this.#members.restore(check.checkBackupChunks(backup)));
+    return this.#runClusterChange('restore', () => this.#members.restore(check.checkBackupChunks(backup)));
   }
 
   /** The nodes' machines, for kvorum's own tests. @internal */
@@ -346,7 +346,7 @@ export class TestCluster implements AsyncDisposable {
       this.#assertOpen();
       const jumpMs = Math.ceil(check.checkSkip(ms));
       await this.#time.wait(this.#microsecondsFrom(settleMs));
-      this.#record(`skip ${jumpMs} ms`);
+      this.#recordAction(`skip ${jumpMs} ms`);
       this.#members.jumpWallClocks(jumpMs);
       this.#clocks.skip(jumpMs);
       await this.#time.wait(this.#microsecondsFrom(settleMs));
@@ -403,23 +403,23 @@ export class TestCluster implements AsyncDisposable {
     return this.close();
   }
 
-  #change<T>(what: string, make: () => Promise<T>): Promise<T> {
+  #runClusterChange<T>(what: string, make: () => Promise<T>): Promise<T> {
     return this.#calls.track(async () => {
       this.#assertOpen();
-      this.#record(what);
+      this.#recordAction(what);
       return make();
     });
   }
 
   async #dispose(): Promise<void> {
     this.#isDisposed = true;
-    this.#record('dispose');
+    this.#recordAction('dispose');
     compareReplicas(this.#world);
     this.#calls.markHandled();
     // A paused client would never finish closing.
     for (const process of this.#processes.values()) process.resume('timersFirst');
     const closing = [...this.#clients.values()].map((client) => client.close());
-    this.#time.abandon(disposedError());
+    this.#time.rejectAllWaits(disposedError());
     await Promise.all(closing);
     for (const machine of this.#world.machines) this.#takeDown(machine, 'kill');
     if (this.#isViolationReported) return;
@@ -488,7 +488,7 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** Records a test action in the trace and in the run hash. */
-  #record(what: string): void {
+  #recordAction(what: string): void {
     this.#world.trace.add('test', what);
     this.#world.scheduler.addToRunHash(what);
   }

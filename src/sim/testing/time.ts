@@ -5,7 +5,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { World } from '../run/world.js';
-import { Pacer } from './pacer.js';
+import { RealTimePacer } from './pacer.js';
 
 /** Captured at load time, so that fake timers installed by a test cannot stop the simulation. */
 const realSetImmediate = globalThis.setImmediate;
@@ -39,7 +39,7 @@ export class VirtualTime {
   /** Whether a slice is scheduled or running. */
   private isRunning = false;
   private isStopped = false;
-  private pacer: Pacer | undefined;
+  private pacer: RealTimePacer | undefined;
 
   /** `failure` returns the error for an invariant violation, if any. Waits reject with it. */
   constructor(world: World, failure: () => Error | undefined) {
@@ -47,20 +47,20 @@ export class VirtualTime {
     this.failure = failure;
   }
 
-  /** Registers a pending call. Time advances until every `begin` has had its `end`. */
-  begin(): void {
+  /** Registers a pending call. Time advances until every `beginCall` has had its `end`. */
+  beginCall(): void {
     this.pendingCallCount++;
     this.run();
   }
 
   /** From now on, time follows the real clock, whether or not a call is pending. */
   followRealTime(): void {
-    this.pacer = new Pacer(this.world.scheduler.nowUs);
+    this.pacer = new RealTimePacer(this.world.scheduler.nowUs);
     this.run();
   }
 
   /** Completes a pending call. */
-  end(): void {
+  endCall(): void {
     this.pendingCallCount--;
     this.completedCallCount++;
   }
@@ -77,7 +77,7 @@ export class VirtualTime {
         return;
       }
       const waiter: Waiter = { untilUs, condition, resolve, reject };
-      this.begin();
+      this.beginCall();
       this.waiters.push(waiter);
     });
   }
@@ -109,7 +109,7 @@ export class VirtualTime {
   }
 
   /** Rejects all current and future waits with the error. */
-  abandon(error: Error): void {
+  rejectAllWaits(error: Error): void {
     this.abandonError = error;
     for (const waiter of [...this.waiters]) this.remove(waiter, () => waiter.reject(error));
     for (const reject of this.externalWaits) reject(error);
@@ -125,7 +125,7 @@ export class VirtualTime {
   private runSlice(): void {
     const { scheduler } = this.world;
     const pacer = this.abandonError === undefined ? this.pacer : undefined;
-    const limitUs = pacer?.limitUs(scheduler.nowUs) ?? Infinity;
+    const limitUs = pacer?.runnableUntilUs(scheduler.nowUs) ?? Infinity;
     const next = (): void => void realSetImmediate(() => this.runSlice());
     const completionsBefore = this.completedCallCount;
     for (
@@ -174,7 +174,7 @@ export class VirtualTime {
     const position = this.waiters.indexOf(waiter);
     if (position < 0) return;
     this.waiters.splice(position, 1);
-    this.end();
+    this.endCall();
     settle();
   }
 }
@@ -191,7 +191,7 @@ function rejectablePromise(): { readonly promise: Promise<never>; readonly rejec
  * Tracks the unsettled promises returned to the test. Closing the cluster rejects them with CLOSED, and Node
  * must not report those as unhandled rejections when the test has already ended.
  */
-export class OpenCalls {
+export class PendingCalls {
   private readonly promises = new Set<Promise<unknown>>();
 
   /** Runs the call and tracks the promise that it returns, if any, until it settles. */

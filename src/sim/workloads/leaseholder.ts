@@ -64,7 +64,7 @@ export class Leaseholder {
   }
 
   /** Records the lease's remaining time. Call after each event of the holder's process. */
-  observe(): void {
+  recordLeaseExpiry(): void {
     const { lease, tenure } = this;
     if (tenure === undefined || lease === undefined) return;
     const leftMs = lease.remainingMs;

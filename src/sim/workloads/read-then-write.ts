@@ -7,7 +7,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { EngineResult, ReadFrom } from '../../client/engine/requests.js';
 import type { KeyRecord, TransactionOperation } from '../../kv/commands.js';
 import type { OperationResult } from '../history/history.js';
-import { type HistoryStep, isWriting } from '../history/steps.js';
+import { type HistoryStep, isWriteStep } from '../history/steps.js';
 import { readAt, type Submitter } from './requests.js';
 import { textToKey, toReadStep, unchangedSince } from './steps.js';
 
@@ -72,7 +72,7 @@ export class ReadThenWrite {
   private write(): void {
     const operation = this.operation();
     if (operation.success.length === 0) {
-      this.onResult({ kind: 'transacted', code: 'OK', revision: this.revision, steps: this.readings() });
+      this.onResult({ kind: 'transacted', code: 'OK', revision: this.revision, steps: this.stepsWithReadValues() });
       return;
     }
     this.engine.submit({ kind: 'transaction', operation }, this.timeLeftMs(), (response) => {
@@ -81,9 +81,9 @@ export class ReadThenWrite {
         return;
       }
       const code = response.path === '\x01' ? 'OK' : 'CONFLICT';
-      const writes = code === 'OK' ? this.steps.filter(({ op }) => isWriting(op)) : [];
+      const writes = code === 'OK' ? this.steps.filter(({ op }) => isWriteStep(op)) : [];
       const { revision } = response;
-      this.onResult({ kind: 'transacted', code, revision, steps: [...this.readings(), ...writes] });
+      this.onResult({ kind: 'transacted', code, revision, steps: [...this.stepsWithReadValues(), ...writes] });
     });
   }
 
@@ -92,12 +92,12 @@ export class ReadThenWrite {
     const success = this.steps.flatMap((step, i) => {
       const before = decoder.decode(this.foundRecords[i]?.value);
       const after = step.op === 'append' ? `${before}${step.v},` : `${Number(before) + 1}`;
-      return isWriting(step.op) ? [{ kind: 'put', key: textToKey(step.k), value: toBytes(after) } as const] : [];
+      return isWriteStep(step.op) ? [{ kind: 'put', key: textToKey(step.k), value: toBytes(after) } as const] : [];
     });
     return { kind: 'transaction', compare, success, failure: [] };
   }
 
-  private readings(): HistoryStep[] {
+  private stepsWithReadValues(): HistoryStep[] {
     return this.steps.map((step, i) => {
       const record = this.foundRecords[i];
       return toReadStep(step, record === undefined ? [] : [decoder.decode(record.value)]);

@@ -6,7 +6,7 @@ import { type ByteString, toByteString, toBytes } from '../../base/bytes.js';
 import type { EngineGet, EngineRequest, EngineResult } from '../../client/engine/requests.js';
 import { kvLimits, type CompareNumber, type TransactionStep as KvStep } from '../../kv/commands.js';
 import type { OperationResult } from '../history/history.js';
-import { type HistoryStep, isWriting } from '../history/steps.js';
+import { type HistoryStep, isWriteStep } from '../history/steps.js';
 
 export type ReadOptions = Omit<EngineGet, 'kind' | 'key'>;
 
@@ -40,7 +40,7 @@ export function stepsToRequest(steps: readonly HistoryStep[], read: ReadOptions)
   }
   const compare = steps.flatMap((step) => (step.op === 'add' ? [unchangedSince(0, memberKey(step.k, step.v))] : []));
   const operation = { kind: 'transaction', compare, success: steps.map(toKvStep), failure: [] } as const;
-  if (steps.some(({ op }) => isWriting(op))) return { kind: 'transaction', operation };
+  if (steps.some(({ op }) => isWriteStep(op))) return { kind: 'transaction', operation };
   return { kind: 'readTransaction', operation, ...read };
 }
 
@@ -94,7 +94,7 @@ export function stepsToResult(steps: readonly HistoryStep[], response: EngineRes
       step,
       records.map(({ value }) => decoder.decode(value)),
     );
-    return isWriting(step.op) ? [step, reading] : [reading];
+    return isWriteStep(step.op) ? [step, reading] : [reading];
   });
   return { kind: 'transacted', code: 'OK', revision, steps: done };
 }

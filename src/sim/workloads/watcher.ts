@@ -30,7 +30,7 @@ export interface WatcherContext {
 export class Watcher {
   readonly record: WatchRecord;
   /** When the watch last advanced to a new highest revision. */
-  advancedUs = 0;
+  lastAdvancedAtUs = 0;
   private readonly context: WatcherContext;
   private readonly plan: WatcherPlan;
   private client: StartedClient;
@@ -65,19 +65,19 @@ export class Watcher {
   }
 
   /** Whether everything through the revision has been read. */
-  hasRead(revision: Revision): boolean {
+  hasReadThrough(revision: Revision): boolean {
     return this.unreadBatches.length === 0 && (this.subscription?.status.revision ?? 0) >= revision;
   }
 
   /** Records the revision in the watch's status. Call after each event of its process. */
-  observe(): void {
+  recordStatusRevision(): void {
     const revision = this.subscription?.status.revision ?? 0;
     if (revision === this.progressRevision) return;
     this.progressRevision = revision;
     this.recordObservation({ kind: 'mark', revision });
     if (revision <= this.highestRevision) return;
     this.highestRevision = revision;
-    this.advancedUs = this.context.scheduler.nowUs;
+    this.lastAdvancedAtUs = this.context.scheduler.nowUs;
   }
 
   private open(): void {

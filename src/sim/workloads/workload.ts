@@ -48,7 +48,7 @@ export class ClientWorkload {
       context.scheduler.schedule(operation.atMs * 1000, 'workload', context.process, () => {
         this.notYetDueCount--;
         this.queuedOperations.push(operation);
-        this.begin();
+        this.startQueuedOperations();
       });
     }
     const { compactsEveryMs = Infinity } = plan;
@@ -128,7 +128,7 @@ export class ClientWorkload {
       this.recordResult(operation);
       done(operation);
       // Unplanned calls also count toward the limit, so any completion may free a slot.
-      this.begin();
+      this.startQueuedOperations();
     };
     if (call.kind === 'transaction' && call.readsFirst) {
       const timeLeftMs = (): number =>
@@ -150,7 +150,7 @@ export class ClientWorkload {
     return `${this.plan.name}-${this.nextNumber++}`;
   }
 
-  private begin(): void {
+  private startQueuedOperations(): void {
     while (this.inFlightCount < this.plan.concurrency) {
       const operation = this.queuedOperations.shift();
       if (operation === undefined) return;

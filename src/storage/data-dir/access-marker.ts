@@ -15,7 +15,7 @@ export function writeAccessMarker(disk: Disk): void {
 }
 
 /** Caches the marker. Nothing else may change the file while it is in use. */
-export class AccessMarker {
+export class AccessControlMarker {
   private readonly disk: Disk;
   private exists: boolean | undefined;
 

@@ -7,7 +7,7 @@ import { existsSync, fstatSync, readdirSync, readFileSync, realpathSync, statSyn
 import { dirname, join } from 'node:path';
 import { Level } from 'level';
 import { KvorumError } from '../../base/errors.js';
-import { Descriptors } from '../disk/descriptors.js';
+import { DescriptorReserve } from '../disk/descriptors.js';
 import { isNoSpace } from '../disk/errno.js';
 import { writePrivateFile } from './permissions.js';
 
@@ -30,7 +30,7 @@ export interface DirectoryLock {
  */
 export async function lockDataDirectory(
   dataDirectory: string,
-  descriptors = new Descriptors(),
+  descriptors = new DescriptorReserve(),
 ): Promise<DirectoryLock> {
   const directory = join(dataDirectory, lockName);
   let lock: DirectoryLock | undefined;

@@ -18,7 +18,7 @@ export interface DescriptorCalls {
   pause(ms: Millis): void;
 }
 
-export interface DescriptorsOptions {
+export interface DescriptorReserveOptions {
   /** The number of descriptors to reserve. Default 0. */
   readonly spareCount?: number;
   readonly report?: Report<StorageEvent>;
@@ -59,15 +59,15 @@ export function isOutOfDescriptors(error: unknown): boolean {
   return shortageText.test(error.message) || isOutOfDescriptors(error.cause);
 }
 
-export class Descriptors {
-  private readonly options: DescriptorsOptions;
+export class DescriptorReserve {
+  private readonly options: DescriptorReserveOptions;
   private readonly calls: DescriptorCalls;
   private readonly spares: number[] = [];
   private readonly sparesMax: number;
   private isExhausted = false;
   private isClosed = false;
 
-  constructor(options: DescriptorsOptions = {}) {
+  constructor(options: DescriptorReserveOptions = {}) {
     this.options = options;
     this.calls = options.calls ?? systemCalls;
     this.sparesMax = options.spareCount ?? 0;

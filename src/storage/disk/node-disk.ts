@@ -5,7 +5,7 @@
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import type { Disk, DiskFile, Done } from '../../base/env.js';
-import { Descriptors } from './descriptors.js';
+import { DescriptorReserve } from './descriptors.js';
 import { FreeSpaceMeter } from './free-space-meter.js';
 import { withDiskError, diskError, DiskActivity, NodeFile, type WriteCalls } from './node-file.js';
 import { writeZeros } from './zeros.js';
@@ -22,13 +22,13 @@ const backgroundFreesMax = 2;
 export class NodeDisk implements Disk {
   private readonly root: string;
   private readonly calls: WriteCalls;
-  private readonly descriptors: Descriptors;
+  private readonly descriptors: DescriptorReserve;
   private readonly activity = new DiskActivity();
   private readonly freeSpace: FreeSpaceMeter;
   private backgroundFreeCount = 0;
 
   /** Tests replace `calls` to inject short writes. `descriptors` is closed with the disk. */
-  constructor(root: string, calls: WriteCalls = fs, descriptors: Descriptors = new Descriptors()) {
+  constructor(root: string, calls: WriteCalls = fs, descriptors: DescriptorReserve = new DescriptorReserve()) {
     this.root = root;
     this.freeSpace = new FreeSpaceMeter(root);
     this.calls = calls;
@@ -168,7 +168,7 @@ export class NodeDisk implements Disk {
 const canSyncDirectories = process.platform !== 'win32';
 
 /** Syncs the directory `fullPath`. Errors are `DISK` and name it as `path`. */
-export function syncDirectoryAt(fullPath: string, path: string, done: Done, descriptors: Descriptors): void {
+export function syncDirectoryAt(fullPath: string, path: string, done: Done, descriptors: DescriptorReserve): void {
   if (!canSyncDirectories) {
     setImmediate(() => done(undefined));
     return;

@@ -103,11 +103,11 @@ class SyncOffsets {
     // Zeros written over the end of the content truncate it, as when a torn tail is repaired.
     if (parts.every(isZero)) this.writtenOffset = Math.max(this.syncedOffset, Math.min(writtenOffset, offset));
     else this.writtenOffset = end;
-    if (this.writtenOffset !== writtenOffset) this.store();
+    if (this.writtenOffset !== writtenOffset) this.writeOffsetsFile();
   }
 
   /** Whether syncs have to wait. */
-  get isHeld(): boolean {
+  get areSyncsBlocked(): boolean {
     return existsSync(this.holdMarker);
   }
 
@@ -120,7 +120,7 @@ class SyncOffsets {
     const synced = Math.min(end, this.writtenOffset);
     if (synced <= this.syncedOffset) return;
     this.syncedOffset = synced;
-    this.store();
+    this.writeOffsetsFile();
   }
 
   close(): void {
@@ -128,7 +128,7 @@ class SyncOffsets {
   }
 
   /** A single small write, so a killed process leaves either both old offsets or both new ones. */
-  private store(): void {
+  private writeOffsetsFile(): void {
     this.buffer.writeBigUInt64LE(BigInt(this.syncedOffset), 0);
     this.buffer.writeBigUInt64LE(BigInt(this.writtenOffset), 8);
     writeSync(this.descriptor, this.buffer, 0, syncOffsetsBytes, 0);
@@ -174,7 +174,7 @@ class TrackedFile implements DiskFile {
   }
 
   sync(done: Done): void {
-    if (this.offsets.isHeld && !this.closed) {
+    if (this.offsets.areSyncsBlocked && !this.closed) {
       setTimeout(() => this.sync(done), holdPollMs);
       return;
     }

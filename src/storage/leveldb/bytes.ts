@@ -26,7 +26,7 @@ export class FieldReader {
     }
   }
 
-  readText(length = this.readVarint()): Buffer {
+  readBytes(length = this.readVarint()): Buffer {
     const begin = this.offset;
     this.offset += length;
     if (this.offset > this.bytes.length) this.isPastEnd = true;

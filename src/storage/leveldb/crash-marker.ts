@@ -15,8 +15,8 @@ const crashesMax = 3;
  * Call before opening the store. Throws `CORRUPT` if the last `crashesMax` opens all crashed. The start after
  * that tries again, in case this is the only copy of the data.
  */
-export function beginOpening(directory: string): void {
-  const crashes = readCount(directory);
+export function recordOpenAttempt(directory: string): void {
+  const crashes = readCrashCount(directory);
   if (crashes >= crashesMax) {
     endOpening(directory);
     const store = basename(directory);
@@ -44,7 +44,7 @@ export function endOpening(directory: string): void {
   }
 }
 
-function readCount(directory: string): number {
+function readCrashCount(directory: string): number {
   try {
     const count = Number(readFileSync(markerPath(directory), 'latin1'));
     return Number.isSafeInteger(count) ? count : 0;

@@ -10,7 +10,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ClassicLevel, type DatabaseOptions } from 'classic-level';
 import { KvorumError } from '../../base/errors.js';
-import { Descriptors, isOutOfDescriptors } from '../disk/descriptors.js';
+import { DescriptorReserve, isOutOfDescriptors } from '../disk/descriptors.js';
 import { logsInUse } from './check.js';
 import { decodeLogBatch, splitRecords } from './log-records.js';
 import { readManifest } from './manifest.js';
@@ -51,7 +51,7 @@ async function recover(database: Database, logs: readonly LogFile[]): Promise<vo
   // `logs` may now be the only copy of these batches. A caller's retry would find no log and succeed without
   // them, so a lack of descriptors is retried here, and the final error is not one that callers retry.
   try {
-    await new Descriptors().retryAsync('replay the logs', () => openAndReplay(database, logs));
+    await new DescriptorReserve().retryAsync('replay the logs', () => openAndReplay(database, logs));
   } catch (error) {
     if (!isOutOfDescriptors(error)) throw error;
     const { location: path } = database;

@@ -4,7 +4,7 @@
 
 import type { ByteString } from '../../base/bytes.js';
 import type { StoreRange, StoreRecord } from '../../kv/store.js';
-import type { Descriptors } from '../disk/descriptors.js';
+import type { DescriptorReserve } from '../disk/descriptors.js';
 import { borrowKey, type Batch } from './batch.js';
 import { reopenDatabase, type Database } from './database.js';
 import { readPage } from './pages.js';
@@ -53,7 +53,7 @@ export class GatedDatabase {
    * Reopens a database that rejects writes after a failed compaction. Meanwhile `getSync` reads a copy, and
    * other reads wait. Its batches must be created again afterwards.
    */
-  async reopen(descriptors: Descriptors): Promise<void> {
+  async reopen(descriptors: DescriptorReserve): Promise<void> {
     const { location } = this.database;
     const release = await new Promise<() => void>((admitted) => this.snapshotGate.write(admitted));
     try {

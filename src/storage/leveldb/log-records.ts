@@ -50,8 +50,8 @@ export function decodeLogBatch(record: Buffer): TableEntry[] | undefined {
   const fields = new FieldReader(record.subarray(batchHeaderBytes));
   for (let sequence = Number(record.readBigUInt64LE(0)); !fields.atEnd; sequence++) {
     const isDeletion = fields.readVarint() === 0;
-    const key = fields.readText().toString('latin1');
-    entries.push({ key, value: isDeletion ? Buffer.alloc(0) : fields.readText(), sequence, isDeletion });
+    const key = fields.readBytes().toString('latin1');
+    entries.push({ key, value: isDeletion ? Buffer.alloc(0) : fields.readBytes(), sequence, isDeletion });
   }
   return fields.isPastEnd ? undefined : entries;
 }

@@ -70,11 +70,11 @@ function applyField(
       fields.readVarint();
       break;
     case manifestTags.comparator:
-      fields.readText();
+      fields.readBytes();
       break;
     case manifestTags.compactPointer:
       fields.readVarint();
-      fields.readText();
+      fields.readBytes();
       break;
     case manifestTags.deletedFile:
       fields.readVarint();
@@ -84,8 +84,8 @@ function applyField(
       fields.readVarint();
       const table = fields.readVarint();
       manifest.tables.set(table, fields.readVarint());
-      fields.readText();
-      fields.readText();
+      fields.readBytes();
+      fields.readBytes();
       break;
     }
     default:

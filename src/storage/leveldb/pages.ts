@@ -23,8 +23,8 @@ const chunkRecords = 4_096;
  */
 const chunkBytes = 262_144;
 /** The native memory that the binding reserves for each requested record: two `std::string`s. */
-const slotBytes = 64;
-const scanPage = { limit: 1_000, bytesMax: 1_048_576, reverse: false } as const;
+const nativeBytesPerRecord = 64;
+const scanPageOptions = { limit: 1_000, bytesMax: 1_048_576, reverse: false } as const;
 
 const emptyValue = new Uint8Array(0);
 const nonAscii = /[\u0080-\uffff]/;
@@ -69,7 +69,7 @@ export async function* readPages(
   { start, end }: Pick<StoreRange, 'start' | 'end'>,
 ): AsyncGenerator<StoreRecord[], void> {
   for (let from = start; ;) {
-    const page = await readPage(database, { ...scanPage, start: from, end });
+    const page = await readPage(database, { ...scanPageOptions, start: from, end });
     const last = page.at(-1);
     if (last === undefined) return;
     yield page;
@@ -97,11 +97,11 @@ async function iterate(database: Database, range: StoreRange, keyEncoding: 'utf8
         lastChunkBytes += key.length + value.length;
       }
     }
-    if (await endAndCheck(iterator, signal)) lastChunkBytes = 0;
+    if (await abortAndCheckIterator(iterator, signal)) lastChunkBytes = 0;
     return records;
   } finally {
     await iterator.close();
-    chargeToHeap(iterator, slots * slotBytes + lastChunkBytes);
+    addGcPressure(iterator, slots * nativeBytesPerRecord + lastChunkBytes);
   }
 }
 
@@ -135,7 +135,7 @@ function openIterator(
  * A seek to the end would do as well, but it reads on the main thread, and aborts the process if it finds no
  * readable key.
  */
-async function endAndCheck(iterator: LevelIterator, signal: IteratorSignal): Promise<boolean> {
+async function abortAndCheckIterator(iterator: LevelIterator, signal: IteratorSignal): Promise<boolean> {
   signal.abort();
   try {
     const entries = await iterator._nextv(1);
@@ -148,7 +148,7 @@ async function endAndCheck(iterator: LevelIterator, signal: IteratorSignal): Pro
 }
 
 /** For each closed native iterator, an untouched buffer as large as the memory that it still holds. */
-const heapCharges = new WeakMap<object, Buffer>();
+const gcPressureBuffers = new WeakMap<object, Buffer>();
 let contextSymbol: symbol | undefined;
 
 /**
@@ -156,8 +156,8 @@ let contextSymbol: symbol | undefined;
  * take a full garbage collection, and V8 starts none for memory that it does not know of. V8 does count
  * buffers, so one that lives as long as the iterator makes it collect after some tens of megabytes.
  */
-function chargeToHeap(iterator: LevelIterator, bytes: number): void {
+function addGcPressure(iterator: LevelIterator, bytes: number): void {
   contextSymbol ??= Object.getOwnPropertySymbols(iterator).find((each) => each.description === 'context');
   const context = contextSymbol && (Reflect.get(iterator, contextSymbol) as object);
-  heapCharges.set(context ?? iterator, Buffer.allocUnsafeSlow(bytes));
+  gcPressureBuffers.set(context ?? iterator, Buffer.allocUnsafeSlow(bytes));
 }

@@ -36,8 +36,8 @@ const garbageShareMin = 0.2;
  * The sizes of a batch's first deleted records are measured exactly, until either of these two limits is
  * reached.
  */
-const exactRecordsMax = 256;
-const exactBytesMax = mebibyte;
+const exactlySizedRecordsMax = 256;
+const exactlySizedBytesMax = mebibyte;
 /**
  * Beyond those limits, one record in this many is measured. The number is prime, so that the samples cover
  * every position of a short repeating pattern of sizes.
@@ -53,12 +53,12 @@ const sliceBytesMax = 16 * mebibyte;
  * The free space required for a sweep, which compacts a whole database. A sweep may free nothing, so it
  * starts only if it cannot fill the disk.
  */
-const sweepFreeBytesMin = 4 * sliceBytesMax;
+const fullCompactionFreeBytesMin = 4 * sliceBytesMax;
 /** The search for a slice boundary uses only this many leading bytes of each key. */
 const keyWidthBytes = 128;
 const afterAllKeys = '\xff';
 
-export class Reclaimer {
+export class SpaceReclaimer {
   private readonly main: Database;
   private readonly history: Database;
   private garbage: Garbage | undefined;
@@ -73,7 +73,7 @@ export class Reclaimer {
    * deletions of an earlier process are unknown.
    */
   private readonly needFullCompaction: Set<Database>;
-  private maySweep = false;
+  private mayCompactFully = false;
 
   constructor(main: Database, history: Database) {
     this.main = main;
@@ -87,7 +87,7 @@ export class Reclaimer {
    */
   noteDeletion(key: ByteString): void {
     const { records = 0, bytes = 0 } = this.pendingGarbage ?? {};
-    const isExact = records < exactRecordsMax && bytes < exactBytesMax;
+    const isExact = records < exactlySizedRecordsMax && bytes < exactlySizedBytesMax;
     if (isExact || records % sampleInterval === 0) {
       this.sampleBytes = key.length + (this.history.getSync(borrowKey(key))?.length ?? 0);
     }
@@ -116,7 +116,7 @@ export class Reclaimer {
   /** Call this when disk space is low. Compacts all deleted records, however small the gain. */
   reclaimNow(freeBytes: number): void {
     this.isUrgent = true;
-    this.maySweep = freeBytes >= sweepFreeBytesMin;
+    this.mayCompactFully = freeBytes >= fullCompactionFreeBytesMin;
     this.start();
   }
 
@@ -146,7 +146,7 @@ export class Reclaimer {
       this.garbage = undefined;
       await compactInSlices(this.history, firstKey, lastKey);
     }
-    if (!isUrgent || !this.maySweep) return;
+    if (!isUrgent || !this.mayCompactFully) return;
     for (const database of [...this.needFullCompaction]) {
       this.needFullCompaction.delete(database);
       await compactInSlices(database, '', afterAllKeys);

@@ -20,18 +20,18 @@ import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { HistoryPrefix, OpenStore, StoreOperation, StoreRange, StoreRecord } from '../../kv/store.js';
+import type { HistoryPrefix, ClosableStore, StoreOperation, StoreRange, StoreRecord } from '../../kv/store.js';
 import { directoryInUseError } from '../data-dir/lock.js';
 import { findStoreCorruption, historyCheckBytesMax } from './check.js';
-import { Descriptors, isOutOfDescriptors } from '../disk/descriptors.js';
+import { DescriptorReserve, isOutOfDescriptors } from '../disk/descriptors.js';
 import { syncDirectoryAt } from '../disk/node-disk.js';
 import { Batch } from './batch.js';
 import { openDatabase, type Database } from './database.js';
 import { markStoreSnapshotSafe, isStoreSnapshotSafe } from './gate-marker.js';
 import { GatedDatabase } from './gated-database.js';
 import { HistoryFrontier } from './history-frontier.js';
-import { beginOpening, endOpening } from './crash-marker.js';
-import { Reclaimer } from './reclaimer.js';
+import { recordOpenAttempt, endOpening } from './crash-marker.js';
+import { SpaceReclaimer } from './reclaimer.js';
 import { removeStandby } from './standby.js';
 
 const databaseOptions = {
@@ -53,7 +53,7 @@ const historyEnd = 'V0';
 /** The subdirectory of the history database. */
 const historySubdirectory = 'history';
 /** History is written in pieces of this size. */
-const pieceBytes = 1024 * 1024;
+const historyWriteBytes = 1024 * 1024;
 
 /**
  * The number of tables that a store keeps open if descriptors are plentiful. Each database gets half,
@@ -64,7 +64,7 @@ export const storeFilesMax = 2_000;
 
 export interface LevelStoreOptions {
   /** Defaults to a new instance without spare descriptors. */
-  readonly descriptors?: Descriptors;
+  readonly descriptors?: DescriptorReserve;
   /** The number of tables to keep open. Default `storeFilesMax`. */
   readonly filesMax?: number;
 }
@@ -82,7 +82,7 @@ interface OpenedDatabases extends PerDatabase<Database> {
 }
 
 interface Batches extends PerDatabase<Batch> {
-  readonly removals: Batch;
+  readonly historyDeletions: Batch;
 }
 
 /** The longest time spent building a batch before yielding to the event loop. */
@@ -96,7 +96,7 @@ const pauseMs = 6;
  * Once a batch has been in progress for this long, pauses are skipped, because the apply loop may soon have
  * to wait for the batch.
  */
-const urgentAfterMs = 1_000;
+const skipPausesAfterMs = 1_000;
 /** Operations between clock checks. */
 const clockCheckInterval = 64;
 
@@ -111,7 +111,7 @@ const measureIntervalMs = 5_000;
  * process has it open, `CORRUPT` for corruption, and `DISK` otherwise.
  */
 export async function openLevelStore(directory: string, options: LevelStoreOptions = {}): Promise<LevelStore> {
-  const { descriptors = new Descriptors(), filesMax = storeFilesMax } = options;
+  const { descriptors = new DescriptorReserve(), filesMax = storeFilesMax } = options;
   let databases: OpenedDatabases;
   try {
     const open = (): Promise<OpenedDatabases> => openDatabases(directory, filesMax, descriptors);
@@ -120,16 +120,20 @@ export async function openLevelStore(directory: string, options: LevelStoreOptio
     throw KvorumError.is(error) ? error : openError(directory, error);
   }
   const store = new LevelStore(directory, databases, descriptors);
-  await store.measure();
+  await store.measureBytesOnDisk();
   return store;
 }
 
-async function openDatabases(directory: string, filesMax: number, descriptors: Descriptors): Promise<OpenedDatabases> {
+async function openDatabases(
+  directory: string,
+  filesMax: number,
+  descriptors: DescriptorReserve,
+): Promise<OpenedDatabases> {
   const historyDirectory = join(directory, historySubdirectory);
   const corruption =
     (await findStoreCorruption(directory)) ?? (await findHistoryCorruption(directory, historyDirectory));
   if (corruption !== undefined) throw corruptStoreError(directory, corruption, undefined);
-  beginOpening(directory);
+  recordOpenAttempt(directory);
   try {
     // Create the history directory first, so that its absence always indicates corruption.
     if (!existsSync(historyDirectory)) {
@@ -167,14 +171,14 @@ async function findHistoryCorruption(directory: string, historyDirectory: string
   return corruption === undefined ? undefined : `in ${historySubdirectory}, ${corruption}`;
 }
 
-export class LevelStore implements OpenStore {
+export class LevelStore implements ClosableStore {
   readonly needsRebuild: boolean;
-  readonly reclaimer: Reclaimer;
+  readonly reclaimer: SpaceReclaimer;
   private readonly directory: string;
   private readonly databases: PerDatabase<Database>;
   private readonly snapshotSafeDatabases: PerDatabase<GatedDatabase>;
   private readonly frontier: HistoryFrontier;
-  private readonly descriptors: Descriptors;
+  private readonly descriptors: DescriptorReserve;
   private batches: Batches;
   private writing = false;
   private isClosed = false;
@@ -184,7 +188,7 @@ export class LevelStore implements OpenStore {
   private measuredBytes = 0;
   private readonly measureTimer: NodeJS.Timeout;
 
-  constructor(directory: string, databases: OpenedDatabases, descriptors: Descriptors) {
+  constructor(directory: string, databases: OpenedDatabases, descriptors: DescriptorReserve) {
     this.directory = directory;
     this.databases = databases;
     this.needsRebuild = databases.needsRebuild;
@@ -193,8 +197,8 @@ export class LevelStore implements OpenStore {
     this.snapshotSafeDatabases = { main: new GatedDatabase(main), history: new GatedDatabase(history) };
     this.batches = createBatches(databases);
     this.descriptors = descriptors;
-    this.reclaimer = new Reclaimer(main, history);
-    this.measureTimer = setInterval(() => void this.measure(), measureIntervalMs).unref();
+    this.reclaimer = new SpaceReclaimer(main, history);
+    this.measureTimer = setInterval(() => void this.measureBytesOnDisk(), measureIntervalMs).unref();
   }
 
   getSync(key: ByteString): Uint8Array | undefined {
@@ -250,7 +254,7 @@ export class LevelStore implements OpenStore {
   }
 
   /** Updates `bytesOnDisk`. */
-  async measure(): Promise<void> {
+  async measureBytesOnDisk(): Promise<void> {
     let bytes = 0;
     try {
       for (const directory of [this.directory, join(this.directory, historySubdirectory)]) {
@@ -334,9 +338,9 @@ export class LevelStore implements OpenStore {
 
   /** Builds the batch in time slices, because it may be large. */
   private async write(operations: Iterable<StoreOperation>, isAwaited: boolean): Promise<void> {
-    const { main: batch, history: piece, removals } = this.batches;
+    const { main: batch, history: piece, historyDeletions } = this.batches;
     // An earlier attempt may have stopped halfway.
-    for (const each of [batch, piece, removals]) each.clear();
+    for (const each of [batch, piece, historyDeletions]) each.clear();
     let hasHistory = false;
     let overwritesHistory = false;
     const writePiece = (): Promise<void> =>
@@ -346,7 +350,7 @@ export class LevelStore implements OpenStore {
     let sliceBeganMs = beganMs;
     for (const operation of operations) {
       if (++count % clockCheckInterval === 0 && performance.now() - sliceBeganMs >= sliceMs) {
-        if (!isAwaited && sliceBeganMs - beganMs < urgentAfterMs) await pause();
+        if (!isAwaited && sliceBeganMs - beganMs < skipPausesAfterMs) await pause();
         else await nextTick();
         sliceBeganMs = performance.now();
       }
@@ -355,23 +359,23 @@ export class LevelStore implements OpenStore {
         continue;
       }
       if (operation.type === 'delete') {
-        removals.add(operation);
+        historyDeletions.add(operation);
         const frontierRecord = this.frontier.recordDeletion(operation.key);
-        if (frontierRecord !== undefined) removals.add(frontierRecord);
+        if (frontierRecord !== undefined) historyDeletions.add(frontierRecord);
         this.reclaimer.noteDeletion(operation.key);
         continue;
       }
       hasHistory = true;
       if (!this.frontier.advance(operation.key)) overwritesHistory = true;
       piece.add(operation);
-      if (piece.bytes >= pieceBytes) await writePiece();
+      if (piece.bytes >= historyWriteBytes) await writePiece();
     }
     await writePiece();
     if (hasHistory) await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);
     await this.snapshotSafeDatabases.main.write(batch);
     await syncDirectoryAsync(this.directory, this.descriptors);
-    if (removals.bytes === 0) return;
-    await this.snapshotSafeDatabases.history.write(removals);
+    if (historyDeletions.bytes === 0) return;
+    await this.snapshotSafeDatabases.history.write(historyDeletions);
     await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);
     this.reclaimer.deletionsWritten();
   }
@@ -410,7 +414,7 @@ export class LevelStore implements OpenStore {
 }
 
 function createBatches({ main, history }: PerDatabase<Database>): Batches {
-  return { main: new Batch(main), history: new Batch(history), removals: new Batch(history) };
+  return { main: new Batch(main), history: new Batch(history), historyDeletions: new Batch(history) };
 }
 
 function totalBytes(records: readonly StoreRecord[]): number {
@@ -447,7 +451,7 @@ function splitByDatabase({
   return reverse ? parts.reverse() : parts;
 }
 
-function syncDirectoryAsync(directory: string, descriptors: Descriptors): Promise<void> {
+function syncDirectoryAsync(directory: string, descriptors: DescriptorReserve): Promise<void> {
   return new Promise((resolve, reject) => {
     const done: Done = (error) => (error === undefined ? resolve() : reject(error));
     syncDirectoryAt(directory, directory, done, descriptors);

@@ -8,9 +8,9 @@ import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { OpenStore, Stores } from '../../kv/store.js';
+import type { ClosableStore, Stores } from '../../kv/store.js';
 import { openLevelStore, storeFilesMax, type LevelStore } from './store.js';
-import { Descriptors } from '../disk/descriptors.js';
+import { DescriptorReserve } from '../disk/descriptors.js';
 import { syncDirectoryAt } from '../disk/node-disk.js';
 import { endOpening } from './crash-marker.js';
 
@@ -23,7 +23,7 @@ interface TrackedStore {
 
 export interface LevelStoresOptions {
   /** Defaults to a new instance. The caller closes the one that it passes. */
-  readonly descriptors?: Descriptors;
+  readonly descriptors?: DescriptorReserve;
   /** The number of tables that each store keeps open. Default `storeFilesMax`. */
   readonly filesMax?: number;
   /** Tests replace this to inject failures. */
@@ -37,19 +37,19 @@ export class LevelStores implements Stores {
   private readonly dataDirectory: string;
   /** The stores that are opening, open or closing. */
   private readonly trackedStores = new Set<TrackedStore>();
-  private readonly descriptors: Descriptors;
+  private readonly descriptors: DescriptorReserve;
   private readonly filesMax: number;
   private readonly sync: typeof syncDirectoryAt;
 
   /** `dataDirectory` exists, and this process holds its lock (storage/data-dir/lock.ts). */
   constructor(dataDirectory: string, options: LevelStoresOptions = {}) {
     this.dataDirectory = dataDirectory;
-    this.descriptors = options.descriptors ?? new Descriptors();
+    this.descriptors = options.descriptors ?? new DescriptorReserve();
     this.filesMax = options.filesMax ?? storeFilesMax;
     this.sync = options.sync ?? syncDirectoryAt;
   }
 
-  open(name: string, done: (error: Error | undefined, store: OpenStore | undefined) => void): void {
+  open(name: string, done: (error: Error | undefined, store: ClosableStore | undefined) => void): void {
     // A store of the same name that is still closing holds the directory lock.
     const closing = [...this.trackedStores].filter((other) => other.name === name).map((other) => other.closed);
     const opened: TrackedStore = { name, opening: this.openDurably(name, closing), closed: undefined };
@@ -85,7 +85,7 @@ export class LevelStores implements Stores {
     }
   }
 
-  private trackStore(opened: TrackedStore, store: LevelStore): OpenStore {
+  private trackStore(opened: TrackedStore, store: LevelStore): ClosableStore {
     return {
       getSync: (key) => store.getSync(key),
       fetchRange: (range, done) => store.fetchRange(range, done),

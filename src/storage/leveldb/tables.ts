@@ -12,7 +12,7 @@ const tableMagic = 0xdb47_7524_8b80_fb57n;
 /** The size of the trailer after each block, which holds the compression type and the checksum. */
 const trailerBytes = 5;
 /** Bytes per read. Verifying this much takes about a millisecond. */
-const runBytesMax = 262_144;
+const readBytesMax = 262_144;
 /**
  * The size of the suffix after each key, which holds the kind and sequence number of the operation that wrote
  * the key.
@@ -92,7 +92,7 @@ export async function* readTable(path: string): AsyncGenerator<readonly TableEnt
     });
     if (problem !== undefined) {
       yield 'its index is unreadable, so it is read only up to its first corrupt block';
-      blocks.splice(0, Infinity, ...leadingBlocks(await read(file, { offset: 0, bytes: size })));
+      blocks.splice(0, Infinity, ...findBlocksWithoutIndex(await read(file, { offset: 0, bytes: size })));
     }
     for (const block of blocks) {
       const entries: TableEntry[] = [];
@@ -108,7 +108,7 @@ export async function* readTable(path: string): AsyncGenerator<readonly TableEnt
  * Finds the data blocks without the index, as in a truncated table. They are adjacent from offset 0, and each
  * ends with its restart offsets, of which the first is 0, their count and the trailer.
  */
-function leadingBlocks(table: Buffer): BlockHandle[] {
+function findBlocksWithoutIndex(table: Buffer): BlockHandle[] {
   const blocks: BlockHandle[] = [];
   for (let offset = 0, end = 8; end + trailerBytes <= table.length; end++) {
     if (table[end] !== noCompression) continue;
@@ -133,7 +133,7 @@ async function visitBlock(
   if (block === undefined) return `its block at offset ${handle.offset} cannot be read`;
   if (!hasValidChecksum(block)) return checksumError(handle);
   if (block[handle.bytes] !== noCompression) return `its block at offset ${handle.offset} is compressed`;
-  return findInBlock(block, (key, value) => void visit(key, value));
+  return findProblemInBlock(block, (key, value) => void visit(key, value));
 }
 
 function parseTableEntry(internalKey: ByteString, value: Uint8Array): TableEntry {
@@ -147,7 +147,7 @@ interface Table {
   readonly bytes: number;
 }
 
-interface BlockCheck extends Pick<TableCheckOptions, 'throttle'> {
+interface BlockCheckOptions extends Pick<TableCheckOptions, 'throttle'> {
   readonly findRecordProblem?: TableCheckOptions['findRecordProblem'] | undefined;
 }
 
@@ -155,7 +155,7 @@ interface BlockCheck extends Pick<TableCheckOptions, 'throttle'> {
 async function checkIndexedBlocks(
   table: Table,
   indexHandle: BlockHandle,
-  check: BlockCheck | undefined,
+  check: BlockCheckOptions | undefined,
 ): Promise<string | undefined> {
   if (!fitsInFile(indexHandle, table.bytes)) return checksumError(indexHandle);
   const index = await read(table.file, {
@@ -165,35 +165,35 @@ async function checkIndexedBlocks(
   if (!hasValidChecksum(index)) return checksumError(indexHandle);
   if (check === undefined) return undefined;
   const blockHandles: BlockHandle[] = [];
-  const problem = findInBlock(index, (_key, handle) => {
+  const problem = findProblemInBlock(index, (_key, handle) => {
     const blockHandle = readHandle(new FieldReader(handle));
     blockHandles.push(blockHandle);
     return fitsInFile(blockHandle, table.bytes) ? undefined : checksumError(blockHandle);
   });
   if (problem !== undefined) return problem;
   await check.throttle?.(index.length, 0);
-  for (const run of groupIntoRuns(blockHandles)) {
-    const found = await checkRun(table.file, run, check);
+  for (const run of groupAdjacentBlocks(blockHandles)) {
+    const found = await checkAdjacentBlocks(table.file, run, check);
     if (found !== undefined) return found;
   }
   return undefined;
 }
 
 /** Adjacent blocks that are read together. */
-interface BlockRun {
+interface AdjacentBlocks {
   readonly offset: number;
   bytes: number;
   readonly blocks: BlockHandle[];
 }
 
-function groupIntoRuns(blocks: readonly BlockHandle[]): BlockRun[] {
-  const runs: BlockRun[] = [];
+function groupAdjacentBlocks(blocks: readonly BlockHandle[]): AdjacentBlocks[] {
+  const runs: AdjacentBlocks[] = [];
   for (const blockHandle of blocks) {
     let run = runs.at(-1);
     if (
       run === undefined ||
       blockHandle.offset !== run.offset + run.bytes ||
-      run.bytes + blockHandle.bytes > runBytesMax
+      run.bytes + blockHandle.bytes > readBytesMax
     ) {
       run = { offset: blockHandle.offset, bytes: 0, blocks: [] };
       runs.push(run);
@@ -204,10 +204,10 @@ function groupIntoRuns(blocks: readonly BlockHandle[]): BlockRun[] {
   return runs;
 }
 
-async function checkRun(
+async function checkAdjacentBlocks(
   file: FileHandle,
-  run: BlockRun,
-  { findRecordProblem, throttle }: BlockCheck,
+  run: AdjacentBlocks,
+  { findRecordProblem, throttle }: BlockCheckOptions,
 ): Promise<string | undefined> {
   const buffer = await read(file, run);
   const startedMs = performance.now();
@@ -216,7 +216,7 @@ async function checkRun(
     const block = buffer.subarray(begin, begin + blockHandle.bytes + trailerBytes);
     if (!hasValidChecksum(block)) return checksumError(blockHandle);
     if (findRecordProblem === undefined) continue;
-    const problem = findInBlock(block, (key, value) =>
+    const problem = findProblemInBlock(block, (key, value) =>
       key.charCodeAt(key.length - keySuffixBytes) === kindDeletion
         ? undefined
         : findRecordProblem(key.slice(0, -keySuffixBytes), value),
@@ -228,7 +228,10 @@ async function checkRun(
 }
 
 /** Visits the entries of a block (with its trailer) until `visit` returns a problem. */
-function findInBlock(block: Buffer, visit: (key: ByteString, value: Buffer) => string | undefined): string | undefined {
+function findProblemInBlock(
+  block: Buffer,
+  visit: (key: ByteString, value: Buffer) => string | undefined,
+): string | undefined {
   const bytes = block.length - trailerBytes;
   // kvorum writes stores without compression. If another tool compressed this block, only its checksum is
   // verified.
@@ -238,8 +241,8 @@ function findInBlock(block: Buffer, visit: (key: ByteString, value: Buffer) => s
   const fields = new FieldReader(block.subarray(0, end));
   for (let key = ''; !fields.atEnd;) {
     const [sharedBytes, ownBytes, valueBytes] = [fields.readVarint(), fields.readVarint(), fields.readVarint()];
-    key = key.slice(0, sharedBytes) + fields.readText(ownBytes).toString('latin1');
-    const value = fields.readText(valueBytes);
+    key = key.slice(0, sharedBytes) + fields.readBytes(ownBytes).toString('latin1');
+    const value = fields.readBytes(valueBytes);
     const problem = fields.isPastEnd ? malformedBlockError : visit(key, value);
     if (problem !== undefined) return problem;
   }

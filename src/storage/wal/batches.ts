@@ -27,7 +27,7 @@ export interface Batch {
 
 const windowBytes = 1024 * 1024;
 
-export class SegmentBatches {
+export class SegmentBatchReader {
   private readonly file: DiskFile;
   private readonly seed: number;
   private readonly size: number;

@@ -30,14 +30,14 @@ type ReadDone = (error: Error | undefined, entries: readonly LogEntry[]) => void
 const windowBytes = 256 * 1024;
 
 /** The file range that a walk needs next. */
-interface NeededRange {
+interface FileRangeToRead {
   readonly segment: ReadableSegment;
   readonly offset: number;
   readonly length: number;
 }
 
 /** Collects entries from windows of bytes that its driver reads. */
-class EntryWalk {
+class EntryCollector {
   readonly entries: LogEntry[] = [];
   private readonly index: WalIndex;
   private readonly findSegment: FindSegment;
@@ -69,7 +69,7 @@ class EntryWalk {
    * Decodes as much of the window as possible. Returns the range to read next, or `undefined` at the end.
    * Throws `CORRUPT`.
    */
-  advance(): NeededRange | undefined {
+  advance(): FileRangeToRead | undefined {
     while (this.bytesLeft > 0) {
       const wanted = this.firstIndex + this.entries.length;
       if (wanted > this.lastIndex || wanted <= this.index.baseIndex || !this.findPoint(wanted)) return undefined;
@@ -89,7 +89,7 @@ class EntryWalk {
   }
 
   /** Takes what was read at `needed.offset`. Throws `CORRUPT` when the file is too short for it. */
-  provideBytes(needed: NeededRange, bytes: Uint8Array): void {
+  provideBytes(needed: FileRangeToRead, bytes: Uint8Array): void {
     if (bytes.length < needed.length) {
       throw corruptLogError(needed.segment.path, needed.offset, 'the file ends inside an entry that was written');
     }
@@ -111,7 +111,7 @@ class EntryWalk {
     return true;
   }
 
-  private neededRange(segment: ReadableSegment, length: number): NeededRange {
+  private neededRange(segment: ReadableSegment, length: number): FileRangeToRead {
     return { segment, offset: this.offset, length };
   }
 
@@ -140,7 +140,7 @@ class OpenSegmentFile {
    * Returns the file and the length to read, capped at the file's end. Throws `CORRUPT` if the file is too
    * short.
    */
-  open(needed: NeededRange): { file: DiskFile; length: number } {
+  open(needed: FileRangeToRead): { file: DiskFile; length: number } {
     const { segment, offset } = needed;
     if (segment.path !== this.path) {
       this.close();
@@ -166,7 +166,7 @@ export function readEntriesSync(
   findSegment: FindSegment,
   request: EntriesRequest,
 ): readonly LogEntry[] {
-  const walk = new EntryWalk(index, findSegment, request);
+  const walk = new EntryCollector(index, findSegment, request);
   const source = new OpenSegmentFile(disk);
   try {
     for (let needed = walk.advance(); needed !== undefined; needed = walk.advance()) {
@@ -183,14 +183,14 @@ export function readEntriesSync(
 export class EntryReader {
   private readonly index: WalIndex;
   private readonly request: EntriesRequest;
-  private readonly walk: EntryWalk;
+  private readonly walk: EntryCollector;
   private readonly source: OpenSegmentFile;
   private readonly done: ReadDone;
 
   constructor(disk: Disk, index: WalIndex, findSegment: FindSegment, request: EntriesRequest, done: ReadDone) {
     this.index = index;
     this.request = request;
-    this.walk = new EntryWalk(index, findSegment, request);
+    this.walk = new EntryCollector(index, findSegment, request);
     this.source = new OpenSegmentFile(disk);
     this.done = done;
   }
@@ -215,7 +215,7 @@ export class EntryReader {
     this.finish(error);
   }
 
-  private read(needed: NeededRange): void {
+  private read(needed: FileRangeToRead): void {
     const { file, length } = this.source.open(needed);
     file.read(needed.offset, length, (error, bytes) => {
       let problem = error;

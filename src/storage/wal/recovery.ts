@@ -15,7 +15,7 @@ import type { HardState, LogEntry, LogIndex } from '../../raft/types.js';
 import { readErrno } from '../disk/errno.js';
 import { zeroFill } from '../disk/zeros.js';
 import type { StorageEvent } from '../events.js';
-import { SegmentBatches, type Batch } from './batches.js';
+import { SegmentBatchReader, type Batch } from './batches.js';
 import {
   commitFrameBytes,
   decodeCommit,
@@ -161,7 +161,7 @@ class Recovery {
       this.readySegments.push(segment);
       return;
     }
-    const batches = new SegmentBatches(segment.file, segment.seed, segmentHeaderBytes, this.lastBatch?.batch);
+    const batches = new SegmentBatchReader(segment.file, segment.seed, segmentHeaderBytes, this.lastBatch?.batch);
     for (let batch = batches.next(); batch !== undefined; batch = batches.next()) {
       this.replayBatch(segment, batch);
       if (!batch.commit.sealed) continue;
@@ -241,7 +241,7 @@ class Recovery {
   }
 
   private replayFrame(segment: Segment, frame: Frame, offset: number): string | undefined {
-    if (frame.kind === frameKinds.segmentStart) return this.replayStart(frame);
+    if (frame.kind === frameKinds.segmentStart) return this.replaySegmentStart(frame);
     const index = this.index;
     if (index === undefined) return 'the oldest segment does not begin with its start frame';
     switch (frame.kind) {
@@ -279,7 +279,7 @@ class Recovery {
     this.configurations.push({ index, term, kind: 'configuration', payload: new Uint8Array(body) });
   }
 
-  private replayStart(frame: Frame): string | undefined {
+  private replaySegmentStart(frame: Frame): string | undefined {
     const start = decodeSegmentStart(frame);
     if (start === undefined) return 'malformed start frame';
     const index = this.index;

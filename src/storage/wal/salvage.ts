@@ -26,7 +26,7 @@ export interface SalvagedLog {
   readonly lastIndex: LogIndex;
   readonly commitIndex: LogIndex;
   /** False if the log may have had entries after `lastIndex`. */
-  readonly hasEnd: boolean;
+  readonly isEndKnown: boolean;
   /** One description per corrupt file. */
   readonly problems: readonly string[];
 }
@@ -48,7 +48,7 @@ export async function salvageLog(directory: string, afterIndex: LogIndex): Promi
     const bytes = await readFile(path).catch((error: unknown) => (error as Error).message);
     const problem = typeof bytes === 'string' ? bytes : scan.readSegment(bytes);
     if (problem !== undefined) scan.problems.push(`${path}: ${problem}`);
-    if (typeof bytes === 'string') scan.skip();
+    if (typeof bytes === 'string') scan.noteGap();
   }
   return scan;
 }
@@ -65,7 +65,7 @@ class LogScan implements SalvagedLog {
   readonly entries: LogEntry[] = [];
   lastIndex: LogIndex = 0;
   commitIndex: LogIndex = 0;
-  hasEnd = false;
+  isEndKnown = false;
   readonly problems: string[] = [];
   private readonly afterIndex: LogIndex;
   /** Bytes were skipped since the last entry. */
@@ -79,7 +79,7 @@ class LogScan implements SalvagedLog {
   readSegment(bytes: Buffer): string | undefined {
     const header = decodeSegmentHeader(bytes.subarray(0, segmentHeaderBytes));
     if (typeof header === 'string') {
-      this.skip();
+      this.noteGap();
       return header;
     }
     this.owner ??= header;
@@ -93,41 +93,41 @@ class LogScan implements SalvagedLog {
       // Zeros are unused space, unless a frame follows them.
       if (frame === undefined ? !isZeros : at !== expectedAt) {
         problem ??= `it is corrupt at offset ${expectedAt}`;
-        this.skip();
+        this.noteGap();
       }
       if (frame !== undefined) this.applyFrame(frame);
       at += frame?.bytes ?? (isZeros ? zeros.length : frameAlignment);
       if (frame !== undefined) expectedAt = at;
     }
     if (bytes.length >= header.capacityBytes) return problem;
-    this.skip();
+    this.noteGap();
     return problem ?? `it is truncated to ${bytes.length} bytes`;
   }
 
   recordCorruption(problem: string): void {
     this.problems.push(problem);
-    this.skip();
+    this.noteGap();
   }
 
-  skip(): void {
+  noteGap(): void {
     this.isAfterGap = true;
-    this.hasEnd = false;
+    this.isEndKnown = false;
   }
 
   private applyFrame(frame: Frame): void {
     const commit = frame.kind === frameKinds.commit ? decodeCommit(frame) : undefined;
     const entry = frame.kind === frameKinds.entry ? decodeEntry(frame) : undefined;
     // Another segment follows a sealed one.
-    this.hasEnd = commit?.sealed === false;
+    this.isEndKnown = commit?.sealed === false;
     if (frame.kind === frameKinds.truncateSuffix) this.truncateAfter(frame.index - 1);
     if (entry !== undefined) {
-      this.continueAt(entry.term);
+      this.resumeAfterGap(entry.term);
       this.truncateAfter(entry.index - 1);
       this.lastIndex = entry.index;
       if (entry.index > this.afterIndex) this.entries.push({ ...entry, payload: Buffer.from(entry.payload) });
     }
     if (commit === undefined) return;
-    this.continueAt(commit.lastTerm);
+    this.resumeAfterGap(commit.lastTerm);
     this.truncateAfter(commit.lastIndex);
     this.lastIndex = commit.lastIndex;
     this.commitIndex = commit.commitIndex;
@@ -137,7 +137,7 @@ class LogScan implements SalvagedLog {
    * If the term changed within skipped bytes, entries in those bytes may have replaced the uncommitted
    * entries read so far, so those are dropped.
    */
-  private continueAt(term: number): void {
+  private resumeAfterGap(term: number): void {
     if (this.isAfterGap && this.entries.at(-1)?.term !== term) this.truncateAfter(this.commitIndex);
     this.isAfterGap = false;
   }

@@ -13,7 +13,7 @@ import { readErrno } from '../disk/errno.js';
 import { overwriteWithZeros, zeroFill } from '../disk/zeros.js';
 import type { StorageEvent } from '../events.js';
 import { encodeSegmentHeader, segmentHeaderBytes, segmentSeed, type SegmentHeader } from './format.js';
-import { Spares } from './spares.js';
+import { SpareSegments } from './spares.js';
 
 /** An open segment file with a valid header. */
 export interface Segment {
@@ -117,7 +117,7 @@ export class SegmentPool {
   private closeDone: (() => void) | undefined;
   /** The last attempt to create a segment found the disk full. */
   private diskFull = false;
-  private readonly spares: Spares;
+  private readonly spares: SpareSegments;
   /** Disk space is low, so spares should not occupy it. */
   private isSpaceLow = false;
 
@@ -129,7 +129,7 @@ export class SegmentPool {
       this.stopped = true;
       options.onFailure(diskFailure('removal of', path, 0, error));
     };
-    this.spares = new Spares({ ...options, onFailure });
+    this.spares = new SpareSegments({ ...options, onFailure });
   }
 
   /** Whether a full disk prevents preallocating segments. */

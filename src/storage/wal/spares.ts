@@ -6,7 +6,7 @@ import type { Clock, Disk, Done, Millis } from '../../base/env.js';
 
 const spareSuffix = '.spare';
 /** If no spare is added or taken for this long, all but one are removed. One is enough for a light load. */
-const unusedMs: Millis = 60_000;
+const trimAfterIdleMs: Millis = 60_000;
 
 /** A segment's name as a spare. Names are unique, so a rename never overwrites another spare. */
 export function sparePath(segmentPath: string): string {
@@ -20,7 +20,7 @@ export function removeSpares(disk: Disk, directory: string): void {
   }
 }
 
-export interface SparesOptions {
+export interface SpareSegmentsOptions {
   readonly disk: Disk;
   readonly directory: string;
   readonly clock: Clock;
@@ -28,8 +28,8 @@ export interface SparesOptions {
   readonly onFailure: (path: string, error: Error) => void;
 }
 
-export class Spares {
-  private readonly options: SparesOptions;
+export class SpareSegments {
+  private readonly options: SpareSegmentsOptions;
   /** Bounded by the pool, which decides which segments to keep. */
   private readonly keptPaths: string[] = [];
   /** Spares waiting for removal. They are removed one at a time, because freeing a file's space is slow. */
@@ -39,7 +39,7 @@ export class Spares {
   private usedAtMs: Millis = 0;
   private closeDone: (() => void) | undefined;
 
-  constructor(options: SparesOptions) {
+  constructor(options: SpareSegmentsOptions) {
     this.options = options;
   }
 
@@ -71,7 +71,7 @@ export class Spares {
 
   /** Removes all but `count` spares in the background, keeping at most one if they are idle. */
   keepOnly(count: number): void {
-    const isUnused = this.options.clock.nowMs() - this.usedAtMs >= unusedMs;
+    const isUnused = this.options.clock.nowMs() - this.usedAtMs >= trimAfterIdleMs;
     this.surplusPaths.push(...this.keptPaths.splice(isUnused ? Math.min(count, 1) : count));
     this.removeNext();
   }

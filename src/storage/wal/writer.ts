@@ -138,7 +138,7 @@ export class WalWriter {
     const startBytes = isFresh ? startFrameBytes + hardStateBytes(this.hardState) : 0;
     // Reserve space for this batch's commit frame and for the one that seals the segment.
     const freeBytes = active.capacityBytes - this.offset - startBytes - 2 * commitFrameBytes;
-    const count = countFitting(waiting, freeBytes, isFresh);
+    const count = countWritesThatFit(waiting, freeBytes, isFresh);
     if (count === undefined) {
       // Seal only when the next segment is ready. A seal promises that the next segment exists, which lets
       // recovery detect a lost segment.
@@ -322,7 +322,7 @@ function hardStateBytes(hardState: HardState): number {
  * How many writes fit in the next batch, or `undefined` if the segment must be sealed first. An empty segment
  * accepts a write of any size.
  */
-function countFitting(waiting: readonly QueuedWrite[], freeBytes: number, isFresh: boolean): number | undefined {
+function countWritesThatFit(waiting: readonly QueuedWrite[], freeBytes: number, isFresh: boolean): number | undefined {
   let bytes = 0;
   let count = 0;
   for (const write of waiting) {

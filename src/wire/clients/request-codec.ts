@@ -3,7 +3,7 @@
 import { clientCommand } from '../../kv/commands.js';
 import { clientCommandBytes, encodeCommand, writeClientCommand, type CommandParts } from '../commands/command-codec.js';
 import { frameCodec, type FrameEncoder } from '../frame.js';
-import { decodeMessage, encodeMessage, encodeMessages, openMessage, type OpenMessage } from '../messages.js';
+import { decodeMessage, encodeMessage, encodeMessages, decodeMessageLazily, type LazyMessage } from '../messages.js';
 import { clientFrames, type ClientFrame, type WriteRequest } from './requests.js';
 
 const codec = frameCodec<ClientFrame>(clientFrames);
@@ -15,7 +15,7 @@ export interface OutgoingWrite extends Omit<WriteRequest, 'command'>, CommandPar
 export type OutgoingFrame = Exclude<ClientFrame, WriteRequest> | OutgoingWrite;
 
 const outgoingEncoder: FrameEncoder<OutgoingFrame> = {
-  encode: (frame) => codec.encode(frame.kind === 'write' ? withBytes(frame) : frame),
+  encode: (frame) => codec.encode(frame.kind === 'write' ? toWriteRequest(frame) : frame),
   writeFast: (into, frame) => {
     if (frame.kind !== 'write') return codec.writeFast(into, frame);
     into.writeArrayHeader(clientFrames.write.arity);
@@ -27,7 +27,7 @@ const outgoingEncoder: FrameEncoder<OutgoingFrame> = {
   },
 };
 
-function withBytes({ requestId, timeoutMs, session, operation, guard }: OutgoingWrite): WriteRequest {
+function toWriteRequest({ requestId, timeoutMs, session, operation, guard }: OutgoingWrite): WriteRequest {
   return {
     kind: 'write',
     requestId,
@@ -60,6 +60,6 @@ export function decodeClientFrames(bytes: Uint8Array): ClientFrame[] {
 }
 
 /** Opens a message for decoding frame by frame. Throws `PROTOCOL` if it is not an array. */
-export function openClientMessage(bytes: Uint8Array): OpenMessage<ClientFrame> {
-  return openMessage(bytes, 'client', codec);
+export function decodeClientMessageLazily(bytes: Uint8Array): LazyMessage<ClientFrame> {
+  return decodeMessageLazily(bytes, 'client', codec);
 }

@@ -201,7 +201,7 @@ const countResponse = frame(7, 'counted', { requestId, revision: count, count })
 export type CountResponse = FrameOf<typeof countResponse>;
 
 const statusFrame = extendFrame(frame(8, 'status', { requestId, status: nested(nodeStatus) }), {
-  /** Sent only to clients that support the format level `healthLevel`. */
+  /** Sent only to clients that support the format level `healthFieldsFormatLevel`. */
   health: nested(nodeHealth),
 });
 export type StatusResponse = FrameOf<typeof statusFrame>;

@@ -77,7 +77,7 @@ export type NodeStatus = FieldValues<typeof statusFields>;
 export const nodeStatus = row('', statusFields);
 
 /** Clients that support this format level can decode the health fields at the end of a status response. */
-export const healthLevel = 7;
+export const healthFieldsFormatLevel = 7;
 
 const quotaFields = {
   /** The size of the live keys and values. */

@@ -8,11 +8,11 @@ import { AccessReader, AccessWriter } from '../../kv/access/encoding.js';
 import { accessLimits, type AccessChange } from '../../kv/access/model.js';
 import type { ChangeAccessOperation, LoginCommand } from '../../kv/commands.js';
 import { extendsLogins } from '../../kv/format-level.js';
-import { malformedError, type Codec } from './layout.js';
+import { malformedError, type OperationCodec } from './layout.js';
 
 const versionFlag = 1;
 
-export const changeAccessCodec: Codec<ChangeAccessOperation> = {
+export const changeAccessCodec: OperationCodec<ChangeAccessOperation> = {
   number: 20,
   flags: ({ ifVersion }) => (ifVersion === undefined ? 0 : versionFlag),
   size: (operation) => changeAccessFields(operation).length,

@@ -31,11 +31,11 @@ import {
   newCommandFeatures,
   readText,
   readUint,
-  repeatedTextReader,
+  cachingTextReader,
   uintBytes,
   writeUint,
   writeUint32,
-  type Codec,
+  type OperationCodec,
   type CommandFeatures,
 } from './layout.js';
 import { checkKey, tooLargeError } from './keys.js';
@@ -125,7 +125,7 @@ const leaderCodecs: {
   },
 };
 
-const readSessionId = repeatedTextReader();
+const readSessionId = cachingTextReader();
 const operationKinds = kindsByNumber(operationCodecs);
 const leaderKinds = kindsByNumber(leaderCodecs);
 
@@ -339,6 +339,6 @@ function readIdHeader(bytes: Buffer, at: number): IdSessionHeader {
   };
 }
 
-function codecFor(kind: ClientOperation['kind']): Codec<ClientOperation> {
-  return operationCodecs[kind] as Codec<ClientOperation>;
+function codecFor(kind: ClientOperation['kind']): OperationCodec<ClientOperation> {
+  return operationCodecs[kind] as OperationCodec<ClientOperation>;
 }

@@ -49,7 +49,7 @@ function checkCommandLevel(
   software: FormatSupport,
 ): void {
   const found = newCommandFeatures();
-  const kind = kindAt(payload, start, end, found);
+  const kind = checkCommandAt(payload, start, end, found);
   const { commandLevels } = software;
   let level = commandLevels[kind];
   if (found.putsWithLease) level = Math.max(level, commandLevels.putWithLease);
@@ -68,7 +68,12 @@ function checkCommandLevel(
   }
 }
 
-function kindAt(payload: Buffer, start: number, end: number, found: CommandFeatures): ReturnType<typeof checkCommand> {
+function checkCommandAt(
+  payload: Buffer,
+  start: number,
+  end: number,
+  found: CommandFeatures,
+): ReturnType<typeof checkCommand> {
   try {
     return checkCommand(payload, start, end, found);
   } catch (error) {

@@ -19,7 +19,7 @@ import {
   readUint,
   uintBytes,
   writeUint,
-  type Codec,
+  type OperationCodec,
   type CommandFeatures,
 } from './layout.js';
 
@@ -39,7 +39,7 @@ export const endKeyFlag = 1;
 const bulkFlag = 2;
 
 export const keyCodecs: {
-  readonly [K in KeyOperation['kind']]: Codec<Extract<KeyOperation, { readonly kind: K }>>;
+  readonly [K in KeyOperation['kind']]: OperationCodec<Extract<KeyOperation, { readonly kind: K }>>;
 } = {
   // u16 length of the key, u32 length of the value, key, value
   put: {

@@ -48,7 +48,7 @@ export function newCommandFeatures(): CommandFeatures {
 }
 
 /** The codec for one operation's fields. Its number and flags precede `at`. */
-export interface Codec<O extends ClientOperation | TransactionStep> {
+export interface OperationCodec<O extends ClientOperation | TransactionStep> {
   readonly number: number;
   flags(operation: O): number;
   /** The encoded size of the fields. */
@@ -117,7 +117,7 @@ export function readText(bytes: Buffer, at: number, end: number): ByteString {
  * Creates a `readText` that caches its last result, for a field that usually repeats between commands.
  * Reusing the string avoids an allocation, and rehashing it in map lookups.
  */
-export function repeatedTextReader(): typeof readText {
+export function cachingTextReader(): typeof readText {
   let last: ByteString = '';
   return (bytes, at, end) => {
     if (last.length !== end - at || !matchesByteStringAt(bytes, last, at)) last = readText(bytes, at, end);

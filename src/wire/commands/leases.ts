@@ -11,14 +11,22 @@ import {
   type KeepLeasesOperation,
   type RevokeLeaseOperation,
 } from '../../kv/commands.js';
-import { checkAvailable, checkUint, malformedError, readUint, uintBytes, writeUint, type Codec } from './layout.js';
+import {
+  checkAvailable,
+  checkUint,
+  malformedError,
+  readUint,
+  uintBytes,
+  writeUint,
+  type OperationCodec,
+} from './layout.js';
 
 type LeaseOperation = GrantLeaseOperation | KeepLeasesOperation | RevokeLeaseOperation;
 
 const sharedFlag = 1;
 
 export const leaseCodecs: {
-  readonly [K in LeaseOperation['kind']]: Codec<Extract<LeaseOperation, { readonly kind: K }>>;
+  readonly [K in LeaseOperation['kind']]: OperationCodec<Extract<LeaseOperation, { readonly kind: K }>>;
 } = {
   grantLease: {
     number: 11,

@@ -7,12 +7,20 @@ import { kvLimits, type ClientOperation } from '../../kv/commands.js';
 import { changeAccessCodec } from './access.js';
 import { keyCodecs } from './keys.js';
 import { leaseCodecs } from './leases.js';
-import { checkAvailable, checkUint, malformedError, readUint, uintBytes, writeUint, type Codec } from './layout.js';
+import {
+  checkAvailable,
+  checkUint,
+  malformedError,
+  readUint,
+  uintBytes,
+  writeUint,
+  type OperationCodec,
+} from './layout.js';
 import { transactionCodec } from './transactions.js';
 
 type Operation<K extends ClientOperation['kind']> = Extract<ClientOperation, { readonly kind: K }>;
 
-export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<Operation<K>> } = {
+export const operationCodecs: { readonly [K in ClientOperation['kind']]: OperationCodec<Operation<K>> } = {
   ...keyCodecs,
   closeSession: {
     number: 4,

@@ -10,11 +10,11 @@ import type { Authorization, PrincipalName } from '../../kv/commands.js';
 import type { FormatSupport } from '../../kv/format-level.js';
 import { authorizationBytes, principalTagBytesMax } from '../limits.js';
 import { isClientCommand } from './command-codec.js';
-import { checkUint, malformedError, readUint, repeatedTextReader, writeUint } from './layout.js';
+import { checkUint, malformedError, readUint, cachingTextReader, writeUint } from './layout.js';
 
 const principalKind = 1;
 const authorizedKind = 2;
-const readName = repeatedTextReader();
+const readName = cachingTextReader();
 
 /** The size of the tag. */
 export function principalTagBytes(principal: PrincipalName | undefined, authorization?: Authorization): number {

@@ -44,7 +44,7 @@ import {
   readUint,
   uintBytes,
   writeUint,
-  type Codec,
+  type OperationCodec,
   type CommandFeatures,
 } from './layout.js';
 
@@ -81,7 +81,7 @@ const mutationNumbers: Readonly<Record<MutateStep['how'], number>> = {
 const mutations = namesByCode(mutationNumbers);
 
 type Step<K extends TransactionStep['kind']> = Extract<TransactionStep, { readonly kind: K }>;
-type StepCodec<S extends TransactionStep> = Omit<Codec<S>, 'check'> & {
+type StepCodec<S extends TransactionStep> = Omit<OperationCodec<S>, 'check'> & {
   check(bytes: Buffer, at: number, end: number, flags: number, found: CommandFeatures, depth: number): number;
 };
 
@@ -91,7 +91,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
   deleteRange: {
     ...keyCodecs.deleteRange,
     check: (bytes, at, end, flags, found) => {
-      countRange(found);
+      countRangeAgainstLimit(found);
       return keyCodecs.deleteRange.check(bytes, at, end, flags, found);
     },
   },
@@ -124,7 +124,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
     },
     check: (bytes, at, end, flags, found) => {
       if (flags > (endKeyFlag | reverseFlag | keysOnlyFlag)) malformedError(`a range has invalid flags ${flags}`);
-      countRange(found);
+      countRangeAgainstLimit(found);
       checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'limit', 1);
       return checkSpan(bytes, at + uintBytes, end, (flags & endKeyFlag) !== 0);
@@ -200,7 +200,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
 };
 const stepKinds = kindsByNumber(stepCodecs);
 
-export const transactionCodec: Codec<TransactionOperation> = {
+export const transactionCodec: OperationCodec<TransactionOperation> = {
   ...stepCodecs.transaction,
   check: (bytes, at, end, flags, found) => checkTransaction(bytes, at, end, flags, found, 1),
 };
@@ -352,7 +352,7 @@ function checkCompare(bytes: Buffer, at: number, end: number, found: CommandFeat
   if (!isKnown || (kind === 'unchanged' && (!isSpan || (flags & relationMask) !== 0))) {
     malformedError(`a compare of ${kind} has invalid flags ${flags}`);
   }
-  if (isSpan) countRange(found);
+  if (isSpan) countRangeAgainstLimit(found);
   const operandAt = checkSpan(bytes, at + headerBytes, end, (flags & spanEndFlag) !== 0);
   if (!isSpan) checkKey(bytes.readUInt16LE(at + headerBytes));
   if (kind !== 'value') {
@@ -442,7 +442,7 @@ function readSpan(bytes: Buffer, at: number, withEnd: boolean): KeySpan {
   };
 }
 
-function withoutCondition<S extends TransactionStep>(codec: Codec<S>): StepCodec<S>['check'] {
+function withoutCondition<S extends TransactionStep>(codec: OperationCodec<S>): StepCodec<S>['check'] {
   return (bytes, at, end, flags, found) => {
     if ((flags & conditionFlag) === 0) return codec.check(bytes, at, end, flags, found);
     const message = "a transaction step cannot have its own condition; add the condition to the transaction's compares";
@@ -450,7 +450,7 @@ function withoutCondition<S extends TransactionStep>(codec: Codec<S>): StepCodec
   };
 }
 
-function countRange(found: CommandFeatures): void {
+function countRangeAgainstLimit(found: CommandFeatures): void {
   checkCount('ranges', ++found.rangeCount, kvLimits.transactionRangesMax);
 }
 

@@ -22,7 +22,7 @@ const entriesMax = 10_000;
 const prevLogIndexMax = Number.MAX_SAFE_INTEGER - entriesMax;
 const entryKind = enumField<EntryKind>({ command: 0, noop: 1, configuration: 2 });
 /** Positions per entry: term, kind and payload. */
-const entryPositions = 3;
+const fieldsPerEntry = 3;
 
 /**
  * The entries, flattened into one array. Their indexes are derived from prevLogIndex, which is the preceding
@@ -36,9 +36,9 @@ const entriesField: Field<readonly LogEntry[]> = {
   },
   read: (positions, position, name) => {
     const prevLogIndex = uintAt(positions, position - 1, 'prevLogIndex', prevLogIndexMax);
-    const list = listAt(positions, position, name, entryPositions, entriesMax);
+    const list = listAt(positions, position, name, fieldsPerEntry, entriesMax);
     const items: LogEntry[] = [];
-    for (let i = 0; i < list.length; i += entryPositions) {
+    for (let i = 0; i < list.length; i += fieldsPerEntry) {
       items.push({
         index: prevLogIndex + items.length + 1,
         term: uintAt(list, i, 'entries, term', Number.MAX_SAFE_INTEGER, 1),

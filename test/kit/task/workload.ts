@@ -9,7 +9,7 @@ import { KvorumError, type Kvorum } from '../../../src/client/index.js';
 import { createFormat, schemalessFormat } from '../../../src/kit/common/values.js';
 import type { Task, TaskHandler } from '../../../src/kit/index.js';
 import { parseRecord, type TaskRecord } from '../../../src/kit/task/records.js';
-import { OpenTask } from '../../../src/kit/task/task.js';
+import { TaskQueueClient } from '../../../src/kit/task/task.js';
 import { testCluster, type TestCluster } from '../../../src/sim/index.js';
 import { injectFaults } from '../faults.js';
 import { skewed } from './fixture.js';
@@ -89,7 +89,7 @@ export class Workload implements AsyncDisposable {
 
   #open(kv: Kvorum): Task<Job> {
     const formats = { input: createFormat(Job, 'input'), output: schemalessFormat };
-    return new OpenTask(kv, 'jobs/', formats, { attempts: 3, timeoutMs, backoffMs: 40, keepMs });
+    return new TaskQueueClient(kv, 'jobs/', formats, { attempts: 3, timeoutMs, backoffMs: 40, keepMs });
   }
 
   /** A record may be deleted only after its task has ended and `keepMs` has passed. */

@@ -7,7 +7,7 @@ import { runCheck } from './check.js';
 import { runEnable } from './enable.js';
 import { addExplainCommands } from './explain.js';
 import { addRoleCommands } from './roles.js';
-import { applyChange, changeCommand, type ChangeFlags } from './shared.js';
+import { applyChange, addAccessChangeCommand, type AccessChangeFlags } from './shared.js';
 import { addTokenCommands } from './tokens.js';
 import { addUserCommands } from './users.js';
 
@@ -15,12 +15,12 @@ const hourMs = 3_600_000;
 
 export function addAccessCommands(program: Command): void {
   const access = program.command('access').description('access control: users, roles and tokens');
-  changeCommand(access, 'enable')
+  addAccessChangeCommand(access, 'enable')
     .description('turn access control on, and name the members that have not received it; run it as a root user')
     .action(runEnable);
-  changeCommand(access, 'disable')
+  addAccessChangeCommand(access, 'disable')
     .description('turn access control off; users, roles and tokens stay')
-    .action((flags: ChangeFlags) =>
+    .action((flags: AccessChangeFlags) =>
       applyChange(flags, 'access control is off', (client, options) => client.disable(options)),
     );
   addClientFlags(access.command('check'))

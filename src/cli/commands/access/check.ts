@@ -11,13 +11,13 @@ export interface CheckFlags extends ClientFlags {
   readonly since: number;
 }
 
-interface NodeResult {
+interface NodeUnknownCallers {
   readonly id: string;
   readonly callers: readonly AccessUnknownCaller[];
   readonly error?: string;
 }
 
-interface Caller extends AccessUnknownCaller {
+interface MergedUnknownCaller extends AccessUnknownCaller {
   readonly nodes: readonly string[];
 }
 
@@ -49,7 +49,7 @@ export async function runCheck(flags: CheckFlags): Promise<void> {
   if (!flags.json) await writeLine('every recent caller has a user');
 }
 
-async function queryNode(flags: CheckFlags, id: string, address: string): Promise<NodeResult> {
+async function queryNode(flags: CheckFlags, id: string, address: string): Promise<NodeUnknownCallers> {
   const scheme = flags.endpoints.some((endpoint) => endpoint.startsWith('wss://')) ? 'wss://' : '';
   const alone = { ...flags, endpoints: [`${scheme}${address}`] };
   try {
@@ -61,8 +61,8 @@ async function queryNode(flags: CheckFlags, id: string, address: string): Promis
   }
 }
 
-function mergeCallers(results: readonly NodeResult[], sinceMs: number): Caller[] {
-  const merged = new Map<string, Caller>();
+function mergeCallers(results: readonly NodeUnknownCallers[], sinceMs: number): MergedUnknownCaller[] {
+  const merged = new Map<string, MergedUnknownCaller>();
   for (const { id, callers } of results) {
     for (const caller of callers.filter(({ idleMs }) => idleMs <= sinceMs)) {
       const { idleMs = Infinity, nodes = [] } = merged.get(caller.principal) ?? {};
@@ -76,6 +76,6 @@ function mergeCallers(results: readonly NodeResult[], sinceMs: number): Caller[]
   return [...merged.values()].sort((a, b) => a.idleMs - b.idleMs);
 }
 
-function describeCaller({ principal, user, idleMs, nodes }: Caller): string {
+function describeCaller({ principal, user, idleMs, nodes }: MergedUnknownCaller): string {
   return `no user for ${user ?? principal}: last seen ${Math.round(idleMs / 1_000)}s ago (${nodes.join(', ')})`;
 }

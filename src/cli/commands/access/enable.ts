@@ -5,16 +5,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { KvorumClient } from '../../../client/index.js';
 import { withClient } from '../../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
-import type { ChangeFlags } from './shared.js';
+import type { AccessChangeFlags } from './shared.js';
 
 /** How long members get to apply the change. */
-const waitMs = 3_000;
+const applyTimeoutMs = 3_000;
 const pollMs = 50;
 
-export async function runEnable(flags: ChangeFlags): Promise<void> {
+export async function runEnable(flags: AccessChangeFlags): Promise<void> {
   const { version, pendingMembers } = await withClient(flags, async (client) => {
     const enabled = await client.access.enable({ ifVersion: flags.ifVersion });
-    return { ...enabled, pendingMembers: await findPendingMembers(client) };
+    return { ...enabled, pendingMembers: await findLaggingMembers(client) };
   });
   await (flags.json ? writeJson({ version, pendingMembers }) : writeLine(`access control is on (version ${version})`));
   if (pendingMembers.length === 0) return;
@@ -23,13 +23,13 @@ export async function runEnable(flags: ChangeFlags): Promise<void> {
   );
 }
 
-/** The members that do not report, within `waitMs`, that they have applied every write completed so far. */
-async function findPendingMembers(client: KvorumClient): Promise<string[]> {
-  const endMs = performance.now() + waitMs;
+/** The members that do not report, within `applyTimeoutMs`, that they have applied every write completed so far. */
+async function findLaggingMembers(client: KvorumClient): Promise<string[]> {
+  const endMs = performance.now() + applyTimeoutMs;
   const confirmed = new Set<string>();
   let targetIndex: number | undefined;
   for (;;) {
-    const { nodes, leader } = await client.status({ timeoutMs: waitMs });
+    const { nodes, leader } = await client.status({ timeoutMs: applyTimeoutMs });
     // The node that responded to the change has applied it, so the highest index of all includes the change.
     if (leader !== undefined) targetIndex ??= Math.max(...nodes.map(({ commitIndex = 0 }) => commitIndex));
     for (const { id, appliedIndex = -1 } of nodes) if (appliedIndex >= (targetIndex ?? Infinity)) confirmed.add(id);

@@ -27,12 +27,12 @@ const textFields = new Set<unknown>(['name', ...boundNames]);
 export function tableToJson({ version, roles, users }: AccessTable): Record<string, unknown> {
   return {
     version,
-    roles: roles.map(({ name, grants, verbs }) => withoutEmpty({ name, grants: grants.map(grantToJson), verbs })),
-    users: users.map(({ name, roles: own, limits }) => withoutEmpty({ name, roles: own, limits })),
+    roles: roles.map(({ name, grants, verbs }) => withoutEmptyFields({ name, grants: grants.map(grantToJson), verbs })),
+    users: users.map(({ name, roles: own, limits }) => withoutEmptyFields({ name, roles: own, limits })),
   };
 }
 
-function withoutEmpty(fields: Record<string, string | object>): Record<string, unknown> {
+function withoutEmptyFields(fields: Record<string, string | object>): Record<string, unknown> {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => Object.keys(value).length > 0));
 }
 
@@ -69,8 +69,8 @@ export function parseAccessFile(bytes: Uint8Array, name: string): AccessFile {
     const message = `the file must have a list of ${section}; to remove them all, write "${section}: []"`;
     file.reject(findOffset(file.document, [section]), message);
   }
-  const roles = checkList(given.roles, 'roles').map((role, index) => at(['roles', index], () => checkedRole(role)));
-  const users = checkList(given.users, 'users').map((user, index) => at(['users', index], () => checkedUser(user)));
+  const roles = checkList(given.roles, 'roles').map((role, index) => at(['roles', index], () => parseFileRole(role)));
+  const users = checkList(given.users, 'users').map((user, index) => at(['users', index], () => parseFileUser(user)));
   at([], () => parseDefinitions(withoutTokenHashes({ roles, users })));
   const version = at(['version'], () =>
     given.version === undefined ? undefined : checkInteger(given.version, 'version', 0),
@@ -78,7 +78,7 @@ export function parseAccessFile(bytes: Uint8Array, name: string): AccessFile {
   return { version, roles, users };
 }
 
-function checkedRole(given: AccessRoleDefinition): AccessRoleDefinition {
+function parseFileRole(given: AccessRoleDefinition): AccessRoleDefinition {
   const { name, grants, verbs } = checkObject(given, ['name', 'grants', 'verbs'], 'a role');
   const role = { name, grants: checkList(grants ?? [], 'grants').map(withDecodedBounds), verbs: verbs ?? [] };
   parseRole(role);
@@ -90,7 +90,7 @@ export function withoutTokenHashes({ roles, users }: InitialAccess): AccessDefin
   return { roles, users: users.map(({ tokenHashes: _hashes, ...user }) => user) };
 }
 
-function checkedUser(given: AccessFile['users'][number]): AccessFile['users'][number] {
+function parseFileUser(given: AccessFile['users'][number]): AccessFile['users'][number] {
   const { name, roles, limits, tokenHashes } = checkObject(given, ['name', 'roles', 'limits', 'tokenHashes'], 'a user');
   const user = { name, roles: roles ?? [], limits: limits ?? {} };
   parseUser(user);

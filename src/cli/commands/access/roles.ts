@@ -6,7 +6,7 @@ import { writeRow } from '../kit/shared.js';
 import { parseKey } from '../../../base/escapes.js';
 import { addClientFlags, wordListParser, type ClientFlags } from '../../terminal/options.js';
 import { describeGrant, grantToJson } from './grants.js';
-import { applyChange, changeCommand, repeatable, withAccess, type ChangeFlags } from './shared.js';
+import { applyChange, addAccessChangeCommand, repeatable, withAccess, type AccessChangeFlags } from './shared.js';
 
 const rights = {
   read: { read: true },
@@ -14,7 +14,7 @@ const rights = {
   'read-write': { read: true, write: true },
 } as const;
 
-interface PutFlags extends ChangeFlags {
+interface PutFlags extends AccessChangeFlags {
   readonly read?: Uint8Array[];
   readonly write?: Uint8Array[];
   readonly readWrite?: Uint8Array[];
@@ -28,7 +28,7 @@ export function addRoleCommands(access: Command): void {
     .description('list roles: name, grants and verbs, separated by tabs')
     .action(printRoles);
   const prefixes = repeatable(parsePrefix);
-  changeCommand(role, 'put')
+  addAccessChangeCommand(role, 'put')
     .description('create or replace a role; for grants on single keys or ranges, use access apply')
     .argument('<name>', 'the name of the role')
     .option('--read <prefix>', 'allow reading this prefix; repeatable', prefixes)
@@ -44,10 +44,10 @@ export function addRoleCommands(access: Command): void {
       const definition = { name, grants: grantsFromFlags(flags), verbs: flags.verb };
       return applyChange(flags, `stored the role ${name}`, (client, options) => client.putRole(definition, options));
     });
-  changeCommand(role, 'remove')
+  addAccessChangeCommand(role, 'remove')
     .description('remove a role, and revoke it from all users that have it')
     .argument('<name>', 'the name of the role')
-    .action((name: string, flags: ChangeFlags) =>
+    .action((name: string, flags: AccessChangeFlags) =>
       applyChange(flags, `removed the role ${name}`, (client, options) => client.removeRole(name, options)),
     );
 }

@@ -6,7 +6,7 @@ import type { Access, AccessChangeOptions, AccessVersion } from '../../../client
 import { addClientFlags, integerParser, withClient, type ClientFlags } from '../../terminal/options.js';
 import { writeJson, writeLine } from '../../terminal/output.js';
 
-export interface ChangeFlags extends ClientFlags {
+export interface AccessChangeFlags extends ClientFlags {
   readonly ifVersion?: number;
 }
 
@@ -15,14 +15,14 @@ export function withAccess<T>(flags: ClientFlags, action: (access: Access) => Pr
 }
 
 /** Adds a subcommand that changes users or roles, or enables or disables access control. */
-export function changeCommand(group: Command, name: string): Command {
+export function addAccessChangeCommand(group: Command, name: string): Command {
   const help = 'apply only if users and roles are unchanged since this version, as printed by access export';
   return addClientFlags(group.command(name)).option('--if-version <version>', help, integerParser(0));
 }
 
 /** Makes a change, and prints `done` with the table's new version. */
 export async function applyChange(
-  flags: ChangeFlags,
+  flags: AccessChangeFlags,
   done: string,
   action: (access: Access, options: AccessChangeOptions) => Promise<AccessVersion>,
 ): Promise<void> {

@@ -5,11 +5,18 @@ import { checkName } from '../../../client/access/arguments.js';
 import { writeRow } from '../kit/shared.js';
 import { addClientFlags, integerParser, type ClientFlags } from '../../terminal/options.js';
 import { readPassword } from './password.js';
-import { applyChange, changeCommand, repeatable, splitList, withAccess, type ChangeFlags } from './shared.js';
+import {
+  applyChange,
+  addAccessChangeCommand,
+  repeatable,
+  splitList,
+  withAccess,
+  type AccessChangeFlags,
+} from './shared.js';
 
 type Limit = readonly [name: string, value: number];
 
-interface PutFlags extends ChangeFlags {
+interface PutFlags extends AccessChangeFlags {
   readonly role?: string[];
   readonly limit?: Limit[];
 }
@@ -21,7 +28,7 @@ export function addUserCommands(access: Command): void {
   addClientFlags(user.command('list'))
     .description('list users: name, roles, whether it has a password, and limits, separated by tabs')
     .action(printUsers);
-  changeCommand(user, 'put')
+  addAccessChangeCommand(user, 'put')
     .description('create a user, or replace its roles and limits; its password and tokens stay')
     .argument('<name>', `${nameHelp}; the user of a certificate has the certificate's name`)
     .option('--role <name>', 'a role of the user, or root; repeatable', repeatable(splitList))
@@ -38,13 +45,13 @@ export function addUserCommands(access: Command): void {
       };
       return applyChange(flags, `stored the user ${name}`, (client, options) => client.putUser(definition, options));
     });
-  changeCommand(user, 'remove')
+  addAccessChangeCommand(user, 'remove')
     .description('remove a user and its tokens')
     .argument('<name>', nameHelp)
-    .action((name: string, flags: ChangeFlags) =>
+    .action((name: string, flags: AccessChangeFlags) =>
       applyChange(flags, `removed the user ${name}`, (client, options) => client.removeUser(name, options)),
     );
-  changeCommand(user, 'password')
+  addAccessChangeCommand(user, 'password')
     .description("set a user's password from a prompt or stdin, and end the user's logins")
     .argument('<name>', nameHelp)
     .option('--remove', 'remove the password instead')
@@ -66,7 +73,7 @@ async function printUsers(flags: ClientFlags): Promise<void> {
   }
 }
 
-async function setPassword(name: string, flags: ChangeFlags & { readonly remove?: boolean }): Promise<void> {
+async function setPassword(name: string, flags: AccessChangeFlags & { readonly remove?: boolean }): Promise<void> {
   const password = flags.remove ? null : await readPassword(checkName(name, 'user'), 'new');
   const done = `${flags.remove ? 'removed' : 'set'} the password of ${name}`;
   await applyChange(flags, done, (access, options) => access.setPassword(name, password, options));

@@ -24,20 +24,22 @@ export function addLimitCommands(command: (name: string) => Command): void {
     .action(changeLimits);
   command('pause')
     .description('stop all workers of a queue from claiming tasks; those that are running finish')
-    .action((prefix: string, flags: ClientFlags) => changeAndPrint(prefix, flags, (admin) => admin.pause()));
+    .action((prefix: string, flags: ClientFlags) => changeAndPrintLimits(prefix, flags, (admin) => admin.pause()));
   command('resume')
     .description('end the pause of a queue; its other limits stay')
-    .action((prefix: string, flags: ClientFlags) => changeAndPrint(prefix, flags, (admin) => admin.resume()));
+    .action((prefix: string, flags: ClientFlags) => changeAndPrintLimits(prefix, flags, (admin) => admin.resume()));
 }
 
 async function changeLimits(prefix: string, flags: LimitFlags): Promise<void> {
   const { running, starts, perMs, clear } = flags;
   if ((starts === undefined) !== (perMs === undefined)) throw new UsageError('give --starts and --per-ms together');
   const isChange = (clear ?? running ?? starts) !== undefined;
-  await changeAndPrint(prefix, flags, (admin) => (isChange ? admin.limit({ running, starts, perMs }) : undefined));
+  await changeAndPrintLimits(prefix, flags, (admin) =>
+    isChange ? admin.limit({ running, starts, perMs }) : undefined,
+  );
 }
 
-async function changeAndPrint(
+async function changeAndPrintLimits(
   prefix: string,
   flags: ClientFlags,
   change: (admin: TaskAdmin) => Promise<void> | undefined,

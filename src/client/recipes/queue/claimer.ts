@@ -78,7 +78,7 @@ export class Claimer {
    * until the queue ends.
    */
   async readView(count: number, view = new QueueView(this.#keys), ownKey?: string): Promise<QueueView> {
-    for (let limit = this.#firstPageKeys(count); view.hasMore && view.freeCount < view.reservedCount + count;) {
+    for (let limit = this.#firstPageKeyCount(count); view.hasMore && view.freeCount < view.reservedCount + count;) {
       const { results, revision } = await this.#kv.txn({ success: view.nextPage(limit) });
       view.addPage(results, revision, ownKey);
       limit = Math.min(4 * limit, this.#pageKeysMax);
@@ -130,7 +130,7 @@ export class Claimer {
     const key = this.#keys.waitingKey(count, lease.id);
     try {
       let view = new QueueView(this.#keys);
-      const success = [{ put: key, value: '', lease }, ...view.nextPage(this.#firstPageKeys(count))];
+      const success = [{ put: key, value: '', lease }, ...view.nextPage(this.#firstPageKeyCount(count))];
       // This write is not cancelled by the scope. Otherwise it could create the waiting key after the cleanup
       // below has deleted it.
       const { results, revision } = await retryTxn(this.#kv, { success }, lease);
@@ -154,10 +154,10 @@ export class Claimer {
       if (!(await this.claim(ids, round, [key, ...dead]))) this.#isContended = true;
       if (ids.length > 0) return;
     } catch (error) {
-      await this.#withdraw(key, lease);
+      await this.#deleteWaitingKey(key, lease);
       throw error;
     }
-    await this.#withdraw(key, lease);
+    await this.#deleteWaitingKey(key, lease);
   }
 
   /**
@@ -203,7 +203,7 @@ export class Claimer {
     }
   }
 
-  async #withdraw(key: string, lease: LeaseState): Promise<void> {
+  async #deleteWaitingKey(key: string, lease: LeaseState): Promise<void> {
     if (lease.isAlive) await retryTxn(this.#kv, { success: [{ delete: key }] }, lease).catch(() => undefined);
   }
 
@@ -231,7 +231,7 @@ export class Claimer {
     return item === undefined || claim === undefined ? undefined : { item, key, token: claim.createRevision };
   }
 
-  #firstPageKeys(count: number): number {
+  #firstPageKeyCount(count: number): number {
     return Math.min(2 * (this.#skippedItemCount + count) + pageKeysMin, this.#pageKeysMax);
   }
 }

@@ -61,7 +61,7 @@ export async function checkMayRead(
 }
 
 /** Whether the token of a running call has expired or was revoked. */
-export async function hasLostToken(context: EtcdContext, call: EtcdCall): Promise<boolean> {
+export async function isTokenExpiredOrRevoked(context: EtcdContext, call: EtcdCall): Promise<boolean> {
   const requester = { principal: call.principal, address: call.address };
   const rights = { operation: 'authenticate', privilege: 'anyone', keys: [] } as const;
   return context.backend.authorize(requester, rights).then(

@@ -6,7 +6,7 @@ import { rootRole, type Grant, type Role } from '../../../kv/access/model.js';
 import type { EtcdContext } from '../context.js';
 import type { Message } from '../proto/schema.js';
 import type { Handlers } from '../service.js';
-import { authErrors, changeTable, readTable, type Table } from './table.js';
+import { authErrors, changeTable, readTable, type AuthTable } from './table.js';
 import { withoutRole } from './users.js';
 
 type Permission = Message<'Permission'>;
@@ -63,13 +63,13 @@ export function roleHandlers(context: EtcdContext): Handlers {
   };
 }
 
-function requireRole({ roles }: Table, name: string): Role {
+function requireRole({ roles }: AuthTable, name: string): Role {
   const role = roles.find((one) => one.name === name);
   if (role === undefined) throw authErrors.roleNotFound;
   return role;
 }
 
-function rootUsers({ users }: Table): Table['users'] {
+function rootUsers({ users }: AuthTable): AuthTable['users'] {
   return users.filter(({ roles }) => roles.includes(rootRole));
 }
 

@@ -8,7 +8,7 @@ import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import type { EtcdCall, Handlers } from '../service.js';
 import { roleHandlers } from './roles.js';
-import { authErrors, changeTable, readTable, type Table } from './table.js';
+import { authErrors, changeTable, readTable, type AuthTable } from './table.js';
 import { rootUser, userHandlers } from './users.js';
 
 /**
@@ -55,12 +55,12 @@ async function logIn(context: EtcdContext, call: EtcdCall, name: string, passwor
     });
   if (context.cluster().revision === 0) {
     call.principal = await backend.authenticate(token, call.address);
-    await context.beginRevisions(call);
+    await context.ensureNonZeroRevision(call);
   }
   return token;
 }
 
-function enableAuthChanges({ isEnabled, users }: Table): AccessChange[] {
+function enableAuthChanges({ isEnabled, users }: AuthTable): AccessChange[] {
   if (isEnabled) return [];
   const root = users.find(({ name }) => name === rootUser);
   if (root === undefined) throw authErrors.rootUserMissing;

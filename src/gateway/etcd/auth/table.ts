@@ -9,7 +9,7 @@ import type { EtcdContext, Header } from '../context.js';
 import { serverError } from '../errors.js';
 import type { EtcdCall } from '../service.js';
 
-export type Table = Pick<AccessPage, 'version' | 'isEnabled' | 'users' | 'roles'>;
+export type AuthTable = Pick<AccessPage, 'version' | 'isEnabled' | 'users' | 'roles'>;
 
 export const authErrors = {
   userExists: serverError('FAILED_PRECONDITION', 'user name already exists'),
@@ -26,7 +26,7 @@ export const authErrors = {
 } as const;
 
 /** All users and roles of one version, each in order of name. With access control on, only root may read them. */
-export async function readTable(context: EtcdContext, call: EtcdCall): Promise<Table> {
+export async function readTable(context: EtcdContext, call: EtcdCall): Promise<AuthTable> {
   for (;;) {
     const pages: Omit<AccessPage, 'requestId'>[] = [];
     for (const section of ['users', 'roles'] as const) {
@@ -54,7 +54,7 @@ export async function readTable(context: EtcdContext, call: EtcdCall): Promise<T
 export async function changeTable(
   context: EtcdContext,
   call: EtcdCall,
-  decide: (table: Table) => readonly AccessChange[] | Promise<readonly AccessChange[]>,
+  decide: (table: AuthTable) => readonly AccessChange[] | Promise<readonly AccessChange[]>,
   principal: Principal = call.principal,
 ): Promise<{ readonly header: Header }> {
   for (;;) {

@@ -6,7 +6,7 @@ import { accessLimits, rootRole, principalToUserName, type AccessChange } from '
 import type { EtcdContext } from '../context.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import type { Handlers } from '../service.js';
-import { authErrors, changeTable, readTable, type Table } from './table.js';
+import { authErrors, changeTable, readTable, type AuthTable } from './table.js';
 
 export const rootUser = 'root';
 const hashesWaitingMax = 16;
@@ -71,9 +71,9 @@ export function userHandlers(context: EtcdContext): Handlers {
   };
 }
 
-type User = Table['users'][number];
+type User = AuthTable['users'][number];
 
-function requireUser({ users }: Table, name: string): User {
+function requireUser({ users }: AuthTable, name: string): User {
   const user = users.find((one) => one.name === name);
   if (user === undefined) throw authErrors.userNotFound;
   return user;

@@ -97,7 +97,7 @@ async function observe(
   for (let { leader, revision } = await readElection(context, call, span); !call.isCancelled;) {
     if (leader !== undefined && leader.modRevision !== sentRevision) {
       sentRevision = leader.modRevision;
-      out.send({ header: context.header(revision) }, [shareLeader(context, leader)]);
+      out.send({ header: context.header(revision) }, [sharedLeaderResponse(context, leader)]);
       await out.drained();
     }
     const ranges = [leader === undefined ? span : singleKeySpan(leader.key)];
@@ -112,7 +112,7 @@ async function observe(
 
 const sharedLeaders = new SharedReads<MethodResponse<'Election.Observe'>>();
 
-function shareLeader({ backend }: EtcdContext, leader: KeyRecord): MethodResponse<'Election.Observe'> {
+function sharedLeaderResponse({ backend }: EtcdContext, leader: KeyRecord): MethodResponse<'Election.Observe'> {
   // A copy, so that a remembered value does not retain the memory of its whole page.
   return sharedLeaders.getOrRead(backend, [leader], () => ({
     kv: toKeyValue({ ...leader, value: copyBytes(leader.value) }),

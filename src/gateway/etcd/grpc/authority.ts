@@ -15,7 +15,7 @@ const paddedOrPriorityFlags = 0x28;
 /** The index of `:authority` in HPACK's static table. */
 const authorityIndex = 1;
 /** How many of HPACK's Huffman codes have each length in bits. The code is canonical, so this defines its shape. */
-const codeCountByLength = [
+const huffmanCodeCountByLength = [
   0, 0, 0, 0, 0, 10, 26, 32, 6, 0, 5, 3, 2, 6, 2, 3, 0, 0, 0, 3, 8, 13, 26, 29, 12, 4, 15, 19, 29, 0, 4,
 ];
 const emptyBytes = Buffer.alloc(0);
@@ -118,7 +118,7 @@ function huffmanSymbolCount(bytes: Buffer): number {
   let position = 0;
   for (const byte of bytes) {
     for (let shift = 7; shift >= 0; shift--) {
-      position = 2 * position + ((byte >> shift) & 1) - (codeCountByLength[++bits] ?? 0);
+      position = 2 * position + ((byte >> shift) & 1) - (huffmanCodeCountByLength[++bits] ?? 0);
       if (position >= 0) continue;
       symbols++;
       bits = position = 0;

@@ -4,7 +4,7 @@
 // themselves and a write would be applied twice.
 
 import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
-import type { SharedPart } from '../../../transport/buffer-budget.js';
+import type { SharedSendBuffer } from '../../../transport/buffer-budget.js';
 import { SendQueue } from '../../../transport/send-queue.js';
 import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
 import { decodeMessage, encodeMessage } from '../proto/binary.js';
@@ -31,7 +31,7 @@ const unsentBytesMax = 262_144;
  */
 const sliceBytesMax = 65_536;
 const sliceBytesMin = 8_192;
-const connectionSliceBytes = 4 * 1_048_576;
+const connectionSliceBudgetBytes = 4 * 1_048_576;
 
 /** The calls of one connection. */
 export interface ConnectionCalls {
@@ -106,7 +106,7 @@ export class GrpcExchange implements ResponseStream<Response> {
     return input + buffered + this.call.heldBytes;
   }
 
-  get sharedParts(): readonly SharedPart[] {
+  get sharedParts(): readonly SharedSendBuffer[] {
     return this.queue?.sharedParts ?? [];
   }
 
@@ -225,7 +225,7 @@ export class GrpcExchange implements ResponseStream<Response> {
     return new SendQueue({
       write: (chunk, _isLast, done) => void stream.write(chunk, done),
       sliceBytes: () =>
-        Math.max(sliceBytesMin, Math.min(sliceBytesMax, Math.floor(connectionSliceBytes / this.calls.count()))),
+        Math.max(sliceBytesMin, Math.min(sliceBytesMax, Math.floor(connectionSliceBudgetBytes / this.calls.count()))),
       onEmptied: () => (this.isEnded ? void stream.end() : this.wakeWriters()),
     });
   }

@@ -54,7 +54,7 @@ const sessionMemoryUnlimited = 2 ** 32 - 1;
 
 const methodsByPath = new Map(methodNames.map((name) => [grpcPath(name), name]));
 
-interface Client {
+interface ClientConnection {
   readonly connection: Http2Connection;
   readonly principal: Principal;
   readonly exchanges: Set<GrpcExchange>;
@@ -113,7 +113,14 @@ export class GrpcServer {
     const principal = toPrincipal(connection.identity);
     const slots = new ConnectionSlots();
     const quietSinceMs = this.options.clock.nowMs();
-    const client: Client = { connection, principal, slots, exchanges: new Set(), quietSinceMs, rejection: undefined };
+    const client: ClientConnection = {
+      connection,
+      principal,
+      slots,
+      exchanges: new Set(),
+      quietSinceMs,
+      rejection: undefined,
+    };
     connection.countHeldBytes = () => {
       let bytes = 0;
       for (const exchange of client.exchanges) bytes += exchange.heldBytes;
@@ -128,7 +135,7 @@ export class GrpcServer {
     session.once('remoteSettings', () => {
       if (session.destroyed) return;
       session.setLocalWindowSize(this.limits.connectionWindowBytes);
-      const error = connection.admit(() => this.findUsage(client));
+      const error = connection.admit(() => this.slotUsageOf(client));
       // A rejected connection stays open until `prefaceTimer` fires, which is long enough to report why.
       if (error === undefined) clearTimeout(prefaceTimer);
       else client.rejection = etcdErrors.tooManyRequests;
@@ -145,7 +152,7 @@ export class GrpcServer {
   }
 
   /** Each call has its own credentials, so the connection belongs to a user if its last call or any open one does. */
-  private findUsage({ connection, principal, exchanges, slots, quietSinceMs }: Client): SlotUsage {
+  private slotUsageOf({ connection, principal, exchanges, slots, quietSinceMs }: ClientConnection): SlotUsage {
     const { clock, classify = (): ClientKind => 'user' } = this.options;
     let client = classify(slots.lastPrincipal ?? principal);
     for (const { call } of exchanges) {
@@ -156,7 +163,7 @@ export class GrpcServer {
     return { client, activity: exchanges.size > 0 ? 'busy' : isIdle ? 'idle' : 'quiet' };
   }
 
-  private open(client: Client, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+  private open(client: ClientConnection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
     // A reset by the client is an error here. The `close` event follows it.
     stream.on('error', () => undefined);
     if (stream.destroyed || stream.closed) return void stream.destroy();
@@ -173,7 +180,7 @@ export class GrpcServer {
     }
   }
 
-  private beginExchange(client: Client, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+  private beginExchange(client: ClientConnection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
     const { connection, principal, exchanges, slots } = client;
     const path = headers[':path'] ?? '';
     const name = methodsByPath.get(path);

@@ -9,10 +9,10 @@ const spaceByte = 0x20;
 const [minus, zero, nine] = [0x2d, 0x30, 0x39];
 const numberBytes = new Set(Buffer.from('0123456789+-.eE'));
 /** Every integer with fewer digits is exact as a JavaScript number. */
-const longDigitsMin = 16;
+const longIntegerDigitsMin = 16;
 const longIntegerPattern = /^-?[1-9]\d{15,19}$/;
 /** A long integer passes through `JSON.parse` as a string with this prefix. */
-const integerMark = '\0integer ';
+const longIntegerPrefix = '\0integer ';
 
 /**
  * Returns the parsed values; none for an empty body. Their number of elements is bounded before they are
@@ -42,9 +42,9 @@ export function parseBody(bytes: Uint8Array): unknown[] {
       start++;
     } else if (byte === minus || (byte >= zero && byte <= nine)) {
       const end = endOfNumber(body, at);
-      const token = end - at < longDigitsMin ? '' : body.toString('latin1', at, end);
+      const token = end - at < longIntegerDigitsMin ? '' : body.toString('latin1', at, end);
       if (longIntegerPattern.test(token)) {
-        head += body.toString('utf8', start, at) + JSON.stringify(integerMark + token);
+        head += body.toString('utf8', start, at) + JSON.stringify(longIntegerPrefix + token);
         [start, hasLongIntegers] = [end, true];
       }
       at = end - 1;
@@ -77,6 +77,7 @@ function parse(text: string, hasLongIntegers: boolean): unknown {
 }
 
 function reviveInteger(_name: string, value: unknown): unknown {
-  const digits = typeof value === 'string' && value.startsWith(integerMark) ? value.slice(integerMark.length) : '';
+  const digits =
+    typeof value === 'string' && value.startsWith(longIntegerPrefix) ? value.slice(longIntegerPrefix.length) : '';
   return longIntegerPattern.test(digits) ? BigInt(digits) : value;
 }

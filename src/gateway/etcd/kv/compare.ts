@@ -1,7 +1,7 @@
 // Translates the compares of etcd's transactions, and evaluates them for transactions that only read.
 
 import { kvLimits, type CompareNumber, type CompareValue, type Relation } from '../../../kv/commands.js';
-import { numberHolds, valueHolds } from '../../../kv/operations/transactions/compare.js';
+import { numberCompareHolds, valueCompareHolds } from '../../../kv/operations/transactions/compare.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import type { Message } from '../proto/schema.js';
 import { isOneKey, parseSpan } from './keys.js';
@@ -38,7 +38,7 @@ export function parseCompare(compare: Message<'Compare'>): KeyCompare | undefine
   if (span !== undefined && translated.number >= 0 && Number.isSafeInteger(translated.number)) return translated;
   // Either the number is outside what kvorum stores (negative, or 2^53 and above), or the range can hold no
   // key. Every key then gives the same result as a missing key, so the compare is a constant.
-  return numberHolds(translated, undefined) ? undefined : never;
+  return numberCompareHolds(translated, undefined) ? undefined : never;
 }
 
 export async function allComparesHold(view: ReadView, compares: readonly KeyCompare[]): Promise<boolean> {
@@ -57,8 +57,9 @@ async function compareHolds(view: ReadView, compare: KeyCompare): Promise<boolea
   })) {
     for (const record of page) {
       isEmpty = false;
-      if (!(compare.kind === 'value' ? valueHolds(compare, record.value) : numberHolds(compare, record))) return false;
+      if (!(compare.kind === 'value' ? valueCompareHolds(compare, record.value) : numberCompareHolds(compare, record)))
+        return false;
     }
   }
-  return !isEmpty || (compare.kind !== 'value' && numberHolds(compare, undefined));
+  return !isEmpty || (compare.kind !== 'value' && numberCompareHolds(compare, undefined));
 }

@@ -3,9 +3,9 @@
 // revision never changes.
 
 import type { KeySpan } from '../../../kv/commands.js';
-import type { Segment, ReadView } from './view.js';
+import type { SpanAtRevision, ReadView } from './view.js';
 
-interface CountedSegment extends Segment {
+interface CountedSegment extends SpanAtRevision {
   /** A count is reused only for the principal that was allowed to read its span. */
   readonly principal: string;
   readonly count: number;
@@ -37,17 +37,18 @@ export class CountCache {
     if (!isWhole) return;
     const at = this.cachedSegments.findLastIndex((known) => isUnchanged(view, known, segment));
     // The first page's count stays, for other clients that list at the same revision.
-    const isLaterPage = at >= 0 && this.cachedSegments.some((known) => findGap(view, known, segment) !== undefined);
+    const isLaterPage =
+      at >= 0 && this.cachedSegments.some((known) => findExtraSegment(view, known, segment) !== undefined);
     if (isLaterPage) this.cachedSegments.splice(at, 1);
     this.cacheSegment(view, { ...rest, revision: segment.revision }, count);
   }
 
-  private async countSegment(view: ReadView, segment: Segment): Promise<number> {
+  private async countSegment(view: ReadView, segment: SpanAtRevision): Promise<number> {
     const same = this.cachedSegments.findLast((known) => isUnchanged(view, known, segment));
     if (same !== undefined) return same.count;
-    let nearest: { readonly count: number; readonly gap: Segment } | undefined;
+    let nearest: { readonly count: number; readonly gap: SpanAtRevision } | undefined;
     for (const known of this.cachedSegments) {
-      const gap = findGap(view, known, segment);
+      const gap = findExtraSegment(view, known, segment);
       if (gap !== undefined && known.count < (nearest?.count ?? Infinity)) nearest = { count: known.count, gap };
     }
     const count = nearest === undefined ? await view.count(segment) : nearest.count - (await view.count(nearest.gap));
@@ -55,22 +56,22 @@ export class CountCache {
     return count;
   }
 
-  private cacheSegment(view: ReadView, { start, end, revision }: Segment, count: number): void {
+  private cacheSegment(view: ReadView, { start, end, revision }: SpanAtRevision, count: number): void {
     this.cachedSegments.push({ start, end, revision, count, principal: view.call.principal.name });
     if (this.cachedSegments.length > cachedSegmentsMax) this.cachedSegments.shift();
   }
 }
 
-function isUsable(view: ReadView, known: CountedSegment, { revision }: Segment): boolean {
+function isUsable(view: ReadView, known: CountedSegment, { revision }: SpanAtRevision): boolean {
   return known.revision === revision && known.principal === view.call.principal.name;
 }
 
-function isUnchanged(view: ReadView, known: CountedSegment, segment: Segment): boolean {
+function isUnchanged(view: ReadView, known: CountedSegment, segment: SpanAtRevision): boolean {
   return isUsable(view, known, segment) && known.start === segment.start && known.end === segment.end;
 }
 
 /** If the known span extends the segment at exactly one end, returns that extension. */
-function findGap(view: ReadView, known: CountedSegment, segment: Segment): Segment | undefined {
+function findExtraSegment(view: ReadView, known: CountedSegment, segment: SpanAtRevision): SpanAtRevision | undefined {
   if (!isUsable(view, known, segment)) return undefined;
   const { start, end, revision } = segment;
   if (known.end === end && known.start < start) return { start: known.start, end: start, revision };

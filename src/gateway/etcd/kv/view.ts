@@ -16,7 +16,7 @@ import { isOneKey } from './keys.js';
 export class CompactedDuringRead extends Error {}
 
 /** A part of a span that is read at one revision. */
-export interface Segment extends KeySpan {
+export interface SpanAtRevision extends KeySpan {
   readonly revision: Revision;
 }
 
@@ -62,8 +62,8 @@ export class ReadView {
   }
 
   /** Splits the span at the earlier writes, in ascending order. Deleted parts are left out. */
-  splitAtWrites(span: KeySpan): Segment[] {
-    const segments: Segment[] = [];
+  splitAtWrites(span: KeySpan): SpanAtRevision[] {
+    const segments: SpanAtRevision[] = [];
     let { start } = span;
     for (const written of this.writtenSpans.sort((a, b) => (a.start < b.start ? -1 : 1))) {
       if (span.end !== undefined && written.start >= span.end) break;
@@ -82,7 +82,7 @@ export class ReadView {
     const segments = this.splitAtWrites(span);
     let left = limit;
     for (const segment of reverse ? segments.reverse() : segments) {
-      for (let rest: Segment | undefined = segment; rest !== undefined && left > 0;) {
+      for (let rest: SpanAtRevision | undefined = segment; rest !== undefined && left > 0;) {
         const { records, more } = await this.readPage(rest, { reverse, keysOnly, limit: left });
         const last = records.at(-1)?.key;
         left -= records.length;
@@ -92,14 +92,14 @@ export class ReadView {
     }
   }
 
-  async count({ start, end, revision }: Segment): Promise<number> {
+  async count({ start, end, revision }: SpanAtRevision): Promise<number> {
     const query = { kind: 'count', start, end, revision, consistency: serializable } as const;
     const counting = this.context.backend.query(query, this.context.backendCall(this.call, countTimeoutMs));
     return (await this.withCompactionCheck(counting)).count;
   }
 
   private async readPage(
-    segment: Segment,
+    segment: SpanAtRevision,
     { reverse, keysOnly, limit }: ScanOptions,
   ): Promise<{ readonly records: readonly KeyRecord[]; readonly more: boolean }> {
     const { start, end, revision } = segment;

@@ -133,7 +133,7 @@ class Decoder {
         const current = field.isRepeated ? undefined : message[field.name];
         setField(schema, message, field, this.readValue(field.type, end, depth, current));
       } else if (field.isRepeated && wireType === WireType.LengthDelimited) {
-        this.readPacked(schema, message, field, this.readEnd(end));
+        this.readPacked(schema, message, field, this.readValueEndOffset(end));
       } else {
         throw new Error(`field ${field.name} has wire type ${wireType}`);
       }
@@ -176,14 +176,14 @@ class Decoder {
       case 'key':
         return toByteString(reader.bytes());
       case 'message':
-        return this.readMessage(getSchema(type.name), this.readEnd(end), depth + 1, current as AnyMessage);
+        return this.readMessage(getSchema(type.name), this.readValueEndOffset(end), depth + 1, current as AnyMessage);
       default:
         return assertNever(type);
     }
   }
 
   /** Reads a length and returns the offset at which the value ends. */
-  private readEnd(outerEnd: number): number {
+  private readValueEndOffset(outerEnd: number): number {
     const length = this.reader.uint32();
     const end = this.reader.pos + length;
     if (end > outerEnd) throw new Error('a field extends beyond its message');

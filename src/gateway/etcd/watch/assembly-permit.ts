@@ -4,17 +4,17 @@
 
 import type { WatchTransport } from '../../backend.js';
 
-export interface Assembler {
+export interface RevisionCollector {
   readonly transport: WatchTransport;
   /** Called when the permit has become free. */
   returnCredit(): void;
 }
 
-export class AssemblyPermit {
-  private holder: Assembler | undefined;
-  private readonly waiters = new Set<Assembler>();
+export class LargeRevisionPermit {
+  private holder: RevisionCollector | undefined;
+  private readonly waiters = new Set<RevisionCollector>();
 
-  isHeldBy(assembler: Assembler): boolean {
+  isHeldBy(assembler: RevisionCollector): boolean {
     return this.holder === assembler;
   }
 
@@ -23,14 +23,14 @@ export class AssemblyPermit {
   }
 
   /** Takes the permit, or else joins the wait queue and returns false. */
-  acquire(assembler: Assembler): boolean {
+  acquire(assembler: RevisionCollector): boolean {
     this.holder ??= assembler;
     if (this.holder !== assembler) this.waiters.add(assembler);
     return this.holder === assembler;
   }
 
   /** Gives up the permit or the position in the queue. */
-  release(assembler: Assembler): void {
+  release(assembler: RevisionCollector): void {
     this.waiters.delete(assembler);
     if (this.holder !== assembler) return;
     this.holder = undefined;

@@ -11,7 +11,7 @@ import { requestBytesMax } from '../service.js';
 type Event = MessageInit<'Event'>;
 
 /** Consecutive events. Watches share a run, and so its encoding. */
-export interface EventRun {
+export interface EventGroup {
   readonly message: { readonly events: Event[] };
   /** An upper bound of the encoded size. */
   bytes: number;
@@ -23,13 +23,13 @@ export interface EventRun {
   refCount: number;
 }
 
-const runsByFrames = new WeakMap<readonly WatchEvent[], readonly EventRun[]>();
+const groupsByFrames = new WeakMap<readonly WatchEvent[], readonly EventGroup[]>();
 
 /** The changes among the frames: a run that ends with a revision, a run that does not, or both. */
-export function toEventRuns(frames: readonly WatchEvent[]): readonly EventRun[] {
-  const known = runsByFrames.get(frames);
+export function groupEvents(frames: readonly WatchEvent[]): readonly EventGroup[] {
+  const known = groupsByFrames.get(frames);
   if (known !== undefined) return known;
-  const runs: EventRun[] = [];
+  const runs: EventGroup[] = [];
   for (const frame of frames) {
     if (frame.kind !== 'changes') continue;
     const { revision, more } = frame;
@@ -41,7 +41,7 @@ export function toEventRuns(frames: readonly WatchEvent[]): readonly EventRun[] 
       run.bytes += sizeUpperBound(change) + (change.previous === undefined ? 0 : sizeUpperBound(change.previous));
     }
   }
-  runsByFrames.set(frames, runs);
+  groupsByFrames.set(frames, runs);
   return runs;
 }
 
@@ -70,9 +70,9 @@ function sizeUpperBound({ key, value }: Pick<WatchedChange, 'key' | 'value'>): n
 }
 
 /** Each fragment has at most 1.5 MiB, or one larger event. A run of several events is far smaller. */
-export function splitIntoFragments(runs: readonly EventRun[]): EventRun[][] {
-  const fragments: EventRun[][] = [];
-  let fragment: EventRun[] = [];
+export function splitIntoFragments(runs: readonly EventGroup[]): EventGroup[][] {
+  const fragments: EventGroup[][] = [];
+  let fragment: EventGroup[] = [];
   let bytes = Infinity;
   for (const run of runs) {
     if (bytes + run.bytes > requestBytesMax) {

@@ -9,7 +9,7 @@ import { etcdErrors, toEtcdError, type EtcdError } from '../errors.js';
 import { parseSpan } from '../kv/keys.js';
 import type { Message } from '../proto/schema.js';
 import type { EtcdCall, Handlers, ResponseStream } from '../service.js';
-import { AssemblyPermit } from './assembly-permit.js';
+import { LargeRevisionPermit } from './assembly-permit.js';
 import { Watcher, type WatcherOwner, type WatchResponse } from './watcher.js';
 
 /** The id in a response that concerns no single watch. */
@@ -23,10 +23,10 @@ const progressRetryMsMax = 500;
  */
 const unthrottledWatchersMax = 64;
 /** Silent watches are looked for this many times in each `etcd.progressMs`. */
-const checksPerInterval = 5;
+const checksPerProgressInterval = 5;
 
 export function watchService(context: EtcdContext): Handlers {
-  const permit = new AssemblyPermit();
+  const permit = new LargeRevisionPermit();
   return {
     'Watch.Watch': (requests, call, out) => new WatchStream(context, permit, call, out).serve(requests),
   };
@@ -35,7 +35,7 @@ export function watchService(context: EtcdContext): Handlers {
 class WatchStream implements WatcherOwner, WatchTransport {
   readonly transport: WatchTransport = this;
   readonly context: EtcdContext;
-  readonly permit: AssemblyPermit;
+  readonly permit: LargeRevisionPermit;
   readonly call: EtcdCall;
   readonly responses: ResponseStream<WatchResponse>;
   private readonly watchers = new Map<bigint, Watcher>();
@@ -51,7 +51,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
   private isEnded = false;
   private settle: (error?: Error) => void = () => undefined;
 
-  constructor(context: EtcdContext, permit: AssemblyPermit, call: EtcdCall, out: ResponseStream<WatchResponse>) {
+  constructor(context: EtcdContext, permit: LargeRevisionPermit, call: EtcdCall, out: ResponseStream<WatchResponse>) {
     this.context = context;
     this.permit = permit;
     this.call = call;
@@ -205,7 +205,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
   private scheduleNotifications(): void {
     const { context } = this;
     const { progressMs } = context.settings;
-    this.notifyTimer ??= context.backend.env.timers.set(progressMs / checksPerInterval, () => {
+    this.notifyTimer ??= context.backend.env.timers.set(progressMs / checksPerProgressInterval, () => {
       this.notifyTimer = undefined;
       const silentSinceMs = context.nowMs() - progressMs;
       for (const watcher of this.watchers.values()) {

@@ -6,13 +6,13 @@ import { KvorumError } from '../../../base/errors.js';
 import type { KeySpan, Revision } from '../../../kv/commands.js';
 import { subRevisionMax } from '../../../kv/records/schema.js';
 import type { WatchEvent, WatchHandle, WatchTransport, WatchReader } from '../../backend.js';
-import { hasLostToken } from '../auth/caller.js';
+import { isTokenExpiredOrRevoked } from '../auth/caller.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors, grpcCodes, toEtcdError, type EtcdError } from '../errors.js';
 import type { Message, MessageInit } from '../proto/schema.js';
 import type { EtcdCall, ResponseStream } from '../service.js';
-import type { Assembler, AssemblyPermit } from './assembly-permit.js';
-import { omitPrevious, splitIntoFragments, toEventRuns, type EventRun } from './events.js';
+import type { RevisionCollector, LargeRevisionPermit } from './assembly-permit.js';
+import { omitPrevious, splitIntoFragments, groupEvents, type EventGroup } from './events.js';
 
 export type WatchResponse = MessageInit<'WatchResponse'>;
 
@@ -22,7 +22,7 @@ export interface WatcherOwner {
   readonly call: EtcdCall;
   readonly responses: ResponseStream<WatchResponse>;
   readonly transport: WatchTransport;
-  readonly permit: AssemblyPermit;
+  readonly permit: LargeRevisionPermit;
   /** Calls the watcher's `returnCredit` when the stream is writable again. */
   awaitWritable(watcher: Watcher): void;
   /** Answers a create request that is not accepted. */
@@ -51,11 +51,11 @@ interface WatcherOptions {
  * watch buffers, which watchers share.
  */
 const creditBytes = 16_384;
-/** A watch needs the node's `AssemblyPermit` to collect more than this many bytes of one revision. */
+/** A watch needs the node's `LargeRevisionPermit` to collect more than this many bytes of one revision. */
 const smallRevisionBytesMax = 131_072;
 const revisionBytesMax = 128 * 1_048_576;
 
-export class Watcher implements WatchReader, Assembler {
+export class Watcher implements WatchReader, RevisionCollector {
   readonly id: bigint;
   readonly options: WatcherOptions;
   /** The time of the last response. */
@@ -68,15 +68,15 @@ export class Watcher implements WatchReader, Assembler {
   /** Set until the create request has been answered. */
   private onCreateResponse: (() => void) | undefined;
   /** The events of a revision whose further parts have not arrived. */
-  private partialRuns: EventRun[] = [];
-  private partialBytes = 0;
-  /** The part of `partialBytes` that no other watch held before this one, and that its call accounts for. */
+  private partialRevisionGroups: EventGroup[] = [];
+  private partialRevisionBytes = 0;
+  /** The part of `partialRevisionBytes` that no other watch held before this one, and that its call accounts for. */
   private chargedBytes = 0;
   /**
    * Set if the watch starts at the compacted revision. etcd has no previous values there, and Kubernetes recognizes
    * by their absence that it must list again.
    */
-  private compactedStart: Revision | undefined;
+  private compactedStartRevision: Revision | undefined;
   private unreturnedCredit = 0;
   private isClosed = false;
 
@@ -106,7 +106,7 @@ export class Watcher implements WatchReader, Assembler {
     const { context, call } = this.owner;
     const only = dropsPuts ? 'deletes' : dropsDeletes ? 'puts' : 'all';
     const previous = wantsPrevious && !this.dropsAllEvents;
-    if (previous && revision + 1 === context.cluster().compactedRevision) this.compactedStart = revision + 1;
+    if (previous && revision + 1 === context.cluster().compactedRevision) this.compactedStartRevision = revision + 1;
     const watch = {
       ranges: [span],
       from: 'place',
@@ -129,7 +129,9 @@ export class Watcher implements WatchReader, Assembler {
    */
   syncedRevision(): Revision | undefined {
     const revision =
-      this.onCreateResponse === undefined && this.partialRuns.length === 0 ? this.handle?.syncedRevision() : undefined;
+      this.onCreateResponse === undefined && this.partialRevisionGroups.length === 0
+        ? this.handle?.syncedRevision()
+        : undefined;
     return revision !== undefined && revision >= Math.max(this.options.startRevision, this.reportedRevision)
       ? revision
       : undefined;
@@ -147,12 +149,13 @@ export class Watcher implements WatchReader, Assembler {
     this.unreturnedCredit += bytes;
     if (frames.some((frame) => frame.kind === 'mark' && frame.state === 'stalled'))
       return owner.fail(owner.call.requiresLeader ? etcdErrors.noLeader : etcdErrors.stopped);
-    const visible = this.compactedStart === undefined ? frames : omitPrevious(frames, this.compactedStart);
-    for (const run of this.dropsAllEvents ? [] : toEventRuns(visible)) {
+    const visible =
+      this.compactedStartRevision === undefined ? frames : omitPrevious(frames, this.compactedStartRevision);
+    for (const run of this.dropsAllEvents ? [] : groupEvents(visible)) {
       this.collectEvents(run);
-      if (this.partialBytes > revisionBytesMax)
-        return this.cancel({ compact_revision: (this.partialRuns[0] ?? run).revision + 1 });
-      if (!run.more) this.sendEvents(this.takePartial(), run.revision);
+      if (this.partialRevisionBytes > revisionBytesMax)
+        return this.cancel({ compact_revision: (this.partialRevisionGroups[0] ?? run).revision + 1 });
+      if (!run.more) this.sendEvents(this.takePartialRevision(), run.revision);
     }
     this.returnCredit();
     owner.onDelivered();
@@ -173,7 +176,7 @@ export class Watcher implements WatchReader, Assembler {
     if (owner.call.principal.tokenId === undefined) return this.reject(status.message);
     // If the token is no longer valid, end the whole stream. A client resumes an ended stream with a new
     // token, but gives up a watch that is cancelled.
-    void hasLostToken(owner.context, owner.call).then((isLost) => {
+    void isTokenExpiredOrRevoked(owner.context, owner.call).then((isLost) => {
       if (isLost) owner.fail(etcdErrors.stopped);
       else if (!this.isClosed) this.reject(status.message);
     });
@@ -194,7 +197,7 @@ export class Watcher implements WatchReader, Assembler {
     if (this.isClosed || this.unreturnedCredit === 0) return;
     if (!permit.isHeldBy(this)) {
       if (!responses.isWritable) return this.owner.awaitWritable(this);
-      if (this.partialBytes > smallRevisionBytesMax && !permit.acquire(this)) return;
+      if (this.partialRevisionBytes > smallRevisionBytesMax && !permit.acquire(this)) return;
     }
     const bytes = this.unreturnedCredit;
     this.unreturnedCredit = 0;
@@ -211,7 +214,7 @@ export class Watcher implements WatchReader, Assembler {
     if (this.isClosed) return;
     this.isClosed = true;
     this.handle?.close();
-    this.takePartial();
+    this.takePartialRevision();
     this.onCreateResponse?.();
     this.owner.onClosed(this);
   }
@@ -223,32 +226,32 @@ export class Watcher implements WatchReader, Assembler {
     this.onCreateResponse = undefined;
   }
 
-  private collectEvents(run: EventRun): void {
-    this.partialRuns.push(run);
-    this.partialBytes += run.bytes;
+  private collectEvents(run: EventGroup): void {
+    this.partialRevisionGroups.push(run);
+    this.partialRevisionBytes += run.bytes;
     if (run.refCount++ > 0) return;
     this.chargedBytes += run.bytes;
     this.owner.call.heldBytes += run.bytes;
   }
 
-  private takePartial(): EventRun[] {
-    const { partialRuns } = this;
-    for (const run of partialRuns) run.refCount--;
+  private takePartialRevision(): EventGroup[] {
+    const { partialRevisionGroups } = this;
+    for (const run of partialRevisionGroups) run.refCount--;
     this.owner.call.heldBytes -= this.chargedBytes;
-    this.partialRuns = [];
-    this.partialBytes = 0;
+    this.partialRevisionGroups = [];
+    this.partialRevisionBytes = 0;
     this.chargedBytes = 0;
     this.owner.permit.release(this);
-    return partialRuns;
+    return partialRevisionGroups;
   }
 
   /** All fragments are sent at once, because the Go client drops events if anything comes between them. */
-  private sendEvents(runs: readonly EventRun[], revision: Revision): void {
+  private sendEvents(runs: readonly EventGroup[], revision: Revision): void {
     const fragments = this.options.wantsFragments ? splitIntoFragments(runs) : [runs];
     fragments.forEach((some, at) => this.send({ fragment: at < fragments.length - 1 }, revision, some));
   }
 
-  private send(response: WatchResponse, revision: Revision, runs: readonly EventRun[] = []): void {
+  private send(response: WatchResponse, revision: Revision, runs: readonly EventGroup[] = []): void {
     const { context, responses } = this.owner;
     this.reportedRevision = revision;
     this.sentAtMs = context.nowMs();

@@ -6,17 +6,17 @@ import { asBuffer } from '../../../base/bytes.js';
 import type { AccessDefinitions, AccessGrant } from '../../../client/index.js';
 import { userLimitNames } from '../../../kv/access/model.js';
 import { parseCondition, entityTag } from '../headers.js';
-import { allowAnyNotation } from '../json-body.js';
+import { allowFloatNotation } from '../json-body.js';
 import { callParameters } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { jsonReply, type Json, type Reply } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { countSchema, component } from '../schemas.js';
+import { countSchema, openApiComponent } from '../schemas.js';
 import { bytesFields, arraySchema, mergeBase64 } from '../transaction-document.js';
 
 const bodyBytesMax = 4 * 1_048_576;
 
-const grantSchema = component(
+const grantSchema = openApiComponent(
   'AccessGrant',
   z
     .strictObject({
@@ -32,7 +32,7 @@ const grantSchema = component(
     .transform(mergeBase64),
 );
 
-const roleSchema = component(
+const roleSchema = openApiComponent(
   'AccessRole',
   z.strictObject({
     name: z.string(),
@@ -41,8 +41,10 @@ const roleSchema = component(
   }),
 );
 
-const userLimitSchemas = Object.fromEntries(userLimitNames.map((name) => [name, allowAnyNotation(z.int()).optional()]));
-const userSchema = component(
+const userLimitSchemas = Object.fromEntries(
+  userLimitNames.map((name) => [name, allowFloatNotation(z.int()).optional()]),
+);
+const userSchema = openApiComponent(
   'AccessUser',
   z.strictObject({
     name: z.string(),
@@ -52,10 +54,12 @@ const userSchema = component(
   }),
 );
 
-const tableSchema = component(
+const tableSchema = openApiComponent(
   'AccessTable',
   z.strictObject({
-    version: allowAnyNotation(countSchema).optional().describe('PUT fails with 412 unless the table has this version.'),
+    version: allowFloatNotation(countSchema)
+      .optional()
+      .describe('PUT fails with 412 unless the table has this version.'),
     isEnabled: z.boolean().optional().describe('Whether access control is on. PUT cannot change it.'),
     users: arraySchema('AccessUser', () => userSchema),
     roles: arraySchema('AccessRole', () => roleSchema),
@@ -86,7 +90,10 @@ export const accessRoutes: readonly Route[] = [
     headers: ['If-Match'],
     body: { bytesMax: bodyBytesMax, schema: tableSchema },
     responses: {
-      200: { description: 'The new version.', schema: component('AccessVersion', z.object({ version: countSchema })) },
+      200: {
+        description: 'The new version.',
+        schema: openApiComponent('AccessVersion', z.object({ version: countSchema })),
+      },
       412: { description: 'The table has another version. Nothing was changed.' },
     },
     async handle({ backend, request, call: { principal, timeoutMs }, json }) {

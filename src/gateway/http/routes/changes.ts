@@ -8,14 +8,14 @@ import { SharedReads } from '../../shared-reads.js';
 import { callParameters, integerSchema, keySchema, parseSpan, spanParameters, waitMsMax } from '../parameters.js';
 import { eventToJson, jsonReply } from '../reply.js';
 import { route, type Context } from '../route.js';
-import { countSchema, eventSchema, component } from '../schemas.js';
-import { awaitChanges, changesAfter, type WaitResult } from '../watch-queue.js';
+import { countSchema, eventSchema, openApiComponent } from '../schemas.js';
+import { awaitChanges, changesAfter, type AwaitedChanges } from '../watch-queue.js';
 
 const limitMax = 1_000;
 const sharedEvents = new SharedReads<Uint8Array>();
 const bodyStart = Buffer.from('{"events":');
 
-const changesPage = component(
+const changesPage = openApiComponent(
   'ChangesPage',
   z.object({
     events: z.array(eventSchema),
@@ -71,7 +71,7 @@ export const changesRoute = route({
 });
 
 /** Keeps the whole revisions within the limit, and at least one. */
-function toPage({ changes, revision, isSynced }: WaitResult, limit: number): Page {
+function toPage({ changes, revision, isSynced }: AwaitedChanges, limit: number): Page {
   const beyond = changes[limit]?.modRevision;
   const position = beyond === undefined ? revision : Math.max(beyond - 1, changes[0]?.modRevision ?? 0);
   const kept = changes.filter(({ modRevision }) => modRevision <= position);

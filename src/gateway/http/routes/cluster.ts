@@ -6,11 +6,11 @@ import { displayName } from '../authenticate.js';
 import { callParameters } from '../parameters.js';
 import { jsonReply } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { countSchema, component } from '../schemas.js';
+import { countSchema, openApiComponent } from '../schemas.js';
 
 const nodeIds = z.array(z.string()).nullable();
 
-const nodeReport = component(
+const nodeReport = openApiComponent(
   'NodeReport',
   z.looseObject({
     id: z.string(),
@@ -24,7 +24,7 @@ const nodeReport = component(
   }),
 );
 
-const statusSchema = component(
+const statusSchema = openApiComponent(
   'Status',
   z.object({
     clusterId: z.string().nullable(),
@@ -41,7 +41,7 @@ const statusSchema = component(
   }),
 );
 
-const callerSchema = component(
+const callerSchema = openApiComponent(
   'Caller',
   z.object({ principal: z.string().describe('The URI of the identity, or anonymous.'), user: z.string() }),
 );

@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { openApiDocument } from '../openapi.js';
 import { jsonReply, type Json } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { component } from '../schemas.js';
+import { openApiComponent } from '../schemas.js';
 import { accessRoutes } from './access.js';
 import { changesRoute } from './changes.js';
 import { clusterRoutes } from './cluster.js';
@@ -31,7 +31,7 @@ const openApiRoute = route({
   operationId: 'getOpenApi',
   summary: 'Describe this API',
   parameters: {},
-  responses: { 200: { description: 'This document.', schema: component('OpenApi', z.looseObject({})) } },
+  responses: { 200: { description: 'This document.', schema: openApiComponent('OpenApi', z.looseObject({})) } },
   handle: () => Promise.resolve(jsonReply((cachedDocument ??= openApiDocument(routes)))),
 });
 

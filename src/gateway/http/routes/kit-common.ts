@@ -9,7 +9,7 @@ import { integerSchema, keySchema } from '../parameters.js';
 import { HttpError, invalid, toProblem } from '../problem.js';
 import { decodeUtf8 } from '../reply.js';
 import type { Context } from '../route.js';
-import { countSchema, component } from '../schemas.js';
+import { countSchema, openApiComponent } from '../schemas.js';
 
 export const prefixSchema = keySchema.describe('The key prefix that was passed to log(), task() or service().');
 export const limitSchema = integerSchema(1, 1_000)
@@ -18,7 +18,7 @@ export const limitSchema = integerSchema(1, 1_000)
 export const stateSchema = z.enum(taskStates, `must be one of ${taskStates.join(', ')}`);
 
 const errorFields = { name: z.string(), message: z.string(), code: z.string().optional() };
-export const errorSchema = component(
+export const errorSchema = openApiComponent(
   'KitError',
   z.object({
     ...errorFields,
@@ -30,7 +30,7 @@ export const errorSchema = component(
   }),
 );
 
-export const waitSchema = component(
+export const waitSchema = openApiComponent(
   'TaskWait',
   z.object({
     kind: z.enum(['sleep', 'receive', 'children']),
@@ -44,7 +44,7 @@ export const waitSchema = component(
   }),
 );
 
-export const taskSchema = component(
+export const taskSchema = openApiComponent(
   'Task',
   z.object({
     id: z.string(),
@@ -63,7 +63,7 @@ export const taskSchema = component(
   }),
 );
 
-export const taskValueSchema = component(
+export const taskValueSchema = openApiComponent(
   'TaskValue',
   z.object({
     format: z.enum(['json', 'msgpack', 'text', 'base64']).describe('msgpack is converted to JSON.'),
@@ -79,7 +79,10 @@ export const nextCursorSchema = z
   .optional()
   .describe('The value of after with which to continue. Absent at the end.');
 
-export const doneResponse = { description: 'The change was made.', schema: component('KitChange', z.object({})) };
+export const doneResponse = {
+  description: 'The change was made.',
+  schema: openApiComponent('KitChange', z.object({})),
+};
 
 export const nameSchema = z.string().min(1, 'must not be empty');
 

@@ -3,13 +3,13 @@
 import { z } from 'zod';
 import type { KvorumClient } from '../../../client/index.js';
 import { lazyImport } from '../../lazy-import.js';
-import { allowAnyNotation, plainJsonSchema } from '../json-body.js';
+import { allowFloatNotation, plainJsonSchema } from '../json-body.js';
 import type { KitResponse } from '../kit-idempotency.js';
 import type * as KitWork from '../kit-work.js';
 import { integerSchema, keySchema, waitMsMax } from '../parameters.js';
 import { jsonReply, type Reply } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
-import { component, countSchema } from '../schemas.js';
+import { openApiComponent, countSchema } from '../schemas.js';
 import { decodeText, doneResponse, nameSchema, prefixSchema, taskSchema, withKitClient } from './kit-common.js';
 import { idempotencyErrors } from './writes.js';
 
@@ -18,35 +18,35 @@ const importKit = lazyImport(() => import('../kit-work.js'));
 const bodyBytesMax = 1_048_576;
 const taskParameters = { id: keySchema.describe('The id of the task.'), prefix: prefixSchema };
 const notFoundResponse = { description: 'No such task.' };
-const versionSchema = allowAnyNotation(integerSchema(1, 127))
+const versionSchema = allowFloatNotation(integerSchema(1, 127))
   .optional()
   .describe('The version of its schema. Default 1.');
 
-const eventRequest = component(
+const eventRequest = openApiComponent(
   'EventRequest',
   z.strictObject({
     type: nameSchema,
     data: plainJsonSchema,
     version: versionSchema,
     stream: nameSchema.optional().describe('Appends the event to this stream.'),
-    expected: allowAnyNotation(integerSchema(0))
+    expected: allowFloatNotation(integerSchema(0))
       .optional()
       .describe('With stream: its current version; 0 if it is new.'),
   }),
 );
-const startRequest = component(
+const startRequest = openApiComponent(
   'StartTaskRequest',
   z.strictObject({
     id: nameSchema.optional().describe('Starting the same id again returns the same task. Default: a new id.'),
     input: plainJsonSchema,
     version: versionSchema,
     key: nameSchema.optional().describe('The ordering key.'),
-    at: allowAnyNotation(integerSchema(0))
+    at: allowFloatNotation(integerSchema(0))
       .optional()
       .describe('The earliest time at which it runs, in Unix milliseconds.'),
   }),
 );
-const messageRequest = component(
+const messageRequest = openApiComponent(
   'MessageRequest',
   z.strictObject({
     name: nameSchema.describe('The name that the task passes to receive().'),
@@ -54,7 +54,7 @@ const messageRequest = component(
     id: nameSchema.optional().describe('A second message with this id is ignored until the task ends.'),
   }),
 );
-const taskOutcome = component(
+const taskOutcome = openApiComponent(
   'TaskOutcome',
   taskSchema.extend({
     result: z.unknown().optional().describe('What the handler returned, once the task has succeeded.'),
@@ -76,7 +76,7 @@ export const kitWorkRoutes: readonly Route[] = [
     responses: {
       200: {
         description: 'The event is stored.',
-        schema: component('PublishedEvent', z.object({ id: z.string(), streamVersion: countSchema.optional() })),
+        schema: openApiComponent('PublishedEvent', z.object({ id: z.string(), streamVersion: countSchema.optional() })),
       },
       404: { description: 'The log does not exist yet.' },
       409: { description: 'The stream is not at the expected version.' },
@@ -97,7 +97,7 @@ export const kitWorkRoutes: readonly Route[] = [
     responses: {
       200: {
         description: 'The task is stored.',
-        schema: component('StartedTask', z.object({ id: z.string(), isNew: z.boolean() })),
+        schema: openApiComponent('StartedTask', z.object({ id: z.string(), isNew: z.boolean() })),
       },
       409: { description: 'The id exists with other input.' },
       ...idempotencyErrors,
@@ -119,7 +119,7 @@ export const kitWorkRoutes: readonly Route[] = [
       const kit = await importKit();
       const { waitMs = 0 } = context.parameters;
       return jsonReply(
-        await withKitClient(context, (kv) => kit.awaitTask(context, kv, decodeAddress(context), waitMs)),
+        await withKitClient(context, (kv) => kit.awaitTask(context, kv, decodeTaskRef(context), waitMs)),
       );
     },
   }),
@@ -134,7 +134,7 @@ export const kitWorkRoutes: readonly Route[] = [
     responses: {
       200: {
         description: 'The message is stored.',
-        schema: component('SentMessage', z.object({ isNew: z.boolean() })),
+        schema: openApiComponent('SentMessage', z.object({ isNew: z.boolean() })),
       },
       404: notFoundResponse,
       409: { description: 'The task has ended, is dead, or is confirming or undoing.' },
@@ -142,7 +142,7 @@ export const kitWorkRoutes: readonly Route[] = [
       ...idempotencyErrors,
     },
     handle: (context) =>
-      write(context, (kit, kv) => kit.sendMessage(context, kv, decodeAddress(context), context.json)),
+      write(context, (kit, kv) => kit.sendMessage(context, kv, decodeTaskRef(context), context.json)),
   }),
   route({
     method: 'POST',
@@ -157,11 +157,11 @@ export const kitWorkRoutes: readonly Route[] = [
       409: { description: 'The task has ended otherwise, is dead, or is confirming.' },
       ...idempotencyErrors,
     },
-    handle: (context) => write(context, (kit, kv) => kit.cancelTask(context, kv, decodeAddress(context))),
+    handle: (context) => write(context, (kit, kv) => kit.cancelTask(context, kv, decodeTaskRef(context))),
   }),
 ];
 
-function decodeAddress({ parameters }: Context<KitWork.TaskAddress>): KitWork.TaskAddress {
+function decodeTaskRef({ parameters }: Context<KitWork.TaskRef>): KitWork.TaskRef {
   return { prefix: decodeText(parameters.prefix), id: decodeText(parameters.id) };
 }
 

@@ -9,7 +9,7 @@ import type * as Kit from '../kit-admin.js';
 import { integerSchema, keySchema, spanParameters } from '../parameters.js';
 import { jsonReply, type Reply } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
-import { countSchema, component } from '../schemas.js';
+import { countSchema, openApiComponent } from '../schemas.js';
 import {
   decodeText,
   doneResponse,
@@ -30,7 +30,7 @@ const importDiscovery = lazyImport(() => import('../kit-discovery.js'));
 
 const bodyBytesMax = 65_536;
 
-const followerSchema = component(
+const followerSchema = openApiComponent(
   'Follower',
   z.object({
     name: z.string(),
@@ -63,7 +63,7 @@ const stepReport = z.object({
   wait: waitSchema.optional(),
   result: taskValueSchema.optional(),
 });
-const taskDetails = component(
+const taskDetails = openApiComponent(
   'TaskDetails',
   z.object({
     task: taskSchema,
@@ -74,8 +74,11 @@ const taskDetails = component(
     stepReports: z.array(stepReport).describe('The state of each step, with the first 1,000 characters of its result.'),
   }),
 );
-const deadLetterPage = component('DeadLetterPage', z.object({ tasks: z.array(taskSchema), next: nextCursorSchema }));
-const deadLetterChanges = component(
+const deadLetterPage = openApiComponent(
+  'DeadLetterPage',
+  z.object({ tasks: z.array(taskSchema), next: nextCursorSchema }),
+);
+const deadLetterChanges = openApiComponent(
   'DeadLetterChanges',
   z.object({
     changed: countSchema,
@@ -84,7 +87,7 @@ const deadLetterChanges = component(
     next: nextCursorSchema,
   }),
 );
-const taskList = component(
+const taskList = openApiComponent(
   'TaskList',
   z.object({
     counts: z.record(z.string(), countSchema),
@@ -94,7 +97,7 @@ const taskList = component(
     next: nextCursorSchema,
   }),
 );
-const instanceSchema = component(
+const instanceSchema = openApiComponent(
   'ServiceInstance',
   z.object({
     service: z.string(),
@@ -104,8 +107,11 @@ const instanceSchema = component(
     ttlMs: countSchema,
   }),
 );
-const instanceList = component('ServiceList', z.object({ instances: z.array(instanceSchema), more: z.boolean() }));
-const skipRequest = component(
+const instanceList = openApiComponent(
+  'ServiceList',
+  z.object({ instances: z.array(instanceSchema), more: z.boolean() }),
+);
+const skipRequest = openApiComponent(
   'SkipRequest',
   z.strictObject({
     prefix: nameSchema,
@@ -117,7 +123,7 @@ const retryStepsSchema = z
   .enum(['keep', 'repeat'])
   .optional()
   .describe('For retry: what to do with a finished step that follows an undone one. Required only then.');
-const taskRequest = component(
+const taskRequest = openApiComponent(
   'TaskRequest',
   z.strictObject({
     prefix: nameSchema,
@@ -126,7 +132,7 @@ const taskRequest = component(
     steps: retryStepsSchema,
   }),
 );
-const deadLetterRequest = component(
+const deadLetterRequest = openApiComponent(
   'DeadLetterRequest',
   z.strictObject({
     prefix: nameSchema,
@@ -140,14 +146,14 @@ const deadLetterRequest = component(
 );
 
 const afterSchema = keySchema.optional().describe('The field next of the previous page.');
-const itemList = component(
+const itemList = openApiComponent(
   'KitItemList',
   z.object({
     items: z.array(z.object({ kind: z.enum(['log', 'queue', 'service']), prefix: z.string() })),
     more: z.boolean().describe('If true, some directories were not searched.'),
   }),
 );
-const storedEventSchema = component(
+const storedEventSchema = openApiComponent(
   'StoredEvent',
   z.object({
     id: z.string(),
@@ -160,8 +166,11 @@ const storedEventSchema = component(
     data: taskValueSchema.describe('Cut at 4,096 characters.'),
   }),
 );
-const eventPage = component('EventPage', z.object({ events: z.array(storedEventSchema), next: nextCursorSchema }));
-const scheduleSchema = component(
+const eventPage = openApiComponent(
+  'EventPage',
+  z.object({ events: z.array(storedEventSchema), next: nextCursorSchema }),
+);
+const scheduleSchema = openApiComponent(
   'Schedule',
   z.object({
     name: z.string(),
@@ -174,7 +183,7 @@ const scheduleSchema = component(
     skipped: countSchema.describe('The number of times that were skipped because the previous run had not finished.'),
   }),
 );
-const schedulePage = component(
+const schedulePage = openApiComponent(
   'SchedulePage',
   z.object({ schedules: z.array(scheduleSchema), next: nextCursorSchema }),
 );
@@ -230,7 +239,7 @@ export const kitRoutes: readonly Route[] = [
     responses: {
       200: {
         description: 'The followers.',
-        schema: component('FollowerList', z.object({ followers: z.array(followerSchema) })),
+        schema: openApiComponent('FollowerList', z.object({ followers: z.array(followerSchema) })),
       },
     },
     handle: (context) => withKit(context, (kit, kv) => kit.getFollowers(kv, decodeText(context.parameters.prefix))),

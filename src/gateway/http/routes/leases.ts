@@ -6,11 +6,11 @@ import type { Guard, KeepLeasesOperation, LeaseId, RevokeLeaseOperation } from '
 import type { LeaseSummary } from '../../../wire/clients/responses.js';
 import type { Command } from '../../backend.js';
 import { parseGuard } from '../headers.js';
-import { allowAnyNotation } from '../json-body.js';
+import { allowFloatNotation } from '../json-body.js';
 import { callParameters, integerSchema, keySchema, leaseIdSchema, ttlMsSchema } from '../parameters.js';
 import { jsonReply, keyToJson, type Json } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
-import { countSchema, keyFields, component, writeResultSchema } from '../schemas.js';
+import { countSchema, keyFields, openApiComponent, writeResultSchema } from '../schemas.js';
 import { toClientOptions } from './writes.js';
 
 const pageSize = 1_000;
@@ -25,14 +25,14 @@ const reportFields = {
   remainingMs: countSchema,
   keys: countSchema.describe('The number of keys that are attached to the lease.'),
 };
-const leaseSchema = component('Lease', z.object({ id: leaseIdSchema, ttlMs: countSchema.optional() }));
-const leaseList = component(
+const leaseSchema = openApiComponent('Lease', z.object({ id: leaseIdSchema, ttlMs: countSchema.optional() }));
+const leaseList = openApiComponent(
   'LeaseList',
-  z.object({ leases: z.array(component('LeaseReport', z.object(reportFields))), more: z.boolean() }),
+  z.object({ leases: z.array(openApiComponent('LeaseReport', z.object(reportFields))), more: z.boolean() }),
 );
-const leaseDetails = component(
+const leaseDetails = openApiComponent(
   'LeaseDetails',
-  z.object({ ...reportFields, attached: z.array(component('Key', z.object(keyFields))), more: z.boolean() }),
+  z.object({ ...reportFields, attached: z.array(openApiComponent('Key', z.object(keyFields))), more: z.boolean() }),
 );
 
 function leaseToJson({ leaseId: id, ttlMs: ttl, remainingMs, keyCount: keys }: LeaseSummary): Json {
@@ -60,7 +60,10 @@ export const leaseRoutes: readonly Route[] = [
     summary: 'Grant a lease',
     parameters: callParameters,
     headers: ['Kvorum-Guard'],
-    body: { bytesMax, schema: component('GrantLease', z.strictObject({ ttlMs: allowAnyNotation(ttlMsSchema) })) },
+    body: {
+      bytesMax,
+      schema: openApiComponent('GrantLease', z.strictObject({ ttlMs: allowFloatNotation(ttlMsSchema) })),
+    },
     responses: { 200: { description: 'The lease. Renew it about every third of its TTL.', schema: leaseSchema } },
     async handle(context) {
       const { backend, call, request, json } = context;
@@ -129,7 +132,7 @@ export const leaseRoutes: readonly Route[] = [
     summary: 'Restart the TTL of a lease',
     parameters: idParameters,
     headers: ['Kvorum-Guard'],
-    body: { bytesMax, schema: component('KeepLease', z.strictObject({})) },
+    body: { bytesMax, schema: openApiComponent('KeepLease', z.strictObject({})) },
     responses: { 200: { description: 'The lease was renewed.', schema: leaseSchema }, 404: notFoundResponse },
     async handle(context) {
       const { backend, call, request, parameters } = context;

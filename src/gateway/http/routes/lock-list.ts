@@ -16,7 +16,7 @@ import { callParameters, integerSchema, keySchema } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { jsonReply, decodeUtf8, type Json } from '../reply.js';
 import { route, type Context } from '../route.js';
-import { countSchema, component } from '../schemas.js';
+import { countSchema, openApiComponent } from '../schemas.js';
 
 const leasesMax = 200;
 const keysPerLeaseMax = 1_000;
@@ -32,7 +32,7 @@ const requestBudget: Readonly<ReadBudget> = { keys: 10_000, bytes: 8 * 1_048_576
 /** Each lock may read this much, even after earlier locks have used up the request's budget. */
 const lockBudgetMin: Readonly<ReadBudget> = { keys: 100, bytes: 16_384 };
 
-const contenderSchema = component(
+const contenderSchema = openApiComponent(
   'LockContender',
   z.object({
     key: z.string(),
@@ -43,7 +43,7 @@ const contenderSchema = component(
   }),
 );
 
-const lockQueue = component(
+const lockQueue = openApiComponent(
   'LockQueue',
   z.object({
     name: z.string(),
@@ -54,7 +54,7 @@ const lockQueue = component(
   }),
 );
 
-const lockList = component(
+const lockList = openApiComponent(
   'LockList',
   z.object({
     locks: z.array(lockQueue),
@@ -86,14 +86,14 @@ export const lockListRoute = route({
       if (after !== undefined) throw invalid('name and after exclude each other; give one of them');
       return jsonReply({ locks: await readLock(context, text, budget), next: null });
     }
-    const { names, next } = await findNames(context, after ?? 0);
+    const { names, next } = await findLockNames(context, after ?? 0);
     const locks: Json[] = [];
     for (const one of [...names].sort()) locks.push(...(await readLock(context, one, budget).catch(skipUnavailable)));
     return jsonReply({ locks, next });
   },
 });
 
-async function findNames(
+async function findLockNames(
   { backend, call }: Context,
   after: LeaseId,
 ): Promise<{ names: Set<string>; next: LeaseId | null }> {

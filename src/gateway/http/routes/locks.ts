@@ -15,13 +15,13 @@ import {
 } from '../../../client/internal.js';
 import type { KeySpan, Revision } from '../../../kv/commands.js';
 import { cleanUp } from '../../clean-up.js';
-import { allowAnyNotation } from '../json-body.js';
+import { allowFloatNotation } from '../json-body.js';
 import { leaveQueue } from '../lock-cleanup.js';
 import { callParameters, integerSchema, keySchema as keyParameter, leaseIdSchema, waitMsMax } from '../parameters.js';
 import { HttpError, invalid, toProblem } from '../problem.js';
 import { jsonReply, decodeUtf8, type Reply } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
-import { countSchema, component, writeResultSchema } from '../schemas.js';
+import { countSchema, openApiComponent, writeResultSchema } from '../schemas.js';
 import { awaitChanges, changesAfter } from '../watch-queue.js';
 import { deleteKey } from './keys.js';
 import { idempotencyErrors } from './writes.js';
@@ -31,12 +31,12 @@ const lockMode = 'exclusive';
 /** How often a call without a wait tries again while other keys appear under the lock's name. */
 const attemptsMax = 8;
 
-const lockRequest = component(
+const lockRequest = openApiComponent(
   'LockRequest',
   z.strictObject({
     name: z.string(),
-    lease: allowAnyNotation(leaseIdSchema).describe('The holder. The lock is released when this lease ends.'),
-    waitMs: allowAnyNotation(integerSchema(0, waitMsMax))
+    lease: allowFloatNotation(leaseIdSchema).describe('The holder. The lock is released when this lease ends.'),
+    waitMs: allowFloatNotation(integerSchema(0, waitMsMax))
       .optional()
       .describe('Default 30,000. With 0, the caller never joins a queue.'),
   }),
@@ -56,11 +56,11 @@ export const lockRoutes: readonly Route[] = [
     responses: {
       200: {
         description: 'The lock is held.',
-        schema: component('Lock', z.object({ key: z.string(), token: countSchema })),
+        schema: openApiComponent('Lock', z.object({ key: z.string(), token: countSchema })),
       },
       202: {
         description: 'The caller is queued. Repeat the request to keep waiting, or revoke the lease to leave.',
-        schema: component('QueuedLock', z.object({ key: z.string() })),
+        schema: openApiComponent('QueuedLock', z.object({ key: z.string() })),
       },
       404: { description: 'The lease does not exist.' },
       409: { description: 'waitMs is 0 and the lock is not free.' },

@@ -10,16 +10,16 @@ import { callParameters } from '../parameters.js';
 import { invalid, toProblem, problemReply } from '../problem.js';
 import { jsonReply, type Reply } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { countSchema, component } from '../schemas.js';
+import { countSchema, openApiComponent } from '../schemas.js';
 
 /** Enough for the longest password with every byte escaped. */
 const bytesMax = 8_192;
 /** An idle leader checks about a hundred different passwords in this time. */
 const retryAfterSecondsMax = 8;
 
-const credentialsSchema = component('Credentials', z.strictObject({ user: z.string(), password: z.string() }));
+const credentialsSchema = openApiComponent('Credentials', z.strictObject({ user: z.string(), password: z.string() }));
 const tokenId = z.string().describe('Identifies the token. It is not secret.');
-const loginSchema = component(
+const loginSchema = openApiComponent(
   'Login',
   z.object({
     token: z.string().describe('The secret, for the header Authorization: Bearer.'),
@@ -66,7 +66,7 @@ export const loginRoutes: readonly Route[] = [
     summary: 'End the login whose token the request carries',
     parameters: callParameters,
     responses: {
-      200: { description: 'The token was revoked.', schema: component('Logout', z.object({ id: tokenId })) },
+      200: { description: 'The token was revoked.', schema: openApiComponent('Logout', z.object({ id: tokenId })) },
     },
     async handle({ backend, call: { principal, timeoutMs } }) {
       const id = principal.tokenId;

@@ -15,12 +15,12 @@ import {
 import { invalid } from '../problem.js';
 import { jsonReply, recordToJson } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { countSchema, entrySchema, component } from '../schemas.js';
+import { countSchema, entrySchema, openApiComponent } from '../schemas.js';
 
 const defaultLimit = 100;
 const compactedResponse = { description: 'The revision was compacted.' };
 
-const rangePage = component(
+const rangePage = openApiComponent(
   'RangePage',
   z.object({
     revision: countSchema,
@@ -85,7 +85,7 @@ const countRoute = route({
   summary: 'Count the keys of a range',
   parameters: { ...spanParameters, ...readParameters },
   responses: {
-    200: { description: 'The count.', schema: component('Count', z.object({ count: countSchema })) },
+    200: { description: 'The count.', schema: openApiComponent('Count', z.object({ count: countSchema })) },
     410: compactedResponse,
   },
   async handle({ backend, call, parameters }) {
@@ -96,7 +96,7 @@ const countRoute = route({
   },
 });
 
-const changeSchema = component(
+const changeSchema = openApiComponent(
   'Change',
   z.object({
     revision: countSchema,
@@ -108,7 +108,7 @@ const changeSchema = component(
   }),
 );
 
-const historySchema = component(
+const historySchema = openApiComponent(
   'History',
   z.object({
     changes: z.array(changeSchema),

@@ -4,9 +4,9 @@ import { z } from 'zod';
 import { callParameters, integerSchema } from '../parameters.js';
 import { jsonReply } from '../reply.js';
 import { route } from '../route.js';
-import { countSchema, component } from '../schemas.js';
+import { countSchema, openApiComponent } from '../schemas.js';
 
-const revisionsSchema = component(
+const revisionsSchema = openApiComponent(
   'Revisions',
   z.object({
     current: countSchema,

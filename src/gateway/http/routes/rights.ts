@@ -10,17 +10,17 @@ import { callParameters, keySchema, spanParameters } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { jsonReply, decodeUtf8, type Json } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { component } from '../schemas.js';
+import { openApiComponent } from '../schemas.js';
 
 const spansMax = 1_000;
 
 const boundSchema = z.string().optional();
-const spanSchema = component(
+const spanSchema = openApiComponent(
   'ReadableSpan',
   z.object({ start: boundSchema, startBase64: boundSchema, end: boundSchema, endBase64: boundSchema }),
 );
 
-const selfSchema = component(
+const selfSchema = openApiComponent(
   'AccessSelf',
   z.object({
     isEnabled: z.boolean().describe('Whether access control is on.'),
@@ -32,7 +32,7 @@ const selfSchema = component(
   }),
 );
 
-const explanationSchema = component(
+const explanationSchema = openApiComponent(
   'AccessExplanation',
   z.object({ isAllowed: z.boolean(), reason: z.string(), roles: z.array(z.string()) }),
 );

@@ -1,16 +1,16 @@
 // The routes under `/v1/access/tokens`: list, create and revoke access tokens.
 
 import { z } from 'zod';
-import { allowAnyNotation } from '../json-body.js';
+import { allowFloatNotation } from '../json-body.js';
 import { callParameters, integerSchema } from '../parameters.js';
 import { jsonReply } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { countSchema, component } from '../schemas.js';
+import { countSchema, openApiComponent } from '../schemas.js';
 
 const tokenIdSchema = z.string().describe('Identifies the token. It is not secret.');
 const expiresMsSchema = countSchema.optional().describe('In Unix milliseconds. Absent if the token does not expire.');
 
-const tokenSchema = component(
+const tokenSchema = openApiComponent(
   'Token',
   z.object({
     id: tokenIdSchema,
@@ -22,11 +22,11 @@ const tokenSchema = component(
   }),
 );
 
-const tokenRequest = component(
+const tokenRequest = openApiComponent(
   'TokenRequest',
   z.strictObject({
     user: z.string(),
-    ttlMs: allowAnyNotation(integerSchema(1_000)).optional().describe('Default: the token does not expire.'),
+    ttlMs: allowFloatNotation(integerSchema(1_000)).optional().describe('Default: the token does not expire.'),
     note: z.string().optional(),
   }),
 );
@@ -39,7 +39,10 @@ export const tokenRoutes: readonly Route[] = [
     summary: 'List all tokens, without their secrets',
     parameters: callParameters,
     responses: {
-      200: { description: 'The tokens.', schema: component('TokenList', z.object({ tokens: z.array(tokenSchema) })) },
+      200: {
+        description: 'The tokens.',
+        schema: openApiComponent('TokenList', z.object({ tokens: z.array(tokenSchema) })),
+      },
     },
     async handle({ backend, call: { principal, timeoutMs } }) {
       return jsonReply({
@@ -57,7 +60,7 @@ export const tokenRoutes: readonly Route[] = [
     responses: {
       200: {
         description: 'The token. Its secret cannot be read again.',
-        schema: component(
+        schema: openApiComponent(
           'NewToken',
           z.object({ token: z.string(), id: tokenIdSchema, user: z.string(), expiresMs: expiresMsSchema }),
         ),
@@ -78,7 +81,7 @@ export const tokenRoutes: readonly Route[] = [
     responses: {
       200: {
         description: 'The token was revoked.',
-        schema: component('RevokedToken', z.object({ id: tokenIdSchema })),
+        schema: openApiComponent('RevokedToken', z.object({ id: tokenIdSchema })),
       },
     },
     async handle({ backend, call: { principal, timeoutMs }, parameters }) {

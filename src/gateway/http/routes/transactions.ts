@@ -10,11 +10,11 @@ import { callParameters } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { jsonReply, type Reply } from '../reply.js';
 import { route, type Context } from '../route.js';
-import { countSchema, entrySchema, component } from '../schemas.js';
+import { countSchema, entrySchema, openApiComponent } from '../schemas.js';
 import { transactionDocument } from '../transaction-document.js';
 import { toClientOptions, idempotencyErrors } from './writes.js';
 
-const stepResult: z.ZodType = component(
+const stepResult: z.ZodType = openApiComponent(
   'StepResult',
   z.object({
     entry: entrySchema.nullable().optional(),
@@ -28,12 +28,12 @@ const stepResult: z.ZodType = component(
   }),
 );
 
-const outcomeSchema = component(
+const outcomeSchema = openApiComponent(
   'TransactionOutcome',
   z.object({ succeeded: z.boolean(), results: z.array(stepResult) }),
 );
 
-const resultSchema = component(
+const resultSchema = openApiComponent(
   'TransactionResult',
   z.object({
     revision: countSchema,

@@ -5,7 +5,7 @@ import { asBuffer } from '../../../base/bytes.js';
 import { callParameters, integerSchema, keySchema } from '../parameters.js';
 import { jsonReply, keyToJson, recordToJson, type Json } from '../reply.js';
 import { route } from '../route.js';
-import { countSchema, keyFields, component } from '../schemas.js';
+import { countSchema, keyFields, openApiComponent } from '../schemas.js';
 import { readChildren, type TreeChild } from '../tree-level.js';
 
 const previewBytes = 120;
@@ -20,7 +20,7 @@ const parameters = {
   ...callParameters,
 };
 
-const childSchema = component(
+const childSchema = openApiComponent(
   'TreeChild',
   z.object({
     ...keyFields,
@@ -44,7 +44,7 @@ export const treeRoute = route({
   responses: {
     200: {
       description: 'The children, in key order.',
-      schema: component(
+      schema: openApiComponent(
         'TreeLevel',
         z.object({ revision: countSchema, children: z.array(childSchema), more: z.boolean() }),
       ),

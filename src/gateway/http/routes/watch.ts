@@ -7,13 +7,13 @@ import { parseLastEventId } from '../headers.js';
 import { flagSchema, integerSchema, keySchema, parseSpan, spanParameters } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { route } from '../route.js';
-import { countSchema, eventSchema, component } from '../schemas.js';
-import { changesAfter, stalledError, WatchQueue, type Delivery } from '../watch-queue.js';
+import { countSchema, eventSchema, openApiComponent } from '../schemas.js';
+import { changesAfter, stalledError, WatchQueue, type WatchEventBatch } from '../watch-queue.js';
 
 /** How long a new watch waits for the node to confirm the current revision. */
 const startTimeoutMs = 10_000;
 
-component(
+openApiComponent(
   'WatchBatch',
   z.object({
     revision: countSchema,
@@ -60,7 +60,7 @@ export const watchRoute = route({
 });
 
 /** Waits for the first events, so that a watch that cannot start gets an error status, which proxies act on. */
-async function awaitFirstEvents(queue: WatchQueue): Promise<Delivery[]> {
+async function awaitFirstEvents(queue: WatchQueue): Promise<WatchEventBatch[]> {
   for (;;) {
     const deliveries = await queue.next(startTimeoutMs);
     const events = deliveries.flat();
@@ -74,7 +74,7 @@ async function awaitFirstEvents(queue: WatchQueue): Promise<Delivery[]> {
 
 async function* streamEvents(
   queue: WatchQueue,
-  first: Delivery[],
+  first: WatchEventBatch[],
   encoder: EventEncoder,
 ): AsyncGenerator<readonly Uint8Array[]> {
   // The events are not variables of the generator, so that only their text is held while the caller is slow.

@@ -13,7 +13,7 @@ export const beginRevisions: OperationRule<BeginRevisionsOperation> = {
   },
 
   apply({ txn }) {
-    if (txn.revision === 0) txn.skipTo(1);
+    if (txn.revision === 0) txn.skipToRevision(1);
     return txn.result('OK', 0);
   },
 };

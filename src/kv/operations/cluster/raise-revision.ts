@@ -3,7 +3,7 @@
 // skipped revision returns the state before this operation.
 
 import type { RaiseRevisionOperation } from '../../commands.js';
-import { roundUpToStep } from '../../revision-gaps.js';
+import { roundUpToBumpUnit } from '../../revision-gaps.js';
 import type { OperationRule } from '../rule.js';
 
 export const raiseRevision: OperationRule<RaiseRevisionOperation> = {
@@ -16,7 +16,7 @@ export const raiseRevision: OperationRule<RaiseRevisionOperation> = {
   },
 
   apply({ txn }, _run, { revision }) {
-    if (revision > txn.revision) txn.skipTo(roundUpToStep(revision));
+    if (revision > txn.revision) txn.skipToRevision(roundUpToBumpUnit(revision));
     return txn.result('OK', 0);
   },
 };

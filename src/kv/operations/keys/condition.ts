@@ -2,15 +2,15 @@
 
 import { assertNever } from '../../../base/assert.js';
 import type { Condition } from '../../commands.js';
-import type { Head } from '../../records/schema.js';
+import type { KeyHead } from '../../records/schema.js';
 
 /** Returns `head`, a key's latest state, unless it is a tombstone. */
-export function liveHead(head: Head | undefined): Head | undefined {
+export function liveHead(head: KeyHead | undefined): KeyHead | undefined {
   return head === undefined || head.deleted ? undefined : head;
 }
 
 /** `existing` is the key's head, or `undefined` if the key does not exist. */
-export function conditionHolds(condition: Condition | undefined, existing: Head | undefined): boolean {
+export function conditionHolds(condition: Condition | undefined, existing: KeyHead | undefined): boolean {
   if (condition === undefined) return true;
   switch (condition.kind) {
     case 'modRevision':

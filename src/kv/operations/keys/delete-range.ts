@@ -28,8 +28,8 @@ export const deleteRange: OperationRule<DeleteRangeOperation> = {
     assert(context.prefetch instanceof RangePrefetch, 'the keys of a delete range were not loaded');
     const { foundKeys, tooLarge } = context.prefetch;
     if (tooLarge) return txn.result('TOO_LARGE', foundKeys.length);
-    const next = bulk === true ? foundKeys.slice(txn.count, txn.count + bulkKeysPerTickMax) : foundKeys;
+    const next = bulk === true ? foundKeys.slice(txn.writeCount, txn.writeCount + bulkKeysPerTickMax) : foundKeys;
     for (const { key, head } of next) txn.delete(key, head);
-    return txn.count < foundKeys.length ? undefined : txn.result('OK', txn.count);
+    return txn.writeCount < foundKeys.length ? undefined : txn.result('OK', txn.writeCount);
   },
 };

@@ -17,6 +17,6 @@ export const deleteKey: OperationRule<DeleteOperation> = {
     const existing = liveHead(memtables.head(key));
     if (!conditionHolds(condition, existing)) return txn.result('CONFLICT', 0);
     if (existing !== undefined) txn.delete(key, existing);
-    return txn.result('OK', txn.count);
+    return txn.result('OK', txn.writeCount);
   },
 };

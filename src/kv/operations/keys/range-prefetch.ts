@@ -5,7 +5,7 @@
 
 import { kvLimits, type KeySpan, type Revision } from '../../commands.js';
 import type { CommandLevels } from '../../format-level.js';
-import type { Candidate, FetchHold, Memtables } from '../../memtables.js';
+import type { KeyWithHead, FetchHold, Memtables } from '../../memtables.js';
 import { liveRange, tombstoneRange } from '../../records/schema.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
 import type { Prefetch } from '../prefetch.js';
@@ -52,7 +52,7 @@ export class RangePrefetch implements Prefetch {
   private keyBytes = 0;
   private overLimit = false;
   /** The live keys and any requested tombstones, in order. Holds at most one more than the limit. */
-  readonly foundKeys: Candidate[] = [];
+  readonly foundKeys: KeyWithHead[] = [];
 
   constructor(memtables: Memtables, range: KeySpan, plan: RangePrefetchOptions = {}) {
     this.memtables = memtables;
@@ -65,7 +65,7 @@ export class RangePrefetch implements Prefetch {
     // The hold keeps flushed memtables in memory. It stays open until the command is done, because fetched
     // records are merged with the memtables later.
     this.hold = memtables.openHold();
-    const known = this.deletedAfter === undefined ? memtables.cachedWithin(this.span) : undefined;
+    const known = this.deletedAfter === undefined ? memtables.cachedKeysInSpan(this.span) : undefined;
     if (known === undefined) return;
     this.remainingSpan = emptySpan;
     this.addRecords(this.reverse ? known.toReversed() : known);
@@ -108,7 +108,7 @@ export class RangePrefetch implements Prefetch {
       this.remainingSpan =
         coveredSpan.end === undefined ? emptySpan : { start: coveredSpan.end, end: this.remainingSpan.end };
     const isComplete = this.neededRange() === undefined;
-    if (isComplete && this.deletedAfter === undefined) this.memtables.cacheWithin(this.span, this.foundKeys);
+    if (isComplete && this.deletedAfter === undefined) this.memtables.cacheKeysInSpan(this.span, this.foundKeys);
   }
 
   /** Releases the hold when the command is done. */
@@ -117,7 +117,7 @@ export class RangePrefetch implements Prefetch {
   }
 
   /** Adds candidates, given in scan order, until the limit is exceeded. */
-  private addRecords(candidates: readonly Candidate[]): void {
+  private addRecords(candidates: readonly KeyWithHead[]): void {
     const { deletedAfter = Infinity } = this;
     for (const candidate of candidates) {
       if (candidate.head.deleted && candidate.head.modRevision <= deletedAfter) continue;

@@ -6,7 +6,7 @@ import type { ByteString } from '../../../base/bytes.js';
 import type { Lease } from '../../tables/leases.js';
 import { liveHead } from '../keys/condition.js';
 import type { Prefetch, PendingFetch } from '../prefetch.js';
-import type { Scope } from '../rule.js';
+import type { OperationState } from '../rule.js';
 
 /**
  * The most keys deleted per event-loop tick. Each key needs a store lookup, which takes a few microseconds.
@@ -26,7 +26,7 @@ export class LeaseDeletion implements Prefetch {
   }
 
   /** Deletes the next keys. Returns false if keys remain and the command must yield. */
-  advance({ memtables, txn, tables }: Scope): boolean {
+  advance({ memtables, txn, tables }: OperationState): boolean {
     for (let i = 0; i < keysPerTickMax; i++) {
       const key = this.keys[this.deletedCount];
       if (key === undefined) {

@@ -24,6 +24,6 @@ export const revokeLease: OperationRule<RevokeLeaseOperation> = {
     if (context.prefetch === undefined && !mayRevoke(tables, lease, context)) return txn.result('DENIED', 0);
     context.prefetch ??= new LeaseDeletion([lease]);
     assert(context.prefetch instanceof LeaseDeletion, 'another command is in progress');
-    return context.prefetch.advance(scope) ? txn.result('OK', txn.count) : undefined;
+    return context.prefetch.advance(scope) ? txn.result('OK', txn.writeCount) : undefined;
   },
 };

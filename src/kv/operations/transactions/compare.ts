@@ -4,17 +4,17 @@
 import { assertNever } from '../../../base/assert.js';
 import { asBuffer } from '../../../base/bytes.js';
 import type { CompareNumber, CompareValue, Relation } from '../../commands.js';
-import type { Head } from '../../records/schema.js';
+import type { KeyHead } from '../../records/schema.js';
 
 /** `existing` is `undefined` for a missing key. */
-export function numberHolds(
+export function numberCompareHolds(
   { kind, relation, number }: CompareNumber,
-  existing: Pick<Head, CompareNumber['kind']> | undefined,
+  existing: Pick<KeyHead, CompareNumber['kind']> | undefined,
 ): boolean {
   return satisfiesRelation(relation, (existing === undefined ? 0 : existing[kind]) - number);
 }
 
-export function valueHolds(compare: CompareValue, value: Uint8Array): boolean {
+export function valueCompareHolds(compare: CompareValue, value: Uint8Array): boolean {
   return satisfiesRelation(compare.relation, asBuffer(value).compare(compare.value));
 }
 

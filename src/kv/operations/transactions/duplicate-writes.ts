@@ -20,15 +20,15 @@ export function findDuplicateWrite({ success, failure }: TransactionOperation): 
  * The write set of a list of steps. Each method adds to it, or returns the key that would be written twice.
  */
 class WriteSet {
-  private readonly puts = new Keys();
-  private readonly deletes = new Keys();
+  private readonly puts = new KeySet();
+  private readonly deletes = new KeySet();
   /** The transaction limits keep this list short. */
   private readonly ranges: KeySpan[] = [];
   /**
    * Prefixes of sequential keys. These keys never collide with each other, but may collide with any other
    * write under the prefix.
    */
-  private readonly prefixes = new Prefixes();
+  private readonly prefixes = new PrefixSet();
 
   addSteps(steps: readonly TransactionStep[]): ByteString | undefined {
     for (const step of steps) {
@@ -76,7 +76,7 @@ class WriteSet {
       for (const prefix of branch.prefixes.all) if (this.hasWriteUnder(prefix)) return prefix;
       for (const key of branch.deletes.all) if (this.isPut(key)) return key;
       for (const range of branch.ranges) {
-        const key = this.putWithin(range);
+        const key = this.findPutWithin(range);
         if (key !== undefined) return key;
       }
     }
@@ -103,7 +103,7 @@ class WriteSet {
 
   private deleteRange(range: KeySpan): ByteString | undefined {
     this.ranges.push(range);
-    return this.putWithin(range);
+    return this.findPutWithin(range);
   }
 
   private findPutUnder(prefix: ByteString): ByteString | undefined {
@@ -126,12 +126,12 @@ class WriteSet {
     return key !== undefined || this.ranges.some((range) => overlaps(range, span));
   }
 
-  private putWithin(range: KeySpan): ByteString | undefined {
+  private findPutWithin(range: KeySpan): ByteString | undefined {
     return this.puts.firstWithin(range) ?? this.prefixes.firstOverlapping(range);
   }
 }
 
-class Keys {
+class KeySet {
   readonly all = new Set<ByteString>();
   /** Built on the first span query. Most transactions never need it. */
   private sorted: ByteString[] | undefined;
@@ -148,7 +148,7 @@ class Keys {
   }
 }
 
-class Prefixes {
+class PrefixSet {
   /** Sorted, and no prefix contains another, so only the last prefix at or below a key can cover it. */
   readonly all: ByteString[] = [];
 

@@ -4,7 +4,7 @@
 import type { ByteString } from '../../../base/bytes.js';
 import { kvLimits } from '../../commands.js';
 
-export class KeyCount {
+export class TransactionKeyCounter {
   /**
    * The keys counted so far. It is `undefined` below the format level `distinctKeys`, where every use of a
    * key counts as a separate key.

@@ -9,7 +9,7 @@ import {
   kvLimits,
   type Compare,
   type CompareUnchanged,
-  type CachedCode,
+  type ExecutedResultCode,
   type KeySpan,
   type LeaseId,
   type MutateStep,
@@ -19,19 +19,19 @@ import {
   type Revision,
   type TransactionOperation,
 } from '../../commands.js';
-import type { Candidate, Memtables } from '../../memtables.js';
-import type { Head } from '../../records/schema.js';
+import type { KeyWithHead, Memtables } from '../../memtables.js';
+import type { KeyHead } from '../../records/schema.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
 import type { LeaseRejection, LeaseTable } from '../../tables/leases.js';
 import { liveHead } from '../keys/condition.js';
 import { RangePrefetch, type BulkLimits, type RangePrefetchOptions } from '../keys/range-prefetch.js';
 import type { Prefetch, PendingFetch } from '../prefetch.js';
-import { numberHolds, valueHolds } from './compare.js';
-import type { KeyCount } from './key-count.js';
+import { numberCompareHolds, valueCompareHolds } from './compare.js';
+import type { TransactionKeyCounter } from './key-count.js';
 import { applyMutation } from './mutations.js';
 import { RecentWrites } from './recent-writes.js';
 import { sequentialKey, sequentialWritesMax } from './sequential-keys.js';
-import { isSpan, isInSpan, type PlainStep } from './walk.js';
+import { isSpan, isInSpan, type LeafStep } from './walk.js';
 
 /** One key that is written: its new value, or `undefined` where it is deleted. */
 export interface PlannedWrite {
@@ -42,7 +42,7 @@ export interface PlannedWrite {
 
 /** The reason why a transaction is rejected as a whole. */
 export interface PlanRejection {
-  readonly code: Extract<CachedCode, 'INVALID_ARGUMENT' | 'COMPACTED' | 'FUTURE_REVISION'> | LeaseRejection;
+  readonly code: Extract<ExecutedResultCode, 'INVALID_ARGUMENT' | 'COMPACTED' | 'FUTURE_REVISION'> | LeaseRejection;
   /** The index of the failing step among the steps of the branches taken. */
   readonly step: number;
 }
@@ -61,7 +61,7 @@ const keysPerTickMax = 200;
 /** Steps per tick, including those without a lookup. Each takes under a microsecond. */
 const stepsPerTickMax = 1_000;
 
-export class Plan implements Prefetch {
+export class TransactionPlan implements Prefetch {
   /**
    * The planned writes, in step order. The list may delete a key that does not exist, or delete the same key
    * twice.
@@ -95,7 +95,7 @@ export class Plan implements Prefetch {
   private branchPath = '';
   /** Whether a compared or deleted span exceeds the limits of one command. */
   private isSpanTooLarge = false;
-  private readonly keyCount: KeyCount;
+  private readonly keyCount: TransactionKeyCounter;
   private bytesRead = 0;
   private keysThisTick = 0;
   private awaitedRange: StoreRange | undefined;
@@ -108,7 +108,7 @@ export class Plan implements Prefetch {
     state: { readonly revision: Revision; readonly compactedRevision: Revision },
     operation: TransactionOperation,
     principal: PrincipalName | undefined,
-    count: KeyCount,
+    count: TransactionKeyCounter,
     bulkLimits: BulkLimits,
   ) {
     this.bulkLimits = bulkLimits;
@@ -119,7 +119,7 @@ export class Plan implements Prefetch {
     this.newestRevision = state.revision;
     this.compactedRevision = state.compactedRevision;
     this.operation = operation;
-    this.coroutine = this.decide();
+    this.coroutine = this.buildPlan();
   }
 
   /** The branches taken, encoded as in the result's `path`. */
@@ -128,7 +128,7 @@ export class Plan implements Prefetch {
   }
 
   /** The number of keys examined so far. */
-  get keys(): number {
+  get examinedKeyCount(): number {
     return this.keyCount.keys + this.bulkKeys;
   }
 
@@ -165,7 +165,7 @@ export class Plan implements Prefetch {
     this.activePrefetch = undefined;
   }
 
-  private *decide(): Generator<PendingFetch, void, void> {
+  private *buildPlan(): Generator<PendingFetch, void, void> {
     yield* this.planTransaction(this.operation);
     this.writeRejection ??= this.readRejection;
     if (this.sequentialWrites.size > 0 && this.bulkKeys > 0)
@@ -196,27 +196,27 @@ export class Plan implements Prefetch {
     const { of } = compare;
     if (!isSpan(of)) {
       const head = liveHead(yield* this.head(of));
-      if (compare.kind !== 'value') return numberHolds(compare, head);
+      if (compare.kind !== 'value') return numberCompareHolds(compare, head);
       if (head === undefined) return false;
-      return valueHolds(compare, yield* this.loadValue({ key: of, head, version: undefined }));
+      return valueCompareHolds(compare, yield* this.loadValue({ key: of, head, version: undefined }));
     }
-    const { foundKeys } = yield* this.loadAll(of);
-    if (foundKeys.length === 0) return compare.kind !== 'value' && numberHolds(compare, undefined);
+    const { foundKeys } = yield* this.loadWholeSpan(of);
+    if (foundKeys.length === 0) return compare.kind !== 'value' && numberCompareHolds(compare, undefined);
     for (const candidate of foundKeys) {
       if (this.isTooLarge) return false;
       const holds =
         compare.kind === 'value'
-          ? valueHolds(compare, yield* this.loadValue(candidate))
-          : numberHolds(compare, candidate.head);
+          ? valueCompareHolds(compare, yield* this.loadValue(candidate))
+          : numberCompareHolds(compare, candidate.head);
       if (!holds) return false;
     }
     return true;
   }
 
-  private *planStep(step: PlainStep): Generator<PendingFetch, void, void> {
+  private *planStep(step: LeafStep): Generator<PendingFetch, void, void> {
     switch (step.kind) {
       case 'put':
-        if (step.keepValue === true || step.keepLease === true) return yield* this.planRewrite(step);
+        if (step.keepValue === true || step.keepLease === true) return yield* this.planPutKeepingFields(step);
         this.keyCount.countKey(step.key);
         this.planLeaseAttachment(step.key, step.leaseId);
         this.writes.push(step);
@@ -240,7 +240,7 @@ export class Plan implements Prefetch {
         this.writes.push({ key: step.key, value: undefined });
         return;
       case 'deleteRange': {
-        const { foundKeys } = step.bulk === true ? yield* this.loadBulk(step) : yield* this.loadAll(step);
+        const { foundKeys } = step.bulk === true ? yield* this.loadBulk(step) : yield* this.loadWholeSpan(step);
         for (const { key } of foundKeys) this.writes.push({ key, value: undefined });
         return;
       }
@@ -273,7 +273,7 @@ export class Plan implements Prefetch {
   }
 
   /** Plans a put that keeps the key's value, its lease or both. */
-  private *planRewrite(step: PutOperation): Generator<PendingFetch, void, void> {
+  private *planPutKeepingFields(step: PutOperation): Generator<PendingFetch, void, void> {
     const { key } = step;
     const head = liveHead(yield* this.head(key));
     if (head === undefined) {
@@ -315,14 +315,14 @@ export class Plan implements Prefetch {
       const sequential = this.sequentialWrites.get(at);
       if (sequential === undefined) {
         writes.push(write);
-        yield* this.lookUp();
+        yield* this.yieldIfTickBudgetSpent();
         const isNothing = value === undefined && (deleted.has(key) || liveHead(this.memtables.head(key)) === undefined);
         if (value === undefined) deleted.add(key);
         if (!isNothing) sub++;
         continue;
       }
       const generated = sequentialKey(sequential.prefix, this.newestRevision + 1, sub++);
-      yield* this.lookUp();
+      yield* this.yieldIfTickBudgetSpent();
       // A client has already written this future key explicitly.
       if (liveHead(this.memtables.head(generated)) !== undefined) {
         this.writeRejection ??= { code: 'INVALID_ARGUMENT', step: sequential.stepIndex };
@@ -348,20 +348,20 @@ export class Plan implements Prefetch {
     }
   }
 
-  private *head(key: ByteString): Generator<PendingFetch, Head | undefined, void> {
+  private *head(key: ByteString): Generator<PendingFetch, KeyHead | undefined, void> {
     this.keyCount.countKey(key);
-    yield* this.lookUp();
+    yield* this.yieldIfTickBudgetSpent();
     return this.memtables.head(key);
   }
 
   /** Called before each store lookup. Yields when the tick's budget is used up. */
-  private *lookUp(): Generator<PendingFetch, void, void> {
+  private *yieldIfTickBudgetSpent(): Generator<PendingFetch, void, void> {
     if (++this.keysThisTick <= keysPerTickMax) return;
     this.keysThisTick = 0;
     yield 'nextTick';
   }
 
-  private *loadAll(span: KeySpan): Generator<PendingFetch, RangePrefetch, void> {
+  private *loadWholeSpan(span: KeySpan): Generator<PendingFetch, RangePrefetch, void> {
     const load = yield* this.load(span, {});
     this.isSpanTooLarge ||= load.tooLarge;
     return load;
@@ -373,7 +373,7 @@ export class Plan implements Prefetch {
       bytesMax: this.bulkLimits.bytesMax - this.bulkBytes,
     };
     const load = new RangePrefetch(this.memtables, span, left);
-    yield* this.fetch(load);
+    yield* this.runPrefetch(load);
     this.bulkKeys += load.foundKeys.length;
     this.bulkBytes += load.foundBytes;
     this.isSpanTooLarge ||= load.tooLarge;
@@ -382,20 +382,20 @@ export class Plan implements Prefetch {
 
   private *load(span: KeySpan, plan: RangePrefetchOptions): Generator<PendingFetch, RangePrefetch, void> {
     const load = new RangePrefetch(this.memtables, span, plan);
-    yield* this.fetch(load);
+    yield* this.runPrefetch(load);
     for (const { key } of load.foundKeys) this.keyCount.countKey(key);
     return load;
   }
 
-  private *fetch(load: Prefetch): Generator<PendingFetch, void, void> {
+  private *runPrefetch(load: Prefetch): Generator<PendingFetch, void, void> {
     this.activePrefetch = load;
     for (let needed = load.neededRange(); needed !== undefined; needed = load.neededRange()) yield needed;
     this.close();
   }
 
-  private *loadValue({ key, head, version }: Candidate): Generator<PendingFetch, Uint8Array, void> {
+  private *loadValue({ key, head, version }: KeyWithHead): Generator<PendingFetch, Uint8Array, void> {
     this.bytesRead += head.valueBytes;
-    yield* this.lookUp();
+    yield* this.yieldIfTickBudgetSpent();
     return (version ?? this.memtables.version(key, head.modRevision, head.sub)).value;
   }
 
@@ -405,12 +405,12 @@ export class Plan implements Prefetch {
     if (since < this.compactedRevision) return false;
     const limits = { keysMax: kvLimits.transactionSinceMax, deletedAfter: this.compactedRevision };
     const load = new RangePrefetch(this.memtables, of, limits);
-    yield* this.fetch(load);
+    yield* this.runPrefetch(load);
     if (!load.tooLarge) return !load.foundKeys.some(({ head }) => head.modRevision > since);
     if (this.recentWrites === undefined) {
       const since = Math.max(oldestSinceRevision(this.operation), this.compactedRevision);
       this.recentWrites = new RecentWrites(this.memtables, since, this.newestRevision);
-      yield* this.fetch(this.recentWrites);
+      yield* this.runPrefetch(this.recentWrites);
     }
     const { exceedsLimits, writes } = this.recentWrites;
     return !exceedsLimits && !writes.some(({ key, revision }) => revision > since && isInSpan(key, of));

@@ -27,7 +27,7 @@ export class RecentWrites implements Prefetch {
   constructor(memtables: Memtables, since: Revision, newest: Revision) {
     this.position = { revision: since, sub: subRevisionMax };
     // Revisions that are no longer in memory are durable in the store.
-    this.throughRevision = (memtables.historyFrom ?? newest + 1) - 1;
+    this.throughRevision = (memtables.oldestRevisionInMemory ?? newest + 1) - 1;
     this.isAtEnd = this.throughRevision <= since;
     for (const { key, modRevision, valueBytes } of memtables.versionsAfter(since)) {
       this.add(key, modRevision, valueBytes);

@@ -7,8 +7,8 @@ import { liveHead } from '../keys/condition.js';
 import { bulkLimitsAt } from '../keys/range-prefetch.js';
 import { createAttachCheck } from '../lease-access.js';
 import type { OperationRule } from '../rule.js';
-import { KeyCount } from './key-count.js';
-import { Plan } from './plan.js';
+import { TransactionKeyCounter } from './key-count.js';
+import { TransactionPlan } from './plan.js';
 import { allSteps, visitTransaction, writesValue } from './walk.js';
 
 /** The most writes per event-loop tick. Each write takes a few microseconds. */
@@ -26,13 +26,13 @@ export const transaction: OperationRule<TransactionOperation> = {
 
   neededRange({ memtables, txn, tables, software }, context, operation) {
     const isDistinct = software.commandLevels.distinctKeys <= context.formatLevel;
-    context.prefetch ??= new Plan(
+    context.prefetch ??= new TransactionPlan(
       memtables,
       createAttachCheck(tables),
       txn,
       operation,
       context.principal,
-      new KeyCount(isDistinct),
+      new TransactionKeyCounter(isDistinct),
       bulkLimitsAt(context.formatLevel, software.commandLevels),
     );
     return context.prefetch.neededRange();
@@ -40,13 +40,13 @@ export const transaction: OperationRule<TransactionOperation> = {
 
   apply({ memtables, txn }, context) {
     const plan = context.prefetch;
-    assert(plan instanceof Plan, 'a transaction was executed before its branches were planned');
-    if (plan.isTooLarge) return txn.result('TOO_LARGE', plan.keys);
+    assert(plan instanceof TransactionPlan, 'a transaction was executed before its branches were planned');
+    if (plan.isTooLarge) return txn.result('TOO_LARGE', plan.examinedKeyCount);
     const { rejection } = plan;
     if (rejection !== undefined) return txn.result(rejection.code, rejection.step, plan.path);
     for (let i = 0; i < writesPerTickMax; i++) {
       const write = plan.nextWrite();
-      if (write === undefined) return txn.result('OK', txn.count, plan.path);
+      if (write === undefined) return txn.result('OK', txn.writeCount, plan.path);
       const { key, value, leaseId = 0 } = write;
       const previous = memtables.head(key);
       const existing = liveHead(previous);

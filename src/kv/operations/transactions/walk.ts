@@ -3,11 +3,11 @@
 import { assertNever } from '../../../base/assert.js';
 import type { ByteString } from '../../../base/bytes.js';
 import type { KeySpan, TransactionOperation, TransactionStep } from '../../commands.js';
-import type { TouchVisitor } from '../rule.js';
+import type { TouchedKeyVisitor } from '../rule.js';
 import { prefixSpan } from './sequential-keys.js';
 
 /** A step that is not a nested transaction. */
-export type PlainStep = Exclude<TransactionStep, TransactionOperation>;
+export type LeafStep = Exclude<TransactionStep, TransactionOperation>;
 
 /**
  * Whether the step stores a value. Such a step grows the store, and its response contains only what it wrote.
@@ -25,7 +25,7 @@ export function isInSpan(key: ByteString, { start, end }: KeySpan): boolean {
 }
 
 /** Yields the plain steps of both branches, including those of nested transactions. */
-export function* allSteps({ success, failure }: TransactionOperation): Generator<PlainStep> {
+export function* allSteps({ success, failure }: TransactionOperation): Generator<LeafStep> {
   for (const step of [...success, ...failure]) {
     if (step.kind === 'transaction') yield* allSteps(step);
     else yield step;
@@ -33,8 +33,8 @@ export function* allSteps({ success, failure }: TransactionOperation): Generator
 }
 
 /** The steps that were executed, in order. `path` comes from the transaction's result. */
-export function executedSteps(operation: TransactionOperation, path: ByteString): PlainStep[] {
-  const steps: PlainStep[] = [];
+export function executedSteps(operation: TransactionOperation, path: ByteString): LeafStep[] {
+  const steps: LeafStep[] = [];
   let reached = 0;
   const follow = ({ success, failure }: TransactionOperation): void => {
     for (const step of path.charCodeAt(reached++) === 1 ? success : failure) {
@@ -47,7 +47,10 @@ export function executedSteps(operation: TransactionOperation, path: ByteString)
 }
 
 /** Visits every key and range that the transaction may read or write. */
-export function visitTransaction({ compare, success, failure }: TransactionOperation, visitor: TouchVisitor): void {
+export function visitTransaction(
+  { compare, success, failure }: TransactionOperation,
+  visitor: TouchedKeyVisitor,
+): void {
   for (const { of } of compare) {
     if (isSpan(of)) visitor.range('read', of.start, of.end);
     else visitor.key('read', of);
@@ -55,7 +58,7 @@ export function visitTransaction({ compare, success, failure }: TransactionOpera
   for (const step of [...success, ...failure]) visitStep(step, visitor);
 }
 
-function visitStep(step: TransactionStep, visitor: TouchVisitor): void {
+function visitStep(step: TransactionStep, visitor: TouchedKeyVisitor): void {
   switch (step.kind) {
     case 'put':
     case 'delete':

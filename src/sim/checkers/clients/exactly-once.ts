@@ -81,7 +81,7 @@ export function checkExactlyOnce(operations: readonly HistoryOperation[]): Findi
   const perKey = evidenceByKey(operations);
   checkUniqueRevisions(perKey, findings);
   for (const evidence of perKey) {
-    checkValuesOnce(evidence, findings);
+    checkValuesWrittenOnce(evidence, findings);
     checkVersionCount(evidence, space, findings);
   }
   return findings.list;
@@ -103,7 +103,7 @@ function checkUniqueRevisions(perKey: readonly KeyEvidence[], findings: Findings
 }
 
 /** A value with a single possible writer appears at one revision, or at none if that write failed. */
-function checkValuesOnce({ operations }: KeyEvidence, findings: Findings): void {
+function checkValuesWrittenOnce({ operations }: KeyEvidence, findings: Findings): void {
   const writers = new Map<string, HistoryOperation | 'many'>();
   for (const operation of operations) {
     const value = operation.op === 'get' ? null : valueWritten(operation);

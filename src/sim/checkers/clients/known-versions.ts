@@ -30,7 +30,7 @@ export interface KeyEvidence {
   /** Writes with an unknown revision or an unknown outcome. */
   readonly unorderedWrites: readonly HistoryOperation[];
   /** The earliest call time among those writes, by written value (null for a deletion). */
-  readonly unorderedSince: ReadonlyMap<string | null, number>;
+  readonly firstUnorderedCallByValue: ReadonlyMap<string | null, number>;
 }
 
 export function evidenceByKey(operations: readonly HistoryOperation[]): KeyEvidence[] {
@@ -62,13 +62,13 @@ function collectEvidence(key: string, operations: readonly HistoryOperation[]): 
     if (known !== undefined && conflicts(known, reported)) contradictions.push([reported, known]);
     versions.set(reported.revision, known === undefined ? reported : merge(known, reported));
   }
-  const unorderedSince = new Map<string | null, number>();
+  const firstUnorderedCallByValue = new Map<string | null, number>();
   for (const write of unorderedWrites) {
     const value = valueWritten(write);
-    unorderedSince.set(value, Math.min(unorderedSince.get(value) ?? Infinity, write.call));
+    firstUnorderedCallByValue.set(value, Math.min(firstUnorderedCallByValue.get(value) ?? Infinity, write.call));
   }
   const ascending = [...versions.values()].sort((a, b) => a.revision - b.revision);
-  return { key, operations, versions: ascending, contradictions, unorderedWrites, unorderedSince };
+  return { key, operations, versions: ascending, contradictions, unorderedWrites, firstUnorderedCallByValue };
 }
 
 /**
@@ -84,7 +84,7 @@ function merge(known: KnownVersion, reported: KnownVersion): KnownVersion {
 export function reportedVersion(source: HistoryOperation): KnownVersion | undefined {
   const { op, out } = source;
   const { rev, mod, ver } = out;
-  if (isOwnRevision(source) && rev !== undefined) {
+  if (didCreateRevision(source) && rev !== undefined) {
     const value = op === 'delete' ? null : (source.v ?? null);
     return {
       revision: rev,
@@ -107,7 +107,7 @@ export function valueRead({ op, out }: HistoryOperation): string | null | undefi
 }
 
 /** Whether an acknowledged write certainly created revision `rev`. A delete may have found nothing. */
-export function isOwnRevision({ op, v, exp, out }: HistoryOperation): boolean {
+export function didCreateRevision({ op, v, exp, out }: HistoryOperation): boolean {
   if (out.st !== 'ok') return false;
   if (op === 'delete') return (out.n ?? 0) > 0;
   // A cas that deletes an absent key changes nothing.

@@ -11,7 +11,7 @@ import { KvorumError } from '../../../base/errors.js';
 import { compareTimes, type HistoryOperation } from '../../history/file.js';
 import { explainViolation } from '../search/explanation.js';
 import { searchLinearization } from '../search/linearization-search.js';
-import { type KeyWithFixedDelete, fixedKeys, isMultiKeyDelete } from './multi-key-deletes.js';
+import { type KeyWithFixedDelete, deletePlacements, isMultiKeyDelete } from './multi-key-deletes.js';
 import { absentValue, noValue, prune, type Register, buildRegister } from './register-model.js';
 import { SearchBudget, type SearchLimits } from '../search/search-budget.js';
 import { smallestViolation } from '../search/smallest-violation.js';
@@ -78,10 +78,10 @@ function checkMultiKeyDelete(
 ): LinearizabilityResult {
   const key = deletion.k;
   const refuted: KeyWithFixedDelete[] = [];
-  for (const keys of fixedKeys(deletion, ofKeys)) {
+  for (const keys of deletePlacements(deletion, ofKeys)) {
     const wrong = keys.find(({ operations }) => {
-      budget.forgetConfigurations();
-      return searchUnlessObvious(buildRegister(operations), budget).kind !== 'linearizable';
+      budget.refundAllConfigurations();
+      return checkRegister(buildRegister(operations), budget).kind !== 'linearizable';
     });
     if (wrong === undefined) return { result: 'linearizable' };
     if (budget.exhaustionReason !== undefined) return { result: 'undecided', key, reason: budget.exhaustionReason };
@@ -114,8 +114,8 @@ function checkKey(
     return { result: 'violation', key, smallest: [divergence], explanation };
   }
   const register = buildRegister(operations);
-  budget.forgetConfigurations();
-  const found = searchUnlessObvious(register, budget);
+  budget.refundAllConfigurations();
+  const found = checkRegister(register, budget);
   if (found.kind === 'linearizable') return { result: 'linearizable' };
   if (found.kind === 'undecided') return { result: 'undecided', key, reason: found.reason };
   // Minimization gets its own budget. Running out only leaves the counterexample longer.
@@ -137,7 +137,7 @@ type KeyVerdict =
  * Runs the search, unless an operation read a value that was never written. The search would find that case
  * only after trying every earlier order.
  */
-function searchUnlessObvious(register: Register, budget: SearchBudget): KeyVerdict {
+function checkRegister(register: Register, budget: SearchBudget): KeyVerdict {
   const written = new Set(register.operations.map(({ writtenValue }) => writtenValue)).add(absentValue).add(noValue);
   const neverWritten = register.operations.find(
     ({ expectedValue, isOptional }) => !isOptional && !written.has(expectedValue),

@@ -14,7 +14,7 @@ export class MonotonicChecker implements RaftChecker {
   }
 
   observe(now: Observation, before: Observation | undefined, earlier: Observation | undefined): void {
-    this.checkBase(now);
+    this.checkLogBase(now);
     if (earlier !== undefined) this.checkRestart(now, earlier);
     if (now.commitIndex > now.lastIndex || now.appliedIndex > now.commitIndex) {
       const { appliedIndex, commitIndex, lastIndex } = now;
@@ -35,7 +35,7 @@ export class MonotonicChecker implements RaftChecker {
     }
   }
 
-  private checkBase(now: Observation): void {
+  private checkLogBase(now: Observation): void {
     const { baseIndex, durableAppliedIndex, lastIndex, stateMachine } = now;
     if (baseIndex <= lastIndex && (stateMachine === undefined || baseIndex <= durableAppliedIndex)) return;
     const message = `the log (baseIndex ${baseIndex}, lastIndex ${lastIndex}) does not cover the durable applied index ${durableAppliedIndex}`;

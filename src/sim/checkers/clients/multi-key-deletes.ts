@@ -23,7 +23,7 @@ export function isMultiKeyDelete({ op, keys, out }: HistoryOperation): boolean {
 }
 
 /** Yields, for each candidate instant of the delete, its keys with the delete fixed there. */
-export function* fixedKeys(deletion: HistoryOperation, byKey: OperationsByKey): Generator<KeyWithFixedDelete[]> {
+export function* deletePlacements(deletion: HistoryOperation, byKey: OperationsByKey): Generator<KeyWithFixedDelete[]> {
   const { keys = [] } = deletion;
   for (const instant of candidateInstants(deletion, byKey)) {
     yield keys.map((key) => ({ key, operations: withDeleteAt(byKey.get(key) ?? [], deletion, instant) }));

@@ -43,7 +43,7 @@ export interface OptionalWriteGroup {
 export interface PrunedRegister {
   /** The operations that certainly happened, sorted by call time. */
   readonly definiteOperations: readonly RegisterOperation[];
-  readonly optionalClasses: readonly OptionalWriteGroup[];
+  readonly optionalWriteGroups: readonly OptionalWriteGroup[];
   /** The highest value number. It stands for every value that is never read. */
   readonly unreadValue: number;
 }
@@ -149,7 +149,7 @@ export function prune({ operations, valueCount }: Register): PrunedRegister {
       : operation,
   );
   visible.sort((a, b) => a.call - b.call || a.ret - b.ret);
-  return { definiteOperations: visible, optionalClasses: groupOptionalWrites(open), unreadValue: valueCount };
+  return { definiteOperations: visible, optionalWriteGroups: groupOptionalWrites(open), unreadValue: valueCount };
 }
 
 function isDecided(counts: ValueCounts, value: number): boolean {

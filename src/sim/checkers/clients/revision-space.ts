@@ -4,7 +4,7 @@
 
 import { countBelow } from '../../../base/collections.js';
 import type { HistoryOperation } from '../../history/file.js';
-import { isOwnRevision, reportedVersion } from './known-versions.js';
+import { didCreateRevision, reportedVersion } from './known-versions.js';
 
 export class RevisionSpace {
   /** Ascending, without duplicates. */
@@ -31,7 +31,7 @@ export class RevisionSpace {
       const found = out.v === null ? 0 : (out.mod ?? 0);
       responses.push({ ret, revision: Math.max(out.rev ?? 0, found) });
       // Just before a write, the store was one revision lower.
-      const before = isOwnRevision(operation) ? 1 : 0;
+      const before = didCreateRevision(operation) ? 1 : 0;
       if (out.rev !== undefined) requests.push({ call: operation.call, revision: out.rev - before });
     }
     this.takenRevisions = [...taken].sort((a, b) => a - b);

@@ -18,7 +18,7 @@ import {
   countVersions,
   evidenceByKey,
   valueRead,
-  isOwnRevision,
+  didCreateRevision,
   type KeyEvidence,
   reportedVersion,
   newestAt,
@@ -63,7 +63,7 @@ export function checkResponses(operation: OperationRecord, timeline: Timeline, v
     checkRead(operation, timeline, violations);
   } else if (result?.kind === 'written' && (call.kind === 'put' || call.kind === 'delete')) {
     checkCondition(operation, timeline, violations);
-    checkFoundByTransaction(operation, timeline, violations);
+    checkTransactionReads(operation, timeline, violations);
     const foundNothing = call.kind === 'delete' && result.code === 'OK' && result.count === 0;
     if (!foundNothing || timeline.at(call.key, result.revision) === undefined) return;
     violations.add(
@@ -75,7 +75,7 @@ export function checkResponses(operation: OperationRecord, timeline: Timeline, v
 }
 
 /** Checks that a transaction's steps read the state before its revision, plus its own writes. */
-function checkFoundByTransaction(operation: OperationRecord, timeline: Timeline, violations: Violations): void {
+function checkTransactionReads(operation: OperationRecord, timeline: Timeline, violations: Violations): void {
   const { call, result, client } = operation;
   if (call.kind !== 'put' || call.twin === undefined || result?.kind !== 'written') return;
   const { code, revision, found } = result;
@@ -191,7 +191,7 @@ export function checkByRevisions(operations: readonly HistoryOperation[]): Findi
     for (const operation of ofKey.operations) {
       checkLowerBounds(operation, findings);
       checkValueRead(operation, ofKey, findings);
-      checkAbsentInTime(operation, ofKey, space, findings);
+      checkAbsentDuringCall(operation, ofKey, space, findings);
     }
     checkVersionWriters(ofKey, findings);
     checkKeyRealTime(ofKey, findings);
@@ -203,7 +203,7 @@ export function checkByRevisions(operations: readonly HistoryOperation[]): Findi
 /** Revisions and versions start at 1. Only an absent key has version 0. */
 function checkLowerBounds(operation: HistoryOperation, findings: Findings): void {
   const { rev, mod, ver } = operation.out;
-  const isWrite = isOwnRevision(operation);
+  const isWrite = didCreateRevision(operation);
   if (isWrite && rev === 0) {
     findings.add('revisionSequence', 'a write must have a revision of at least 1', operation);
   }
@@ -224,7 +224,7 @@ function checkValueRead(operation: HistoryOperation, evidence: KeyEvidence, find
   const found = isSwap ? exp : valueRead(operation);
   if (found === undefined || out.rev === undefined) return;
   // The replaced value was current just before the write's revision.
-  const at = isSwap && isOwnRevision(operation) ? out.rev - 1 : out.rev;
+  const at = isSwap && didCreateRevision(operation) ? out.rev - 1 : out.rev;
   const newest = newestAt(evidence, at);
   const id = isSwap ? 'conditionJudged' : 'readValue';
   const named = isSwap ? undefined : reportedVersion(operation);
@@ -249,7 +249,7 @@ function checkValueRead(operation: HistoryOperation, evidence: KeyEvidence, find
  * If a response reports an absent key without a revision, the key must have been absent at some revision that
  * the store could have had between call and return.
  */
-function checkAbsentInTime(
+function checkAbsentDuringCall(
   operation: HistoryOperation,
   evidence: KeyEvidence,
   space: RevisionSpace,
@@ -280,9 +280,9 @@ function checkVersionWriters(evidence: KeyEvidence, findings: Findings): void {
 function mayComeFromUnknownWrite(
   value: string | null,
   finder: HistoryOperation,
-  { unorderedSince }: KeyEvidence,
+  { firstUnorderedCallByValue }: KeyEvidence,
 ): boolean {
-  return (unorderedSince.get(value) ?? Infinity) <= (finder.ret ?? 0);
+  return (firstUnorderedCallByValue.get(value) ?? Infinity) <= (finder.ret ?? 0);
 }
 
 /** Checks that one key's versions respect real time, including reads that report only a modRevision. */
@@ -310,7 +310,7 @@ function checkStoreRealTime(evidence: readonly KeyEvidence[], findings: Findings
   for (const operation of evidence.flatMap(({ operations }) => operations)) {
     const { call: called, ret: returned, out } = operation;
     if (out.rev === undefined || returned === null || out.st === 'unknown') continue;
-    timed.push({ operation, called, returned, revision: out.rev, isWrite: isOwnRevision(operation) });
+    timed.push({ operation, called, returned, revision: out.rev, isWrite: didCreateRevision(operation) });
   }
   checkRealTimeOrder(timed, (stale, returnedBefore) => {
     findings.add(

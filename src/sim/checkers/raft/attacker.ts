@@ -18,7 +18,7 @@ export class AttackerChecker {
   private readonly attacker: string;
   private readonly isMember: (nodeId: string) => boolean;
   /** Whether the cluster uses mTLS. If so, the attacker must receive nothing at all. */
-  isCertified = false;
+  usesMutualTls = false;
   /** The node that is handling the attacker's input in the current event. */
   private receiver: NodeId | undefined;
   /** Maps each secret value to its description. */
@@ -46,14 +46,14 @@ export class AttackerChecker {
   closed(by: NodeId, to: string, reason: string): void {
     if (to === this.attacker) this.checkNoLeak(by, reason);
     else if (this.receiver === by && this.isMember(by))
-      this.add(by, `the node closed its link with ${to} as a result: ${reason}`);
+      this.addViolation(by, `the node closed its link with ${to} as a result: ${reason}`);
   }
 
   /** Called after each Raft step. */
   onRaftStep(nodeId: NodeId, input: Input): void {
     if (this.receiver !== nodeId || !peerInputKinds.includes(input.kind)) return;
     const what = input.kind === 'message' ? `a ${input.message.kind}` : input.kind;
-    this.add(nodeId, `Raft received ${what} as a result`);
+    this.addViolation(nodeId, `Raft received ${what} as a result`);
   }
 
   /** Records the secrets in a bootstrap frame, which the attacker must never receive. */
@@ -66,21 +66,22 @@ export class AttackerChecker {
   }
 
   sentToAttacker(by: NodeId, frame: PeerFrame): void {
-    if (this.isCertified)
-      this.add(by, `the node sent a ${frame.kind} frame to the attacker, which has no member certificate`);
+    if (this.usesMutualTls)
+      this.addViolation(by, `the node sent a ${frame.kind} frame to the attacker, which has no member certificate`);
     else if (frame.kind === 'refusal') this.checkNoLeak(by, frame.message);
     else if (frame.kind !== 'hello')
-      this.add(by, `the node sent a ${frame.kind} frame to the attacker, which is unauthenticated`);
+      this.addViolation(by, `the node sent a ${frame.kind} frame to the attacker, which is unauthenticated`);
     else if (frame.instanceId !== undefined && this.isMember(by))
-      this.add(by, "the node's handshake revealed its instance ID");
+      this.addViolation(by, "the node's handshake revealed its instance ID");
   }
 
   private checkNoLeak(by: NodeId, text: string): void {
-    for (const [secret, what] of this.secrets) if (text.includes(secret)) this.add(by, `the node revealed ${what}`);
-    if (/\bterm \d/.test(text)) this.add(by, `the node revealed its Raft term: ${text}`);
+    for (const [secret, what] of this.secrets)
+      if (text.includes(secret)) this.addViolation(by, `the node revealed ${what}`);
+    if (/\bterm \d/.test(text)) this.addViolation(by, `the node revealed its Raft term: ${text}`);
   }
 
-  private add(where: NodeId, what: string): void {
+  private addViolation(where: NodeId, what: string): void {
     this.violations.add('stranger', where, `an attacker contacted the node, and ${what}`);
   }
 }

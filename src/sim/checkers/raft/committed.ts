@@ -30,7 +30,7 @@ interface CommitProgress {
 
 export class CommittedChecker implements RaftChecker {
   private readonly violations: Violations;
-  private readonly acknowledgedBy: (nodeId: NodeId) => LogIndex;
+  private readonly acknowledgedIndexFor: (nodeId: NodeId) => LogIndex;
   /** Each member's last observation. For a member that is down, it shows what its disk holds. */
   private readonly lastObservations = new Map<NodeId, Observation>();
   /** Position 0 stands for "before the first entry". */
@@ -52,7 +52,7 @@ export class CommittedChecker implements RaftChecker {
   /** `acknowledgedBy` returns the last index that a member acknowledged and has not replaced since. */
   constructor(violations: Violations, acknowledgedBy: (nodeId: NodeId) => LogIndex) {
     this.violations = violations;
-    this.acknowledgedBy = acknowledgedBy;
+    this.acknowledgedIndexFor = acknowledgedBy;
   }
 
   /** The last index that any node ever showed as committed. */
@@ -64,7 +64,7 @@ export class CommittedChecker implements RaftChecker {
    * Starts a restored cluster's log after this entry of the original cluster. No node has the earlier
    * entries, except entry 1, which starts every log.
    */
-  beginAfter(index: LogIndex, term: Term): void {
+  startRestoredLogAfter(index: LogIndex, term: Term): void {
     this.committedEntries[index] = { logHash: 0, term, committedInTerm: term };
   }
 
@@ -163,7 +163,7 @@ export class CommittedChecker implements RaftChecker {
     const seen = this.lastObservations.get(nodeId);
     // A member that crashed right after acknowledging was not observed again. The acknowledgement is verified
     // when it restarts.
-    const durableIndex = Math.max(seen?.durableIndex ?? 0, this.acknowledgedBy(nodeId));
+    const durableIndex = Math.max(seen?.durableIndex ?? 0, this.acknowledgedIndexFor(nodeId));
     if (seen === undefined || durableIndex < index) return false;
     // The entry was compacted before it was observed, so it was committed; `checkCommitted` compares it.
     if (index < seen.log.baseIndex) return true;

@@ -12,7 +12,7 @@ export interface NamedRaftView {
 }
 
 /** Call this after all members have been connected for a while. */
-export function checkOneHistory(members: readonly NamedRaftView[], violations: Violations): void {
+export function checkNoDivergence(members: readonly NamedRaftView[], violations: Violations): void {
   for (const [i, { name, raft }] of members.entries()) {
     for (const other of members.slice(i + 1)) {
       if (raft === undefined || other.raft === undefined) continue;

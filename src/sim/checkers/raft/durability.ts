@@ -5,7 +5,7 @@
 import { describeOperation, type OperationRecord } from '../../history/history.js';
 import type { HistoryOperation } from '../../history/file.js';
 import { type Finding, Findings } from '../findings.js';
-import { evidenceByKey, isOwnRevision, type KeyEvidence, valueWritten } from '../clients/known-versions.js';
+import { evidenceByKey, didCreateRevision, type KeyEvidence, valueWritten } from '../clients/known-versions.js';
 import type { Timeline } from '../clients/timeline.js';
 import type { Violations } from '../violations.js';
 
@@ -57,12 +57,12 @@ export function checkDurability(
   const findings = new Findings();
   for (const evidence of evidenceByKey(operations)) {
     const found = final.get(evidence.key) ?? { value: null, version: 0, rev: 0 };
-    checkFinal(evidence, found, findings);
+    checkFinalState(evidence, found, findings);
   }
   return findings.list;
 }
 
-function checkFinal({ operations }: KeyEvidence, final: FinalState, findings: Findings): void {
+function checkFinalState({ operations }: KeyEvidence, final: FinalState, findings: Findings): void {
   const writes = operations.filter(mayHaveChanged);
   const finalWrites = writes.filter((write) => valueWritten(write) === final.value);
   for (const write of writes) {
@@ -91,7 +91,7 @@ function describeLoss(
   finalWrites: readonly HistoryOperation[],
   final: FinalState,
 ): string | undefined {
-  const own = isOwnRevision(write) ? write.out.rev : undefined;
+  const own = didCreateRevision(write) ? write.out.rev : undefined;
   const found = final.value === null ? 'the key is absent' : `the key is ${final.value} at revision ${final.rev}`;
   if (own !== undefined && final.rev > 0) {
     if (final.rev < own) return `in the final read ${found}`;
@@ -107,7 +107,7 @@ function describeLoss(
 /** Whether `other` can have taken effect after `write`. */
 function canFollow(other: HistoryOperation, write: HistoryOperation): boolean {
   const [later, earlier] = [other.out.rev, write.out.rev];
-  const bothNamed = isOwnRevision(other) && isOwnRevision(write);
+  const bothNamed = didCreateRevision(other) && didCreateRevision(write);
   if (bothNamed && later !== undefined && earlier !== undefined) return later > earlier;
   return other.out.st === 'unknown' || (other.ret ?? Infinity) >= write.call;
 }

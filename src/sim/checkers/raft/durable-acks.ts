@@ -13,7 +13,7 @@ import type { LogIndex, Term } from '../../../raft/types.js';
 import { isRebuilt, type Observation, type RaftChecker } from './node-view.js';
 import type { Violations } from '../violations.js';
 
-interface NodeCommitments {
+interface NodeVotesAndAcks {
   /** The highest term in any message that the node sent, excluding pre-votes. */
   term: Term;
   /** Its vote in each term. */
@@ -22,12 +22,12 @@ interface NodeCommitments {
   acknowledgedIndex: LogIndex;
   acknowledgedHash: number | undefined;
   /** The highest term in which the node acknowledged entries. Kept across rebuilds. */
-  followedTerm: Term;
+  highestAckTerm: Term;
 }
 
 export class DurableAckChecker implements RaftChecker {
   private readonly violations: Violations;
-  private readonly byNode = new Map<NodeId, NodeCommitments>();
+  private readonly byNode = new Map<NodeId, NodeVotesAndAcks>();
 
   constructor(violations: Violations) {
     this.violations = violations;
@@ -64,7 +64,7 @@ export class DurableAckChecker implements RaftChecker {
       case 'appendEntriesResult':
         recordTerm();
         if (!message.success) return;
-        commitments.followedTerm = Math.max(commitments.followedTerm, message.term);
+        commitments.highestAckTerm = Math.max(commitments.highestAckTerm, message.term);
         this.acknowledge(commitments, message.matchIndex, message.term, node, isCutShort);
         return;
       case 'appendEntries':
@@ -105,9 +105,9 @@ export class DurableAckChecker implements RaftChecker {
    * at least that leader's term. The member must not be free to vote in a term in which it may already have
    * voted.
    */
-  private checkRebuild({ nodeId, currentTerm, votedFor }: Observation, commitments: NodeCommitments): void {
-    if (currentTerm < commitments.followedTerm) {
-      const message = `was repaired with term ${currentTerm}, although it had followed the leader of term ${commitments.followedTerm}`;
+  private checkRebuild({ nodeId, currentTerm, votedFor }: Observation, commitments: NodeVotesAndAcks): void {
+    if (currentTerm < commitments.highestAckTerm) {
+      const message = `was repaired with term ${currentTerm}, although it had followed the leader of term ${commitments.highestAckTerm}`;
       this.violations.add('durableVote', nodeId, message);
     }
     const vote = commitments.votes.get(currentTerm);
@@ -117,7 +117,7 @@ export class DurableAckChecker implements RaftChecker {
   }
 
   private acknowledge(
-    commitments: NodeCommitments,
+    commitments: NodeVotesAndAcks,
     matchIndex: LogIndex,
     term: Term,
     node: Observation,
@@ -134,7 +134,7 @@ export class DurableAckChecker implements RaftChecker {
     }
   }
 
-  private checkRestart(now: Observation, commitments: NodeCommitments, earlier: Observation | undefined): void {
+  private checkRestart(now: Observation, commitments: NodeVotesAndAcks, earlier: Observation | undefined): void {
     if (now.currentTerm < commitments.term) {
       const message = `restarted in term ${now.currentTerm} after sending messages in term ${commitments.term}`;
       this.violations.add('durableVote', now.nodeId, message);
@@ -166,12 +166,12 @@ export class DurableAckChecker implements RaftChecker {
     return earlier.log.hashAt(baseIndex) !== now.log.hashAt(baseIndex);
   }
 
-  private setAcknowledged(commitments: NodeCommitments, index: LogIndex, node: Observation): void {
+  private setAcknowledged(commitments: NodeVotesAndAcks, index: LogIndex, node: Observation): void {
     commitments.acknowledgedIndex = index;
     commitments.acknowledgedHash = node.log.hashAt(index);
   }
 
-  private vote(commitments: NodeCommitments, nodeId: NodeId, term: Term, candidate: NodeId): void {
+  private vote(commitments: NodeVotesAndAcks, nodeId: NodeId, term: Term, candidate: NodeId): void {
     const known = commitments.votes.get(term);
     if (known === undefined) commitments.votes.set(term, candidate);
     else if (known !== candidate) {
@@ -184,7 +184,7 @@ export class DurableAckChecker implements RaftChecker {
     this.byNode.delete(nodeId);
   }
 
-  private commitmentsFor(nodeId: NodeId): NodeCommitments {
+  private commitmentsFor(nodeId: NodeId): NodeVotesAndAcks {
     let commitments = this.byNode.get(nodeId);
     if (commitments === undefined) {
       commitments = {
@@ -192,7 +192,7 @@ export class DurableAckChecker implements RaftChecker {
         votes: new Map(),
         acknowledgedIndex: 0,
         acknowledgedHash: 0,
-        followedTerm: 0,
+        highestAckTerm: 0,
       };
       this.byNode.set(nodeId, commitments);
     }

@@ -9,7 +9,7 @@ import type { Observation, RaftChecker } from './node-view.js';
 interface SupportedLevels {
   /** The highest level supported by the current process, and by any process that ran on the node. */
   readonly formatLevelMax: number;
-  readonly newestLevelMax: number;
+  readonly highestEverLevelMax: number;
 }
 
 export class FormatLevelChecker implements RaftChecker {
@@ -29,8 +29,8 @@ export class FormatLevelChecker implements RaftChecker {
 
   /** Records that a process started with support for levels up to `formatLevelMax`. */
   processStarted(nodeId: NodeId, formatLevelMax: number): void {
-    const newestLevelMax = Math.max(formatLevelMax, this.supportedLevels.get(nodeId)?.newestLevelMax ?? 0);
-    this.supportedLevels.set(nodeId, { formatLevelMax, newestLevelMax });
+    const highestEverLevelMax = Math.max(formatLevelMax, this.supportedLevels.get(nodeId)?.highestEverLevelMax ?? 0);
+    this.supportedLevels.set(nodeId, { formatLevelMax, highestEverLevelMax });
   }
 
   observe(now: Observation, before: Observation | undefined, earlier: Observation | undefined): void {
@@ -79,7 +79,7 @@ export class FormatLevelChecker implements RaftChecker {
     if (level <= this.highestSeenLevel) return;
     this.highestSeenLevel = level;
     for (const member of raft.configuration.voters) {
-      const newest = this.supportedLevels.get(member)?.newestLevelMax ?? 0;
+      const newest = this.supportedLevels.get(member)?.highestEverLevelMax ?? 0;
       if (newest >= level) continue;
       this.violations.add(
         'formatLevel',

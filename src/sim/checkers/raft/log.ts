@@ -7,7 +7,7 @@ import type { Observation, RaftChecker } from './node-view.js';
 import type { Violations } from '../violations.js';
 
 /** Packs a term and an index into one key: index below 2^26, term below 2^27. */
-const termShift = 0x400_0000;
+const termKeyMultiplier = 0x400_0000;
 
 export class LogChecker implements RaftChecker {
   private readonly violations: Violations;
@@ -22,12 +22,12 @@ export class LogChecker implements RaftChecker {
 
   /** The hash of the log up to an entry as some node had it. */
   hashAt(index: LogIndex, term: Term): number | undefined {
-    return this.hashes.get(term * termShift + index);
+    return this.hashes.get(term * termKeyMultiplier + index);
   }
 
   /** Starts a restored cluster's log after this entry of the original cluster. */
-  beginAfter(index: LogIndex, term: Term): void {
-    this.hashes.set(term * termShift + index, 0);
+  startRestoredLogAfter(index: LogIndex, term: Term): void {
+    this.hashes.set(term * termKeyMultiplier + index, 0);
   }
 
   observe(now: Observation, before: Observation | undefined): void {
@@ -55,7 +55,7 @@ export class LogChecker implements RaftChecker {
     }
     const hash = now.log.hashAt(index);
     if (hash === undefined) return;
-    const key = term * termShift + index;
+    const key = term * termKeyMultiplier + index;
     const known = this.hashes.get(key);
     if (known === undefined) this.hashes.set(key, hash);
     else if (known !== hash) {

@@ -58,9 +58,12 @@ export class MembersChecker implements RaftChecker {
       // A leader must commit an entry of its own term before it changes the membership. Otherwise two leaders
       // could commit disjoint configurations (raft-dev, July 2015).
       if (now.log.termAt(now.commitIndex) !== now.currentTerm)
-        this.add(now.nodeId, `changes the membership in entry ${index} before committing an entry of its own term`);
+        this.addViolation(
+          now.nodeId,
+          `changes the membership in entry ${index} before committing an entry of its own term`,
+        );
     }
-    this.checkInEffect(now);
+    this.checkActiveConfiguration(now);
     for (let index = this.committedThrough + 1; index <= now.commitIndex; index++) this.commit(now, index);
     this.checkApplied(now);
   }
@@ -74,7 +77,7 @@ export class MembersChecker implements RaftChecker {
         !this.promotionsRequested.has(nodeId) &&
         (this.durableIndexes.get(nodeId) ?? 0) < joined
       ) {
-        this.add(
+        this.addViolation(
           leader,
           `promotes ${nodeId}, which has entries only up to ${this.durableIndexes.get(nodeId) ?? 0} but joined at entry ${joined}`,
         );
@@ -83,15 +86,18 @@ export class MembersChecker implements RaftChecker {
   }
 
   /** A node's configuration must be the latest configuration entry in its log. */
-  private checkInEffect({ nodeId, raft, lastIndex, baseIndex, appendedFrom, log }: Observation): void {
+  private checkActiveConfiguration({ nodeId, raft, lastIndex, baseIndex, appendedFrom, log }: Observation): void {
     const { configurationIndex } = raft;
     for (let index = Math.max(configurationIndex + 1, appendedFrom, 2); index <= lastIndex; index++) {
       if (raft.entry(index)?.kind !== 'configuration') continue;
-      this.add(nodeId, `uses the configuration of entry ${configurationIndex}, but entry ${index} has a newer one`);
+      this.addViolation(
+        nodeId,
+        `uses the configuration of entry ${configurationIndex}, but entry ${index} has a newer one`,
+      );
     }
     if (configurationIndex <= Math.max(1, baseIndex)) return;
     if (this.appendedConfigurations.has(formatEntryId(configurationIndex, log.termAt(configurationIndex) ?? 0))) return;
-    this.add(nodeId, `uses the configuration of entry ${configurationIndex}, which its log does not have`);
+    this.addViolation(nodeId, `uses the configuration of entry ${configurationIndex}, which its log does not have`);
   }
 
   /** Called when the first node shows the entry as committed. */
@@ -101,7 +107,7 @@ export class MembersChecker implements RaftChecker {
     if (payload === undefined) return;
     const next = decodeMembers(payload);
     if (this.latestMembers !== undefined && !isLegalSuccessor(this.latestMembers, next)) {
-      this.add(nodeId, `entry ${index} changes the voters without a valid joint configuration`);
+      this.addViolation(nodeId, `entry ${index} changes the voters without a valid joint configuration`);
     }
     this.checkIdentities(nodeId, next);
     this.committedConfigurations.push({ index, payload });
@@ -137,13 +143,13 @@ export class MembersChecker implements RaftChecker {
       (expected === undefined || Buffer.compare(expected.payload, configuration?.payload ?? emptyBytes) === 0);
     if (isSame || raft.appliedIndex < (expected?.index ?? 0)) return;
     const [here, there] = [configuration?.index ?? 1, expected?.index ?? 1];
-    this.add(
+    this.addViolation(
       nodeId,
       `as of entry ${appliedIndex} the applied configuration is from entry ${here}, expected entry ${there}`,
     );
   }
 
-  private add(where: NodeId, message: string): void {
+  private addViolation(where: NodeId, message: string): void {
     this.violations.add('members', where, message);
   }
 }

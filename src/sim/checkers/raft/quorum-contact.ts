@@ -13,7 +13,7 @@ import type { Term } from '../../../raft/types.js';
 import { isMajority, type RaftView } from './node-view.js';
 import type { Violations } from '../violations.js';
 
-interface Leadership {
+interface LeaderContactState {
   readonly term: Term;
   /**
    * When each voter was last heard from, by the leader's clock. Starts at the election or at the voter's
@@ -35,7 +35,7 @@ const idleMsMax = 50;
 export class QuorumContactChecker {
   private readonly violations: Violations;
   private readonly silenceMsMax: number;
-  private readonly leaderships = new Map<NodeId, Leadership>();
+  private readonly leaderships = new Map<NodeId, LeaderContactState>();
 
   /** `silenceMsMax`: the largest election timeout. */
   constructor(violations: Violations, silenceMsMax: number) {
@@ -87,7 +87,7 @@ export class QuorumContactChecker {
     }
   }
 
-  private checkSilence(raft: RaftView, nodeId: NodeId, { term, lastContactMs }: Leadership, now: number): void {
+  private checkSilence(raft: RaftView, nodeId: NodeId, { term, lastContactMs }: LeaderContactState, now: number): void {
     const isReachable = (voter: NodeId): boolean => now - (lastContactMs.get(voter) ?? now) <= this.silenceMsMax;
     if (isMajority(raft.configuration, (voter) => voter === nodeId || isReachable(voter))) return;
     const heard = listVoters(raft).filter((voter) => voter !== nodeId && isReachable(voter)).length;

@@ -26,7 +26,7 @@ interface WatchedNode {
   readonly log: LogMirror;
   lastObservation: Observation | undefined;
   lastTerm: number | undefined;
-  stateIndex: number;
+  stateAppliedIndex: number;
   /** The last observation of the incarnation before. */
   readonly preRestartObservation: Observation | undefined;
 }
@@ -79,9 +79,9 @@ export class RaftCheckers {
   }
 
   /** Starts a restored cluster's log after an entry that no node has. */
-  beginAfter(index: LogIndex, term: Term): void {
-    this.logs.beginAfter(index, term);
-    this.committed.beginAfter(index, term);
+  startRestoredLogAfter(index: LogIndex, term: Term): void {
+    this.logs.startRestoredLogAfter(index, term);
+    this.committed.startRestoredLogAfter(index, term);
   }
 
   /**
@@ -122,7 +122,7 @@ export class RaftCheckers {
     const before = watched.lastObservation;
     watched.lastObservation = now;
     watched.lastTerm = raft.termAt(raft.lastIndex);
-    watched.stateIndex = stateMachine?.appliedIndex ?? 0;
+    watched.stateAppliedIndex = stateMachine?.appliedIndex ?? 0;
     for (const checker of this.checkers)
       checker.observe(now, before, before === undefined ? watched.preRestartObservation : undefined);
     return { now, before };
@@ -181,7 +181,7 @@ export class RaftCheckers {
       log: new LogMirror(baseIndex, baseTerm, baseHash),
       lastObservation: undefined,
       lastTerm: 0,
-      stateIndex: 0,
+      stateAppliedIndex: 0,
       preRestartObservation: known?.lastObservation ?? known?.preRestartObservation,
     };
     this.watchedNodes.set(nodeId, fresh);
@@ -202,6 +202,6 @@ function isUnchanged(watched: WatchedNode, raft: RaftView, stateMachine: StateMa
     last.lastIndex === raft.lastIndex &&
     last.durableIndex === raft.durableIndex &&
     watched.lastTerm === raft.termAt(raft.lastIndex) &&
-    watched.stateIndex === (stateMachine?.appliedIndex ?? 0)
+    watched.stateAppliedIndex === (stateMachine?.appliedIndex ?? 0)
   );
 }

@@ -22,7 +22,7 @@ import type { StoreRecord } from '../../../kv/store.js';
 export function retainedRecords(records: readonly StoreRecord[]): StoreRecord[] {
   const applied = records.find(({ key }) => key === appliedKey);
   const compacted = applied === undefined ? 0 : decodeApplied(applied.value).compactedRevision;
-  if (compacted === 0) return records.filter((record) => !isLocal(record));
+  if (compacted === 0) return records.filter((record) => !isNodeLocalRecord(record));
   const current = new Map<ByteString, ByteString>();
   for (const { key: storeKey, value } of records) {
     const position = parseHistoryKey(storeKey);
@@ -34,7 +34,7 @@ export function retainedRecords(records: readonly StoreRecord[]): StoreRecord[] 
   const isCurrent = new Set(current.values());
   return records.flatMap((record): StoreRecord[] => {
     const { key, value } = record;
-    if (isLocal(record)) return [];
+    if (isNodeLocalRecord(record)) return [];
     const position = parseHistoryKey(key);
     if (position !== undefined) return position.revision > compacted || isCurrent.has(key) ? [record] : [];
     if (key.startsWith(livePrefix)) {
@@ -49,6 +49,6 @@ export function retainedRecords(records: readonly StoreRecord[]): StoreRecord[] 
   });
 }
 
-function isLocal({ key }: StoreRecord): boolean {
+function isNodeLocalRecord({ key }: StoreRecord): boolean {
   return findRecordKind(key)?.snapshotRole === 'local';
 }

@@ -3,10 +3,13 @@
 
 import { quote } from '../../history/file.js';
 import { absentValue, noValue, type RegisterOperation } from '../clients/register-model.js';
-import type { Evidence } from './smallest-violation.js';
+import type { CounterexampleOperation } from './smallest-violation.js';
 
 /** `evidence` is a non-linearizable subset of the register's operations, sorted by call time. */
-export function explainViolation(evidence: readonly Evidence[], operations: readonly RegisterOperation[]): string {
+export function explainViolation(
+  evidence: readonly CounterexampleOperation[],
+  operations: readonly RegisterOperation[],
+): string {
   const readers = evidence.filter(({ expectedValue }) => expectedValue !== noValue);
   const writers = evidence.filter(({ writtenValue }) => writtenValue !== noValue);
   return (
@@ -20,7 +23,7 @@ export function explainViolation(evidence: readonly Evidence[], operations: read
 }
 
 function explainNeverWritten(
-  readers: readonly Evidence[],
+  readers: readonly CounterexampleOperation[],
   operations: readonly RegisterOperation[],
 ): string | undefined {
   for (const reader of readers) {
@@ -32,7 +35,7 @@ function explainNeverWritten(
 }
 
 /** Two operations both replaced a value that was written only once. */
-function explainDoubleCompareAndSwap(readers: readonly Evidence[]): string | undefined {
+function explainDoubleCompareAndSwap(readers: readonly CounterexampleOperation[]): string | undefined {
   const [first, second] = readers;
   if (readers.length !== 2 || first === undefined || second === undefined) return undefined;
   const bothReplace =
@@ -44,8 +47,8 @@ function explainDoubleCompareAndSwap(readers: readonly Evidence[]): string | und
 
 /** A stale read: every write of the value precedes another write, which precedes the read. */
 function explainStaleRead(
-  readers: readonly Evidence[],
-  writers: readonly Evidence[],
+  readers: readonly CounterexampleOperation[],
+  writers: readonly CounterexampleOperation[],
   operations: readonly RegisterOperation[],
 ): string | undefined {
   for (const reader of readers) {
@@ -62,7 +65,10 @@ function explainStaleRead(
 }
 
 /** One read saw the newer value, and a later read saw the older one. */
-function explainReadRegression(readers: readonly Evidence[], writers: readonly Evidence[]): string | undefined {
+function explainReadRegression(
+  readers: readonly CounterexampleOperation[],
+  writers: readonly CounterexampleOperation[],
+): string | undefined {
   for (const later of readers) {
     const own = findWriters(later.expectedValue, writers).filter(({ call }) => call <= later.ret);
     for (const earlier of readers) {
@@ -78,7 +84,10 @@ function explainReadRegression(readers: readonly Evidence[], writers: readonly E
 }
 
 /** Reads saw A, then B, then A again, although A was written only once. */
-function explainReappearingValue(readers: readonly Evidence[], writers: readonly Evidence[]): string | undefined {
+function explainReappearingValue(
+  readers: readonly CounterexampleOperation[],
+  writers: readonly CounterexampleOperation[],
+): string | undefined {
   for (const again of readers) {
     if (findWriters(again.expectedValue, writers).length + (again.expectedValue === absentValue ? 1 : 0) > 1) continue;
     for (const between of readers) {
@@ -113,7 +122,7 @@ function describeWrite({ source: { c, op, v, out } }: RegisterOperation): string
   return `the ${op}${value} by ${c}${out.st === 'unknown' ? ' (outcome unknown)' : ''}`;
 }
 
-function describeRead({ source: { c, op, v, exp, out } }: Evidence): string {
+function describeRead({ source: { c, op, v, exp, out } }: CounterexampleOperation): string {
   if (op !== 'cas') return `${op} by ${c} ${foundValue(out.v)}`;
   if (out.st === 'fail') return `cas by ${c} failed because it ${foundValue(out.v)}`;
   const to = v === undefined || v === null ? 'nothing' : quote(v);

@@ -29,14 +29,14 @@ export type SearchResult =
  * only in the rare case that the order found repeats an operation.
  */
 export function searchLinearization(register: PrunedRegister, budget: SearchBudget): SearchResult {
-  const result = new Search(register, budget, 'repeatable').run();
+  const result = new LinearizationSearch(register, budget, 'repeatable').run();
   if (result.kind !== 'repeats') return result;
-  const exact = new Search(register, budget, 'once').run();
+  const exact = new LinearizationSearch(register, budget, 'once').run();
   return exact.kind === 'repeats' ? { kind: 'linearizable' } : exact;
 }
 
 /** How often an optional operation may take effect. */
-type OptionalMode = 'once' | 'repeatable';
+type OptionalWriteMode = 'once' | 'repeatable';
 
 /**
  * Calls and returns form one linked list in time order. At equal times calls come first, so the operations
@@ -44,10 +44,10 @@ type OptionalMode = 'once' | 'repeatable';
  * return. An operation is linearized by lifting it out of the list. The candidates are the calls before the
  * first return.
  */
-class Search {
+class LinearizationSearch {
   private readonly register: PrunedRegister;
   private readonly budget: SearchBudget;
-  private readonly optionalMode: OptionalMode;
+  private readonly optionalMode: OptionalWriteMode;
   private readonly operationCount: number;
   private readonly expectedValues: Int32Array;
   private readonly writtenValues: Int32Array;
@@ -65,22 +65,22 @@ class Search {
    * The number of uses of each optional class, a group of interchangeable optional operations. `repeatCount`
    * counts uses beyond the available operations.
    */
-  private readonly usedCounts: number[];
+  private readonly optionalUseCounts: number[];
   private repeatCount = 0;
   /** Operations lifted, in order. */
   private readonly linearizedIndexes: number[] = [];
   private value = absentValue;
   /** The highest index, in call order, of a lifted operation; -1 if none. */
   private highestIndex = -1;
-  private readonly frames: Frame[] = [];
+  private readonly frames: SearchFrame[] = [];
   private readonly visited: VisitedConfigurations;
   /** The deepest point reached: the number of linearized operations, the value, and the next return time. */
   private furthestDepth = -1;
   private furthestValue = absentValue;
   private furthestReturn = 0;
 
-  constructor(register: PrunedRegister, budget: SearchBudget, optionals: OptionalMode) {
-    const { definiteOperations, optionalClasses, unreadValue } = register;
+  constructor(register: PrunedRegister, budget: SearchBudget, optionals: OptionalWriteMode) {
+    const { definiteOperations, optionalWriteGroups, unreadValue } = register;
     this.register = register;
     this.budget = budget;
     this.optionalMode = optionals;
@@ -94,11 +94,11 @@ class Search {
       if (writtenValue !== noValue) addToCount(this.writerCounts, writtenValue, 1);
     }
     this.neededByOptional = new Uint8Array(unreadValue + 1);
-    for (const { expectedValue, writtenValue, callTimes } of optionalClasses) {
+    for (const { expectedValue, writtenValue, callTimes } of optionalWriteGroups) {
       addToCount(this.writerCounts, writtenValue, callTimes.length);
       if (expectedValue !== noValue) this.neededByOptional[expectedValue] = 1;
     }
-    this.usedCounts = optionalClasses.map(() => 0);
+    this.optionalUseCounts = optionalWriteGroups.map(() => 0);
     this.visited = new VisitedConfigurations(budget, Math.max(this.operationCount, unreadValue) >= 0xffff);
     this.next = new Int32Array(2 * this.operationCount + 1);
     this.previous = new Int32Array(2 * this.operationCount + 1);
@@ -161,7 +161,7 @@ class Search {
     const frame = this.topFrame();
     const liftedBefore = this.linearizedIndexes.length;
     this.linearizeWhere(this.value, noValue, -1);
-    frame.isWriteUnobserved = frame.optionalClass >= 0 && this.linearizedIndexes.length === liftedBefore;
+    frame.isWriteUnobserved = frame.optionalGroupIndex >= 0 && this.linearizedIndexes.length === liftedBefore;
     frame.highestIndex = this.highestIndex;
     frame.cursor = this.nodeAfter(0);
     const pending: number[] = [];
@@ -174,8 +174,8 @@ class Search {
       this.furthestValue = this.value;
       this.furthestReturn = this.returnNode(node - 1 - this.operationCount);
     }
-    const used = this.optionalMode === 'once' ? this.usedCounts : [];
-    this.budget.step(used.length);
+    const used = this.optionalMode === 'once' ? this.optionalUseCounts : [];
+    this.budget.chargeSteps(used.length);
     return this.visited.add(this.value, this.highestIndex, pending, used);
   }
 
@@ -203,14 +203,14 @@ class Search {
     }
     frame.cursor = node;
     const first = node - 1 - this.operationCount;
-    const { optionalClasses } = this.register;
-    while (frame.choice < optionalClasses.length) {
-      this.budget.step();
+    const { optionalWriteGroups } = this.register;
+    while (frame.choice < optionalWriteGroups.length) {
+      this.budget.chargeSteps();
       const i = frame.choice++;
-      const { expectedValue, writtenValue, callTimes } = optionalClasses[i] as OptionalWriteGroup;
-      const isThere = (callTimes[this.usedCounts[i] ?? 0] ?? Infinity) <= this.returnNode(first);
+      const { expectedValue, writtenValue, callTimes } = optionalWriteGroups[i] as OptionalWriteGroup;
+      const isThere = (callTimes[this.optionalUseCounts[i] ?? 0] ?? Infinity) <= this.returnNode(first);
       const mayRepeat = this.optionalMode === 'repeatable' && (callTimes[0] ?? Infinity) <= this.returnNode(first);
-      if (!(isThere || mayRepeat) || !this.isUseful(writtenValue)) continue;
+      if (!(isThere || mayRepeat) || !this.isValueNeeded(writtenValue)) continue;
       if ((frame.isWriteUnobserved && expectedValue === noValue) || !this.canChoose(expectedValue, writtenValue, 0))
         continue;
       this.chooseOptional(i, expectedValue, writtenValue, !isThere);
@@ -220,7 +220,7 @@ class Search {
   }
 
   /** Whether a remaining operation, definite or optional, needs the value of an optional write. */
-  private isUseful(writes: number): boolean {
+  private isValueNeeded(writes: number): boolean {
     if (writes === this.value) return false;
     return this.readerCounts[writes] !== 0 || this.neededByOptional[writes] !== 0;
   }
@@ -250,14 +250,14 @@ class Search {
     if (needs === noValue) this.linearizeUnreadWrites(-1);
     this.value = writes;
     this.pushFrame(linearizedCount, i, isRepeat);
-    this.countOptional(i, 1);
+    this.adjustOptionalUseCount(i, 1);
   }
 
-  private countOptional(i: number, by: 1 | -1): void {
+  private adjustOptionalUseCount(i: number, by: 1 | -1): void {
     if (this.topFrame().isRepeat) this.repeatCount += by;
-    addToCount(this.usedCounts, i, by);
+    addToCount(this.optionalUseCounts, i, by);
     if (this.optionalMode === 'once')
-      addToCount(this.writerCounts, this.register.optionalClasses[i]?.writtenValue ?? 0, -by);
+      addToCount(this.writerCounts, this.register.optionalWriteGroups[i]?.writtenValue ?? 0, -by);
   }
 
   /**
@@ -282,13 +282,13 @@ class Search {
     }
   }
 
-  private pushFrame(linearizedCount: number, optionalClass: number, isRepeat: boolean): void {
+  private pushFrame(linearizedCount: number, optionalGroupIndex: number, isRepeat: boolean): void {
     const { value, highestIndex } = this;
     this.frames.push({
       value,
       highestIndex,
       linearizedCount,
-      optionalClass,
+      optionalGroupIndex,
       isRepeat,
       isWriteUnobserved: false,
       cursor: 0,
@@ -298,21 +298,21 @@ class Search {
 
   /** Undoes the top frame. */
   private backtrack(): void {
-    const { linearizedCount, optionalClass } = this.topFrame();
+    const { linearizedCount, optionalGroupIndex } = this.topFrame();
     while (this.linearizedIndexes.length > linearizedCount) this.undoLinearize(this.linearizedIndexes.pop() ?? 0);
-    if (optionalClass >= 0) this.countOptional(optionalClass, -1);
+    if (optionalGroupIndex >= 0) this.adjustOptionalUseCount(optionalGroupIndex, -1);
     this.frames.pop();
     const { value, highestIndex } = this.topFrame();
     this.value = value;
     this.highestIndex = highestIndex;
   }
 
-  private topFrame(): Frame {
-    return this.frames[this.frames.length - 1] as Frame;
+  private topFrame(): SearchFrame {
+    return this.frames[this.frames.length - 1] as SearchFrame;
   }
 
   private nodeAfter(node: number): number {
-    this.budget.step();
+    this.budget.chargeSteps();
     return this.next[node] ?? 0;
   }
 
@@ -350,13 +350,13 @@ class Search {
 }
 
 /** One configuration on the search path. `cursor` and `choice` record which choices have been tried. */
-interface Frame {
+interface SearchFrame {
   readonly value: number;
   highestIndex: number;
   /** The trail's length before the choice that led here. */
   readonly linearizedCount: number;
   /** The optional class chosen to get here, or -1. */
-  readonly optionalClass: number;
+  readonly optionalGroupIndex: number;
   /** The choice used the class more often than it has operations. */
   readonly isRepeat: boolean;
   /**

@@ -51,7 +51,7 @@ export class SearchBudget {
     return this.isPastDeadline ? `gave up after ${this.limits.budgetMs} ms` : undefined;
   }
 
-  step(count = 1): void {
+  chargeSteps(count = 1): void {
     this.stepsLeft -= count;
   }
 
@@ -61,12 +61,12 @@ export class SearchBudget {
   }
 
   /** Refunds a discarded configuration. */
-  forget(bytes: number): void {
+  refundConfiguration(bytes: number): void {
     this.configurationsLeft += Math.ceil(bytes / bytesPerConfiguration);
   }
 
   /** Refunds all configurations of a finished search. */
-  forgetConfigurations(): void {
+  refundAllConfigurations(): void {
     this.configurationsLeft = this.limits.configurationsMax ?? configurationsMaxDefault;
   }
 }

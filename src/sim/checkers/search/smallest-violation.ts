@@ -17,7 +17,7 @@ import { noValue, prune, type Register, type RegisterOperation } from '../client
 import type { SearchBudget } from './search-budget.js';
 
 /** One operation of the counterexample. `expectedValue` or `writes` is `noValue` if that side was dropped. */
-export type Evidence = RegisterOperation;
+export type CounterexampleOperation = RegisterOperation;
 
 /** Side 2i is the read of operation i, and side 2i + 1 is its write. */
 type OperationHalf = number;
@@ -26,15 +26,19 @@ type OperationHalf = number;
  * Returns a non-linearizable subset of a non-linearizable register, sorted by call time and as small as
  * `budget` allows. `until` is the search's hint.
  */
-export function smallestViolation(register: Register, until: number, budget: SearchBudget): readonly Evidence[] {
-  return new Reduction(register, budget).run(until);
+export function smallestViolation(
+  register: Register,
+  until: number,
+  budget: SearchBudget,
+): readonly CounterexampleOperation[] {
+  return new CounterexampleShrinker(register, budget).run(until);
 }
 
-class Reduction {
+class CounterexampleShrinker {
   private readonly operations: readonly RegisterOperation[];
   private readonly valueCount: number;
   private readonly budget: SearchBudget;
-  private readonly writersByValue = new Map<number, Writers>();
+  private readonly writersByValue = new Map<number, WritesOfValue>();
   /** The smallest set of sides proven non-linearizable so far, ascending. */
   private keptHalves: readonly OperationHalf[];
 
@@ -47,22 +51,22 @@ class Reduction {
       if (expectedValue !== noValue) sides.push(2 * i);
       if (writtenValue === noValue) continue;
       sides.push(2 * i + 1);
-      const writers = this.writersByValue.get(writtenValue) ?? new Writers();
+      const writers = this.writersByValue.get(writtenValue) ?? new WritesOfValue();
       this.writersByValue.set(writtenValue, writers);
       writers.add(i, operations[i] as RegisterOperation);
     }
     this.keptHalves = sides;
   }
 
-  run(until: number): readonly Evidence[] {
-    this.shorten(until);
+  run(until: number): readonly CounterexampleOperation[] {
+    this.tryWindowsAround(until);
     let size = Math.ceil(this.keptHalves.length / 2);
     while (size >= 1 && this.budget.exhaustionReason === undefined) {
       const lengthBefore = this.keptHalves.length;
       for (let end = this.keptHalves.length; end > 0; end -= size) {
         end = Math.min(end, this.keptHalves.length);
         const start = Math.max(0, end - size);
-        this.tryPart([...this.keptHalves.slice(0, start), ...this.keptHalves.slice(end)]);
+        this.trySubset([...this.keptHalves.slice(0, start), ...this.keptHalves.slice(end)]);
       }
       // At size 1, repeat until no side can be removed.
       if (size > 1) size = Math.ceil(size / 2);
@@ -75,13 +79,13 @@ class Reduction {
    * Tries windows around the time at which the search got stuck. The contradiction is usually there, and
    * short histories are cheaper to search.
    */
-  private shorten(until: number): void {
+  private tryWindowsAround(until: number): void {
     const all = this.keptHalves;
     const later = all.findIndex((side) => (this.operations[side >>> 1]?.call ?? 0) > until);
     const index = later < 0 ? all.length : later;
     for (let length = 16; length < all.length; length *= 4) {
       const around = all.slice(Math.max(0, index - length), index + length);
-      if (this.tryPart(this.dropUnsupportedReads(around))) return;
+      if (this.trySubset(this.dropUnsupportedReads(around))) return;
     }
   }
 
@@ -98,12 +102,12 @@ class Reduction {
   }
 
   /** Adopts the subset and its required writes if the result is smaller and still not linearizable. */
-  private tryPart(part: readonly OperationHalf[]): boolean {
+  private trySubset(part: readonly OperationHalf[]): boolean {
     if (this.budget.exhaustionReason !== undefined) return false;
     const closed = this.withObservedWrites(part);
     if (closed.length >= this.keptHalves.length) return false;
     const operations = collectEvidence(this.operations, closed);
-    this.budget.forgetConfigurations();
+    this.budget.refundAllConfigurations();
     const pruned = prune({ operations, valueCount: this.valueCount });
     if (searchLinearization(pruned, this.budget).kind !== 'violation') return false;
     this.keptHalves = closed;
@@ -122,7 +126,7 @@ class Reduction {
       const found = side % 2 === 0 ? this.operations[side >>> 1] : undefined;
       if (found === undefined) continue;
       const { expectedValue, call, ret } = found;
-      this.writersByValue.get(expectedValue)?.within(covers.latestCallBefore(call), ret, keepWrite);
+      this.writersByValue.get(expectedValue)?.visitDefiniteOverlapping(covers.latestCallBefore(call), ret, keepWrite);
       lastReturns.set(expectedValue, Math.max(lastReturns.get(expectedValue) ?? 0, ret));
     }
     for (const [value, ret] of lastReturns) this.writersByValue.get(value)?.visitOptionalUntil(ret, keepWrite);
@@ -131,43 +135,43 @@ class Reduction {
 }
 
 /** All writes of one value, sorted by call time. */
-class Writers {
+class WritesOfValue {
   /** The indexes of optional writes, which may take effect at any time. */
-  private readonly openIndexes: number[] = [];
-  private readonly openWrites: RegisterOperation[] = [];
+  private readonly optionalIndexes: number[] = [];
+  private readonly optionalWrites: RegisterOperation[] = [];
   /** The indexes of definite writes. */
-  private readonly indexes: number[] = [];
-  private readonly operations: RegisterOperation[] = [];
+  private readonly definiteIndexes: number[] = [];
+  private readonly definiteWrites: RegisterOperation[] = [];
   /** The running maximum of the return times in `operations`. */
   private readonly latestReturns: number[] = [];
 
   add(index: number, operation: RegisterOperation): void {
     if (operation.isOptional) {
-      this.openIndexes.push(index);
-      this.openWrites.push(operation);
+      this.optionalIndexes.push(index);
+      this.optionalWrites.push(operation);
       return;
     }
     this.latestReturns.push(Math.max(this.latestReturns.at(-1) ?? -Infinity, operation.ret));
-    this.indexes.push(index);
-    this.operations.push(operation);
+    this.definiteIndexes.push(index);
+    this.definiteWrites.push(operation);
   }
 
   /** Visits the optional writes called at or before `end`. */
   visitOptionalUntil(end: number, visit: (index: number) => void): void {
-    for (let i = countUpTo(this.openWrites, end) - 1; i >= 0; i--) visit(this.openIndexes[i] ?? 0);
+    for (let i = countCalledUpTo(this.optionalWrites, end) - 1; i >= 0; i--) visit(this.optionalIndexes[i] ?? 0);
   }
 
   /** Visits the definite writes called at or before `end` that did not return before `start`. */
-  within(start: number, end: number, visit: (index: number) => void): void {
-    let i = countUpTo(this.operations, end) - 1;
+  visitDefiniteOverlapping(start: number, end: number, visit: (index: number) => void): void {
+    let i = countCalledUpTo(this.definiteWrites, end) - 1;
     for (; i >= 0 && (this.latestReturns[i] ?? 0) >= start; i--) {
-      if ((this.operations[i]?.ret ?? 0) >= start) visit(this.indexes[i] ?? 0);
+      if ((this.definiteWrites[i]?.ret ?? 0) >= start) visit(this.definiteIndexes[i] ?? 0);
     }
   }
 }
 
 /** Counts the operations called at or before `end`. The list is sorted by call time. */
-function countUpTo(operations: readonly RegisterOperation[], end: number): number {
+function countCalledUpTo(operations: readonly RegisterOperation[], end: number): number {
   return partitionPoint(operations, ({ call }) => call <= end);
 }
 
@@ -200,8 +204,11 @@ class DefiniteWrites {
   }
 }
 
-function collectEvidence(operations: readonly RegisterOperation[], sides: readonly OperationHalf[]): Evidence[] {
-  const evidence: Evidence[] = [];
+function collectEvidence(
+  operations: readonly RegisterOperation[],
+  sides: readonly OperationHalf[],
+): CounterexampleOperation[] {
+  const evidence: CounterexampleOperation[] = [];
   for (const [position, side] of sides.entries()) {
     const operation = operations[side >>> 1] as RegisterOperation;
     const isFound = side % 2 === 0;

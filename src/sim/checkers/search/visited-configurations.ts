@@ -8,10 +8,10 @@ import type { SearchBudget } from './search-budget.js';
  * The most vectors of use counts that are kept for one configuration. Keeping more is rarely worth the cost
  * of comparing them.
  */
-const usedCountsMax = 1_000;
+const useCountVectorsMax = 1_000;
 
 /** Comparing this many counts takes about as long as one search step. */
-const countsPerStep = 4;
+const comparisonsPerSearchStep = 4;
 
 /**
  * The most numbers that are spread into one call. Spread arguments live on the stack, so their number is
@@ -27,7 +27,7 @@ const spreadArgumentsMax = 10_000;
 export class VisitedConfigurations {
   private readonly budget: SearchBudget;
   private readonly usesTwoWordsPerIndex: boolean;
-  private readonly usedCountsByKey = new Map<string, UsedCounts>();
+  private readonly usedCountsByKey = new Map<string, UseCountVectors>();
   private readonly visitedKeys = new Set<string>();
 
   constructor(budget: SearchBudget, isWide: boolean) {
@@ -47,7 +47,7 @@ export class VisitedConfigurations {
     }
     let known = this.usedCountsByKey.get(name);
     if (known === undefined) {
-      known = new UsedCounts(used.length, 2 * name.length, this.budget);
+      known = new UseCountVectors(used.length, 2 * name.length, this.budget);
       this.usedCountsByKey.set(name, known);
     }
     return known.add(used);
@@ -63,7 +63,7 @@ export class VisitedConfigurations {
  * number is bounded, because each new vector is compared with all of them. A vector that does not fit is not
  * stored, so it may be explored again but is never wrongly skipped.
  */
-class UsedCounts {
+class UseCountVectors {
   /** The vectors, concatenated; each has one count per class. */
   private readonly counts: number[] = [];
   private readonly classCount: number;
@@ -87,7 +87,7 @@ class UsedCounts {
       if (order === 'more') this.drop(start);
       else start += classCount;
     }
-    if (counts.length >= classCount * usedCountsMax) return true;
+    if (counts.length >= classCount * useCountVectorsMax) return true;
     budget.chargeConfiguration(this.bytes);
     for (const count of used) counts.push(count);
     return true;
@@ -106,7 +106,7 @@ class UsedCounts {
       hasMore ||= difference > 0;
       hasFewer ||= difference < 0;
     }
-    this.budget.step(Math.ceil(i / countsPerStep));
+    this.budget.chargeSteps(Math.ceil(i / comparisonsPerSearchStep));
     if (!hasMore) return 'no more';
     return hasFewer ? 'neither' : 'more';
   }
@@ -117,7 +117,7 @@ class UsedCounts {
     const last = counts.length - classCount;
     counts.copyWithin(start, last);
     counts.length = last;
-    this.budget.forget(this.bytes);
+    this.budget.refundConfiguration(this.bytes);
   }
 }
 

@@ -40,8 +40,8 @@ export function checkCounters(operations: readonly HistoryOperation[], findings:
         findings.add('appliedTwice', `${name}, but at most ${most} other increments had started`, operation);
       }
     }
-    checkOnce(key, readings, findings);
-    checkRealTimeOrder(readings.map(toTimed), (stale, returnedBefore) => {
+    checkUniqueIncrements(key, readings, findings);
+    checkRealTimeOrder(readings.map(toTimedOperation), (stale, returnedBefore) => {
       const reason = `the counter ${quote(key)} was already higher before this transaction started, as this operation shows:`;
       findings.add('realTimeOrder', reason, stale, returnedBefore);
     });
@@ -78,7 +78,7 @@ function collectEvidence(operations: readonly HistoryOperation[]): CounterEviden
 }
 
 /** Checks that at most one increment produced each value. */
-function checkOnce(key: string, readings: readonly CounterReading[], findings: Findings): void {
+function checkUniqueIncrements(key: string, readings: readonly CounterReading[], findings: Findings): void {
   const producers = new Map<number, HistoryOperation>();
   for (const { operation, valueBefore, incrementCount } of readings) {
     for (let number = valueBefore + 1; number <= valueBefore + incrementCount; number++) {
@@ -90,7 +90,11 @@ function checkOnce(key: string, readings: readonly CounterReading[], findings: F
   }
 }
 
-function toTimed({ operation, valueBefore, incrementCount }: CounterReading): TimedOperation<HistoryOperation> {
+function toTimedOperation({
+  operation,
+  valueBefore,
+  incrementCount,
+}: CounterReading): TimedOperation<HistoryOperation> {
   const { call: called, ret } = operation;
   return {
     operation,

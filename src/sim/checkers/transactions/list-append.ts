@@ -128,11 +128,11 @@ function addDependencies(
     if (next !== undefined) graph.addDependency('rw', operation, next, describeMissedAppend(key));
   }
   const last = reads.filter(({ elements }) => elements.length === order.length);
-  addUnread(graph, evidence, new Set(order), last, findings);
+  addUnreadAppends(graph, evidence, new Set(order), last, findings);
 }
 
 /** An acknowledged element that was never read is either lost or was appended after every read. */
-function addUnread(
+function addUnreadAppends(
   graph: DependencyGraph,
   { key, appends }: ListEvidence,
   read: ReadonlySet<string>,

@@ -25,7 +25,7 @@ export function checkTransactionsOfRun(
   }
 }
 
-const statuses: Readonly<Record<Outcome, HistoryStatus>> = {
+const statusByOutcome: Readonly<Record<Outcome, HistoryStatus>> = {
   none: 'fail',
   unknown: 'unknown',
   applied: 'ok',
@@ -41,7 +41,7 @@ function toHistory({ client, call, calledUs, returnedUs, result }: OperationReco
     return { c: client, op: 'txn', ...keyFields(steps), steps, ...times, out: { st } };
   };
   if (result?.kind !== 'transacted') {
-    return [toOperation(result?.kind === 'failed' ? statuses[result.outcome] : 'unknown', call.steps)];
+    return [toOperation(result?.kind === 'failed' ? statusByOutcome[result.outcome] : 'unknown', call.steps)];
   }
   const read = toOperation('ok', result.steps);
   // The transaction's reads must be correct even if a conflict prevented its writes.

@@ -4,7 +4,7 @@
 
 import type { Prng } from '../../../base/prng.js';
 import { membersMax } from '../../../server/config/node-config.js';
-import { newerLevel } from '../../world/machine/versions.js';
+import { futureFormatLevel } from '../../world/machine/versions.js';
 import { familyNames, planFaults } from '../families.js';
 import { leaderPlaceholder, type Fault, type MemberJoin, type MemberFault } from '../faults.js';
 import type { MachinePlan, Plan } from '../plan.js';
@@ -20,10 +20,12 @@ const endMarginMs = 1_500;
  * The fault families that may run alongside. Corruption is excluded, because this scenario generates it
  * itself for one founding member.
  */
-const otherFamilies = familyNames.filter((name) => !['rot', 'storeRot', 'wipe', 'birth', 'rollback'].includes(name));
+const compatibleFamilies = familyNames.filter(
+  (name) => !['rot', 'storeRot', 'wipe', 'birth', 'rollback'].includes(name),
+);
 
 /** The machines that a fault can target. */
-interface Targets {
+interface TargetMachines {
   readonly founders: number;
   /** Names of all machines, spare ones last. */
   readonly names: readonly string[];
@@ -39,7 +41,7 @@ export function churn(random: Prng, plan: Plan): ChurnScenario {
   });
   const names = [...founders, ...spares].map(({ name }) => name);
   const targets = { founders: founders.length, names };
-  const families = Array.from({ length: random.pick([0, 1, 1, 2, 3]) }, () => random.pick(otherFamilies));
+  const families = Array.from({ length: random.pick([0, 1, 1, 2, 3]) }, () => random.pick(compatibleFamilies));
   const hosts = { nodes: names, clients: clients.map(({ name }) => name) };
   const others = planFaults(random, { safetyMs, peerMode, ...hosts, families });
   const isScripted = random.chance(0.25) && founders.length <= 3;
@@ -61,7 +63,7 @@ export function churn(random: Prng, plan: Plan): ChurnScenario {
 }
 
 /** Adds every spare machine, then removes members, sometimes the leader, until one is left. */
-function growAndShrink(random: Prng, { founders, names }: Targets, safetyMs: number): MemberFault[] {
+function growAndShrink(random: Prng, { founders, names }: TargetMachines, safetyMs: number): MemberFault[] {
   const stepMs = (safetyMs - bootstrappedMs - endMarginMs) / (2 * names.length);
   let atMs = bootstrappedMs;
   const next = (): number => Math.floor((atMs += random.integer(stepMs / 2, stepMs)));
@@ -76,7 +78,7 @@ function growAndShrink(random: Prng, { founders, names }: Targets, safetyMs: num
 }
 
 /** Generates random membership requests, some concurrent and some duplicated. */
-function randomRequests(random: Prng, targets: Targets, safetyMs: number, hasLosses: boolean): MemberFault[] {
+function randomRequests(random: Prng, targets: TargetMachines, safetyMs: number, hasLosses: boolean): MemberFault[] {
   const faults: MemberFault[] = [];
   const meanGapMs = random.pick([300, 1_000, 2_500]);
   let atMs = bootstrappedMs;
@@ -91,7 +93,7 @@ function randomRequests(random: Prng, targets: Targets, safetyMs: number, hasLos
   }
 }
 
-function randomRequest(random: Prng, targets: Targets, atMs: number): MemberFault {
+function randomRequest(random: Prng, targets: TargetMachines, atMs: number): MemberFault {
   const randomNode = (): number => random.integer(0, targets.names.length - 1);
   const node = random.chance(0.3) ? leaderPlaceholder.position : randomNode();
   const sample = random.fraction();
@@ -101,7 +103,7 @@ function randomRequest(random: Prng, targets: Targets, atMs: number): MemberFaul
   return { kind: 'changeMember', atMs, node, change: random.pick(['promote', 'transfer', 'move'] as const) };
 }
 
-function createJoinFault(random: Prng, { founders, names }: Targets, atMs: number): MemberJoin {
+function createJoinFault(random: Prng, { founders, names }: TargetMachines, atMs: number): MemberJoin {
   // Rarely pick a founding machine, which can join only after its removal.
   const node = random.integer(random.chance(0.3) ? 0 : founders, names.length - 1);
   const replaces = random.integer(0, names.length - 1);
@@ -122,7 +124,7 @@ function createJoinFault(random: Prng, { founders, names }: Targets, atMs: numbe
  * Corrupts one machine's disk up to three times, usually keeping it down until the membership has changed. A
  * repair waits for every voter, so this is never combined with the loss of a machine.
  */
-function corruptionFaults(random: Prng, { founders }: Targets, safetyMs: number): Fault[] {
+function corruptionFaults(random: Prng, { founders }: TargetMachines, safetyMs: number): Fault[] {
   const node = random.integer(0, founders - 1);
   return Array.from({ length: random.integer(1, 3) }, (): Fault => {
     const atMs = random.integer(bootstrappedMs + 500, safetyMs - 3_000);
@@ -133,7 +135,7 @@ function corruptionFaults(random: Prng, { founders }: Targets, safetyMs: number)
 }
 
 /** Destroys a machine, and replaces it with a node of the same name on the same or another machine. */
-function loseMachine(random: Prng, { founders, names }: Targets, atMs: number): MemberFault[] {
+function loseMachine(random: Prng, { founders, names }: TargetMachines, atMs: number): MemberFault[] {
   const lost = random.integer(0, names.length - 1);
   const node = random.chance(0.5) ? lost : random.integer(founders, names.length - 1);
   const soonMs = atMs + random.integer(100, 1_400);
@@ -150,17 +152,17 @@ function withMixedVersions(
   spares: readonly MachinePlan[],
   safetyMs: number,
 ): Required<Pick<Plan, 'machines' | 'spares' | 'faults'>> {
-  const older = newerLevel - 1;
+  const older = futureFormatLevel - 1;
   const begin = (machine: MachinePlan): MachinePlan => {
-    return { ...machine, formatLevelMax: random.chance(0.4) ? newerLevel : older };
+    return { ...machine, formatLevelMax: random.chance(0.4) ? futureFormatLevel : older };
   };
   const faults = [...founders, ...spares].map((_, node): Fault => {
     const atMs = random.integer(bootstrappedMs, safetyMs - endMarginMs);
     const downMs = random.integer(50, 500);
-    return { kind: 'replaceSoftware', atMs, node, formatLevelMax: newerLevel, downMs };
+    return { kind: 'replaceSoftware', atMs, node, formatLevelMax: futureFormatLevel, downMs };
   });
   for (let atMs = bootstrappedMs; atMs < safetyMs - 1; atMs += random.integer(500, 3_000)) {
-    faults.push({ kind: 'raiseFormat', atMs, level: newerLevel });
+    faults.push({ kind: 'raiseFormat', atMs, level: futureFormatLevel });
   }
   return { machines: founders.map(begin), spares: spares.map(begin), faults };
 }

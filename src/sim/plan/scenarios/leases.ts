@@ -10,7 +10,7 @@ import { defaultReplicationSettings } from '../timings.js';
 import { bothDirections, routesBetween } from '../topologies.js';
 
 /** The roles and times of one round. */
-interface Round {
+interface IsolationRound {
   readonly atMs: number;
   /** The end of the leader's isolation. */
   readonly untilMs: number;
@@ -62,7 +62,7 @@ export function leaderLeaseScenario(random: Prng, drawn: Plan): Plan {
     faults.push(
       ...forceLeader(3, leader, beginMs, forceLeaderMs),
       // Entries queued for a paused follower would reach its log before the vote request.
-      withoutWriters(round, beginMs - 50, beginMs + forceLeaderMs + 50),
+      cutOffWriters(round, beginMs - 50, beginMs + forceLeaderMs + 50),
       { kind: 'cut', atMs: round.atMs - 20, untilMs: round.untilMs, ways: routesBetween([reader], ofOthers) },
       ...random.pick(roundKinds)(random, round),
     );
@@ -82,7 +82,12 @@ export function leaderLeaseScenario(random: Prng, drawn: Plan): Plan {
   };
 }
 
-function generateRound(random: Prng, fromMs: number, leader: number, names: readonly string[]): Omit<Round, 'writers'> {
+function generateRound(
+  random: Prng,
+  fromMs: number,
+  leader: number,
+  names: readonly string[],
+): Omit<IsolationRound, 'writers'> {
   const atMs = fromMs + random.integer(0, leaseTiming.heartbeatIntervalMs);
   const offset = random.integer(1, 2);
   const followers = [(leader + offset) % 3, (leader + 3 - offset) % 3] as const;
@@ -91,7 +96,7 @@ function generateRound(random: Prng, fromMs: number, leader: number, names: read
   return { atMs, untilMs: atMs + isolatedMs, leader, followers, names, outboundRoutes, inboundRoutes };
 }
 
-const roundKinds: readonly ((random: Prng, round: Round) => Fault[])[] = [
+const roundKinds: readonly ((random: Prng, round: IsolationRound) => Fault[])[] = [
   suddenIsolation,
   lateAcknowledgements,
   transfersLeadership,
@@ -100,12 +105,12 @@ const roundKinds: readonly ((random: Prng, round: Round) => Fault[])[] = [
   slowApply,
 ];
 
-function suddenIsolation(random: Prng, round: Round): Fault[] {
+function suddenIsolation(random: Prng, round: IsolationRound): Fault[] {
   return [isolateLeader(round, round.atMs, random.chance(0.5))];
 }
 
 /** The followers' acknowledgements arrive just before their election timeouts expire. */
-function lateAcknowledgements(random: Prng, round: Round): Fault[] {
+function lateAcknowledgements(random: Prng, round: IsolationRound): Fault[] {
   const { atMs, untilMs, outboundRoutes, inboundRoutes } = round;
   const arrivesMs = atMs + random.integer(200, 350);
   return [
@@ -116,10 +121,10 @@ function lateAcknowledgements(random: Prng, round: Round): Fault[] {
 }
 
 /** The leader shuts down gracefully, and never hears that its successor has taken over. */
-function transfersLeadership(random: Prng, round: Round): Fault[] {
+function transfersLeadership(random: Prng, round: IsolationRound): Fault[] {
   const { atMs, untilMs, leader, inboundRoutes } = round;
   return [
-    withoutWriters(round, atMs - 50, untilMs),
+    cutOffWriters(round, atMs - 50, untilMs),
     { kind: 'restart', atMs, node: leader, downMs: 10 },
     // By then the leader knows that all logs are equal.
     { kind: 'cut', atMs: atMs - random.integer(0, 20), untilMs, ways: inboundRoutes },
@@ -130,13 +135,13 @@ function transfersLeadership(random: Prng, round: Round): Fault[] {
  * The follower that last heard from the leader restarts, and gets a vote request from the other one, which
  * has timed out.
  */
-function followerRestarts(random: Prng, round: Round): Fault[] {
+function followerRestarts(random: Prng, round: IsolationRound): Fault[] {
   const { atMs, untilMs, leader, followers, names } = round;
   const [helper, candidate] = followers;
   const crashMs = atMs + random.integer(500, 900);
   const fates = { machine: 'kill', unsynced: 'all', entries: 'all', afterEffects: 0 } as const;
   return [
-    withoutWriters(round, atMs - 50, untilMs),
+    cutOffWriters(round, atMs - 50, untilMs),
     { kind: 'cut', atMs, untilMs, ways: bothDirections(names[leader] ?? '', names[candidate] ?? '') },
     { kind: 'crash', atMs: crashMs, node: helper, downMs: 1, ...fates },
     { kind: 'cut', atMs: crashMs, untilMs, ways: bothDirections(names[leader] ?? '', names[helper] ?? '') },
@@ -144,7 +149,7 @@ function followerRestarts(random: Prng, round: Round): Fault[] {
 }
 
 /** The leader's monotonic clock freezes, as during a system suspend. */
-function clockFreezes(random: Prng, round: Round): Fault[] {
+function clockFreezes(random: Prng, round: IsolationRound): Fault[] {
   const { atMs, leader } = round;
   return [
     isolateLeader(round, atMs, random.chance(0.5)),
@@ -155,7 +160,7 @@ function clockFreezes(random: Prng, round: Round): Fault[] {
 /**
  * The followers commit an entry that a read needs, and the leader applies it only after it has been replaced.
  */
-function slowApply(random: Prng, round: Round): Fault[] {
+function slowApply(random: Prng, round: IsolationRound): Fault[] {
   const { atMs, leader } = round;
   const forMs = random.integer(600, 1_200);
   return [
@@ -164,11 +169,15 @@ function slowApply(random: Prng, round: Round): Fault[] {
   ];
 }
 
-function withoutWriters({ writers, names }: Round, atMs: number, untilMs: number): Fault {
+function cutOffWriters({ writers, names }: IsolationRound, atMs: number, untilMs: number): Fault {
   return { kind: 'cut', atMs, untilMs, ways: routesBetween(writers, names) };
 }
 
-function isolateLeader({ untilMs, outboundRoutes, inboundRoutes }: Round, atMs: number, refuses: boolean): Fault {
+function isolateLeader(
+  { untilMs, outboundRoutes, inboundRoutes }: IsolationRound,
+  atMs: number,
+  refuses: boolean,
+): Fault {
   return { kind: 'cut', atMs, untilMs, refuses, ways: [...outboundRoutes, ...inboundRoutes] };
 }
 

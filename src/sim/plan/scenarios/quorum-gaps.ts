@@ -22,7 +22,9 @@ export function countQuorumGaps(pausesByNode: readonly (readonly Pause[])[], tim
   if (responsesNeeded === 0) return 0;
   let gaps = 0;
   for (const [node, leader] of pausesByNode.entries()) {
-    const contacts = pausesByNode.filter((_, other) => other !== node).map((peer) => contactTimes(leader, peer));
+    const contacts = pausesByNode
+      .filter((_, other) => other !== node)
+      .map((peer) => heartbeatResponseTimes(leader, peer));
     for (const [at, { atMs, forMs }] of leader.entries()) {
       const resumedMs = atMs + forMs;
       const lastContactsMs = contacts.map(
@@ -44,7 +46,10 @@ export function countQuorumGaps(pausesByNode: readonly (readonly Pause[])[], tim
 }
 
 /** For each heartbeat round, the bounds of the time at which the leader reads the peer's response. */
-function contactTimes(leader: readonly Pause[], peer: readonly Pause[]): { earliestMs: number; latestMs: number }[] {
+function heartbeatResponseTimes(
+  leader: readonly Pause[],
+  peer: readonly Pause[],
+): { earliestMs: number; latestMs: number }[] {
   const readMs = (sentMs: number, messageMs: number): number =>
     nextRunningMs(leader, nextRunningMs(peer, sentMs + messageMs) + messageMs);
   return leader.map(({ atMs, forMs }) => ({

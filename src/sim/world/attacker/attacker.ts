@@ -32,7 +32,7 @@ export class Attacker {
   private readonly connections = new Map<LinkId, AttackerConnection | undefined>();
   /** By the name of the impersonated node. */
   private readonly impersonations = new Map<string, { readonly address: string; readonly forgery: Forgery }>();
-  private count = 0;
+  private attemptCounter = 0;
 
   constructor(world: VirtualNetwork, seed: number) {
     this.world = world;
@@ -50,7 +50,7 @@ export class Attacker {
 
   /** Connects to node `to` at `address`, impersonating `from`. */
   dialAs(from: string, to: string, address: string, forgery: Forgery): void {
-    const visit = `visit ${++this.count}`;
+    const visit = `visit ${++this.attemptCounter}`;
     this.dials.set(visit, { forgedIdentity: this.forgeIdentity(from, to), forgery, hasReflected: false });
     this.network.dial(visit, address);
   }
@@ -79,11 +79,11 @@ export class Attacker {
         const connection = this.dials.get(visit);
         this.endDial(visit);
         if (connection === undefined) return;
-        this.begin(link, connection);
+        this.trackConnection(link, connection);
         this.send(link, forge(connection.forgery, connection.forgedIdentity));
       },
       onPeerUnreachable: (visit) => this.endDial(visit),
-      onPeerAccepted: (link) => this.begin(link, undefined),
+      onPeerAccepted: (link) => this.trackConnection(link, undefined),
       onClientAccepted: (link) => this.network.close(link, ''),
       onClientDrained: () => undefined,
       onMessage: (link, message) => this.receive(link, decodePeerFrames(message)),
@@ -91,7 +91,7 @@ export class Attacker {
     };
   }
 
-  private begin(link: LinkId, connection: AttackerConnection | undefined): void {
+  private trackConnection(link: LinkId, connection: AttackerConnection | undefined): void {
     this.connections.set(link, connection);
     this.process.timers.set(lingerMs, () => this.close(link));
   }
@@ -116,7 +116,7 @@ export class Attacker {
   }
 
   private forgeIdentity(from: string, to: string): ForgedIdentity {
-    return { from, to, term: 1_000 + this.count, firstFrameIndex: this.count++ };
+    return { from, to, term: 1_000 + this.attemptCounter, firstFrameIndex: this.attemptCounter++ };
   }
 
   private send(link: LinkId, messages: readonly (readonly PeerFrame[])[]): void {

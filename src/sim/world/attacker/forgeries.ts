@@ -54,7 +54,7 @@ export function forge(forgery: Forgery, identity: ForgedIdentity): readonly (rea
     case 'framesAfterHello':
       return [[hello], frames];
     case 'forgedProof':
-      return [[{ ...hello, proof: fakeProof }], [forgedClaim(fakeProof)], frames];
+      return [[{ ...hello, proof: fakeProof }], [forgedProofFrame(fakeProof)], frames];
     // `reflectHandshake` builds the rest once the node has responded.
     case 'reflectedProof':
       return [[hello]];
@@ -78,7 +78,7 @@ export function reflectHandshake(
   identity: ForgedIdentity,
 ): readonly (readonly PeerFrame[])[] {
   const proof = intercepted.flatMap((frame) => ('proof' in frame && frame.proof) || []).at(0);
-  return proof === undefined ? [] : [[forgedClaim(proof)], forgedFrames(identity)];
+  return proof === undefined ? [] : [[forgedProofFrame(proof)], forgedFrames(identity)];
 }
 
 const fakeProof = new Uint8Array(proofBytes).fill(7);
@@ -89,7 +89,7 @@ function forgedHello({ from, to }: ForgedIdentity): PeerHello {
   return { kind: 'hello', ...localVersions, nodeId: from, to, nonce, ...nothing };
 }
 
-function forgedClaim(proof: Uint8Array): PeerFrame {
+function forgedProofFrame(proof: Uint8Array): PeerFrame {
   const claim = { incarnation: 'f'.repeat(32), formatLevel: formatLevels.max, catchingUp: true };
   return { kind: 'proof', ...claim, currentTerm: 2 ** 45, proof };
 }

@@ -12,7 +12,7 @@ import { decodeClientFrames, encodeClientFrames } from '../../../wire/clients/re
 import { decodeClientCommand, encodeCommand } from '../../../wire/commands/command-codec.js';
 import { localVersions } from '../../../wire/versions.js';
 import { clientProcess } from '../client.js';
-import { virtualCluster, type VirtualNetwork } from '../network/network.js';
+import { virtualClusterName, type VirtualNetwork } from '../network/network.js';
 import type { VirtualProcess } from '../machine/process.js';
 
 /** The hijacker's host and user name, which no machine or client uses. */
@@ -49,7 +49,7 @@ export class SessionHijacker {
     this.process = process;
     this.network = env.network;
     this.onResponse = onResponse;
-    world.identities.set(hijackerName, { cluster: virtualCluster, kind: 'user', name: hijackerName });
+    world.identities.set(hijackerName, { cluster: virtualClusterName, kind: 'user', name: hijackerName });
     world.clientTap = (client, message) => this.intercept(client, message);
   }
 

@@ -5,13 +5,13 @@
 import { assertNever } from '../../../base/assert.js';
 import { KvorumError } from '../../../base/errors.js';
 import type { HashRng } from '../hash-rng.js';
-import { defaultSectorRules, type SectorRules, VirtualFile } from './file.js';
+import { defaultWriteAtomicity, type WriteAtomicity, VirtualFile } from './file.js';
 
 /** A file or a directory. */
-type Node = VirtualFile | Directory;
+type FileOrDirectory = VirtualFile | Directory;
 
-interface Change {
-  readonly set: readonly (readonly [name: string, node: Node])[];
+interface DirectoryChange {
+  readonly set: readonly (readonly [name: string, node: FileOrDirectory])[];
   readonly remove: readonly string[];
 }
 
@@ -19,14 +19,14 @@ interface Change {
 export type SurvivingEntries = 'none' | 'prefix' | 'subset' | 'all';
 
 class Directory {
-  readonly currentEntries = new Map<string, Node>();
-  readonly durableEntries = new Map<string, Node>();
+  readonly currentEntries = new Map<string, FileOrDirectory>();
+  readonly durableEntries = new Map<string, FileOrDirectory>();
   /** Changes in `currentEntries` that are not in `durableEntries`, oldest first. */
-  private pendingChanges: Change[] = [];
+  private pendingChanges: DirectoryChange[] = [];
   /** The number of changes that have left `pendingChanges` since the directory was created. */
   private settledCount = 0;
 
-  change(change: Change): void {
+  applyChange(change: DirectoryChange): void {
     apply(change, this.currentEntries);
     this.pendingChanges.push(change);
   }
@@ -59,7 +59,7 @@ class Directory {
     for (const [name, node] of this.durableEntries) this.currentEntries.set(name, node);
   }
 
-  private survivingChanges(fate: SurvivingEntries, rng: HashRng): readonly Change[] {
+  private survivingChanges(fate: SurvivingEntries, rng: HashRng): readonly DirectoryChange[] {
     const { pendingChanges } = this;
     switch (fate) {
       case 'all':
@@ -78,10 +78,10 @@ class Directory {
 
 export class VirtualDirectories {
   private readonly root: Directory;
-  private readonly sectors: SectorRules;
+  private readonly sectors: WriteAtomicity;
   private nextOrdinal = 1;
 
-  constructor(sectors: SectorRules = defaultSectorRules, root = new Directory()) {
+  constructor(sectors: WriteAtomicity = defaultWriteAtomicity, root = new Directory()) {
     this.sectors = sectors;
     this.root = root;
   }
@@ -112,7 +112,7 @@ export class VirtualDirectories {
     if (this.exists(path)) throw diskError('EEXIST', 'create', path);
     const { directory: dir, name } = this.parent(path);
     const file = new VirtualFile(this.nextOrdinal++, this.sectors);
-    dir.change({ set: [[name, file]], remove: [] });
+    dir.applyChange({ set: [[name, file]], remove: [] });
     return file;
   }
 
@@ -120,7 +120,7 @@ export class VirtualDirectories {
     if (this.findNode(path) instanceof Directory) return;
     if (this.exists(path)) throw diskError('EEXIST', 'mkdir', path);
     const { directory: dir, name } = this.parent(path);
-    dir.change({ set: [[name, new Directory()]], remove: [] });
+    dir.applyChange({ set: [[name, new Directory()]], remove: [] });
   }
 
   rename(from: string, to: string): void {
@@ -129,17 +129,17 @@ export class VirtualDirectories {
     const source = this.parent(from);
     const target = this.parent(to);
     if (source.directory === target.directory) {
-      source.directory.change({ set: [[target.name, node]], remove: [source.name] });
+      source.directory.applyChange({ set: [[target.name, node]], remove: [source.name] });
       return;
     }
-    target.directory.change({ set: [[target.name, node]], remove: [] });
-    source.directory.change({ set: [], remove: [source.name] });
+    target.directory.applyChange({ set: [[target.name, node]], remove: [] });
+    source.directory.applyChange({ set: [], remove: [source.name] });
   }
 
   remove(path: string): void {
     if (!this.exists(path)) throw diskError('ENOENT', 'unlink', path);
     const { directory: dir, name } = this.parent(path);
-    dir.change({ set: [], remove: [name] });
+    dir.applyChange({ set: [], remove: [name] });
   }
 
   /** A mark for `syncUpTo` that covers all changes to the directory so far. */
@@ -173,8 +173,8 @@ export class VirtualDirectories {
     return [...found].sort((a, b) => a.ordinal - b.ordinal);
   }
 
-  private findNode(path: string): Node | undefined {
-    let node: Node | undefined = this.root;
+  private findNode(path: string): FileOrDirectory | undefined {
+    let node: FileOrDirectory | undefined = this.root;
     for (const name of splitPath(path)) {
       if (!(node instanceof Directory)) return undefined;
       node = node.currentEntries.get(name);
@@ -205,7 +205,7 @@ function splitPath(path: string): string[] {
   return path.split('/').filter((name) => name !== '' && name !== '.');
 }
 
-function apply(change: Change, names: Map<string, Node>): void {
+function apply(change: DirectoryChange, names: Map<string, FileOrDirectory>): void {
   for (const name of change.remove) names.delete(name);
   for (const [name, node] of change.set) names.set(name, node);
 }

@@ -59,7 +59,7 @@ export class VirtualDisk {
   /** Size of the file system in bytes. */
   capacityBytes = Number.POSITIVE_INFINITY;
   /** Called before each mutating operation, so that the simulator can crash a process between two of them. */
-  onEffect: () => void = () => undefined;
+  beforeSideEffect: () => void = () => undefined;
 
   constructor(scheduler: Scheduler, seed: number, name: string, times: DiskTimes) {
     this.scheduler = scheduler;
@@ -76,7 +76,7 @@ export class VirtualDisk {
   /** Applies the effects of a process kill or power loss. */
   crash(crash: DiskCrash): void {
     for (const { file, offset, parts } of this.inFlightWrites) {
-      if (crash.kind === 'kill') file.writePart(offset, concatBytes(parts), this.rng);
+      if (crash.kind === 'kill') file.writeRandomPrefix(offset, concatBytes(parts), this.rng);
       else file.write(offset, concatBytes(parts));
     }
     this.inFlightWrites.clear();
@@ -264,8 +264,8 @@ class ProcessDisk implements Disk {
   }
 
   private noteSideEffect(action: string, path: string): void {
-    this.disk.onEffect();
-    if (!this.process.hasEffects) throw diskError('EIO', action, path);
+    this.disk.beforeSideEffect();
+    if (!this.process.canCauseSideEffects) throw diskError('EIO', action, path);
   }
 }
 
@@ -307,8 +307,8 @@ class ProcessFile implements DiskFile {
 
   write(offset: number, parts: readonly Uint8Array[], done: Done): void {
     this.checkOpen('write');
-    this.disk.onEffect();
-    if (!this.process.hasEffects) return;
+    this.disk.beforeSideEffect();
+    if (!this.process.canCauseSideEffects) return;
     const checked = captureResult(() => {
       this.disk.checkWrite(this.file, this.path, offset, parts);
       return this.disk.beginWrite(this.file, offset, parts);
@@ -330,8 +330,8 @@ class ProcessFile implements DiskFile {
 
   sync(done: Done): void {
     this.checkOpen('sync');
-    this.disk.onEffect();
-    if (!this.process.hasEffects) return;
+    this.disk.beforeSideEffect();
+    if (!this.process.canCauseSideEffects) return;
     const mark = this.file.syncMark();
     this.disk.afterLatency('sync', this.process, () => {
       deliver(
@@ -357,8 +357,8 @@ class ProcessFile implements DiskFile {
   }
 
   private noteSideEffect(action: string): void {
-    this.disk.onEffect();
-    if (!this.process.hasEffects) throw diskError('EIO', action, this.path);
+    this.disk.beforeSideEffect();
+    if (!this.process.canCauseSideEffects) throw diskError('EIO', action, this.path);
   }
 }
 

@@ -12,14 +12,14 @@ import type { HashRng } from '../hash-rng.js';
 export const sectorBytes = 512;
 
 /** The write atomicity of the disk. */
-export interface SectorRules {
+export interface WriteAtomicity {
   /** The sector size, a multiple of 512. */
   readonly unitBytes: number;
   /** Whether the last sector may be partly written. */
   readonly tearsUnits: boolean;
 }
 
-export const defaultSectorRules: SectorRules = { unitBytes: sectorBytes, tearsUnits: false };
+export const defaultWriteAtomicity: WriteAtomicity = { unitBytes: sectorBytes, tearsUnits: false };
 
 /** Data from this many most recent syncs is never corrupted. */
 const protectedSyncCount = 3;
@@ -44,12 +44,12 @@ export class VirtualFile {
   /** Writes in `cachedData` that no sync has made durable, oldest first. */
   private pendingWrites: PendingWrite[] = [];
   /** Writes that have left `pendingWrites` since the file was made. */
-  private settledCount = 0;
-  private readonly sectors: SectorRules;
+  private settledWriteCount = 0;
+  private readonly sectors: WriteAtomicity;
   /** The offset of the last write in each recent sync, newest first. Corruption stays below them. */
   private readonly recentSyncEnds: number[] = [];
 
-  constructor(ordinal: number, sectors: SectorRules = defaultSectorRules) {
+  constructor(ordinal: number, sectors: WriteAtomicity = defaultWriteAtomicity) {
     this.ordinal = ordinal;
     this.sectors = sectors;
   }
@@ -69,13 +69,13 @@ export class VirtualFile {
 
   /** A mark for `syncUpTo`: all writes so far. */
   syncMark(): number {
-    return this.settledCount + this.pendingWrites.length;
+    return this.settledWriteCount + this.pendingWrites.length;
   }
 
   /** Makes the writes before `mark` durable, including the file size that they produced. */
   syncUpTo(mark: number): void {
-    const covered = this.pendingWrites.splice(0, Math.max(0, mark - this.settledCount));
-    this.settledCount += covered.length;
+    const covered = this.pendingWrites.splice(0, Math.max(0, mark - this.settledWriteCount));
+    this.settledWriteCount += covered.length;
     for (const { offset, bytes } of covered) this.makeDurable(offset, bytes);
     const last = covered.at(-1);
     if (last !== undefined) this.recentSyncEnds.unshift(last.offset);
@@ -84,7 +84,7 @@ export class VirtualFile {
 
   /** A sync failed: the kernel marks the pages clean, so no later sync writes them. */
   forgetPending(): void {
-    this.settledCount += this.pendingWrites.length;
+    this.settledWriteCount += this.pendingWrites.length;
     this.pendingWrites = [];
   }
 
@@ -105,7 +105,7 @@ export class VirtualFile {
       case 'subset':
         this.keepSubset(rng);
         // The size is metadata, so it may survive without the data, which then reads as zeros.
-        if (this.size > this.durableSize && rng.chance(0.3)) this.keepLength(this.size);
+        if (this.size > this.durableSize && rng.chance(0.3)) this.setDurableSize(this.size);
         break;
       default:
         assertNever(fate);
@@ -116,7 +116,7 @@ export class VirtualFile {
   }
 
   /** Applies a random prefix of a write that was in flight when its process was killed. */
-  writePart(offset: number, bytes: Uint8Array, rng: HashRng): void {
+  writeRandomPrefix(offset: number, bytes: Uint8Array, rng: HashRng): void {
     const kept = rng.integer(0, bytes.length);
     if (kept > 0) this.write(offset, bytes.subarray(0, kept));
   }
@@ -124,7 +124,7 @@ export class VirtualFile {
   private keepPrefix(rng: HashRng): void {
     const whole = rng.integer(0, this.pendingWrites.length);
     const torn = this.pendingWrites[whole];
-    this.syncUpTo(this.settledCount + whole);
+    this.syncUpTo(this.settledWriteCount + whole);
     if (torn === undefined) return;
     const length = rng.integer(0, torn.bytes.length);
     const { unitBytes, tearsUnits } = this.sectors;
@@ -152,7 +152,7 @@ export class VirtualFile {
   }
 
   /** The length of the prefix that was synced long ago. Only this part may be corrupted. */
-  get oldBytes(): number {
+  get corruptibleBytes(): number {
     return this.recentSyncEnds.length < protectedSyncCount ? 0 : Math.min(this.durableSize, ...this.recentSyncEnds);
   }
 
@@ -183,7 +183,7 @@ export class VirtualFile {
     return copy;
   }
 
-  private keepLength(length: number): void {
+  private setDurableSize(length: number): void {
     this.durableData = growBuffer(this.durableData, length);
     this.durableSize = length;
   }

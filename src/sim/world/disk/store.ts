@@ -13,7 +13,7 @@ import type { Done } from '../../../base/env.js';
 import {
   truncatePage,
   type HistoryPrefix,
-  type OpenStore,
+  type ClosableStore,
   type StoreOperation,
   type StoreRange,
   type StoreRecord,
@@ -68,7 +68,7 @@ export class VirtualStore {
   /** Fault: nothing completes before this moment. Microseconds of virtual time. */
   stuckUntilUs = 0;
   /** Called before each batch, so that the simulator can crash a process just before one. */
-  onEffect: () => void = () => undefined;
+  beforeSideEffect: () => void = () => undefined;
   /** Called with each record of history that a batch removes. */
   onHistoryRemoved: (record: StoreRecord) => void = () => undefined;
 
@@ -79,7 +79,7 @@ export class VirtualStore {
   }
 
   /** The store as `process` sees it. */
-  attach(process: VirtualProcess): OpenStore {
+  attach(process: VirtualProcess): ClosableStore {
     let isOpen = true;
     const open = (): void => assert(isOpen, 'the store is used after it was closed');
     const databases: Databases = { main: newDatabase(), history: newDatabase() };
@@ -128,11 +128,11 @@ export class VirtualStore {
     const batch = this.batch;
     this.batch = undefined;
     this.onIdle = undefined;
-    if (batch !== undefined) this.settle(batch);
+    if (batch !== undefined) this.decideBatchAfterCrash(batch);
   }
 
   /** Decides at random whether the batch was written and, if not, how many of its history records were. */
-  private settle(batch: InFlightBatch): void {
+  private decideBatchAfterCrash(batch: InFlightBatch): void {
     const roll = this.rng.fraction();
     const history = batch.operations.filter(({ key }) => key.startsWith(historyPrefix));
     if (roll < 0.5) {
@@ -199,8 +199,8 @@ export class VirtualStore {
     operations: Iterable<StoreOperation>,
     done: Done,
   ): void {
-    this.onEffect();
-    if (!process.hasEffects) return;
+    this.beforeSideEffect();
+    if (!process.canCauseSideEffects) return;
     assert(this.batch === undefined, 'a second batch was started while one was in flight');
     const batch: InFlightBatch = { operations: [...operations], undo: undefined };
     this.batch = batch;
@@ -226,7 +226,7 @@ export class VirtualStore {
     this.batch = undefined;
     const fails = this.failNextBatch;
     this.failNextBatch = false;
-    if (fails) this.settle(batch);
+    if (fails) this.decideBatchAfterCrash(batch);
     else if (batch.undo === undefined) this.apply(batch);
     done(fails ? diskError('EIO', 'write a batch to', 'the store') : undefined);
     const { onIdle } = this;
@@ -272,10 +272,10 @@ export class VirtualStore {
     if (key > this.highestHistoryKey && isHistoryKey(key)) this.highestHistoryKey = key;
     if (value !== undefined) {
       this.values.set(key, value);
-      if (!known) this.keys.splice(this.position(key), 0, key);
+      if (!known) this.keys.splice(this.lowerBoundIndex(key), 0, key);
     } else if (known) {
       this.values.delete(key);
-      this.keys.splice(this.position(key), 1);
+      this.keys.splice(this.lowerBoundIndex(key), 1);
     }
   }
 
@@ -283,7 +283,7 @@ export class VirtualStore {
     return selectRange(this.keys, this.values, range);
   }
 
-  private position(key: ByteString): number {
+  private lowerBoundIndex(key: ByteString): number {
     return lowerBound(this.keys, key);
   }
 

@@ -5,7 +5,7 @@ import { assert } from '../../../base/assert.js';
 import type { ByteString } from '../../../base/bytes.js';
 import type { Done } from '../../../base/env.js';
 import { KvorumError } from '../../../base/errors.js';
-import type { OpenStore, StoreRecord, Stores } from '../../../kv/store.js';
+import type { ClosableStore, StoreRecord, Stores } from '../../../kv/store.js';
 import { HashRng } from '../hash-rng.js';
 import type { Scheduler } from '../scheduler.js';
 import type { VirtualProcess } from '../machine/process.js';
@@ -33,7 +33,7 @@ export class VirtualStores {
   /** Whether `failNextBatch` was set while no store was open. */
   private failsNextStoreBatch = false;
   /** Called before each mutating operation, so that the simulator can crash a process just before one. */
-  onEffect: () => void = () => undefined;
+  beforeSideEffect: () => void = () => undefined;
 
   constructor(scheduler: Scheduler, seed: number, name: string, times: StoreTimes) {
     this.scheduler = scheduler;
@@ -127,10 +127,10 @@ export class VirtualStores {
   private openStore(
     process: VirtualProcess,
     name: string,
-    done: (error: Error | undefined, store: OpenStore | undefined) => void,
+    done: (error: Error | undefined, store: ClosableStore | undefined) => void,
   ): void {
-    this.onEffect();
-    if (!process.hasEffects) return;
+    this.beforeSideEffect();
+    if (!process.canCauseSideEffects) return;
     assert(!this.openNames.has(name), () => `the store ${name} is open already`);
     assert(!this.removingNames.has(name), () => `the store ${name} is being removed`);
     this.openNames.add(name);
@@ -161,7 +161,7 @@ export class VirtualStores {
     const stream = name === 'db' ? this.name : `${this.name} ${name}`;
     const store = new VirtualStore(this.scheduler, this.seed, stream, this.times);
     store.slowdownFactor = this.currentSlowdownFactor;
-    store.onEffect = () => this.onEffect();
+    store.beforeSideEffect = () => this.beforeSideEffect();
     store.onHistoryRemoved = (record) => {
       this.removedRecords.set(record.key, { ...record, atUs: this.scheduler.nowUs });
     };
@@ -170,8 +170,8 @@ export class VirtualStores {
   }
 
   private remove(process: VirtualProcess, name: string, done: Done): void {
-    this.onEffect();
-    if (!process.hasEffects) return;
+    this.beforeSideEffect();
+    if (!process.canCauseSideEffects) return;
     assert(!this.openNames.has(name), () => `the store ${name} is removed while it is open`);
     this.removingNames.add(name);
     this.afterLatency(process, () => {

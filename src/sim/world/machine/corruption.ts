@@ -44,9 +44,9 @@ export function corruptDisk(
     }
     case 'misdirected': {
       const target = pickByte(disk, position);
-      if (target === undefined || target.file.oldBytes < 3 * sectorBytes) return undefined;
+      if (target === undefined || target.file.corruptibleBytes < 3 * sectorBytes) return undefined;
       const { file } = target;
-      const units = Math.floor(file.oldBytes / sectorBytes);
+      const units = Math.floor(file.corruptibleBytes / sectorBytes);
       const from = Math.min(units - 2, Math.floor(target.offset / sectorBytes));
       const to = from + 1 + (Math.floor(position * 1_000_000) % (units - from - 1));
       file.misdirectWrite(from * sectorBytes, to * sectorBytes, sectorBytes);
@@ -61,7 +61,7 @@ export function corruptDisk(
     case 'storeValue':
       return corruptRecord(position, stores);
     case 'otherState':
-      return changeState(stores);
+      return alterStateHash(stores);
     case 'wipe':
       disk.wipe();
       stores.wipe();
@@ -79,7 +79,7 @@ export function hasCorruptedRecord(records: readonly StoreRecord[], corrupted: r
 }
 
 /** Changes the stored state hash so that it no longer matches the log, while every record stays valid. */
-function changeState(stores: VirtualStores): CorruptionResult | undefined {
+function alterStateHash(stores: VirtualStores): CorruptionResult | undefined {
   const [name] = stores.names();
   const record = name === undefined ? undefined : stores.records(name).find(({ key }) => key === appliedKey);
   if (name === undefined || record === undefined) return undefined;
@@ -92,12 +92,12 @@ function changeState(stores: VirtualStores): CorruptionResult | undefined {
 
 /** Picks one of the bytes that may be corrupted. */
 function pickByte(disk: VirtualDisk, position: number): { file: VirtualFile; offset: number } | undefined {
-  const files = disk.directories.files().filter(({ oldBytes }) => oldBytes > 0);
-  const total = files.reduce((sum, { oldBytes }) => sum + oldBytes, 0);
+  const files = disk.directories.files().filter(({ corruptibleBytes }) => corruptibleBytes > 0);
+  const total = files.reduce((sum, { corruptibleBytes }) => sum + corruptibleBytes, 0);
   let offset = Math.min(total - 1, Math.floor(position * total));
   for (const file of files) {
-    if (offset < file.oldBytes) return { file, offset };
-    offset -= file.oldBytes;
+    if (offset < file.corruptibleBytes) return { file, offset };
+    offset -= file.corruptibleBytes;
   }
   return undefined;
 }

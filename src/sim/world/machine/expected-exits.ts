@@ -15,7 +15,7 @@ export type ExitReason =
 /** The injected faults that have affected the node. */
 export interface ExitContext {
   /** The cluster has data in a format that the node's software cannot read. */
-  readonly isTooOld: boolean;
+  readonly isSoftwareTooOld: boolean;
   readonly isWiped: boolean;
   readonly isRemoved: boolean;
   /** A record in the node's store was corrupted. */
@@ -34,7 +34,7 @@ const exitReasons: {
   readonly [Code in ErrorCode]?: (context: ExitContext, error: KvorumError) => ExitReason | undefined;
 } = {
   // The node and its disk are fine; it stays down until it gets newer software.
-  FORMAT: ({ isTooOld }) => (isTooOld ? 'by a newer format' : undefined),
+  FORMAT: ({ isSoftwareTooOld }) => (isSoftwareTooOld ? 'by a newer format' : undefined),
   IDENTITY: ({ isWiped, isRemoved }) => {
     if (isWiped) return 'without its identity';
     return isRemoved ? 'as removed' : undefined;

@@ -49,7 +49,7 @@ export function isFinalRejection({ code }: KvorumError): boolean {
 }
 
 /** Joins the cluster, unless the disk shows that the node has already joined. */
-export function joinFrom(joining: JoiningProcess, args: JoinArguments): void {
+export function joinUnlessJoined(joining: JoiningProcess, args: JoinArguments): void {
   const { process, disk, joined, failed } = joining;
   const contain = (run: () => void): void => {
     try {
@@ -88,7 +88,7 @@ function requestJoin(
     contain(() => {
       if (KvorumError.is(response)) return refused(response);
       if (response.kind !== 'joined') throw new Error(`unexpected response to a join: ${response.kind}`);
-      writeClusterRecord(disk, { state: 'forming', ...handshake.open(response) });
+      writeClusterRecord(disk, { state: 'forming', ...handshake.decryptMembership(response) });
       const directory = readLocalMember(disk);
       if (directory === undefined) throw new Error('the node joined, but its data directory has no record of that');
       joined(directory);

@@ -23,17 +23,17 @@ import { type CrashFault, type CrashPhase, type CorruptionFault, nextCrash } fro
 import { corruptDisk, hasCorruptedRecord, type CorruptedRecord } from './corruption.js';
 import { repairDisk } from './disk-faults.js';
 import type { MachinePlan, Plan } from '../../plan/plan.js';
-import type { CountName } from '../../run/coverage.js';
+import type { CounterName } from '../../run/coverage.js';
 import type { ScheduledEvent, Scheduler } from '../scheduler.js';
 import { type DiskCrash, VirtualDisk } from '../disk/disk.js';
 import type { VirtualDirectories } from '../disk/directories.js';
-import { virtualCluster, type VirtualNetwork } from '../network/network.js';
+import { virtualClusterName, type VirtualNetwork } from '../network/network.js';
 import { type LogSink, type ResumeOrder, VirtualProcess, virtualLogger } from './process.js';
 import { buildNodeConfig } from './config.js';
 import { classifyExit } from './expected-exits.js';
-import { isFinalRejection, joinFrom, type JoiningProcess, type JoinArguments } from './joining.js';
+import { isFinalRejection, joinUnlessJoined, type JoiningProcess, type JoinArguments } from './joining.js';
 import { restoreFrom, type BootstrapOptions } from './restoring.js';
-import { newerLevel, softwareAtLevel } from './versions.js';
+import { futureFormatLevel, softwareAtLevel } from './versions.js';
 import { VirtualStores, type RemovedRecord } from '../disk/stores.js';
 
 /** What a machine needs from the simulation. */
@@ -50,18 +50,18 @@ export interface MachineContext {
   /** Reports that a process started with support for levels up to `formatLevelMax`. */
   processStarted(machine: Machine, formatLevelMax: number): void;
   /** The highest format level of any state or entry so far. */
-  highestLevel(): number;
+  highestFormatLevel(): number;
   /** Reports that an injected fault altered the machine's state. */
-  stateChanged(machine: Machine): void;
+  onStateAltered(machine: Machine): void;
   /** Whether an injected fault may have lost committed entries. */
   isHistoryLost(): boolean;
   /** Reports that a cluster is about to start from a restored store. */
-  restored(store: RestoredStore): void;
+  onStoreRestored(store: RestoredStore): void;
   /** Whether the node's removal is committed. */
   isRemoved(nodeId: NodeId): boolean;
   /** Reports a node event. */
   event(machine: Machine, event: NodeEvent): void;
-  count(name: CountName): void;
+  countCoverage(name: CounterName): void;
 }
 
 interface DiskCopy {
@@ -80,7 +80,7 @@ const phaseStartEvents: Readonly<Record<CrashPhase, NodeEventKind>> = {
 };
 
 /** The delay before a node that exited by itself is restarted. */
-const operatorDelayMs = 700;
+const restartAfterExitMs = 700;
 /**
  * The maximum number of times that a removed node is restarted. This models an operator who is unaware of the
  * removal.
@@ -125,7 +125,7 @@ export class Machine {
   private isStopping = false;
   private midEventCrash: CrashFault | undefined;
   /** A crash that waits for the node to enter a phase. */
-  private phaseCrash: CrashFault | undefined;
+  private crashAwaitingPhase: CrashFault | undefined;
   /** A crash loop: the crash, and the number of effects that each of the next starts is allowed. */
   private crashLoop: { readonly fault: CrashFault; readonly nextStarts: number[] } | undefined;
   private diskCopy: DiskCopy | undefined;
@@ -143,7 +143,7 @@ export class Machine {
   /** The corrupted records in its store, with their original values. Corruption is detected on read. */
   readonly corruptedRecords: CorruptedRecord[] = [];
   /** Whether it has stopped permanently and is never restarted. */
-  isGone = false;
+  isPermanentlyDown = false;
   /** Whether its latest exit since being wiped was caused by a disk error. */
   isStoppedByDisk = false;
   /** Whether it has ever been a member of a bootstrapped cluster. */
@@ -172,8 +172,8 @@ export class Machine {
     this.software = softwareAtLevel(plan.formatLevelMax);
     this.disk = new VirtualDisk(scheduler, seed, plan.name, disk);
     this.stores = new VirtualStores(scheduler, seed, plan.name, store);
-    this.disk.onEffect = () => this.onEffect();
-    this.stores.onEffect = () => this.onEffect();
+    this.disk.beforeSideEffect = () => this.beforeSideEffect();
+    this.stores.beforeSideEffect = () => this.beforeSideEffect();
   }
 
   get isUp(): boolean {
@@ -201,7 +201,7 @@ export class Machine {
   start(): void {
     if (this.startEvent !== undefined) this.startEvent.cancelled = true;
     this.startEvent = undefined;
-    if (this.process !== undefined || this.isGone || this.isSpare) return;
+    if (this.process !== undefined || this.isPermanentlyDown || this.isSpare) return;
     const { scheduler, plan } = this.context;
     this.incarnation++;
     const process = new VirtualProcess(scheduler, {
@@ -228,7 +228,7 @@ export class Machine {
 
   /** Whether its node is trying to join, and has been neither accepted nor rejected. */
   get isJoining(): boolean {
-    return this.joinArguments !== undefined && !this.hasJoined && !this.isGone;
+    return this.joinArguments !== undefined && !this.hasJoined && !this.isPermanentlyDown;
   }
 
   /** Whether its node is a member, or was one until its removal. */
@@ -241,12 +241,12 @@ export class Machine {
    * machine hosts a member.
    */
   join(order: JoinArguments): boolean {
-    if (!this.isSpare && !this.isGone && !this.context.isRemoved(this.nodeId)) return false;
+    if (!this.isSpare && !this.isPermanentlyDown && !this.context.isRemoved(this.nodeId)) return false;
     this.wipe();
     this.joinArguments = order;
     // Its certificate is issued for the node's name.
     const { plan, network } = this.context;
-    const identity = { cluster: virtualCluster, kind: 'node', name: order.name } as const;
+    const identity = { cluster: virtualClusterName, kind: 'node', name: order.name } as const;
     if (plan.knobs.certificates === true) network.identities.set(this.name, identity);
     this.context.log(this.name, 'world', `will join as node ${order.name}`, {});
     this.startIn(0);
@@ -268,7 +268,7 @@ export class Machine {
     corruptDisk('wipe', 0, this.disk, this.stores);
     this.diskCopy = undefined;
     this.lastMembership = undefined;
-    this.isGone = false;
+    this.isPermanentlyDown = false;
     this.isWiped = false;
     this.hasJoined = false;
     this.wasCorrupted = false;
@@ -296,19 +296,19 @@ export class Machine {
       network: context.network,
       localNode: { address, formatLevelMax: software.formatLevelMax },
       joined: ({ nodeId, name }) => {
-        if (!this.hasJoined) context.count('node joined');
+        if (!this.hasJoined) context.countCoverage('node joined');
         this.hasJoined = true;
         this.run(process, { nodeId, name, members: [{ nodeId: name, address }] });
       },
       refused: (error) => {
         context.log(this.name, 'world', `failed to join: ${error.message}`, {});
-        context.count(isFinalRejection(error) ? 'join refused' : 'join tried again');
-        this.isGone = isFinalRejection(error);
+        context.countCoverage(isFinalRejection(error) ? 'join refused' : 'join tried again');
+        this.isPermanentlyDown = isFinalRejection(error);
         this.endAfterEvent(process, 'kill');
       },
       failed: (error) => this.onStopped(process, software, error),
     };
-    joinFrom(joining, order);
+    joinUnlessJoined(joining, order);
   }
 
   private startAsFounder(process: VirtualProcess, { members, backup }: BootstrapOptions): void {
@@ -323,7 +323,7 @@ export class Machine {
       software,
       localMember: { nodeId: name, address },
       members,
-      restored: (store) => context.restored(store),
+      restored: (store) => context.onStoreRestored(store),
       done: run,
       failed: (error) => this.onStopped(process, software, error),
     });
@@ -336,7 +336,7 @@ export class Machine {
       process,
       this.address,
       () => node.handler,
-      () => this.onEffect(),
+      () => this.beforeSideEffect(),
     );
     for (const former of this.addresses.slice(1)) network.addAlias(this.address, former);
     const { clock, timers } = process;
@@ -362,7 +362,7 @@ export class Machine {
       config: this.config,
       stores: this.stores.attach(process),
       topics: this.context.topics,
-      certifiedCluster: plan.knobs.certificates === true ? virtualCluster : undefined,
+      certifiedCluster: plan.knobs.certificates === true ? virtualClusterName : undefined,
       hashPassword: blockingHasher,
       software,
       version: 'simulated',
@@ -384,7 +384,7 @@ export class Machine {
     if (this.process === undefined) return;
     const { nextStarts } = fault;
     if (nextStarts !== undefined) this.crashLoop = { fault: nextCrash(fault), nextStarts: [...nextStarts] };
-    if (fault.during !== undefined) this.phaseCrash = fault;
+    if (fault.during !== undefined) this.crashAwaitingPhase = fault;
     else if (fault.afterEffects === 0) this.crashNow(fault);
     else this.armCrash(fault, fault.afterEffects);
   }
@@ -402,11 +402,11 @@ export class Machine {
     if (done !== undefined) {
       this.wasCorrupted = true;
       this.hasLostAckedData = true;
-      this.context.count(`damage: ${corrupt}`);
+      this.context.countCoverage(`damage: ${corrupt}`);
     }
     if (done !== undefined && corrupt === 'otherState') {
       this.mayDiverge = true;
-      this.context.stateChanged(this);
+      this.context.onStateAltered(this);
     }
     if (done?.corrupted !== undefined) this.corruptedRecords.push(done.corrupted);
     this.isWiped = corruptionOutcomes[corrupt] === 'stops';
@@ -440,14 +440,14 @@ export class Machine {
     this.wasCorrupted = true;
     this.mayDiverge = true;
     this.context.log(this.name, 'world', 'its disk is rolled back', {});
-    this.context.count('rolled back');
+    this.context.countCoverage('rolled back');
     this.startIn(downMs);
     return true;
   }
 
   /** Takes the machine down permanently. */
   destroy(): void {
-    this.isGone = true;
+    this.isPermanentlyDown = true;
     this.startIn(Infinity);
     this.takeDown({ kind: 'power', unsynced: 'none', entries: 'none' });
     this.context.log(this.name, 'world', 'is down permanently', {});
@@ -471,7 +471,7 @@ export class Machine {
     node.stop(() => {
       if (this.process !== process) return;
       this.takeDown({ kind: 'kill' });
-      this.context.count('stopped in order');
+      this.context.countCoverage('stopped in order');
       this.startIn(downMs);
     });
   }
@@ -486,9 +486,9 @@ export class Machine {
 
   /** In a mixed-version run, switches to the newest version. */
   private upgradeSoftware(): void {
-    const isOld = this.plan.formatLevelMax !== undefined && this.software.formatLevelMax < newerLevel;
+    const isOld = this.plan.formatLevelMax !== undefined && this.software.formatLevelMax < futureFormatLevel;
     if (!isOld) return;
-    this.software = softwareAtLevel(newerLevel);
+    this.software = softwareAtLevel(futureFormatLevel);
     this.takeDown({ kind: 'kill' });
   }
 
@@ -515,7 +515,7 @@ export class Machine {
   /** Clears all of the machine's faults and makes sure that the node runs. */
   heal(): void {
     this.midEventCrash = undefined;
-    this.phaseCrash = undefined;
+    this.crashAwaitingPhase = undefined;
     this.crashLoop = undefined;
     repairDisk(this.disk, this.stores);
     this.slowDownCpu(0);
@@ -530,18 +530,18 @@ export class Machine {
       unsynced,
       entries,
     });
-    this.context.count(fault.afterEffects > 0 ? `${machine} midway` : machine);
-    if (this.node?.raft === undefined) this.context.count('crash during start');
-    if (fault.during !== undefined) this.context.count(`crash during ${fault.during}`);
+    this.context.countCoverage(fault.afterEffects > 0 ? `${machine} midway` : machine);
+    if (this.node?.raft === undefined) this.context.countCoverage('crash during start');
+    if (fault.during !== undefined) this.context.countCoverage(`crash during ${fault.during}`);
     this.takeDown(machine === 'kill' ? { kind: 'kill' } : { kind: 'power', unsynced, entries });
     this.startIn(downMs);
   }
 
   private onStopped(process: VirtualProcess, software: FormatSupport, error: Error | undefined): void {
-    if (!process.hasEffects || this.process !== process || error === undefined) return;
+    if (!process.canCauseSideEffects || this.process !== process || error === undefined) return;
     const { context, isWiped } = this;
     const exitReason = classifyExit(error, {
-      isTooOld: software.formatLevelMax < context.highestLevel(),
+      isSoftwareTooOld: software.formatLevelMax < context.highestFormatLevel(),
       isWiped,
       isRemoved: context.isRemoved(this.nodeId),
       hasCorruptedRecord: this.corruptedRecords.length > 0,
@@ -549,10 +549,11 @@ export class Machine {
       isStopping: this.isStopping,
     });
     if (exitReason === 'as removed') this.removedExitCount++;
-    if (exitReason === 'without its identity' || this.removedExitCount > removedRestartsMax) this.isGone = true;
+    if (exitReason === 'without its identity' || this.removedExitCount > removedRestartsMax)
+      this.isPermanentlyDown = true;
     this.isStoppedByDisk = KvorumError.is(error, 'DISK');
     if (exitReason === undefined) context.violations.add('unexpectedStop', this.name, error.stack ?? error.message);
-    context.count(`stopped ${exitReason ?? 'by an error'}`);
+    context.countCoverage(`stopped ${exitReason ?? 'by an error'}`);
     // After a failed sync the kernel may have dropped dirty pages. Assume the worst case, that it dropped
     // all.
     this.endAfterEvent(process, exitReason === undefined ? 'kill' : 'power');
@@ -565,7 +566,7 @@ export class Machine {
   private endAfterEvent(process: VirtualProcess, machine: 'power' | 'kill'): void {
     process.isCrashing = true;
     const fates = { unsynced: 'none', entries: 'all', afterEffects: 0 } as const;
-    const fault = { kind: 'crash', atMs: 0, node: this.ordinal, downMs: operatorDelayMs } as const;
+    const fault = { kind: 'crash', atMs: 0, node: this.ordinal, downMs: restartAfterExitMs } as const;
     this.midEventCrash = { ...fault, machine, ...fates };
   }
 
@@ -608,13 +609,13 @@ export class Machine {
         `reported corruption although none was injected: ${message}`,
       );
     }
-    const fault = this.phaseCrash;
+    const fault = this.crashAwaitingPhase;
     if (fault?.during === undefined || phaseStartEvents[fault.during] !== event.kind) return;
-    this.phaseCrash = undefined;
+    this.crashAwaitingPhase = undefined;
     this.armCrash(fault, fault.afterEffects);
   }
 
-  private onEffect(): void {
+  private beforeSideEffect(): void {
     if (this.midEventCrash === undefined || this.process === undefined || this.process.isCrashing) return;
     this.sideEffectsUntilCrash--;
     if (this.sideEffectsUntilCrash < 0) this.process.isCrashing = true;

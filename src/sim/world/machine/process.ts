@@ -86,7 +86,7 @@ export class VirtualProcess {
   }
 
   /** Whether the process's actions still have external effects. */
-  get hasEffects(): boolean {
+  get canCauseSideEffects(): boolean {
     return this.state !== 'dead' && !this.isCrashing;
   }
 

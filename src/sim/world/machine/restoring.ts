@@ -58,13 +58,13 @@ export function restoreFrom(backup: readonly Uint8Array[], restoring: RestoringP
     restoreStore(options, (error, store) => {
       if (store === undefined) return failed(error ?? new Error('nothing was restored'));
       restoring.restored(store);
-      beginCluster(restoring, store);
+      writeNewClusterRecord(restoring, store);
       done();
     });
   });
 }
 
-function beginCluster(
+function writeNewClusterRecord(
   { process, disk, localMember, members }: RestoringProcess,
   { header, formatLevel }: RestoredStore,
 ): void {

@@ -46,7 +46,7 @@ export class VirtualClientNetwork implements ClientNetwork {
   send(link: LinkId, message: Uint8Array): boolean {
     this.world.clientTap?.(this.process.name, message);
     const entry = this.table.get(link);
-    return entry !== undefined && this.process.hasEffects && entry.connection.send(entry.endpoint, message);
+    return entry !== undefined && this.process.canCauseSideEffects && entry.connection.send(entry.endpoint, message);
   }
 
   bufferedBytes(link: LinkId): number {

@@ -10,9 +10,9 @@ import { beginsWithSnapshot } from '../../../wire/snapshots/codec.js';
 import { hashFraction, streamIdFor } from '../hash-rng.js';
 import type { ScheduledEvent, Scheduler } from '../scheduler.js';
 import type { VirtualProcess } from '../machine/process.js';
-import type { Conditions, RouteState } from './routes.js';
+import type { NetworkConditions, RouteState } from './routes.js';
 
-export type { Conditions } from './routes.js';
+export type { NetworkConditions } from './routes.js';
 import { decodePeerFrames, encodePeerFrames } from '../../../wire/peers/codec.js';
 export type LinkMode = 'tcp' | 'datagram';
 
@@ -20,7 +20,7 @@ export type LinkMode = 'tcp' | 'datagram';
 export interface ConnectionContext {
   readonly scheduler: Scheduler;
   readonly seed: number;
-  readonly conditions: Conditions;
+  readonly conditions: NetworkConditions;
   routeBetween(fromHost: string, toHost: string): RouteState;
   /** Reports that an end received a message or a close from the other end in this event. */
   onReceived(fromHost: string, byHost: string): void;
@@ -45,7 +45,7 @@ interface Direction {
   readonly from: Endpoint;
   readonly to: Endpoint;
   readonly route: RouteState;
-  readonly stream: number;
+  readonly rngStream: number;
   /** Whether everything sent is silently dropped. */
   isBlackholed: boolean;
   /** The number of messages passed to `send`. */
@@ -69,7 +69,7 @@ export class Connection {
   /** Once set, nothing more that is sent arrives, and both ends are notified. */
   private broken = false;
   private resetEvent: ScheduledEvent | undefined;
-  private drawCount = 0;
+  private randomDrawCount = 0;
   /** When the acceptor learns of the link. No other notification for it comes earlier. */
   private acceptedUs = 0;
 
@@ -81,7 +81,7 @@ export class Connection {
       from,
       to,
       route: context.routeBetween(from.hostName, to.hostName),
-      stream: streamIdFor(`${name} ${from.hostName}>${to.hostName}`),
+      rngStream: streamIdFor(`${name} ${from.hostName}>${to.hostName}`),
       isBlackholed: false,
       sentCount: 0,
       lastDeliveryUs: context.scheduler.nowUs,
@@ -115,12 +115,12 @@ export class Connection {
     }
     const { loss, duplication } = route.conditions ?? this.context.conditions;
     const exposed = this.isSubjectToFaults(message, counter);
-    if (exposed && hashFraction(this.context.seed, direction.stream, 4 * counter) < loss) {
+    if (exposed && hashFraction(this.context.seed, direction.rngStream, 4 * counter) < loss) {
       if (this.mode === 'tcp') this.reset();
       return true;
     }
     this.transmit(direction, message, counter);
-    const doubled = hashFraction(this.context.seed, direction.stream, 4 * counter + 1) < duplication;
+    const doubled = hashFraction(this.context.seed, direction.rngStream, 4 * counter + 1) < duplication;
     if (exposed && this.mode === 'datagram' && doubled) this.transmit(direction, message, counter);
     return true;
   }
@@ -140,7 +140,7 @@ export class Connection {
   }
 
   /** The process at this end died; the other end learns it after `delayUs`. */
-  abandon(end: Endpoint, delayUs: number): void {
+  onProcessDied(end: Endpoint, delayUs: number): void {
     end.open = false;
     this.broken = true;
     const other = this.directionFrom(end).to;
@@ -166,12 +166,12 @@ export class Connection {
    * Makes the connection half-open: everything sent on the route, including a close, is silently dropped
    * until a later `reset`.
    */
-  silence(route: RouteState): void {
+  makeHalfOpen(route: RouteState): void {
     for (const direction of this.directions) if (direction.route === route) direction.isBlackholed = true;
   }
 
   /** Called when a route between the ends is cut. The link breaks unless the route is restored soon. */
-  blocked(refuses: boolean): void {
+  onRouteCut(refuses: boolean): void {
     if (this.broken) return;
     if (this.resetEvent !== undefined) {
       if (!refuses) return;
@@ -186,7 +186,7 @@ export class Connection {
   }
 
   /** Called when a route is restored. Held messages are delivered in one burst. */
-  unblocked(): void {
+  onRouteRestored(): void {
     const [forward, back] = this.directions;
     if (forward.route.cutCount === 0 && back.route.cutCount === 0 && this.resetEvent !== undefined) {
       this.resetEvent.cancelled = true;
@@ -261,7 +261,7 @@ export class Connection {
     const { route } = direction;
     const { seed, scheduler } = this.context;
     const { latencyUsMin, latencyUsMean, reordering } = route.conditions ?? this.context.conditions;
-    const exponential = -Math.log(1 - hashFraction(seed, direction.stream, 4 * counter + 2)) * latencyUsMean;
+    const exponential = -Math.log(1 - hashFraction(seed, direction.rngStream, 4 * counter + 2)) * latencyUsMean;
     const travelUs = latencyUsMin + Math.min(exponential, 1_000_000);
     let leavesUs = scheduler.nowUs;
     if (route.bytesPerSecond !== Infinity) {
@@ -271,13 +271,13 @@ export class Connection {
     if (isAlone) {
       const draw = this.drawFraction();
       const factor = draw < reordering ? 1 + (9 * draw) / reordering : 1;
-      return Math.max(this.earliestUs(direction), leavesUs + factor * travelUs);
+      return Math.max(this.earliestDeliveryUs(direction), leavesUs + factor * travelUs);
     }
     direction.lastDeliveryUs = Math.max(direction.lastDeliveryUs, leavesUs + travelUs);
     return direction.lastDeliveryUs;
   }
 
-  private earliestUs(direction: Direction): number {
+  private earliestDeliveryUs(direction: Direction): number {
     return Math.max(direction.lastDeliveryUs, this.context.scheduler.nowUs);
   }
 
@@ -304,7 +304,7 @@ export class Connection {
   }
 
   private drawFraction(): number {
-    return hashFraction(this.context.seed, this.directions[0].stream ^ 0x5bd1e995, this.drawCount++);
+    return hashFraction(this.context.seed, this.directions[0].rngStream ^ 0x5bd1e995, this.randomDrawCount++);
   }
 }
 

@@ -8,7 +8,7 @@ import { LinkTable } from './link-table.js';
 import type { Scheduler } from '../scheduler.js';
 import { Connection, type Endpoint, type LinkMode } from './connection.js';
 import type { VirtualProcess } from '../machine/process.js';
-import { type Conditions, Routes, type RouteState } from './routes.js';
+import { type NetworkConditions, Routes, type RouteState } from './routes.js';
 
 /** Sees every message between nodes at the moment it is sent. */
 export type PeerTap = (fromHost: string, toHost: string, message: Uint8Array) => void;
@@ -37,13 +37,13 @@ const redialUsMin = 20_000;
 const redialUsMax = 500_000;
 
 /** The name of the cluster in its certificates. */
-export const virtualCluster = 'sim';
+export const virtualClusterName = 'sim';
 
 export class VirtualNetwork {
   readonly scheduler: Scheduler;
   readonly seed: number;
   readonly peerMode: LinkMode;
-  readonly conditions: Conditions;
+  readonly conditions: NetworkConditions;
   readonly rng: HashRng;
   /** Set by the world's checkers. */
   peerTap: PeerTap = () => undefined;
@@ -65,7 +65,7 @@ export class VirtualNetwork {
   private readonly connections = new Set<Connection>();
   private readonly connectionCounts = new Map<string, number>();
 
-  constructor(scheduler: Scheduler, seed: number, peerMode: LinkMode, conditions: Conditions) {
+  constructor(scheduler: Scheduler, seed: number, peerMode: LinkMode, conditions: NetworkConditions) {
     this.scheduler = scheduler;
     this.seed = seed ^ streamIdFor('network');
     this.peerMode = peerMode;
@@ -112,7 +112,7 @@ export class VirtualNetwork {
       if (end === undefined) continue;
       const other = connection.endpoints[0] === end ? connection.endpoints[1] : connection.endpoints[0];
       const silent = kind === 'power' || this.isBlocked(end.hostName, other.hostName);
-      connection.abandon(end, silent ? 200_000 + this.rng.fraction() * 3_000_000 : this.latencyUs());
+      connection.onProcessDied(end, silent ? 200_000 + this.rng.fraction() * 3_000_000 : this.latencyUs());
     }
   }
 
@@ -128,12 +128,12 @@ export class VirtualNetwork {
   /** Cuts the routes. With `refuses`, connections that use them break immediately. */
   block(pairs: readonly HostPair[], refuses = false): void {
     for (const route of this.resolveRoutes(pairs)) route.cutCount++;
-    for (const connection of this.connectionsOver(pairs)) connection.blocked(refuses);
+    for (const connection of this.connectionsOver(pairs)) connection.onRouteCut(refuses);
   }
 
   unblock(pairs: readonly HostPair[]): void {
     for (const route of this.resolveRoutes(pairs)) route.cutCount = Math.max(0, route.cutCount - 1);
-    for (const connection of this.connectionsOver(pairs)) connection.unblocked();
+    for (const connection of this.connectionsOver(pairs)) connection.onRouteRestored();
   }
 
   /** Holds messages on the routes until `unclog`. */
@@ -143,15 +143,15 @@ export class VirtualNetwork {
 
   unclog(pairs: readonly HostPair[]): void {
     for (const route of this.resolveRoutes(pairs)) route.clogCount = Math.max(0, route.clogCount - 1);
-    for (const connection of this.connectionsOver(pairs)) connection.unblocked();
+    for (const connection of this.connectionsOver(pairs)) connection.onRouteRestored();
   }
 
   /**
    * Makes existing connections on the routes half-open, and returns them. The caller must reset them later.
    */
-  silence(pairs: readonly HostPair[]): Connection[] {
+  makeHalfOpen(pairs: readonly HostPair[]): Connection[] {
     const silenced = this.connectionsOver(pairs);
-    for (const connection of silenced) for (const route of this.resolveRoutes(pairs)) connection.silence(route);
+    for (const connection of silenced) for (const route of this.resolveRoutes(pairs)) connection.makeHalfOpen(route);
     return silenced;
   }
 
@@ -261,7 +261,7 @@ class NodeNetwork implements Network {
   private readonly world: VirtualNetwork;
   private readonly process: VirtualProcess;
   private readonly handler: () => NetworkHandler;
-  private readonly onEffect: () => void;
+  private readonly beforeSideEffect: () => void;
   private readonly table = new LinkTable();
   private readonly dialStates = new Map<NodeId, DialState>();
 
@@ -269,7 +269,7 @@ class NodeNetwork implements Network {
     this.world = world;
     this.process = process;
     this.handler = handler;
-    this.onEffect = onEffect;
+    this.beforeSideEffect = onEffect;
   }
 
   dial(peerId: NodeId, address: string): void {
@@ -290,10 +290,10 @@ class NodeNetwork implements Network {
   }
 
   send(link: LinkId, message: Uint8Array): boolean {
-    this.onEffect();
+    this.beforeSideEffect();
     const entry = this.table.get(link);
     if (entry === undefined) return false;
-    if (!this.process.hasEffects) return true;
+    if (!this.process.canCauseSideEffects) return true;
     const { endpoint, connection, toPeer } = entry;
     const accepted = connection.send(endpoint, message);
     if (accepted && toPeer) this.world.peerTap(this.process.name, otherEnd(connection, endpoint).hostName, message);
@@ -336,7 +336,7 @@ class NodeNetwork implements Network {
 
   close(link: LinkId, reason: string): void {
     const entry = this.table.get(link);
-    if (entry === undefined || !this.process.hasEffects) return;
+    if (entry === undefined || !this.process.canCauseSideEffects) return;
     const { connection, endpoint, toPeer } = entry;
     if (toPeer) this.world.linkObserver?.closed(this.process.name, otherEnd(connection, endpoint).hostName, reason);
     this.table.remove(link);

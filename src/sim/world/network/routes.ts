@@ -2,7 +2,7 @@
 // routes once and reads their state for every message; faults modify that state.
 
 /** The current latency and loss parameters. Faults change them during a run. */
-export interface Conditions {
+export interface NetworkConditions {
   /** Latency in microseconds: a minimum, plus an exponentially distributed part with this mean. */
   latencyUsMin: number;
   latencyUsMean: number;
@@ -30,7 +30,7 @@ export interface RouteState {
   /** The bit to flip in the term of the next Raft message. */
   wrongTermBit: number | undefined;
   /** Overrides the global conditions. */
-  conditions: Readonly<Conditions> | undefined;
+  conditions: Readonly<NetworkConditions> | undefined;
 }
 
 /** The default for the bytes that a connection may have in flight before `send` fails. */
