@@ -66,7 +66,7 @@ test("the refusal to use another user's lease is recorded at every level", () =>
   const bench = new AccessBench();
   bench.change(userWith('ada'), { kind: 'enable' });
   bench.as('admin', { kind: 'grantLease', leaseId: 1, ttlMs: 10_000 });
-  const options = { table: bench.machine.access, clock: { nowMs: () => 0 }, observe: log.observe };
+  const options = { table: bench.machine.access, clock: { nowMs: () => 0 }, observer: log.observe };
   const gate = new AccessGate(options as unknown as AccessGateOptions);
   for (const user of ['ada', 'admin']) {
     const command = bench.commandOf(user, { kind: 'revokeLease', leaseId: 1 }) as ClientCommand;

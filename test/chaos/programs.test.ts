@@ -5,6 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { AppFaults } from '../../src/chaos/faults/app-faults.js';
 import { appFaults, defaultFaults, makePlan } from '../../src/chaos/plan.js';
+import { checkProgram } from '../../src/chaos/program-check.js';
 import type { ProgramProcess, ProgramRecord } from '../../src/chaos/programs.js';
 import { renderReport } from '../../src/chaos/report/report.js';
 import { evaluateRun } from '../../src/chaos/verdict.js';
@@ -97,4 +98,10 @@ test('a node advertises only proxies, also for a replacement member', () => {
   const view = new ClusterView('n1', members, 'n1', new Map(Object.entries({ n1: 'proxy:1', n2: 'proxy:2' })));
   expect(view.servingMembers.map(({ address }) => address)).toEqual(['proxy:1', 'proxy:2']);
   expect(view.others.map(({ address }) => address)).toEqual(['node:2']);
+});
+
+test("a failure quotes the error line of Node's crash, not its version", () => {
+  const lines = ["Error: Cannot find module 'x'", '    at load (loader:1:1)', '', 'Node.js v24.0.0'];
+  const crashed = { ...program('check', ['failed']), lines: lines.map((text) => ({ atNs: loadFromNs, text })) };
+  expect(checkProgram(crashed).words).toContain("its last output: Error: Cannot find module 'x'");
 });

@@ -205,7 +205,7 @@ describe('options', () => {
     [
       'connect',
       (_c, options) => connect(options),
-      'endpoints, tls, token, timeoutMs, signal, lazy, endpointsOnly, allowExitOnIdle, limits',
+      'endpoints, tls, token, tokenFile, timeoutMs, signal, lazy, endpointsOnly, allowExitOnIdle, limits',
     ],
   ];
 

@@ -20,7 +20,7 @@ class Stored {
   }
 
   keep(ids: readonly number[], nowMs: number, hasPages = true): void {
-    for (const id of ids) this.table.renew(id, nowMs, hasPages);
+    for (const id of ids) if (this.table.get(id) !== undefined) this.table.renew(id, nowMs, hasPages);
   }
 
   write(): readonly StoreOperation[] {

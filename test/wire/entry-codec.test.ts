@@ -236,7 +236,7 @@ describe('the bootstrap record', () => {
     expect(errorOf(() => decodeBootstrap(twice))?.message).toContain('n1 is listed twice');
     const none = encodeBootstrap({ ...bootstrap, members: [] });
     expect(errorOf(() => decodeBootstrap(none))?.message).toContain('no members');
-    const newer = errorOf(() => decodeBootstrap(packValue([4, 'c1', [], 1])));
+    const newer = errorOf(() => decodeBootstrap(packValue([5, 'c1', [], 1])));
     expect(newer).toMatchObject({ code: 'CORRUPT' });
     expect(newer?.message).toContain('upgrade this node');
     const level = errorOf(() => decodeBootstrap(encodeBootstrap({ ...bootstrap, formatLevel: 0 })));

@@ -59,7 +59,12 @@ export function addChaosCommand(program: Command): void {
       ).argParser(parseMinutes),
     )
     .addOption(
-      count('--seconds <count>', `duration of the load in seconds (default: ${defaultSeconds})`, 5, minutesMax * 60),
+      count(
+        '--seconds <count>',
+        `duration of the load in seconds, at least 5 (default: ${defaultSeconds})`,
+        5,
+        minutesMax * 60,
+      ),
     )
     .addOption(
       count(

@@ -46,7 +46,7 @@ export function addFaultCommands(program: Command): void {
   const group = program
     .command('fault')
     .description('kill, restart, partition and heal the nodes of a running kvorum dev')
-    .addHelpText('after', '\nExample:\n  kvorum fault partition leader && npm test; kvorum fault heal');
+    .addHelpText('after', '\nExample:\n  kvorum fault partition leader\n  npm test\n  kvorum fault heal');
   const defaultEndpoints = [0, 1, 2].map((offset) => `127.0.0.1:${defaultDevPort + offset}`);
   for (const fault of Object.keys(faultCommands) as Fault[]) {
     const { description, node } = faultCommands[fault];

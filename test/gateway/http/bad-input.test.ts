@@ -195,9 +195,10 @@ describe('the browser rules', () => {
   });
 
   test('refuse a POST that a form could send', async () => {
-    for (const { path } of routes.filter(({ method }) => method === 'POST')) {
+    for (const { path, parameters } of routes.filter(({ method }) => method === 'POST')) {
       for (const type of [undefined, 'text/plain', 'text/plain; x=application/json', 'application/jsonp']) {
-        const target = path.slice('/v1'.length).replace('{id}', '1');
+        const query = 'prefix' in parameters ? '?prefix=a/' : '';
+        const target = path.slice('/v1'.length).replace('{id}', '1') + query;
         expect((await http.post(target, {}, { headers: { 'content-type': type } })).status).toBe(415);
       }
     }

@@ -61,7 +61,7 @@ test('an id means the same task as in the library, and may contain a slash', asy
   expect((await start({ b: 2, a: 1 })).json).toEqual({ id: 'é/1', isNew: false });
   expect((await start({ a: 2 })).status).toBe(409);
   const cancel = (id: string, options?: Options) =>
-    http.send('POST', `/kit/tasks/${encodeURIComponent(id)}/cancel?prefix=jobs/`, options);
+    http.post(`/kit/tasks/${encodeURIComponent(id)}/cancel?prefix=jobs/`, '', options);
   expect([(await cancel('é/1', keyed('c'))).status, (await cancel('é/1')).status, (await cancel('x')).status]).toEqual([
     200, 200, 404,
   ]);

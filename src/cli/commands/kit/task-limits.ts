@@ -56,6 +56,9 @@ async function changeAndPrintLimits(
     ];
     const load = `running ${counts.running}, ready ${counts.ready}, workers ${counts.workers}`;
     await writeRow(flags, { ...limits, counts }, [`${parts.join(', ')}; ${load}`]);
+    if (Object.values(counts).every((count) => count === 0)) {
+      printMessage(escapeControls(`warning: ${prefix} has no tasks and no workers; check the prefix`));
+    }
     if (ignoredBy > 0) printMessage(escapeControls(describeIgnoredLimits(prefix, ignoredBy)));
   });
 }

@@ -151,6 +151,7 @@ export const kitWorkRoutes: readonly Route[] = [
     summary: 'Cancel a task',
     parameters: taskParameters,
     headers: ['Idempotency-Key'],
+    body: { bytesMax: 1_024, schema: openApiComponent('CancelTaskRequest', z.strictObject({})) },
     responses: {
       200: doneResponse,
       404: notFoundResponse,
