@@ -11,7 +11,7 @@ import { JwtIssuer, jwtSettings, replaceFile, writeJwks } from '../access/jwt-is
 import { codeOf } from '../access/world.js';
 import { until } from '../waiting.js';
 import { adminToken, initialAccess, planNodes, type Nodes } from './closed-nodes.js';
-import { cleanUpAll, onCleanup, temporaryDirectory } from './processes.js';
+import { cleanUpAll, onCleanup, runCommand, temporaryDirectory } from './processes.js';
 
 const issuer = new JwtIssuer('first');
 let nodes: Nodes;
@@ -148,7 +148,9 @@ test('a token file keeps locks and watches through expiry, a late renewal and ke
     [Symbol.asyncIterator]();
   const expectWorking = async (value: string): Promise<void> => {
     await until(async () => (await codeOf(kv.put('orders/seen', value, { guard: lock }))) === 'OK', value);
-    expect((await watch.next()).value).toMatchObject({ events: [{ entry: { value: new TextEncoder().encode(value) } }] });
+    expect((await watch.next()).value).toMatchObject({
+      events: [{ entry: { value: new TextEncoder().encode(value) } }],
+    });
   };
 
   replaceFile(tokenFile, issuer.issue(expiryAfter(3)));
@@ -181,4 +183,11 @@ test('connect reads KVORUM_TOKEN_FILE, and fails at once for an unusable file', 
   await expect(connect({ endpoints, tokenFile: adminToken })).rejects.toThrow('must be a path, not a token');
   await expect(connect({ endpoints, tokenFile: `${tokenFile}.missing` })).rejects.toMatchObject({ code: 'CONFIG' });
   await expect(connect({ endpoints, tokenFile: jwks })).rejects.toThrow('it must hold a kvorum token');
+});
+
+test('access logout reports that a JWT cannot be revoked', async () => {
+  replaceFile(tokenFile, issuer.issue(expiryAfter(5)));
+  const environment = { KVORUM_ENDPOINTS: nodes.endpoints.join(), KVORUM_TOKEN_FILE: tokenFile };
+  const { code, stderr } = await runCommand(['access', 'logout'], { environment });
+  expect([code, stderr]).toEqual([2, expect.stringContaining('a JWT cannot be revoked')]);
 });

@@ -3,13 +3,14 @@
 
 import { InvalidArgumentError, type Command } from 'commander';
 import { randomBytes } from 'node:crypto';
-import { formatTokenHash, mintToken } from '../../../certificates/tokens.js';
+import { formatTokenHash, isJwt, mintToken } from '../../../certificates/tokens.js';
 import { checkName } from '../../../client/access/arguments.js';
 import type { NewToken } from '../../../client/index.js';
 import { formatTime, writeRow } from '../kit/shared.js';
 import { UsageError } from '../../terminal/exit-codes.js';
 import { addClientFlags, parseMilliseconds, timeOption, type ClientFlags } from '../../terminal/options.js';
 import { printMessage, requireCompleteOutput, writeJson, writeLine } from '../../terminal/output.js';
+import { tokenFromEnvironment } from '../../terminal/token.js';
 import { readPassword } from './password.js';
 import { withAccess } from './shared.js';
 
@@ -89,6 +90,9 @@ async function printTokens(flags: ClientFlags & { readonly user?: string }): Pro
 }
 
 async function logOut(flags: ClientFlags): Promise<void> {
+  if (isJwt(tokenFromEnvironment() ?? '')) {
+    throw new UsageError('a JWT cannot be revoked: it is valid until it expires or its key leaves the JWKS file');
+  }
   const id = await withAccess(flags, async (access) => {
     const { tokenId } = await access.whoami();
     if (tokenId === undefined) throw new UsageError('KVORUM_TOKEN is not set, so there is no login to end');
