@@ -284,6 +284,7 @@ type LinkEvent =
       readonly from: string;
     }
   /** Two processes run as the same member, so its data directory was copied. */
+  | { readonly kind: 'otherCopyFound'; readonly peer: NodeId; readonly address: string }
   | { readonly kind: 'peerTwice'; readonly peer: NodeId }
   /** A message carried an implausibly high term, more likely from a bit flip than from elections. */
   | { readonly kind: 'termRefused'; readonly peer: NodeId; readonly term: Term; readonly known: Term }

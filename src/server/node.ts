@@ -180,7 +180,7 @@ export class ServerNode {
       software: options.software,
       version: options.version,
       pid: options.pid,
-      warnings: options.warnings ?? ((): string => ''),
+      warnings: () => [view.otherCopyWarning, options.warnings?.()].filter(Boolean).join('; '),
       alarm: options.alarm,
       clients: this.allClients(),
       peers: this.peers,
@@ -390,6 +390,7 @@ export class ServerNode {
     for (const { nodeId, from, to } of this.options.view.updateAddresses(members, state)) {
       this.env.report({ kind: 'memberMoved', nodeId, from, to });
     }
+    for (const { nodeId } of this.options.view.others) this.confirmIfConnected(nodeId);
     this.membersChanged();
   }
 
@@ -536,7 +537,16 @@ export class ServerNode {
       localIdentity: () => this.lifecycle.peerIdentity(),
       checkHello: (hello) => this.lifecycle.checkHello(hello),
       checkPeer: (peer) => this.lifecycle.checkPeer(peer),
-      onAuthenticated: (peer, hasLost) => this.lifecycle.peerAuthenticated(peer, hasLost),
+      onAuthenticated: (peer, hasLost) => {
+        this.lifecycle.peerAuthenticated(peer, hasLost);
+        this.confirmIfConnected(peer.nodeId);
+      },
+      onRejectedAsDuplicate: (peer) => {
+        const { view } = this.options;
+        if (!view.recordDuplicateRejection(peer)) return;
+        report({ kind: 'otherCopyFound', peer, address: view.addressOf(peer) ?? '' });
+        this.advertisedMembersChanged();
+      },
       onEmptyPeer: (hello) => this.lifecycle.onEmptyPeer(hello),
       emptyPeerDisconnected: (peer) => this.lifecycle.onEmptyPeerDisconnected(peer),
       onRejected: (rejection) => this.lifecycle.onRejectedByPeer(rejection),
@@ -556,6 +566,15 @@ export class ServerNode {
       linkLost: (peer) => this.forwarding.linkLost(peer),
       wake,
     });
+  }
+
+  private confirmIfConnected(peer: NodeId): void {
+    if (this.peers.hasInboundLink(peer) && this.options.view.confirmMember(peer)) this.advertisedMembersChanged();
+  }
+
+  private advertisedMembersChanged(): void {
+    this.membersChanged();
+    this.allClients().resendHello();
   }
 
   // ---- input and flushing

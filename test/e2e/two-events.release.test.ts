@@ -59,6 +59,44 @@ describe('a copy at new addresses', () => {
     await expectOnlyListed(copy, dialed);
   });
 
+  test.each(['current', '0.2.0'])('that keeps an address of the %s original sends no client there', async (release) => {
+    const original = await OperatedCluster.begin(
+      release === '0.2.0' ? { build: await buildOf(releases[release]) } : {},
+    );
+    const copy = await original.copy();
+    const [kept = '', own = ''] = [original.listed.get('n3'), copy.listed.get('n3')];
+    copy.list('n3', kept);
+    await original.startAll();
+    await original.untilVoters();
+    await copy.startAll(['n1', 'n2']);
+    for (const name of ['n1', 'n2']) await copy.untilLogs(name, 'otherCopyFound');
+    const endpoints = ['--endpoints', copy.listed.get('n1') ?? ''];
+    await copy.must('put', 'staging', '1', ...endpoints);
+    const status = await copy.must('status', ...endpoints);
+    expect(status.stdout).toContain(`node n3 at ${kept} belongs to another running copy`);
+    expect(status.stdout).not.toMatch(/^n3 /m);
+    await original.untilVoters();
+    expect(await original.withClient((client) => client.get('staging'))).toBeUndefined();
+
+    await copy.stop('n1', 'n2');
+    copy.list('n3', own);
+    await copy.startAll();
+    await copy.untilVoters();
+    expect((await copy.must('status', ...endpoints)).stdout).toContain(own);
+    const both = await copy.run('status', '--endpoints', [original.endpoints[0], copy.listed.get('n2')].join());
+    expect([both.code, both.stderr]).toEqual([10, expect.stringContaining('two copies of one cluster')]);
+  });
+
+  test('of two members is a move if the third follows', async () => {
+    const cluster = await OperatedCluster.begin();
+    await cluster.stop(...names);
+    for (const name of ['n1', 'n2']) cluster.list(name, await freeAddress());
+    await cluster.startAll();
+    await cluster.untilVoters();
+    const status = async () => (await cluster.run('status', '--endpoints', cluster.listed.get('n1') ?? '')).stdout;
+    await until(async () => /^n3 /m.test(await status()), 'n1 to advertise n3');
+  });
+
   test('refuses to start until its file lists every member', async () => {
     const original = await OperatedCluster.begin();
     const joined = await freeAddress();

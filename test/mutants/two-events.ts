@@ -36,6 +36,12 @@ export const twoEventMutants: readonly Mutant[] = [
     [addresses, 'a copy ignores the addresses in entries of the original that it had missed'],
   ),
   mutant(
+    'CP1',
+    'a copy advertises a member of the original',
+    ['server/cluster/cluster-view.ts', 'isCurrent && !this.mayBeInOtherCopy(nodeId)', 'isCurrent'],
+    [addresses, 'withholds that address until its member connects'],
+  ),
+  mutant(
     'MB104',
     'an old member starts beside a restored cluster',
     ['server/cluster/other-clusters.ts', '    if (this.fatalError !== undefined) throw this.fatalError;\n', ''],

@@ -136,6 +136,47 @@ describe('memberships after an edit', () => {
     expect(saved).toMatchObject([{ retired: [], isRelocated: false }]);
   });
 
+  describe('a file that moves this node and keeps an address', () => {
+    const half = 'n1=x n2=y n3=c';
+    const ids = (members: readonly { nodeId: string }[]): string => members.map(({ nodeId }) => nodeId).join(' ');
+    function edit(before: AddressState, file: string, ownId = 'n1'): AddressState {
+      const logged = { index: 5, members: parse(founded), founders: parse(founded), ownId };
+      return applyClusterFile(before, parse(file), logged, undefined);
+    }
+    const original = { ...noAddressState, listed: parse(founded) };
+    function start(state: AddressState, saved: AddressState[] = []): ClusterView {
+      return new ClusterView('n1', state.listed, 'n1', undefined, { state, save: (next) => void saved.push(next) });
+    }
+
+    test('withholds that address until its member connects', () => {
+      const view = start(edit(edit(original, half), half));
+      expect([ids(view.servingMembers), ids(view.dialedMembers)]).toEqual(['n1 n2', 'n2 n3']);
+      expect(view.otherCopyWarning).toContain('n3 at c is not advertised');
+      expect(view.confirmMember('n3')).toBe(true);
+      expect([ids(view.servingMembers), view.otherCopyWarning]).toEqual(['n1 n2 n3', '']);
+    });
+
+    test('stops dialing a member of another copy until it connects or its address is edited', () => {
+      const saved: AddressState[] = [];
+      start(edit(original, half), saved).recordDuplicateRejection('n3');
+      const [state = noAddressState] = saved;
+      const restarted = start(edit(state, half));
+      expect(ids(restarted.dialedMembers)).toBe('n2');
+      expect(restarted.otherCopyWarning).toContain('another running copy');
+      restarted.confirmMember('n3');
+      for (const view of [restarted, start(edit(state, elsewhere))]) {
+        expect([ids(view.servingMembers), ids(view.dialedMembers)]).toEqual(['n1 n2 n3', 'n2 n3']);
+      }
+    });
+
+    test('differs from one that moves other nodes, where only a rejection withholds a member', () => {
+      const view = start(edit(original, 'n1=a n2=y n3=c'));
+      expect(ids(view.servingMembers)).toBe('n1 n2 n3');
+      view.recordDuplicateRejection('n3');
+      expect([ids(view.servingMembers), ids(view.dialedMembers)]).toEqual(['n1 n2', 'n2 n3']);
+    });
+  });
+
   test('a node that replays the log does not dial a member that was removed before it joined', () => {
     const view = new ClusterView('n4', parse('n4=d'));
     const members = encodeMembers({ members: parse(renamed), usedTokens: [], removed: ['n3'] });

@@ -116,6 +116,7 @@ export class Bench {
       }),
       onPeerUp: (peer) => void this.up.push(peer),
       onPeerDown: nothing,
+      onRejectedAsDuplicate: nothing,
       onForwardedFrame: nothing,
       linkLost: nothing,
       unreachable: (peer) => void this.unreached.push(peer),

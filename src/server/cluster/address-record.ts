@@ -4,6 +4,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Disk } from '../../base/env.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
+import { readIdentity } from '../../storage/data-dir/identity.js';
 import { readJsonFile, writeJsonFile } from '../../storage/data-dir/json-file.js';
 import type { Member } from '../../wire/clients/responses.js';
 import { decodeMembers, initialMembers } from '../../wire/commands/members.js';
@@ -33,7 +34,8 @@ export function computeAddressState(
   choice: AddressChoice | undefined,
 ): AddressState {
   const listed = file.map(({ nodeId, address }) => ({ nodeId, address }));
-  return applyClusterFile(readAddressState(disk), listed, record && loggedAddresses(record), choice);
+  const logged = record && { ...loggedAddresses(record), ownId: record.memberId ?? readIdentity(disk)?.nodeId };
+  return applyClusterFile(readAddressState(disk), listed, logged, choice);
 }
 
 /** A full disk must not stop the node. The next start derives the state again from the earlier one. */

@@ -6,6 +6,9 @@
 //
 // A file that changes every address relocates the cluster, as for a copy of its volumes. The node then trusts
 // no membership from before the relocation, including those that it has yet to receive from its peers.
+//
+// A file that moves this node but keeps other addresses may be a half-edited file of a copy. A member at a kept
+// address stays unconfirmed until it dials this node, which a member of the original cluster does not do.
 
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -27,6 +30,10 @@ export interface AddressState {
    * that release, until the operator decides.
    */
   readonly undecided?: readonly Member[];
+  /** Members that kept their address when the file moved this node, and have not connected to it since. */
+  readonly unconfirmed?: readonly NodeId[];
+  /** The unconfirmed members that have rejected this node as a second process with its id. */
+  readonly rejectedBy?: readonly NodeId[];
   /** The file has changed every address, and no membership with a new address has been applied since. */
   readonly isRelocated: boolean;
   /** The index of the applied membership at the last edit. */
@@ -40,6 +47,8 @@ export interface LoggedAddresses {
   readonly index: LogIndex;
   readonly members: readonly ClusterMember[];
   readonly founders: readonly Member[];
+  /** The id of the node that owns the data directory. */
+  readonly ownId?: NodeId | undefined;
 }
 
 /** `unknown`: the file differs from the log, and no earlier address shows which of them changed. */
@@ -95,7 +104,18 @@ export function applyClusterFile(
   // Without an earlier file, the founders may have moved long ago, and a leader of that release logs no move.
   const isCertain = before.listed.length > 0 || choice === 'file' || edited.some(({ member }) => member.isMoved);
   const isRelocated = before.isRelocated || (isAllNew && isCertain);
-  return { listed, retired, undecided, isRelocated: isRelocated && !keepsLogged, index: logged.index };
+  const doubts = unconfirmedAfterEdit(before, logged, edited);
+  return { listed, retired, undecided, ...doubts, isRelocated: isRelocated && !keepsLogged, index: logged.index };
+}
+
+function unconfirmedAfterEdit(
+  { unconfirmed = [], rejectedBy = [] }: AddressState,
+  { members, ownId }: LoggedAddresses,
+  edited: readonly ListedMember[],
+): Pick<AddressState, 'unconfirmed' | 'rejectedBy'> {
+  const isKept = (nodeId: NodeId): boolean => edited.every(({ member }) => member.nodeId !== nodeId);
+  const candidates = ownId === undefined || isKept(ownId) ? unconfirmed : members.map(({ nodeId }) => nodeId);
+  return { unconfirmed: candidates.filter(isKept), rejectedBy: rejectedBy.filter(isKept) };
 }
 
 /**

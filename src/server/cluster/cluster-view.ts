@@ -79,6 +79,8 @@ export class ClusterView {
   private readonly uncommittedReportsByPeer = new Map<NodeId, ReportedMembers>();
   /** Members that were unreachable at the address given by an uncommitted entry of the local log. */
   private readonly unreachableIds = new Set<NodeId>();
+  /** Members that have rejected this process as a duplicate, and have not connected to it since. */
+  private readonly rejectingIds = new Set<NodeId>();
   /** By node name. `kvorum chaos` sets it, so that no client learns an address that bypasses the faults. */
   private readonly clientProxies: ReadonlyMap<string, string> | undefined;
   private admittedIds: readonly NodeId[] = [];
@@ -140,15 +142,63 @@ export class ClusterView {
     return isRetired(this.addressState, member);
   }
 
-  /** The members advertised to clients: all except those still catching up after a join and those leaving. */
+  /**
+   * The members advertised to clients: all except those still catching up after a join, those leaving, and those
+   * that may belong to another copy of the cluster.
+   */
   get servingMembers(): Member[] {
     const roleOf = new Map(this.effectiveMembers?.members.map(({ nodeId, role }) => [nodeId, role]));
     const serving = this.members.filter(({ nodeId }) => {
       const role = roleOf.get(nodeId);
       const isCurrent = this.addressOf(nodeId) !== undefined && !this.recordedRemovals.includes(nodeId);
-      return isCurrent && role !== 'newcomer' && role !== 'leaving';
+      return isCurrent && !this.mayBeInOtherCopy(nodeId) && role !== 'newcomer' && role !== 'leaving';
     });
     return serving.map(({ nodeId, address }) => ({ nodeId, address: this.proxyForClients(nodeId) ?? address }));
+  }
+
+  /** Whether the process at the member's address may belong to another running copy of this cluster. */
+  mayBeInOtherCopy(nodeId: NodeId): boolean {
+    return this.rejectingIds.has(nodeId) || (this.addressState.unconfirmed?.includes(nodeId) ?? false);
+  }
+
+  /** Describes those members for the status; empty if there are none. */
+  get otherCopyWarning(): string {
+    const doubtful = this.members.filter(({ nodeId }) => this.mayBeInOtherCopy(nodeId));
+    const warnings = doubtful.map(({ nodeId, address }) =>
+      this.rejectingIds.has(nodeId) || this.addressState.rejectedBy?.includes(nodeId)
+        ? `node ${nodeId} at ${address} belongs to another running copy of this cluster: give a copy new addresses for all members`
+        : `node ${nodeId} at ${address} is not advertised to clients: it has not connected since this node moved`,
+    );
+    return warnings.join('; ');
+  }
+
+  /** Records that a member rejected this process as a duplicate. Returns false if that was known. */
+  recordDuplicateRejection(nodeId: NodeId): boolean {
+    if (this.rejectingIds.has(nodeId)) return false;
+    this.rejectingIds.add(nodeId);
+    const { unconfirmed = [], rejectedBy = [] } = this.addressState;
+    if (unconfirmed.includes(nodeId) && !rejectedBy.includes(nodeId)) {
+      this.setAddressState({ ...this.addressState, rejectedBy: [...rejectedBy, nodeId] });
+    }
+    return true;
+  }
+
+  /** Records that a member dials this node, and so belongs to the same copy. Returns whether that was in doubt. */
+  confirmMember(nodeId: NodeId): boolean {
+    if (!this.mayBeInOtherCopy(nodeId)) return false;
+    this.rejectingIds.delete(nodeId);
+    const without = (ids: readonly NodeId[] = []): NodeId[] => ids.filter((id) => id !== nodeId);
+    const { unconfirmed, rejectedBy } = this.addressState;
+    this.setAddressState({ ...this.addressState, unconfirmed: without(unconfirmed), rejectedBy: without(rejectedBy) });
+    return true;
+  }
+
+  /**
+   * `others` without the members of another copy. After a restart of this node they would take it for the
+   * member's newest process, and follow the addresses that it reports.
+   */
+  get dialedMembers(): Member[] {
+    return this.others.filter(({ nodeId }) => !this.addressState.rejectedBy?.includes(nodeId));
   }
 
   /** The address that clients are given in place of the member's own, if any. */

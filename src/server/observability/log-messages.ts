@@ -383,6 +383,12 @@ const logMessages = {
       `node ${peer} is unreachable at ${dialed} but connects from ${from}: if it has moved, run kvorum member move ${peer} <host:port>`,
     rateLimitKey: peerSource,
   },
+  otherCopyFound: {
+    level: 'error',
+    text: ({ peer, address }) =>
+      `node ${peer} at ${address} belongs to another running copy of this cluster and is not advertised to clients: give a copy new addresses for all members`,
+    rateLimitKey: peerSource,
+  },
   peerTwice: {
     level: 'error',
     text: ({ peer }) =>

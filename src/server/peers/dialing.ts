@@ -10,9 +10,9 @@ import type { Member } from '../../wire/clients/responses.js';
  */
 const removalGraceMs: Millis = 10_000;
 
-/** All other members, with their current addresses. */
+/** The members to dial, with their current addresses. */
 interface OtherMembers {
-  readonly others: readonly Member[];
+  readonly dialedMembers: readonly Member[];
 }
 
 /**
@@ -44,7 +44,7 @@ export class PeerDialer {
   update(): void {
     if (this.isStopped) return;
     const { network, timers, view } = this;
-    const others = new Map(view.others.map(({ nodeId, address }) => [nodeId, address]));
+    const others = new Map(view.dialedMembers.map(({ nodeId, address }) => [nodeId, address]));
     for (const [nodeId, address] of others) {
       if (this.addresses.get(nodeId) === address) continue;
       if (this.addresses.has(nodeId)) this.peers.closeOutboundLink(nodeId);
@@ -65,7 +65,7 @@ export class PeerDialer {
 
   private stopDialing(nodeId: NodeId): void {
     this.removedPeers.delete(nodeId);
-    if (this.isStopped || this.view.others.some((member) => member.nodeId === nodeId)) return;
+    if (this.isStopped || this.view.dialedMembers.some((member) => member.nodeId === nodeId)) return;
     this.addresses.delete(nodeId);
     this.peers.forget(nodeId);
     this.network.stopDialing(nodeId);

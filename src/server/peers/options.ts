@@ -36,6 +36,8 @@ export interface PeersOptions {
   emptyPeerDisconnected(peer: NodeId): void;
   /** The node at a peer's address rejected this node, which has no cluster yet. */
   onRejected(rejection: PeerRejection): void;
+  /** A member that does not dial this node has rejected it, because it knows another process with this node's id. */
+  onRejectedAsDuplicate(peer: NodeId): void;
   /** An authenticated member reports that this node was removed. */
   onRemoved(): void;
   /**

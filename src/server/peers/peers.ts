@@ -26,6 +26,7 @@ import {
   type PeerFrame,
   type PeerHello,
   type PeerRaftFrame,
+  type PeerRejection,
   type StateHashFrame,
 } from '../../wire/peers/frames.js';
 import type { HandshakeContext } from '../../wire/peers/auth-transcript.js';
@@ -109,6 +110,11 @@ export class Peers implements ForwardingLinks {
   /** Whether the peer is recovering from disk corruption, and so does not vote. */
   isCatchingUp(peer: NodeId): boolean {
     return this.catchingUpPeers.has(peer);
+  }
+
+  /** Whether the peer has dialed this node and authenticated. */
+  hasInboundLink(peer: NodeId): boolean {
+    return this.inboundByPeer.has(peer);
   }
 
   /** The source host of the peer's inbound link. For diagnostics only. */
@@ -335,6 +341,7 @@ export class Peers implements ForwardingLinks {
         // A member does not act on an unauthenticated rejection. It only logs the message.
         if (this.options.localIdentity().kind === 'empty') this.options.onRejected(frame);
         else if (frame.code === 'removed' && outbound.stage === 'authenticated') this.options.onRemoved();
+        else if (this.isDuplicateRejection(outbound, frame)) this.options.onRejectedAsDuplicate(outbound.peer);
         throw asError(frame, `node ${outbound.peer} rejected this node: `);
       case 'bootstrap':
         throw new KvorumError(
@@ -344,6 +351,14 @@ export class Peers implements ForwardingLinks {
       default:
         assertNever(frame);
     }
+  }
+
+  /**
+   * At the `proof` stage the acceptor has authenticated, and every release sends `IDENTITY` only to a duplicate.
+   * The process that the peer dials wins the tie, so its rejection is temporary.
+   */
+  private isDuplicateRejection({ peer, stage }: OutboundLink, { code }: PeerRejection): boolean {
+    return code === 'IDENTITY' && stage === 'proof' && !this.hasInboundLink(peer);
   }
 
   /** Handles the acceptor's hello on an outbound link. */
