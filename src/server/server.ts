@@ -550,7 +550,8 @@ async function prepareMember(
   try {
     const state = computeAddressState(
       disk,
-      readLocalMember(disk)?.record,
+      // A restore refuses the directory of a member, which is the more useful error.
+      backup === undefined ? readLocalMember(disk)?.record : undefined,
       cluster.fileMembers ?? cluster.members,
       addresses,
     );

@@ -334,11 +334,11 @@ describe('the cluster file', () => {
     'raft.linkDownElectionMsMax': { linkDownElectionMsMin: 1 },
     'wal.quotaBytes': { segmentBytes: 65_536 },
   };
-  // The etcd API's table also has settings that are not numbers, so its bounds are tested separately.
+  // The tables of the etcd API, backups and JWTs also have settings that are not numbers, and tests of their own.
   const rows = rowsOf('settings.md');
-  const isEtcdRow = ([cell = '']: string[]): boolean => cell.startsWith('`etcd.');
+  const hasOwnTable = ([cell = '']: string[]): boolean => /^`(etcd|backup|jwt)\./.test(cell);
   const settings = rows
-    .filter((row) => !isEtcdRow(row))
+    .filter((row) => !hasOwnTable(row))
     .flatMap(([cell = '', , bounds = '']) => {
       const [min, max] = numbersOf(bounds);
       const name = cell.replaceAll('`', '');

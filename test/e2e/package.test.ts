@@ -180,12 +180,14 @@ describe('an installed package', () => {
 
   test('loads no server-only dependency for a client', () => {
     expect(packagesLoadedBy('.')).toEqual(['msgpackr', 'ws']);
-    expect(packagesLoadedBy('./kit')).toEqual(['msgpackr']);
+    expect(packagesLoadedBy('./kit')).toEqual(['croner', 'msgpackr']);
     expect(packagesLoadedBy('./testing')).toEqual(['msgpackr']);
     expect(packagesLoadedBy('./server')).toEqual([
       '@bufbuild/protobuf',
       'age-encryption',
       'classic-level',
+      'croner',
+      'jose',
       'level',
       'msgpackr',
       'pino',

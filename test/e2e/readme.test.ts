@@ -88,9 +88,9 @@ describe('README', () => {
       'put,get,delete,range,count,txn,history,diff,undo,revision-at,compact,watch,lease list,lease grant,' +
         'lease keep,lease revoke,lease keys,lock,elect,log events,log followers,log skip,log forget,' +
         'task list,task show,task retry,task cancel,task discard,task retry-dead,task discard-dead,' +
-        'task schedules,task unschedule,' +
+        'task send,task limit,task pause,task resume,task schedules,task unschedule,' +
         'service list,migration status,status,doctor,console,member list,member promote,' +
-        'member replace,member remove,member transfer,member move,upgrade,raise-revision,scrub,backup save,export,import,mirror,' +
+        'member replace,member remove,member transfer,member move,member check-rollout,upgrade,raise-revision,scrub,backup save,export,import,mirror,' +
         'access enable,access disable,access check,access user list,access user put,access user remove,access user password,' +
         'access role list,access role put,access role remove,access token create,access token list,' +
         'access token revoke,access login,access logout,access whoami,access explain,access export,access apply,' +

@@ -23,10 +23,9 @@ export async function loadInitialAccess(
   dataDirectory: string,
 ): Promise<InitialAccess | undefined> {
   if (path === undefined) return undefined;
-  const { localMemberAt, checkRestoredWithAccessAt: checkNotRestoredOpenAt } =
-    await import('../../server/local-data-dir.js');
+  const { localMemberAt, checkRestoredWithAccessAt } = await import('../../server/local-data-dir.js');
   if (localMemberAt(dataDirectory) === undefined) return readInitialAccess(path);
-  checkNotRestoredOpenAt(dataDirectory);
+  checkRestoredWithAccessAt(dataDirectory);
   printMessage(
     '--initial-access is ignored: this node is already a member, and keeps the access settings of its cluster',
   );

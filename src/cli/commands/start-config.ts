@@ -57,9 +57,9 @@ export interface StartConfig {
  */
 export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortSignal): Promise<StartConfig> {
   checkFlags(flags);
-  const { localMemberAt: dataDirectoryAt, localAddressAt } = await import('../../server/local-data-dir.js');
+  const { localMemberAt, localAddressAt } = await import('../../server/local-data-dir.js');
   const dataDirectory = flags.dataDir ?? (flags.node === undefined ? undefined : join('.kvorum', flags.node));
-  const known = dataDirectory === undefined ? undefined : dataDirectoryAt(dataDirectory);
+  const known = dataDirectory === undefined ? undefined : localMemberAt(dataDirectory);
   const name = flags.node ?? known?.name;
   if (name === undefined || dataDirectory === undefined) {
     throw new UsageError(
@@ -78,7 +78,9 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
       throw new UsageError(`--restore needs a --cluster file that lists ${name}, the same for all nodes`);
     }
     const fileMembers = fromFile?.members ?? [];
-    const recorded = known && localAddressAt(dataDirectory, fileMembers, addresses);
+    // A restore refuses the directory of a member, which is the more useful error.
+    const recorded =
+      flags.restore === undefined ? known && localAddressAt(dataDirectory, fileMembers, addresses) : undefined;
     const configured = recorded?.isMoved === true && !isJoining ? recorded.address : (listed ?? recorded?.address);
     const address = flags.address ?? configured;
     if (fromFile !== undefined && address === listed) return fromFile;

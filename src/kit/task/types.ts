@@ -458,7 +458,11 @@ export interface Task<Input = unknown, Result = unknown, Value = Input, Output =
    *
    * @example
    * ```ts
-   * await emails.schedule('digest', { cron: '0 9 * * *', timeZone: 'Europe/Oslo', input: { to: 'ada@example.com' } });
+   * import { task } from 'kvorum/kit';
+   * import { z } from 'zod';
+   *
+   * const reports = task(kv, 'reports/', { input: z.string() });
+   * await reports.schedule('daily', { cron: '0 9 * * *', timeZone: 'Europe/Oslo', input: 'sales' });
    * ```
    */
   schedule(name: string, options: ScheduleOptions<Input>): Promise<boolean>;
