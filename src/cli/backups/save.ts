@@ -82,13 +82,13 @@ export async function saveDataDirectory(
   currentOnly: boolean,
   options: SaveOptions,
 ): Promise<void> {
-  const { openOfflineBackup: openDirectoryBackup } = await import('../../server/backup/offline.js');
+  const { openOfflineBackup } = await import('../../server/backup/offline.js');
   const { json } = options;
   const scratchDirectory = scratchDirectoryFor(options, dataDirectory);
   // LevelDB creates its files with the process's umask.
   process.umask(0o077);
   if (!json) printMessage(`reading ${dataDirectory} to the end of its log`);
-  await using source = await openDirectoryBackup({ dataDirectory, scratchDirectory, currentOnly });
+  await using source = await openOfflineBackup({ dataDirectory, scratchDirectory, currentOnly });
   await save(source, options);
   if (json) return;
   const { term, index, commitIndex } = source.header;

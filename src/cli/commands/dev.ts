@@ -4,6 +4,7 @@
 import { Option, type Command } from 'commander';
 import { existsSync } from 'node:fs';
 import { join, sep } from 'node:path';
+import { formatCount } from '../../chaos/format.js';
 import { connect, type KvorumClient } from '../../client/index.js';
 import type { DevReport } from '../../gateway/console/dev-link.js';
 import type { LocalConsole } from '../../gateway/console/local-server.js';
@@ -84,7 +85,7 @@ export function choosePorts(flags: DevFlags): number[] {
   const first = saved?.[0] ?? flags.port ?? defaultDevPort;
   const count = saved?.length ?? flags.nodes ?? 3;
   if (saved !== undefined && existsSync(join(flags.dataDir, 'n1'))) {
-    const holds = `${flags.dataDir} holds a cluster of ${count} nodes, starting at port ${first}`;
+    const holds = `${flags.dataDir} holds a cluster of ${formatCount(count, 'node')}, starting at port ${first}`;
     if ((flags.nodes ?? count) !== count)
       throw new UsageError(`${holds}: to use --nodes ${flags.nodes}, give a different --data-dir`);
     if ((flags.port ?? first) !== first)
@@ -160,7 +161,7 @@ class DevSession {
     const { origin, ownerSession: session } = this.localConsole;
     writeControlFile(directory, { origin, session, pid: process.pid, endpoints });
     this.progress = new Progress(
-      `starting ${this.cluster.nodes.length} nodes`,
+      `starting ${formatCount(this.cluster.nodes.length, 'node')}`,
       () => `(${secondsSince(this.startedAtMs)}, waiting for a leader)`,
     );
     await Promise.race([this.becomeReady(), this.stopRequested]);
@@ -207,7 +208,7 @@ class DevSession {
     this.isReady = true;
     const { length } = this.cluster.nodes;
     this.progress?.end();
-    const message = `ready after ${secondsSince(this.startedAtMs)}: ${length} nodes, leader ${leader}`;
+    const message = `ready after ${secondsSince(this.startedAtMs)}: ${formatCount(length, 'node')}, leader ${leader}`;
     await writeLine(colorize('green', message));
     await writeLine(describeFaultTolerance(length));
     for (const line of this.usageLines()) await writeLine(line);

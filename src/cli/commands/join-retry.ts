@@ -61,8 +61,8 @@ export async function ignoredJoinFlags(
   directory: LocalMember,
   { replace: replaces, learner: isLearner = false }: { readonly replace?: string; readonly learner?: boolean },
 ): Promise<string | undefined> {
-  const { describeJoinMismatch: joinedOtherwise } = await import('../../server/members/join-retry.js');
-  const fact = joinedOtherwise(directory, { replaces, isLearner });
+  const { describeJoinMismatch } = await import('../../server/members/join-retry.js');
+  const fact = describeJoinMismatch(directory, { replaces, isLearner });
   if (fact === undefined) return undefined;
   return `warning: ${fact}, and the new options were ignored: use kvorum member replace, promote or remove to change it`;
 }
