@@ -101,7 +101,7 @@ async function failSagas(prefix: string, ids: readonly string[]): Promise<void> 
 test('kvorum task pauses, limits and resumes a queue, and sends a message', async () => {
   const orders = task(running.client, 'paused/', { input: z.string() });
   expect(await linesOf('task pause paused/')).toEqual(['paused; running 0, ready 0, workers 0']);
-  await using _ = orders.work((_, { receive }) => receive('approval', { timeoutMs: 3_600_000 }));
+  const worker = orders.work((_, { receive }) => receive('approval', { timeoutMs: 3_600_000 }));
   const handle = await orders.start('x', { id: 'a' });
   expect(await linesOf('task send paused/ a approval {"by":"ada"}')).toEqual(['sent']);
   expect(await run('task send paused/ b approval')).toMatchObject({ code: 3 });
@@ -109,6 +109,7 @@ test('kvorum task pauses, limits and resumes a queue, and sends a message', asyn
   expect(await jsonOf('task limit paused/ --running 2')).toMatchObject([{ isPaused: true, counts: { ready: 1 } }]);
   expect(await linesOf('task resume paused/')).toEqual([expect.stringMatching(/^active, at most 2 running; /)]);
   expect(await handle.result()).toEqual({ by: 'ada' });
+  await worker.close();
 });
 
 test('kvorum task shows why a saga failed, and pages and changes dead letters', async () => {

@@ -28,7 +28,7 @@ test('a task is started, signalled and awaited, and repeats of each request chan
     version: 2,
     upgrade: () => ({ price: 0 }),
   });
-  await using _worker = orders.work(async ({ price }, { receive }) => ({
+  const worker = orders.work(async ({ price }, { receive }) => ({
     price,
     messages: [
       await receive('approval', { timeoutMs: 60_000 }),
@@ -52,6 +52,7 @@ test('a task is started, signalled and awaited, and repeats of each request chan
   expect((await send({})).json).toMatchObject({ status: 409, detail: expect.stringContaining('has succeeded') });
   expect((await http.post('/kit/tasks?prefix=orders/', { input: 2 }, keyed('s'))).status).toBe(422);
   expect(await orders.list('succeeded').all()).toHaveLength(1);
+  await worker.close();
 });
 
 test('an id means the same task as in the library, and may contain a slash', async () => {
@@ -136,7 +137,7 @@ test('queues and services are found below many directories, and TTL keys are not
   await kv.batch(Array.from({ length: 90 }, (_, n) => ({ put: `z/tenant-${n}/plan`, value: 'free' })));
   await task(kv, 'z/tenant-89/jobs/', { input: z.number() }).schedule('a', { everyMs: 60_000, input: 1 });
   await kv.put(`z/sessions/${'a'.repeat(32)}`, '{"user":"ada"}', { ttlMs: 60_000 });
-  await using _instance = await service(kv, 'z/api/').register({ address: '10.0.0.5:80' });
+  const instance = await service(kv, 'z/api/').register({ address: '10.0.0.5:80' });
   expect(await read('/kit?start=z/')).toEqual({
     items: [
       { kind: 'service', prefix: 'z/api/' },
@@ -144,6 +145,7 @@ test('queues and services are found below many directories, and TTL keys are not
     ],
     more: false,
   });
+  await instance[Symbol.asyncDispose]();
 });
 
 test('the history of a key has the time of each version', async () => {
