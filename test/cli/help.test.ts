@@ -14,16 +14,27 @@ function findCommand(name: string): Command {
 
 test('the help starts with dev, and has every command in a group on one line', () => {
   const help = program.helpInformation();
-  expect(help).toMatch(/help for command\n\nGet started:\n {2}dev /);
-  expect(help).toMatch(/\nOther:\n {2}help .*\n$/);
+  expect(help).toMatch(/help for command\n\nCommands:\n {2}dev /);
+  expect(help).toMatch(/\n Other:\n {2}help .*\n$/);
   expect(help).not.toMatch(/^ {3}/m);
   expect(findCommand('lease').helpInformation()).not.toContain('Other:');
 });
 
 test("a command's own options come before the shared ones", () => {
-  expect(findCommand('put').helpInformation()).toMatch(/\nOptions:[^]*--ttl[^]*\nShared options:\n {2}--endpoints/);
+  expect(findCommand('put').helpInformation()).toMatch(/\nOptions:[^]*--ttl[^]*\n Shared options:\n {2}--endpoints/);
   for (const command of runnableCommands(program)) {
     expect(command.helpInformation()).not.toMatch(/Shared options:[^]*\nOptions:/);
+  }
+});
+
+test('all commands are in the section Commands, and all options in the section Options', () => {
+  const sectionOf = (command, title) => command.helpInformation().split(`\n${title}:\n`)[1].split('\n\n')[0];
+  for (const command of program.createHelp().visibleCommands(program))
+    expect(sectionOf(program, 'Commands')).toContain(`  ${command.name()} `);
+  for (const command of runnableCommands(program)) {
+    for (const { flags } of command.options.filter(({ hidden }) => !hidden)) {
+      expect(sectionOf(command, 'Options')).toContain(`  ${flags}`);
+    }
   }
 });
 

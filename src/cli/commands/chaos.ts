@@ -104,6 +104,7 @@ export function addChaosCommand(program: Command): void {
 function addProgramOptions(chaos: Command): Command {
   const timeoutHelp = 'how long the command may go on after the cluster has recovered, and the time limit of --check';
   return chaos
+    .usage('[options]\n       kvorum chaos [options] -- <command...>')
     .argument('[command...]', 'after --: your program and its arguments; the faults end when it exits')
     .option(
       '--app <command>',

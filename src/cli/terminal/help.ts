@@ -7,7 +7,7 @@ export const sharedOptionsHeading = 'Shared options:';
 
 /** The commands of each group with their summaries, in the order of the help. Other commands follow at the end. */
 const summariesByHeading: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  'Get started:': {
+  'Commands:': {
     dev: 'run a local cluster until Ctrl-C',
     import: 'load a file of keys, or copy those of etcd',
     console: 'serve the web console with your credentials',
@@ -87,6 +87,11 @@ export const examplesByCommand: Readonly<Record<string, readonly string[]>> = {
 };
 
 const headings = [...Object.keys(summariesByHeading), ownOptionsHeading, sharedOptionsHeading];
+/**
+ * These groups continue the section before them, with no blank line. Programs that read the help, such as completion
+ * generators, expect all commands under `Commands:` and all options under `Options:`.
+ */
+const subheadings = [...Object.keys(summariesByHeading).slice(1), 'Other:', sharedOptionsHeading];
 const commandOrder = Object.values(summariesByHeading).flatMap((summaries) => Object.keys(summaries));
 
 function commandRank(order: readonly string[], name: string): number {
@@ -98,6 +103,11 @@ export function configureHelpLayout(program: Command): void {
   const standard = new Help();
   const isTopLevel = (command: Command): boolean => command.parent === program || command.helpGroup() === 'Other:';
   program.configureHelp({
+    formatHelp: (command, helper) =>
+      subheadings.reduce(
+        (text, heading) => text.replace(`\n\n${heading}\n`, `\n ${heading}\n`),
+        standard.formatHelp.call(helper, command, helper),
+      ),
     groupItems<T extends Command | Option>(all: T[], visible: T[], findHeading: (item: T) => string) {
       const groups = [...standard.groupItems(all, visible, findHeading)];
       return new Map(groups.sort(([a], [b]) => commandRank(headings, a) - commandRank(headings, b)));
