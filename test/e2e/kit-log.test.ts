@@ -100,7 +100,11 @@ async function failSagas(prefix: string, ids: readonly string[]): Promise<void> 
 
 test('kvorum task pauses, limits and resumes a queue, and sends a message', async () => {
   const orders = task(running.client, 'paused/', { input: z.string() });
-  expect(await linesOf('task pause paused/')).toEqual(['paused; running 0, ready 0, workers 0']);
+  expect(await run('task pause paused/')).toMatchObject({
+    code: 0,
+    stdout: 'paused; running 0, ready 0, workers 0\n',
+    stderr: 'warning: paused/ has no tasks and no workers; check the prefix\n',
+  });
   const worker = orders.work((_, { receive }) => receive('approval', { timeoutMs: 3_600_000 }));
   const handle = await orders.start('x', { id: 'a' });
   expect(await linesOf('task send paused/ a approval {"by":"ada"}')).toEqual(['sent']);
