@@ -22,6 +22,7 @@ import {
   type CommandResult,
   type RunningCommand,
 } from './processes.js';
+import { isFullRun } from '../iterations.js';
 
 afterEach(cleanUpAll);
 
@@ -130,30 +131,33 @@ describe('kvorum chaos', () => {
     expect(existsSync(join(out, 'data'))).toBe(false);
   });
 
-  test.each(['loss', 'rescue'])('the first cluster ends with %s, and the recovered data is verified', async (last) => {
-    const flags = ['--seconds', '14', '--seed', '3', '--faults', `kill,${last}`, '--mirror', '--json'];
-    // On a busy machine, a run can end before any key was read under a live lease.
-    const verdictPath = await until(async () => {
-      const out = join(temporaryDirectory(), 'out');
-      const result = await runCommand(['chaos', ...flags, '--out', out]);
-      if (result.code !== 0) throw new AbortWait(`${result.stdout}\n${result.stderr}`);
-      return !result.stdout.includes('no keys were read under a live lease') && join(out, 'verdict.json');
-    }, 'a run that checks leases');
-    const { checks } = JSON.parse(readFileSync(verdictPath, 'utf8')) as {
-      checks: { name: string; result: string; words: string }[];
-    };
-    const restored = checks.find(({ name }) => name === 'restored');
-    expect(restored?.result, restored?.words).toBe('holds');
-    expect(restored?.words).toMatch(/each of [\d,]+ acknowledged writes? up to its revision/);
-    expect(checks.find(({ name }) => name === 'leases')?.words).toMatch(/no key outlived its lease$/);
-    const mirrored = checks.find(({ name }) => name === 'mirrored');
-    expect([mirrored?.result, mirrored?.words]).toEqual([
-      'holds',
-      expect.stringContaining('had to copy all keys again'),
-    ]);
-  });
+  test.runIf(isFullRun).each(['loss', 'rescue'])(
+    'the first cluster ends with %s, and the recovered data is verified',
+    async (last) => {
+      const flags = ['--seconds', '14', '--seed', '3', '--faults', `kill,${last}`, '--mirror', '--json'];
+      // On a busy machine, a run can end before any key was read under a live lease.
+      const verdictPath = await until(async () => {
+        const out = join(temporaryDirectory(), 'out');
+        const result = await runCommand(['chaos', ...flags, '--out', out]);
+        if (result.code !== 0) throw new AbortWait(`${result.stdout}\n${result.stderr}`);
+        return !result.stdout.includes('no keys were read under a live lease') && join(out, 'verdict.json');
+      }, 'a run that checks leases');
+      const { checks } = JSON.parse(readFileSync(verdictPath, 'utf8')) as {
+        checks: { name: string; result: string; words: string }[];
+      };
+      const restored = checks.find(({ name }) => name === 'restored');
+      expect(restored?.result, restored?.words).toBe('holds');
+      expect(restored?.words).toMatch(/each of [\d,]+ acknowledged writes? up to its revision/);
+      expect(checks.find(({ name }) => name === 'leases')?.words).toMatch(/no key outlived its lease$/);
+      const mirrored = checks.find(({ name }) => name === 'mirrored');
+      expect([mirrored?.result, mirrored?.words]).toEqual([
+        'holds',
+        expect.stringContaining('had to copy all keys again'),
+      ]);
+    },
+  );
 
-  test('replaces the CA and every certificate under load, and no request fails', async () => {
+  test.runIf(isFullRun)('replaces the CA and every certificate under load, and no request fails', async () => {
     const out = join(temporaryDirectory(), 'out');
     // The first fault of this seed replaces the CA.
     const flags = ['--tls', '--faults', 'certificates', '--seed', '5', '--clients', '3', '--out', out];

@@ -171,7 +171,7 @@ async function expectOtherCaRejected(cluster: ChangingCluster, address: string):
   expect(stderr).toMatch(/its CA is not trusted here; certificate: .*node n1, issued by/);
 }
 
-test('an invalid change is rejected with advice and has no effect', async () => {
+test.runIf(isFullRun)('an invalid change is rejected with advice and has no effect', async () => {
   const cluster = await ChangingCluster.begin(8);
   const other = await ChangingCluster.begin(1);
   const client = await connectTo(cluster.endpoints);

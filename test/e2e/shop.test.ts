@@ -54,7 +54,7 @@ test.runIf(isFullRun)('after chaos, the audit of the shop finds three planted er
 
 const restarts = iterations(20, 1);
 
-test(
+test.runIf(isFullRun)(
   'orderly restarts repeat no outside call, and no service can reach the keys of another',
   async () => {
     const shop = startShop(['--access', '--restarts', String(restarts), '--seconds', '1']);

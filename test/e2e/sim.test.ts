@@ -43,7 +43,7 @@ describe('seeds', () => {
     expect([code, stdout], stderr).toEqual([0, expect.stringContaining('1 passed, 0 failed')]);
   });
 
-  test('print one JSON document, and accept a string as seed', async () => {
+  test.runIf(isFullRun)('print one JSON document, and accept a string as seed', async () => {
     const parts = ['sim', '--seeds', '2', '--seed', 'b713c12', ...quick, '--json', '--workers', '1'];
     const { code, stdout, stderr } = await runCommand(parts);
     expect(code, stderr).toBe(0);
@@ -70,7 +70,7 @@ describe('a plan file', () => {
     for (const kind of ['message', 'role', 'commit', 'call', 'answer', 'fault']) expect(kinds).toContain(kind);
   });
 
-  test('can be replaced by a seed, whose plan is generated and printed', async () => {
+  test.runIf(isFullRun)('can be replaced by a seed, whose plan is generated and printed', async () => {
     const parts = ['sim', '--replay', '5', '--nodes', '3', '--faults', 'kill'];
     const { code, stdout, stderr } = await runCommand(parts, { cwd: temporaryDirectory() });
     expect(code, stderr).toBe(0);

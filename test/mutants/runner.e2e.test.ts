@@ -20,13 +20,13 @@ describe('the mutation runner', () => {
   const options = { builds, firstSeed: 1, seedsMax: 100, onProgress: () => undefined };
   const mutantOf = (id: string): Mutant => mutants.find((mutant) => mutant.id === id) as Mutant;
 
-  test('kills a leader that counts itself before its disk has the entry', async () => {
+  test.runIf(isFullRun)('kills a leader that counts itself before its disk has the entry', async () => {
     const { verdict, violation } = await runMutant(mutantOf('M3'), options);
     expect(verdict).toBe('killed');
     expect(violation).toBeDefined();
   });
 
-  test('does not kill a change that has no effect', async () => {
+  test.runIf(isFullRun)('does not kill a change that has no effect', async () => {
     const edits = [{ file: 'raft/quorum.ts', find: 'let granted = 0;', replace: 'let granted = 0 + 0;' }];
     const { verdict, seeds } = await runMutant({ id: 'X', name: 'nothing', edits }, { ...options, seedsMax: 1 });
     expect({ verdict, seeds }).toEqual({ verdict: 'survived', seeds: 1 });
