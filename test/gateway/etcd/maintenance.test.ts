@@ -74,6 +74,8 @@ test('a snapshot is a valid backup with every completed write, in a size that et
 });
 
 test('a snapshot waits for its reader, and a cancelled one frees its slot', async () => {
+  // A small backup would end before the reader has to grant more credit.
+  await new EtcdNode(cluster, cluster.leader).put('large', Buffer.alloc(1_500_000, 'x'));
   const open = async () => {
     const stream = node.open('Maintenance.Snapshot');
     stream.setWritable(false);
