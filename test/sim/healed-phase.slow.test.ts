@@ -42,6 +42,13 @@ describe('a core', () => {
     expect(virtualMs).toBeGreaterThan(plan.safetyMs + plan.healMs);
   });
 
+  it('converges although its flapping leader keeps a quorum (seed 9920095)', () => {
+    const plan = planOf(9_920_095);
+    const { violations, virtualMs } = runSimulation(plan);
+    expect(violations).toEqual([]);
+    expect(virtualMs).toBeGreaterThan(plan.safetyMs + plan.healMs / 2);
+  });
+
   it('of three converges while two outside nodes can send but not receive', () => {
     const plan = planFor(5, coreWithout(5, { 1: 'deaf', 3: 'flapping' }));
     const { violations, coverage } = runSimulation(plan);

@@ -358,6 +358,12 @@ export class FaultDriver {
       case 'flapping': {
         const routes = nodes.flatMap((other) => bothDirections(name, other));
         this.networkFaults.flap(routes, flapPeriodMs, flapClosedMs, Infinity);
+        // Outages shorter than an election timeout need not depose a leader, so a lucky one is cut off in the end.
+        const cutIfLeader = (): void => {
+          if (machine.node?.raft?.role === 'leader') this.world.network.block(routes);
+          else this.scheduleAt(this.scheduler.nowUs / 1000 + flapPeriodMs, cutIfLeader);
+        };
+        this.scheduleAt(this.scheduler.nowUs / 1000 + this.world.plan.healMs / 2, cutIfLeader);
         return;
       }
       default:
