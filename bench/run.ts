@@ -15,6 +15,7 @@ const benchmarks = new Map([
   ['contention', 'lock hand-overs and queue jobs with many callers'],
   ['etcd-api', "the etcd API compared with etcd, through etcd's Go client"],
   ['etcd-watches', 'the cost of creating watches, of their events and of a replay, compared with etcd'],
+  ['etcd-counts', 'the CPU time of counts and paged listings, compared with etcd'],
   ['http', "the HTTP API compared with etcd's JSON gateway, and the memory of watchers"],
   ['kit', 'events, tasks and sagas, compared with a put, pg-boss, DBOS and BullMQ'],
   ['kit-waiting', 'the cost of sleeping tasks, and the time until a message resumes one'],
