@@ -19,6 +19,7 @@ import {
   type HistoryPosition,
   type Version,
 } from './records/schema.js';
+import { CountCache } from './counts/count-cache.js';
 import { KeyCache } from './key-cache.js';
 import { PrefixCache } from './prefix-cache.js';
 import { compareKeys, Memtable } from './memtable.js';
@@ -53,6 +54,7 @@ export interface MergeResult {
  * A merged view of the active memtable, the one being flushed, those pinned by open fetches, and the store.
  */
 export class Memtables {
+  readonly countCache: CountCache;
   private readonly store: OrderedStore;
   private readonly spareBlocks: Buffer[] = [];
   private activeMemtable = new Memtable(this.spareBlocks);
@@ -80,6 +82,7 @@ export class Memtables {
     this.store = store;
     this.keyCache = new KeyCache(cacheBytesMax);
     this.prefixCache = new PrefixCache(cacheBytesMax);
+    this.countCache = new CountCache(cacheBytesMax);
     this.absentKeyLimit = cacheBytesMax === 0 ? 0 : absentKeysMax;
   }
 
@@ -107,6 +110,7 @@ export class Memtables {
     this.absentKeys.delete(version.key);
     this.keyCache.set(version.key, version);
     this.prefixCache.onWrite(version.key, !version.deleted);
+    this.countCache.onWrite(version);
   }
 
   /**

@@ -541,6 +541,7 @@ export class StateMachine {
       this.txn.prunedRevision = this.appliedState.prunedRevision;
       this.txn.hasLargeValues = applied.hasLargeValues === true;
       this.txn.revision = applied.revision;
+      this.memtables.countCache.journal.completeAfter = applied.revision;
       this.txn.compactedRevision = applied.compactedRevision;
       this.txn.supersededBytes = applied.supersededBytes;
       this.gc.beginPass(decodeGcProgress(this.store.getSync(gcProgressKey)));

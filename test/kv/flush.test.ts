@@ -352,6 +352,8 @@ describe('memtables', () => {
     expect(bench.machine.pinnedMemtables).toBe(0);
     const page = bench.startRange({ pageRecordsMax: 1 });
     const count = bench.startCount();
+    // The count begins its first fetch.
+    bench.store.step(1);
     bench.run(put('a', ''));
     bench.startWrite();
     let mostKept = 0;

@@ -92,10 +92,17 @@ export function openMachine(store: FakeStore, cacheBytesMax = 1_000_000): StateM
 /** A machine with one default session that acknowledges as it goes. */
 export class Bench {
   store = new FakeStore();
-  machine = openMachine(this.store);
+  machine: StateMachine;
+  isFlushing = false;
   nowMs = 0;
   term = 1;
   private sequence = 0;
+  private readonly cacheBytesMax: number | undefined;
+
+  constructor(cacheBytesMax?: number) {
+    this.cacheBytesMax = cacheBytesMax;
+    this.machine = openMachine(this.store, cacheBytesMax);
+  }
 
   /** Applies one entry with these commands. */
   entry(...commands: Command[]): readonly CommandResult[] {
@@ -141,13 +148,19 @@ export class Bench {
 
   startWrite(): void {
     const operations = this.machine.freeze();
-    if (operations !== undefined) this.store.writeBatch(operations, () => this.machine.flushCompleted());
+    if (operations === undefined) return;
+    this.isFlushing = true;
+    this.store.writeBatch(operations, () => {
+      this.isFlushing = false;
+      this.machine.flushCompleted();
+    });
   }
 
   /** Restarts from the durable state. */
   restart(): void {
     this.store = this.store.crash(false);
-    this.machine = openMachine(this.store);
+    this.machine = openMachine(this.store, this.cacheBytesMax);
+    this.isFlushing = false;
   }
 
   /** Starts a range read. The returned object gets the page once the store has responded. */

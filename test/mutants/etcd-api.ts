@@ -75,11 +75,11 @@ export const etcdApiMutants: readonly Mutant[] = [
       'a range of an unreadable revision rejects the writes beside it',
     ],
     [
-      'a count is reused at another revision',
-      'kv/counts.ts',
-      'known.revision === revision &&',
-      '',
-      'a count is remembered only for its revision',
+      'the count of a page is of the present instead of the revision that was read',
+      'kv/view.ts',
+      "{ kind: 'count', start, end, revision,",
+      "{ kind: 'count', start, end, revision: 0,",
+      'the header, the keys and the count are of the revision that was read',
     ],
   ]),
   ...mutantsOf('EWA', 'watch', [

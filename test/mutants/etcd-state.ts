@@ -100,7 +100,13 @@ export const etcdStateMutants: readonly Mutant[] = [
     id: 'ES10',
     name: 'a count takes the stored keys of a newer revision for those of its own',
     test: level('a count over several slices is exact while keys change and are flushed'),
-    edits: [{ file: 'kv/reading/count.ts', find: 'if (!isRecent || isEmpty(span)', replace: 'if (isEmpty(span)' }],
+    edits: [
+      {
+        file: 'kv/reading/count.ts',
+        find: 'currentCount - this.cache.journal.growthSince(this.revision, part)',
+        replace: 'currentCount',
+      },
+    ],
   },
   {
     id: 'ES11',

@@ -46,6 +46,7 @@ import { recoveryMutants } from './recovery.js';
 import { replicaOrderMutants } from './replica-order.js';
 import { replicationMutants } from './replication.js';
 import { restoreMutants } from './restores.js';
+import { countMutants } from './counts.js';
 import { scanMutants } from './scans.js';
 import { scheduleMutants } from './schedules.js';
 import { scrubMutants } from './scrubs.js';
@@ -88,6 +89,7 @@ export const mutants: readonly Mutant[] = [
   ...snapshotMutants,
   ...levelSnapshotMutants,
   ...scanMutants,
+  ...countMutants,
   ...formatLevelMutants,
   ...peerAuthenticationMutants,
   ...certificateMutants,

@@ -1,19 +1,18 @@
-// Counts the keys of a range at one revision. For a recent revision, whose later writes are all still in the
-// memtables, it only needs to list the stored keys and correct for those memtables. For an older revision it
-// reads each key's latest metadata (its head), and falls back to a scan where that is not enough.
+// Counts the keys of a range at one revision. It adds up the intervals of the count cache, scans only the parts
+// that they do not cover, and caches what it scans. A recent revision uses the current counts, less the changes
+// since then, and a scan for them reads keys only. An older revision has counts of its own.
 
-import { partitionPoint } from '../../base/collections.js';
 import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
 import type { KeySpan, Revision } from '../commands.js';
-import type { Memtables } from '../memtables.js';
-import { catchKvorumError } from '../records/failure.js';
-import { liveRange, withoutPrefix, type KeyHead } from '../records/schema.js';
-import { firstLinkBack, nextLinkBack } from '../records/version-record.js';
+import type { CountCache } from '../counts/count-cache.js';
+import { afterAllKeys, type KeyInterval } from '../counts/interval-counts.js';
+import { compareKeys } from '../memtable.js';
+import { liveRange, withoutPrefix } from '../records/schema.js';
 import { recordsBytes, type StoreRecord } from '../store.js';
 import { wasCompactedDuringRead, sliceKeysMax } from './pages.js';
 import { revisionError } from './reads.js';
-import { isEmpty, isOneKey, scan, type Throttle, type ScanSource } from './scan.js';
+import { isOneKey, scan, type Throttle, type ScanSource } from './scan.js';
 
 export interface CountQuery {
   readonly start: ByteString;
@@ -29,8 +28,13 @@ export interface CountResult {
   readonly count: number;
 }
 
+/** All keys of an interval, in ascending order. */
+interface Slice extends KeyInterval {
+  readonly keys: readonly ByteString[];
+}
+
 /** The limits of one slice of keys, which takes about a millisecond of the event loop. */
-const keysPerSliceMax = 4_000;
+const intervalsPerSlice = 16;
 const bytesPerSliceMax = 524_288;
 const scanBatchBytes = 1_048_576;
 
@@ -42,94 +46,140 @@ export function countKeys(
   done: (error: Error | undefined, counted: CountResult) => void,
 ): void {
   const revision = query.revision === 0 ? source.newestRevision() : query.revision;
-  const counter: KeyCounter = new KeyCounter(source, revision, pace, (error) => {
+  const counter: KeyCounter = new KeyCounter(source, revision, query, pace, (error) => {
     if (wasCompactedDuringRead(query, error)) countKeys(source, query, pace, done);
     else done(error, { revision, count: counter.count });
   });
-  counter.add({ start: query.start, end: query.end });
+  if (isOneKey(query)) counter.countOneKey();
+  else counter.countRestLater();
 }
 
 class KeyCounter {
   count = 0;
   private readonly source: ScanSource;
+  private readonly cache: CountCache;
   private readonly revision: Revision;
   private readonly throttle: Throttle;
   private readonly done: Done;
+  private readonly sliceKeys: number;
+  /** The part of the span that is not counted yet. */
+  private rest: KeyInterval;
 
-  constructor(source: ScanSource, revision: Revision, pace: Throttle, done: Done) {
+  constructor(source: ScanSource, revision: Revision, span: KeySpan, pace: Throttle, done: Done) {
     this.source = source;
+    this.cache = source.memtables.countCache;
     this.revision = revision;
     this.throttle = pace;
     this.done = done;
+    this.sliceKeys = intervalsPerSlice * this.cache.intervalKeysMin;
+    this.rest = { start: span.start, end: span.end ?? afterAllKeys };
   }
 
-  /** Adds the keys of a span to the count, one slice at a time. */
-  add(span: KeySpan): void {
-    const { source, revision } = this;
-    const { store, memtables } = source;
-    const isRecent =
-      revision === source.newestRevision() || revision + 1 >= (memtables.oldestUnflushedRevision ?? Infinity);
-    if (!isRecent || isEmpty(span) || isOneKey(span) || this.findRevisionError() !== undefined) return this.scan(span);
-    const hold = memtables.openHold();
-    const range = {
-      ...liveRange(span.start, span.end, keysPerSliceMax, false),
-      bytesMax: bytesPerSliceMax,
-      keysOnly: true,
-    };
-    store.fetchRange(range, (error, stored) => {
-      let next: ByteString | undefined;
-      const failure =
-        error ?? this.findRevisionError() ?? catchKvorumError(() => void (next = this.addSlice(span, stored)));
-      memtables.closeHold(hold);
-      if (failure !== undefined || next === undefined) return this.done(failure);
-      const rest = { start: next, end: span.end };
-      this.throttle((aborted) => (aborted === undefined ? this.add(rest) : this.done(aborted)), 0);
+  /** Counts a span of one key, which needs only a point read. */
+  countOneKey(): void {
+    this.scanAtRevision(this.rest, (error, { keys }) => {
+      this.count = keys.length;
+      this.done(error);
     });
   }
 
-  /** Counts the first keys of a span. Returns the start of the remainder, if there is one. */
-  private addSlice(span: KeySpan, stored: readonly StoreRecord[]): ByteString | undefined {
+  countRestLater(): void {
+    this.throttle((aborted) => (aborted === undefined ? this.countRest() : this.done(aborted)), 0);
+  }
+
+  /** Adds the cached intervals with which the rest begins, then scans one slice. */
+  private countRest(): void {
+    const { source, cache, revision } = this;
+    const rejection = revisionError(revision, source.newestRevision(), source.compactedRevision());
+    if (rejection !== undefined) return this.done(rejection);
+    const isRecent = this.isRecent();
+    const counts = isRecent ? cache.current : cache.past(revision);
+    const counted = counts.countedPart(this.rest);
+    if (isRecent) this.addCurrent(counted, counted.count);
+    else this.add(counted, counted.count);
+    if (this.rest.start >= this.rest.end) return this.done(undefined);
+    const part = counts.partToScan(this.rest);
+    if (isRecent) this.countCurrentSlice(part);
+    else this.countPastSlice(part);
+  }
+
+  private countCurrentSlice(part: KeyInterval): void {
+    const { store, memtables } = this.source;
+    const { start, end } = toKeySpan(part);
+    const range = { ...liveRange(start, end, this.sliceKeys, false), bytesMax: bytesPerSliceMax, keysOnly: true };
+    const hold = memtables.openHold();
+    store.fetchRange(range, (error, stored) => {
+      if (error === undefined) {
+        // No write may come between the merge and the caching, because it would be missing from the counts.
+        const slice = this.mergeWithMemtables(part, stored);
+        this.cache.recordCurrent(slice, slice.keys);
+        // If the journal has moved past the revision during the fetch, the slice is counted again.
+        if (this.isRecent()) this.addCurrent(slice, slice.keys.length);
+      }
+      memtables.closeHold(hold);
+      if (error === undefined) this.countRestLater();
+      else this.done(error);
+    });
+  }
+
+  /** The first keys of `part` after the last write. `stored` are its first live-key (`L/`) records. */
+  private mergeWithMemtables(part: KeyInterval, stored: readonly StoreRecord[]): Slice {
     const { memtables } = this.source;
-    const last = stored.at(-1);
-    const isFull = stored.length >= keysPerSliceMax || recordsBytes(stored) >= bytesPerSliceMax;
-    let next = last !== undefined && isFull ? `${withoutPrefix(last.key)}\x00` : undefined;
-    const changed = memtables.keysInMemory({ start: span.start, end: next ?? span.end }, keysPerSliceMax, false);
-    if (changed.length === keysPerSliceMax) next = `${changed.at(-1)}\x00`;
-    this.count += next === undefined ? stored.length : countBelow(stored, next);
-    for (const key of changed) {
-      const record = stored[countBelow(stored, key)];
-      if (record !== undefined && withoutPrefix(record.key) === key) this.count--;
-      if (existedAt(memtables, key, memtables.headInMemory(key), this.revision)) this.count++;
-    }
-    return next;
+    const { start } = part;
+    const storedKeys = stored.map(({ key }) => withoutPrefix(key));
+    const isFull = stored.length >= this.sliceKeys || recordsBytes(stored) >= bytesPerSliceMax;
+    let end = isFull ? `${storedKeys.at(-1)}\x00` : part.end;
+    const written = memtables.keysInMemory({ start, end }, this.sliceKeys, false);
+    if (written.length === 0) return { start, end, keys: storedKeys };
+    if (written.length === this.sliceKeys) end = `${written.at(-1)}\x00`;
+    const writtenSet = new Set(written);
+    const unchanged = storedKeys.filter((key) => key < end && !writtenSet.has(key));
+    const live = written.filter((key) => memtables.headInMemory(key)?.deleted === false);
+    return { start, end, keys: unchanged.concat(live).sort(compareKeys) };
   }
 
-  private scan(span: KeySpan): void {
+  private countPastSlice(part: KeyInterval): void {
+    this.scanAtRevision(part, (error, slice) => {
+      if (error !== undefined) return this.done(error);
+      this.cache.recordPast(this.revision, slice, slice.keys);
+      this.add(slice, slice.keys.length);
+      this.countRestLater();
+    });
+  }
+
+  /** Reads the first keys that `part` had at the revision. */
+  private scanAtRevision(part: KeyInterval, done: (error: Error | undefined, slice: Slice) => void): void {
     const { source, revision, throttle } = this;
-    const limits = { sliceKeys: sliceKeysMax, batchBytes: scanBatchBytes };
-    const visit = (): boolean => {
-      this.count++;
-      return true;
+    const keys: ByteString[] = [];
+    let { end } = part;
+    let bytes = 0;
+    const visit = (key: ByteString): boolean => {
+      const isFull = keys.length === this.sliceKeys || bytes >= bytesPerSliceMax;
+      if (isFull) end = key;
+      else keys.push(key);
+      bytes += key.length;
+      return !isFull;
     };
-    scan(source, { span, reverse: false, revision, requiredData: 'nothing', ...limits, throttle }, visit, this.done);
+    const plan = { span: toKeySpan(part), reverse: false, revision, requiredData: 'nothing', throttle } as const;
+    const limits = { sliceKeys: sliceKeysMax, batchBytes: scanBatchBytes };
+    scan(source, { ...plan, ...limits }, visit, (error) => done(error, { start: part.start, end, keys }));
   }
 
-  private findRevisionError(): Error | undefined {
-    return revisionError(this.revision, this.source.newestRevision(), this.source.compactedRevision());
+  private isRecent(): boolean {
+    return this.revision >= this.cache.journal.completeAfter;
+  }
+
+  /** Counts the first part of the rest, given the number of its keys after the last write. */
+  private addCurrent(part: KeyInterval, currentCount: number): void {
+    this.add(part, currentCount - this.cache.journal.growthSince(this.revision, part));
+  }
+
+  private add(part: KeyInterval, count: number): void {
+    this.count += count;
+    this.rest = { start: part.end, end: this.rest.end };
   }
 }
 
-/** The number of fetched live-key (`L/`) records whose key is below `key`. */
-function countBelow(stored: readonly StoreRecord[], key: ByteString): number {
-  return partitionPoint(stored, (record) => withoutPrefix(record.key) < key);
-}
-
-/** Whether the key existed at `revision`. Reads only versions after it, and those are in memory. */
-function existedAt(memtables: Memtables, key: ByteString, head: KeyHead | undefined, revision: Revision): boolean {
-  if (head === undefined) return false;
-  if (head.modRevision <= revision) return !head.deleted;
-  if (!head.deleted && head.createRevision <= revision) return true;
-  let link = firstLinkBack(head, revision);
-  while (link.revision > revision) link = nextLinkBack(memtables.version(key, link.revision, link.sub), revision);
-  return link.revision !== 0;
+function toKeySpan({ start, end }: KeyInterval): KeySpan {
+  return { start, end: end === afterAllKeys ? undefined : end };
 }

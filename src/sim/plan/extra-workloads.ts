@@ -1,5 +1,5 @@
-// Adds extra workloads to simulation plans (plan.ts): watchers, lease-based locks, and the options of the
-// etcd API. Each is added independently to a fifth of the plans. All are added to a finished plan from
+// Adds extra workloads to simulation plans (plan.ts): watchers, lease-based locks, counts, and the options of
+// the etcd API. Each is added independently to a fifth of the plans. All are added to a finished plan from
 // separate random streams, so other plans are unaffected.
 
 import type { Prng } from '../../base/prng.js';
@@ -60,6 +60,15 @@ export function withEtcdOptions(random: Prng, plan: Plan): Plan {
   const isMixed = plan.machines.some(({ formatLevelMax }) => formatLevelMax !== undefined);
   if (!random.chance(etcdOptionsShare) || first === undefined || isMixed) return plan;
   return { ...plan, clients: [{ ...first, usesEtcdOptions: true }, ...others] };
+}
+
+const countRunsShare = 0.2;
+
+/** Makes the clients of some plans check counts. */
+export function withCountChecks(random: Prng, plan: Plan): Plan {
+  // A run that limits elections must not be slowed by extra load.
+  if (!random.chance(countRunsShare) || plan.steady !== undefined) return plan;
+  return { ...plan, clients: plan.clients.map((client) => ({ ...client, checksCounts: true })) };
 }
 
 const leaseholderRunsShare = 0.2;

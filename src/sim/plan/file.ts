@@ -95,6 +95,7 @@ const clientFields: FieldChecks<ClientPlan> = {
   user: optionalCheck(boundedTextCheck(limits.nameBytes)),
   compactsEveryMs: optionalCheck(positiveCheck),
   usesEtcdOptions: optionalCheck(booleanCheck),
+  checksCounts: optionalCheck(booleanCheck),
 };
 
 const watcherFields: FieldChecks<WatcherPlan> = {

@@ -5,7 +5,7 @@
 import { Prng } from '../../base/prng.js';
 import { forceLeaderBeforeHealing, planHealedQuorum } from './healed-quorum.js';
 import { planFaults } from './families.js';
-import { withEtcdOptions, withLeaseholders, withWatchers } from './extra-workloads.js';
+import { withCountChecks, withEtcdOptions, withLeaseholders, withWatchers } from './extra-workloads.js';
 import { wallStartMs } from '../world/scheduler.js';
 import type { Knobs, MachinePlan, Plan } from './plan.js';
 import { withReadLevels } from './read-levels.js';
@@ -67,7 +67,8 @@ export function planOf(seed: number, options: PlanOptions = {}): Plan {
   const named = withUsers(new Prng(seed ^ 0xadadadad), read);
   const certified = withCertificates(new Prng(seed ^ 0xcececece), named);
   const varied = withEtcdOptions(new Prng(seed ^ 0x23792379), certified);
-  return withEarlyElections(new Prng(seed ^ 0xe0225132), varied);
+  const counted = withCountChecks(new Prng(seed ^ 0xc0c06b49), varied);
+  return withEarlyElections(new Prng(seed ^ 0xe0225132), counted);
 }
 
 /** Whether the options leave the plan unconstrained, so that any feature may be added. */

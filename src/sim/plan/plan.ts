@@ -103,6 +103,8 @@ export interface ClientPlan {
   readonly compactsEveryMs?: number;
   /** It writes and compacts with the options of the etcd API wherever they do not change the result. */
   readonly usesEtcdOptions?: boolean;
+  /** It follows each range read with counts, which must agree with it. */
+  readonly checksCounts?: boolean;
 }
 
 /** A watch that a client's machine opens at `atMs`. */

@@ -167,6 +167,7 @@ const coverageGroups = {
       floor: frequentSeedShareMin,
       description: 'the client cannot know whether the write was applied',
     },
+    'count checked': { floor: commonSeedShareMin, description: 'a count was compared with a range read' },
     'transaction done': {
       floor: frequentSeedShareMin,
       description: 'a transaction on lists, sets or counters completed',

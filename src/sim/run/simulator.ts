@@ -23,6 +23,7 @@ import type { SimulationObserver } from './trace-recorder.js';
 import { AvailabilityChecker } from './availability.js';
 import { checkStores } from './store-check.js';
 import { buildNodeConfig } from '../world/machine/config.js';
+import { checkingCounts } from '../workloads/count-checks.js';
 import { ClientWorkload } from '../workloads/workload.js';
 import { LeaseholderRunner } from './leaseholders.js';
 import { WatcherRunner } from './watches.js';
@@ -226,7 +227,12 @@ class Simulation {
     const { history } = this;
     const plan = this.plan.clients[position] as ClientPlan;
     const operations = this.plan.operations.filter(({ client }) => client === position);
-    return new ClientWorkload({ scheduler, history, process, engine }, plan, operations);
+    const onCounted = (mismatch: string | undefined): void => {
+      this.world.countCoverage('count checked');
+      if (mismatch !== undefined) this.world.violations.add('readValue', plan.name, mismatch);
+    };
+    const submitter = plan.checksCounts === true ? checkingCounts(engine, onCounted) : engine;
+    return new ClientWorkload({ scheduler, history, process, engine: submitter }, plan, operations);
   }
 
   private result(): SimulationResult {

@@ -122,29 +122,27 @@ describe('Range', () => {
     expect(await keysOf({ key: 'f/a', revision, serializable: true })).toBe('a');
   });
 
-  test.each(['ASCEND', 'DESCEND'] as const)('paging in order %s counts the range once', async (sort_order) => {
-    const keys = Array.from({ length: 50 }, (_, at) => `${sort_order}/${100 + at}`);
-    const { revision } = (await txn({ success: keys.map((key) => put(key)) })).header ?? {};
-    const query = vi.spyOn(node.backend, 'query');
-    let span = under(sort_order);
-    for (let left = 50; left > 0; left -= 7) {
-      const page = await range({ ...span, sort_order, revision, limit: 7 });
-      expect([page.kvs.length, page.count, page.more]).toEqual([Math.min(left, 7), left, left > 7]);
-      const last = page.kvs.at(-1)?.key ?? '';
-      span = sort_order === 'ASCEND' ? { ...span, key: `${last}\0` } : { ...span, range_end: last };
-      await leader.put(`${sort_order}/125+${left}`);
-    }
-    const counts = () => query.mock.calls.map(([one]) => one).filter(({ kind }) => kind === 'count');
-    expect(counts()).toHaveLength(1);
-    // Another start counts only the keys before it, and another revision counts anew.
-    expect((await range({ ...under(sort_order), key: keys[3], revision, limit: 1 })).count).toBe(47);
-    expect(counts()[1]).toMatchObject({ start: `${sort_order}/`, end: keys[3] });
-    expect((await range({ ...under(sort_order), count_only: true })).count).toBe(58);
-    await compactAll();
-    expect(await statusOf(range({ ...under(sort_order), revision, count_only: true }))).toBe(compacted);
-  });
+  test.each(['ASCEND', 'DESCEND'] as const)(
+    'each page in order %s has the count of the keys that remain',
+    async (sort_order) => {
+      const keys = Array.from({ length: 50 }, (_, at) => `${sort_order}/${100 + at}`);
+      const { revision } = (await txn({ success: keys.map((key) => put(key)) })).header ?? {};
+      let span = under(sort_order);
+      for (let left = 50; left > 0; left -= 7) {
+        const page = await range({ ...span, sort_order, revision, limit: 7 });
+        expect([page.kvs.length, page.count, page.more]).toEqual([Math.min(left, 7), left, left > 7]);
+        const last = page.kvs.at(-1)?.key ?? '';
+        span = sort_order === 'ASCEND' ? { ...span, key: `${last}\0` } : { ...span, range_end: last };
+        await leader.put(`${sort_order}/125+${left}`);
+      }
+      expect((await range({ ...under(sort_order), key: keys[3], revision, limit: 1 })).count).toBe(47);
+      expect((await range({ ...under(sort_order), count_only: true })).count).toBe(58);
+      await compactAll();
+      expect(await statusOf(range({ ...under(sort_order), revision, count_only: true }))).toBe(compacted);
+    },
+  );
 
-  test('a count is remembered only for its revision', async () => {
+  test('a repeated count includes the writes in between', async () => {
     const count = async () => (await range({ ...under('q'), limit: 1 })).count;
     for (const key of 'ab') await node.put(`q/${key}`);
     expect(await count()).toBe(2);

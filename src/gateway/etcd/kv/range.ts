@@ -8,7 +8,6 @@ import { etcdErrors } from '../errors.js';
 import { encodeMessage } from '../proto/binary.js';
 import type { Message, MessageInit } from '../proto/schema.js';
 import { ChunkedResponse } from '../service.js';
-import type { CountCache } from './counts.js';
 import { encodedSize, memorySize, toKeyValue, parseSpan } from './keys.js';
 import { spanAfter, ReadView } from './view.js';
 
@@ -45,36 +44,23 @@ export function viewFor(request: RangeRequest, latest: ReadView): ReadView {
   return new ReadView(latest.context, latest.call, request.revision);
 }
 
-export async function readRange(
-  view: ReadView,
-  request: RangeRequest,
-  counts: CountCache,
-  bytesMax = Infinity,
-): Promise<RangeResult> {
+export async function readRange(view: ReadView, request: RangeRequest, bytesMax = Infinity): Promise<RangeResult> {
   const span = parseSpan(request.key, request.range_end);
   if (span === undefined) {
     // A compacted revision is an error even if no key is selected.
-    if (request.revision > 0) await view.count({ start: '\0', end: '\0', revision: view.revision });
+    if (request.revision > 0) await view.checkRevision();
     return { records: [], more: false, count: 0 };
   }
-  if (request.count_only) return { records: [], more: false, count: await countOnly(view, span, counts) };
+  if (request.count_only) return { records: [], more: false, count: await view.count(span) };
   return request.sort_target === 'KEY'
-    ? readInKeyOrder(view, span, request, counts, bytesMax)
+    ? readInKeyOrder(view, span, request, bytesMax)
     : readSorted(view, span, request);
-}
-
-/** Reads first, because a remembered count would skip the checks of compaction and permissions. */
-async function countOnly(view: ReadView, span: KeySpan, counts: CountCache): Promise<number> {
-  let found = 0;
-  for await (const page of view.scan(span, { reverse: false, keysOnly: true, limit: 2 })) found += page.length;
-  return found < 2 ? found : counts.count(view, span);
 }
 
 async function readInKeyOrder(
   view: ReadView,
   span: KeySpan,
   request: RangeRequest,
-  counts: CountCache,
   bytesMax: number,
 ): Promise<RangeResult> {
   const { keys_only: keysOnly } = request;
@@ -83,9 +69,8 @@ async function readInKeyOrder(
   const records: KeyRecord[] = [];
   const unread = { span, length: 0, bytes: 0 };
   let keptBytes = 0;
-  /** Keys of the span up to and including `lastKey`, whether or not they pass the filters. */
+  /** The keys read so far, whether or not they pass the filters. */
   let scanned = 0;
-  let lastKey = '';
   let more = false;
   // One record beyond the limit shows whether there are more.
   const scanLimit = hasFilters(request) ? Infinity : limit + 1;
@@ -95,7 +80,6 @@ async function readInKeyOrder(
       more = isSelected && records.length + unread.length === limit;
       if (more) break;
       scanned++;
-      lastKey = record.key;
       if (!isSelected) continue;
       if (keptBytes < bytesMax) {
         view.context.reserveBytes(view.call, memorySize(record));
@@ -109,8 +93,7 @@ async function readInKeyOrder(
     }
     if (more) break;
   }
-  const count = more ? await counts.count(view, span) : scanned;
-  if (more) counts.cacheRemainder(view, span, spanAfter(span, lastKey, reverse), count - scanned);
+  const count = more ? await view.count(span) : scanned;
   return { records, more, count, remainder: unread.length > 0 ? unread : undefined };
 }
 

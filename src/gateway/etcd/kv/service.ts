@@ -5,7 +5,6 @@ import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import type { MethodRequest, MethodResponse } from '../proto/methods.js';
 import type { EtcdCall, Handlers, UnaryResult } from '../service.js';
-import { CountCache } from './counts.js';
 import { isOneKey, parseSpan } from './keys.js';
 import {
   checkRange,
@@ -32,7 +31,6 @@ import {
 
 export class KvService {
   private readonly context: EtcdContext;
-  private readonly counts = new CountCache();
 
   constructor(context: EtcdContext) {
     this.context = context;
@@ -59,12 +57,7 @@ export class KvService {
     const isLocal = request.serializable && request.revision <= context.cluster().revision;
     return readLatest(context, call, isLocal, async (latest) => {
       const view = viewFor(request, latest);
-      const result = await readRange(
-        view,
-        request,
-        this.counts,
-        call.acceptsChunks ? bufferedResultBytesMax : Infinity,
-      );
+      const result = await readRange(view, request, call.acceptsChunks ? bufferedResultBytesMax : Infinity);
       // Kubernetes watches from this revision, so it must be the one that was read.
       const header = context.header(latest.revision);
       const isChunked = call.acceptsChunks && call.heldBytes >= bufferedResultBytesMax;
@@ -137,7 +130,7 @@ export class KvService {
   }
 
   txn(request: MethodRequest<'KV.Txn'>, call: EtcdCall): Promise<MethodResponse<'KV.Txn'>> {
-    return runTxn(this.context, this.counts, request, call);
+    return runTxn(this.context, request, call);
   }
 
   async compact(request: MethodRequest<'KV.Compact'>, call: EtcdCall): Promise<MethodResponse<'KV.Compact'>> {

@@ -10,7 +10,6 @@ import { etcdErrors } from '../errors.js';
 import type { Message, MessageInit } from '../proto/schema.js';
 import type { EtcdCall } from '../service.js';
 import { allComparesHold } from './compare.js';
-import type { CountCache } from './counts.js';
 import { parseSpan } from './keys.js';
 import { buildRangeResponse, readRange, viewFor } from './range.js';
 import { allLeaves, toCheckedOperation, planTxn, type LeafStep, type TxnPlan } from './txn-plan.js';
@@ -28,27 +27,25 @@ interface Branch {
 
 export async function runTxn(
   context: EtcdContext,
-  counts: CountCache,
   request: Message<'TxnRequest'>,
   call: EtcdCall,
 ): Promise<TxnResponse> {
   const plan = planTxn(context, request);
   const leaves = allLeaves(plan);
-  if (leaves.some(({ kind }) => kind !== 'range')) return write(context, counts, plan, leaves, call);
+  if (leaves.some(({ kind }) => kind !== 'range')) return write(context, plan, leaves, call);
   const applied = context.cluster().revision;
   // A revision beyond this node's may be in the future, or the node may lag. Only a ReadIndex can tell which.
   const isLocal = (step: LeafStep): boolean =>
     step.kind === 'range' && step.request.serializable && step.request.revision <= applied;
   return readLatest(context, call, leaves.length > 0 && leaves.every(isLocal), async (view) => {
     const branch = await selectBranch(plan, ({ compare }) => allComparesHold(view, compare));
-    const response = await new TxnResponseBuilder(view, counts, view.revision, new Map()).respond(branch);
+    const response = await new TxnResponseBuilder(view, view.revision, new Map()).respond(branch);
     return { ...response, header: context.header(view.revision) };
   });
 }
 
 async function write(
   context: EtcdContext,
-  counts: CountCache,
   plan: TxnPlan,
   leaves: readonly LeafStep[],
   call: EtcdCall,
@@ -72,7 +69,7 @@ async function write(
   const deleted = new Map(deletes.map((step, at) => [step, results[at]?.count ?? 0]));
   const hasChanged = taken.some((step) => step.kind === 'put' || (deleted.get(step) ?? 0) > 0);
   const view = new ReadView(context, call, hasChanged ? revision - 1 : revision);
-  const respond = (): Promise<TxnResponse> => new TxnResponseBuilder(view, counts, revision, deleted).respond(branch);
+  const respond = (): Promise<TxnResponse> => new TxnResponseBuilder(view, revision, deleted).respond(branch);
   const response = await (taken.some(needsRead) ? readAfterWrite(context, call, revision, respond) : respond());
   return { ...response, header };
 }
@@ -103,15 +100,13 @@ function leafSteps({ steps }: Branch): LeafStep[] {
 /** Replays the steps of a transaction on a view of the state before it. */
 class TxnResponseBuilder {
   private readonly view: ReadView;
-  private readonly counts: CountCache;
   private readonly writeRevision: Revision;
   private readonly deletedCountByStep: ReadonlyMap<LeafStep, number>;
   /** The revision in a step's header: the view's until a step has changed something. */
   private revision: Revision;
 
-  constructor(view: ReadView, counts: CountCache, written: Revision, deleted: ReadonlyMap<LeafStep, number>) {
+  constructor(view: ReadView, written: Revision, deleted: ReadonlyMap<LeafStep, number>) {
     this.view = view;
-    this.counts = counts;
     this.writeRevision = written;
     this.deletedCountByStep = deleted;
     this.revision = view.revision;
@@ -129,7 +124,7 @@ class TxnResponseBuilder {
       case 'branch':
         return { response_txn: await this.respond(step) };
       case 'range': {
-        const result = await readRange(viewFor(step.request, view), step.request, this.counts);
+        const result = await readRange(viewFor(step.request, view), step.request);
         return { response_range: buildRangeResponse({ revision: this.revision }, step.request, result) };
       }
       case 'put': {

@@ -16,7 +16,7 @@ import { isOneKey } from './keys.js';
 export class CompactedDuringRead extends Error {}
 
 /** A part of a span that is read at one revision. */
-export interface SpanAtRevision extends KeySpan {
+interface SpanAtRevision extends KeySpan {
   readonly revision: Revision;
 }
 
@@ -61,22 +61,6 @@ export class ReadView {
     this.writtenSpans.push({ start, end, revision: undefined });
   }
 
-  /** Splits the span at the earlier writes, in ascending order. Deleted parts are left out. */
-  splitAtWrites(span: KeySpan): SpanAtRevision[] {
-    const segments: SpanAtRevision[] = [];
-    let { start } = span;
-    for (const written of this.writtenSpans.sort((a, b) => (a.start < b.start ? -1 : 1))) {
-      if (span.end !== undefined && written.start >= span.end) break;
-      if (written.end !== undefined && written.end <= start) continue;
-      if (written.start > start) segments.push({ start, end: written.start, revision: this.revision });
-      if (written.revision !== undefined) segments.push({ ...written, revision: written.revision });
-      if (written.end === undefined) return segments;
-      start = written.end;
-    }
-    if (span.end === undefined || start < span.end) segments.push({ start, end: span.end, revision: this.revision });
-    return segments;
-  }
-
   /** The records of the span, a page at a time. */
   async *scan(span: KeySpan, { reverse, keysOnly, limit }: ScanOptions): AsyncGenerator<readonly KeyRecord[]> {
     const segments = this.splitAtWrites(span);
@@ -92,7 +76,35 @@ export class ReadView {
     }
   }
 
-  async count({ start, end, revision }: SpanAtRevision): Promise<number> {
+  /** The number of keys that the view has in the span. */
+  async count(span: KeySpan): Promise<number> {
+    let count = 0;
+    for (const segment of this.splitAtWrites(span)) count += await this.countSegment(segment);
+    return count;
+  }
+
+  /** Throws if the view's revision is compacted. */
+  async checkRevision(): Promise<void> {
+    await this.countSegment({ start: '\0', end: '\0', revision: this.revision });
+  }
+
+  /** Splits the span at the earlier writes, in ascending order. Deleted parts are left out. */
+  private splitAtWrites(span: KeySpan): SpanAtRevision[] {
+    const segments: SpanAtRevision[] = [];
+    let { start } = span;
+    for (const written of this.writtenSpans.sort((a, b) => (a.start < b.start ? -1 : 1))) {
+      if (span.end !== undefined && written.start >= span.end) break;
+      if (written.end !== undefined && written.end <= start) continue;
+      if (written.start > start) segments.push({ start, end: written.start, revision: this.revision });
+      if (written.revision !== undefined) segments.push({ ...written, revision: written.revision });
+      if (written.end === undefined) return segments;
+      start = written.end;
+    }
+    if (span.end === undefined || start < span.end) segments.push({ start, end: span.end, revision: this.revision });
+    return segments;
+  }
+
+  private async countSegment({ start, end, revision }: SpanAtRevision): Promise<number> {
     const query = { kind: 'count', start, end, revision, consistency: serializable } as const;
     const counting = this.context.backend.query(query, this.context.backendCall(this.call, countTimeoutMs));
     return (await this.withCompactionCheck(counting)).count;

@@ -1,0 +1,85 @@
+// The count cache: what this node knows about the number of keys in ranges, so that a count need not scan its
+// range (reading/count.ts). It is derived from scans and writes, is never stored, and never affects a result.
+
+import type { ByteString } from '../../base/bytes.js';
+import type { Revision } from '../commands.js';
+import type { Version } from '../records/schema.js';
+import { IntervalCounts, type KeyInterval } from './interval-counts.js';
+import { KeyJournal } from './key-journal.js';
+
+/**
+ * The memory of the current counts, and again of all past counts. The journal gets half as much. With short keys
+ * that is 15,000 intervals, and 16,000 creations and deletions.
+ */
+const bytesMax = 2 * 1_048_576;
+/** This gives intervals of 256 keys with `bytesMax`. Small caches get small ones, which tests can fill. */
+const bytesPerIntervalKey = 8_192;
+/** About this many paged listings at different past revisions can be in progress without recounting. */
+const pastRevisionsMax = 256;
+/** When memory is short, this many past revisions stay, with larger intervals. */
+const pastRevisionsMin = 16;
+
+export class CountCache {
+  /** The counts after the last write, which may belong to a partly applied entry. Writes update them. */
+  readonly current: IntervalCounts;
+  readonly journal: KeyJournal;
+  readonly intervalKeysMin: number;
+  private readonly bytesMax: number;
+  /** Counts at revisions that are too old for the journal, least recently used first. They never change. */
+  private readonly pastCounts = new Map<Revision, IntervalCounts>();
+
+  /** `cacheBytesMax` is the store's total cache budget. 0 disables the cache. */
+  constructor(cacheBytesMax: number) {
+    this.bytesMax = Math.min(bytesMax, cacheBytesMax);
+    this.intervalKeysMin = Math.max(2, Math.floor(this.bytesMax / bytesPerIntervalKey));
+    this.current = new IntervalCounts(this.intervalKeysMin);
+    this.journal = new KeyJournal(this.bytesMax / 2);
+  }
+
+  /** The estimated memory of the cache. */
+  get bytes(): number {
+    return this.current.bytes + this.journal.bytes + this.pastBytes();
+  }
+
+  onWrite({ key, deleted, version, modRevision }: Version): void {
+    if (!deleted && version > 1) return;
+    const change = deleted ? -1 : 1;
+    this.current.add(key, change);
+    this.journal.add(key, change, modRevision);
+  }
+
+  /** The counts at a past revision, which are empty at first. */
+  past(revision: Revision): IntervalCounts {
+    const counts = this.pastCounts.get(revision) ?? new IntervalCounts(this.intervalKeysMin);
+    this.pastCounts.delete(revision);
+    this.pastCounts.set(revision, counts);
+    if (this.pastCounts.size > pastRevisionsMax) this.evictPastRevision();
+    return counts;
+  }
+
+  /** Records the keys that a span has after the last write, in ascending order. */
+  recordCurrent(span: KeyInterval, keys: readonly ByteString[]): void {
+    this.current.record(span, keys);
+    while (this.current.bytes > this.bytesMax) this.current.shrink();
+  }
+
+  /** Records the keys that a span had at a revision, in ascending order. */
+  recordPast(revision: Revision, span: KeyInterval, keys: readonly ByteString[]): void {
+    this.past(revision).record(span, keys);
+    while (this.pastBytes() > this.bytesMax) {
+      if (this.pastCounts.size > pastRevisionsMin) this.evictPastRevision();
+      else [...this.pastCounts.values()].reduce((a, b) => (a.bytes >= b.bytes ? a : b)).shrink();
+    }
+  }
+
+  private evictPastRevision(): void {
+    const [leastRecentlyUsed = 0] = this.pastCounts.keys();
+    this.pastCounts.delete(leastRecentlyUsed);
+  }
+
+  private pastBytes(): number {
+    let sum = 0;
+    for (const { bytes } of this.pastCounts.values()) sum += bytes;
+    return sum;
+  }
+}

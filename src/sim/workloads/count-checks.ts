@@ -1,0 +1,44 @@
+// Follows each range read of a simulated client with counts, and compares them with the keys that it returned.
+// Those keys are themselves checked against the store's history.
+
+import { KvorumError } from '../../base/errors.js';
+import type { EngineRange } from '../../client/engine/requests.js';
+import { readAt, type Submitter } from './requests.js';
+
+/** All keys that a range had at a revision. */
+interface Listing {
+  readonly request: EngineRange;
+  readonly revision: number;
+  readonly keys: readonly string[];
+}
+
+/** Wraps an engine. `onCounted` gets a message for a wrong count, and `undefined` for a correct one. */
+export function checkingCounts(engine: Submitter, onCounted: (mismatch: string | undefined) => void): Submitter {
+  const listings: Listing[] = [];
+  /** Counts the range, or its part before the key at `endIndex`. */
+  const count = ({ request, revision, keys }: Listing, endIndex: number, timeoutMs: number): void => {
+    const { start, readFrom = 'leaderOrFaster' } = request;
+    const end = keys[endIndex] ?? request.end;
+    const expected = Math.min(endIndex, keys.length);
+    engine.submit({ kind: 'count', start, end, ...readAt(revision, readFrom) }, timeoutMs, (response) => {
+      if (KvorumError.is(response) || response.kind !== 'counted') return;
+      const what = `count from ${start} to ${end ?? 'the last key'} at revision ${revision}`;
+      onCounted(response.count === expected ? undefined : `${what} is ${response.count}, but a range had ${expected}`);
+    });
+  };
+  return {
+    submit: (request, timeoutMs, done) =>
+      engine.submit(request, timeoutMs, (response) => {
+        const isPage = request.kind === 'range' && !KvorumError.is(response) && response.kind === 'page';
+        // A count at revision 0 would read the current revision.
+        if (isPage && !response.more && response.revision > 0) {
+          const listing = { request, revision: response.revision, keys: response.records.map(({ key }) => key) };
+          const number = listings.push(listing);
+          count(listing, Infinity, timeoutMs);
+          // An earlier revision may be too old for a node's journal, or precede its restart.
+          count(listings[number >> 1] ?? listing, 1 + (number % 8), timeoutMs);
+        }
+        done(response);
+      }),
+  };
+}
