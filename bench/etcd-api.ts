@@ -2,6 +2,7 @@
 // Needs Go, the client and etcd (bench/etcd/etcd.sh install, or ETCD_BIN). Takes about 2 minutes.
 //
 //   npm run bench:run -- etcd-api [rates] [list] [failover] [--seconds 1] [--rounds 3] [--keys 100000] [--no-etcd]
+//     [--operations put,get] [--clients 1000,64]
 //
 // rates: puts and linearizable gets of 256-byte values of 1,000 keys, by 64 and by 1,000 clients.
 // list: the time to read `--keys` keys at a new revision in pages of 500, with the count of every page checked.
@@ -32,12 +33,16 @@ const { values, positionals } = parseArgs({
     seconds: { type: 'string', default: '1' },
     rounds: { type: 'string', default: '3' },
     keys: { type: 'string', default: '100000' },
+    operations: { type: 'string', default: 'put,get' },
+    // The higher rate of 1,000 clients warms the nodes up sooner, so it comes first.
+    clients: { type: 'string', default: '1000,64' },
     'no-etcd': { type: 'boolean', default: false },
   },
 });
 
 const roundCount = Number(values.rounds);
 const rateKeys = 1_000;
+const rateGoals: Readonly<Record<string, string>> = { put: '>= 1', get: '>= 0.8' };
 /** V8 optimizes by the number of calls, not by time. */
 const warmUp: Limits = { operationsMax: 40_000, seconds: 12 };
 const failoverSeconds = 3;
@@ -46,9 +51,8 @@ const killAfterMs = 300;
 async function compareRates(systems: readonly System[]): Promise<string[][]> {
   const rows: string[][] = [];
   for (const system of systems) await fill(system, rateKeys);
-  // The higher rate of 1,000 clients warms the nodes up sooner, so it comes first.
-  for (const clients of [1_000, 64]) {
-    for (const operation of ['put', 'get']) {
+  for (const clients of values.clients.split(',').map(Number)) {
+    for (const operation of values.operations.split(',')) {
       const loads = systems.map((system) => open(system, clients, rateKeys, `-op=${operation}`));
       for (const load of loads) await runWithoutFailures(load, warmUp);
       const results = await alternately(loads, roundCount, (load) =>
@@ -58,7 +62,7 @@ async function compareRates(systems: readonly System[]): Promise<string[][]> {
       rows.push(
         comparisonRow(
           `${operation}s per second, ${clients} clients`,
-          '>= 0.6',
+          rateGoals[operation] ?? '',
           results,
           (run) => run.operationsPerSecond,
         ),
