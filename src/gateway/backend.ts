@@ -116,7 +116,6 @@ export interface ClusterInfo {
   /** The oldest revision at which a watch can start on this node. */
   readonly oldestWatchRevision: Revision;
   readonly formatLevel: number;
-  readonly members: readonly Member[];
 }
 
 export interface LoginResult {
@@ -225,6 +224,9 @@ export interface Backend {
 
   /** Cheap enough for every request. `undefined` while the node is not a running member. */
   cluster(): ClusterInfo | undefined;
+
+  /** The members that are advertised to clients; empty while `cluster` returns `undefined`. */
+  members(): readonly Member[];
 
   /** The approximate wall-clock time of a revision that this node has applied; `undefined` if it is not known. */
   writtenAtMs(revision: Revision): number | undefined;

@@ -6,6 +6,8 @@ import { KvorumError } from '../base/errors.js';
 import type { KvorumClient } from '../client/index.js';
 import { submitAbortable, type EngineCallback } from '../client/internal.js';
 import type { Revision } from '../kv/commands.js';
+import { findFormatLevel } from '../server/lifecycle/state.js';
+import type { Member } from '../wire/clients/responses.js';
 import type {
   Backend,
   BackendEnv,
@@ -162,23 +164,25 @@ export class Gateway implements Backend {
   }
 
   cluster(): ClusterInfo | undefined {
-    const { node } = this.context;
-    const hello = node.serverHello();
-    const { stateMachine } = node;
-    if (typeof hello === 'string' || stateMachine === undefined) return undefined;
-    const { revision, compactedRevision, prunedRevision } = stateMachine;
-    const { clusterId, nodeId, leaderId, term, formatLevel, members } = hello;
+    const { serving } = this.context.node;
+    if (serving === undefined) return undefined;
+    const { raft } = serving.replica;
+    const { revision, compactedRevision, prunedRevision } = serving.opened.stateMachine;
     return {
-      clusterId,
-      nodeId,
-      leaderId,
-      term,
+      clusterId: serving.bootstrap.clusterId,
+      nodeId: serving.localIdentity.nodeId,
+      leaderId: raft.leaderId,
+      term: raft.currentTerm,
       revision,
       compactedRevision,
       oldestWatchRevision: prunedRevision + 1,
-      formatLevel,
-      members,
+      formatLevel: findFormatLevel(serving),
     };
+  }
+
+  members(): readonly Member[] {
+    const hello = this.context.node.serverHello();
+    return typeof hello === 'string' ? [] : hello.members;
   }
 
   writtenAtMs(revision: Revision): number | undefined {

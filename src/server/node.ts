@@ -32,8 +32,9 @@ import { guardDisk, guardNetwork, guardStores, guardTimers } from './error-bound
 import type { AddressState } from './cluster/address-rule.js';
 import type { ClusterView } from './cluster/cluster-view.js';
 import { removedError } from './cluster/identity.js';
+import { buildServerHello } from './lifecycle/hello.js';
 import { Lifecycle } from './lifecycle/lifecycle.js';
-import { findBootstrapRecord, findOpenStore } from './lifecycle/state.js';
+import { findBootstrapRecord, findOpenStore, type RunningState } from './lifecycle/state.js';
 import { partBytesMax, type MemoryPart } from './config/memory-budget.js';
 import type { NodeConfig } from './config/node-config.js';
 import { PeerDialer } from './peers/dialing.js';
@@ -459,11 +460,17 @@ export class ServerNode {
     running?.replica.peerDown(peer);
   }
 
+  /** The state of the running member; `undefined` while the node cannot serve clients. */
+  get serving(): RunningState | undefined {
+    const { running } = this.lifecycle;
+    return this.phase === 'started' && running?.replica.isHalted === false && !this.isWithdrawn ? running : undefined;
+  }
+
   /** Returns the hello for clients, or the reason why the node cannot serve them yet. */
   serverHello(): ServerHello | string {
     if (this.isWithdrawn) return withdrawnReason;
-    const hello = this.phase === 'started' ? this.lifecycle.serverHello() : undefined;
-    if (hello !== undefined) return hello;
+    const { serving } = this;
+    if (serving !== undefined) return buildServerHello(this.options.view, serving);
     return this.isBootstrapping
       ? 'this node is waiting for the other members to bootstrap the cluster'
       : 'this node is starting and cannot serve requests yet';

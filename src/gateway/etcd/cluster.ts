@@ -47,7 +47,7 @@ export function useCliInsteadError(call: string, command: string): EtcdError {
 /** The node with etcd's member id, among the current members. */
 export async function findNodeId(context: EtcdContext, call: EtcdCall, id: bigint): Promise<string> {
   await context.backend.readIndex(context.backendCall(call));
-  const member = context.cluster().members.find(({ nodeId }) => context.etcdMemberId(nodeId) === id);
+  const member = context.members().find(({ nodeId }) => context.etcdMemberId(nodeId) === id);
   if (member === undefined) throw etcdErrors.memberNotFound;
   return member.nodeId;
 }
@@ -80,7 +80,7 @@ function hasNoVote(role: MemberRole | undefined): boolean {
 function listMembers(context: EtcdContext): MessageInit<'Member'>[] {
   const scheme = context.settings.isSecure ? 'https' : 'http';
   const roles = new Map(context.backend.status().health?.members.map(({ nodeId, role }) => [nodeId, role]));
-  return context.cluster().members.map(({ nodeId, address }) => {
+  return context.members().map(({ nodeId, address }) => {
     // Clients such as Patroni replace their endpoints with these URLs.
     const urls = [`${scheme}://${address}`];
     const ID = context.etcdMemberId(nodeId);

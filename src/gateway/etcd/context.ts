@@ -60,6 +60,12 @@ export class EtcdContext {
     return cluster;
   }
 
+  /** Throws like `cluster`. */
+  members(): ReturnType<Backend['members']> {
+    this.cluster();
+    return this.backend.members();
+  }
+
   /** etcd's id of a member. */
   etcdMemberId(nodeId: string): bigint {
     return hashToId(`${this.cluster().clusterId}/${nodeId}`);

@@ -110,7 +110,8 @@ export class EtcdDispatcher implements EtcdServer {
     if (call.requiresLeader && cluster?.leaderId === undefined) await this.awaitLeader(call);
     const isPrepared = cluster !== undefined && cluster.formatLevel >= etcdLevel && cluster.revision > 0;
     if (!isPrepared) await this.checkFormatLevel(call);
-    if (authenticate !== undefined) call.principal = await authenticate(name, call);
+    const principal = authenticate?.(name, call) ?? call.principal;
+    call.principal = principal instanceof Promise ? await principal : principal;
     // A client that is logging in has no user yet, and so no limits and no right to write.
     if (name === 'Auth.Authenticate') return;
     slots.lastPrincipal = call.principal;

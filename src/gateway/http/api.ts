@@ -52,7 +52,7 @@ export function createHttpApi(options: HttpApiOptions): HttpApi {
   const { backend, config = {}, addresses = [], report, responses } = options;
   const browserRules = new BrowserRules(config, () => [
     ...addresses,
-    ...(backend.cluster()?.members ?? []).map(({ address }) => address),
+    ...backend.members().map(({ address }) => address),
   ]);
   const sweeper = new RequestSweeper(backend, report);
   const parses = new ParseQueue(backend.env);

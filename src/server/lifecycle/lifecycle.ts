@@ -17,7 +17,6 @@ import {
 } from '../../storage/data-dir/corruption-marker.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
 import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
-import type { ServerHello } from '../../wire/clients/responses.js';
 import type { NodeStatus } from '../../wire/clients/status.js';
 import type { PeerBootstrap, PeerHello, PeerRejection } from '../../wire/peers/frames.js';
 import {
@@ -32,7 +31,7 @@ import type { ErrorBoundary } from '../error-boundary.js';
 import type { ServerEnv } from '../events.js';
 import type { ClientConnections } from '../api/client-connections.js';
 import { Bootstrapper, type BootstrapStep } from './bootstrap.js';
-import { bootstrapFrame, memberIdentity, buildServerHello, emptyIdentity } from './hello.js';
+import { bootstrapFrame, memberIdentity, emptyIdentity } from './hello.js';
 import type { IndexedMembers } from '../cluster/cluster-record.js';
 import {
   outdatedSoftwareError,
@@ -212,13 +211,6 @@ export class Lifecycle {
       default:
         return assertNever(state);
     }
-  }
-
-  /** `undefined` unless the node can serve requests. */
-  serverHello(): ServerHello | undefined {
-    const { running } = this;
-    if (running === undefined || running.replica.isHalted) return undefined;
-    return buildServerHello(this.options.view, running);
   }
 
   /** Validates an unauthenticated hello (server/peers/peers.ts). */
