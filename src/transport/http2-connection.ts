@@ -8,20 +8,23 @@ import type { Identity, Origin, SlotUsage } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import { toOrigin } from './admission.js';
 import type { BufferHolder, SharedSendBuffer } from './buffer-budget.js';
-import { Http2Output, type OutputScheduler } from './http2-output.js';
+import { Http2Output } from './http2-output.js';
 
 export interface Http2ConnectionOptions {
   /** Paused, with the preface still unread. */
   readonly socket: Socket;
   readonly identity: Identity | undefined;
   readonly inputScheduler: InputScheduler;
-  readonly outputScheduler: OutputScheduler;
   readonly idleAfterMs: number;
   readonly admit: (usage: () => SlotUsage) => KvorumError | undefined;
 }
 
 /** The size of one piece of input, which holds at most a few hundred requests. */
 const pieceBytes = 8_192;
+/** The socket is paused while this much input waits. */
+const waitingBytesMax = 2 * pieceBytes;
+/** Pieces are delivered together up to this size, because the calls of a group cost less than each alone. */
+const groupBytes = 2_048;
 const sliceMs = 4;
 /** TCP keep-alive finds clients that vanished, since a connection with open streams may be silent for long. */
 const keepAliveMs = 30_000;
@@ -30,6 +33,7 @@ const abandonedCheckMs = 500;
 export class Http2Connection implements BufferHolder {
   /** The bytes of the connection, beginning with the preface. */
   readonly stream: Duplex;
+  readonly output: Http2Output;
   readonly identity: Identity | undefined;
   readonly remote: Origin;
   /** Counts the connection towards the client limit. Returns the error if the limit is reached. */
@@ -43,22 +47,30 @@ export class Http2Connection implements BufferHolder {
   /** Set by the server: changes each piece of input before it is delivered. */
   filterInput: (piece: Buffer) => Uint8Array = (piece) => piece;
   private readonly socket: Socket;
-  private readonly output: Http2Output;
+  /** Input that waits for its time slice. */
+  private input: Buffer | undefined;
   /** Counts the pieces delivered and the writes completed. */
   private activityCount = 0;
   private abandonedTimer: NodeJS.Timeout | undefined;
 
-  constructor({ socket, identity, inputScheduler, outputScheduler, idleAfterMs, admit }: Http2ConnectionOptions) {
+  constructor({ socket, identity, inputScheduler, idleAfterMs, admit }: Http2ConnectionOptions) {
     this.socket = socket;
-    this.output = new Http2Output(socket, outputScheduler);
+    this.output = new Http2Output(socket);
     this.identity = identity;
     this.remote = toOrigin(socket.remoteAddress);
     this.admit = admit;
     this.idleAfterMs = idleAfterMs;
     const drop = (): void => this.drop();
-    const wake = (): void => inputScheduler.wake(this);
+    const wake = (): void => {
+      if (this.input !== undefined) inputScheduler.wake(this);
+    };
     socket.setKeepAlive(true, keepAliveMs);
-    socket.on('readable', wake).on('error', drop).on('end', drop).on('close', drop);
+    socket.on('data', (chunk: Buffer) => {
+      this.input = this.input === undefined ? chunk : Buffer.concat([this.input, chunk]);
+      if (this.input.length >= waitingBytesMax) socket.pause();
+      wake();
+    });
+    socket.on('error', drop).on('end', drop).on('close', drop).resume();
     this.stream = new Duplex({
       read: wake,
       writev: (parts, done) =>
@@ -69,23 +81,24 @@ export class Http2Connection implements BufferHolder {
             done();
           },
         ),
-      final: (done) =>
-        this.output.flush(() => {
-          socket.destroySoon();
+      final: (done) => {
+        socket.end(() => {
+          socket.destroy();
           done();
-        }),
+        });
+      },
     });
     this.stream.on('resume', wake).on('error', drop).on('close', drop);
     this.stream.on('pause', () => this.dropIfAbandoned());
   }
 
   get heldBytes(): number {
-    return this.stream.destroyed ? 0 : this.output.unsentBytes + this.countHeldBytes();
+    return this.stream.destroyed ? 0 : this.socket.writableLength + this.countHeldBytes();
   }
 
   /** Whether input has arrived that waits for its time slice. */
   get hasWaitingInput(): boolean {
-    return this.socket.readableLength > 0;
+    return this.input !== undefined;
   }
 
   get sharedParts(): readonly SharedSendBuffer[] {
@@ -95,20 +108,20 @@ export class Http2Connection implements BufferHolder {
   drop(): void {
     clearTimeout(this.abandonedTimer);
     this.stream.destroy();
-    // The output may end with a GOAWAY that gives the reason.
-    this.output.flush();
     this.socket.destroy();
   }
 
-  /** Delivers the next piece of input. Returns false if there is none, or the reader is not ready for it. */
-  deliverPiece(): boolean {
-    const { stream } = this;
-    if (stream.destroyed || stream.readableFlowing !== true || stream.readableLength > 0) return false;
-    const piece = this.socket.read(Math.min(this.socket.readableLength, pieceBytes)) as Buffer | null;
-    if (piece === null) return false;
+  /** Delivers the next piece of input and returns its size: 0 if there is none, or the reader is not ready for it. */
+  deliverPiece(): number {
+    const { stream, input } = this;
+    if (input === undefined || stream.destroyed || stream.readableFlowing !== true || stream.readableLength > 0)
+      return 0;
+    const piece = input.length > pieceBytes ? input.subarray(0, pieceBytes) : input;
+    this.input = piece === input ? undefined : input.subarray(pieceBytes);
+    if (input.length - piece.length < waitingBytesMax && this.socket.isPaused()) this.socket.resume();
     this.activityCount++;
     stream.push(this.filterInput(piece));
-    return true;
+    return piece.length;
   }
 
   /**
@@ -131,32 +144,34 @@ export class Http2Connection implements BufferHolder {
 /** Delivers the input of all HTTP/2 connections round-robin, for at most one time slice per tick. */
 export class InputScheduler {
   private readonly readyConnections = new Set<Http2Connection>();
-  private sliceEndMs: number | undefined;
   private isRunning = false;
 
   wake(connection: Http2Connection): void {
     this.readyConnections.add(connection);
     if (this.isRunning) return;
     this.isRunning = true;
-    queueMicrotask(() => void this.run());
+    setImmediate(() => void this.runSlice());
   }
 
-  private async run(): Promise<void> {
-    for (const connection of this.readyConnections) {
-      while (this.isSliceOver()) await new Promise((resolve) => setImmediate(resolve));
-      this.readyConnections.delete(connection);
-      if (!connection.deliverPiece()) continue;
-      this.readyConnections.add(connection);
+  private async runSlice(): Promise<void> {
+    const endMs = performance.now() + sliceMs;
+    while (this.readyConnections.size > 0) {
+      if (performance.now() >= endMs) return void setImmediate(() => void this.runSlice());
+      this.deliverGroup();
       // Requests are dispatched in `nextTick` callbacks, whose time must count towards the slice.
       await new Promise((resolve) => process.nextTick(resolve));
     }
     this.isRunning = false;
   }
 
-  private isSliceOver(): boolean {
-    if (this.sliceEndMs !== undefined) return performance.now() >= this.sliceEndMs;
-    this.sliceEndMs = performance.now() + sliceMs;
-    setImmediate(() => (this.sliceEndMs = undefined));
-    return false;
+  private deliverGroup(): void {
+    let bytes = 0;
+    for (const connection of this.readyConnections) {
+      this.readyConnections.delete(connection);
+      const delivered = connection.deliverPiece();
+      if (delivered > 0 && connection.hasWaitingInput) this.readyConnections.add(connection);
+      bytes += delivered;
+      if (bytes >= groupBytes) return;
+    }
   }
 }

@@ -1,100 +1,135 @@
-// Combines the small writes of an HTTP/2 connection into one socket write. `node:http2` writes a response's data,
-// its trailers and the acknowledgement of the client's next PING separately, and each write costs both sides a
-// system call and a wake-up.
+// Writes the output of an HTTP/2 connection to its socket, with as few system calls and wake-ups as possible on
+// both sides. It combines the frames that `node:http2` writes at once, adds trailers to them, and delays the
+// acknowledgements of PINGs.
 
 import type { Writable } from 'node:stream';
+import { pooledBytes } from '../base/bytes.js';
 
-/** From this many unsent bytes on, output is written at once and the writer waits for the socket. */
+/** From this many unsent bytes on, output is not copied and the writer waits for the socket. */
 const unsentBytesMax = 16_384;
-/** `node:http2` writes the trailers in the third tick, counting the one in which it wrote the data. */
-const delayTicks = 3;
 /**
- * To estimate the bandwidth, gRPC clients send a PING after almost every response. Its ACK waits this long for
- * other output.
+ * To estimate the bandwidth, gRPC clients send a PING with the first response after each ACK. An immediate ACK
+ * would add a round trip to almost every call. An ACK therefore leaves with the first output after the shorter
+ * delay, or alone after the longer one. It leaves at once with large output, for which the estimate matters.
  */
-const pingAckDelayMs = 10;
-const pingAckHeader = Buffer.from([0, 0, 8, 6, 1, 0, 0, 0, 0]);
-const pingAckBytes = pingAckHeader.length + 8;
+const pingAckDelayMsMin = 100;
+const pingAckDelayMsMax = 250;
+
+// RFC 9113 §4.1 and §6.
+const frameHeaderBytes = 9;
+const dataType = 0;
+const headersType = 1;
+const pingType = 6;
+const endStreamFlag = 1;
+const ackFlag = 1;
+const endHeadersFlag = 4;
 
 export class Http2Output {
+  /**
+   * An HPACK block that is sent as the trailers of every stream that ends without any. It must not use the dynamic
+   * table. With `sendTrailers`, `node:http2` needs two more ticks and a second write for each stream.
+   */
+  defaultTrailers: Uint8Array | undefined;
   private readonly socket: Writable;
-  private readonly scheduler: OutputScheduler;
-  private chunks: Buffer[] = [];
-  private bytes = 0;
-  private ackTimer: NodeJS.Timeout | undefined;
+  /** The beginning of a frame header. */
+  private partialHeader: Buffer | undefined;
+  /** The bytes that the last frame still lacks, and the frame that follows them. */
+  private missingBytes = 0;
+  private nextFrame: Buffer | undefined;
+  private delayedAck: { readonly frame: Buffer; readonly dueMs: number; readonly timer: NodeJS.Timeout } | undefined;
 
-  constructor(socket: Writable, scheduler: OutputScheduler) {
+  constructor(socket: Writable) {
     this.socket = socket;
-    this.scheduler = scheduler;
   }
 
-  get unsentBytes(): number {
-    return this.bytes + this.socket.writableLength;
-  }
-
-  /** Calls `done` when more may be written. */
+  /** May modify the chunks. Calls `done` when more may be written. A failed write emits `error` on the socket. */
   write(chunks: readonly Buffer[], done: () => void): void {
-    for (const chunk of chunks) {
-      this.chunks.push(chunk);
-      this.bytes += chunk.length;
+    const { socket } = this;
+    if (!socket.writable) return done();
+    const output: Buffer[] = [];
+    for (const chunk of chunks) this.rewrite(chunk, output);
+    if (output.length === 0) return done();
+    let bytes = 0;
+    for (const { length } of output) bytes += length;
+    const isLarge = bytes + socket.writableLength >= unsentBytesMax;
+    const isAckDue = this.delayedAck !== undefined && (isLarge || performance.now() >= this.delayedAck.dueMs);
+    if (isAckDue && this.isBetweenFrames) this.releaseAck(output);
+    if (!isLarge) {
+      socket.write(Buffer.concat(output));
+      return done();
     }
-    if (this.unsentBytes >= unsentBytesMax) return this.flush(done);
-    if (this.chunks.length === 1 && this.chunks.every(isPingAck))
-      this.ackTimer ??= setTimeout(() => this.flush(), pingAckDelayMs).unref();
-    else this.scheduler.schedule(this);
-    done();
-  }
-
-  /** Calls `done` when the socket has sent everything. A failed write also emits `error` on the socket. */
-  flush(done?: () => void): void {
-    const { socket, chunks, bytes } = this;
-    this.scheduler.cancel(this);
-    clearTimeout(this.ackTimer);
-    this.ackTimer = undefined;
-    this.chunks = [];
-    this.bytes = 0;
-    if (!socket.writable) return done?.();
-    if (bytes < unsentBytesMax) {
-      if (bytes > 0 || done !== undefined) socket.write(Buffer.concat(chunks, bytes), done);
-      return;
-    }
-    // Large output is not copied.
     socket.cork();
-    chunks.forEach((chunk, at) => socket.write(chunk, at === chunks.length - 1 ? done : undefined));
+    output.forEach((chunk, at) => socket.write(chunk, at === output.length - 1 ? done : undefined));
     socket.uncork();
   }
-}
 
-function isPingAck(chunk: Buffer): boolean {
-  return chunk.length === pingAckBytes && pingAckHeader.every((byte, at) => chunk[at] === byte);
-}
-
-/** Flushes the output of all HTTP/2 connections, with one immediate per tick. */
-export class OutputScheduler {
-  /** The tick at which each output is due, in ascending order. */
-  private readonly dueTicks = new Map<Http2Output, number>();
-  private tick = 0;
-  private isTicking = false;
-
-  /** Further writes do not postpone the flush. */
-  schedule(output: Http2Output): void {
-    if (!this.dueTicks.has(output)) this.dueTicks.set(output, this.tick + delayTicks);
-    if (this.isTicking) return;
-    this.isTicking = true;
-    setImmediate(() => this.onTick());
+  private get isBetweenFrames(): boolean {
+    return this.missingBytes === 0 && this.partialHeader === undefined;
   }
 
-  cancel(output: Http2Output): void {
-    this.dueTicks.delete(output);
-  }
-
-  private onTick(): void {
-    this.tick++;
-    for (const [output, dueTick] of this.dueTicks) {
-      if (dueTick > this.tick) break;
-      output.flush();
+  /** Appends the chunk to `output`, with added trailers and without an ACK that is delayed. */
+  private rewrite(next: Buffer, output: Buffer[]): void {
+    const chunk = this.partialHeader === undefined ? next : Buffer.concat([this.partialHeader, next]);
+    let copied = 0;
+    let at = this.missingBytes;
+    while (at <= chunk.length) {
+      if (this.nextFrame !== undefined) {
+        appendPart(output, chunk, copied, at);
+        output.push(this.nextFrame);
+        this.nextFrame = undefined;
+        copied = at;
+      }
+      if (at + frameHeaderBytes > chunk.length) break;
+      const end = at + frameHeaderBytes + chunk.readUIntBE(at, 3);
+      const type = chunk[at + 3];
+      const flags = chunk[at + 4] as number;
+      if (type === dataType && (flags & endStreamFlag) !== 0 && this.defaultTrailers !== undefined) {
+        chunk[at + 4] = flags & ~endStreamFlag;
+        this.nextFrame = trailersFrame(chunk.readUInt32BE(at + 5), this.defaultTrailers);
+      } else if (type === pingType && flags === ackFlag && end <= chunk.length) {
+        appendPart(output, chunk, copied, at);
+        // Only one ACK waits, so a flood of PINGs meets the same backpressure as any other output.
+        this.releaseAck(output);
+        this.delayAck(chunk.subarray(at, end));
+        copied = end;
+      }
+      at = end;
     }
-    this.isTicking = this.dueTicks.size > 0;
-    if (this.isTicking) setImmediate(() => this.onTick());
+    appendPart(output, chunk, copied, Math.min(at, chunk.length));
+    this.missingBytes = Math.max(0, at - chunk.length);
+    this.partialHeader = at < chunk.length ? chunk.subarray(at) : undefined;
   }
+
+  private delayAck(frame: Buffer): void {
+    const timer = setTimeout(() => this.onAckOverdue(), pingAckDelayMsMax).unref();
+    this.delayedAck = { frame, dueMs: performance.now() + pingAckDelayMsMin, timer };
+  }
+
+  private onAckOverdue(): void {
+    if (!this.isBetweenFrames || !this.socket.writable) return;
+    const output: Buffer[] = [];
+    this.releaseAck(output);
+    this.socket.write(Buffer.concat(output));
+  }
+
+  private releaseAck(output: Buffer[]): void {
+    if (this.delayedAck === undefined) return;
+    clearTimeout(this.delayedAck.timer);
+    output.push(this.delayedAck.frame);
+    this.delayedAck = undefined;
+  }
+}
+
+function appendPart(output: Buffer[], chunk: Buffer, start: number, end: number): void {
+  if (end > start) output.push(end - start === chunk.length ? chunk : chunk.subarray(start, end));
+}
+
+function trailersFrame(streamId: number, block: Uint8Array): Buffer {
+  const frame = pooledBytes(frameHeaderBytes + block.length);
+  frame.writeUIntBE(block.length, 0, 3);
+  frame[3] = headersType;
+  frame[4] = endStreamFlag | endHeadersFlag;
+  frame.writeUInt32BE(streamId, 5);
+  frame.set(block, frameHeaderBytes);
+  return frame;
 }

@@ -5,7 +5,6 @@ import type { Identity, SlotUsage } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import { rejectConnection } from './http.js';
 import { Http2Connection, InputScheduler } from './http2-connection.js';
-import { OutputScheduler } from './http2-output.js';
 
 export interface ProtocolSwitchOptions {
   /** How long a connection may take to show its protocol. */
@@ -25,7 +24,6 @@ export class ProtocolSwitch {
   private readonly options: ProtocolSwitchOptions;
   private readonly undecidedSockets = new Set<Socket>();
   private readonly inputScheduler = new InputScheduler();
-  private readonly outputScheduler = new OutputScheduler();
 
   constructor(options: ProtocolSwitchOptions) {
     this.options = options;
@@ -72,7 +70,6 @@ export class ProtocolSwitch {
       socket,
       identity: identityOf(socket),
       inputScheduler: this.inputScheduler,
-      outputScheduler: this.outputScheduler,
       idleAfterMs,
       admit: (usage) => admit(socket, usage),
     });

@@ -117,6 +117,12 @@ test('a malformed call gets its status without being dispatched, and the connect
   expect(calls).toMatchObject([{ token: 'secret', requiresLeader: true }]);
 });
 
+test('a request that is not gRPC does not get the trailers of a successful call', async () => {
+  const { dial } = await serve();
+  const stream = open(dial(), put, { 'content-type': 'text/plain' }).end().resume();
+  expect((await once(stream, 'trailers'))[0]).toMatchObject({ 'grpc-status': '13' });
+});
+
 test('any :authority is accepted, also while the header table turns over', async () => {
   const { dial, calls } = await serve();
   const session = dial();
@@ -297,7 +303,7 @@ test('a connection that stalls in its preface, or sends noise after it, is close
 
 test('a preface that waits behind the input of others does not time out', async () => {
   const { dial } = await serve({ limits: { prefaceTimeoutMs: 20 } });
-  const deliver = vi.spyOn(Http2Connection.prototype, 'deliverPiece').mockReturnValue(false);
+  const deliver = vi.spyOn(Http2Connection.prototype, 'deliverPiece').mockReturnValue(0);
   const timeouts = vi.spyOn(Http2Connection.prototype, 'hasWaitingInput', 'get');
   cleanups.push(() => vi.restoreAllMocks());
   const session = dial();
@@ -309,6 +315,20 @@ test('a preface that waits behind the input of others does not time out', async 
   deliver.mockRestore();
   connection?.stream.emit('resume');
   expect(await call(session, request)).toBe('0');
+});
+
+test('a connection is not read while its input waits, and is read again afterwards', async () => {
+  const { dial } = await serve();
+  const session = dial();
+  expect(await call(session, request)).toBe('0');
+  const deliver = vi.spyOn(Http2Connection.prototype, 'deliverPiece').mockReturnValue(0);
+  cleanups.push(() => vi.restoreAllMocks());
+  const outcome = call(session, encodeFrame('PutRequest', { key: 'a', value: Buffer.alloc(200_000) }));
+  const connection = await until(() => deliver.mock.contexts[0] as Http2Connection | undefined, 'input');
+  await until(() => connection['socket'].isPaused(), 'the socket to be paused');
+  deliver.mockRestore();
+  connection.stream.emit('resume');
+  expect(await outcome).toBe('0');
 });
 
 test('the protocol is recognised when its first bytes arrive one by one', async () => {

@@ -69,6 +69,14 @@ const rows: readonly (readonly [
     'test/e2e/etcd-grpc.test.ts',
     'cancelled reads do not use up a connection',
   ],
+  [
+    'a delayed PING ACK is written within a frame',
+    'transport/http2-output.ts',
+    'isAckDue && this.isBetweenFrames',
+    'isAckDue',
+    'test/transport/http2-output.test.ts',
+    'a PING ACK never interrupts a frame',
+  ],
 ];
 
 export const fanOutMutants: readonly Mutant[] = rows.map(([name, file, find, replace, test, title], at) => ({

@@ -39,7 +39,7 @@ export class AuthorityFilter {
         input[at + 3] === headersFrameType && (input.readUInt8(at + 4) & paddedOrPriorityFlags) === 0;
       if (isPlainHeaders && length <= frameBytesMax) {
         if (end > input.length) break;
-        const replaced = withBlankAuthority(input.subarray(at, end));
+        const replaced = withBlankAuthority(input, at, end);
         if (replaced !== undefined) {
           output.push(input.subarray(copied, at), replaced);
           copied = end;
@@ -49,57 +49,66 @@ export class AuthorityFilter {
     }
     this.passThroughBytes = Math.max(0, at - input.length);
     this.partialFrame = at >= input.length ? emptyBytes : Buffer.from(input.subarray(at));
+    if (copied === 0 && at >= input.length) return input;
     output.push(input.subarray(copied, at));
     return concatBytes(output);
   }
 }
 
 /** Returns the changed frame, or `undefined` if it has no literal `:authority`. */
-function withBlankAuthority(frame: Buffer): Buffer | undefined {
-  const reader = new FieldReader(frame);
-  while (reader.offset < frame.length) {
-    const first = frame.readUInt8(reader.offset);
+function withBlankAuthority(input: Buffer, frameStart: number, frameEnd: number): Buffer | undefined {
+  const reader = new FieldReader(input, frameStart + frameHeaderBytes);
+  while (reader.offset < frameEnd) {
+    const first = input[reader.offset] as number;
     const isLiteral = first < 0x20 || (first & 0xc0) === 0x40;
     const index = reader.readInteger(first >= 0x80 ? 7 : first >= 0x40 ? 6 : first >= 0x20 ? 5 : 4);
     if (!isLiteral) continue;
-    if (index === 0) reader.readString();
+    if (index === 0) reader.skipString();
     const start = reader.offset;
-    const value = reader.readString();
-    if (index !== authorityIndex || reader.offset > frame.length) continue;
-    const length = frame.readUInt8(start) >= 0x80 ? huffmanSymbolCount(value) : value.length;
+    const valueStart = reader.skipString();
+    if (index !== authorityIndex || reader.offset > frameEnd) continue;
+    const value = input.subarray(valueStart, reader.offset);
+    const length = input.readUInt8(start) >= 0x80 ? huffmanSymbolCount(value) : value.length;
     const blank = [Buffer.from(encodeLength(length)), Buffer.alloc(length, 'x')];
-    const changed = Buffer.concat([frame.subarray(0, start), ...blank, frame.subarray(reader.offset)]);
+    const changed = Buffer.concat([
+      input.subarray(frameStart, start),
+      ...blank,
+      input.subarray(reader.offset, frameEnd),
+    ]);
     changed.writeUIntBE(changed.length - frameHeaderBytes, 0, 3);
     return changed.length - frameHeaderBytes <= frameBytesMax ? changed : undefined;
   }
   return undefined;
 }
 
-/** Reads HPACK's integers and strings. After truncated or absurd input, `at` is beyond the frame. */
+/** Reads HPACK's integers and strings. After truncated or absurd input, `offset` is beyond the frame. */
 class FieldReader {
-  offset = frameHeaderBytes;
-  private readonly frame: Buffer;
+  offset: number;
+  private readonly input: Buffer;
 
-  constructor(frame: Buffer) {
-    this.frame = frame;
+  constructor(input: Buffer, offset: number) {
+    this.input = input;
+    this.offset = offset;
   }
 
   readInteger(prefixBits: number): number {
     const prefixMax = (1 << prefixBits) - 1;
-    let value = (this.frame[this.offset++] ?? 0) & prefixMax;
+    let value = (this.input[this.offset++] ?? 0) & prefixMax;
     if (value < prefixMax) return value;
     for (let shift = 0; shift <= 14; shift += 7) {
-      const byte = this.frame[this.offset++] ?? 0;
+      const byte = this.input[this.offset++] ?? 0;
       value += (byte & 0x7f) << shift;
       if (byte < 0x80) return value;
     }
-    this.offset = this.frame.length + 1;
+    this.offset = this.input.length + 1;
     return value;
   }
 
-  readString(): Buffer {
+  /** Returns the offset of the string's bytes. */
+  skipString(): number {
     const length = this.readInteger(7);
-    return this.frame.subarray(this.offset, (this.offset += length));
+    this.offset += length;
+    return this.offset - length;
   }
 }
 

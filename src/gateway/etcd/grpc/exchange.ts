@@ -4,6 +4,7 @@
 // themselves and a write would be applied twice.
 
 import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
+import { Duplex } from 'node:stream';
 import type { SharedSendBuffer } from '../../../transport/buffer-budget.js';
 import { SendQueue } from '../../../transport/send-queue.js';
 import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
@@ -21,7 +22,10 @@ type Response = MethodResponse<MethodName>;
 const responseHeaders = { ':status': 200, 'content-type': 'application/grpc' } as const;
 /** Node copies these options and sets `endStream` on the copy, which is slow if the property is new. */
 const responseOptions = { endStream: false, waitForTrailers: true, sendDate: false } as const;
+const wholeResponseOptions = { ...responseOptions, waitForTrailers: false } as const;
 const okTrailers = { 'grpc-status': '0' } as const;
+/** `okTrailers` as an HPACK literal that is not indexed (RFC 7541 §6.2.2). It ends each stream that sends no trailers. */
+export const encodedOkTrailers = Buffer.from('\x00\x0bgrpc-status\x010', 'latin1');
 /** A stream with more unsent bytes is not writable. */
 const unsentBytesMax = 262_144;
 
@@ -59,6 +63,17 @@ function closeAfterResponse(stream: ServerHttp2Stream): void {
   if (stream.readableEnded) return;
   stream.resume();
   setImmediate(() => stream.close(constants.NGHTTP2_NO_ERROR));
+}
+
+const closedError = new Error('the stream is closed');
+
+/**
+ * `node:http2` destroys a stream as soon as its last frame is serialized, while that write is still pending. Unless
+ * the stream has an error by then, Node creates one for it, and the stack trace is the most expensive step of a call.
+ */
+function destroyWithoutNewError(this: ServerHttp2Stream, error?: Error): ServerHttp2Stream {
+  Duplex.prototype.destroy.call(this, error ?? (this.closed ? closedError : undefined));
+  return this;
 }
 
 export class GrpcExchange implements ResponseStream<Response> {
@@ -175,7 +190,17 @@ export class GrpcExchange implements ResponseStream<Response> {
     const result = await this.server.unary(this.name, decodeMessage(request, bytes), this.call);
     if (result instanceof ChunkedResponse) await this.sendParts(result);
     else if (this.call.heldBytes >= largeResponseBytes) await this.sendLarge(result);
-    else this.send(result);
+    else this.sendWhole(result);
+  }
+
+  /** Sends the only response, and ends the call with `encodedOkTrailers`. */
+  private sendWhole(response: Response): void {
+    if (this.hasFinished) return;
+    const frame = encodeFrame(methods[this.name].response, response);
+    this.isEnded = true;
+    this.stream.respond(responseHeaders, wholeResponseOptions);
+    this.stream.destroy = destroyWithoutNewError;
+    this.stream.end(frame);
   }
 
   private async sendLarge(response: Response): Promise<void> {

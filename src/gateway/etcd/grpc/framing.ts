@@ -1,5 +1,6 @@
 // gRPC's framing on top of HTTP/2: length-prefixed messages, the timeout header and the status message.
 
+import { asBuffer, pooledCopy } from '../../../base/bytes.js';
 import type { Millis } from '../../../base/env.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import { encodeMessage } from '../proto/binary.js';
@@ -8,6 +9,8 @@ import type { MessageInit, MessageName } from '../proto/schema.js';
 /** A compression flag and a 32-bit length. */
 const prefixBytes = 5;
 const blankPrefix = new Uint8Array(prefixBytes);
+/** V8 keeps an array of up to this size in its heap, and a view of it costs far more than a copy. */
+const inlineBytesMax = 64;
 const emptyBytes = Buffer.alloc(0);
 
 export const compressionUnsupportedError = new EtcdError(
@@ -22,9 +25,9 @@ export function framePrefix(length: number): Buffer {
 }
 
 export function encodeFrame<Name extends MessageName>(name: Name, message: MessageInit<Name>): Buffer {
-  const { buffer, byteOffset, length } = encodeMessage(name, message, blankPrefix);
-  const frame = Buffer.from(buffer, byteOffset, length);
-  frame.writeUInt32BE(length - prefixBytes, 1);
+  const bytes = encodeMessage(name, message, blankPrefix);
+  const frame = bytes.length <= inlineBytesMax ? pooledCopy(bytes) : asBuffer(bytes);
+  frame.writeUInt32BE(frame.length - prefixBytes, 1);
   return frame;
 }
 

@@ -20,7 +20,7 @@ import { EtcdError, etcdErrors, grpcCodes, originRefusedError, toEtcdError } fro
 import { grpcPath, methodNames } from '../proto/methods.js';
 import { EtcdCall, type EtcdServer } from '../service.js';
 import { AuthorityFilter } from './authority.js';
-import { GrpcExchange, rejectStream } from './exchange.js';
+import { encodedOkTrailers, GrpcExchange, rejectStream, type ConnectionCalls } from './exchange.js';
 import { compressionUnsupportedError, parseTimeout } from './framing.js';
 
 export interface GrpcServerOptions {
@@ -57,7 +57,9 @@ const methodsByPath = new Map(methodNames.map((name) => [grpcPath(name), name]))
 interface ClientConnection {
   readonly connection: Http2Connection;
   readonly principal: Principal;
+  readonly address: string;
   readonly exchanges: Set<GrpcExchange>;
+  readonly calls: ConnectionCalls;
   readonly slots: ConnectionSlots;
   /** When its last call ended, or else when it connected. */
   quietSinceMs: number;
@@ -98,6 +100,7 @@ export class GrpcServer {
     if (connection.stream.destroyed) return;
     const authority = new AuthorityFilter();
     connection.filterInput = (piece) => authority.filter(piece);
+    connection.output.defaultTrailers = encodedOkTrailers;
     // The session is created synchronously.
     this.http2.once('session', (session) => this.serve(session, connection));
     this.http2.emit('connection', connection.stream);
@@ -117,7 +120,9 @@ export class GrpcServer {
       connection,
       principal,
       slots,
+      address: clientAddress(connection.remote),
       exchanges: new Set(),
+      calls: { count: () => client.exchanges.size, onDone: (exchange) => this.endExchange(client, exchange) },
       quietSinceMs,
       rejection: undefined,
     };
@@ -181,7 +186,7 @@ export class GrpcServer {
   }
 
   private beginExchange(client: ClientConnection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
-    const { connection, principal, exchanges, slots } = client;
+    const { principal, address, exchanges, calls, slots } = client;
     const path = headers[':path'] ?? '';
     const name = methodsByPath.get(path);
     if (name === undefined) throw new EtcdError(grpcCodes.UNIMPLEMENTED, `unknown method ${path.slice(0, 100)}`);
@@ -190,23 +195,22 @@ export class GrpcServer {
     const call = new EtcdCall({
       principal,
       token: headers['token']?.toString() ?? headers.authorization,
-      address: clientAddress(connection.remote),
+      address,
       connection: slots,
       requiresLeader: headers['hasleader'] === 'true',
       deadlineMs: this.options.clock.nowMs() + parseTimeout(headers['grpc-timeout']?.toString()),
       acceptsChunks: true,
     });
-    const exchange = new GrpcExchange(stream, name, call, this.options.server, {
-      count: () => exchanges.size,
-      onDone: (done) => {
-        if (exchanges.delete(done)) this.callCount--;
-        this.exchangesWithDeadline.delete(done);
-        client.quietSinceMs = this.options.clock.nowMs();
-      },
-    });
+    const exchange = new GrpcExchange(stream, name, call, this.options.server, calls);
     this.callCount++;
     exchanges.add(exchange);
     if (call.deadlineMs < Infinity) this.exchangesWithDeadline.add(exchange);
+  }
+
+  private endExchange(client: ClientConnection, exchange: GrpcExchange): void {
+    if (client.exchanges.delete(exchange)) this.callCount--;
+    this.exchangesWithDeadline.delete(exchange);
+    client.quietSinceMs = this.options.clock.nowMs();
   }
 
   private expireCalls(): void {
@@ -220,7 +224,9 @@ export class GrpcServer {
 }
 
 function rejectPlainRequest(stream: ServerHttp2Stream, method: string | undefined): void {
-  stream.respond({ ':status': 415, 'content-type': 'text/plain' });
+  stream.respond({ ':status': 415, 'content-type': 'text/plain' }, { waitForTrailers: true });
+  // Without trailers of its own, the response would get those of a successful call.
+  stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': String(grpcCodes.INTERNAL) }));
   stream.resume();
   if (method !== 'HEAD') stream.end('HTTP/2 at this address serves only gRPC; use HTTP/1.1 for other requests\n');
 }
