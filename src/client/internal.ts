@@ -19,6 +19,7 @@ export {
 export { formatKey } from './call-errors.js';
 export { createValueFormat } from './collections/arguments.js';
 export { decodeMsgpack } from './collections/msgpack-codec.js';
+export { hasVersionMarker } from './collections/value-format.js';
 export type { Connection } from './engine/connection.js';
 export { ClientEngine } from './engine/engine.js';
 export type { ClientNetwork, ClientNetworkHandler, LinkId } from './engine/env.js';
@@ -38,6 +39,7 @@ export { listenersMax } from './listeners.js';
 export type { BytesLike } from './options.js';
 export { findConflicting, conflicts, permitCount, type ContenderMode } from './recipes/modes.js';
 export { parseContenders, readWaitQueue, type Contender, type WaitQueueState } from './recipes/wait-queue.js';
+export { neverSettles } from './transactions/attempt.js';
 export { requireScopeControl, scopeControl, type DetachedCommit, type ScopeControl } from './transactions/control.js';
 export { parseRangeStep, toTransactionOperation } from './transactions/operations.js';
 export { WaitScope } from './wait-scope.js';

@@ -124,7 +124,7 @@ function describeValue(value: unknown): string {
   return `an instance of ${(value.constructor as { name?: string } | undefined)?.name ?? 'Object'}`;
 }
 
-function hasVersionMarker(body: string | Uint8Array): boolean {
+export function hasVersionMarker(body: string | Uint8Array): boolean {
   if (body.length <= versionMarker.length) return false;
   if (typeof body === 'string') return body.startsWith(versionMarker);
   // Fast path: few values start with a zero byte.

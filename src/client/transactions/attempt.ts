@@ -435,7 +435,7 @@ function nextTick(engine: ClientEngine): Promise<void> {
   return tick;
 }
 
-function neverSettles(): Promise<never> {
+export function neverSettles(): Promise<never> {
   return new Promise(() => undefined);
 }
 

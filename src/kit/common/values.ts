@@ -11,7 +11,7 @@ import type {
   SchemaValue,
   StandardSchema,
 } from '../../client/index.js';
-import { invalid, createValueFormat } from '../../client/internal.js';
+import { hasVersionMarker, invalid, createValueFormat } from '../../client/internal.js';
 import { checkOptions } from './arguments.js';
 import { kitLimits } from './limits.js';
 
@@ -80,10 +80,6 @@ function readVersionMarker(bytes: Uint8Array): number {
 /** Separates a stored value from its version marker. */
 export function splitVersion(bytes: Uint8Array): { readonly version: number; readonly body: Uint8Array } {
   return { version: readVersionMarker(bytes), body: hasVersionMarker(bytes) ? bytes.subarray(4) : bytes };
-}
-
-function hasVersionMarker(bytes: Uint8Array): boolean {
-  return bytes.length > 3 && bytes[0] === 0 && bytes[1] === 0x6b && bytes[2] === 0x76;
 }
 
 function checkValueSize(operation: string, bytes: Uint8Array): Uint8Array {

@@ -2,7 +2,7 @@
 // one transaction, so a handler that has returned, thrown or timed out must not be able to add to it.
 
 import type { Entry, RangeStep, TransactionScope } from '../../client/index.js';
-import { formatKey, invalid, checkKey, type BytesLike } from '../../client/internal.js';
+import { neverSettles, formatKey, invalid, checkKey, type BytesLike } from '../../client/internal.js';
 import { ForwardingScope } from '../common/forwarding-scope.js';
 
 export const unawaitedCallError = (): Error =>
@@ -74,8 +74,4 @@ export class HandlerScope extends ForwardingScope {
     this.#reads.delete(read);
     return this.#hasReturned ? neverSettles() : read;
   }
-}
-
-function neverSettles(): Promise<never> {
-  return new Promise(() => undefined);
 }

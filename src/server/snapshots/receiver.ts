@@ -86,9 +86,10 @@ export class SnapshotReceiver {
   private whenClosed: Done | undefined;
   private timer: TimerHandle | undefined;
   private lastActivityMs: Millis;
-  private startedTotal = 0;
-  private stagedTotal = 0;
-  private failedTotal = 0;
+  /** Counts of snapshots started, staged and failed since this receiver was created. */
+  startedCount = 0;
+  stagedCount = 0;
+  failedCount = 0;
   private writtenBytes = 0;
 
   constructor(options: SnapshotReceiverOptions) {
@@ -96,19 +97,6 @@ export class SnapshotReceiver {
     this.staging = new StagingStore(options.stores, options.software, () => options.stagingName());
     this.lastActivityMs = options.clock.nowMs();
     this.armCleanupTimer();
-  }
-
-  /** Counts of snapshots started, staged and failed since this receiver was created. */
-  get startedCount(): number {
-    return this.startedTotal;
-  }
-
-  get stagedCount(): number {
-    return this.stagedTotal;
-  }
-
-  get failedCount(): number {
-    return this.failedTotal;
   }
 
   /** Bytes of keys and values made durable since this receiver was created. */
@@ -166,7 +154,7 @@ export class SnapshotReceiver {
     if (!this.options.hasSpace()) return this.respond(peer, sendingId, 0, 'refused', noSpaceMessage);
     if (this.incoming !== undefined) this.replace(this.incoming, peer);
     this.noteActivity();
-    this.startedTotal++;
+    this.startedCount++;
     this.lastNeededOffer = offer;
     this.incoming = { peer, offer, isReady: false, nextSequence: 1, ackedSequence: 0, queue: [] };
     this.options.report({ kind: 'snapshotOffered', peer, sendingId, index: appliedIndex });
@@ -281,7 +269,7 @@ export class SnapshotReceiver {
         this.isHandedOver = false;
         this.respond(peer, offer.sendingId, sequence, 'refused', error?.message ?? 'the node is stopping');
       } else {
-        this.stagedTotal++;
+        this.stagedCount++;
         this.options.report({ kind: 'snapshotArrived', store: storeName, index, term });
         this.respond(peer, offer.sendingId, sequence, 'staged', '');
         this.options.onStaged({ storeName, index, term }, () => (this.isHandedOver = false));
@@ -337,7 +325,7 @@ export class SnapshotReceiver {
     if (this.incoming === undefined) return;
     const { peer, offer } = this.incoming;
     this.options.report({ kind: 'snapshotReceiveFailed', peer, sendingId: offer.sendingId, reason });
-    this.failedTotal++;
+    this.failedCount++;
     this.incoming = undefined;
   }
 

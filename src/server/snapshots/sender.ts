@@ -66,27 +66,15 @@ export class SnapshotSender {
   private isDisabled = false;
   /** Since when at least one snapshot has been running without a break. Valid only while one runs. */
   private busySinceMs: Millis = 0;
-  private startedTotal = 0;
-  private installedTotal = 0;
-  private failedTotal = 0;
+  /** Counts of snapshots started, installed and failed since this sender was created. */
+  startedCount = 0;
+  installedCount = 0;
+  failedCount = 0;
   private finishedTransferBytes = 0;
 
   constructor(options: SnapshotSenderOptions) {
     this.options = options;
     this.nextSendingId = options.firstSendingId;
-  }
-
-  /** Counts of snapshots started, installed and failed since this sender was created. */
-  get startedCount(): number {
-    return this.startedTotal;
-  }
-
-  get installedCount(): number {
-    return this.installedTotal;
-  }
-
-  get failedCount(): number {
-    return this.failedTotal;
   }
 
   /** Bytes of keys and values sent since this sender was created. */
@@ -205,7 +193,7 @@ export class SnapshotSender {
     });
     if (this.transfers.size === 0) this.busySinceMs = this.options.clock.nowMs();
     this.transfers.set(peer, outgoing);
-    this.startedTotal++;
+    this.startedCount++;
     this.options.report({ kind: 'snapshotSendBegun', peer, sendingId });
     outgoing.start();
   }
@@ -221,11 +209,11 @@ export class SnapshotSender {
     const pauseMs = this.backoffAfter(outcome);
     this.drop(peer);
     if (outcome.installed) {
-      this.installedTotal++;
+      this.installedCount++;
       this.catchingUpPeers.set(peer, { index: pinnedIndex, untilMs: clock.nowMs() + pinAfterTransferMs });
       report({ kind: 'snapshotDelivered', peer, sendingId, index: pinnedIndex, bytesSent });
     } else {
-      this.failedTotal++;
+      this.failedCount++;
       report({ kind: 'snapshotSendFailed', peer, sendingId, bytesSent, reason: outcome.reason });
     }
     if (pauseMs !== undefined) {
@@ -254,7 +242,7 @@ export class SnapshotSender {
     if (!this.isInProgress(peer)) return false;
     const outgoing = this.transfers.get(peer);
     if (outgoing !== undefined) {
-      this.failedTotal++;
+      this.failedCount++;
       const { sendingId, bytesSent } = outgoing;
       const reason = 'the link is down';
       this.options.report({ kind: 'snapshotSendFailed', peer, sendingId, bytesSent, reason });

@@ -7,6 +7,7 @@ import { lowerBound, type ByteString } from '../../../base/bytes.js';
 import type { KeySpan, TransactionOperation, TransactionStep } from '../../commands.js';
 import { prefixSpan } from './sequential-keys.js';
 import { isInSpan } from './walk.js';
+import { overlaps } from '../../access/intervals.js';
 
 /**
  * Returns a key that some execution path puts twice, or both puts and deletes, or `undefined` if there is
@@ -173,8 +174,4 @@ class PrefixSet {
     const next = lowerBound(this.all, key);
     return this.all.slice(Math.max(0, next - 1), next + 1);
   }
-}
-
-function overlaps(a: KeySpan, b: KeySpan): boolean {
-  return (a.end === undefined || b.start < a.end) && (b.end === undefined || a.start < b.end);
 }
