@@ -6,6 +6,7 @@ import json
 import os
 import ssl
 import time
+from contextlib import closing
 from pathlib import Path
 
 # Larger payments need a manager. This shop has none, so those orders time out.
@@ -15,35 +16,34 @@ REQUESTS_PREFIX = "order/approvals/"
 directory = Path(os.environ["SHOP_DIRECTORY"])
 endpoints = itertools.cycle(os.environ["KVORUM_ENDPOINTS"].split(","))
 headers = {"Content-Type": "application/json"}
-tls = None
-if "KVORUM_CA" in os.environ:
-    tls = ssl.create_default_context(cafile=os.environ["KVORUM_CA"])
-    tls.load_cert_chain(os.environ["KVORUM_CERT"], os.environ["KVORUM_CERT_KEY"])
 if json.loads(os.environ["SHOP_OPTIONS"])["access"]:
     while not (directory / "tokens.json").exists():
         time.sleep(0.1)
     headers["Authorization"] = "Bearer " + json.loads((directory / "tokens.json").read_text())["reviewer"]
 
 
+def connect(endpoint):
+    """Reads the certificates each time, because they may have been renewed."""
+    if "KVORUM_CA" not in os.environ:
+        return http.client.HTTPConnection(endpoint, timeout=2)
+    tls = ssl.create_default_context(cafile=os.environ["KVORUM_CA"])
+    tls.load_cert_chain(os.environ["KVORUM_CERT"], os.environ["KVORUM_CERT_KEY"])
+    return http.client.HTTPSConnection(endpoint, timeout=2, context=tls)
+
+
 def request(method, path, body=None):
     """Tries the nodes in turn. Returns the response, or None if the task takes no more messages."""
     while True:
-        endpoint = next(endpoints)
-        if tls:
-            connection = http.client.HTTPSConnection(endpoint, timeout=2, context=tls)
-        else:
-            connection = http.client.HTTPConnection(endpoint, timeout=2)
         try:
-            connection.request(method, path, body and json.dumps(body), headers)
-            response = connection.getresponse()
-            if response.status == 200:
-                return json.load(response)
-            if response.status == 409:
-                return None
+            with closing(connect(next(endpoints))) as connection:
+                connection.request(method, path, body and json.dumps(body), headers)
+                response = connection.getresponse()
+                if response.status == 200:
+                    return json.load(response)
+                if response.status == 409:
+                    return None
         except (OSError, http.client.HTTPException):
             pass
-        finally:
-            connection.close()
         time.sleep(0.1)
 
 
