@@ -32,6 +32,8 @@ export interface NodeControl {
   stop(nodeId: string): Promise<void>;
   signal(nodeId: string, signal: 'SIGSTOP' | 'SIGCONT'): void;
   isRunning(nodeId: string): boolean;
+  /** `undefined` while the node is down. */
+  pid(nodeId: string): number | undefined;
   /**
    * Reissues all certificates while they are in use. With `rotatesCa` it also rotates the CA in the
    * steps of `kvorum cert rotate`, pausing after all nodes have picked up each step. Resolves with a

@@ -61,6 +61,7 @@ export class ClusterObserver {
   private readonly nodes: readonly ObservedNode[];
   private readonly tls: TlsOptions | undefined;
   private readonly clock: RunClock;
+  private readonly pollIntervalMs: number;
   private readonly clients = new Map<string, KvorumClient>();
   private readonly latestReports = new Map<string, NodeReport>();
   /** When each node's latest status was requested. */
@@ -71,10 +72,16 @@ export class ClusterObserver {
   private readonly stopController = new AbortController();
   private pollingDone: Promise<unknown> = Promise.resolve();
 
-  constructor(nodes: readonly ObservedNode[], tls: TlsOptions | undefined, clock: RunClock) {
+  constructor(
+    nodes: readonly ObservedNode[],
+    tls: TlsOptions | undefined,
+    clock: RunClock,
+    pollIntervalMs: number = statusPollIntervalMs,
+  ) {
     this.nodes = nodes;
     this.tls = tls;
     this.clock = clock;
+    this.pollIntervalMs = pollIntervalMs;
   }
 
   /** Starts polling, until `stop`. */
@@ -152,7 +159,7 @@ export class ClusterObserver {
       this.latestReports.set(nodeId, report);
       this.statusRequestedAtNs.set(nodeId, requestedNs);
       this.recordReport(nodeId, report);
-      await pause(statusPollIntervalMs, signal);
+      await pause(this.pollIntervalMs, signal);
     }
   }
 

@@ -260,6 +260,8 @@ export interface PlannedFault {
   readonly atMs: number;
   readonly durationMs: number;
   readonly scope: FaultScope;
+  /** The target, if a scenario has chosen it. It overrides `scope`. */
+  readonly nodeId?: string | undefined;
   /** The seed for choices that are made when the fault starts. */
   readonly dice: number;
 }

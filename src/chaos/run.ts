@@ -33,6 +33,7 @@ import {
 import type { FinalInventory, OrderRecord } from './order-check.js';
 import { clusterLossFaults, type ChaosPlan } from './plan.js';
 import type { ProgramControl, ProgramRecord } from './programs.js';
+import type { ChaosScenario } from './scenario.js';
 import type { LockRecord } from './lock-check.js';
 import type { LeaseRecord } from './lease-check.js';
 import type { WatcherRecord } from './watch-check.js';
@@ -59,6 +60,7 @@ export interface ChaosOptions {
   readonly programs: ProgramControl | undefined;
   /** The command line that repeats the plan. */
   readonly repeatCommand: string;
+  readonly scenario?: Pick<ChaosScenario, 'run' | 'loadShare' | 'statusPollIntervalMs'> | undefined;
   readonly launchLoad: LaunchLoad;
   onOperations(operations: readonly HistoryOperation[]): void;
   onOrders(orders: readonly OrderRecord[]): void;
@@ -136,6 +138,8 @@ const loadStopTimeoutMs = 12_000;
 const keyTtlMs = 12_000;
 /** The approximate total request rate against a cluster that responds immediately. */
 export const operationsPerSecond = 400;
+/** The average pause between two operations of a load process's transaction workload. */
+const shopPauseMs = 60;
 export const finalReadClientId = 'final';
 
 export class ChaosRun {
@@ -173,7 +177,7 @@ export class ChaosRun {
   constructor(options: ChaosOptions) {
     this.options = options;
     const { nodes, loadIds, control, links, programs } = options;
-    this.observer = new ClusterObserver(nodes, options.tls, this.clock);
+    this.observer = new ClusterObserver(nodes, options.tls, this.clock, options.scenario?.statusPollIntervalMs);
     this.injector = new FaultInjector({
       nodeIds: nodes.map(({ id }) => id),
       clientIds: [...loadIds, ...(programs?.dialerIds ?? [])],
@@ -238,7 +242,7 @@ export class ChaosRun {
    * Rejects with `UNAVAILABLE` if the cluster does not start, and with `INTERNAL` if a load process fails.
    */
   async run(): Promise<ChaosEvidence> {
-    const { plan, mirror, programs, onPhase } = this.options;
+    const { mirror, programs, onPhase } = this.options;
     const { signal } = this.interruptController;
     try {
       await this.startNodes();
@@ -248,7 +252,7 @@ export class ChaosRun {
       const loadFromNs = this.clock.nowNs();
       if (!signal.aborted) await this.startLoads();
       await this.startPrograms();
-      await Promise.all([this.injector.run(plan.faults), pause(plan.durationMs, this.faultsController.signal)]);
+      await this.injectFaults();
       onPhase('healing');
       this.injector.heal();
       await this.stopLoads();
@@ -267,6 +271,14 @@ export class ChaosRun {
     } finally {
       await this.stopAll();
     }
+  }
+
+  private async injectFaults(): Promise<void> {
+    const { plan, scenario, control, programs, tls } = this.options;
+    const { injector, observer, clock, faults } = this;
+    const { signal } = this.faultsController;
+    if (scenario === undefined) await Promise.all([injector.run(plan.faults), pause(plan.durationMs, signal)]);
+    else if (!signal.aborted) await scenario.run({ control, programs, tls, injector, faults, observer, clock, signal });
   }
 
   private collectEvidence(
@@ -403,6 +415,7 @@ export class ChaosRun {
 
   private async startLoads(): Promise<void> {
     const { plan, loadIds, clients, keys, keyPrefix, nodes, links, tls, launchLoad } = this.options;
+    const { loadShare = 1 } = this.options.scenario ?? {};
     const seeds = new Prng(plan.seed ^ 0x10ad);
     const hasLongTimeouts = plan.faults.length > 0 && plan.faults.every(({ kind }) => kind === 'certificates');
     await Promise.all(
@@ -420,7 +433,8 @@ export class ChaosRun {
           http: hasLongTimeouts ? undefined : this.httpMode(),
           seed: seeds.uint32(),
           clockBase: this.clock.serializedOrigin,
-          pauseMs: (clients / operationsPerSecond) * 1_000,
+          pauseMs: (clients / operationsPerSecond / loadShare) * 1_000,
+          shopPauseMs: shopPauseMs / loadShare,
           // Compaction would also remove the history of the programs' keys.
           compacts: this.options.control !== undefined && this.options.programs === undefined,
         };

@@ -56,7 +56,7 @@ export interface Verdict {
  */
 const linearizabilityBudgetMs = 120_000;
 
-export function evaluateRun(evidence: ChaosEvidence): Verdict {
+export function evaluateRun(evidence: ChaosEvidence, scenarioChecks: readonly Check[] = []): Verdict {
   const about = (kind: Check['about'], found: readonly CheckOutcome[]): Check[] =>
     found.map((check) => ({ ...check, about: kind }));
   const { loss } = evidence;
@@ -81,6 +81,7 @@ export function evaluateRun(evidence: ChaosEvidence): Verdict {
     ...about('safety', [checkReplicasAgree(evidence), ...checkCorruption(evidence), ...checkMirror(evidence)]),
     ...about('liveness', [checkConvergence(evidence), ...checkSwitchover(evidence)]),
     ...about('processes', [checkExits(evidence)]),
+    ...scenarioChecks,
   ];
   const tested = computeCoverage(evidence);
   const ofPrograms = about(

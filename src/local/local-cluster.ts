@@ -36,6 +36,15 @@ export interface LocalCertificates {
   readonly environment: Readonly<Record<string, string>>;
 }
 
+/** What a node's process is started with. */
+export interface NodeLaunch {
+  /** The `kvorum` executable. */
+  readonly commandPath: string;
+  /** The flags of `kvorum start`. */
+  readonly flags: readonly string[];
+  readonly env: NodeJS.ProcessEnv;
+}
+
 export interface LocalClusterOptions {
   /** Holds `cluster.json` and one data directory per node. Created if missing. */
   readonly directory: string;
@@ -50,6 +59,8 @@ export interface LocalClusterOptions {
   addressSeenBy?(nodeId: string, other: LocalNode): string;
   /** More flags for a node's process. */
   extraFlags?(nodeId: string): readonly string[];
+  /** Changes a start of a node, for example to run another release. */
+  readonly adjustLaunch?: ((nodeId: string, launch: NodeLaunch) => NodeLaunch) | undefined;
   /** One line that a node wrote to stderr. */
   onLine?(nodeId: string, line: string): void;
   onExit?(nodeId: string, exit: NodeExit): void;
@@ -126,16 +137,14 @@ export class LocalCluster {
     const node = this.node(nodeId);
     if (this.stopping || this.runningById.has(nodeId)) return;
     const flags = ['--cluster', this.clusterFilePathFor(nodeId), '--node', node.id, '--data-dir', node.dataDirectory];
-    flags.push(...(this.options.extraFlags?.(nodeId) ?? []));
-    const child = spawn(
-      process.execPath,
-      [commandPath, 'start', ...flags, '--log-level', this.options.logLevel ?? 'warn'],
-      {
-        stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-        detached: usesProcessGroups,
-        env: { ...process.env, ...this.certificates?.environment },
-      },
-    );
+    flags.push(...(this.options.extraFlags?.(nodeId) ?? []), '--log-level', this.options.logLevel ?? 'warn');
+    const usual = { commandPath, flags, env: { ...process.env, ...this.certificates?.environment } };
+    const launch = this.options.adjustLaunch?.(nodeId, usual) ?? usual;
+    const child = spawn(process.execPath, [launch.commandPath, 'start', ...launch.flags], {
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+      detached: usesProcessGroups,
+      env: launch.env,
+    });
     const lastLines: string[] = [];
     const exitPromise = new Promise<NodeExit>((finish) => {
       const end = (code: number | null, signal: NodeJS.Signals | null): void => {

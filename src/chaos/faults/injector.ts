@@ -130,14 +130,15 @@ export class FaultInjector {
     }
   }
 
-  private async inject(fault: PlannedFault): Promise<void> {
+  /** Starts a fault now. Resolves when it has ended. */
+  async inject(fault: PlannedFault): Promise<void> {
     const { clock, onRecord } = this.options;
-    const { id, kind } = fault;
+    const { id, kind, nodeId } = fault;
     const fromNs = clock.nowNs();
     const prng = new Prng(fault.dice);
     const usesProcess = faultKinds[kind].holds === 'process';
     const isOnApp = appFaults.includes(kind);
-    const nodes = isOnApp ? [] : this.chooseNodes(kind, fault.scope, prng).sort();
+    const nodes = isOnApp ? [] : nodeId === undefined ? this.chooseNodes(kind, fault.scope, prng).sort() : [nodeId];
     const record = (done: FaultRecord['done'], { words: description, pairs = [] }: FaultEffect): void =>
       onRecord({ id, kind, nodes, pairs, words: description, done, fromNs, toNs: clock.nowNs() });
     if (nodes.length === 0 && !isOnApp) {

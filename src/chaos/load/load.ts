@@ -28,8 +28,6 @@ const timeoutsMs = [400, 1_500, 4_000, 8_000];
 const longTimeoutsMs = [30_000];
 /** Operations are reported this often. */
 const reportIntervalMs = 100;
-/** The average pause between two operations of the process's transaction workload (shop.ts). */
-const shopPauseMs = 60;
 /** The pause before an HTTP caller repeats a request. */
 const httpBackOffMs = 100;
 
@@ -153,7 +151,7 @@ export class LoadGenerator {
     const { signal } = this.stopController;
     while (!signal.aborted) {
       await shop.step();
-      await pause(prng.fraction() * 2 * shopPauseMs, signal);
+      await pause(prng.fraction() * 2 * this.settings.shopPauseMs, signal);
     }
   }
 

@@ -11,8 +11,8 @@ import { shortLabels } from './labels.js';
 import { faultKinds } from '../plan.js';
 
 /** The SVG view box, which is stretched to the page. */
-const chartWidth = 1_000;
-const chartHeight = 160;
+export const chartWidth = 1_000;
+export const chartHeight = 160;
 const binsMax = 300;
 
 interface Bin {
@@ -186,7 +186,7 @@ interface Figure {
   readonly yAxisLabels: readonly (readonly [share: number, words: string])[];
 }
 
-function renderFigure({ title, legend, label, evidence, totalMs, shapes, yAxisLabels }: Figure): string {
+export function renderFigure({ title, legend, label, evidence, totalMs, shapes, yAxisLabels }: Figure): string {
   const grid = yAxisLabels
     .map(([share]) => `<path class="grid" d="M0 ${roundCoordinate(share * chartHeight)}H${chartWidth}"/>`)
     .join('');
@@ -225,7 +225,7 @@ function timeTicks(totalMs: number): number[] {
   return Array.from({ length: Math.floor(totalMs / step) + 1 }, (_, index) => index * step);
 }
 
-function roundAxisMax(value: number): number {
+export function roundAxisMax(value: number): number {
   const power = 10 ** Math.floor(Math.log10(value));
   const factor = [1, 2, 4, 5, 10].find((candidate) => candidate * power >= value) ?? 10;
   return factor * power;
@@ -237,7 +237,7 @@ function areaPath(heights: readonly number[]): string {
 }
 
 /** The path of a step line with one step per bin, and a gap for each empty bin. */
-function stepPath(heights: readonly (number | undefined)[]): string {
+export function stepPath(heights: readonly (number | undefined)[]): string {
   const wide = chartWidth / heights.length;
   let broken = true;
   let path = '';

@@ -23,7 +23,7 @@ import type { Check, CheckResult, Verdict } from '../verdict.js';
 /** The content security policy allows only inline style and script. */
 const contentSecurityPolicy = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 
-export function renderReport(evidence: ChaosEvidence, verdict: Verdict): string {
+export function renderReport(evidence: ChaosEvidence, verdict: Verdict, scenarioHtml = ''): string {
   const stats = computeStats(evidence);
   const data = timelineData(evidence, new Set(verdict.checks.flatMap(({ proof }) => proof)));
   return `<!doctype html>
@@ -37,7 +37,7 @@ export function renderReport(evidence: ChaosEvidence, verdict: Verdict): string 
 </head>
 <body><main>
 ${renderHead(evidence, verdict, stats)}
-${renderProofs(verdict.checks, evidence.loadFromNs)}
+${renderProofs(verdict.checks, evidence.loadFromNs)}${scenarioHtml}
 ${renderTimeline(data, verdict)}
 ${renderProgramLog(evidence)}
 <section aria-label="Charts"><h2>Load</h2>${renderCharts(evidence)}</section>

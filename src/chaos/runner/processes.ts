@@ -21,6 +21,7 @@ import type { NodeEventKind } from '../../server/events.js';
 import { usesProcessGroups, LocalCluster, type LocalCertificates } from '../../local/local-cluster.js';
 import { logRecord } from '../../local/log-lines.js';
 import { commandPath } from '../../local/paths.js';
+import type { ChaosScenario } from '../scenario.js';
 import { MemberChurn, removeData } from './member-churn.js';
 import { ClusterRestore } from './cluster-restore.js';
 
@@ -55,6 +56,7 @@ export interface ChaosClusterOptions {
   readonly advertisesProxies: boolean;
   /** Set to use mutual TLS. */
   readonly certificates: CertificateTools | undefined;
+  readonly scenario?: Pick<ChaosScenario, 'nodeConfig' | 'adjustLaunch' | 'onNodeEvent'> | undefined;
   onUnexpectedExit(exit: UnexpectedExit): void;
   /** A node logged that it detected disk corruption. */
   onCorruptionDetected(nodeId: string): void;
@@ -82,7 +84,7 @@ export class ChaosProcesses implements NodeControl {
   /** Writes the nodes' cluster files; starts nothing yet. */
   constructor(options: ChaosClusterOptions) {
     this.options = options;
-    const { directory, logDirectory, ports, links, certificates } = options;
+    const { directory, logDirectory, ports, links, certificates, scenario } = options;
     mkdirSync(logDirectory, { recursive: true, mode: 0o700 });
     const syncLogDirectory = (id: string): string => join(directory, `${id}-notes`);
     this.cluster = new LocalCluster({
@@ -90,7 +92,8 @@ export class ChaosProcesses implements NodeControl {
       ports,
       certificates: certificates?.create,
       logLevel: 'info',
-      config: nodeConfig,
+      config: scenario?.nodeConfig ?? nodeConfig,
+      adjustLaunch: scenario?.adjustLaunch,
       addressSeenBy: (nodeId, other) => links.addressSeenBy(nodeId, other.id),
       extraFlags: (nodeId) => [
         '--chaos-folder',
@@ -178,6 +181,10 @@ export class ChaosProcesses implements NodeControl {
     return this.cluster.isRunning(nodeId);
   }
 
+  pid(nodeId: string): number | undefined {
+    return this.cluster.pid(nodeId);
+  }
+
   async renewCertificates(rotatesCa: boolean, pauseMs: number, signal: AbortSignal): Promise<string | undefined> {
     const { certificates } = this.options;
     if (certificates === undefined || this.isRenewing) return undefined;
@@ -254,7 +261,9 @@ export class ChaosProcesses implements NodeControl {
 
   /** Handles a node's log line by its event kind, never by its message text. */
   private handleLogLine(nodeId: string, line: string): void {
-    const { event, code, isOutOfSpace, leaderId, term } = logRecord(line) ?? {};
+    const record = logRecord(line) ?? {};
+    this.options.scenario?.onNodeEvent(nodeId, record);
+    const { event, code, isOutOfSpace, leaderId, term } = record;
     if (event === ('damageFound' satisfies NodeEventKind)) this.options.onCorruptionDetected(nodeId);
     const isReading =
       event === ('certificatesRead' satisfies NodeEventKind) || event === ('nodeStarted' satisfies NodeEventKind);

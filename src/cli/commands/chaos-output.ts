@@ -109,10 +109,10 @@ export class ChaosOutput {
    * Writes the verdict and report, and removes the nodes' data if every guarantee held. A write error must
    * not hide the verdict.
    */
-  async finish(evidence: ChaosEvidence, verdict: Verdict): Promise<ChaosVerdictFile> {
+  async finish(evidence: ChaosEvidence, verdict: Verdict, scenarioHtml?: string): Promise<ChaosVerdictFile> {
     await Promise.all(this.streams.map((stream) => endStream(stream)));
     const report = join(this.path, 'report.html');
-    this.write(report, renderReport(evidence, verdict));
+    this.write(report, renderReport(evidence, verdict, scenarioHtml));
     const file = (): ChaosVerdictFile => ({
       verdict: verdict.result,
       words: verdict.words,

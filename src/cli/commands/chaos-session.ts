@@ -43,15 +43,16 @@ const certificateTools: CertificateTools = {
 
 /** Aborting `signal` ends the run early. What has happened until then is still checked and reported. */
 export async function runChaosSession(settings: ChaosSettings, signal?: AbortSignal): Promise<ChaosResult> {
-  const { endpoints, seed, seconds, faults } = settings;
+  const { endpoints, seed, seconds, faults, scenario } = settings;
   const nodes = endpoints === undefined ? await localNodes(settings.nodes) : await fetchMembers(endpoints, signal);
-  const plan = makePlan({ seed, nodes: nodes.length, durationMs: seconds * 1_000, faults });
+  const plan = scenario?.plan ?? makePlan({ seed, nodes: nodes.length, durationMs: seconds * 1_000, faults });
   const output = new ChaosOutput(settings.out, plan, () => session.onIncomplete());
   const session = new ChaosSession(settings, output, nodes);
   const evidence = await session.run(signal);
   printMessage('checking the history');
-  const verdict = evaluateRun(evidence);
-  const file = await output.finish(evidence, verdict);
+  const added = await scenario?.evaluate(evidence);
+  const verdict = evaluateRun(evidence, added?.checks);
+  const file = await output.finish(evidence, verdict, added?.html);
   return { evidence, verdict, file, summary: output.summary(evidence, verdict) };
 }
 
@@ -120,7 +121,7 @@ class ChaosSession {
 
   private async prepare(): Promise<ChaosOptions> {
     const { settings, output, nodes } = this;
-    const { programs, clients, keys } = settings;
+    const { programs, clients, keys, scenario } = settings;
     const { plan } = output;
     const isOwn = settings.endpoints === undefined;
     const loadIds = Array.from({ length: Math.min(loadProcessCount, clients) }, (_, index) => `c${index + 1}`);
@@ -149,7 +150,8 @@ class ChaosSession {
       control: processes,
       mirror: settings.mirror === true ? new MirrorRunner({ directory, endpoints, tls, prefix: keyPrefix }) : undefined,
       programs: programs && this.createPrograms(programs, links, tls),
-      repeatCommand: formatRepeatCommand(settings),
+      scenario,
+      repeatCommand: scenario?.repeatCommand ?? formatRepeatCommand(settings),
       launchLoad: (onReport) => processes?.launchLoad(onReport) ?? launchLoad(onReport),
       onOperations: (operations) => output.addOperations(operations),
       onOrders: (orders) => output.addOrders(orders),
@@ -167,12 +169,14 @@ class ChaosSession {
       links,
       advertisesProxies: settings.programs !== undefined,
       certificates: settings.tls === true ? certificateTools : undefined,
+      scenario: settings.scenario,
       onLogError: (error) => output.recordWriteError(error),
       onCorruptionDetected: (nodeId) => this.chaosRun?.corruptionDetected(nodeId),
       onLeaderChanged: (nodeId, leaderId, term) => this.chaosRun?.leaderChanged(nodeId, leaderId, term),
       onUnexpectedExit: (exit) => {
         // Ctrl-C also kills a child that has not yet moved to its own process group.
         if (this.isInterrupted && exit.exitDescription === 'SIGINT') return;
+        if (settings.scenario?.handleExit(exit) === true) return;
         this.reportFailure(`${exit.nodeId} exited unexpectedly with ${exit.exitDescription}: ${exit.lastLine}`);
         this.chaosRun?.nodeEnded(exit);
       },

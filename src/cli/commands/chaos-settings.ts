@@ -3,6 +3,14 @@
 import { formatCommand } from '../../chaos/format.js';
 import { appFaults, clientSideFaults, defaultFaults, tlsFaults, type FaultName } from '../../chaos/plan.js';
 import type { ProgramSettings } from '../../chaos/programs.js';
+import type { ChaosEvidence } from '../../chaos/run.js';
+import type { ChaosScenario } from '../../chaos/scenario.js';
+import type { Check } from '../../chaos/verdict.js';
+
+export interface CheckedScenario extends ChaosScenario {
+  /** Returns more checks, and more sections for the report. The nodes have stopped, and their data still exists. */
+  evaluate(evidence: ChaosEvidence): Promise<{ readonly checks: readonly Check[]; readonly html: string }>;
+}
 
 /** Each field has the meaning of the option of `kvorum chaos` with its name. */
 export interface ChaosSettings {
@@ -19,6 +27,8 @@ export interface ChaosSettings {
   readonly mirror?: boolean | undefined;
   readonly out?: string | undefined;
   readonly programs?: ProgramSettings | undefined;
+  /** Only for scripts. It replaces `faults`. */
+  readonly scenario?: CheckedScenario | undefined;
 }
 
 export const defaultCommandTimeoutMs = 30_000;
