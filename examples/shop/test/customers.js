@@ -44,13 +44,13 @@ export class Customers {
   }
 
   /** Places orders until `signal` aborts, and resolves when all of them have ended. */
-  async shop(signal) {
+  async shop(signal, orderIntervalMs = 200) {
     const open = new Set();
     for (let number = 1; !signal.aborted || number <= ordersMin; number++) {
       if (open.size >= openOrdersMax) await Promise.race(open);
       const visit = this.#visit(orderNumber(number), number % 4 === 0).then(() => open.delete(visit));
       open.add(visit);
-      await sleep(200);
+      await sleep(orderIntervalMs);
     }
     await Promise.all(open);
   }

@@ -1,0 +1,27 @@
+// The source patches of the endurance test: a shorter login lifetime, and three bugs of 0.2.0 that it must find.
+
+import type { Edit } from '../mutants/mutant.js';
+import { scanMutants } from '../mutants/scans.js';
+import { taskDeploymentMutants } from '../mutants/task-deployments.js';
+
+/** The lifetime is not a setting. */
+export function loginTtlEdit(ttlMs: number): Edit {
+  return { file: 'kv/access/model.ts', find: 'loginTtlMs: 3_600_000', replace: `loginTtlMs: ${ttlMs}` };
+}
+
+function editsOf(...ids: readonly string[]): Edit[] {
+  return [...scanMutants, ...taskDeploymentMutants].flatMap(({ id, edits }) => (ids.includes(id) ? edits : []));
+}
+
+/** Makes every count scan its range, as in 0.2.0. */
+const withoutCountCache: Edit = {
+  file: 'kv/reading/count.ts',
+  find: 'this.cache.recordCurrent(slice, slice.keys);',
+  replace: '',
+};
+
+export const editsByMutant: Readonly<Record<string, readonly Edit[]>> = {
+  'count-leak': [...editsOf('SCAN1', 'SCAN2'), withoutCountCache],
+  'login-expiry': [{ file: 'server/access/logins.ts', find: 'login.frame.isSliding === true &&', replace: 'false &&' }],
+  'repeated-step': editsOf('TD1'),
+};

@@ -1,0 +1,26 @@
+// The shop's customers, at a moderate rate. It turns access control on, places orders until close.json exists, and
+// leaves the ledger for the shop's audit.
+
+import { connect } from 'kvorum';
+import { readJson, writeJson } from '../../../examples/shop/services/files.js';
+import { enableAccess } from '../../../examples/shop/test/access.js';
+import { Customers } from '../../../examples/shop/test/customers.js';
+
+const orderIntervalMs = 1_500;
+
+const kv = await connect({ timeoutMs: 180_000 });
+writeJson('tokens.json', await enableAccess(kv));
+const customers = new Customers();
+await customers.prepare(kv);
+writeJson('open.json', true);
+
+const closing = new AbortController();
+void readJson('close.json').then(() => closing.abort());
+await customers.shop(closing.signal, orderIntervalMs);
+
+// Receipts are sent after an order completes, so they are the last work to finish.
+const orders = [...customers.ledger.orders.values()];
+const completed = orders.filter(({ state }) => state === 'completed').length;
+while ((await kv.count({ prefix: 'user/receipts/' })) < completed) await kv.clock.sleep(200);
+writeJson('ledger.json', { ...customers.ledger, orders });
+await kv.close();
