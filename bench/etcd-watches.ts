@@ -3,9 +3,10 @@
 //
 //   npm run bench:run -- etcd-watches [create] [events] [replay] [--seconds 1] [--rounds 3] [--no-etcd]
 //
-// create: server CPU time to create 5,000 watches of one key each. The client creates those of a stream one at a time.
+// create: server CPU time to create 5,000 watches of one key each. The Go client creates those of a stream one
+// at a time. Pipelined, a stream sends all its requests at once, as other clients do.
 // events: server CPU time per delivered event, puts included. 8 clients put 1,500 values of 256 bytes, while 150
-// watches of those keys are created on 15 streams. They start at the first put, or at their creation.
+// watches of those keys are created on 50 streams. They start at the first put, or at their creation.
 // replay: the put rate of 64 clients while a watch replays 200,000 events, as a share of the rate without it.
 // CPU time is the sum of the three nodes. The systems take turns, and each ratio is the median of the rounds.
 
@@ -73,14 +74,18 @@ async function afterWarmUp<Result>(
 
 async function compareCreation(clients: readonly RunStep[]): Promise<string[][]> {
   const rows: string[][] = [];
-  for (const streams of [connections, 3]) {
+  for (const [streams, pipelined] of [
+    [connections, false],
+    [3, false],
+    [3, true],
+  ] as const) {
     const results = await afterWarmUp(clients, async (run) => {
-      const result = await run({ kind: 'create', streams, watches: createdWatches });
+      const result = await run({ kind: 'create', streams, pipelined, watches: createdWatches });
       await run({ kind: 'cancel' });
       await aWhile(settleMs);
       return result;
     });
-    const label = `CPU ms to create ${createdWatches} watches on ${streams} streams`;
+    const label = `CPU ms to create ${createdWatches} watches on ${streams} streams${pipelined ? ', pipelined' : ''}`;
     rows.push(comparisonRow(label, '<= 3', results, ({ serverCpuMs }) => serverCpuMs));
   }
   return rows;
@@ -89,7 +94,7 @@ async function compareCreation(clients: readonly RunStep[]): Promise<string[][]>
 async function compareEvents(clients: readonly RunStep[]): Promise<string[][]> {
   const rows: string[][] = [];
   for (const fromHistory of [true, false]) {
-    const step = { kind: 'fanOut', streams: 15, watches: 150, writers: 8, puts: 1_500, fromHistory };
+    const step = { kind: 'fanOut', streams: connections, watches: 150, writers: 8, puts: 1_500, fromHistory };
     const results = await afterWarmUp(clients, (run) => run(step));
     const label = `CPU ns per event, watches from ${fromHistory ? 'the first put' : 'their creation'}`;
     rows.push(comparisonRow(label, '<= 2', results, ({ serverCpuMs, operations }) => (1e6 * serverCpuMs) / operations));

@@ -17,12 +17,15 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/clientv3"
+	pb "go.etcd.io/etcd/etcdserver/etcdserverpb"
 	"go.uber.org/zap"
 )
 
 type step struct {
 	Kind                            string
 	Streams, Watches, Writers, Puts int
+	// create: a stream sends all its requests without waiting for responses.
+	Pipelined bool
 	// fanOut: the watches start at the first put, not at their creation.
 	FromHistory bool
 	// put: a watch replays the history meanwhile.
@@ -118,6 +121,10 @@ func write(client *clientv3.Client, key string) int64 {
 func create(s step) int64 {
 	each := s.Watches / s.Streams
 	inParallel(s.Streams, func(stream int) {
+		if s.Pipelined {
+			createPipelined(stream, each)
+			return
+		}
 		for i := 0; i < each; i++ {
 			response := <-clients[stream].Watch(created, fmt.Sprintf("idle/%d/%d", stream, i), clientv3.WithCreatedNotify())
 			if !response.Created || response.Canceled {
@@ -126,6 +133,24 @@ func create(s step) int64 {
 		}
 	})
 	return int64(each * s.Streams)
+}
+
+func createPipelined(stream, count int) {
+	call, err := pb.NewWatchClient(clients[stream].ActiveConnection()).Watch(created)
+	check(err)
+	go func() {
+		for i := 0; i < count; i++ {
+			request := &pb.WatchCreateRequest{Key: []byte(fmt.Sprintf("idle/%d/%d", stream, i))}
+			check(call.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: request}}))
+		}
+	}()
+	for i := 0; i < count; i++ {
+		response, err := call.Recv()
+		check(err)
+		if !response.Created || response.Canceled {
+			log.Fatalf("a watch was not created: %s", response.CancelReason)
+		}
+	}
 }
 
 // Watches of one prefix are created at even intervals during the first half of the puts. Returns the events received.
