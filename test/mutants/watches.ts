@@ -177,4 +177,13 @@ export const watchMutants: readonly Mutant[] = [
       { file: subscription, find: 'this.snapshotReason ??= frame.reason;', replace: '' },
     ],
   },
+  {
+    id: 'W14',
+    name: 'a watcher skips the revisions that were applied during its last read of history',
+    test: {
+      file: 'test/server/watch-catch-up.test.ts',
+      name: 'a watcher becomes synced although a write arrives during its last read, and gets that write',
+    },
+    edits: [{ file: fromHistory, find: '[...page.versions, ...newest.versions]', replace: 'page.versions' }],
+  },
 ];

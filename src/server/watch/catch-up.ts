@@ -6,7 +6,7 @@
 // after a failover a thousand watchers cost little more than one.
 
 import { assertNever } from '../../base/assert.js';
-import type { Report } from '../../base/env.js';
+import type { Report, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import { subRevisionMax, type HistoryPosition } from '../../kv/records/schema.js';
@@ -14,10 +14,12 @@ import type { RangePage, RevisionBatch, StateMachine } from '../../kv/state-mach
 import { wireLimits } from '../../wire/limits.js';
 import type { NodeEvent } from '../events.js';
 import { encodePayload, type BatchSource } from './event-batch.js';
+import { ReplayPacer } from './replay-pacer.js';
 import type { UnsyncedState, ResyncState, Watcher } from './watcher.js';
 
 export interface WatchCatchUpOptions {
-  readonly stateMachine: Pick<StateMachine, 'revision' | 'readRevisions' | 'range'>;
+  readonly stateMachine: Pick<StateMachine, 'revision' | 'recentRevisions' | 'readRevisions' | 'range'>;
+  readonly timers: Timers;
   /** The revision through which synced watchers have received everything. */
   syncedRevision(): Revision;
   /**
@@ -55,11 +57,15 @@ export class WatchCatchUp {
   /** Watchers that can receive more, in round-robin order. Those before `queueHead` have been served. */
   private queue: Watcher[] = [];
   private queueHead = 0;
+  /** For each running read of the history after a revision, the other watchers that wait for it. */
+  private readonly waitersByRevision = new Map<Revision, Set<Watcher>>();
+  private readonly pacer: ReplayPacer;
   private activeReadCount = 0;
   private isHalted = false;
 
   constructor(options: WatchCatchUpOptions) {
     this.options = options;
+    this.pacer = new ReplayPacer(options.timers, (watcher) => this.scheduleIfUnsynced(watcher));
   }
 
   /** Starts catching up the watcher from `progress`. */
@@ -85,16 +91,18 @@ export class WatchCatchUp {
   /** Resumes a blocked watcher. */
   resume(watcher: Watcher): void {
     watcher.isBlocked = false;
-    if (this.watchers.has(watcher)) this.schedule(watcher);
+    this.scheduleIfUnsynced(watcher);
   }
 
   forget(watcher: Watcher): void {
     this.watchers.delete(watcher);
     this.watchersAhead.delete(watcher);
+    this.pacer.forget(watcher);
   }
 
-  /** Called when `syncedRevision` has advanced. */
-  onRevisionAdvanced(): void {
+  /** Called when `syncedRevision` has advanced by this many revisions and changes. */
+  onRevisionAdvanced(revisions: number, changes: number): void {
+    this.pacer.onWritten(revisions, changes);
     if (this.watchersAhead.size === 0) return;
     const waiting = [...this.watchersAhead];
     this.watchersAhead.clear();
@@ -103,6 +111,11 @@ export class WatchCatchUp {
 
   halt(): void {
     this.isHalted = true;
+    this.pacer.halt();
+  }
+
+  private scheduleIfUnsynced(watcher: Watcher): void {
+    if (this.watchers.has(watcher)) this.schedule(watcher);
   }
 
   /** Decides the next step for a watcher whose position has changed: wait, become synced, or queue a read. */
@@ -116,14 +129,14 @@ export class WatchCatchUp {
         return;
       }
       if (revision === syncedRevision && sub === subRevisionMax) {
-        this.watchers.delete(watcher);
+        this.forget(watcher);
         this.options.caughtUp(watcher);
         return;
       }
     }
     // Do not read for a watcher whose buffer is full: the data would have to be read again.
     if (!watcher.hasCapacity) watcher.isBlocked = true;
-    if (watcher.isBlocked || watcher.isQueued) return;
+    if (watcher.isBlocked || watcher.isQueued || this.pacer.isPaused(watcher)) return;
     watcher.isQueued = true;
     this.queue.push(watcher);
     this.advance();
@@ -136,7 +149,7 @@ export class WatchCatchUp {
       const watcher = this.takeNext();
       if (watcher === undefined) return;
       watcher.isQueued = false;
-      if (!this.watchers.has(watcher) || watcher.isBlocked) continue;
+      if (!this.watchers.has(watcher) || watcher.isBlocked || this.pacer.isPaused(watcher)) continue;
       const { progress } = watcher;
       switch (progress.kind) {
         case 'behind':
@@ -165,14 +178,36 @@ export class WatchCatchUp {
 
   /** Reads one page of history after `position`, for all watchers whose position lies within it. */
   private readHistory(watcher: Watcher, position: HistoryPosition): void {
+    const isShared = position.sub === subRevisionMax;
+    const running = isShared ? this.waitersByRevision.get(position.revision) : undefined;
+    if (running !== undefined) return void running.add(watcher);
+    const waiters = new Set<Watcher>();
+    if (isShared) this.waitersByRevision.set(position.revision, waiters);
+    const through = this.options.syncedRevision();
     this.activeReadCount++;
-    this.options.stateMachine.readRevisions(position, this.options.syncedRevision(), (error, found) => {
+    this.options.stateMachine.readRevisions(position, through, (error, found) => {
       this.activeReadCount--;
+      if (isShared) this.waitersByRevision.delete(position.revision);
       if (this.isHalted) return;
-      if (error === undefined) this.deliverPage(position, found, watcher);
+      if (error === undefined)
+        this.deliverPage(position, found.throughRevision < through ? found : this.withNewest(found), watcher);
       else if (this.watchers.has(watcher)) this.onReadFailed(watcher, error);
+      for (const waiter of waiters) {
+        if (error === undefined || !isAtPosition(waiter, position)) this.scheduleIfUnsynced(waiter);
+        else if (this.watchers.has(waiter)) this.onReadFailed(waiter, error);
+      }
       this.advance();
     });
+  }
+
+  /**
+   * Extends the last page by the revisions applied while it was read. Under constant writes, a watcher would
+   * otherwise always be one read behind, and never become synced.
+   */
+  private withNewest(page: RevisionBatch): RevisionBatch {
+    const newest = this.options.stateMachine.recentRevisions(page.throughRevision);
+    if (newest === undefined || newest.throughRevision > this.options.syncedRevision()) return page;
+    return { versions: [...page.versions, ...newest.versions], throughRevision: newest.throughRevision };
   }
 
   private deliverPage(from: HistoryPosition, found: RevisionBatch, reader: Watcher): void {
@@ -186,13 +221,17 @@ export class WatchCatchUp {
       if (isWithin && from.sub === subRevisionMax) listeners.add(watcher);
     }
     const skipped = this.options.deliver(found, listeners);
-    let caughtUp = 0;
+    const isLast = found.throughRevision >= this.options.syncedRevision();
     for (const watcher of listeners) {
       // A blocked or skipped watcher stays at the position it has reached.
       if (!watcher.isBlocked && !skipped.has(watcher)) {
         watcher.progress = { kind: 'behind', position: { revision: found.throughRevision, sub: subRevisionMax } };
       }
-      this.schedule(watcher);
+      if (!isLast && !skipped.has(watcher)) this.pacer.charge(watcher, countReceived(found, watcher));
+    }
+    let caughtUp = 0;
+    for (const watcher of listeners) {
+      this.scheduleIfUnsynced(watcher);
       if (!this.watchers.has(watcher)) caughtUp++;
     }
     this.options.report({ kind: 'historyTold', watches: listeners.size, caughtUp });
@@ -243,6 +282,15 @@ export class WatchCatchUp {
     else if (watcher.resyncsIfCompacted) this.beginResync(watcher, revision, 'compacted');
     else watcher.sink.end(error.code, error.message);
   }
+}
+
+/** How many of the page's changes lie before the watcher's position. */
+function countReceived({ versions }: RevisionBatch, { progress }: Watcher): number {
+  if (progress.kind !== 'behind') return 0;
+  const { revision, sub } = progress.position;
+  return (
+    versions.findLastIndex((one) => one.modRevision < revision || (one.modRevision === revision && one.sub <= sub)) + 1
+  );
 }
 
 function isAtPosition({ isBlocked, progress }: Watcher, { revision, sub }: HistoryPosition): boolean {

@@ -93,6 +93,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private nextProgressIndex = 0;
   private progressTimer: TimerHandle | undefined;
   private lastProgress: { readonly revision: Revision; readonly state: string; readonly payload: Payload } | undefined;
+  private lastBegun: { readonly revision: Revision; readonly payload: Payload } | undefined;
   /** When the newest confirmed read barrier was requested. */
   private confirmedBarrierStartMs: Millis;
   private isBarrierPending = false;
@@ -114,6 +115,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
       sharePayload: (name, bytes, frames) => this.source.sharePayload(name, bytes, frames),
       mayRead: () => this.reserve(0),
       stateMachine: options.stateMachine,
+      timers: options.timers,
       syncedRevision: () => this.syncedRevision,
       deliver: (found, listeners) => this.deliverToListeners(found, listeners),
       caughtUp: (watcher) => this.markSynced(watcher),
@@ -166,7 +168,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   private beginWatch(watcher: Watcher, { from, revision, sub }: WatchRequest): void {
     if (from === 'place') {
-      watcher.enqueuePayload(encodePayload([{ kind: 'begun', revision }]));
+      watcher.enqueuePayload(this.begunPayload(revision));
       const position = { revision, sub: revision === 0 ? subRevisionMax : sub };
       this.catchUp.begin(watcher, { kind: 'behind', position });
       return;
@@ -174,9 +176,17 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     watcher.cancelStart = this.options.awaitReadBarrier(() => {
       const newest = this.options.stateMachine.revision;
       if (from === 'current') return this.catchUp.beginResync(watcher, newest, 'current');
-      watcher.enqueuePayload(encodePayload([{ kind: 'begun', revision: newest }]));
+      watcher.enqueuePayload(this.begunPayload(newest));
       this.catchUp.begin(watcher, unsyncedAfter(newest));
     });
+  }
+
+  /** Watches that are created together usually begin at the same revision. */
+  private begunPayload(revision: Revision): Payload {
+    if (this.lastBegun?.revision !== revision) {
+      this.lastBegun = { revision, payload: encodePayload([{ kind: 'begun', revision }]) };
+    }
+    return this.lastBegun.payload;
   }
 
   // ---- delivery of new changes
@@ -185,9 +195,12 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private deliverNewest(): void {
     const { stateMachine, clock, sliceMs } = this.options;
     const startedMs = clock.nowMs();
+    const startRevision = this.syncedRevision;
+    let changes = 0;
     while (this.syncedRevision < stateMachine.revision) {
       const before = unsyncedAfter(this.syncedRevision);
-      const found = this.liveCount === 0 ? undefined : stateMachine.recentRevisions(this.syncedRevision);
+      const found = stateMachine.recentRevisions(this.syncedRevision);
+      changes += found?.versions.length ?? Infinity;
       // Advance before delivering, so that a watcher whose buffer fills up counts as unsynced.
       this.syncedRevision = found?.throughRevision ?? stateMachine.revision;
       if (found === undefined) {
@@ -197,7 +210,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
         if (clock.nowMs() - startedMs >= sliceMs) break;
       }
     }
-    this.catchUp.onRevisionAdvanced();
+    this.catchUp.onRevisionAdvanced(this.syncedRevision - startRevision, changes);
     if (this.syncedRevision < stateMachine.revision) this.deliverLater();
   }
 
@@ -217,6 +230,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   /** Delivers to the synced watchers, which are all at `before`. Those beyond the budget become unsynced. */
   private deliverToSynced(found: RevisionBatch, before: UnsyncedState): void {
+    if (this.liveCount === 0) return;
     const isSpent = this.deliveryBudget();
     for (const [group, batch] of this.groups.collectMatches(found, undefined, this.source)) {
       for (const watcher of group.watchers) {

@@ -79,6 +79,8 @@ export class Watcher implements StreamSource {
   isBlocked = false;
   /** The watcher is in the catch-up queue. */
   isQueued = false;
+  /** See `ReplayPacer`. */
+  usedAllowance = -Infinity;
   /** The watcher's index in the hub's list, or -1 once it is closed. */
   listIndex = -1;
   /** Cancels the read barrier of a watch that has not started. */

@@ -1,0 +1,81 @@
+// Watchers that replay history share their reads, become synced under constant writes, and yield to writes.
+
+import { expect, test, vi } from 'vitest';
+import { WatchWorld } from './watch-world.js';
+
+/** The watchers of these tests read all history, but only the first change is theirs. */
+const firstOnly = { ranges: [{ start: 'first', end: 'first\0' }] };
+
+function write(world: WatchWorld, changes = 1): void {
+  world.write(new Map(Array.from({ length: changes }, (_, at) => [`key/${at}`, 'v'])));
+  world.hub.applied();
+}
+
+/** A page of history holds 500 of the changes. */
+function withHistory(changes: number): WatchWorld {
+  const world = new WatchWorld(10_000_000);
+  world.write(new Map([['first', 'v']]));
+  for (let written = 0; written < changes; written += 100) write(world, 100);
+  return world;
+}
+
+function expectAllSynced(world: WatchWorld): void {
+  expect(world.hub.stats).toEqual({ live: world.readers.length, behind: 0 });
+  world.settle();
+  for (const reader of world.readers) reader.expectAtEnd();
+}
+
+test('watchers at the same position share each read', () => {
+  const world = withHistory(900);
+  const reads = vi.spyOn(world.bench.machine, 'readRevisions');
+  for (let count = 0; count < 10; count++) world.open(firstOnly);
+  world.bench.store.drain();
+  expect(reads).toHaveBeenCalledTimes(2);
+  expectAllSynced(world);
+});
+
+test('all watchers that share a read learn that its history is compacted', () => {
+  const world = withHistory(200);
+  world.compact(3);
+  world.flush();
+  const readers = [1, 2, 3].map(() => world.open({ resync: false }));
+  world.settle();
+  expect(readers.map(({ ended }) => ended)).toEqual(['COMPACTED', 'COMPACTED', 'COMPACTED']);
+});
+
+test('a watcher becomes synced although a write arrives during its last read, and gets that write', () => {
+  const world = withHistory(0);
+  write(world);
+  world.open({});
+  write(world);
+  world.bench.store.step();
+  expectAllSynced(world);
+});
+
+test('a long replay does not pause on an idle node', () => {
+  const world = withHistory(4_000);
+  world.open(firstOnly);
+  world.bench.store.drain();
+  expectAllSynced(world);
+});
+
+test('a long replay pauses after writes, and goes on when they stop', () => {
+  const world = withHistory(4_000);
+  world.open(firstOnly);
+  for (let count = 0; count < 20; count++) write(world);
+  world.bench.store.drain();
+  expect(world.hub.stats.behind).toBe(1);
+  world.time.run(20);
+  world.bench.store.drain();
+  expectAllSynced(world);
+});
+
+test('a paused replay gains on constant writes, however little time passes', () => {
+  const world = withHistory(4_000);
+  world.open(firstOnly);
+  for (let written = 0; written < 4_000; written += 100) {
+    write(world, 100);
+    world.bench.store.drain();
+  }
+  expectAllSynced(world);
+});
