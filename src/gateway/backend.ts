@@ -82,8 +82,12 @@ export interface WatchTransport {
 export interface WatchReader {
   /** The watches of one outlet must have the same principal. */
   readonly transport?: WatchTransport | undefined;
-  /** The next events, in order. Readers of the same events usually get the same array, by which its encoding can be shared. It must not be changed. Pass `bytes` to `consumed` once they have left the process. */
-  events(events: readonly WatchEvent[], bytes: number): void;
+  /**
+   * The next events, in order. Readers of the same events usually get the same array, by which its encoding can
+   * be shared. It must not be changed. Pass `bytes` to `consumed` once they have left the process. `hasMore`
+   * means that another call follows immediately, so the reader can send the events of both together.
+   */
+  events(events: readonly WatchEvent[], bytes: number, hasMore: boolean): void;
   /**
    * Called once, last, unless the watch was closed. The backend does not resume a watch: after `UNAVAILABLE`
    * (a snapshot install, or the node stops) the caller may resume from its position on any node.
@@ -93,6 +97,8 @@ export interface WatchReader {
 
 /** The methods do nothing once the watch has ended. */
 export interface WatchHandle {
+  /** Whether the node has already accepted the watch. If not, the reader's first call shows the outcome. */
+  isAccepted(): boolean;
   /** Returns credit. A watch without credit gets no events, and catches up from history later. */
   consumed(bytes: number): void;
   /**

@@ -1,6 +1,10 @@
 // Runs the watches of the HTTP and etcd APIs on the node, in process. The node produces events in the middle
 // of its own work, so the events are queued and passed to their readers afterwards, in deferred steps.
+//
+// A write to a reader's socket costs far more than one more event in it. While the node delivers to many readers,
+// a watch that has just had events therefore collects its next ones for a few milliseconds.
 
+import type { Millis, TimerHandle } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { errorFromResponse, rejectedStream, validateStreamRequest } from '../client/internal.js';
 import type { Revision } from '../kv/commands.js';
@@ -12,8 +16,16 @@ import { stoppedError, type GatewayContext } from './context.js';
 import type { PrincipalCaller, PrincipalCallers } from './local-callers.js';
 import { runValidation } from './validation.js';
 
-/** A frame costs its reader about one write to a socket, so thousands of them are spread over several ticks. */
-const framesPerTickMax = 256;
+/** A delivery costs its reader about one write to a socket, so thousands of them are spread over several ticks. */
+const deliveriesPerTickMax = 256;
+
+/**
+ * Each delivery of changes makes the node count as busy for this much longer, up to `holdMsMax` from now. The
+ * watch's next frames are held until then, unless that is less than `holdMsMin` away.
+ */
+const busyMsPerDelivery = 0.5;
+const holdMsMin = 4;
+const holdMsMax = 25;
 
 /** A watch of a user at its rate limit waits, as a query does. After this long it is refused. */
 const rateLimitWaitMsMax = 7_000;
@@ -36,12 +48,21 @@ class LocalWatch implements WatchHandle {
   private readonly reader: WatchReader;
   /** Bytes that the reader has received and not consumed. */
   private heldBytes = 0;
-  /** Frames that the node has sent and the reader has not received. */
-  queuedFrames = 0;
+  /** Frames that the node has sent and the reader has not received. Bounded by the credit. */
+  queuedFrames: (StreamData | StreamEnd)[] = [];
+  /** What remains of the credit at the node. */
+  creditBytes: number;
+  holdUntilMs: Millis = -Infinity;
 
-  constructor(context: GatewayContext, reader: WatchReader) {
+  constructor(context: GatewayContext, reader: WatchReader, creditBytes: number) {
     this.context = context;
     this.reader = reader;
+    this.creditBytes = creditBytes;
+  }
+
+  isAccepted(): boolean {
+    if (this.isEnded || this.stream === undefined) return false;
+    return this.context.node.local.isAllowed(this.stream.caller, this.stream.requestId);
   }
 
   consumed(consumedBytes: number): void {
@@ -49,11 +70,12 @@ class LocalWatch implements WatchHandle {
     if (this.isEnded || this.stream === undefined || !(bytes > 0)) return;
     const { caller, requestId } = this.stream;
     this.heldBytes -= bytes;
+    this.creditBytes += bytes;
     this.context.node.local.credit(caller, { kind: 'streamCredit', requestId, bytes });
   }
 
   syncedRevision(): Revision | undefined {
-    if (this.isEnded || this.stream === undefined || this.queuedFrames > 0) return undefined;
+    if (this.isEnded || this.stream === undefined || this.queuedFrames.length > 0) return undefined;
     return this.context.node.local.syncedRevision(this.stream.caller, this.stream.requestId);
   }
 
@@ -66,22 +88,35 @@ class LocalWatch implements WatchHandle {
     this.context.node.local.closeStream(caller, { kind: 'closeStream', requestId });
   }
 
-  deliver(frame: StreamData | StreamEnd): void {
-    this.queuedFrames--;
-    if (this.isEnded) return;
+  /** Passes the queued frames to the reader. Returns whether they held changes. */
+  deliver(): boolean {
+    const frames = this.queuedFrames;
+    let hasChanges = false;
+    for (let frame = frames.shift(); frame !== undefined; frame = frames.shift()) {
+      const events = this.deliverFrame(frame, frames[0]?.kind === 'streamData');
+      hasChanges ||= events[0]?.kind === 'changes';
+    }
+    return hasChanges;
+  }
+
+  private deliverFrame(frame: StreamData | StreamEnd, hasMore: boolean): readonly WatchEvent[] {
+    if (this.isEnded) return [];
     if (frame.kind === 'streamEnd') {
       this.isEnded = true;
       this.reader.end(errorFromResponse(frame.code === 'OK' ? 'UNAVAILABLE' : frame.code, frame.message, 'none'));
-      return;
+      return [];
     }
     this.heldBytes += frame.payload.length;
     try {
-      this.reader.events(decodeEvents(frame.payload), frame.payload.length);
+      const events = decodeEvents(frame.payload);
+      this.reader.events(events, frame.payload.length, hasMore);
+      return events;
     } catch (cause) {
       // One reader's failure must not cost the other watches of this step their events.
       this.close();
       const reason = cause instanceof Error ? cause.message : String(cause);
       this.reader.end(new KvorumError('INTERNAL', `the watch failed: ${reason}`, { cause }));
+      return [];
     }
   }
 }
@@ -97,8 +132,12 @@ export class Watches {
   isClosed = false;
   private readonly context: GatewayContext;
   private readonly callers: PrincipalCallers;
-  /** Bounded by the watches' credit. */
-  private readonly queue: { readonly watch: LocalWatch; readonly frame: StreamData | StreamEnd }[] = [];
+  /** The watches whose frames are delivered in the next ticks, and those whose frames wait for `holdTimer`. */
+  private readonly ready = new Set<LocalWatch>();
+  private readonly held = new Set<LocalWatch>();
+  private holdTimer: TimerHandle | undefined;
+  private busyUntilMs: Millis = -Infinity;
+  private isDeliveryScheduled = false;
 
   constructor(context: GatewayContext, callers: PrincipalCallers) {
     this.context = context;
@@ -108,7 +147,7 @@ export class Watches {
   open(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle {
     const argument = this.isClosed ? stoppedError() : encodeArgument(request, creditBytes);
     if (argument instanceof KvorumError) return this.createRejectedWatch(argument, reader);
-    const watch = new LocalWatch(this.context, reader);
+    const watch = new LocalWatch(this.context, reader, creditBytes);
     this.openWithRateLimitRetry(
       watch,
       { principal, transport: reader.transport, argument, creditBytes },
@@ -134,28 +173,74 @@ export class Watches {
 
   /** Not inlined, for the reason given at `createRejectedWatch`. */
   private createHandler(watch: LocalWatch): (frame: StreamData | StreamEnd) => void {
-    return (frame) => {
-      watch.queuedFrames++;
-      if (this.queue.push({ watch, frame }) === 1) this.deliverLater();
-    };
+    return (frame) => this.enqueue(watch, frame);
+  }
+
+  private enqueue(watch: LocalWatch, frame: StreamData | StreamEnd): void {
+    const { clock, timers } = this.context.env;
+    if (frame.kind === 'streamData') watch.creditBytes -= frame.payload.length;
+    const isFirst = watch.queuedFrames.push(frame) === 1;
+    // Holding a watch without credit would limit its throughput.
+    if (frame.kind === 'streamEnd' || watch.creditBytes <= 0) return this.markReady(watch);
+    if (!isFirst) return;
+    const holdMs = watch.holdUntilMs - clock.nowMs();
+    if (holdMs < holdMsMin) return this.markReady(watch);
+    this.held.add(watch);
+    this.holdTimer ??= timers.set(Math.ceil(holdMs), () => this.releaseHeld());
+  }
+
+  private releaseHeld(): void {
+    if (this.holdTimer !== undefined) this.context.env.timers.clear(this.holdTimer);
+    this.holdTimer = undefined;
+    for (const watch of this.held) this.markReady(watch);
+  }
+
+  private markReady(watch: LocalWatch): void {
+    this.held.delete(watch);
+    this.ready.add(watch);
+    this.deliverLater();
   }
 
   /** Not inlined in `open`, whose closures would then keep the pooled argument alive as long as the watch. */
   private createRejectedWatch(error: KvorumError, reader: WatchReader): WatchHandle {
     const ended = { data: () => undefined, end: () => reader.end(error) };
     const handle = rejectedStream(error, ended, (callback) => this.context.env.timers.defer(callback));
-    return { consumed: () => undefined, syncedRevision: () => undefined, close: () => handle.close() };
+    return {
+      isAccepted: () => false,
+      consumed: () => undefined,
+      syncedRevision: () => undefined,
+      close: () => handle.close(),
+    };
   }
 
   private deliverLater(): void {
-    this.context.env.timers.defer(() => this.deliver(framesPerTickMax));
+    if (this.isDeliveryScheduled) return;
+    this.isDeliveryScheduled = true;
+    this.context.env.timers.defer(() => {
+      this.isDeliveryScheduled = false;
+      this.deliverReady(deliveriesPerTickMax);
+    });
   }
 
-  /** Passes the queued events to their readers. */
-  deliver(framesMax = Infinity): void {
-    const queue = this.queue.splice(0, framesMax);
-    if (this.queue.length > 0) this.deliverLater();
-    for (const { watch, frame } of queue) watch.deliver(frame);
+  /** Passes all queued events to their readers. */
+  deliver(): void {
+    this.releaseHeld();
+    this.deliverReady(Infinity);
+  }
+
+  private deliverReady(deliveriesMax: number): void {
+    const served: LocalWatch[] = [];
+    let deliveries = 0;
+    for (const watch of this.ready) {
+      if (++deliveries > deliveriesMax) break;
+      this.ready.delete(watch);
+      if (watch.deliver()) served.push(watch);
+    }
+    if (this.ready.size > 0) this.deliverLater();
+    const nowMs = this.context.env.clock.nowMs();
+    const busyMs = Math.max(0, this.busyUntilMs - nowMs) + served.length * busyMsPerDelivery;
+    this.busyUntilMs = nowMs + Math.min(busyMs, holdMsMax);
+    for (const watch of served) watch.holdUntilMs = this.busyUntilMs;
   }
 }
 

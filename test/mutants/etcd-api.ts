@@ -125,6 +125,20 @@ export const etcdApiMutants: readonly Mutant[] = [
       'false',
       'an isolated node ends its streams, with "no leader" only for hasleader',
     ],
+    [
+      'a create request joins a read barrier that is already running',
+      'watch/shared-barrier.ts',
+      '(this.next = this.running.then(begin, begin))',
+      'this.running',
+      'a create request never relies on a read barrier that began before it arrived',
+    ],
+    [
+      'a create request relies on the read barrier of an earlier batch of its stream',
+      'watch/stream.ts',
+      'batch !== this.confirmedBatch',
+      'this.confirmedBatch === undefined',
+      'a create request never relies on a read barrier that began before it arrived',
+    ],
   ]),
   ...mutantsOf('ELE', 'lease', [
     [

@@ -9,6 +9,7 @@ import { ConnectionSlots } from './auth/connection-slots.js';
 import type { EtcdContext } from './context.js';
 import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from './errors.js';
 import { grpcPath, methods, type MethodName, type MethodRequest, type MethodResponse } from './proto/methods.js';
+import type { ReceivedRequests } from './request-queue.js';
 import type { EtcdCall, EtcdServer, Handlers, ResponseStream, UnaryResult } from './service.js';
 
 export interface EtcdDispatcherOptions {
@@ -54,7 +55,7 @@ export class EtcdDispatcher implements EtcdServer {
 
   async stream<Name extends MethodName>(
     name: Name,
-    requests: AsyncIterable<MethodRequest<Name>>,
+    requests: ReceivedRequests<MethodRequest<Name>>,
     call: EtcdCall,
     out: ResponseStream<MethodResponse<Name>>,
   ): Promise<void> {
@@ -87,7 +88,7 @@ export class EtcdDispatcher implements EtcdServer {
   private async runStream(
     name: MethodName,
     handler: AnyHandler,
-    requests: AsyncIterable<unknown>,
+    requests: ReceivedRequests<unknown>,
     call: EtcdCall,
     out: unknown,
   ): Promise<unknown> {

@@ -7,7 +7,13 @@ export interface RequestSource {
   resume(): void;
 }
 
-export class RequestQueue<Request> implements AsyncIterable<Request> {
+export interface ReceivedRequests<Request> extends AsyncIterable<Request> {
+  /** Numbers the batch of the current request. All requests of a batch had arrived before the first was read. */
+  readonly batchNumber: number;
+}
+
+export class RequestQueue<Request> implements ReceivedRequests<Request> {
+  batchNumber = 0;
   private readonly source: RequestSource | undefined;
   private queuedRequests: Request[] = [];
   private queuedBytes = 0;
@@ -57,6 +63,7 @@ export class RequestQueue<Request> implements AsyncIterable<Request> {
         this.wake = undefined;
       }
       const batch = this.queuedRequests.splice(0);
+      this.batchNumber++;
       [this.takenBytes, this.queuedBytes] = [this.queuedBytes, 0];
       for (const request of batch) if (!this.isDiscarded) yield request;
       this.takenBytes = 0;

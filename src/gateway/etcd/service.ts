@@ -5,6 +5,7 @@ import type { Millis } from '../../base/env.js';
 import type { Principal } from '../backend.js';
 import type { ConnectionSlots } from './auth/connection-slots.js';
 import type { MethodName, methods, MethodRequest, MethodResponse } from './proto/methods.js';
+import type { ReceivedRequests } from './request-queue.js';
 
 /** The largest encoded request, as in etcd. */
 export const requestBytesMax = 1_572_864;
@@ -106,7 +107,7 @@ export type Handler<Name extends MethodName> = {
     out: ResponseStream<MethodResponse<Name>>,
   ) => Promise<void>;
   bidi: (
-    requests: AsyncIterable<MethodRequest<Name>>,
+    requests: ReceivedRequests<MethodRequest<Name>>,
     call: EtcdCall,
     out: ResponseStream<MethodResponse<Name>>,
   ) => Promise<void>;
@@ -121,7 +122,7 @@ export interface EtcdServer {
   /** Serves either kind of stream. A server-streaming method uses the first request. */
   stream<Name extends MethodName>(
     name: Name,
-    requests: AsyncIterable<MethodRequest<Name>>,
+    requests: ReceivedRequests<MethodRequest<Name>>,
     call: EtcdCall,
     out: ResponseStream<MethodResponse<Name>>,
   ): Promise<void>;

@@ -68,6 +68,7 @@ export class GuardedStreams {
     return {
       next: () => stream.source?.next(),
       syncedRevision: () => stream.source?.syncedRevision?.(),
+      isAllowed: () => stream.source !== undefined,
       close: () => {
         freeSlot();
         this.streams.delete(stream);

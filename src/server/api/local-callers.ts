@@ -141,6 +141,12 @@ export class LocalCallers {
     return link === undefined ? undefined : this.options.dispatcher.streams.syncedRevision(link, requestId);
   }
 
+  /** See `Streams.isAllowed`. */
+  isAllowed(caller: StreamCaller, requestId: number): boolean {
+    const link = this.linksByCaller.get(caller);
+    return link !== undefined && this.options.dispatcher.streams.isAllowed(link, requestId);
+  }
+
   /** The caller's `writableBytes` is positive again. */
   drained(caller: Caller): void {
     const link = this.linksByCaller.get(caller);

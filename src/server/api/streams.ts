@@ -27,6 +27,8 @@ export interface StreamSource {
   next(): Uint8Array | undefined;
   /** For a source that follows history: the revision through which `next` has returned everything, if it is the latest. */
   syncedRevision?(): number | undefined;
+  /** For a source that checks access: whether the stream has been allowed. */
+  isAllowed?(): boolean;
   /** Called once when the stream is over. No call follows it. */
   close(): void;
 }
@@ -201,6 +203,11 @@ export class Streams {
   /** See `StreamSource.syncedRevision`. `undefined` for a stream that is not open. */
   syncedRevision(caller: StreamCaller, requestId: number): number | undefined {
     return this.streamsByCaller.get(caller)?.streams.get(requestId)?.source?.syncedRevision?.();
+  }
+
+  /** Whether the stream is open and has passed its access check. */
+  isAllowed(caller: StreamCaller, requestId: number): boolean {
+    return this.streamsByCaller.get(caller)?.streams.get(requestId)?.source?.isAllowed?.() === true;
   }
 
   /** Closes a stream at the reader's request. Throws `PROTOCOL` if it was never opened. */

@@ -81,6 +81,34 @@ describe('creating and cancelling', () => {
     expect(pairs(eventsOf(await stream.take(1)).map(({ kv }) => kv))).toEqual(['now=after']);
   });
 
+  test('create requests share read barriers, within a stream and between streams', async () => {
+    const readIndex = vi.spyOn(node.backend, 'readIndex');
+    const requests = Array.from({ length: 100 }, () => ({ create_request: { key: 'shared' } }));
+    const opened = [1, 2, 3, 4].map(() => node.open('Watch.Watch').send(...requests));
+    streams.push(...opened);
+    for (const stream of opened)
+      expect((await stream.take(100)).map(({ watch_id }) => Number(watch_id))).toEqual([...requests.keys()]);
+    expect(readIndex).toHaveBeenCalledTimes(2);
+    readIndex.mockRestore();
+  });
+
+  test('a create request never relies on a read barrier that began before it arrived', async () => {
+    let finishFirst: ((revision: number) => void) | undefined;
+    const readIndex = vi.spyOn(node.backend, 'readIndex');
+    readIndex.mockImplementationOnce(() => new Promise((resolve) => (finishFirst = resolve)));
+    const first = watch({ key: 'late' });
+    await untilVirtual(cluster, () => finishFirst !== undefined);
+    const second = node.open('Watch.Watch').send({ create_request: { key: 'late' } });
+    streams.push(second);
+    await expectSilence(second, 20);
+    finishFirst?.(0);
+    await Promise.all([first.take(1), second.take(1)]);
+    expect(readIndex).toHaveBeenCalledTimes(2);
+    await first.send({ create_request: { key: 'late' } }).take(1);
+    expect(readIndex).toHaveBeenCalledTimes(3);
+    readIndex.mockRestore();
+  });
+
   test('a watch from the future gets nothing below its start revision', async () => {
     const revision = await node.put('later');
     const stream = watch({ key: 'later', start_revision: revision + 3 });
@@ -156,6 +184,24 @@ describe('events', () => {
     expect(shapes.toSorted()).toEqual(['0:9', '1:2', '1:7+', '2:9']);
     expect(shapes.join()).toContain('1:7+,1:2');
     expect(stream.call.heldBytes).toBe(0);
+  });
+
+  test('busy watches get several revisions in a response, and a quiet one is not held up by them', async () => {
+    const busy = leader
+      .open('Watch.Watch')
+      .send(...Array.from({ length: 60 }, () => ({ create_request: { key: 'busy' } })));
+    const quiet = leader.open('Watch.Watch').send({ create_request: { key: 'idle' } });
+    streams.push(busy, quiet);
+    await Promise.all([busy.take(60), quiet.take(1)]);
+    const revisions = [await leader.put('busy'), await leader.put('busy'), await leader.put('busy')];
+    await leader.put('idle');
+    await quiet.take(1);
+    expect(busy.responses.length).toBe(60);
+    const last = (await takeEvents(busy, 180)).filter(({ watch_id }) => watch_id === 59n);
+    expect(last.map(({ header, events }) => [header?.revision, events.map(({ kv }) => kv?.mod_revision)])).toEqual([
+      [revisions[0], revisions.slice(0, 1)],
+      [revisions[2], revisions.slice(1)],
+    ]);
   });
 
   test('the watches of a stream that is not read get nothing, and then share their events', async () => {

@@ -4,12 +4,15 @@
 import type { TimerHandle } from '../../../base/env.js';
 import type { Revision } from '../../../kv/commands.js';
 import type { WatchTransport } from '../../backend.js';
-import type { EtcdContext } from '../context.js';
+import { gatewayPrincipal } from '../../context.js';
+import { stepTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors, toEtcdError, type EtcdError } from '../errors.js';
 import { parseSpan } from '../kv/keys.js';
 import type { Message } from '../proto/schema.js';
+import type { ReceivedRequests } from '../request-queue.js';
 import type { EtcdCall, Handlers, ResponseStream } from '../service.js';
 import { LargeRevisionPermit } from './assembly-permit.js';
+import { SharedReadBarrier } from './shared-barrier.js';
 import { Watcher, type WatcherOwner, type WatchResponse } from './watcher.js';
 
 /** The id in a response that concerns no single watch. */
@@ -22,13 +25,18 @@ const progressRetryMsMax = 500;
  * one such request per event-loop tick.
  */
 const unthrottledWatchersMax = 64;
+/** A stream yields to the event loop after this many create requests. */
+const createsPerTickMax = 64;
 /** Silent watches are looked for this many times in each `etcd.progressMs`. */
 const checksPerProgressInterval = 5;
 
 export function watchService(context: EtcdContext): Handlers {
   const permit = new LargeRevisionPermit();
+  // The barrier reveals nothing, so it needs no credentials. Each watch has its own access check.
+  const barrierCall = { principal: gatewayPrincipal, timeoutMs: stepTimeoutMs };
+  const barrier = new SharedReadBarrier(() => context.backend.readIndex(barrierCall));
   return {
-    'Watch.Watch': (requests, call, out) => new WatchStream(context, permit, call, out).serve(requests),
+    'Watch.Watch': (requests, call, out) => new WatchStream(context, permit, barrier, call, out).serve(requests),
   };
 }
 
@@ -38,9 +46,13 @@ class WatchStream implements WatcherOwner, WatchTransport {
   readonly permit: LargeRevisionPermit;
   readonly call: EtcdCall;
   readonly responses: ResponseStream<WatchResponse>;
+  private readonly barrier: SharedReadBarrier;
   private readonly watchers = new Map<bigint, Watcher>();
   private readonly blockedWatchers = new Set<Watcher>();
   private nextId = 0n;
+  private createCount = 0;
+  /** A read barrier has passed that began after the requests of this batch had arrived. */
+  private confirmedBatch: number | undefined;
   /** Set while a progress request is unanswered (etcd#17507): the lowest revision that its response may name. */
   private pendingProgressRevision: Revision | undefined;
   private progressTimer: TimerHandle | undefined;
@@ -51,14 +63,21 @@ class WatchStream implements WatcherOwner, WatchTransport {
   private isEnded = false;
   private settle: (error?: Error) => void = () => undefined;
 
-  constructor(context: EtcdContext, permit: LargeRevisionPermit, call: EtcdCall, out: ResponseStream<WatchResponse>) {
+  constructor(
+    context: EtcdContext,
+    permit: LargeRevisionPermit,
+    barrier: SharedReadBarrier,
+    call: EtcdCall,
+    out: ResponseStream<WatchResponse>,
+  ) {
     this.context = context;
     this.permit = permit;
+    this.barrier = barrier;
     this.call = call;
     this.responses = out;
   }
 
-  serve(requests: AsyncIterable<Message<'WatchRequest'>>): Promise<void> {
+  serve(requests: ReceivedRequests<Message<'WatchRequest'>>): Promise<void> {
     return new Promise((resolve, reject) => {
       this.settle = (error) => (error === undefined ? resolve() : reject(error));
       if (this.call.isCancelled) return this.end();
@@ -117,11 +136,11 @@ class WatchStream implements WatcherOwner, WatchTransport {
     this.endIfIdle();
   }
 
-  private async handleRequests(requests: AsyncIterable<Message<'WatchRequest'>>): Promise<void> {
+  private async handleRequests(requests: ReceivedRequests<Message<'WatchRequest'>>): Promise<void> {
     for await (const { create_request, cancel_request, progress_request } of requests) {
       if (!this.responses.isWritable) await this.responses.drained();
       if (this.isEnded) return;
-      if (create_request !== undefined) await this.create(create_request);
+      if (create_request !== undefined) await this.create(create_request, requests.batchNumber);
       else if (cancel_request !== undefined) this.watchers.get(cancel_request.watch_id)?.cancel();
       else if (progress_request !== undefined) await this.requestProgress();
     }
@@ -129,7 +148,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
     this.endIfIdle();
   }
 
-  private async create(request: Message<'WatchCreateRequest'>): Promise<void> {
+  private async create(request: Message<'WatchCreateRequest'>, batch: number): Promise<void> {
     const { context } = this;
     const { start_revision: start, watch_id: chosenId } = request;
     const span = parseSpan(request.key || '\0', request.range_end);
@@ -138,7 +157,10 @@ class WatchStream implements WatcherOwner, WatchTransport {
     if (chosenId !== 0n && this.watchers.has(chosenId))
       return this.rejectCreate('mvcc: duplicate watch ID provided on the WatchStream');
     // This node may lag, and "now" must include every write that has completed (etcd#20221).
-    if (start === 0 || start - 1 > context.cluster().revision) await this.readIndex();
+    if (batch !== this.confirmedBatch && (start === 0 || start - 1 > context.cluster().revision)) {
+      await this.readIndex();
+      this.confirmedBatch = batch;
+    }
     if (this.isEnded) return;
     const applied = context.cluster().revision;
     const after = start === 0 ? applied : Math.min(start - 1, Number.MAX_SAFE_INTEGER);
@@ -146,11 +168,12 @@ class WatchStream implements WatcherOwner, WatchTransport {
     this.watchers.set(watcher.id, watcher);
     if (request.progress_notify) this.scheduleNotifications();
     await watcher.open(span, after);
+    if (++this.createCount % createsPerTickMax === 0) await this.nextTick();
   }
 
   private async readIndex(): Promise<void> {
     try {
-      await this.context.backend.readIndex(this.context.backendCall(this.call));
+      await this.barrier.wait();
     } catch (error) {
       // The Go client gives up on "no leader", and resumes after any other UNAVAILABLE. It must resume if this
       // node is only overloaded or stopping, or if its token has expired.
@@ -171,7 +194,11 @@ class WatchStream implements WatcherOwner, WatchTransport {
     this.progressRetryMs = progressRetryMsMin;
     this.pendingProgressRevision = this.context.reportedRevision;
     this.respondToProgress();
-    if (this.watchers.size > unthrottledWatchersMax) await new Promise<void>((resolve) => timers.defer(resolve));
+    if (this.watchers.size > unthrottledWatchersMax) await this.nextTick();
+  }
+
+  private nextTick(): Promise<void> {
+    return new Promise((resolve) => this.context.backend.env.timers.defer(resolve));
   }
 
   /** Answers a progress request if one revision is true for all watches, and otherwise tries again soon. */

@@ -67,6 +67,8 @@ export class Watcher implements WatchReader, RevisionCollector {
   private reportedRevision: Revision;
   /** Set until the create request has been answered. */
   private onCreateResponse: (() => void) | undefined;
+  /** Whole revisions that wait for the rest of their delivery, to share a response with it. */
+  private unsentGroups: EventGroup[] = [];
   /** The events of a revision whose further parts have not arrived. */
   private partialRevisionGroups: EventGroup[] = [];
   private partialRevisionBytes = 0;
@@ -120,6 +122,7 @@ export class Watcher implements WatchReader, RevisionCollector {
     return new Promise((resolve) => {
       this.onCreateResponse = resolve;
       this.handle = context.backend.watch(watch, call.principal, creditBytes, this);
+      if (this.handle.isAccepted()) this.sendCreated();
     });
   }
 
@@ -142,7 +145,7 @@ export class Watcher implements WatchReader, RevisionCollector {
     if (revision !== undefined) this.send({}, revision);
   }
 
-  events(frames: readonly WatchEvent[], bytes: number): void {
+  events(frames: readonly WatchEvent[], bytes: number, hasMore: boolean): void {
     if (this.isClosed) return;
     const { owner } = this;
     this.sendCreated();
@@ -152,11 +155,18 @@ export class Watcher implements WatchReader, RevisionCollector {
     const visible =
       this.compactedStartRevision === undefined ? frames : omitPrevious(frames, this.compactedStartRevision);
     for (const run of this.dropsAllEvents ? [] : groupEvents(visible)) {
+      if (!run.more && this.partialRevisionGroups.length === 0) {
+        this.unsentGroups.push(run);
+        continue;
+      }
+      this.sendUnsent();
       this.collectEvents(run);
       if (this.partialRevisionBytes > revisionBytesMax)
         return this.cancel({ compact_revision: (this.partialRevisionGroups[0] ?? run).revision + 1 });
       if (!run.more) this.sendEvents(this.takePartialRevision(), run.revision);
     }
+    if (hasMore) return;
+    this.sendUnsent();
     this.returnCredit();
     owner.onDelivered();
   }
@@ -243,6 +253,14 @@ export class Watcher implements WatchReader, RevisionCollector {
     this.chargedBytes = 0;
     this.owner.permit.release(this);
     return partialRevisionGroups;
+  }
+
+  private sendUnsent(): void {
+    const runs = this.unsentGroups;
+    const last = runs.at(-1);
+    if (last === undefined) return;
+    this.unsentGroups = [];
+    this.sendEvents(runs, last.revision);
   }
 
   /** All fragments are sent at once, because the Go client drops events if anything comes between them. */
