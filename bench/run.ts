@@ -28,6 +28,7 @@ const benchmarks = new Map([
   ['peers', 'throughput compared with etcd, NATS or Redis'],
   ['rolling-restart', 'failed puts and write pauses while three nodes restart in turn'],
   ['scale', 'ten million keys compared with one million: rates, memory and restart time'],
+  ['slow-disk', 'the latency of cached gets while other gets miss the page cache'],
   ['slow-log', 'the cost of the slow-request log'],
   ['soak-store', 'soak test that looks for stale reads from LevelDB'],
   ['sustained', 'the slowest put, memory and disk use over 30 minutes of writes'],
