@@ -103,7 +103,7 @@ function busyError(host: string): NodeJS.ErrnoException {
 const defaultPoolThreads = 4;
 
 /** The size of libuv's thread pool. */
-function poolThreads(): number {
+export function poolThreads(): number {
   return Number.parseInt(process.env['UV_THREADPOOL_SIZE'] ?? '', 10) || defaultPoolThreads;
 }
 

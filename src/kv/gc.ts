@@ -17,6 +17,7 @@ import {
   decodeTombstone,
   encodeGcProgress,
   historyPageRange,
+  livePrefix,
   noGcProgress,
   parseHistoryKey,
   gcProgressKey,
@@ -24,6 +25,7 @@ import {
   supersededEnd,
   tombstoneKey,
   versionKey,
+  versionPrefix,
   type HistoryPosition,
   type GcProgress,
 } from './records/schema.js';
@@ -33,6 +35,8 @@ import type { OrderedStore, StoreOperation, StoreRecord } from './store.js';
 
 /** Records deleted per batch. A revision is never split, so a batch may hold more. */
 const sliceRecords = 8_192;
+/** Records per fetch of `warmPageCache`. A flush waits for the fetch in progress. */
+const warmedRecordsMax = 256;
 
 /** One batch of deletions, covering history through a revision. */
 interface DeletionBatch {
@@ -99,9 +103,13 @@ export class GarbageCollector {
       supersededKeys: [],
     };
     this.readSuperseded(slice, this.compactedRevision(), (error) => {
-      this.isReadingSlice = false;
-      if (error === undefined) this.slice = slice;
-      done(error);
+      const finish: Done = (failure) => {
+        this.isReadingSlice = false;
+        if (failure === undefined) this.slice = slice;
+        done(failure);
+      };
+      if (error === undefined) this.warmPageCache(slice.deletions, finish);
+      else finish(error);
     });
   }
 
@@ -130,6 +138,28 @@ export class GarbageCollector {
     this.collectedThrough = this.slice.throughRevision;
     this.slice = undefined;
     if (this.collectedThrough >= this.compactedRevision()) this.passTargetRevision = undefined;
+  }
+
+  /**
+   * Reads ahead the records that `deleteOperations` reads synchronously. The results are not kept,
+   * because a flush may change a tombstone.
+   */
+  private warmPageCache(deletions: readonly HistoryPosition[], done: Done): void {
+    const isSlow = [versionPrefix, livePrefix].some((prefix) => this.store.isSlow?.(prefix) === true);
+    if (deletions.length === 0 || !isSlow) return done(undefined);
+    const storeKeys = deletions.slice(0, warmedRecordsMax).map(({ revision, sub }) => versionKey(revision, sub));
+    this.store.fetchMany(storeKeys, (error, records) => {
+      const tombstoneKeys: ByteString[] = [];
+      const addTombstoneKey = (record: Uint8Array | undefined, at: number): void => {
+        if (record !== undefined) tombstoneKeys.push(tombstoneKey(readVersionKey(record, storeKeys[at] as ByteString)));
+      };
+      const failure = error ?? catchKvorumError(() => records.forEach(addTombstoneKey));
+      if (failure !== undefined) return done(failure);
+      this.store.fetchMany(tombstoneKeys, (tombstoneError) => {
+        if (tombstoneError === undefined) this.warmPageCache(deletions.slice(warmedRecordsMax), done);
+        else done(tombstoneError);
+      });
+    });
   }
 
   /** Reads `G/` records until the slice is full. */

@@ -7,6 +7,7 @@
 
 import { assert, defined } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
+import type { Done } from '../base/env.js';
 import type { KeyRecord, KeySpan, Revision } from './commands.js';
 import {
   decodeLive,
@@ -21,6 +22,7 @@ import {
 } from './records/schema.js';
 import { CountCache } from './counts/count-cache.js';
 import { KeyCache } from './key-cache.js';
+import { PointReader, type Lookup } from './point-reader.js';
 import { PrefixCache } from './prefix-cache.js';
 import { compareKeys, Memtable } from './memtable.js';
 import type { OrderedStore, StoreRecord } from './store.js';
@@ -55,7 +57,8 @@ export interface MergeResult {
  */
 export class Memtables {
   readonly countCache: CountCache;
-  private readonly store: OrderedStore;
+  /** Every synchronous read of the store goes through it. */
+  readonly reader: PointReader;
   private readonly spareBlocks: Buffer[] = [];
   private activeMemtable = new Memtable(this.spareBlocks);
   private frozenMemtable: Memtable | undefined;
@@ -79,7 +82,7 @@ export class Memtables {
 
   /** `cacheBytesMax` is the memory budget for cached keys and values. */
   constructor(store: OrderedStore, cacheBytesMax: number) {
-    this.store = store;
+    this.reader = new PointReader(store);
     this.keyCache = new KeyCache(cacheBytesMax);
     this.prefixCache = new PrefixCache(cacheBytesMax);
     this.countCache = new CountCache(cacheBytesMax);
@@ -128,6 +131,20 @@ export class Memtables {
     this.dropUnneeded();
   }
 
+  /**
+   * Fetches the slow records that the lookups need, and keeps them until the returned function is called. `done`
+   * is never called before this returns. A fetched head cannot become stale meanwhile: the hold keeps every later
+   * write in the memtables, which are read first.
+   */
+  prefetch(lookups: readonly Lookup[], done: Done): () => void {
+    const hold = this.openHold();
+    const discardRecords = this.reader.prefetch(lookups, done);
+    return () => {
+      discardRecords();
+      this.closeHold(hold);
+    };
+  }
+
   /** Freezes the active memtable and starts a new one. No flush may be in progress. */
   freeze(): Memtable {
     assert(this.frozenMemtable === undefined, 'cannot freeze a memtable while a flush is in progress');
@@ -163,6 +180,8 @@ export class Memtables {
     if (cached !== undefined) return cached;
     if (this.absentKeys.has(key)) return undefined;
     const head = this.headInMemory(key) ?? this.headInStore(key);
+    // Repeated lookups would make a key that is used once look like part of the working set.
+    if (this.reader.isPrefetching) return head;
     if (head !== undefined) this.keyCache.set(key, head);
     else if (this.absentKeyLimit > 0) {
       if (this.absentKeys.size === this.absentKeyLimit) this.absentKeys.clear();
@@ -196,7 +215,7 @@ export class Memtables {
   version(key: ByteString, revision: Revision, sub: number): Version {
     return (
       this.versionAtInMemory(revision, sub) ??
-      decodeVersion(this.store.getSync(versionKey(revision, sub)), key, revision, sub)
+      decodeVersion(this.reader.get(versionKey(revision, sub)), key, revision, sub)
     );
   }
 
@@ -329,10 +348,10 @@ export class Memtables {
 
   private headInStore(key: ByteString): KeyHead | undefined {
     const storeKey = liveKey(key);
-    const record = this.store.getSync(storeKey);
+    const record = this.reader.get(storeKey);
     if (record !== undefined) return decodeLive(record, storeKey);
     const deletedKey = tombstoneKey(key);
-    const tombstone = this.store.getSync(deletedKey);
+    const tombstone = this.reader.get(deletedKey);
     return tombstone === undefined ? undefined : decodeTombstone(tombstone, deletedKey);
   }
 

@@ -59,6 +59,12 @@ export class PinnedView implements StoreView {
     return this.store.getSync(key);
   }
 
+  warmPageCache(keys: readonly ByteString[], done: Done): void {
+    const slowKeys = keys.filter((key) => this.store.isSlow?.(key) === true);
+    if (slowKeys.length === 0) done(undefined);
+    else this.store.fetchMany(slowKeys, (error) => done(this.failure ?? error));
+  }
+
   fetchRange(range: StoreRange, done: FetchCallback): void {
     this.readCount++;
     // Check for expiry after the read, because history may be removed as soon as the view has expired.

@@ -26,6 +26,8 @@ import { Memtables } from './memtables.js';
 import { initializeAccess } from './operations/access/initialize.js';
 import { liveHead } from './operations/keys/condition.js';
 import { mayRenew } from './operations/lease-access.js';
+import { commandLookups, writeLookups } from './operations/lookups.js';
+import type { Lookup, SlowRead } from './point-reader.js';
 import { countKeys, type CountResult, type CountQuery } from './reading/count.js';
 import { readPage, type RangePage, type RangeQuery } from './reading/pages.js';
 import {
@@ -68,6 +70,7 @@ import type { Lease } from './tables/leases.js';
 import type { RevisionTime } from './tables/revision-times.js';
 
 export type { EntryToApply } from './apply-context.js';
+export type { Lookup, SlowRead } from './point-reader.js';
 export type { Throttle } from './reading/scan.js';
 export type { HeavyRead } from './reading/reads.js';
 export type { ChangesPage, ChangesQuery, KeyHistoryQuery } from './reading/history.js';
@@ -344,10 +347,12 @@ export class StateMachine {
       () => `entry ${index} of term ${term} interrupts entry ${context.index} of term ${context.term}`,
     );
     if (context.neededRange !== undefined) return unfinishedApplyProgress(context);
+    this.memtables.reader.hasBlocked = false;
     while (context.results.length < commands.length) {
       const result = this.executor.execute(context, commands[context.results.length] as Command);
       if (result === undefined) return unfinishedApplyProgress(context);
       context.results.push(result);
+      if (this.memtables.reader.hasBlocked && context.results.length < commands.length) return { kind: 'more' };
     }
     const { configuration: payload } = entry;
     if (payload !== undefined) this.tables.configuration.change({ index, payload }, context.effectsHash);
@@ -358,6 +363,26 @@ export class StateMachine {
     }
     this.endEntry(context);
     return { kind: 'done', results: context.results };
+  }
+
+  /** Whether synchronous reads of the store are likely to wait for the disk, so that `prefetch` pays off. */
+  get isStoreSlow(): boolean {
+    return this.memtables.reader.areHeadsSlow || this.memtables.reader.areVersionsSlow;
+  }
+
+  /** The lookups to prefetch before these commands are applied. */
+  lookupsFor(commands: readonly Command[]): Lookup[] {
+    return commandLookups(this.memtables, commands);
+  }
+
+  /** The further lookups that a command which returned `more` has found that it needs. */
+  upcomingLookups(): Lookup[] {
+    return writeLookups(this.memtables, this.context?.prefetch?.upcomingKeys?.() ?? []);
+  }
+
+  /** See `Memtables.prefetch`. */
+  prefetch(lookups: readonly Lookup[], done: Done): () => void {
+    return this.memtables.prefetch(lookups, done);
   }
 
   /** Supplies the records that `needs` requested, read at any time since. Throws CORRUPT. */
@@ -405,9 +430,10 @@ export class StateMachine {
 
   /**
    * Like `getAt`, but returns `'heavy'` instead of reading more than `bytesMax` of values or many old
-   * versions. The caller can then try `getCached`, and otherwise read the key with `range`.
+   * versions. The caller can then try `getCached`, and otherwise read the key with `range`. Returns `'slow'`
+   * instead of waiting for the disk; the caller can then `prefetch` the same call.
    */
-  getWithinBudget(key: ByteString, revision: Revision, bytesMax: number): KeyRecord | undefined | HeavyRead {
+  getWithinBudget(key: ByteString, revision: Revision, bytesMax: number): KeyRecord | undefined | HeavyRead | SlowRead {
     this.assertReadable(revision);
     return readWithinBudget(this.memtables, key, revision === 0 ? this.appliedState.revision : revision, bytesMax);
   }

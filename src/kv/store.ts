@@ -67,6 +67,8 @@ export interface StoreView {
    * closed or has expired.
    */
   getLatest(key: ByteString): Uint8Array | undefined;
+  /** Brings the keys into the page cache if `getLatest` would wait for the disk. May call `done` at once. */
+  warmPageCache?(keys: readonly ByteString[], done: Done): void;
   /**
    * Reads a range of the metadata, of a table, or of history. Metadata and tables are returned as of the
    * view's index. History also contains the versions written later, so a history range must end at the view's
@@ -78,8 +80,13 @@ export interface StoreView {
 }
 
 export interface OrderedStore {
-  /** The value, or `undefined`. Takes a few microseconds. */
+  /** The value, or `undefined`. Takes a few microseconds, unless it has to wait for the disk. */
   getSync(key: ByteString): Uint8Array | undefined;
+  /**
+   * Whether `getSync` is likely to wait for the disk, so that `fetchMany` should be used instead. The result is
+   * the same for all history keys, and the same for all other keys. A store in memory omits this method.
+   */
+  isSlow?(key: ByteString): boolean;
   /**
    * Reads a range as of this call. A batch in progress may or may not be included. Batches and fetches may
    * wait for each other, so keep ranges short.

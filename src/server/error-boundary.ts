@@ -44,6 +44,7 @@ export function guardStores(stores: Stores, runGuarded: ErrorBoundary): Stores {
 function guardStore(store: ClosableStore, runGuarded: ErrorBoundary): ClosableStore {
   return {
     getSync: (key) => store.getSync(key),
+    isSlow: (key) => store.isSlow?.(key) === true,
     fetchRange: (range, done) => store.fetchRange(range, withErrorBoundary(runGuarded, done)),
     fetchMany: (keys, done) => store.fetchMany(keys, withErrorBoundary(runGuarded, done)),
     writeBatch: (operations, done, isAwaited) =>

@@ -12,9 +12,14 @@ import {
   type StoreView,
 } from '../../src/kv/store.js';
 
+export type SlowDatabases = 'none' | 'main' | 'history' | 'both';
+
 export class FakeStore implements OrderedStore {
   records = new Map<string, Uint8Array>();
   getSyncCount = 0;
+  slowDatabases: SlowDatabases = 'none';
+  /** The calls of `getSync` that would have waited for the disk. */
+  blockedReadCount = 0;
   private sortedKeys: string[] | undefined;
   private readonly tasks: (() => void)[] = [];
   private batch: (() => void) | undefined;
@@ -22,7 +27,12 @@ export class FakeStore implements OrderedStore {
 
   getSync(key: string): Uint8Array | undefined {
     this.getSyncCount++;
+    if (this.isSlow(key)) this.blockedReadCount++;
     return this.records.get(key);
+  }
+
+  isSlow(key: string): boolean {
+    return this.slowDatabases === 'both' || this.slowDatabases === (key.startsWith('V/') ? 'history' : 'main');
   }
 
   fetchRange(range: StoreRange, done: (error: Error | undefined, records: readonly StoreRecord[]) => void): void {
@@ -110,6 +120,7 @@ export class FakeStore implements OrderedStore {
       }
     } else if (this.batch !== undefined) this.leave(this.operations, historyLeft);
     const next = new FakeStore();
+    next.slowDatabases = this.slowDatabases;
     next.records = new Map(this.records);
     return next;
   }

@@ -11,13 +11,14 @@ import type { StateMachine } from '../../src/kv/state-machine.js';
 import { parseHistoryKey, subRevisionMax } from '../../src/kv/records/schema.js';
 import { ContentHash, hashRecord, hashHex } from '../../src/kv/state-hash.js';
 import { iterations } from '../iterations.js';
-import { FakeStore } from './fake-store.js';
+import { FakeStore, type SlowDatabases } from './fake-store.js';
 import { actionOf, commandOf, keys, type Action } from './actions.js';
 import { openMachine } from './helpers.js';
 import { KvModel, type ModelRange } from './model.js';
 
 /** Cache sizes that fit no key, a few keys, and all keys. */
 const cacheBytesOf = fc.constantFrom(0, 1_000, 1_000_000);
+const slowDatabasesOf = fc.constantFrom<SlowDatabases>('none', 'none', 'main', 'history', 'both');
 
 class World {
   readonly twin = new KvModel();
@@ -38,7 +39,8 @@ class World {
   private readsOpen = 0;
   rangesNeeded = 0;
 
-  constructor(cacheBytesMax: number) {
+  constructor(cacheBytesMax: number, slowDatabases: SlowDatabases) {
+    this.store.slowDatabases = slowDatabases;
     this.cacheBytesMax = cacheBytesMax;
     this.machine = openMachine(this.store, cacheBytesMax);
   }
@@ -60,6 +62,7 @@ class World {
       case 'count':
         return this.count(action.start, action.end, action.revision);
       case 'get':
+        this.getAfterPrefetch(action.key, action.revision);
         return this.get(action.key, action.revision);
       case 'keyHistory':
         return this.keyHistory(action.key, action.revision);
@@ -341,6 +344,15 @@ class World {
     expect(plain(this.machine.get(key))).toEqual(plain(this.twin.history[this.machine.revision]?.get(key)));
   }
 
+  /** Entries, flushes and garbage collection may happen while the records are fetched. */
+  private getAfterPrefetch(key: string, revision: number): void {
+    const { machine, generation } = this;
+    const close = machine.prefetch([() => machine.getWithinBudget(key, revision, Infinity)], () => {
+      if (generation === this.generation) this.get(key, revision);
+      close();
+    });
+  }
+
   private checkWhole(): void {
     const { machine, twin: model } = this;
     expect(machine.revision).toBe(model.revision);
@@ -418,8 +430,8 @@ describe('state machine against its model', () => {
     let refused = 0;
     const actionsOf = fc.array(actionOf, { minLength: 10, maxLength: 150, size: 'max' });
     fc.assert(
-      fc.property(actionsOf, cacheBytesOf, (actions, cacheBytesMax) => {
-        const world = new World(cacheBytesMax);
+      fc.property(actionsOf, cacheBytesOf, slowDatabasesOf, (actions, cacheBytesMax, slowDatabases) => {
+        const world = new World(cacheBytesMax, slowDatabases);
         for (const action of actions) world.act(action);
         world.finish();
         reads += world.readsDone;

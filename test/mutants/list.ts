@@ -17,6 +17,7 @@ import { operationsGuardMutants } from './operations-guards.js';
 import { quotaBackupMutants } from './quota-backups.js';
 import { reserveReplayMutants } from './reserve-replay.js';
 import { diskMutants } from './disks.js';
+import { slowDiskMutants } from './slow-disks.js';
 import { electionMutants } from './elections.js';
 import { etcdMigrationMutants } from './etcd-migration.js';
 import { httpCompatibilityMutants } from './http-compatibility.js';
@@ -99,6 +100,7 @@ export const mutants: readonly Mutant[] = [
   ...memberCommandMutants,
   ...restoreMutants,
   ...scrubMutants,
+  ...slowDiskMutants,
   ...twoEventMutants,
   ...dataProtectionMutants,
   ...quotaBackupMutants,

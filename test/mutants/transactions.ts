@@ -81,8 +81,8 @@ export const transactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/api/reads.ts',
-        find: 'const record = this.readNow(key, frame.revision);',
-        replace: 'const record = this.readNow(key, 0);',
+        find: 'const record = this.readInline(key, frame.revision);',
+        replace: 'const record = this.readInline(key, 0);',
       },
     ],
   },

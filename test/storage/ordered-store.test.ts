@@ -18,6 +18,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import type { ClosableStore } from '../../src/kv/store.js';
 import { lockDataDirectory } from '../../src/storage/data-dir/lock.js';
+import { readThreads } from '../../src/storage/leveldb/read-threads.js';
 import { LevelStore, openLevelStore } from '../../src/storage/leveldb/store.js';
 import { LevelStores } from '../../src/storage/leveldb/stores.js';
 import { MemoryStore } from './memory-store.js';
@@ -160,6 +161,27 @@ describe('LevelStores', () => {
     const again = await openIn(new LevelStores(directory), 'db');
     expect(again.getSync('a')).toBeDefined();
     await close(again);
+  });
+
+  it('report slow reads for each database, and limit the threads of asynchronous ones', async () => {
+    const store = await openIn(new LevelStores(dataDirectory()), 'db');
+    await write(store, [{ type: 'put', key: 'V/1', value: Buffer.from('1') }]);
+    let nowMs = 0;
+    const [clock, threads] = [vi.spyOn(performance, 'now'), vi.spyOn(readThreads, 'run')];
+    try {
+      clock.mockImplementation(() => (nowMs += 5));
+      for (let count = 0; count < 3; count++) store.getSync('V/1');
+      expect([store.isSlow?.('V/2'), store.isSlow?.('L/a')]).toEqual([true, false]);
+      await new Promise((done) => store.fetchMany(['V/1'], done));
+      await new Promise((done) => store.fetchRange({ start: 'V/', end: 'V0', limit: 1, reverse: false }, done));
+      expect(threads).toHaveBeenCalledTimes(2);
+      await write(store, [{ type: 'delete', key: 'V/1' }]);
+      expect(store.getSync('V/1')).toBeUndefined();
+    } finally {
+      clock.mockRestore();
+      threads.mockRestore();
+      await close(store);
+    }
   });
 
   it('remove a store atomically, and finish an interrupted removal', async () => {

@@ -1,5 +1,6 @@
 // The interface through which a command prefetches data from the store before it is applied.
 
+import type { ByteString } from '../../base/bytes.js';
 import type { StoreRange, StoreRecord } from '../store.js';
 
 /** What a command waits for: a range of the store, or the next tick (`'nextTick'`). */
@@ -10,6 +11,8 @@ export interface Prefetch {
   neededRange(): PendingFetch | undefined;
   /** Accepts the records of the range that `neededRange` returned. Throws CORRUPT. */
   provide(range: StoreRange, records: readonly StoreRecord[]): void;
+  /** The keys that a command which has yielded looks up next, if it knows them. */
+  upcomingKeys?(): readonly ByteString[];
   /** Releases resources when the command is done. */
   close(): void;
 }

@@ -41,6 +41,8 @@ export interface OperationRule<O extends ClientOperation> {
    * written key is not also reported as read, even if a condition examines it.
    */
   visitKeys(operation: O, visitor: TouchedKeyVisitor): void;
+  /** Visits the single keys whose current value the operation may read, so that a slow store can prefetch it. */
+  visitValueReads?(operation: O, visit: (key: ByteString) => void): void;
   /**
    * Returns what the operation must wait for, or `undefined` if it can be applied. Called again after each
    * fetch or tick. Changes only `context.load`. Operations that read only single keys need no fetch and omit

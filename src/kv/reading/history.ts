@@ -59,31 +59,46 @@ export function readKeyHistory(
   const page = new ChangesPageBuilder(source, query);
   let last: Version | undefined;
   let nextBytes = 0;
+  const { memtables } = source;
+  // Read the compacted revision each time, because older versions may have been garbage-collected since the last
+  // slice.
+  const nextPosition = (): SkipLink =>
+    last === undefined
+      ? firstPosition(source, query.key, page.revision)
+      : positionBefore(last, page.revision, source.compactedRevision());
+  const lookUpNext = (): void => {
+    const { revision, sub } = nextPosition();
+    if (revision !== 0) memtables.version(query.key, revision, sub);
+  };
+  // It may stop at any version that is slow to read, and then continues after `last`.
   const read = (): void => {
-    // Read the compacted revision again for each slice, because older versions may have been
-    // garbage-collected since the last slice.
-    const compacted = source.compactedRevision();
-    let position =
-      last === undefined
-        ? firstPosition(source, query.key, page.revision)
-        : positionBefore(last, page.revision, compacted);
+    let position = nextPosition();
     let bytes = 0;
     for (let steps = 0; position.revision !== 0; steps++) {
       bytes += position.valueBytes;
-      if (steps === sliceVersionsMax || (steps > 0 && bytes > sliceBytes)) {
-        nextBytes = position.valueBytes;
-        return;
-      }
-      last = source.memtables.version(query.key, position.revision, position.sub);
+      nextBytes = position.valueBytes;
+      if (steps === sliceVersionsMax || (steps > 0 && bytes > sliceBytes)) return;
+      last = memtables.version(query.key, position.revision, position.sub);
       if (last.modRevision <= page.revision && !page.add(last)) return;
-      position = positionBefore(last, page.revision, compacted);
+      position = nextPosition();
     }
     page.end();
   };
   const proceed = (error: Error | undefined): void => {
-    const failure = error ?? page.findRevisionError() ?? catchKvorumError(read);
+    let next = proceed;
+    const readUnlessSlow = (): void => {
+      if (memtables.reader.withoutBlocking(read) === 'slow') next = prefetchAndProceed;
+    };
+    const failure = error ?? page.findRevisionError() ?? catchKvorumError(readUnlessSlow);
     if (failure !== undefined || page.hasEnded) page.finish(failure, done);
-    else pace(proceed, nextBytes);
+    else pace(next, nextBytes);
+  };
+  const prefetchAndProceed = (error: Error | undefined): void => {
+    if (error !== undefined) return proceed(error);
+    const close = memtables.prefetch([lookUpNext], (failure) => {
+      proceed(failure);
+      close();
+    });
   };
   pace(proceed, 0);
 }

@@ -6,6 +6,7 @@ import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../commands.js';
 import type { Memtables } from '../memtables.js';
+import type { SlowRead } from '../point-reader.js';
 import type { KeyHead } from '../records/schema.js';
 import { firstLinkBack, nextLinkBack, toKeyRecord } from '../records/version-record.js';
 
@@ -33,9 +34,19 @@ const syncVersionsVisitedMax = 9;
 
 /**
  * Like `readAt`, but returns `'heavy'` instead of reading more than `bytesMax` of values or more than
- * `syncVersionsVisitedMax` versions. Each version's size is known before it is read.
+ * `syncVersionsVisitedMax` versions. Each version's size is known before it is read. Returns `'slow'` instead of
+ * waiting for the disk.
  */
 export function readWithinBudget(
+  memtables: Memtables,
+  key: ByteString,
+  revision: Revision,
+  bytesMax: number,
+): KeyRecord | undefined | HeavyRead | SlowRead {
+  return memtables.reader.withoutBlocking(() => lookUpWithinBudget(memtables, key, revision, bytesMax));
+}
+
+function lookUpWithinBudget(
   memtables: Memtables,
   key: ByteString,
   revision: Revision,

@@ -13,6 +13,7 @@ import {
 } from '../records/schema.js';
 import { decodeVersion, toKeyRecord } from '../records/version-record.js';
 import type { Memtables } from '../memtables.js';
+import { prefetchedValueBytesMax, type Lookup } from '../point-reader.js';
 import { revisionError } from './reads.js';
 import type { ScanSource } from './scan.js';
 
@@ -73,14 +74,22 @@ export function readRevisions(
   done: (error: Error | undefined, found: RevisionBatch) => void,
 ): void {
   const found: Version[] = [];
+  const nothing: RevisionBatch = { versions: [], throughRevision: position.revision };
   const read = (from: HistoryPosition): void => {
     readSlice(source, from, through, (error, { versions, endPosition }) => {
       const failure = error ?? findCompactedError(source, position);
-      if (failure !== undefined) return done(failure, { versions: [], throughRevision: position.revision });
+      if (failure !== undefined) return done(failure, nothing);
       for (const version of versions) found.push(version);
       const complete = dropIncompleteRevision(found, endPosition);
-      if (complete === undefined) read(endPosition);
-      else done(undefined, complete);
+      if (complete === undefined) return read(endPosition);
+      const lookups = previousValueLookups(source.memtables, complete.versions);
+      if (lookups.length === 0) return done(undefined, complete);
+      const close = source.memtables.prefetch(lookups, (prefetchError) => {
+        // A compaction during the prefetch may have removed the previous values.
+        const rejection = prefetchError ?? findCompactedError(source, position);
+        done(rejection, rejection === undefined ? complete : nothing);
+        close();
+      });
     });
   };
   read(position);
@@ -99,10 +108,30 @@ export function revisionsInMemory(memtables: Memtables, after: Revision, through
 
 /** The key's record before this version. The version itself must not be compacted. */
 export function previousRecord(memtables: Memtables, version: Version): KeyRecord | undefined {
-  const { key, deleted, createRevision, modRevision, previousRevision, previousSub } = version;
-  // A creation is preceded by nothing, or by a tombstone that may be gone.
-  if (!deleted && createRevision === modRevision) return undefined;
+  if (isCreation(version)) return undefined;
+  const { key, previousRevision, previousSub } = version;
+  if (memtables.reader.areVersionsSlow) memtables.reader.previousDemand.recordRequest(key);
   return toKeyRecord(memtables.version(key, previousRevision, previousSub));
+}
+
+/** A creation is preceded by nothing, or by a tombstone that may be gone. */
+function isCreation({ deleted, createRevision, modRevision }: Version): boolean {
+  return !deleted && createRevision === modRevision;
+}
+
+/** The lookups that `previousRecord` is expected to make for these versions, if the store is slow. */
+function previousValueLookups(memtables: Memtables, versions: readonly Version[]): Lookup[] {
+  if (!memtables.reader.areVersionsSlow) return [];
+  const lookups: Lookup[] = [];
+  let bytes = 0;
+  for (const version of versions) {
+    const { key, previousRevision, previousSub, previousValueBytes } = version;
+    if (isCreation(version) || !memtables.reader.previousDemand.takeCredit(key)) continue;
+    bytes += previousValueBytes;
+    if (bytes > prefetchedValueBytesMax) break;
+    lookups.push(() => memtables.version(key, previousRevision, previousSub));
+  }
+  return lookups;
 }
 
 /** Drops the last revision if it may be incomplete. Returns `undefined` if no complete revision remains. */

@@ -74,7 +74,7 @@ interface KeyResolution {
 const batchKeys = 256;
 /**
  * Up to `syncKeysMax` keys are read synchronously instead of with one fetch per step back, with at most
- * `syncReadsMax` reads per slice.
+ * `syncReadsMax` reads per slice, unless the store is slow.
  */
 const syncKeysMax = 8;
 const syncReadsMax = 64;
@@ -124,7 +124,16 @@ class Scan {
     const { memtables } = this.source;
     const key = this.remainingSpan.start;
     const version = memtables.versionInMemory(key);
-    const head = version ?? memtables.head(key);
+    const lookup = (): KeyHead | undefined => memtables.head(key);
+    const head = version ?? memtables.reader.withoutBlocking(lookup);
+    if (head === 'slow') {
+      const close = memtables.prefetch([lookup], (error) => {
+        if (error === undefined) this.resume(() => this.readSingleKey());
+        else this.finish(error);
+        close();
+      });
+      return;
+    }
     this.candidates = head === undefined ? [] : [{ key, head, version }];
     this.remainingSpan = emptySpan;
     this.resolveBatch();
@@ -228,7 +237,8 @@ class Scan {
     const proceed = (): void => this.findOlderVersion(batch);
     const bytes = bytesToRead(chunk);
     this.pause(() => {
-      if (chunk.length > syncKeysMax) return this.fetchVersions(chunk, proceed);
+      const isSlow = this.source.memtables.reader.areVersionsSlow;
+      if (chunk.length > syncKeysMax || isSlow) return this.fetchVersions(chunk, proceed);
       this.readSynchronously(chunk, Math.max(bytes, unthrottledBytesMax));
       proceed();
     }, bytes);
@@ -245,15 +255,16 @@ class Scan {
   }
 
   private readSynchronously(steps: readonly KeyResolution[], bytesMax: number): void {
+    const { memtables } = this.source;
     let bytes = 0;
     let reads = 0;
     for (const step of steps) {
       while (step.nextRevision > this.plan.revision) {
         const { key, nextRevision, nextSub, nextValueBytes } = step;
         bytes += nextValueBytes + key.length;
-        if (reads > 0 && (reads >= syncReadsMax || bytes > bytesMax)) return;
+        if (reads > 0 && (reads >= syncReadsMax || bytes > bytesMax || memtables.reader.areVersionsSlow)) return;
         reads++;
-        this.accept(step, this.source.memtables.version(key, nextRevision, nextSub));
+        this.accept(step, memtables.version(key, nextRevision, nextSub));
       }
     }
   }

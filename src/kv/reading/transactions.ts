@@ -20,6 +20,7 @@ import { numberCompareHolds, valueCompareHolds } from '../operations/transaction
 import { TransactionKeyCounter } from '../operations/transactions/key-count.js';
 import { sequentialKey } from '../operations/transactions/sequential-keys.js';
 import { isSpan, isInSpan, executedSteps, writesValue, type LeafStep } from '../operations/transactions/walk.js';
+import type { SlowRead } from '../point-reader.js';
 import type { RangePage, RangeQuery } from './pages.js';
 import type { HeavyRead } from './reads.js';
 
@@ -36,8 +37,8 @@ export interface StepResult {
 /** A coroutine that yields range queries, receives their pages, and returns its result. */
 export type ReadCoroutine<T> = Generator<RangeQuery, T, RangePage>;
 
-/** Reads a key synchronously at a revision of 1 or more, or returns `'heavy'`. */
-export type SyncRead = (key: ByteString, revision: Revision) => KeyRecord | undefined | HeavyRead;
+/** Reads a key synchronously at a revision of 1 or more, or returns why it cannot. */
+export type SyncRead = (key: ByteString, revision: Revision) => KeyRecord | undefined | HeavyRead | SlowRead;
 
 const pageRecordsMax = 1_000;
 
@@ -142,7 +143,7 @@ class TransactionReader {
   *key(key: ByteString, revision: Revision, keysOnly = false): ReadCoroutine<KeyRecord[]> {
     const record = revision === 0 ? undefined : this.readNow(key, revision);
     if (record === undefined) return [];
-    if (record !== 'heavy') {
+    if (typeof record !== 'string') {
       this.budget?.charge(record);
       return [record];
     }

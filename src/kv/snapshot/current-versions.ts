@@ -73,10 +73,14 @@ export class CurrentVersions {
     };
     const values = versions.filter(({ deleted }) => !deleted);
     const finish: Done = (error) => done(error, error === undefined ? values.filter(isCurrent) : []);
-    this.forEach(values, resolve, (error) => {
+    const resolved: Done = (error) => {
       if (error === undefined && [...revisions.values()].includes('cut')) this.scanDeletions(finish);
       else finish(error);
-    });
+    };
+    const resolveAll: Done = (error) => (error === undefined ? this.forEach(values, resolve, resolved) : finish(error));
+    const headKeys = values.map(({ key }) => liveKey(key));
+    if (this.view.warmPageCache === undefined) resolveAll(undefined);
+    else this.view.warmPageCache(headKeys, resolveAll);
   }
 
   /**

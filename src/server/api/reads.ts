@@ -8,7 +8,7 @@ import type { Clock, Millis, TimerHandle, NodeTimers } from '../../base/env.js';
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../../kv/commands.js';
-import type { HeavyRead, StateMachine } from '../../kv/state-machine.js';
+import type { HeavyRead, SlowRead, StateMachine } from '../../kv/state-machine.js';
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { LogIndex } from '../../raft/types.js';
 import type { GetRequest, ReadFrame, ReadTransactionRequest, RevisionAtRequest } from '../../wire/clients/requests.js';
@@ -16,6 +16,7 @@ import { errorResponse, isStorageFailure, type ResponseFrame, type Caller, type 
 import type { AccessChecks } from './access-checks.js';
 import { HeavyReads } from './heavy-reads.js';
 import { toHeavyRead, type DeferredGet } from './deferred-get.js';
+import { DiskGets } from './disk-gets.js';
 import { leaseKeysResponse, leasesResponse, type LeaseSource } from './lease-responses.js';
 import { runScan, type ScanRequest } from './scans.js';
 import type { ReadIndexTimes, SlowRequests } from './slow-requests.js';
@@ -35,6 +36,12 @@ interface PendingRead {
   readonly accessRevision: number;
   /** The phase times of the read's ReadIndex round, for the slow-request log. */
   times: ReadIndexTimes | undefined;
+}
+
+/** A get that waits for the disk. */
+interface DiskGet {
+  readonly read: PendingRead;
+  readonly frame: GetRequest;
 }
 
 /** Reads that share one ReadIndex. */
@@ -118,6 +125,7 @@ export class Reads {
   private readyReads: PendingRead[] = [];
   private readyPosition = 0;
   private readonly heavyReads: HeavyReads;
+  private readonly diskGets: DiskGets<DiskGet>;
   readonly transactions: TransactionResponses;
   /** What remains of `tickValueBytesMax` in this tick. */
   private tickBudgetBytes = tickValueBytesMax;
@@ -134,6 +142,18 @@ export class Reads {
     this.options = options;
     this.lastRequestId = options.firstRequestId;
     this.heavyReads = new HeavyReads(options);
+    this.diskGets = new DiskGets({
+      stateMachine: options.stateMachine,
+      lookupFor:
+        ({ frame }) =>
+        () =>
+          options.stateMachine.getWithinBudget(frame.key, frame.revision, smallValueBytes),
+      resume: ({ read, frame }, error) => {
+        if (this.halted) return;
+        if (error === undefined) this.execute(read, true);
+        else this.finish(read, errorResponseFor(frame, error));
+      },
+    });
     this.transactions = new TransactionResponses({
       stateMachine: options.stateMachine,
       clock: options.clock,
@@ -277,19 +297,21 @@ export class Reads {
   halt(): void {
     this.halted = true;
     this.heavyReads.halt();
+    this.diskGets.take(() => true);
     if (this.revisionTimer !== undefined) this.options.timers.clear(this.revisionTimer);
     if (this.deadlineTimer !== undefined) this.options.timers.clear(this.deadlineTimer);
   }
 
-  /** Keeps a timer running to expire reads, as long as any read waits for confirmation or for apply. */
+  /** Keeps a timer running to expire reads, as long as any read waits for confirmation, apply or the disk. */
   private armDeadlineTimer(): void {
     if (this.deadlineTimer !== undefined || this.halted) return;
-    if (this.batchesByRequestId.size === 0 && this.waitingForIndex.length === 0) return;
+    if (this.batchesByRequestId.size === 0 && this.waitingForIndex.length === 0 && this.diskGets.waiting === 0) return;
     this.deadlineTimer = this.options.timers.set(deadlineCheckIntervalMs, () => {
       this.deadlineTimer = undefined;
       if (this.halted) return;
       this.rejectUnconfirmed();
       this.rejectUnapplied();
+      this.rejectExpiredDiskGets();
       this.armDeadlineTimer();
     });
   }
@@ -308,6 +330,16 @@ export class Reads {
         `this node has applied index ${stateMachine.appliedIndex}, but the read needs ${readIndex}`;
       return !this.rejectOverdue(batch, reason);
     });
+  }
+
+  private rejectExpiredDiskGets(): void {
+    const nowMs = this.options.clock.nowMs();
+    for (const { read, frame } of this.diskGets.take((get) => get.read.deadlineMs <= nowMs)) {
+      this.finish(
+        read,
+        errorFrame(frame, 'TIMEOUT', "the read timed out waiting for this node's disk; try another node"),
+      );
+    }
   }
 
   /** Rejects the round's overdue reads. Returns true if that empties the round. */
@@ -370,10 +402,14 @@ export class Reads {
       this.readyReads = [];
       this.readyPosition = 0;
     }
+    if (this.diskGets.waiting > 0) {
+      this.diskGets.startBatches();
+      this.armDeadlineTimer();
+    }
     this.schedule(true);
   }
 
-  private execute(read: PendingRead): void {
+  private execute(read: PendingRead, isPrefetched = false): void {
     const { frame, caller } = read;
     if (caller.isGone || caller.isCancelled(frame.requestId)) {
       this.finish(read, errorFrame(frame, 'ABORTED', 'the client cancelled the request'));
@@ -386,7 +422,7 @@ export class Reads {
     const { access } = this.options;
     switch (frame.kind) {
       case 'get':
-        this.executeGet(read, frame);
+        this.executeGet(read, frame, isPrefetched);
         return;
       case 'readTransaction':
         this.executeTransaction(read, frame);
@@ -462,11 +498,16 @@ export class Reads {
     return errorFrame(frame, 'COMPACTED', message);
   }
 
-  /** Reads a key inline if it fits the size limits. Otherwise returns `'heavy'`. */
+  /** Reads a key inline if it fits the size limits and need not wait for the disk. Otherwise returns `'heavy'`. */
   readNow(key: ByteString, revision: Revision): KeyRecord | undefined | HeavyRead {
+    const record = this.readInline(key, revision);
+    return record === 'slow' ? 'heavy' : record;
+  }
+
+  private readInline(key: ByteString, revision: Revision): KeyRecord | undefined | HeavyRead | SlowRead {
     const bytesMax = Math.min(smallValueBytes, this.tickBudgetBytes);
     const record = this.options.stateMachine.getWithinBudget(key, revision, bytesMax);
-    if (record === undefined || record === 'heavy') return record;
+    if (typeof record !== 'object') return record;
     if (this.tickBudgetBytes === tickValueBytesMax) this.options.wake();
     this.tickBudgetBytes -= record.value.length;
     return record;
@@ -477,13 +518,14 @@ export class Reads {
     this.heavyReads.add(toHeavyRead(request, this.options.stateMachine, () => this.halted));
   }
 
-  private executeGet(read: PendingRead, frame: GetRequest): void {
+  private executeGet(read: PendingRead, frame: GetRequest, isPrefetched: boolean): void {
     const { caller, deadlineMs } = read;
     const { requestId, key } = frame;
     try {
-      const record = this.readNow(key, frame.revision);
+      const record = this.readInline(key, frame.revision);
+      if (record === 'slow' && !isPrefetched && this.diskGets.add({ read, frame })) return;
       const revision = frame.revision === 0 ? this.options.stateMachine.revision : frame.revision;
-      if (record !== 'heavy') {
+      if (typeof record !== 'string') {
         this.finish(read, { kind: 'getResponse', requestId, revision, record });
         return;
       }

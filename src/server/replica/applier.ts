@@ -1,11 +1,13 @@
 // Applies committed entries in order and reports their results. It works in time slices so that heartbeats
 // are not delayed. When a command needs a range that is not in memory, all later commands wait for the fetch
-// too, because the state depends on their order.
+// too, because the state depends on their order. While the store is slow, the keys of the queued entries are
+// prefetched together, so that their lookups do not block.
 
 import { assert } from '../../base/assert.js';
 import type { NodeEnv } from '../../base/env.js';
 import type { ClientCommand, CommandResult, EntryTimes } from '../../kv/commands.js';
-import type { EntryToApply } from '../../kv/state-machine.js';
+import { catchKvorumError } from '../../kv/records/failure.js';
+import type { EntryToApply, Lookup } from '../../kv/state-machine.js';
 import type { StoreRange } from '../../kv/store.js';
 import type { LogEntry, LogIndex, Term } from '../../raft/types.js';
 import { decodeInitialAccess } from '../../wire/commands/access.js';
@@ -41,6 +43,10 @@ export interface ApplierContext extends Pick<ReplicaContext, 'software' | 'state
   readonly config: Pick<NodeConfig, 'sliceMs'>;
 }
 
+/** One prefetch covers the current entry, and the following ones until either limit is reached. */
+const prefetchEntriesMax = 256;
+const prefetchPayloadBytesMax = 262_144;
+
 export class Applier {
   private readonly context: ApplierContext;
   private readonly host: ApplierHost;
@@ -48,6 +54,16 @@ export class Applier {
   private queuePosition = 0;
   private nextIndex: LogIndex;
   private currentEntry: EntryToApply | undefined;
+  /** The entries after the current one that were decoded for a prefetch. */
+  private readonly decodedAhead: EntryToApply[] = [];
+  private prefetchedThroughIndex: LogIndex = 0;
+  /** Close the prefetch for the entries through `prefetchedThroughIndex`, and the one for a command's next keys. */
+  private readonly closePrefetch: Record<'entries' | 'command', (() => void) | undefined> = {
+    entries: undefined,
+    command: undefined,
+  };
+  /** The current entry has yielded while the store was slow. */
+  private hasYieldedToDisk = false;
   private isSliceScheduled = false;
   private fetching = false;
   private halted = false;
@@ -131,18 +147,63 @@ export class Applier {
   private applyNext(): boolean {
     const entry = this.queue[this.queuePosition];
     assert(entry !== undefined, 'an entry to apply is missing from the queue');
-    this.currentEntry ??= this.decode(entry);
-    const step = this.context.stateMachine.applyEntry(this.currentEntry);
+    const { stateMachine } = this.context;
+    if (entry.index > this.prefetchedThroughIndex && stateMachine.isStoreSlow) this.prefetchEntries();
+    if (this.fetching) return true;
+    this.currentEntry ??= this.decodedAhead.shift() ?? this.decode(entry);
+    const step = stateMachine.applyEntry(this.currentEntry);
+    this.endPrefetch('command');
     if (step.kind === 'needs') {
       this.fetch(step.range);
       return true;
     }
-    if (step.kind === 'more') return false;
+    if (step.kind === 'more') {
+      if (stateMachine.isStoreSlow) {
+        this.hasYieldedToDisk = true;
+        this.prefetch('command', stateMachine.upcomingLookups());
+      }
+      return false;
+    }
+    if (entry.index === this.prefetchedThroughIndex) this.endPrefetch('entries');
     this.currentEntry = undefined;
     this.queuePosition++;
     this.host.applied(entry.index, entry.term, step.results);
     if (this.onStopped !== undefined) this.notifyStopped();
-    return true;
+    // A flush can start only between entries. If every slice ended within an entry, none would start.
+    const mayContinue = !this.hasYieldedToDisk;
+    this.hasYieldedToDisk = false;
+    return mayContinue;
+  }
+
+  private prefetchEntries(): void {
+    const entries = this.currentEntry === undefined ? [] : [this.currentEntry];
+    let bytes = 0;
+    const first = this.queuePosition + entries.length;
+    for (const entry of this.queue.slice(first, first + prefetchEntriesMax)) {
+      // An entry that cannot be decoded stops the node only once the entries before it are applied.
+      if (catchKvorumError(() => this.decodedAhead.push(this.decode(entry))) !== undefined) break;
+      bytes += entry.payload.length;
+      if (bytes >= prefetchPayloadBytesMax) break;
+    }
+    entries.push(...this.decodedAhead);
+    this.prefetchedThroughIndex = entries.at(-1)?.index ?? 0;
+    this.prefetch('entries', this.context.stateMachine.lookupsFor(entries.flatMap(({ commands }) => commands)));
+  }
+
+  private prefetch(scope: keyof Applier['closePrefetch'], lookups: readonly Lookup[]): void {
+    if (lookups.length === 0) return;
+    this.fetching = true;
+    this.closePrefetch[scope] = this.context.stateMachine.prefetch(lookups, (error) => {
+      this.fetching = false;
+      if (this.halted) return;
+      if (error === undefined) this.schedule();
+      else this.context.fail(error);
+    });
+  }
+
+  private endPrefetch(scope: keyof Applier['closePrefetch']): void {
+    this.closePrefetch[scope]?.();
+    this.closePrefetch[scope] = undefined;
   }
 
   private decode(entry: LogEntry): EntryToApply {

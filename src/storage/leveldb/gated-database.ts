@@ -8,6 +8,8 @@ import type { DescriptorReserve } from '../disk/descriptors.js';
 import { borrowKey, type Batch } from './batch.js';
 import { reopenDatabase, type Database } from './database.js';
 import { readPage } from './pages.js';
+import { readThreads } from './read-threads.js';
+import { processDiskActivity, SlowReadDetector } from './slow-reads.js';
 import { SnapshotGate, SnapshotOverlapChecker } from './snapshot-gate.js';
 import { openStandby, removeStandby } from './standby.js';
 
@@ -15,6 +17,10 @@ export class GatedDatabase {
   private readonly database: Database;
   private readonly snapshotGate = new SnapshotGate();
   private readonly overlapChecker = new SnapshotOverlapChecker();
+  private readonly slowReads = new SlowReadDetector({
+    nowMs: () => performance.now(),
+    diskActivity: processDiskActivity,
+  });
   /** Set while the database is being reopened. */
   private standbyDatabase: Database | undefined;
 
@@ -22,8 +28,16 @@ export class GatedDatabase {
     this.database = database;
   }
 
+  /** Whether `getSync` has recently waited for the disk. */
+  get isSlow(): boolean {
+    return this.slowReads.isSlow;
+  }
+
   getSync(key: ByteString): Uint8Array | undefined {
-    return (this.standbyDatabase ?? this.database).getSync(borrowKey(key));
+    const startedMs = performance.now();
+    const value = (this.standbyDatabase ?? this.database).getSync(borrowKey(key));
+    this.slowReads.recordRead(performance.now() - startedMs, value?.length ?? 0);
+    return value;
   }
 
   range(range: StoreRange): Promise<StoreRecord[]> {
@@ -33,7 +47,7 @@ export class GatedDatabase {
   async getMany(keys: readonly ByteString[]): Promise<(Uint8Array | undefined)[]> {
     if (keys.length === 0) return [];
     const buffers = keys.map((key) => Buffer.from(key, 'latin1'));
-    return await this.withSnapshot(async () => await this.database.getMany(buffers));
+    return await this.withSnapshot(() => readThreads.run(() => this.database.getMany(buffers)));
   }
 
   /** Writes the batch once no snapshot is open. New snapshots wait until it is durable. */

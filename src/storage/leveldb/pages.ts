@@ -13,6 +13,7 @@ import { assert } from '../../base/assert.js';
 import { toByteString } from '../../base/bytes.js';
 import type { StoreRange, StoreRecord } from '../../kv/store.js';
 import type { Database } from './database.js';
+import { readThreads } from './read-threads.js';
 
 /** The most records requested in the first call, which is enough for most ranges, and in each later call. */
 const firstChunkRecords = 128;
@@ -88,7 +89,7 @@ async function iterate(database: Database, range: StoreRange, keyEncoding: 'utf8
     for (let bytes = 0; records.length < limit && bytes < bytesMax; bytes += lastChunkBytes) {
       const size = Math.min(limit - records.length, slots === 0 ? firstChunkRecords : chunkRecords);
       slots = Math.max(slots, size);
-      const entries = await iterator.nextv(size);
+      const entries = await readThreads.run(() => iterator.nextv(size));
       // The native iterator has ended, so the binding has checked its status.
       if (entries.length === 0) return records;
       lastChunkBytes = 0;

@@ -5,7 +5,6 @@
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { mebibyte } from '../../base/settings.js';
-import { borrowKey } from './batch.js';
 import type { Database } from './database.js';
 
 /** Deleted history that is still on disk. `first` and `last` are the inclusive bounds of its key range. */
@@ -43,6 +42,9 @@ const exactlySizedBytesMax = mebibyte;
  * every position of a short repeating pattern of sizes.
  */
 const sampleInterval = 31;
+/** Fewer records are measured while the disk is slow, because the batch waits for each read. */
+const slowDiskExactRecordsMax = 16;
+const slowDiskSampleInterval = 257;
 
 /**
  * The size limit of one compaction slice. A compaction deletes its input only after writing its output, and
@@ -81,16 +83,16 @@ export class SpaceReclaimer {
     this.needFullCompaction = new Set([this.history, this.main]);
   }
 
-  /**
-   * Records that a history record will be deleted. Call this before the deletion is written, because the
-   * record's size is read from the database.
-   */
-  noteDeletion(key: ByteString): void {
+  /** Whether the next call of `noteDeletion` needs the size of its record. */
+  needsSample(isDiskSlow: boolean): boolean {
     const { records = 0, bytes = 0 } = this.pendingGarbage ?? {};
-    const isExact = records < exactlySizedRecordsMax && bytes < exactlySizedBytesMax;
-    if (isExact || records % sampleInterval === 0) {
-      this.sampleBytes = key.length + (this.history.getSync(borrowKey(key))?.length ?? 0);
-    }
+    if (isDiskSlow) return records < slowDiskExactRecordsMax || records % slowDiskSampleInterval === 0;
+    return (records < exactlySizedRecordsMax && bytes < exactlySizedBytesMax) || records % sampleInterval === 0;
+  }
+
+  /** Records that a history record will be deleted. Without `valueBytes`, the last sample stands in for its size. */
+  noteDeletion(key: ByteString, valueBytes: number | undefined): void {
+    if (valueBytes !== undefined) this.sampleBytes = key.length + valueBytes;
     this.pendingGarbage = mergeGarbage(this.pendingGarbage, {
       records: 1,
       bytes: this.sampleBytes,

@@ -210,6 +210,10 @@ export class LevelStore implements ClosableStore {
     }
   }
 
+  isSlow(key: ByteString): boolean {
+    return this.databaseFor(key).isSlow;
+  }
+
   fetchRange(range: StoreRange, done: (error: Error | undefined, records: readonly StoreRecord[]) => void): void {
     settle(
       this.retryOnDescriptorLimit('read from the store', () => this.readRange(range)),
@@ -341,6 +345,7 @@ export class LevelStore implements ClosableStore {
     const { main: batch, history: piece, historyDeletions } = this.batches;
     // An earlier attempt may have stopped halfway.
     for (const each of [batch, piece, historyDeletions]) each.clear();
+    const { main, history } = this.snapshotSafeDatabases;
     let hasHistory = false;
     let overwritesHistory = false;
     const writePiece = (): Promise<void> =>
@@ -349,7 +354,9 @@ export class LevelStore implements ClosableStore {
     const beganMs = performance.now();
     let sliceBeganMs = beganMs;
     for (const operation of operations) {
-      if (++count % clockCheckInterval === 0 && performance.now() - sliceBeganMs >= sliceMs) {
+      // Producing an operation may read the store, so the clock is checked after each one while reads are slow.
+      const isCheckDue = ++count % clockCheckInterval === 0 || main.isSlow || history.isSlow;
+      if (isCheckDue && performance.now() - sliceBeganMs >= sliceMs) {
         if (!isAwaited && sliceBeganMs - beganMs < skipPausesAfterMs) await pause();
         else await nextTick();
         sliceBeganMs = performance.now();
@@ -362,7 +369,9 @@ export class LevelStore implements ClosableStore {
         historyDeletions.add(operation);
         const frontierRecord = this.frontier.recordDeletion(operation.key);
         if (frontierRecord !== undefined) historyDeletions.add(frontierRecord);
-        this.reclaimer.noteDeletion(operation.key);
+        const needsSample = this.reclaimer.needsSample(history.isSlow);
+        const sampleBytes = needsSample ? await this.historyValueBytes(operation.key) : undefined;
+        this.reclaimer.noteDeletion(operation.key, sampleBytes);
         continue;
       }
       hasHistory = true;
@@ -378,6 +387,13 @@ export class LevelStore implements ClosableStore {
     await this.snapshotSafeDatabases.history.write(historyDeletions);
     await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);
     this.reclaimer.deletionsWritten();
+  }
+
+  /** Compacted history is old, and so the least likely to be in the page cache. */
+  private async historyValueBytes(key: ByteString): Promise<number> {
+    const { history } = this.snapshotSafeDatabases;
+    const [value] = history.isSlow ? await history.getMany([key]) : [history.getSync(key)];
+    return value?.length ?? 0;
   }
 
   private retryGet(key: ByteString): Uint8Array | undefined {

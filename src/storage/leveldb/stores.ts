@@ -88,6 +88,7 @@ export class LevelStores implements Stores {
   private trackStore(opened: TrackedStore, store: LevelStore): ClosableStore {
     return {
       getSync: (key) => store.getSync(key),
+      isSlow: (key) => store.isSlow(key),
       fetchRange: (range, done) => store.fetchRange(range, done),
       fetchMany: (keys, done) => store.fetchMany(keys, done),
       writeBatch: (operations, done, isAwaited) => store.writeBatch(operations, done, isAwaited),

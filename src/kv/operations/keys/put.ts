@@ -14,6 +14,10 @@ export const put: OperationRule<PutOperation> = {
     visitor.key('write', key);
   },
 
+  visitValueReads({ key, keepValue }, visit) {
+    if (keepValue === true) visit(key);
+  },
+
   apply({ memtables, txn, tables }, context, operation) {
     const { key, value, condition, leaseId = 0, keepValue = false, keepLease = false } = operation;
     // Request validation checks this too. Checking here guarantees that stored records are well formed.

@@ -27,7 +27,7 @@ export class LeaseDeletion implements Prefetch {
 
   /** Deletes the next keys. Returns false if keys remain and the command must yield. */
   advance({ memtables, txn, tables }: OperationState): boolean {
-    for (let i = 0; i < keysPerTickMax; i++) {
+    for (let i = 0; i < keysPerTickMax && !memtables.reader.hasBlocked; i++) {
       const key = this.keys[this.deletedCount];
       if (key === undefined) {
         for (const { id } of this.leases) tables.leases.remove(id);
@@ -39,6 +39,10 @@ export class LeaseDeletion implements Prefetch {
       this.deletedCount++;
     }
     return false;
+  }
+
+  upcomingKeys(): readonly ByteString[] {
+    return this.keys.slice(this.deletedCount, this.deletedCount + keysPerTickMax);
   }
 
   neededRange(): PendingFetch | undefined {

@@ -60,6 +60,8 @@ interface SequentialWrite {
 const keysPerTickMax = 200;
 /** Steps per tick, including those without a lookup. Each takes under a microsecond. */
 const stepsPerTickMax = 1_000;
+/** The most writes per event-loop tick. Each write takes a few microseconds. */
+export const writesPerTickMax = 300;
 
 export class TransactionPlan implements Prefetch {
   /**
@@ -147,10 +149,14 @@ export class TransactionPlan implements Prefetch {
     return this.writes[this.nextWriteIndex++];
   }
 
+  upcomingKeys(): readonly ByteString[] {
+    return this.writes.slice(this.nextWriteIndex, this.nextWriteIndex + writesPerTickMax).map(({ key }) => key);
+  }
+
   neededRange(): PendingFetch | undefined {
     if (this.awaitedRange !== undefined) return this.awaitedRange;
     const { done, value } = this.coroutine.next();
-    if (done === true || this.isTooLarge || this.writeRejection !== undefined) return undefined;
+    if (done === true || this.hasFailed) return undefined;
     if (value !== 'nextTick') this.awaitedRange = value;
     return value;
   }
@@ -163,6 +169,10 @@ export class TransactionPlan implements Prefetch {
   close(): void {
     this.activePrefetch?.close();
     this.activePrefetch = undefined;
+  }
+
+  private get hasFailed(): boolean {
+    return this.isTooLarge || this.writeRejection !== undefined;
   }
 
   private *buildPlan(): Generator<PendingFetch, void, void> {
@@ -181,7 +191,7 @@ export class TransactionPlan implements Prefetch {
     }
     this.branchPath += holds ? '\x01' : '\x00';
     for (const step of holds ? transaction.success : transaction.failure) {
-      if (this.isTooLarge || this.writeRejection !== undefined) return;
+      if (this.hasFailed) return;
       if (step.kind === 'transaction') {
         yield* this.planTransaction(step);
       } else {
@@ -354,11 +364,15 @@ export class TransactionPlan implements Prefetch {
     return this.memtables.head(key);
   }
 
-  /** Called before each store lookup. Yields when the tick's budget is used up. */
+  /** Called before each store lookup. Yields when the tick's budget is used up, or a lookup has waited for the disk. */
   private *yieldIfTickBudgetSpent(): Generator<PendingFetch, void, void> {
-    if (++this.keysThisTick <= keysPerTickMax) return;
-    this.keysThisTick = 0;
-    yield 'nextTick';
+    if (++this.keysThisTick > keysPerTickMax) {
+      this.keysThisTick = 0;
+      yield 'nextTick';
+    } else if (this.memtables.reader.hasBlocked && !this.hasFailed) {
+      // A failed plan ends at its next yield. That point can affect the result, so it must not depend on the disk.
+      yield 'nextTick';
+    }
   }
 
   private *loadWholeSpan(span: KeySpan): Generator<PendingFetch, RangePrefetch, void> {

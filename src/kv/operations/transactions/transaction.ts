@@ -8,11 +8,8 @@ import { bulkLimitsAt } from '../keys/range-prefetch.js';
 import { createAttachCheck } from '../lease-access.js';
 import type { OperationRule } from '../rule.js';
 import { TransactionKeyCounter } from './key-count.js';
-import { TransactionPlan } from './plan.js';
-import { allSteps, visitTransaction, writesValue } from './walk.js';
-
-/** The most writes per event-loop tick. Each write takes a few microseconds. */
-const writesPerTickMax = 300;
+import { TransactionPlan, writesPerTickMax } from './plan.js';
+import { allSteps, visitTransaction, visitValueReads, writesValue } from './walk.js';
 
 export const transaction: OperationRule<TransactionOperation> = {
   growsStore: (operation) => {
@@ -23,6 +20,7 @@ export const transaction: OperationRule<TransactionOperation> = {
   cachesResult: true,
 
   visitKeys: visitTransaction,
+  visitValueReads,
 
   neededRange({ memtables, txn, tables, software }, context, operation) {
     const isDistinct = software.commandLevels.distinctKeys <= context.formatLevel;
@@ -44,7 +42,7 @@ export const transaction: OperationRule<TransactionOperation> = {
     if (plan.isTooLarge) return txn.result('TOO_LARGE', plan.examinedKeyCount);
     const { rejection } = plan;
     if (rejection !== undefined) return txn.result(rejection.code, rejection.step, plan.path);
-    for (let i = 0; i < writesPerTickMax; i++) {
+    for (let i = 0; i < writesPerTickMax && !memtables.reader.hasBlocked; i++) {
       const write = plan.nextWrite();
       if (write === undefined) return txn.result('OK', txn.writeCount, plan.path);
       const { key, value, leaseId = 0 } = write;

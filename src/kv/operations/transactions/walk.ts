@@ -58,6 +58,18 @@ export function visitTransaction(
   for (const step of [...success, ...failure]) visitStep(step, visitor);
 }
 
+/** Visits the single keys whose current value the transaction may read while it is planned. */
+export function visitValueReads(
+  { compare, success, failure }: TransactionOperation,
+  visit: (key: ByteString) => void,
+): void {
+  for (const { kind, of } of compare) if (kind === 'value' && !isSpan(of)) visit(of);
+  for (const step of [...success, ...failure]) {
+    if (step.kind === 'transaction') visitValueReads(step, visit);
+    else if (step.kind === 'mutate' || (step.kind === 'put' && step.keepValue === true)) visit(step.key);
+  }
+}
+
 function visitStep(step: TransactionStep, visitor: TouchedKeyVisitor): void {
   switch (step.kind) {
     case 'put':

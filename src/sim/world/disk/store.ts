@@ -35,6 +35,10 @@ export interface StoreTimes {
 
 const historyEnd = 'V0';
 
+/** The share of stores whose reads are slow about half of the time, and how often that may change. */
+const oftenSlowShare = 0.25;
+const slowPeriodUs = 70_000;
+
 /** One of the two LevelDB databases of a store, as one process has opened it. */
 interface VirtualDatabase {
   readonly snapshotGate: SnapshotGate;
@@ -53,6 +57,8 @@ export class VirtualStore {
   private readonly scheduler: Scheduler;
   private readonly times: StoreTimes;
   private readonly rng: HashRng;
+  /** One bit for each of 32 recurring periods: whether reads are slow in it. */
+  private readonly slowPeriods: number;
   private readonly values = new Map<ByteString, Uint8Array>();
   /** The keys of `values`, ascending. */
   private readonly keys: ByteString[] = [];
@@ -76,6 +82,8 @@ export class VirtualStore {
     this.scheduler = scheduler;
     this.times = times;
     this.rng = new HashRng(seed, `store ${name}`);
+    const slowness = new HashRng(seed, `slow reads ${name}`);
+    this.slowPeriods = slowness.chance(oftenSlowShare) ? Math.floor(slowness.fraction() * 2 ** 32) : 0;
   }
 
   /** The store as `process` sees it. */
@@ -89,6 +97,7 @@ export class VirtualStore {
         open();
         return this.values.get(key);
       },
+      isSlow: (key) => this.isSlow(key),
       // A scan that continues after `close` gets an error instead of failing an assertion.
       fetchRange: (range, done) => {
         const used = [];
@@ -185,6 +194,13 @@ export class VirtualStore {
         deliver();
       });
     });
+  }
+
+  /** Reads are slow during a slow-disk fault, and in random periods, separately for each database. */
+  private isSlow(key: ByteString): boolean {
+    if (this.slowdownFactor > 1) return true;
+    const period = Math.floor(this.scheduler.nowUs / slowPeriodUs) + (isHistoryKey(key) ? 16 : 0);
+    return ((this.slowPeriods >>> (period % 32)) & 1) === 1;
   }
 
   /** Calls `action` when no batch is in flight. */

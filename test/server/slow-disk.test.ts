@@ -1,0 +1,314 @@
+// While the store is slow, reads and the applier fetch their records asynchronously, and get the same results as
+// on a fast store. The store counts the reads that would have blocked the event loop.
+
+import { describe, expect, test, vi } from 'vitest';
+import { defined } from '../../src/base/assert.js';
+import type { ClientCommand, ClientOperation, Command, CommandResult, TransactionStep } from '../../src/kv/commands.js';
+import { currentFormatSupport } from '../../src/kv/format-level.js';
+import { PinnedView } from '../../src/kv/pinned-view.js';
+import { subRevisionMax } from '../../src/kv/records/schema.js';
+import { CurrentVersions } from '../../src/kv/snapshot/current-versions.js';
+import { queuedDiskGetsMax } from '../../src/server/api/disk-gets.js';
+import { Applier } from '../../src/server/replica/applier.js';
+import type { GetRequest } from '../../src/wire/clients/requests.js';
+import type { SlowDatabases } from '../kv/fake-store.js';
+import { Bench, bytes, command, del, ifRevision, openMachine, put, text } from '../kv/helpers.js';
+import { HeavyWorld } from './heavy-world.js';
+import { VirtualTime } from './snapshot-world.js';
+import { FakeCaller } from './websocket-world.js';
+
+const request = { timeoutMs: 1_000, consistency: { kind: 'serializable' }, minRevision: 0 } as const;
+
+function get(requestId: number, key: string, revision = 0): GetRequest {
+  return { kind: 'get', requestId, ...request, revision, key };
+}
+
+function valuesOf({ responses }: FakeCaller): (string | undefined)[] {
+  return responses.map((frame) => {
+    if (frame.kind === 'getResponse') return text(frame.record);
+    return frame.kind === 'error' ? frame.code : frame.kind;
+  });
+}
+
+/** The store holds `a` with the values 1 to 20 at those revisions, and then `b`. */
+function readWorld(slowDatabases: SlowDatabases, cacheBytesMax = 0): HeavyWorld {
+  const world = new HeavyWorld(cacheBytesMax);
+  for (let revision = 1; revision <= 20; revision++) world.apply(command(put('a', `${revision}`), revision));
+  world.apply(command(put('b', 'b'), 21));
+  world.store.slowDatabases = slowDatabases;
+  return world;
+}
+
+describe('reads on a slow store', () => {
+  test.each(['main', 'history', 'both'] as const)('never block, and respond as on a fast one: %s', (slow) => {
+    const [expected, found] = (['none', slow] as const).map((slowDatabases) => {
+      const world = readWorld(slowDatabases);
+      const caller = new FakeCaller();
+      for (let revision = 0; revision <= 22; revision++) world.reads.submit(caller, get(revision, 'a', revision));
+      world.reads.submit(caller, get(30, 'missing'));
+      world.reads.submit(caller, { kind: 'history', requestId: 31, ...request, key: 'a', revision: 9, limit: 5 });
+      const span = { start: 'a', end: 'c', limit: 9, reverse: false, keysOnly: false };
+      world.reads.submit(caller, { kind: 'range', requestId: 32, ...request, ...span, revision: 3 });
+      const conflicting = command(put('a', 'v', ifRevision(99)), 22) as ClientCommand;
+      world.requests.respondToWrite(
+        { caller, requestId: 33, bytes: new Uint8Array(0), command: conflicting },
+        { code: 'CONFLICT', revision: 12, count: 0 },
+      );
+      world.ticks(30);
+      expect(world.store.blockedReadCount).toBe(0);
+      return caller.responses.toSorted((a, b) => a.requestId - b.requestId);
+    });
+    expect(expected).toHaveLength(27);
+    expect(found).toEqual(expected);
+  });
+
+  test('a cached get does not wait for the gets before it', () => {
+    const world = readWorld('both', 1_000_000);
+    const caller = new FakeCaller();
+    world.machine.get('b');
+    world.reads.submit(caller, get(1, 'a'));
+    world.reads.submit(caller, get(2, 'b'));
+    world.time.run(0);
+    expect(valuesOf(caller)).toEqual(['b']);
+    world.tick();
+    expect(valuesOf(caller)).toEqual(['b', '20']);
+  });
+
+  test('a fetched head does not hide a write that was flushed during the fetch', () => {
+    const world = readWorld('main');
+    const { machine, store } = world;
+    const caller = new FakeCaller();
+    world.reads.submit(caller, get(1, 'a'));
+    world.time.run(0);
+    const times = { clusterTimeMs: 0, wallTimeMs: 0 };
+    machine.applyEntry({ index: 22, term: 1, times, commands: [command(put('a', 'new'), 22)] });
+    store.writeBatch(machine.freeze() ?? [], () => machine.flushCompleted());
+    // The batch completes before the fetch, which has read the old head.
+    while (store.waiting > 1) store.step(1);
+    expect(machine.durableAppliedIndex).toBe(22);
+    world.tick();
+    expect(valuesOf(caller)).toEqual(['new']);
+    expect(machine.pinnedMemtables).toBe(0);
+    expect(text(machine.get('a'))).toBe('new');
+  });
+
+  test('a get whose revision is compacted during the fetch is rejected', () => {
+    const world = readWorld('history');
+    const caller = new FakeCaller();
+    world.reads.submit(caller, get(1, 'a', 2));
+    world.time.run(0);
+    world.apply({ kind: 'compactHistory', revision: 21 });
+    expect(valuesOf(caller)).toEqual(['COMPACTED']);
+  });
+
+  test('a disk that hangs gets few fetches, and the queued gets time out', () => {
+    const world = readWorld('both');
+    const caller = new FakeCaller();
+    const count = queuedDiskGetsMax + 500;
+    for (let id = 0; id < count; id++) world.reads.submit(caller, get(id, `key ${id}`));
+    world.time.run(1_100);
+    expect(world.store.waiting).toBeLessThanOrEqual(16);
+    expect(world.reads.pendingReads).toBeLessThan(300);
+    expect(new Set(valuesOf(caller))).toEqual(new Set(['TIMEOUT']));
+    world.ticks(5);
+    expect(caller.responses).toHaveLength(count);
+  });
+
+  test('nothing is sent or fetched for waiting gets after a halt', () => {
+    const world = readWorld('both');
+    const caller = new FakeCaller();
+    for (let id = 0; id < 1_000; id++) world.reads.submit(caller, get(id, `key ${id}`));
+    world.time.run(0);
+    world.reads.halt();
+    world.ticks(5);
+    expect(caller.responses).toEqual([]);
+    expect(world.store.fetches).toBeLessThanOrEqual(24);
+  });
+});
+
+describe('applying on a slow store', () => {
+  const keys = Array.from({ length: 700 }, (_, at) => `key/${at}`);
+  const leaseId = 7;
+
+  function transaction(success: readonly TransactionStep[]): ClientOperation {
+    return { kind: 'transaction', compare: [], success, failure: [] };
+  }
+
+  /**
+   * Applies one entry per list of operations, with an empty cache over a store that holds `keys` under a lease.
+   * The store becomes slow with the given read.
+   */
+  function apply(entries: readonly (readonly ClientOperation[])[], slow: SlowDatabases, slowFromRead = 0) {
+    const bench = new Bench();
+    bench.run({ kind: 'grantLease', leaseId, ttlMs: 60_000 });
+    bench.runAll(keys.map((key) => ({ kind: 'put', key, value: bytes('1'), leaseId })));
+    bench.write();
+    const { store } = bench;
+    const machine = openMachine(store, 0);
+    const firstSlowRead = store.getSyncCount + slowFromRead;
+    Object.defineProperty(store, 'slowDatabases', { get: () => (store.getSyncCount >= firstSlowRead ? slow : 'none') });
+    const first = machine.appliedIndex + 1;
+    let sequence = 0;
+    const commands = entries.map((operations): Command[] => operations.map((each) => command(each, ++sequence)));
+    const results: CommandResult[] = [];
+    const stats = { fetchRounds: 0, blockedPerTickMax: 0, slicesBetweenEntries: 0 };
+    const time = new VirtualTime();
+    const applier: Applier = new Applier(
+      {
+        env: time,
+        config: { sliceMs: 2 },
+        software: currentFormatSupport,
+        stateMachine: machine,
+        store,
+        fail: (error) => expect.unreachable(error.message),
+      },
+      {
+        proposedEntries: {
+          findBatch: (index) => ({
+            times: { clusterTimeMs: 0, wallTimeMs: 0 },
+            writes: (commands[index - first] ?? []).map((each) => ({ command: each as ClientCommand })),
+          }),
+        },
+        isStoreBehind: () => false,
+        applied: (_index, _term, each) => results.push(...each),
+        onSliceApplied: () => void (stats.slicesBetweenEntries += applier.isMidEntry ? 0 : 1),
+      },
+    );
+    applier.enqueue(entries.map((_, at) => ({ index: first + at, term: 1, kind: 'command', payload: bytes('') })));
+    while (results.length < sequence) {
+      const before = store.blockedReadCount;
+      let ticks = 0;
+      time.run(0, () => ticks++ === 1);
+      stats.blockedPerTickMax = Math.max(stats.blockedPerTickMax, store.blockedReadCount - before);
+      if (store.waiting > 0) stats.fetchRounds++;
+      for (let left = store.waiting; left > 0; left--) store.step();
+    }
+    const blockedReads = store.blockedReadCount;
+    store.writeBatch(machine.freeze() ?? [], () => machine.flushCompleted());
+    store.drain();
+    expect(machine.pinnedMemtables).toBe(0);
+    return { outcome: { results, stateHash: machine.stateHash }, blockedReads, ...stats };
+  }
+
+  const increments = keys.map((key): TransactionStep => ({
+    kind: 'mutate',
+    key,
+    how: 'increment',
+    operand: bytes('1'),
+  }));
+  const workloads: [string, ClientOperation[][]][] = [
+    ['puts and deletes', [keys.flatMap((key, at) => [at % 2 === 0 ? put(key, '2') : del(key), put(`new/${at}`, '')])]],
+    ['an entry per put', keys.slice(0, 300).map((key) => [put(key, '2', ifRevision(3))])],
+    ['atomic updates', [[transaction(increments)]]],
+    ['a range delete in a transaction', [[transaction([{ kind: 'deleteRange', start: 'key/', end: 'key0' }])]]],
+    ['the end of a lease', [[{ kind: 'revokeLease', leaseId }]]],
+  ];
+
+  test.each(workloads)('%s: keys are fetched in batches, with the same outcome', (_name, entries) => {
+    const { outcome } = apply(entries, 'none');
+    for (const [slow, slowFromRead] of [
+      ['both', 0],
+      ['history', 0],
+      ['both', 9],
+    ] as const) {
+      const found = apply(entries, slow, slowFromRead);
+      expect(found.outcome).toEqual(outcome);
+      // A read blocks when the store becomes slow, and before a command knows the keys of its range or lease.
+      expect(found.blockedReads).toBeLessThanOrEqual(3);
+      expect(found.fetchRounds).toBeLessThan(30);
+    }
+  });
+
+  const compareValues: ClientOperation = {
+    kind: 'transaction',
+    compare: [{ kind: 'value', of: { start: 'key/10', end: 'key/11' }, relation: '=', value: bytes('1') }],
+    success: [],
+    failure: [],
+  };
+
+  test('lookups that cannot be prefetched run one per tick, and leave moments for a flush', () => {
+    const entries = [[compareValues], [compareValues], [compareValues]];
+    const found = apply(entries, 'both');
+    expect(found.outcome).toEqual(apply(entries, 'none').outcome);
+    expect(found).toMatchObject({ blockedReads: 33, blockedPerTickMax: 1, slicesBetweenEntries: 3 });
+  });
+
+  test('a transaction that fails in two ways has the same result as on a fast store', () => {
+    const failing = transaction([
+      ...new Array<TransactionStep>(100).fill({ kind: 'deleteRange', start: 'key/1', end: 'key0', bulk: true }),
+      { kind: 'putStamped', prefix: 'queue/', value: bytes('') },
+      { kind: 'put', key: 'key/0', value: bytes(''), keepValue: true, leaseId: 8 },
+    ]);
+    const { outcome } = apply([[failing]], 'none');
+    expect(outcome.results).toMatchObject([{ code: 'TOO_LARGE' }]);
+    expect(apply([[failing]], 'both', 1).outcome).toEqual(outcome);
+  });
+});
+
+describe('previous values for watchers on a slow store', () => {
+  /** Two keys were overwritten at revisions 3 and 4, and a watcher has asked for the previous value of the first. */
+  function watchedBench(): Bench {
+    const bench = new Bench();
+    bench.runAll([put('watched/a', '1'), put('other/a', '1'), put('watched/a', '2'), put('other/a', '2')]);
+    bench.run(put('last', ''));
+    const [version] = bench.machine.recentRevisions(2)?.versions ?? [];
+    bench.write();
+    bench.store.slowDatabases = 'history';
+    bench.machine.previousRecord(defined(version, 'the change'));
+    bench.store.blockedReadCount = 0;
+    return bench;
+  }
+
+  test('are prefetched with history and with writes, only where they have been requested', () => {
+    const { machine, store } = watchedBench();
+    const values: (string | undefined)[] = [];
+    machine.readRevisions({ revision: 2, sub: subRevisionMax }, 5, (_error, { versions }) => {
+      values.push(...versions.map((version) => `${text(machine.previousRecord(version))} ${store.blockedReadCount}`));
+    });
+    store.drain();
+    expect(values).toEqual(['1 0', '1 1']);
+    expect(machine.lookupsFor([command(put('watched/b', ''), 1), command(put('third/a', ''), 2)])).toHaveLength(1);
+    const many = Array.from({ length: 100 }, (_, at) => command(put(`watched/${at}`, ''), at + 1));
+    expect(machine.lookupsFor(many).length).toBeLessThan(10);
+  });
+
+  test('history that is compacted during the prefetch is not delivered', () => {
+    const bench = watchedBench();
+    const done = vi.fn();
+    bench.machine.readRevisions({ revision: 2, sub: subRevisionMax }, 5, done);
+    const prefetches = vi.spyOn(bench.store, 'fetchMany');
+    while (bench.store.waiting > 0 && prefetches.mock.calls.length === 0) bench.store.step();
+    bench.one({ kind: 'compactHistory', revision: 4 });
+    bench.store.drain();
+    expect(done.mock.calls).toMatchObject([[{ code: 'COMPACTED' }, { versions: [] }]]);
+  });
+});
+
+test('a backup of the current versions fetches the heads that it then reads synchronously', () => {
+  const bench = new Bench();
+  bench.run(put('a', '1'));
+  const versions = bench.machine.recentRevisions(0)?.versions ?? [];
+  bench.write();
+  const { store } = bench;
+  store.slowDatabases = 'main';
+  const [fetchMany, done] = [vi.spyOn(store, 'fetchMany'), vi.fn()];
+  new CurrentVersions(new PinnedView(store, []), 1).select(versions, done);
+  expect(fetchMany.mock.calls.flatMap(([keys]) => keys)).toEqual(['L/a']);
+  expect(done).not.toHaveBeenCalled();
+  store.drain();
+  expect(done).toHaveBeenCalledWith(undefined, versions);
+});
+
+test('garbage collection on a slow store fetches the records that it then reads synchronously', () => {
+  const bench = new Bench();
+  bench.runAll([put('a', '1'), del('a'), put('b', '1')]);
+  bench.one({ kind: 'compactHistory', revision: 3 });
+  bench.write();
+  const { store, machine } = bench;
+  store.slowDatabases = 'history';
+  const [fetchMany, getSync] = [vi.spyOn(store, 'fetchMany'), vi.spyOn(store, 'getSync')];
+  machine.gc.readSlice(() => store.writeBatch(machine.gc.takeDeletions(), () => undefined));
+  store.drain();
+  expect(getSync).toHaveBeenCalledTimes(2);
+  expect(fetchMany.mock.calls.flatMap(([keys]) => keys)).toEqual(getSync.mock.calls.flat());
+});
