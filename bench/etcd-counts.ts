@@ -1,14 +1,15 @@
 // npm run bench:run -- etcd-counts: the server CPU time of counts and listings through the etcd API, compared with
 // etcd, on three nodes each. Needs Go, the client and etcd (bench/etcd/etcd.sh install, or ETCD_BIN). Takes a minute.
 //
-//   npm run bench:run -- etcd-counts [count] [page] [list] [--seconds 1] [--rounds 3] [--keys 30000] [--no-etcd]
+//   npm run bench:run -- etcd-counts [count] [page] [list] [--seconds 1.5] [--rounds 3] [--keys 30000] [--no-etcd]
 //
 // count: a count of `--keys` keys with values of 1 KB.
 // page: their first 500 with the count, as kube-apiserver requests them.
 // list: all of them in such pages, at the revision of the first.
 // Before each operation, one key in the range is created or deleted; the CPU time includes that write. Requests go
 // to the nodes in turn, as those of etcd's Go client do, and every count is checked. The CPU time is the sum over the
-// three nodes. The systems take turns, and each ratio is the median of the rounds.
+// three nodes. The systems take turns, and each ratio is the median of the rounds. On a busy machine a round has
+// few operations, and the time of idle nodes and of V8's compiler then dominates.
 
 import { connect, type ClientHttp2Session } from 'node:http2';
 import { parseArgs } from 'node:util';
@@ -31,7 +32,7 @@ import {
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
-    seconds: { type: 'string', default: '1' },
+    seconds: { type: 'string', default: '1.5' },
     rounds: { type: 'string', default: '3' },
     keys: { type: 'string', default: '30000' },
     'no-etcd': { type: 'boolean', default: false },
@@ -122,8 +123,14 @@ const workloads: Record<string, Workload> = {
   list: { label: 'full listing', goal: '', read: (lister, count) => lister.list(count) },
 };
 
-/** Repeats a write and a read, and returns the servers' CPU time per repetition in microseconds. */
-async function measure(lister: Lister, workload: Workload, durationSeconds: number): Promise<number> {
+interface Round {
+  readonly operations: number;
+  /** Per operation, summed over the nodes. */
+  readonly cpuMicroseconds: number;
+}
+
+/** Repeats a write and a read. */
+async function measure(lister: Lister, workload: Workload, durationSeconds: number): Promise<Round> {
   const { processes } = lister.system;
   const meter = new CpuMeter(processes);
   let operations = 0;
@@ -131,7 +138,8 @@ async function measure(lister: Lister, workload: Workload, durationSeconds: numb
     await workload.read(lister, await lister.write());
   }
   const { processorMicrosecondsOf } = meter.read(operations);
-  return processes.reduce((sum, { id }) => sum + (processorMicrosecondsOf[id] ?? NaN), 0);
+  const cpuMicroseconds = processes.reduce((sum, { id }) => sum + (processorMicrosecondsOf[id] ?? NaN), 0);
+  return { operations, cpuMicroseconds };
 }
 
 try {
@@ -147,7 +155,10 @@ try {
     if (positionals.length > 0 && !positionals.includes(name)) continue;
     for (const lister of listers) await measure(lister, workload, warmUpRounds * seconds);
     const results = await alternately(listers, Number(values.rounds), (lister) => measure(lister, workload, seconds));
-    rows.push(comparisonRow(`CPU µs per write and ${workload.label}`, workload.goal, results, (used) => used));
+    rows.push(
+      comparisonRow(`CPU µs per write and ${workload.label}`, workload.goal, results, (round) => round.cpuMicroseconds),
+      comparisonRow('  operations per round', '', results, (round) => round.operations),
+    );
   }
   printComparison(systems, rows);
 } finally {
