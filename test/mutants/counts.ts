@@ -25,8 +25,8 @@ const rows: readonly Row[] = [
   [
     'a count includes an interval that ends after its range',
     'counts/interval-counts.ts',
-    '|| interval.end > span.end',
-    '|| interval.start >= span.end',
+    'const to = this.firstEndingAfter(span.end);',
+    'const to = partitionPoint(this.intervals, ({ start }) => start < span.end);',
     scanTest,
   ],
   [

@@ -45,12 +45,14 @@ export class IntervalCounts {
   countedPart(span: KeyInterval): Readonly<CountedInterval> {
     let end = span.start;
     let count = 0;
-    for (let at = this.firstEndingAfter(end); ; at++) {
-      const interval = this.intervals[at];
-      if (interval?.start !== end || interval.end > span.end) return { start: span.start, end, count };
+    const to = this.firstEndingAfter(span.end);
+    for (let at = this.firstEndingAfter(end); at < to; at++) {
+      const interval = this.intervals[at] as CountedInterval;
+      if (interval.start !== end) break;
       count += interval.count;
       end = interval.end;
     }
+    return { start: span.start, end, count };
   }
 
   /**

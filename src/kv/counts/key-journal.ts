@@ -32,6 +32,7 @@ export class KeyJournal {
 
   /** How many keys the span has gained since `revision`, which is `completeAfter` or later. May be negative. */
   growthSince(revision: Revision, { start, end }: KeyInterval): number {
+    if (start === end) return 0;
     let growth = 0;
     for (let at = this.keys.length - 1; at >= 0; at--) {
       const signedRevision = this.signedRevisions[at] as number;
