@@ -12,6 +12,20 @@ function numbered(count: number, prefix = 'k'): string[] {
 }
 
 describe('pages', () => {
+  it('of 500 records take one slice, and read few values beyond their limit', () => {
+    const bench = new Bench();
+    bench.runAll(numbered(1_000).map((key) => put(key, 'value')));
+    bench.write();
+    const fetchRange = vi.spyOn(bench.store, 'fetchRange');
+    const fetchMany = vi.spyOn(bench.store, 'fetchMany');
+    const valuesRead = (): number => fetchMany.mock.calls.splice(0).flatMap(([keys]) => keys).length;
+    // The etcd API requests one more record than its caller.
+    expect(bench.range({ limit: 501 }).more).toBe(true);
+    expect([fetchRange.mock.calls.length, valuesRead()]).toEqual([1, 502]);
+    expect(bench.range({ limit: 600 }).more).toBe(true);
+    expect(valuesRead()).toBe(601);
+  });
+
   it('cover memtables and store in both directions without gaps or duplicates', () => {
     const bench = new Bench();
     const keys = numbered(60);

@@ -35,9 +35,9 @@ export interface RangePage {
 
 /**
  * The most keys in one slice of a scan. Decoding this many keys takes far less than one time slice of the
- * event loop.
+ * event loop. A page of 500, as Kubernetes requests, fits with the keys that show whether there are more.
  */
-export const sliceKeysMax = 500;
+export const sliceKeysMax = 512;
 
 /** See `StateMachine.range`. */
 export function readPage(
@@ -87,6 +87,7 @@ class RangePageBuilder {
       requiredData: keysOnly ? 'heads' : 'values',
       // One extra key shows whether there are more.
       sliceKeys: Math.min(this.recordsMax + 1, sliceKeysMax),
+      visitsExpected: this.recordsMax + 1,
       batchBytes: pageBytesMax,
       throttle,
     };

@@ -31,6 +31,8 @@ export interface ScanPlan {
   readonly requiredData: 'nothing' | 'heads' | 'values';
   /** Keys to examine per slice; 1 or more. */
   readonly sliceKeys: number;
+  /** The number of records after which `visit` ends the scan, if known. Few values are read beyond them. */
+  readonly visitsExpected?: number;
   /** Key and value bytes to read per slice. A single larger version is allowed. */
   readonly batchBytes: number;
   readonly throttle: Throttle;
@@ -70,8 +72,9 @@ interface KeyResolution {
   isAbsent: boolean;
 }
 
-/** Keys resolved at a time. */
-const batchKeys = 256;
+/** Keys resolved at a time. The minimum keeps a scan fast across keys that did not exist at its revision. */
+const batchKeysMax = 256;
+const batchKeysMin = 16;
 /**
  * Up to `syncKeysMax` keys are read synchronously instead of with one fetch per step back, with at most
  * `syncReadsMax` reads per slice, unless the store is slow.
@@ -98,6 +101,7 @@ class Scan {
   private remainingSpan: KeySpan;
   private candidates: readonly KeyWithHead[] = [];
   private position = 0;
+  private visitCount = 0;
   private finished = false;
 
   constructor(source: ScanSource, plan: ScanPlan, visit: RecordVisitor, done: Done) {
@@ -185,6 +189,8 @@ class Scan {
   }
 
   private resolveBatch(): void {
+    const { visitsExpected = Infinity } = this.plan;
+    const batchKeys = Math.min(batchKeysMax, Math.max(batchKeysMin, visitsExpected - this.visitCount));
     const batch: KeyResolution[] = [];
     while (this.position < this.candidates.length && batch.length < batchKeys) {
       const step = this.createKeyResolution(this.candidates[this.position++] as KeyWithHead);
@@ -329,6 +335,7 @@ class Scan {
       const { version } = step;
       // Do not retain delivered versions.
       step.version = undefined;
+      this.visitCount++;
       if (!this.visit(step.key, version ?? step.head, version)) return this.finish(undefined);
     }
     if (to < batch.length) return this.readAndDeliverFrom(batch, to);
