@@ -84,7 +84,8 @@ export interface OrderedStore {
   getSync(key: ByteString): Uint8Array | undefined;
   /**
    * Whether `getSync` is likely to wait for the disk, so that `fetchMany` should be used instead. The result is
-   * the same for all history keys, and the same for all other keys. A store in memory omits this method.
+   * the same for all history keys, and the same for all other keys. A closed store is slow, so a prefetch that
+   * outlasts it ends with the error of a fetch. A store in memory omits this method.
    */
   isSlow?(key: ByteString): boolean;
   /**

@@ -182,6 +182,7 @@ describe('LevelStores', () => {
       threads.mockRestore();
       await close(store);
     }
+    expect(store.isSlow?.('L/a')).toBe(true);
   });
 
   it('remove a store atomically, and finish an interrupted removal', async () => {

@@ -211,7 +211,7 @@ export class LevelStore implements ClosableStore {
   }
 
   isSlow(key: ByteString): boolean {
-    return this.databaseFor(key).isSlow;
+    return this.isClosed || this.databaseFor(key).isSlow;
   }
 
   fetchRange(range: StoreRange, done: (error: Error | undefined, records: readonly StoreRecord[]) => void): void {

@@ -97,7 +97,7 @@ export class VirtualStore {
         open();
         return this.values.get(key);
       },
-      isSlow: (key) => this.isSlow(key),
+      isSlow: (key) => !isOpen || this.isSlow(key),
       // A scan that continues after `close` gets an error instead of failing an assertion.
       fetchRange: (range, done) => {
         const used = [];
