@@ -24,7 +24,15 @@ export class HttpTransport {
     this.signal = signal;
   }
 
-  async send(node: number, { method, query, headers, body, timeoutMs }: HttpRequest): Promise<HttpResult> {
+  async send(node: number, request: HttpRequest): Promise<HttpResult> {
+    const result = await this.sendOnce(node, request);
+    if (this.tls === undefined || typeof result === 'string' || result.status !== 403) return result;
+    // After a CA rotation, a node completes the handshake and then refuses the old certificate.
+    this.close();
+    return this.sendOnce(node, request);
+  }
+
+  private async sendOnce(node: number, { method, query, headers, body, timeoutMs }: HttpRequest): Promise<HttpResult> {
     const agent = (this.agent ??= await this.createAgent());
     if (agent === undefined || this.signal.aborted) return 'unsent';
     const options: RequestOptions = { method, headers, agent, signal: this.signal };
