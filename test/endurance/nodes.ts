@@ -16,6 +16,8 @@ import { longLivedNodeId, type Rig } from './rig.js';
 
 export const nodeIds = ['n1', 'n2', 'n3'];
 const restartableNodeIds = nodeIds.filter((id) => id !== longLivedNodeId);
+/** Longer than a node's reload interval, because a node that is starting may have read the files before a step. */
+const rotationPauseMs = 6_000;
 const attemptsMax = 3;
 const faultDurationMs = 4_000;
 /** The most bursts that are written to provoke a system call. */
@@ -105,7 +107,7 @@ export class Nodes {
   async rotateCa(rig: Rig): Promise<void> {
     const fingerprint = (): string => new X509Certificate(rig.tlsFiles.ca).fingerprint256.slice(0, 11);
     const before = fingerprint();
-    await rig.control.renewCertificates(true, 2_000, rig.signal);
+    await rig.control.renewCertificates(true, rotationPauseMs, rig.signal);
     rig.signal.throwIfAborted();
     if (fingerprint() === before) throw new Error('the CA is unchanged after its rotation');
     rig.confirm('CA rotations', `from ${before} to ${fingerprint()} at ${formatRunTime(rig.elapsedMs)}`);

@@ -16,6 +16,7 @@ import type { Requirement, Requirements } from './requirements.js';
 
 /** The limit of every wait. It is far above any outage of the run, so that a busy machine does not reach it. */
 export const waitMsMax = 150_000;
+const callTimeoutMs = 60_000;
 const pollMs = 250;
 
 /** The node that no event restarts after the upgrade, because a restart would hide a leak. */
@@ -135,14 +136,15 @@ export class Rig {
 
   /** Retries an idempotent call through the errors that faults cause. */
   async retry<T>(call: () => Promise<T>): Promise<T> {
-    let deadlineMs: number | undefined;
-    for (;;) {
+    for (let failingMs = 0; ;) {
+      const startMs = this.elapsedMs;
       try {
         return await call();
       } catch (error) {
-        deadlineMs ??= this.elapsedMs + waitMsMax;
+        // A call may have waited for minutes before it failed, as for a saga during a rollback.
+        failingMs += Math.min(this.elapsedMs - startMs, callTimeoutMs) + pollMs;
         const isTransient = KvorumError.is(error) && (error.retryable || error.outcome === 'unknown');
-        if (!isTransient || this.elapsedMs > deadlineMs) throw error;
+        if (!isTransient || failingMs > waitMsMax) throw error;
         await this.sleep(pollMs);
       }
     }
@@ -151,7 +153,7 @@ export class Rig {
   /** Connects as the root user, bypassing the proxies. `close` closes the client. */
   async connect(options: ConnectOptions = {}): Promise<KvorumClient> {
     const tls = () => this.chaos.tls ?? {};
-    const client = await connect({ endpoints: this.addresses, tls, lazy: true, timeoutMs: 60_000, ...options });
+    const client = await connect({ endpoints: this.addresses, tls, lazy: true, timeoutMs: callTimeoutMs, ...options });
     if (this.signal.aborted) await client.close();
     else this.clients.push(client);
     return client;

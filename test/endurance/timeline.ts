@@ -1,9 +1,10 @@
 // The course of a run: the upgrade under the shop's load, then all loads with rounds of events, then the checks that
 // need a running cluster.
 
-import { setMaxListeners } from 'node:events';
+import { once, setMaxListeners } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { pause } from '../../src/chaos/clock.js';
 import { formatDuration, formatRunTime } from '../../src/chaos/format.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import type { WrittenData } from './backups.js';
@@ -17,10 +18,11 @@ import { Invoices } from './loads/invoices.js';
 import { Monitor } from './monitor.js';
 import type { Nodes } from './nodes.js';
 import type { Requirement } from './requirements.js';
-import { longLivedNodeId, type Rig } from './rig.js';
+import { longLivedNodeId, waitMsMax, type Rig } from './rig.js';
 
 type Event = readonly [Requirement, () => Promise<void>];
 
+const eventMsMax = 3 * waitMsMax;
 /** The interval of the shop's revenue report. */
 const scheduleIntervalMs = 5_000;
 
@@ -151,11 +153,16 @@ export class Timeline {
     const { rig } = this;
     const events = Array.from({ length: rig.form.rounds }, () => round).flat();
     const fromMs = rig.elapsedMs;
+    const ended = once(rig.signal, 'abort');
     const intervalMs = Math.max(0, rig.form.durationMs - fromMs) / (events.length + 0.5);
     for (const [index, [name, perform]] of events.entries()) {
       await rig.guard(name, async () => {
         await rig.sleep(fromMs + (index + 0.5) * intervalMs - rig.elapsedMs);
-        await perform();
+        const done = new AbortController();
+        void pause(eventMsMax, done.signal).then((): void => {
+          if (!done.signal.aborted) rig.fail(name, `the event did not end within ${formatDuration(eventMsMax)}`);
+        });
+        await Promise.race([perform(), ended]).finally(() => done.abort());
       });
     }
   }
@@ -163,8 +170,8 @@ export class Timeline {
   private async checkRetention(): Promise<void> {
     const { rig, monitor } = this;
     await rig.until('the first compaction of history', () => monitor.oldestRevision > 0);
-    // Compaction comes up to a minute after the retention, and an outage may delay it.
-    const dueRevision = monitor.revisionAt(rig.elapsedMs - rig.form.historyKeepMs - 150_000);
+    // Compaction comes up to a minute after the retention, which is in cluster time, and outages delay both.
+    const dueRevision = monitor.revisionAt(rig.elapsedMs - 1.05 * rig.form.historyKeepMs - 150_000);
     if (monitor.oldestRevision < dueRevision)
       throw new Error(`history is compacted to revision ${monitor.oldestRevision}, but ${dueRevision} is overdue`);
     const retention = formatDuration(rig.form.historyKeepMs);
