@@ -65,7 +65,7 @@ test('a long replay pauses after writes, and goes on when they stop', () => {
   for (let count = 0; count < 20; count++) write(world);
   world.bench.store.drain();
   expect(world.hub.stats.behind).toBe(1);
-  world.time.run(20);
+  world.time.run(50);
   world.bench.store.drain();
   expectAllSynced(world);
 });

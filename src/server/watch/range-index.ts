@@ -120,15 +120,15 @@ function rotateLeft<T>(node: Node<T>, right: Node<T>): Node<T> {
   return updateMaxEnd(right);
 }
 
-/** Recomputes the node's `reach` from its children, and returns the node. */
+/** Recomputes the node's `maxEnd` from its children, and returns the node. */
 function updateMaxEnd<T>(node: Node<T>): Node<T> {
-  let reach = node.end;
-  for (const child of [node.left, node.right]) {
-    if (child === undefined || reach === undefined) continue;
-    if (child.maxEnd === undefined || child.maxEnd > reach) reach = child.maxEnd;
-  }
-  node.maxEnd = reach;
+  node.maxEnd = laterEnd(laterEnd(node.end, node.left), node.right);
   return node;
+}
+
+function laterEnd<T>(end: ByteString | undefined, child: Node<T> | undefined): ByteString | undefined {
+  if (child === undefined || end === undefined) return end;
+  return child.maxEnd === undefined || child.maxEnd > end ? child.maxEnd : end;
 }
 
 function compareSpans(a: KeySpan, b: KeySpan): number {

@@ -6,7 +6,7 @@ import type { Millis, TimerHandle, Timers } from '../../base/env.js';
 import type { Watcher } from './watcher.js';
 
 /** Each revision written since the previous pause began adds to the next, so a few writes cost a replay little. */
-const pauseMsPerRevision = 1;
+const pauseMsPerRevision = 2;
 const pauseMsMax = 50;
 /** Each written change allows every watcher to read this many. */
 const readsPerWrite = 2;
