@@ -1,5 +1,5 @@
 // npm run bench:run -- etcd-watches: compares the cost of watches with etcd, both through etcd's Go client on three
-// nodes. Needs Go, the client and etcd (bench/etcd/etcd.sh install, or ETCD_BIN). Takes about 90 seconds.
+// nodes. Needs Go, the client and etcd (bench/etcd/etcd.sh install, or ETCD_BIN). Takes about 2 minutes.
 //
 //   npm run bench:run -- etcd-watches [create] [events] [replay] [--seconds 1] [--rounds 3] [--no-etcd]
 //
@@ -7,7 +7,7 @@
 // at a time. Pipelined, a stream sends all its requests at once, as other clients do.
 // events: server CPU time per delivered event, puts included. 8 clients put 1,500 values of 256 bytes, while 150
 // watches of those keys are created on 50 streams. They start at the first put, or at their creation.
-// replay: the put rate of 64 clients while a watch replays 200,000 events, as a share of the rate without it.
+// replay: the put rate of 64 clients while a watch replays 100,000 events, as a share of the rate without it.
 // CPU time is the sum of the three nodes. The systems take turns, and each ratio is the median of the rounds.
 
 import { spawn } from 'node:child_process';
@@ -31,7 +31,7 @@ const { values, positionals } = parseArgs({
 const rounds = Number(values.rounds);
 const createdWatches = 5_000;
 const connections = 50;
-const historyEvents = 200_000;
+const historyEvents = 100_000;
 /** The servers end cancelled watches within this time, so that work is not counted in the next step. */
 const settleMs = 300;
 
