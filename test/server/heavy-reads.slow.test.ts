@@ -18,7 +18,7 @@ function get(requestId: number, key: string, revision = 0): GetRequest {
 }
 
 function count(requestId: number, revision: number): CountRequest {
-  return { kind: 'count', requestId, timeoutMs: 1_000, ...serializable, revision, start: '', end: undefined };
+  return { kind: 'count', requestId, timeoutMs: 1_000, ...serializable, revision, start: 'k', end: undefined };
 }
 
 function bigPut(sequence: number, key: string, valueBytes: number): Command {
@@ -187,11 +187,13 @@ describe('a read at an old revision', () => {
 
   /** Keys at revision 1, each then written often, with large values. */
   function history(): HeavyWorld {
-    const world = new HeavyWorld();
+    const world = new HeavyWorld(32_768);
     let sequence = 0;
     for (let round = 0; round < 5; round++) {
       for (let key = 0; key < keys; key++) world.apply(bigPut(++sequence, `k${key}`, valueBytes));
     }
+    // These long keys overflow the count cache's journal, so a count at an earlier revision must read history.
+    for (const letter of 'abcde') world.apply(command(put(letter.repeat(4_000), 'v'), ++sequence));
     return world;
   }
 
