@@ -128,6 +128,33 @@ test.each([
   expect(recordsFetched(bench, () => bench.count(1, '', end))).toBe(0);
 });
 
+test('many interleaved listings at past revisions keep their counts when memory is short', () => {
+  const cache = new CountCache(65_536);
+  const [whole, keys] = [{ start: keyAt(0), end: keyAt(1_000) }, keysFrom(0, 1_000)];
+  const revisions = Array.from({ length: 100 }, (_, at) => at + 1);
+  for (const revision of revisions) cache.recordPast(revision, whole, keys);
+  for (const revision of revisions) expect(cache.past(revision).countedPart(whole)).toEqual({ ...whole, count: 1_000 });
+});
+
+test('the counts of ended listings make way for the small intervals of a new one', () => {
+  const cache = new CountCache(65_536);
+  const [whole, keys] = [{ start: keyAt(0), end: keyAt(1_000) }, keysFrom(0, 1_000)];
+  for (let revision = 1; revision <= 100; revision++) cache.recordPast(revision, whole, keys);
+  for (let lookup = 0; lookup < 5_000; lookup++) cache.past(101);
+  cache.recordPast(101, whole, keys);
+  expect(cache.past(101).partToScan({ ...whole, start: keyAt(1) }).end).toBe(keyAt(8));
+});
+
+test('a count of the current revision starts again if that revision is compacted meanwhile', () => {
+  const bench = benchWith(keysFrom(0, 1_000));
+  const counted = bench.startCount();
+  bench.store.step();
+  bench.run(put('z', ''));
+  bench.run({ kind: 'compact', revision: 2 });
+  bench.store.drain();
+  expect(counted).toEqual({ revision: 2, count: 1_001 });
+});
+
 test('an interval that writes have enlarged is split when a count ends inside it', () => {
   const bench = benchWith([keyAt(0)]);
   bench.count();

@@ -16,8 +16,14 @@ const bytesMax = 2 * 1_048_576;
 const bytesPerIntervalKey = 8_192;
 /** About this many paged listings at different past revisions can be in progress without recounting. */
 const pastRevisionsMax = 256;
-/** When memory is short, this many past revisions stay, with larger intervals. */
-const pastRevisionsMin = 16;
+/** A past revision that this many lookups have not used belongs to a listing that has probably ended. */
+const idleLookupCount = 16 * pastRevisionsMax;
+
+interface PastCounts {
+  readonly counts: IntervalCounts;
+  /** The value of `lookupCount` at the last use. */
+  readonly lastLookup: number;
+}
 
 export class CountCache {
   /** The counts after the last write, which may belong to a partly applied entry. Writes update them. */
@@ -26,7 +32,8 @@ export class CountCache {
   readonly intervalKeysMin: number;
   private readonly bytesMax: number;
   /** Counts at revisions that are too old for the journal, least recently used first. They never change. */
-  private readonly pastCounts = new Map<Revision, IntervalCounts>();
+  private readonly pastCounts = new Map<Revision, PastCounts>();
+  private lookupCount = 0;
 
   /** `cacheBytesMax` is the store's total cache budget. 0 disables the cache. */
   constructor(cacheBytesMax: number) {
@@ -50,9 +57,9 @@ export class CountCache {
 
   /** The counts at a past revision, which are empty at first. */
   past(revision: Revision): IntervalCounts {
-    const counts = this.pastCounts.get(revision) ?? new IntervalCounts(this.intervalKeysMin);
+    const counts = this.pastCounts.get(revision)?.counts ?? new IntervalCounts(this.intervalKeysMin);
     this.pastCounts.delete(revision);
-    this.pastCounts.set(revision, counts);
+    this.pastCounts.set(revision, { counts, lastLookup: ++this.lookupCount });
     if (this.pastCounts.size > pastRevisionsMax) this.evictPastRevision();
     return counts;
   }
@@ -67,8 +74,10 @@ export class CountCache {
   recordPast(revision: Revision, span: KeyInterval, keys: readonly ByteString[]): void {
     this.past(revision).record(span, keys);
     while (this.pastBytes() > this.bytesMax) {
-      if (this.pastCounts.size > pastRevisionsMin) this.evictPastRevision();
-      else [...this.pastCounts.values()].reduce((a, b) => (a.bytes >= b.bytes ? a : b)).shrink();
+      // Listings take turns, so evicting one that is in progress would make each of their pages count anew.
+      const all = [...this.pastCounts.values()];
+      if (this.lookupCount - (all[0]?.lastLookup ?? 0) > idleLookupCount) this.evictPastRevision();
+      else all.reduce((a, b) => (a.counts.bytes >= b.counts.bytes ? a : b)).counts.shrink();
     }
   }
 
@@ -79,7 +88,7 @@ export class CountCache {
 
   private pastBytes(): number {
     let sum = 0;
-    for (const { bytes } of this.pastCounts.values()) sum += bytes;
+    for (const { counts } of this.pastCounts.values()) sum += counts.bytes;
     return sum;
   }
 }

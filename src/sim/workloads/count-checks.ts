@@ -1,9 +1,12 @@
 // Follows each range read of a simulated client with counts, and compares them with the keys that it returned.
 // Those keys are themselves checked against the store's history.
 
-import { KvorumError } from '../../base/errors.js';
+import { KvorumError, type ErrorCode } from '../../base/errors.js';
 import type { EngineRange } from '../../client/engine/requests.js';
 import { readAt, type Submitter } from './requests.js';
+
+/** No fault or compaction explains these errors of a count. */
+const unexplainedCodes: readonly ErrorCode[] = ['INTERNAL', 'INVALID_ARGUMENT'];
 
 /** All keys that a range had at a revision. */
 interface Listing {
@@ -21,9 +24,14 @@ export function checkingCounts(engine: Submitter, onCounted: (mismatch: string |
     const end = keys[endIndex] ?? request.end;
     const expected = Math.min(endIndex, keys.length);
     engine.submit({ kind: 'count', start, end, ...readAt(revision, readFrom) }, timeoutMs, (response) => {
-      if (KvorumError.is(response) || response.kind !== 'counted') return;
       const what = `count from ${start} to ${end ?? 'the last key'} at revision ${revision}`;
-      onCounted(response.count === expected ? undefined : `${what} is ${response.count}, but a range had ${expected}`);
+      if (KvorumError.is(response)) {
+        if (unexplainedCodes.includes(response.code)) onCounted(`${what} failed: ${response.message}`);
+      } else if (response.kind !== 'counted') onCounted(`${what} returned a response of kind ${response.kind}`);
+      else
+        onCounted(
+          response.count === expected ? undefined : `${what} is ${response.count}, but a range had ${expected}`,
+        );
     });
   };
   return {
