@@ -28,13 +28,14 @@ describe('the detector of slow reads', () => {
     expect(detector.isSlow).toBe(false);
   });
 
-  test('ignores pauses of the thread, and the time to copy large values', () => {
+  test('ignores pauses of the thread, minor page faults, and the time to copy large values', () => {
     const { detector, read } = createDisk();
     for (let count = 1; count <= 1_000; count++) {
       read(count % 10 === 0 ? 50 : 0.005);
       expect(detector.isSlow).toBe(false);
     }
-    for (let count = 0; count < 100; count++) read(0.5, 1_048_576);
+    for (let count = 0; count < 100; count++) read(0.3);
+    for (let count = 0; count < 100; count++) read(4, 4_194_304);
     expect(detector.isSlow).toBe(false);
   });
 

@@ -15,7 +15,11 @@ export interface SlowReadsOptions {
 /** A read from the page cache takes a few microseconds, plus the time to copy its value. */
 const longReadMs: Millis = 0.08;
 const copiedBytesPerMs = 1_000_000;
-/** Without disk activity, a long read counts if it is the third within this many reads. */
+/**
+ * Without disk activity, a read counts if it is the third this long within `clusterReadsMax` reads. Shorter ones
+ * come in clusters from the page cache too, when the pages of a new table are first mapped.
+ */
+const clusterReadMsMin: Millis = 1;
 const clusterReadsMax = 8;
 /** Reads may block for `blockedMsMax` per period. That is too rare to show in the 99th percentile. */
 const periodMs: Millis = 250;
@@ -29,7 +33,7 @@ const slowMsMax: Millis = 5_000;
 export class SlowReadDetector {
   private readonly options: SlowReadsOptions;
   private readCount = 0;
-  /** The values of `readCount` at the last two long reads, oldest first. */
+  /** The values of `readCount` at the last two reads of `clusterReadMsMin` or more, oldest first. */
   private longReads: readonly [number, number] = [-Infinity, -Infinity];
   private lastDiskActivity: number;
   private periodEndMs: Millis = -Infinity;
@@ -55,8 +59,9 @@ export class SlowReadDetector {
     this.readCount++;
     if (durationMs < longReadMs + bytes / copiedBytesPerMs || this.isSlow) return;
     const [beforeLast, last] = this.longReads;
-    this.longReads = [last, this.readCount];
-    if (!this.takeDiskActivity() && this.readCount - beforeLast >= clusterReadsMax) return;
+    if (durationMs >= clusterReadMsMin) this.longReads = [last, this.readCount];
+    const isClustered = durationMs >= clusterReadMsMin && this.readCount - beforeLast < clusterReadsMax;
+    if (!this.takeDiskActivity() && !isClustered) return;
     const nowMs = this.options.nowMs();
     if (nowMs >= this.periodEndMs) {
       this.periodEndMs = nowMs + periodMs;
