@@ -138,8 +138,6 @@ const loadStopTimeoutMs = 12_000;
 const keyTtlMs = 12_000;
 /** The approximate total request rate against a cluster that responds immediately. */
 export const operationsPerSecond = 400;
-/** The average pause between two operations of a load process's transaction workload. */
-const shopPauseMs = 60;
 export const finalReadClientId = 'final';
 
 export class ChaosRun {
@@ -434,7 +432,7 @@ export class ChaosRun {
           seed: seeds.uint32(),
           clockBase: this.clock.serializedOrigin,
           pauseMs: (clients / operationsPerSecond / loadShare) * 1_000,
-          shopPauseMs: shopPauseMs / loadShare,
+          pauseScale: 1 / loadShare,
           // Compaction would also remove the history of the programs' keys.
           compacts: this.options.control !== undefined && this.options.programs === undefined,
         };

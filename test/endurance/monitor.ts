@@ -12,7 +12,7 @@ import { longLivedNodeId, type Rig } from './rig.js';
  * so resident memory follows the size of the store.
  */
 const memoryMiBMax = 512;
-const checkIntervalMs = 500;
+const checkIntervalMs = 1_000;
 
 export class Monitor {
   readonly samples: Sample[] = [];

@@ -30,7 +30,7 @@ export interface EnduranceOptions extends Omit<NodesOptions, 'dataDirectory'> {
 
 export class EnduranceScenario implements CheckedScenario {
   readonly loadShare = 0.1;
-  readonly statusPollIntervalMs = 500;
+  readonly statusPollIntervalMs = 1_000;
   readonly plan: ChaosPlan;
   readonly repeatCommand: string;
   readonly nodeConfig: Readonly<Record<string, unknown>>;

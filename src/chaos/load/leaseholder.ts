@@ -12,6 +12,8 @@ export interface LeaseholderSettings {
   readonly name: string;
   /** The prefix of all keys written under leases. */
   readonly keyPrefix: string;
+  /** See `LoadSettings`. */
+  readonly pauseScale: number;
 }
 
 export interface LeaseholderContext {
@@ -65,7 +67,7 @@ export class Leaseholder {
           : this.grantManuallyRenewedLease(ttlMs, renewUntilNs),
       );
       if (lease !== undefined) this.context.report(await this.exerciseLease(lease));
-      await pause(readIntervalMs, stopSignal);
+      await pause(readIntervalMs * this.settings.pauseScale, stopSignal);
     }
   }
 

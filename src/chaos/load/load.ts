@@ -28,6 +28,8 @@ const timeoutsMs = [400, 1_500, 4_000, 8_000];
 const longTimeoutsMs = [30_000];
 /** Operations are reported this often. */
 const reportIntervalMs = 100;
+/** The average pause between two operations of the process's transaction workload (shop.ts). */
+const shopPauseMs = 60;
 /** The pause before an HTTP caller repeats a request. */
 const httpBackOffMs = 100;
 
@@ -151,7 +153,7 @@ export class LoadGenerator {
     const { signal } = this.stopController;
     while (!signal.aborted) {
       await shop.step();
-      await pause(prng.fraction() * 2 * this.settings.shopPauseMs, signal);
+      await pause(prng.fraction() * 2 * shopPauseMs * this.settings.pauseScale, signal);
     }
   }
 
@@ -165,17 +167,21 @@ export class LoadGenerator {
   }
 
   private runLockHolder(prng: Prng): Promise<void> {
-    const { id, keyPrefix, endpoints, tls } = this.settings;
-    const holder = new LockHolder({ name: `${id}.holder`, keyPrefix: `${keyPrefix}held/`, endpoints, tls }, prng, {
-      clock: this.clock,
-      report: (record) => this.lockRecords.push(record),
-    });
+    const { id, keyPrefix, endpoints, tls, pauseScale } = this.settings;
+    const holder = new LockHolder(
+      { name: `${id}.holder`, keyPrefix: `${keyPrefix}held/`, endpoints, tls, pauseScale },
+      prng,
+      {
+        clock: this.clock,
+        report: (record) => this.lockRecords.push(record),
+      },
+    );
     return holder.run(this.stopController.signal);
   }
 
   private runLeaseholder(client: KvorumClient, prng: Prng): Promise<void> {
-    const { id, keyPrefix } = this.settings;
-    const settings = { name: `${id}.leaseholder`, keyPrefix: `${keyPrefix}leased/` };
+    const { id, keyPrefix, pauseScale } = this.settings;
+    const settings = { name: `${id}.leaseholder`, keyPrefix: `${keyPrefix}leased/`, pauseScale };
     const leaseholder = new Leaseholder(client, settings, prng, {
       clock: this.clock,
       stopSignal: this.stopController.signal,

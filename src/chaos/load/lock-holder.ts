@@ -14,6 +14,8 @@ export interface LockHolderSettings {
   readonly tls: TlsOptions | undefined;
   /** The prefix of the lock and of the guarded key. */
   readonly keyPrefix: string;
+  /** See `LoadSettings`. */
+  readonly pauseScale: number;
 }
 
 /** The work done while holding the lock or leading. */
@@ -134,7 +136,7 @@ export class LockHolder {
         if (!KvorumError.is(error)) throw error;
         this.report({ kind: 'write', clientId, token, outcome: error.outcome === 'unknown' ? 'unknown' : 'fail' });
       }
-      await pause(writeEveryMs, stopping);
+      await pause(writeEveryMs * this.settings.pauseScale, stopping);
     }
     return until;
   }

@@ -29,8 +29,8 @@ export interface LoadSettings {
   readonly keyTtlMs: number;
   /** Average pause of a logical client between two operations. */
   readonly pauseMs: number;
-  /** Average pause of the transaction workload (shop.ts) between two operations. */
-  readonly shopPauseMs: number;
+  /** Multiplies the pauses of the transaction, lock and lease workloads. */
+  readonly pauseScale: number;
   /** Whether the load may compact history. True only if the run owns the cluster. */
   readonly compacts: boolean;
   /**

@@ -40,7 +40,7 @@ export class Catalog {
 
   async runLists(stop: AbortSignal): Promise<void> {
     let lists = 0;
-    await this.rig.repeat(3_000, stop, async (round) => {
+    await this.rig.repeat(10_000, stop, async (round) => {
       await this.list(round);
       lists++;
     });
@@ -50,7 +50,7 @@ export class Catalog {
 
   async runCounts(stop: AbortSignal): Promise<void> {
     let counts = 0;
-    await this.rig.repeat(1_000, stop, () => this.count(this.kv).then(() => counts++));
+    await this.rig.repeat(3_000, stop, () => this.count(this.kv).then(() => counts++));
     this.rig.confirm('counts', `${counts} exact counts of about ${slotCount} keys`);
   }
 

@@ -1,4 +1,4 @@
-// The keys that the etcd watcher and the event streams follow: a small value several times a second, and bursts of
+// The keys that the etcd watcher and the event streams follow: a small value every second, and bursts of
 // large ones. Each write raises its key's version by one, so a reader notices every missed or repeated event.
 
 import { randomBytes, randomInt } from 'node:crypto';
@@ -11,7 +11,7 @@ import { waitMsMax, type Rig } from '../rig.js';
 export const feedPrefix = 'feed/';
 export const tickKey = `${feedPrefix}tick`;
 const largeKey = `${feedPrefix}large`;
-const tickIntervalMs = 200;
+const tickIntervalMs = 1_000;
 const valuesPerBurst = 8;
 const checksumLength = 10;
 /** The average size of a burst. */

@@ -16,7 +16,7 @@ const Receipt = z.object({
 
 export type Receipt = z.infer<typeof Receipt>;
 
-const startIntervalMs = 2_000;
+const startIntervalMs = 3_000;
 const paymentDelayMs = 2_000;
 /** One invoice in this many becomes a dead letter first. */
 const deadLetterInterval = 5;

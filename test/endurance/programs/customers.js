@@ -6,7 +6,7 @@ import { readJson, writeJson } from '../../../examples/shop/services/files.js';
 import { enableAccess } from '../../../examples/shop/test/access.js';
 import { Customers } from '../../../examples/shop/test/customers.js';
 
-const orderIntervalMs = 2_500;
+const orderIntervalMs = 4_000;
 
 const kv = await connect({ timeoutMs: 180_000 });
 writeJson('tokens.json', await enableAccess(kv));
