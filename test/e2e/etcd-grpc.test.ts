@@ -123,6 +123,17 @@ test('a request that is not gRPC does not get the trailers of a successful call'
   expect((await once(stream, 'trailers'))[0]).toMatchObject({ 'grpc-status': '13' });
 });
 
+test('a call completes if the client shrinks its header table during the response', async () => {
+  const kvs = [{ key: 'a', value: Buffer.alloc(200_000) }];
+  const { dial } = await serve({ unary: () => Promise.resolve({ kvs }) });
+  const session = dial();
+  const stream = open(session, '/etcdserverpb.KV/Range').end(encodeFrame('RangeRequest', { key: 'a' }));
+  await once(stream, 'response');
+  await new Promise((resolve) => session.settings({ headerTableSize: 0 }, resolve));
+  expect(await outcomeOf(stream)).toBe('0');
+  expect(await call(session, request)).toBe('0');
+});
+
 test('any :authority is accepted, also while the header table turns over', async () => {
   const { dial, calls } = await serve();
   const session = dial();

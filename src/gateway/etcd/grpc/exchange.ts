@@ -24,8 +24,11 @@ const responseHeaders = { ':status': 200, 'content-type': 'application/grpc' } a
 const responseOptions = { endStream: false, waitForTrailers: true, sendDate: false } as const;
 const wholeResponseOptions = { ...responseOptions, waitForTrailers: false } as const;
 const okTrailers = { 'grpc-status': '0' } as const;
-/** `okTrailers` as an HPACK literal that is not indexed (RFC 7541 §6.2.2). It ends each stream that sends no trailers. */
-export const encodedOkTrailers = Buffer.from('\x00\x0bgrpc-status\x010', 'latin1');
+/**
+ * `okTrailers` as an HPACK literal that is not indexed (RFC 7541 §6.2.2). It ends each stream that sends no trailers.
+ * It first sets the dynamic table's size to 0, because a size update must follow if the client lowers its limit (§4.2).
+ */
+export const encodedOkTrailers = Buffer.from('\x20\x00\x0bgrpc-status\x010', 'latin1');
 /** A stream with more unsent bytes is not writable. */
 const unsentBytesMax = 262_144;
 

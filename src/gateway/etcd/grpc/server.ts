@@ -89,6 +89,8 @@ export class GrpcServer {
         initialWindowSize: streamWindowBytes,
       },
       maxSessionMemory: sessionMemoryUnlimited,
+      // `encodedOkTrailers` empties the client's dynamic table.
+      maxDeflateDynamicTableSize: 0,
       streamResetBurst: 16 * streamsMax,
       streamResetRate: streamsMax,
     };
