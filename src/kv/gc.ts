@@ -108,7 +108,7 @@ export class GarbageCollector {
         if (failure === undefined) this.slice = slice;
         done(failure);
       };
-      if (error === undefined) this.warmPageCache(slice.deletions, finish);
+      if (error === undefined) this.warmPageCache(slice.deletions, 0, finish);
       else finish(error);
     });
   }
@@ -144,10 +144,11 @@ export class GarbageCollector {
    * Reads ahead the records that `deleteOperations` reads synchronously. The results are not kept,
    * because a flush may change a tombstone.
    */
-  private warmPageCache(deletions: readonly HistoryPosition[], done: Done): void {
+  private warmPageCache(deletions: readonly HistoryPosition[], offset: number, done: Done): void {
     const isSlow = [versionPrefix, livePrefix].some((prefix) => this.store.isSlow?.(prefix) === true);
-    if (deletions.length === 0 || !isSlow) return done(undefined);
-    const storeKeys = deletions.slice(0, warmedRecordsMax).map(({ revision, sub }) => versionKey(revision, sub));
+    if (offset >= deletions.length || !isSlow) return done(undefined);
+    const end = offset + warmedRecordsMax;
+    const storeKeys = deletions.slice(offset, end).map(({ revision, sub }) => versionKey(revision, sub));
     this.store.fetchMany(storeKeys, (error, records) => {
       const tombstoneKeys: ByteString[] = [];
       const addTombstoneKey = (record: Uint8Array | undefined, at: number): void => {
@@ -156,7 +157,7 @@ export class GarbageCollector {
       const failure = error ?? catchKvorumError(() => records.forEach(addTombstoneKey));
       if (failure !== undefined) return done(failure);
       this.store.fetchMany(tombstoneKeys, (tombstoneError) => {
-        if (tombstoneError === undefined) this.warmPageCache(deletions.slice(warmedRecordsMax), done);
+        if (tombstoneError === undefined) this.warmPageCache(deletions, end, done);
         else done(tombstoneError);
       });
     });

@@ -59,4 +59,10 @@ export const slowDiskMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    id: 'SLOW8',
+    name: 'a get that expired during its fetch gets a second response',
+    test: onSlowStore('a disk that hangs gets few fetches'),
+    edits: [{ file: 'server/api/disk-gets.ts', find: 'if (this.runningGets.delete(get)) options', replace: 'options' }],
+  },
 ];

@@ -8,7 +8,7 @@ import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { PinnedView } from '../../src/kv/pinned-view.js';
 import { subRevisionMax } from '../../src/kv/records/schema.js';
 import { CurrentVersions } from '../../src/kv/snapshot/current-versions.js';
-import { queuedDiskGetsMax } from '../../src/server/api/disk-gets.js';
+import { queuedDiskGetsMax, queuedDiskGetsPerCallerMax } from '../../src/server/api/disk-gets.js';
 import { Applier } from '../../src/server/replica/applier.js';
 import type { GetRequest } from '../../src/wire/clients/requests.js';
 import type { SlowDatabases } from '../kv/fake-store.js';
@@ -101,17 +101,42 @@ describe('reads on a slow store', () => {
     expect(valuesOf(caller)).toEqual(['COMPACTED']);
   });
 
-  test('a disk that hangs gets few fetches, and the queued gets time out', () => {
+  test('a disk that hangs gets few fetches, and its gets are rejected once, in time for a retry', () => {
     const world = readWorld('both');
     const caller = new FakeCaller();
-    const count = queuedDiskGetsMax + 500;
-    for (let id = 0; id < count; id++) world.reads.submit(caller, get(id, `key ${id}`));
-    world.time.run(1_100);
+    for (let id = 0; id < 1_000; id++) world.reads.submit(caller, get(id, `key ${id}`));
+    world.time.run(600);
     expect(world.store.waiting).toBeLessThanOrEqual(16);
-    expect(world.reads.pendingReads).toBeLessThan(300);
-    expect(new Set(valuesOf(caller))).toEqual(new Set(['TIMEOUT']));
+    expect(world.reads.pendingReads).toBe(0);
+    expect(new Set(valuesOf(caller))).toEqual(new Set(['UNAVAILABLE']));
     world.ticks(5);
-    expect(caller.responses).toHaveLength(count);
+    expect(caller.responses).toHaveLength(1_000);
+  });
+
+  test('a running get with a long timeout waits 3 s, and a later store failure still stops the node', () => {
+    const world = readWorld('both');
+    const caller = new FakeCaller();
+    const prefetch = vi.spyOn(world.machine, 'prefetch');
+    world.reads.submit(caller, { ...get(1, 'a'), timeoutMs: 60_000 });
+    world.time.run(2_900);
+    expect(valuesOf(caller)).toEqual([]);
+    world.time.run(200);
+    expect(valuesOf(caller)).toEqual(['UNAVAILABLE']);
+    expect(() => prefetch.mock.calls[0]?.[1](new Error('disk failure'))).toThrow('disk failure');
+  });
+
+  test('a burst beyond the queue limit is served in full, and does not delay another caller', () => {
+    const world = readWorld('both');
+    const [busy, other] = [new FakeCaller(), new FakeCaller()];
+    const count = queuedDiskGetsMax + 100;
+    for (let id = 0; id < count; id++) world.reads.submit(busy, get(id, `key ${id}`));
+    world.reads.submit(other, get(1, 'a'));
+    world.time.run(0);
+    while (other.responses.length === 0 && world.store.waiting > 0) world.store.step();
+    expect(valuesOf(other)).toEqual(['20']);
+    expect(busy.responses.length).toBeLessThan(queuedDiskGetsPerCallerMax / 2);
+    for (let tick = 0; tick < count && world.reads.pendingReads > 0; tick++) world.tick();
+    expect(valuesOf(busy)).toEqual(new Array(count).fill(undefined));
   });
 
   test('nothing is sent or fetched for waiting gets after a halt', () => {
@@ -136,9 +161,14 @@ describe('applying on a slow store', () => {
 
   /**
    * Applies one entry per list of operations, with an empty cache over a store that holds `keys` under a lease.
-   * The store becomes slow with the given read.
+   * The store becomes slow with the given read. With `flushEvery`, each time that many entries are flushed.
    */
-  function apply(entries: readonly (readonly ClientOperation[])[], slow: SlowDatabases, slowFromRead = 0) {
+  function apply(
+    entries: readonly (readonly ClientOperation[])[],
+    slow: SlowDatabases,
+    slowFromRead = 0,
+    flushEvery = Infinity,
+  ) {
     const bench = new Bench();
     bench.run({ kind: 'grantLease', leaseId, ttlMs: 60_000 });
     bench.runAll(keys.map((key) => ({ kind: 'put', key, value: bytes('1'), leaseId })));
@@ -151,7 +181,9 @@ describe('applying on a slow store', () => {
     let sequence = 0;
     const commands = entries.map((operations): Command[] => operations.map((each) => command(each, ++sequence)));
     const results: CommandResult[] = [];
-    const stats = { fetchRounds: 0, blockedPerTickMax: 0, slicesBetweenEntries: 0 };
+    const stats = { fetchRounds: 0, blockedPerTickMax: 0, slicesBetweenEntries: 0, pinnedMax: 0, decodedEntries: 0 };
+    const fetchMany = vi.spyOn(store, 'fetchMany');
+    const isFlushDue = (): boolean => machine.appliedIndex - machine.durableAppliedIndex >= flushEvery;
     const time = new VirtualTime();
     const applier: Applier = new Applier(
       {
@@ -164,12 +196,13 @@ describe('applying on a slow store', () => {
       },
       {
         proposedEntries: {
-          findBatch: (index) => ({
-            times: { clusterTimeMs: 0, wallTimeMs: 0 },
-            writes: (commands[index - first] ?? []).map((each) => ({ command: each as ClientCommand })),
-          }),
+          findBatch: (index) => {
+            stats.decodedEntries++;
+            const writes = (commands[index - first] ?? []).map((each) => ({ command: each as ClientCommand }));
+            return { times: { clusterTimeMs: 0, wallTimeMs: 0 }, writes };
+          },
         },
-        isStoreBehind: () => false,
+        isStoreBehind: isFlushDue,
         applied: (_index, _term, each) => results.push(...each),
         onSliceApplied: () => void (stats.slicesBetweenEntries += applier.isMidEntry ? 0 : 1),
       },
@@ -182,12 +215,18 @@ describe('applying on a slow store', () => {
       stats.blockedPerTickMax = Math.max(stats.blockedPerTickMax, store.blockedReadCount - before);
       if (store.waiting > 0) stats.fetchRounds++;
       for (let left = store.waiting; left > 0; left--) store.step();
+      if (!isFlushDue()) continue;
+      store.writeBatch(machine.freeze() ?? [], () => machine.flushCompleted());
+      store.drain();
+      stats.pinnedMax = Math.max(stats.pinnedMax, machine.pinnedMemtables);
+      applier.resume();
     }
     const blockedReads = store.blockedReadCount;
     store.writeBatch(machine.freeze() ?? [], () => machine.flushCompleted());
     store.drain();
     expect(machine.pinnedMemtables).toBe(0);
-    return { outcome: { results, stateHash: machine.stateHash }, blockedReads, ...stats };
+    const fetchedRecords = fetchMany.mock.calls.flatMap(([storeKeys]) => storeKeys).length;
+    return { outcome: { results, stateHash: machine.stateHash }, blockedReads, fetchedRecords, ...stats };
   }
 
   const increments = keys.map((key): TransactionStep => ({
@@ -231,6 +270,20 @@ describe('applying on a slow store', () => {
     const found = apply(entries, 'both');
     expect(found.outcome).toEqual(apply(entries, 'none').outcome);
     expect(found).toMatchObject({ blockedReads: 33, blockedPerTickMax: 1, slicesBetweenEntries: 3 });
+  });
+
+  test('a prefetch is renewed after a flush, so that flushed memtables do not accumulate', () => {
+    const entries = Array.from({ length: 305 }, (_, at) => [transaction(increments.slice(at % 7, (at % 7) + 2))]);
+    const found = apply(entries, 'both', 0, 10);
+    expect(found.outcome).toEqual(apply(entries, 'none').outcome);
+    expect(found).toMatchObject({ pinnedMax: 1, decodedEntries: 305, blockedReads: 0 });
+  });
+
+  test('the keys that a transaction writes are not fetched again and again while it is planned', () => {
+    const entries = [[transaction([{ kind: 'deleteRange', start: 'key/2', end: 'key/5' }, compareValues])]];
+    const found = apply(entries, 'both');
+    expect(found.outcome).toEqual(apply(entries, 'none').outcome);
+    expect(found.fetchedRecords).toBeLessThan(keys.length);
   });
 
   test('a transaction that fails in two ways has the same result as on a fast store', () => {
@@ -311,4 +364,19 @@ test('garbage collection on a slow store fetches the records that it then reads 
   store.drain();
   expect(getSync).toHaveBeenCalledTimes(2);
   expect(fetchMany.mock.calls.flatMap(([keys]) => keys)).toEqual(getSync.mock.calls.flat());
+});
+
+test('garbage collection fetches each record once when it needs several rounds', () => {
+  const bench = new Bench();
+  const keys = Array.from({ length: 300 }, (_, at) => `key/${at}`);
+  bench.runAll([...keys.flatMap((key) => [put(key, '1'), del(key)]), put('last', '')]);
+  bench.one({ kind: 'compactHistory', revision: 601 });
+  bench.write();
+  const { store, machine } = bench;
+  store.slowDatabases = 'history';
+  const [fetchMany, getSync] = [vi.spyOn(store, 'fetchMany'), vi.spyOn(store, 'getSync')];
+  machine.gc.readSlice(() => store.writeBatch(machine.gc.takeDeletions(), () => undefined));
+  store.drain();
+  expect(getSync).toHaveBeenCalledTimes(600);
+  expect(fetchMany.mock.calls.flatMap(([each]) => each).toSorted()).toEqual(getSync.mock.calls.flat().toSorted());
 });

@@ -42,6 +42,8 @@ interface PendingRead {
 interface DiskGet {
   readonly read: PendingRead;
   readonly frame: GetRequest;
+  /** Not the read's `rejectAtMs`, which for a serializable read is too early for a busy disk. */
+  readonly rejectAtMs: Millis;
 }
 
 /** Reads that share one ReadIndex. */
@@ -107,6 +109,8 @@ const callerRevisionWaitersMax = 256;
 const readIndexWaitMsMax = 3_000;
 /** Like `readIndexWaitMsMax`, for a read that waits only for a revision. A healthy follower lags only briefly. */
 const revisionWaitMsMax = 500;
+/** Like `readIndexWaitMsMax`, for a get that waits for this node's disk. */
+const diskWaitMsMax = 3_000;
 
 /** How often the deadlines of waiting reads are checked. */
 const deadlineCheckIntervalMs = 50;
@@ -152,6 +156,9 @@ export class Reads {
         if (this.halted) return;
         if (error === undefined) this.execute(read, true);
         else this.finish(read, errorResponseFor(frame, error));
+      },
+      onStoreError: (error) => {
+        if (!this.halted) throwIfFatal(error);
       },
     });
     this.transactions = new TransactionResponses({
@@ -334,10 +341,10 @@ export class Reads {
 
   private rejectExpiredDiskGets(): void {
     const nowMs = this.options.clock.nowMs();
-    for (const { read, frame } of this.diskGets.take((get) => get.read.deadlineMs <= nowMs)) {
+    for (const { read, frame } of this.diskGets.take((get) => get.rejectAtMs <= nowMs)) {
       this.finish(
         read,
-        errorFrame(frame, 'TIMEOUT', "the read timed out waiting for this node's disk; try another node"),
+        errorFrame(frame, 'UNAVAILABLE', "this node's disk did not return the key in time; try another node"),
       );
     }
   }
@@ -523,7 +530,11 @@ export class Reads {
     const { requestId, key } = frame;
     try {
       const record = this.readInline(key, frame.revision);
-      if (record === 'slow' && !isPrefetched && this.diskGets.add({ read, frame })) return;
+      if (record === 'slow' && !isPrefetched) {
+        const submittedMs = deadlineMs - frame.timeoutMs;
+        const rejectAtMs = submittedMs + Math.min(diskWaitMsMax, frame.timeoutMs / 2);
+        if (this.diskGets.add(caller, { read, frame, rejectAtMs })) return;
+      }
       const revision = frame.revision === 0 ? this.options.stateMachine.revision : frame.revision;
       if (typeof record !== 'string') {
         this.finish(read, { kind: 'getResponse', requestId, revision, record });
@@ -642,8 +653,13 @@ function errorFrame(frame: ReadFrame, code: string, message: string): ResponseFr
   return errorResponse(frame.requestId, code, message);
 }
 
-/** Turns a request's error into a response. Bugs and store failures are rethrown and stop the node. */
-function errorResponseFor(frame: ReadFrame, error: unknown): ResponseFrame {
+/** Rethrows bugs and store failures, which stop the node. */
+function throwIfFatal(error: unknown): asserts error is KvorumError {
   if (!KvorumError.is(error) || isStorageFailure(error)) throw error;
+}
+
+/** Turns a request's error into a response. */
+function errorResponseFor(frame: ReadFrame, error: unknown): ResponseFrame {
+  throwIfFatal(error);
   return errorFrame(frame, error.code, error.message);
 }

@@ -57,6 +57,8 @@ export class Applier {
   /** The entries after the current one that were decoded for a prefetch. */
   private readonly decodedAhead: EntryToApply[] = [];
   private prefetchedThroughIndex: LogIndex = 0;
+  /** The durable applied index when those entries were prefetched. It advances with each flush. */
+  private durableIndexAtPrefetch: LogIndex = 0;
   /** Close the prefetch for the entries through `prefetchedThroughIndex`, and the one for a command's next keys. */
   private readonly closePrefetch: Record<'entries' | 'command', (() => void) | undefined> = {
     entries: undefined,
@@ -164,7 +166,13 @@ export class Applier {
       }
       return false;
     }
-    if (entry.index === this.prefetchedThroughIndex) this.endPrefetch('entries');
+    // A prefetch pins the memtables that are flushed while it is open, outside the memory budget. So it ends after a
+    // flush, and the remaining entries are prefetched again. Memtables that only a read pins are no reason to end it.
+    const hasFlushed = stateMachine.durableAppliedIndex !== this.durableIndexAtPrefetch;
+    if (hasFlushed || entry.index === this.prefetchedThroughIndex) {
+      this.endPrefetch('entries');
+      this.prefetchedThroughIndex = 0;
+    }
     this.currentEntry = undefined;
     this.queuePosition++;
     this.host.applied(entry.index, entry.term, step.results);
@@ -179,14 +187,16 @@ export class Applier {
     const entries = this.currentEntry === undefined ? [] : [this.currentEntry];
     let bytes = 0;
     const first = this.queuePosition + entries.length;
-    for (const entry of this.queue.slice(first, first + prefetchEntriesMax)) {
+    for (const [at, entry] of this.queue.slice(first, first + prefetchEntriesMax).entries()) {
+      const isDecoded = at < this.decodedAhead.length;
       // An entry that cannot be decoded stops the node only once the entries before it are applied.
-      if (catchKvorumError(() => this.decodedAhead.push(this.decode(entry))) !== undefined) break;
+      if (!isDecoded && catchKvorumError(() => this.decodedAhead.push(this.decode(entry))) !== undefined) break;
       bytes += entry.payload.length;
       if (bytes >= prefetchPayloadBytesMax) break;
     }
     entries.push(...this.decodedAhead);
     this.prefetchedThroughIndex = entries.at(-1)?.index ?? 0;
+    this.durableIndexAtPrefetch = this.context.stateMachine.durableAppliedIndex;
     this.prefetch('entries', this.context.stateMachine.lookupsFor(entries.flatMap(({ commands }) => commands)));
   }
 

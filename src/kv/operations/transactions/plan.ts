@@ -95,6 +95,7 @@ export class TransactionPlan implements Prefetch {
   /** The key and value size of each put so far. */
   private readonly putBytesByKey = new Map<ByteString, number>();
   private branchPath = '';
+  private isPlanned = false;
   /** Whether a compared or deleted span exceeds the limits of one command. */
   private isSpanTooLarge = false;
   private readonly keyCount: TransactionKeyCounter;
@@ -150,6 +151,8 @@ export class TransactionPlan implements Prefetch {
   }
 
   upcomingKeys(): readonly ByteString[] {
+    // Planning does not advance through the writes, so each of its yields would fetch the same keys again.
+    if (!this.isPlanned) return [];
     return this.writes.slice(this.nextWriteIndex, this.nextWriteIndex + writesPerTickMax).map(({ key }) => key);
   }
 
@@ -181,6 +184,7 @@ export class TransactionPlan implements Prefetch {
     if (this.sequentialWrites.size > 0 && this.bulkKeys > 0)
       this.isSpanTooLarge ||= this.writes.length > sequentialWritesMax;
     if (this.sequentialWrites.size > 0 && !this.isTooLarge) yield* this.assignSequentialKeys();
+    this.isPlanned = true;
   }
 
   private *planTransaction(transaction: TransactionOperation): Generator<PendingFetch, void, void> {
