@@ -82,6 +82,8 @@ export interface WatchTransport {
 export interface WatchReader {
   /** The watches of one outlet must have the same principal. */
   readonly transport?: WatchTransport | undefined;
+  /** While it is true, new events are not held to be batched with later ones. */
+  readonly isUrgent?: boolean;
   /**
    * The next events, in order. Readers of the same events usually get the same array, by which its encoding can
    * be shared. It must not be changed. Pass `bytes` to `consumed` once they have left the process. `hasMore`
@@ -99,6 +101,8 @@ export interface WatchReader {
 export interface WatchHandle {
   /** Whether the node has already accepted the watch. If not, the reader's first call shows the outcome. */
   isAccepted(): boolean;
+  /** Events that are held to be batched with later ones are delivered in the next ticks. */
+  releaseHeldEvents(): void;
   /** Returns credit. A watch without credit gets no events, and catches up from history later. */
   consumed(bytes: number): void;
   /**

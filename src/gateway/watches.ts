@@ -44,8 +44,9 @@ class LocalWatch implements WatchHandle {
   /** Set once the watch has been opened on the node. */
   stream: { readonly caller: PrincipalCaller; readonly requestId: number } | undefined;
   isEnded = false;
+  readonly reader: WatchReader;
   private readonly context: GatewayContext;
-  private readonly reader: WatchReader;
+  private readonly owner: Watches;
   /** Bytes that the reader has received and not consumed. */
   private heldBytes = 0;
   /** Frames that the node has sent and the reader has not received. Bounded by the credit. */
@@ -54,8 +55,9 @@ class LocalWatch implements WatchHandle {
   creditBytes: number;
   holdUntilMs: Millis = -Infinity;
 
-  constructor(context: GatewayContext, reader: WatchReader, creditBytes: number) {
+  constructor(context: GatewayContext, owner: Watches, reader: WatchReader, creditBytes: number) {
     this.context = context;
+    this.owner = owner;
     this.reader = reader;
     this.creditBytes = creditBytes;
   }
@@ -63,6 +65,10 @@ class LocalWatch implements WatchHandle {
   isAccepted(): boolean {
     if (this.isEnded || this.stream === undefined) return false;
     return this.context.node.local.isAllowed(this.stream.caller, this.stream.requestId);
+  }
+
+  releaseHeldEvents(): void {
+    this.owner.releaseIfHeld(this);
   }
 
   consumed(consumedBytes: number): void {
@@ -147,7 +153,7 @@ export class Watches {
   open(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle {
     const argument = this.isClosed ? stoppedError() : encodeArgument(request, creditBytes);
     if (argument instanceof KvorumError) return this.createRejectedWatch(argument, reader);
-    const watch = new LocalWatch(this.context, reader, creditBytes);
+    const watch = new LocalWatch(this.context, this, reader, creditBytes);
     this.openWithRateLimitRetry(
       watch,
       { principal, transport: reader.transport, argument, creditBytes },
@@ -184,9 +190,13 @@ export class Watches {
     if (frame.kind === 'streamEnd' || watch.creditBytes <= 0) return this.markReady(watch);
     if (!isFirst) return;
     const holdMs = watch.holdUntilMs - clock.nowMs();
-    if (holdMs < holdMsMin) return this.markReady(watch);
+    if (holdMs < holdMsMin || watch.reader.isUrgent === true) return this.markReady(watch);
     this.held.add(watch);
     this.holdTimer ??= timers.set(Math.ceil(holdMs), () => this.releaseHeld());
+  }
+
+  releaseIfHeld(watch: LocalWatch): void {
+    if (this.held.has(watch)) this.markReady(watch);
   }
 
   private releaseHeld(): void {
@@ -207,6 +217,7 @@ export class Watches {
     const handle = rejectedStream(error, ended, (callback) => this.context.env.timers.defer(callback));
     return {
       isAccepted: () => false,
+      releaseHeldEvents: () => undefined,
       consumed: () => undefined,
       syncedRevision: () => undefined,
       close: () => handle.close(),

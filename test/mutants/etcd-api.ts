@@ -128,8 +128,8 @@ export const etcdApiMutants: readonly Mutant[] = [
     [
       'a create request joins a read barrier that is already running',
       'watch/shared-barrier.ts',
-      '(this.next = this.running.then(begin, begin))',
-      'this.running',
+      'of sharing) waiter.resolve();',
+      'of [...sharing, ...this.waiters.splice(0)]) waiter.resolve();',
       'a create request never relies on a read barrier that began before it arrived',
     ],
     [
@@ -140,6 +140,21 @@ export const etcdApiMutants: readonly Mutant[] = [
       'a create request never relies on a read barrier that began before it arrived',
     ],
   ]),
+  {
+    id: 'EWA9',
+    name: 'a watch is reported as created before its access check has passed',
+    edits: [
+      {
+        file: 'server/access/guarded-streams.ts',
+        find: 'isAllowed: () => stream.source !== undefined',
+        replace: 'isAllowed: () => true',
+      },
+    ],
+    test: {
+      file: findTestFile('test/gateway/etcd/auth'),
+      name: 'a watch is reported as created only once its access check has passed',
+    },
+  },
   ...mutantsOf('ELE', 'lease', [
     [
       'a failed keep-alive is reported as TTL 0 (patroni#3595)',

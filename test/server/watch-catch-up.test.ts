@@ -1,6 +1,8 @@
 // Watchers that replay history share their reads, become synced under constant writes, and yield to writes.
 
 import { expect, test, vi } from 'vitest';
+import { ReplayPacer } from '../../src/server/watch/replay-pacer.js';
+import type { Watcher } from '../../src/server/watch/watcher.js';
 import { WatchWorld } from './watch-world.js';
 
 /** The watchers of these tests read all history, but only the first change is theirs. */
@@ -78,4 +80,17 @@ test('a paused replay gains on constant writes, however little time passes', () 
     world.bench.store.drain();
   }
   expectAllSynced(world);
+});
+
+test('a replay may read twice as much as bulk writes add, also between small writes, but never without limit', () => {
+  const pacer = new ReplayPacer({ set: () => ({}) as never, clear: vi.fn(), defer: vi.fn() }, vi.fn());
+  const watcher = { usedAllowance: -Infinity } as Watcher;
+  for (const changes of [3_000, 3_000, Infinity, 3_000]) {
+    pacer.onWritten(30, changes);
+    pacer.onWritten(1, 1);
+    let read = 0;
+    for (; !pacer.isPaused(watcher) && read < 10_000; read += 500) pacer.charge(watcher, 500);
+    expect(read).toBeGreaterThanOrEqual(changes === Infinity ? 2_000 : 6_000);
+    expect(read).toBeLessThan(10_000);
+  }
 });

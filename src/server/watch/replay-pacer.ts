@@ -10,7 +10,7 @@ const pauseMsPerRevision = 2;
 const pauseMsMax = 50;
 /** Each written change allows every watcher to read this many. */
 const readsPerWrite = 2;
-/** A watcher's unused allowance is limited to this many changes. It begins with as many, so a short replay never pauses. */
+/** A watcher begins with an allowance of at least this many changes, so a short replay never pauses. */
 const burstChanges = 2_048;
 
 export class ReplayPacer {
@@ -21,6 +21,11 @@ export class ReplayPacer {
   private nextPauseMs: Millis = 0;
   /** The changes that all writes so far have allowed. `Watcher.usedAllowance` is on the same scale. */
   private allowance = 0;
+  /**
+   * The limit on a watcher's unused allowance. A bulk write raises it to all that the write allows, or a replay
+   * would fall behind such writes. Later writes lower it gradually.
+   */
+  private unusedAllowanceMax = burstChanges;
   /** The current pause ends when `allowance` reaches this. */
   private resumeAllowance = Infinity;
 
@@ -35,7 +40,7 @@ export class ReplayPacer {
 
   /** Accounts for the changes that a watcher has read, and pauses it if they exceed its allowance. */
   charge(watcher: Watcher, changes: number): void {
-    watcher.usedAllowance = Math.max(watcher.usedAllowance, this.allowance - burstChanges) + changes;
+    watcher.usedAllowance = Math.max(watcher.usedAllowance, this.allowance - this.unusedAllowanceMax) + changes;
     if (watcher.usedAllowance <= this.allowance) return;
     if (this.timer === undefined) {
       if (this.nextPauseMs === 0) return this.forgive(watcher);
@@ -46,9 +51,12 @@ export class ReplayPacer {
     this.paused.add(watcher);
   }
 
+  /** `changes` is `Infinity` if their number is unknown. */
   onWritten(revisions: number, changes: number): void {
     this.nextPauseMs = Math.min(pauseMsMax, this.nextPauseMs + revisions * pauseMsPerRevision);
-    this.allowance += Math.min(readsPerWrite * changes, burstChanges);
+    const increment = changes === Infinity ? burstChanges : readsPerWrite * changes;
+    this.allowance += increment;
+    this.unusedAllowanceMax = Math.max(burstChanges, increment, this.unusedAllowanceMax - increment);
     if (this.allowance >= this.resumeAllowance) this.endPause();
   }
 

@@ -1,6 +1,6 @@
 // etcd's Auth service through a follower, in virtual time.
 
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { bytes, EtcdNode, pairs, statusOf } from './harness.js';
@@ -106,6 +106,27 @@ test('a write whose response would read without the right is refused before it t
   ];
   for (const write of writes) expect(await statusOf(write())).toBe(denied);
   expect(pairs((await node.call('KV.Range', { key: 'drop' }, root)).kvs)).toEqual(['drop=kept']);
+});
+
+test('a watch is reported as created only once its access check has passed', async () => {
+  await enable();
+  const start_revision = (await node.call('KV.Put', { key: 'app/1' }, ada)).header?.revision;
+  const stream = node.open('Watch.Watch', ada).send({ create_request: { key: 'x', start_revision } });
+  expect(await stream.take(1)).toMatchObject([{ watch_id: -1n, created: true, canceled: true }]);
+
+  // This watch needs no read barrier, and waits only for a fresh access table, which an isolated node cannot get.
+  const name = followerOf(cluster);
+  cluster.partition(
+    [name],
+    cluster.nodes.filter((other) => other !== name),
+  );
+  const staleAtMs = cluster.now + 10_000;
+  await cluster.waitFor(() => cluster.now >= staleAtMs, { timeoutMs: 30_000 });
+  const opened = vi.spyOn(node.backend, 'watch');
+  stream.send({ create_request: { key: 'app/1', start_revision } });
+  expect(await stream.ended()).toMatch(/^14 /);
+  expect(opened).toHaveBeenCalledTimes(1);
+  expect(stream.responses).toEqual([]);
 });
 
 test('when a token ends, its watch stream ends so that the client logs in again and resumes', async () => {

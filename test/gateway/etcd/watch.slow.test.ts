@@ -109,6 +109,27 @@ describe('creating and cancelling', () => {
     readIndex.mockRestore();
   });
 
+  test('all streams together create a limited number of watches per tick, and take turns', async () => {
+    // Virtual time runs several ticks before promises settle, so this test runs the ticks itself.
+    const ticks: (() => void)[] = [];
+    const deferred = vi.spyOn(node.backend.env.timers, 'defer').mockImplementation((tick) => void ticks.push(tick));
+    const readIndex = vi.spyOn(node.backend, 'readIndex').mockResolvedValue(0);
+    const opened = vi.spyOn(node.backend, 'watch');
+    const requests = Array.from({ length: 3 }, () => ({ create_request: { key: 'crowd' } }));
+    const crowd = Array.from({ length: 300 }, () => node.open('Watch.Watch').send(...requests));
+    const totals: number[] = [];
+    do {
+      for (const tick of ticks.splice(0)) tick();
+      await new Promise((resolve) => setImmediate(resolve));
+      totals.push(opened.mock.calls.length);
+    } while (ticks.length > 0);
+    const transports = opened.mock.calls.map(([, , , reader]) => reader.transport);
+    for (const spy of [opened, readIndex, deferred]) spy.mockRestore();
+    for (const stream of crowd) stream.cancel();
+    expect(totals.slice(0, 4)).toEqual([256, 512, 768, 900]);
+    expect(new Set(transports.slice(0, 512)).size).toBe(300);
+  });
+
   test('a watch from the future gets nothing below its start revision', async () => {
     const revision = await node.put('later');
     const stream = watch({ key: 'later', start_revision: revision + 3 });

@@ -12,6 +12,7 @@ import type { Message } from '../proto/schema.js';
 import type { ReceivedRequests } from '../request-queue.js';
 import type { EtcdCall, Handlers, ResponseStream } from '../service.js';
 import { LargeRevisionPermit } from './assembly-permit.js';
+import { CreateBudget } from './create-budget.js';
 import { SharedReadBarrier } from './shared-barrier.js';
 import { Watcher, type WatcherOwner, type WatchResponse } from './watcher.js';
 
@@ -25,18 +26,25 @@ const progressRetryMsMax = 500;
  * one such request per event-loop tick.
  */
 const unthrottledWatchersMax = 64;
-/** A stream yields to the event loop after this many create requests. */
-const createsPerTickMax = 64;
 /** Silent watches are looked for this many times in each `etcd.progressMs`. */
 const checksPerProgressInterval = 5;
 
+/** What all watch streams of a node share. */
+interface SharedByStreams {
+  readonly permit: LargeRevisionPermit;
+  readonly barrier: SharedReadBarrier;
+  readonly createBudget: CreateBudget;
+}
+
 export function watchService(context: EtcdContext): Handlers {
-  const permit = new LargeRevisionPermit();
+  const { clock, timers } = context.backend.env;
   // The barrier reveals nothing, so it needs no credentials. Each watch has its own access check.
-  const barrierCall = { principal: gatewayPrincipal, timeoutMs: stepTimeoutMs };
-  const barrier = new SharedReadBarrier(() => context.backend.readIndex(barrierCall));
+  const barrier = new SharedReadBarrier(clock, stepTimeoutMs, (timeoutMs) =>
+    context.backend.readIndex({ principal: gatewayPrincipal, timeoutMs }),
+  );
+  const shared = { permit: new LargeRevisionPermit(), barrier, createBudget: new CreateBudget(timers) };
   return {
-    'Watch.Watch': (requests, call, out) => new WatchStream(context, permit, barrier, call, out).serve(requests),
+    'Watch.Watch': (requests, call, out) => new WatchStream(context, shared, call, out).serve(requests),
   };
 }
 
@@ -47,10 +55,10 @@ class WatchStream implements WatcherOwner, WatchTransport {
   readonly call: EtcdCall;
   readonly responses: ResponseStream<WatchResponse>;
   private readonly barrier: SharedReadBarrier;
+  private readonly createBudget: CreateBudget;
   private readonly watchers = new Map<bigint, Watcher>();
   private readonly blockedWatchers = new Set<Watcher>();
   private nextId = 0n;
-  private createCount = 0;
   /** A read barrier has passed that began after the requests of this batch had arrived. */
   private confirmedBatch: number | undefined;
   /** Set while a progress request is unanswered (etcd#17507): the lowest revision that its response may name. */
@@ -63,16 +71,11 @@ class WatchStream implements WatcherOwner, WatchTransport {
   private isEnded = false;
   private settle: (error?: Error) => void = () => undefined;
 
-  constructor(
-    context: EtcdContext,
-    permit: LargeRevisionPermit,
-    barrier: SharedReadBarrier,
-    call: EtcdCall,
-    out: ResponseStream<WatchResponse>,
-  ) {
+  constructor(context: EtcdContext, shared: SharedByStreams, call: EtcdCall, out: ResponseStream<WatchResponse>) {
     this.context = context;
-    this.permit = permit;
-    this.barrier = barrier;
+    this.permit = shared.permit;
+    this.barrier = shared.barrier;
+    this.createBudget = shared.createBudget;
     this.call = call;
     this.responses = out;
   }
@@ -89,6 +92,10 @@ class WatchStream implements WatcherOwner, WatchTransport {
   /** The holder of the permit must complete its revision, or a stalled stream would block other streams. */
   get isWritable(): boolean {
     return this.responses.isWritable || this.permit.isHeldOnTransport(this);
+  }
+
+  get isProgressPending(): boolean {
+    return this.pendingProgressRevision !== undefined;
   }
 
   drained(): Promise<void> {
@@ -161,6 +168,8 @@ class WatchStream implements WatcherOwner, WatchTransport {
       await this.readIndex();
       this.confirmedBatch = batch;
     }
+    const admission = this.createBudget.take();
+    if (admission !== undefined) await admission;
     if (this.isEnded) return;
     const applied = context.cluster().revision;
     const after = start === 0 ? applied : Math.min(start - 1, Number.MAX_SAFE_INTEGER);
@@ -168,7 +177,6 @@ class WatchStream implements WatcherOwner, WatchTransport {
     this.watchers.set(watcher.id, watcher);
     if (request.progress_notify) this.scheduleNotifications();
     await watcher.open(span, after);
-    if (++this.createCount % createsPerTickMax === 0) await this.nextTick();
   }
 
   private async readIndex(): Promise<void> {
@@ -194,6 +202,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
     this.progressRetryMs = progressRetryMsMin;
     this.pendingProgressRevision = this.context.reportedRevision;
     this.respondToProgress();
+    if (this.isProgressPending) for (const watcher of this.watchers.values()) watcher.releaseHeldEvents();
     if (this.watchers.size > unthrottledWatchersMax) await this.nextTick();
   }
 

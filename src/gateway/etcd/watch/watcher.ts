@@ -23,6 +23,7 @@ export interface WatcherOwner {
   readonly responses: ResponseStream<WatchResponse>;
   readonly transport: WatchTransport;
   readonly permit: LargeRevisionPermit;
+  readonly isProgressPending: boolean;
   /** Calls the watcher's `returnCredit` when the stream is writable again. */
   awaitWritable(watcher: Watcher): void;
   /** Answers a create request that is not accepted. */
@@ -100,6 +101,15 @@ export class Watcher implements WatchReader, RevisionCollector {
 
   get transport(): WatchTransport {
     return this.owner.transport;
+  }
+
+  /** A progress response waits for the events of all watches, and Kubernetes' consistent reads wait for it. */
+  get isUrgent(): boolean {
+    return this.owner.isProgressPending;
+  }
+
+  releaseHeldEvents(): void {
+    this.handle?.releaseHeldEvents();
   }
 
   /** Watches the changes after `revision`. Resolves once the create request has been answered. */
