@@ -22,7 +22,7 @@
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { defined } from '../src/base/assert.js';
+import { assertDefined } from '../src/base/assert.js';
 import { benchKey } from '../src/cli/bench/keys.js';
 import { runLoad, type Workload } from '../src/cli/bench/load.js';
 import { startTemporaryCluster } from '../src/cli/bench/temporary-cluster.js';
@@ -118,9 +118,9 @@ async function disableAccess({ access }: KvorumClient): Promise<void> {
 /** Starts three nodes, connects anonymously and writes all keys. */
 async function startCluster(): Promise<Cluster & Side> {
   const own = await startTemporaryCluster({ nodes: 3, ops: [] });
-  closers.push(() => own.end());
+  closers.push(() => own.stopAndRemove());
   const { endpoints, nodes } = own.cluster;
-  const cluster = { endpoints, pids: nodes.map(({ id }) => defined(own.cluster.pid(id), 'a process id')) };
+  const cluster = { endpoints, pids: nodes.map(({ id }) => assertDefined(own.cluster.pid(id), 'a process id')) };
   const connections = await openConnections(cluster);
   await runLoad(connections, puts, { keys, operationsMax: keys, durationMs: Infinity, timeoutMs });
   return { ...cluster, connections };
@@ -167,9 +167,9 @@ async function cpu(): Promise<void> {
   const before = await measure([changed]);
   const after = await measure(values.control ? [changed, changed] : await createSides(changed));
   const rows = operations.map((operation, at) => {
-    const plain = defined(before[at]?.[0], 'the ratio without roles');
-    const disabled = defined(after[at]?.[0], 'the ratio with access control disabled');
-    const enabled = defined(after[at]?.[1], 'the ratio with access control enabled');
+    const plain = assertDefined(before[at]?.[0], 'the ratio without roles');
+    const disabled = assertDefined(after[at]?.[0], 'the ratio with access control disabled');
+    const enabled = assertDefined(after[at]?.[1], 'the ratio with access control enabled');
     const ratios = [
       divideEstimates(disabled, plain),
       divideEstimates(enabled, disabled),
@@ -198,8 +198,8 @@ async function p99MsUntil(client: KvorumClient, end: Promise<unknown>): Promise<
 async function logins(protocol: LoginOptions['protocol']): Promise<void> {
   const { admin, service } = await createUsers(await startCluster());
   await admin.access.enable();
-  const client = defined(service[0], 'a client');
-  const { address } = defined(
+  const client = assertDefined(service[0], 'a client');
+  const { address } = assertDefined(
     (await client.members.list()).find(({ isLeader }) => isLeader),
     'a leader',
   );

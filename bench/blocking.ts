@@ -3,7 +3,7 @@
 // distinguished from waiting for a CPU.
 
 import { promisify } from 'node:util';
-import { clientCommand, kvLimits, type TransactionOperation } from '../src/kv/commands.js';
+import { createClientCommand, kvLimits, type TransactionOperation } from '../src/kv/commands.js';
 import { commandLevels, formatLevels } from '../src/kv/format-level.js';
 import { findDuplicateWrite } from '../src/kv/operations/transactions/duplicate-writes.js';
 import { StateMachine } from '../src/kv/state-machine.js';
@@ -37,7 +37,7 @@ function commandOf(sequence: number): Uint8Array {
   });
   const session = { sessionId: 's'.repeat(16), createdClusterTimeMs: 0, sequence, acknowledgedThrough: 0 };
   const operation = { kind: 'transaction', compare: [], success, failure: [] } as const;
-  return encodeCommand(clientCommand(session, operation, undefined, undefined));
+  return encodeCommand(createClientCommand(session, operation, undefined, undefined));
 }
 
 const store = await openLevelStore(temporaryDirectory());
@@ -54,7 +54,7 @@ for (let round = 1; round <= rounds; round++) {
   let step = timed('the first turn of applying', () => machine.applyEntry(entry));
   while (step.kind !== 'done') step = timed('each further turn', () => machine.applyEntry(entry));
   await promisify(store.writeBatch.bind(store, machine.freeze() ?? []))();
-  machine.flushCompleted();
+  machine.onFlushCompleted();
 }
 console.log(`${machine.revision} transactions of ${kvLimits.commandKeysMax} puts`);
 for (const [part, all] of tookMs) {

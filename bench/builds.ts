@@ -5,9 +5,9 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { defined } from '../src/base/assert.js';
+import { assertDefined } from '../src/base/assert.js';
 import type { NodeProcess } from '../src/cli/bench/processes.js';
-import { freePorts } from '../src/local/local-cluster.js';
+import { findFreePorts } from '../src/local/local-cluster.js';
 import type * as library from '../src/client/index.js';
 import { onCleanup, startProgram, temporaryDirectory } from '../test/e2e/processes.js';
 import { waitTimeoutMs, until } from '../test/waiting.js';
@@ -37,7 +37,7 @@ export interface Build {
 /** Starts three nodes from the built tree in `build`. */
 export async function startBuild(build: string): Promise<Build> {
   const directory = temporaryDirectory();
-  const members = (await freePorts(3)).map((port, at) => ({
+  const members = (await findFreePorts(3)).map((port, at) => ({
     id: `n${at + 1}`,
     address: `127.0.0.1:${port}`,
   }));
@@ -53,7 +53,7 @@ export async function startBuild(build: string): Promise<Build> {
   const options = { endpoints: members.map(({ address }) => address), timeoutMs: waitTimeoutMs };
   const connections = await Promise.all(Array.from({ length: connectionCount }, () => connect(options)));
   for (const client of connections) onCleanup(() => client.close());
-  const client = defined(connections[0], 'the first connection');
+  const client = assertDefined(connections[0], 'the first connection');
   await until(() => client.put('ready', ''), `the cluster of ${build} to serve`);
   return { open: loadedFromHere(connections, processes), processes, endpoints: options.endpoints, client };
 }

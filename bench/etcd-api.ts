@@ -11,7 +11,7 @@
 // The systems take turns, and each ratio is the median of the rounds.
 
 import { parseArgs } from 'node:util';
-import { defined } from '../src/base/assert.js';
+import { assertDefined } from '../src/base/assert.js';
 import { cleanUpAll } from '../test/e2e/processes.js';
 import { aWhile } from '../test/waiting.js';
 import {
@@ -94,7 +94,7 @@ async function compareFailover(systems: readonly System[]): Promise<string[][]> 
     await load.run({ seconds: 0.3 });
     const running = load.run({ seconds: failoverSeconds });
     await aWhile(killAfterMs);
-    process.kill(defined(system.processes[leader], 'leader').pid, 'SIGKILL');
+    process.kill(assertDefined(system.processes[leader], 'leader').pid, 'SIGKILL');
     const { longestPauseMs = NaN } = await running;
     load.close();
     await system.restart(leader);

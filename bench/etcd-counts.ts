@@ -13,7 +13,7 @@
 
 import { connect, type ClientHttp2Session } from 'node:http2';
 import { parseArgs } from 'node:util';
-import { defined } from '../src/base/assert.js';
+import { assertDefined } from '../src/base/assert.js';
 import { CpuMeter } from '../src/cli/bench/processes.js';
 import { encodeFrame } from '../src/gateway/etcd/grpc/framing.js';
 import { decodeMessage } from '../src/gateway/etcd/proto/binary.js';
@@ -91,7 +91,7 @@ class Lister {
   }
 
   private call(turn: number, method: string, frame: Uint8Array): Promise<Buffer> {
-    const session = defined(this.sessions[turn % this.sessions.length], 'session');
+    const session = assertDefined(this.sessions[turn % this.sessions.length], 'session');
     const headers = { ':method': 'POST', ':path': `/etcdserverpb.KV/${method}`, 'content-type': 'application/grpc' };
     return new Promise((resolve, reject) => {
       const chunks: Buffer[] = [];

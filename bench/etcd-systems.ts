@@ -1,9 +1,9 @@
 // Three kvorum nodes beside three etcd members, for the benchmarks that load both through the etcd API.
 
-import { defined } from '../src/base/assert.js';
+import { assertDefined } from '../src/base/assert.js';
 import type { Workload } from '../src/cli/bench/load.js';
 import type { NodeProcess } from '../src/cli/bench/processes.js';
-import { freePorts, LocalCluster, type LocalNode } from '../src/local/local-cluster.js';
+import { findFreePorts, LocalCluster, type LocalNode } from '../src/local/local-cluster.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
 import { startCommand, temporaryDirectory } from '../test/e2e/processes.js';
 import { until } from '../test/waiting.js';
@@ -27,7 +27,7 @@ export interface System {
 export async function startKvorum(): Promise<System> {
   const { nodes, endpoints, clusterFile } = new LocalCluster({
     directory: temporaryDirectory(),
-    ports: await freePorts(3),
+    ports: await findFreePorts(3),
   });
   const start = ({ id, dataDirectory }: LocalNode): NodeProcess => {
     const flags = ['--cluster', clusterFile, '--node', id, '--data-dir', dataDirectory, '--log-level', 'error'];
@@ -38,7 +38,7 @@ export async function startKvorum(): Promise<System> {
     addresses: endpoints,
     processes: nodes.map(start),
     restart(this: System, index) {
-      this.processes = this.processes.with(index, start(defined(nodes[index], 'node')));
+      this.processes = this.processes.with(index, start(assertDefined(nodes[index], 'node')));
     },
   };
 }

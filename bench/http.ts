@@ -13,9 +13,9 @@ import { writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
-import { defined } from '../src/base/assert.js';
+import { assertDefined } from '../src/base/assert.js';
 import { CpuMeter, measureMemory, type NodeProcess } from '../src/cli/bench/processes.js';
-import { freePorts } from '../src/local/local-cluster.js';
+import { findFreePorts } from '../src/local/local-cluster.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
 import {
   cleanUpAll,
@@ -72,7 +72,7 @@ async function startKvorum(): Promise<System> {
 async function startEtcd(): Promise<System> {
   const program = join(process.env['ETCD_BIN'] ?? '', 'etcd');
   const version = /Version: (\S+)/.exec((await run(program, ['--version'])).stdout)?.[1];
-  const [directory, urls] = [temporaryDirectory(), (await freePorts(6)).map((port) => `http://127.0.0.1:${port}`)];
+  const [directory, urls] = [temporaryDirectory(), (await findFreePorts(6)).map((port) => `http://127.0.0.1:${port}`)];
   const members = [0, 1, 2].map((at) => ({
     id: `n${at + 1}`,
     url: urls[at] ?? '',
@@ -173,7 +173,7 @@ async function compareRates(): Promise<void> {
 
 async function measureWatchers(): Promise<void> {
   const { url, processes } = await startKvorum();
-  const residentBytes = (): number => defined(measureMemory(processes)[0], 'the memory of the node').rssAnonBytes;
+  const residentBytes = (): number => assertDefined(measureMemory(processes)[0], 'the memory of the node').rssAnonBytes;
   const put = async (body: string): Promise<unknown> =>
     (await fetch(`${url}/v1/kv/watched`, { method: 'PUT', body })).text();
   await put(value);

@@ -6,7 +6,7 @@ import { chownSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { NodeProcess } from '../src/cli/bench/processes.js';
-import { freePorts } from '../src/local/local-cluster.js';
+import { findFreePorts } from '../src/local/local-cluster.js';
 import { onCleanup, temporaryDirectory } from '../test/e2e/processes.js';
 import { until } from '../test/waiting.js';
 import { countdown, inFlight, payload, repeat, type KitLoad } from './kit-loads.js';
@@ -35,7 +35,7 @@ export async function startPostgres(): Promise<Postgres> {
   if (user !== undefined) chownSync(directory, user.uid, user.gid);
   const options = { cwd: directory, ...user };
   execFileSync(postgresProgram('initdb'), ['-D', 'data', '-U', 'bench', '-A', 'trust', '--no-sync'], options);
-  const [port] = await freePorts(1);
+  const [port] = await findFreePorts(1);
   const address = ['-h', '127.0.0.1', '-p', `${port}`];
   const { pid = 0 } = start(postgresProgram('postgres'), ['-D', 'data', ...address, '-k', ''], options);
   await until(() => execFileSync(postgresProgram('pg_isready'), address), 'PostgreSQL to listen');
@@ -90,7 +90,7 @@ export async function dbosLoad({ url, processes }: Postgres): Promise<KitLoad> {
 }
 
 export async function bullMqLoad(): Promise<KitLoad> {
-  const [port] = await freePorts(1);
+  const [port] = await findFreePorts(1);
   const address = ['--bind', '127.0.0.1', '--port', `${port}`, '--dir', temporaryDirectory()];
   const durability = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
   const { pid = 0 } = start(programOf('redis-server', 'REDIS_BIN'), [...address, ...durability]);

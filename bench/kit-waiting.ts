@@ -15,7 +15,7 @@ import { z } from 'zod';
 import { integerParser } from '../src/cli/terminal/options.js';
 import type { Kvorum, PutStep } from '../src/client/index.js';
 import { task, type Task } from '../src/kit/index.js';
-import { Layout, parseTimedKey } from '../src/kit/task/layout.js';
+import { TaskKeys, parseTimedKey } from '../src/kit/task/layout.js';
 import { cleanUpAll, startCluster } from '../test/e2e/processes.js';
 import { countdown, inFlight, repeat, untilCommitted } from './kit-loads.js';
 
@@ -69,10 +69,10 @@ async function runTasks(kv: Kvorum, jobs: Task<string>, input: string, total: nu
 }
 
 async function copySleepingTask(kv: Kvorum, prefix: string): Promise<void> {
-  const layout = new Layout(prefix);
+  const layout = new TaskKeys(prefix);
   const [timer] = await kv.range({ prefix: layout.delayed, limit: 1 }).all();
   const { id } = parseTimedKey(layout.delayed, timer?.keyText ?? '');
-  const entries = [timer, ...(await kv.getMany([layout.recordPrefix + id, layout.journalEntry(id, 0)]))].flatMap(
+  const entries = [timer, ...(await kv.getMany([layout.recordPrefix + id, layout.journalEntryKey(id, 0)]))].flatMap(
     (entry) => entry ?? [],
   );
   const copy = (n: number): PutStep[] =>

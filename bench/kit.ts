@@ -118,7 +118,7 @@ async function runLong(kv: Kvorum, nodes: readonly NodeProcess[], total: number,
   const jobs = new TaskQueueClient(
     kv,
     'long/',
-    { input: createFormat(Payload, 'input'), output: schemalessFormat },
+    { inputFormat: createFormat(Payload, 'input'), outputFormat: schemalessFormat },
     settings,
   );
   let ticks = countdown(0);

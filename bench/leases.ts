@@ -13,7 +13,7 @@ import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
-import { localProcesses, measureMemory, CpuMeter, type NodeProcess } from '../src/cli/bench/processes.js';
+import { findLocalProcesses, measureMemory, CpuMeter, type NodeProcess } from '../src/cli/bench/processes.js';
 import { connect, type KvorumClient } from '../src/client/index.js';
 import { cleanUpAll, onCleanup, startCluster } from '../test/e2e/processes.js';
 import { aWhile } from '../test/waiting.js';
@@ -194,6 +194,6 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
 }
 for (const [, part] of chosen) {
   const { cluster, client } = await startCluster();
-  await part({ endpoints: cluster.endpoints, client, nodes: await localProcesses(client) });
+  await part({ endpoints: cluster.endpoints, client, nodes: await findLocalProcesses(client) });
   await cleanUpAll();
 }

@@ -12,7 +12,7 @@ import { encodeFrame } from '../src/gateway/etcd/grpc/framing.js';
 import { toJson } from '../src/gateway/etcd/proto/json.js';
 import { grpcPath, methods, type MethodName } from '../src/gateway/etcd/proto/methods.js';
 import type { MessageInit } from '../src/gateway/etcd/proto/schema.js';
-import { changesAfter } from '../src/gateway/http/watch-queue.js';
+import { watchRequestAfter } from '../src/gateway/http/watch-queue.js';
 import { encodeClientFrames } from '../src/wire/clients/request-codec.js';
 import type { ClientFrame } from '../src/wire/clients/requests.js';
 import { decodeServerFrames } from '../src/wire/clients/response-codec.js';
@@ -150,7 +150,7 @@ export class Native extends Protocol {
         kind: 'openStream',
         requestId: at + 1,
         topic: watchTopic,
-        argument: encodeWatchRequest(changesAfter([{ start: key, end: `${key}\0` }], after)),
+        argument: encodeWatchRequest(watchRequestAfter([{ start: key, end: `${key}\0` }], after)),
         creditBytes: isStalled ? 16 * 1_048_576 : 262_144,
       })),
     );

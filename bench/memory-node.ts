@@ -3,8 +3,8 @@
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { defined } from '../src/base/assert.js';
-import { localCertificates } from '../src/cli/certificates/local.js';
+import { assertDefined } from '../src/base/assert.js';
+import { ensureLocalCertificates } from '../src/cli/certificates/local.js';
 import type { KvorumClient } from '../src/client/index.js';
 import { LocalCluster } from '../src/local/local-cluster.js';
 import { commandPath, connectTo, onCleanup, startProgram, temporaryDirectory } from '../test/e2e/processes.js';
@@ -49,11 +49,11 @@ export async function startMeasuredNode(binary: string, isSecure: boolean): Prom
   const cluster = new LocalCluster({
     directory: temporaryDirectory(),
     ports: await freePorts(1),
-    certificates: isSecure ? localCertificates : undefined,
+    certificates: isSecure ? ensureLocalCertificates : undefined,
   });
   onCleanup(() => cluster.stopAll());
   const { nodes, clusterFile, tls } = cluster;
-  const { id, address, dataDirectory } = defined(nodes[0], 'the node');
+  const { id, address, dataDirectory } = assertDefined(nodes[0], 'the node');
   const preload = ['--import', `data:text/javascript,${encodeURIComponent(probe)}`];
   const flags = ['--cluster', clusterFile, '--node', id, '--data-dir', dataDirectory, '--log-level', 'error'];
   const node = startProgram(binary, [...preload, commandPath, 'start', ...flags], { keepsInput: true });
@@ -72,7 +72,10 @@ export async function startMeasuredNode(binary: string, isSecure: boolean): Prom
       }),
     async sample() {
       node.child.stdin?.write('\n');
-      const printed = await Promise.race([once(defined(node.child.stdout ?? undefined, 'stdout'), 'data'), exited]);
+      const printed = await Promise.race([
+        once(assertDefined(node.child.stdout ?? undefined, 'stdout'), 'data'),
+        exited,
+      ]);
       if (typeof printed === 'string') throw new Error(printed);
       return JSON.parse(String(printed[0])) as Sample;
     },

@@ -10,7 +10,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { freePorts } from '../src/local/local-cluster.js';
+import { findFreePorts } from '../src/local/local-cluster.js';
 import { connect, type KvorumClient } from '../src/client/index.js';
 import {
   cleanUpAll,
@@ -144,7 +144,7 @@ class SupervisedNode {
 
 async function startNodes(): Promise<SupervisedNode[]> {
   const directory = temporaryDirectory();
-  const ports = await freePorts(3);
+  const ports = await findFreePorts(3);
   const nodes = ports.map((port, index) => new SupervisedNode(`n${index + 1}`, `127.0.0.1:${port}`, directory));
   const members = nodes.map(({ id, address }) => ({ id, address }));
   writeFileSync(join(directory, 'cluster.json'), JSON.stringify({ members }));

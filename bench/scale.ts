@@ -15,8 +15,8 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { benchKey } from '../src/cli/bench/keys.js';
 import { measureMemory } from '../src/cli/bench/processes.js';
-import { freePorts, LocalCluster } from '../src/local/local-cluster.js';
-import { savedPorts } from '../src/cli/commands/dev-directory.js';
+import { findFreePorts, LocalCluster } from '../src/local/local-cluster.js';
+import { readSavedPorts } from '../src/cli/commands/dev-directory.js';
 import { integerParser } from '../src/cli/terminal/options.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
 import type { KvorumClient } from '../src/client/index.js';
@@ -65,7 +65,7 @@ async function fill(client: KvorumClient, keys: number): Promise<void> {
 
 async function startLoaded(keys: number): Promise<Loaded> {
   const directory = join(values.directory ?? temporaryDirectory(), String(keys));
-  const ports = savedPorts(directory) ?? (await freePorts(3));
+  const ports = readSavedPorts(directory) ?? (await findFreePorts(3));
   const cluster = new LocalCluster({ directory, ports, logLevel: 'error' });
   onCleanup(() => cluster.stopAll());
   cluster.startAll();

@@ -18,7 +18,7 @@ import { benchKey } from '../src/cli/bench/keys.js';
 import { integerParser } from '../src/cli/terminal/options.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
 import type { KvorumClient } from '../src/client/index.js';
-import { freePorts } from '../src/local/local-cluster.js';
+import { findFreePorts } from '../src/local/local-cluster.js';
 import { cleanUpAll, connectTo, onCleanup, temporaryDirectory } from '../test/e2e/processes.js';
 import { aWhile } from '../test/waiting.js';
 import { machineName } from './machine.js';
@@ -127,7 +127,7 @@ function percentile(sorted: readonly number[], share: number): number {
 }
 
 try {
-  const address = `127.0.0.1:${(await freePorts(1)).join()}`;
+  const address = `127.0.0.1:${(await findFreePorts(1)).join()}`;
   const takeNodeStats = await startNode(address);
   const [reader, other] = [await connectTo([address]), await connectTo([address])];
   await fill(other);

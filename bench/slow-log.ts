@@ -8,7 +8,7 @@ import { parseArgs } from 'node:util';
 import { MetricSamples } from '../src/cli/doctor/samples.js';
 import { integerListParser, integerParser } from '../src/cli/terminal/options.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
-import type { Batch } from '../src/server/api/proposals.js';
+import type { ProposalBatch } from '../src/server/api/proposals.js';
 import { SlowRequests, type TimedRead } from '../src/server/api/slow-requests.js';
 import { systemClock } from '../src/server/platform.js';
 import { cleanUpAll, currentLeader, startCluster, steadyLeader } from '../test/e2e/processes.js';
@@ -23,20 +23,20 @@ const value = new Uint8Array(256);
 /** The calls that a leader makes for one log entry, or for one ReadIndex round. */
 function batchWork(operation: 'put' | 'get', size: number): () => void {
   const log = new SlowRequests({ clock: systemClock, thresholdMs: Infinity, report: () => undefined });
-  const batches = [{ writes: new Array(size).fill({}) } as unknown as Batch];
-  const read = { frame: { kind: 'get', timeoutMs: 0 }, deadlineMs: 0 } as { times: unknown } & TimedRead;
+  const batches = [{ writes: new Array(size).fill({}) } as unknown as ProposalBatch];
+  const read = { frame: { kind: 'get', timeoutMs: 0 }, deadlineMs: 0 } as { readIndexTimes: unknown } & TimedRead;
   if (operation === 'get') {
     return () => {
-      Object.assign(read, { times: { startedMs: 0, confirmedMs: log.nowMs(), appliedMs: log.nowMs() } });
-      for (let count = 0; count < size; count++) log.readFinished(read, true);
+      Object.assign(read, { readIndexTimes: { startedMs: 0, confirmedMs: log.nowMs(), appliedMs: log.nowMs() } });
+      for (let count = 0; count < size; count++) log.onReadFinished(read, true);
     };
   }
   return () => {
-    for (let count = 0; count < size; count++) log.writeQueued(value.length);
-    log.proposed(batches, 1);
-    log.synced();
-    log.committed(1);
-    log.applied(1);
+    for (let count = 0; count < size; count++) log.onWriteQueued(value.length);
+    log.onProposed(batches, 1);
+    log.onLogSynced();
+    log.onCommitted(1);
+    log.onEntryApplied(1);
   };
 }
 

@@ -13,8 +13,8 @@ import { parseArgs } from 'node:util';
 import { BackupDecoder } from '../src/backup/decoder.js';
 import { integerParser } from '../src/cli/terminal/options.js';
 import { connect, KvorumError, type KvorumClient } from '../src/client/index.js';
-import { ContentHash, hashHex, hashRecord } from '../src/kv/state-hash.js';
-import { freePorts, LocalCluster } from '../src/local/local-cluster.js';
+import { ContentHash, formatHashHex, hashRecord } from '../src/kv/state-hash.js';
+import { findFreePorts, LocalCluster } from '../src/local/local-cluster.js';
 import {
   connectTo,
   currentLeader,
@@ -107,7 +107,7 @@ async function verifyBackup(client: KvorumClient, currentOnly: boolean): Promise
   const sum = new ContentHash();
   for (const [high, low] of hashes.values()) sum.add(high, low);
   assert.equal(
-    hashHex(sum.high, sum.low),
+    formatHashHex(sum.high, sum.low),
     backup.header.contentHash,
     `wrong backup of revision ${backup.header.revision}`,
   );
@@ -195,10 +195,10 @@ try {
   const crash = new Promise<never>((_resolve, reject) => (crashed = reject));
   const cluster = new LocalCluster({
     directory: temporaryDirectory(),
-    ports: await freePorts(3),
+    ports: await findFreePorts(3),
     config,
-    onExit: (nodeId, { expected, lastLines }) => {
-      if (!expected) crashed(new Error(`${nodeId} exited:\n${lastLines.join('\n')}`));
+    onExit: (nodeId, { wasExpected, lastLogLines }) => {
+      if (!wasExpected) crashed(new Error(`${nodeId} exited:\n${lastLogLines.join('\n')}`));
     },
   });
   onCleanup(() => cluster.stopAll());

@@ -13,7 +13,7 @@ import { once } from 'node:events';
 import { connect as connectTls, type EphemeralKeyInfo } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { defined } from '../src/base/assert.js';
+import { assertDefined } from '../src/base/assert.js';
 import { runLoad, type LoadResult, type Workload } from '../src/cli/bench/load.js';
 import { startTemporaryCluster } from '../src/cli/bench/temporary-cluster.js';
 import { CpuMeter, type NodeProcess, type CpuUsage } from '../src/cli/bench/processes.js';
@@ -55,7 +55,7 @@ const closers: (() => unknown)[] = [];
 /** Starts three nodes and writes all keys. */
 async function startSide(isSecure: boolean): Promise<Side> {
   const own = await startTemporaryCluster({ nodes: 3, ops: [], tls: isSecure });
-  closers.push(() => own.end());
+  closers.push(() => own.stopAndRemove());
   const { endpoints, tls, nodes } = own.cluster;
   const connections = await Promise.all([1, 2, 3, 4].map(() => connect({ endpoints, tls, timeoutMs })));
   closers.push(() => Promise.all(connections.map((client) => client.close())));
@@ -124,13 +124,13 @@ async function negotiatedParameters({ address, tls }: StormOptions): Promise<str
 
 async function storm(): Promise<void> {
   const side = await startSide(true);
-  const client = defined(side.connections[0], 'a client');
+  const client = assertDefined(side.connections[0], 'a client');
   const { leader = '', term, nodes } = await client.status();
-  const { address } = defined(
+  const { address } = assertDefined(
     nodes.find(({ id }) => id === leader),
     'a leader',
   );
-  const crowd = { address, tls: defined(side.tls, 'certificates'), count };
+  const crowd = { address, tls: assertDefined(side.tls, 'certificates'), count };
   console.log(await negotiatedParameters(crowd));
   const [first, second] = [await prepareStorm(crowd), await prepareStorm(crowd)];
   await load(side, { ...puts, clients: 1 }, 5 * roundMs);

@@ -15,7 +15,7 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { measureMemory, CpuMeter, localProcesses, type NodeProcess } from '../src/cli/bench/processes.js';
+import { measureMemory, CpuMeter, findLocalProcesses, type NodeProcess } from '../src/cli/bench/processes.js';
 import type { KvorumClient, WatchOptions } from '../src/client/index.js';
 import { cleanUpAll, onCleanup, startCluster } from '../test/e2e/processes.js';
 import { aWhile } from '../test/waiting.js';
@@ -275,6 +275,6 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
 }
 for (const [, part] of chosen) {
   const { cluster, client: writer } = await startCluster();
-  await part({ endpoints: cluster.endpoints, writer, nodes: await localProcesses(writer) });
+  await part({ endpoints: cluster.endpoints, writer, nodes: await findLocalProcesses(writer) });
   await cleanUpAll();
 }

@@ -55,7 +55,10 @@ test('an open watch does not keep the block that its request was encoded in', as
   const ends: unknown[] = [];
   const blocks = Array.from({ length: 20 }, () => {
     const block = startBlock();
-    backend.watch(request, anonymousPrincipal, 1_024, { events: () => undefined, end: (error) => ends.push(error) });
+    backend.watch(request, anonymousPrincipal, 1_024, {
+      onEvents: () => undefined,
+      onEnd: (error) => ends.push(error),
+    });
     return block;
   });
   startBlock();

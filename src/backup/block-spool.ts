@@ -18,7 +18,7 @@ export interface SpoolOptions {
 }
 
 /** Loaded on first use, because the client imports this file and only a large backup needs the file system. */
-const fs = () => process.getBuiltinModule('node:fs');
+const loadFs = () => process.getBuiltinModule('node:fs');
 
 const memoryBytesDefault = 16 * mebibyte;
 /** The limit in memory if no directory is writable, as in a container with a read-only file system. */
@@ -57,7 +57,7 @@ export class BlockSpool {
       this.bytesSinceSpaceCheck = blockBytes;
       await checkFreeSpace?.();
     }
-    await this.transferFully(fs().write, block, this.fileBlockCount);
+    await this.readOrWriteFully(loadFs().write, block, this.fileBlockCount);
     return memoryBlocks.length + this.fileBlockCount++;
   }
 
@@ -66,7 +66,7 @@ export class BlockSpool {
     const kept = this.memoryBlocks[number];
     if (kept !== undefined) return kept;
     const block = Buffer.allocUnsafe(this.blockBytes);
-    await this.transferFully(fs().read, block, number - this.memoryBlocks.length);
+    await this.readOrWriteFully(loadFs().read, block, number - this.memoryBlocks.length);
     return block;
   }
 
@@ -75,15 +75,15 @@ export class BlockSpool {
     this.memoryBlocks = [];
     this.file = undefined;
     // The contents are no longer needed, so a failure loses nothing.
-    if (file !== undefined) await promisify(fs().close)(file.descriptor).catch(() => undefined);
+    if (file !== undefined) await promisify(loadFs().close)(file.descriptor).catch(() => undefined);
   }
 
   private async createFile(): Promise<void> {
     for (const directory of new Set([this.options.directory ?? tmpdir(), tmpdir()])) {
       const path = join(directory, `kvorum-verify-${randomUUID()}.partial`);
       try {
-        this.file = { descriptor: await promisify(fs().open)(path, 'wx+', 0o600), directory };
-        await promisify(fs().unlink)(path);
+        this.file = { descriptor: await promisify(loadFs().open)(path, 'wx+', 0o600), directory };
+        await promisify(loadFs().unlink)(path);
       } catch (error) {
         this.openFailure = error as Error;
       }
@@ -91,7 +91,7 @@ export class BlockSpool {
     }
   }
 
-  private async transferFully(call: FileIoFunction, block: Buffer, position: number): Promise<void> {
+  private async readOrWriteFully(call: FileIoFunction, block: Buffer, position: number): Promise<void> {
     const { descriptor = -1 } = this.file ?? {};
     for (let at = 0; at < block.length;) {
       at += await new Promise<number>((resolve, reject) => {

@@ -66,7 +66,7 @@ function writeVersion(body: Buffer, at: number, version: SavedVersion): number {
 }
 
 /** Progress through the versions of a backup. */
-export interface VersionsProgress {
+export interface VersionCheckProgress {
   /** History position of the last version read. */
   readonly position: HistoryPosition;
   readonly totals: BackupTotals;
@@ -78,14 +78,14 @@ export interface VersionsProgress {
  */
 export function checkVersions(
   body: Buffer,
-  before: VersionsProgress,
+  before: VersionCheckProgress,
   revisionMax: number,
   valueBytesMax: number,
-): VersionsProgress | string {
+): VersionCheckProgress | string {
   let { revision: last, sub: lastSub } = before.position;
   let { versions, deletions, bytes } = before.totals;
   for (let at = 0; at < body.length;) {
-    const end = endOfVersion(body, at, valueBytesMax);
+    const end = findVersionEnd(body, at, valueBytesMax);
     if (typeof end === 'string') return end;
     const revision = uint64At(body, at);
     const sub = body.readUInt32BE(at + 8);
@@ -106,7 +106,7 @@ export function checkVersions(
   };
 }
 
-function endOfVersion(body: Buffer, at: number, valueBytesMax: number): number | string {
+function findVersionEnd(body: Buffer, at: number, valueBytesMax: number): number | string {
   if (at + versionHeaderBytes > body.length) return 'the frame ends inside a version';
   const kind = body[at + 12];
   const keyBytes = body.readUInt16BE(at + 13);

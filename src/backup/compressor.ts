@@ -24,11 +24,11 @@ export class BackupCompressor {
   private readonly writer = new FrameWriter();
   private readonly pendingFrames: PendingFrame[] = [];
   private incompressibleCount = 0;
-  private readonly inFlightMax: number;
+  private readonly inFlightFramesMax: number;
 
-  /** With `inFlightMax` 0, one frame is deflated at a time and none is held back. */
-  constructor(inFlightMax = inFlightFramesDefault) {
-    this.inFlightMax = inFlightMax;
+  /** With `inFlightFramesMax` 0, one frame is deflated at a time and none is held back. */
+  constructor(inFlightFramesMax = inFlightFramesDefault) {
+    this.inFlightFramesMax = inFlightFramesMax;
   }
 
   /**
@@ -47,7 +47,7 @@ export class BackupCompressor {
     // may never be awaited.
     compressed?.catch(() => undefined);
     this.pendingFrames.push({ frame, compressed });
-    const dueCount = Math.max(0, this.pendingFrames.length - (kind === 'versions' ? this.inFlightMax : 0));
+    const dueCount = Math.max(0, this.pendingFrames.length - (kind === 'versions' ? this.inFlightFramesMax : 0));
     const packed: Uint8Array[] = [];
     for (const due of this.pendingFrames.splice(0, dueCount)) packed.push(this.write(due.frame, await due.compressed));
     return packed;

@@ -37,7 +37,7 @@ const allowedNextKinds: Readonly<Record<FrameKind | 'nothing', readonly FrameKin
 };
 
 export class BackupDecoder {
-  private readonly frames = new FrameReader();
+  private readonly frameReader = new FrameReader();
   private lastFrameKind: FrameKind | 'nothing' = 'nothing';
   private revision = 0;
   private valueBytesMax: number = kvLimits.valueBytesMax;
@@ -48,11 +48,11 @@ export class BackupDecoder {
 
   /** Bytes of the file parsed so far. */
   get bytesRead(): number {
-    return this.frames.bytesRead;
+    return this.frameReader.bytesRead;
   }
 
   /** Revision of the last version read; 0 before the first. */
-  get revisionRead(): number {
+  get lastRevisionRead(): number {
     return this.position.revision;
   }
 
@@ -71,7 +71,7 @@ export class BackupDecoder {
 
   /** Like `push`, but also yields each part's frame, for a caller that forwards it. */
   *pushWithFrames(bytes: Uint8Array): Generator<{ readonly frame: Frame; readonly part: BackupPart }> {
-    for (const frame of this.frames.push(bytes)) {
+    for (const frame of this.frameReader.push(bytes)) {
       const part = this.decodePart(frame);
       if (typeof part === 'string') throw corruptBackupError(frame.offset, part);
       yield { frame, part };
@@ -80,7 +80,7 @@ export class BackupDecoder {
 
   /** Signals the end of the file. Throws `CORRUPT` if the backup is truncated. */
   end(): void {
-    this.frames.end();
+    this.frameReader.end();
   }
 
   private decodePart(frame: Frame): BackupPart | string {

@@ -17,13 +17,13 @@ import { bodyBytesTarget, FrameWriter } from './frames.js';
 import { requiredFormatVersion, encodeHeader, type BackupHeader } from './header.js';
 
 export class BackupEncoder {
-  private readonly frames = new FrameWriter();
+  private readonly frameWriter = new FrameWriter();
   private totals: BackupTotals = zeroTotals;
 
   /** Encodes the header frame. Call this first. */
   encodePreamble(header: BackupHeader): Uint8Array {
-    this.frames.version = requiredFormatVersion(header);
-    return this.frames.write('header', encodeHeader(header));
+    this.frameWriter.version = requiredFormatVersion(header);
+    return this.frameWriter.write('header', encodeHeader(header));
   }
 
   /**
@@ -31,20 +31,20 @@ export class BackupEncoder {
    * own.
    */
   encodePart(part: SavedPart): Uint8Array[] {
-    if (part.kind === 'access') return [this.frames.write('access', encodeAccessItems(part.items))];
+    if (part.kind === 'access') return [this.frameWriter.write('access', encodeAccessItems(part.items))];
     if (part.kind === 'revisionTimes') {
       this.totals = { ...this.totals, revisionTimes: this.totals.revisionTimes + part.revisionTimes.length };
-      return [this.frames.write('revisionTimes', encodeRevisionTimes(part.revisionTimes))];
+      return [this.frameWriter.write('revisionTimes', encodeRevisionTimes(part.revisionTimes))];
     }
     this.totals = addVersionsToTotals(this.totals, part.versions);
     return splitIntoChunks(part.versions).map((versions) =>
-      this.frames.write('versions', asBuffer(encodeVersions(versions))),
+      this.frameWriter.write('versions', asBuffer(encodeVersions(versions))),
     );
   }
 
   /** Encodes the end frame. Call this last: a backup without it is rejected. */
   end(): Uint8Array {
-    return this.frames.write('end', encodeTotals(this.totals));
+    return this.frameWriter.write('end', encodeTotals(this.totals));
   }
 }
 

@@ -34,7 +34,7 @@ export const bodyBytesMax = 2 * 1_048_576;
 
 export const frameKinds = { header: 1, versions: 2, revisionTimes: 3, end: 4, access: 5 } as const;
 export type FrameKind = keyof typeof frameKinds;
-const kindNames = Object.keys(frameKinds) as FrameKind[];
+const frameKindNames = Object.keys(frameKinds) as FrameKind[];
 
 export type Compression = 'plain' | 'deflated';
 
@@ -151,7 +151,7 @@ export class FrameReader {
     if (bytes.readUInt32BE(0) !== check) {
       throw corruptBackupError(this.offset, `frame ${frameNumber} has a checksum mismatch`);
     }
-    const kind = kindNames.find((name) => frameKinds[name] === bytes[12]);
+    const kind = frameKindNames.find((name) => frameKinds[name] === bytes[12]);
     const packing = bytes[13];
     const isKnown = kind !== undefined && (packing === 0 || packing === 1) && bytes.readUInt16BE(14) === 0;
     if (!isKnown || bytes.readUInt32BE(8) !== frameNumber) {

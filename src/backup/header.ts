@@ -42,7 +42,7 @@ export interface SalvageSummary {
 type FieldValidator = (value: unknown) => boolean;
 
 const isCount: FieldValidator = (value) => Number.isSafeInteger(value) && (value as number) >= 0;
-const isText: FieldValidator = (value) => typeof value === 'string' && value !== '' && value.length <= 255;
+const isNonEmptyString: FieldValidator = (value) => typeof value === 'string' && value !== '' && value.length <= 255;
 
 function isSalvageSummary(value: unknown): boolean {
   const { lost, affectedKeys, isAccessLost } = (value ?? {}) as Record<string, unknown>;
@@ -50,11 +50,11 @@ function isSalvageSummary(value: unknown): boolean {
   return isList && isCount(affectedKeys) && typeof isAccessLost === 'boolean';
 }
 
-const fieldChecks: Readonly<Record<keyof BackupHeader, FieldValidator>> = {
-  clusterId: isText,
-  earlierIds: (value) => Array.isArray(value) && value.length <= 16 && value.every(isText),
-  clusterName: (value) => value === null || isText(value),
-  nodeId: isText,
+const fieldValidators: Readonly<Record<keyof BackupHeader, FieldValidator>> = {
+  clusterId: isNonEmptyString,
+  earlierIds: (value) => Array.isArray(value) && value.length <= 16 && value.every(isNonEmptyString),
+  clusterName: (value) => value === null || isNonEmptyString(value),
+  nodeId: isNonEmptyString,
   source: (value) => value === 'member' || value === 'folder',
   index: isCount,
   term: isCount,
@@ -75,7 +75,7 @@ const fieldChecks: Readonly<Record<keyof BackupHeader, FieldValidator>> = {
   salvage: (value) => value === undefined || isSalvageSummary(value),
 };
 
-const fieldNames = Object.keys(fieldChecks) as (keyof BackupHeader)[];
+const fieldNames = Object.keys(fieldValidators) as (keyof BackupHeader)[];
 
 /** The lowest format version that can hold the backup, so that older releases read it where they can. */
 export function requiredFormatVersion(header: BackupHeader): number {
@@ -85,7 +85,7 @@ export function requiredFormatVersion(header: BackupHeader): number {
   return header.hasLargeValues === true || header.accessItems !== undefined ? 2 : 1;
 }
 
-/** Always writes the properties in the order of `fieldChecks`. */
+/** Always writes the properties in the order of `fieldValidators`. */
 export function encodeHeader(header: BackupHeader): Uint8Array {
   return Buffer.from(JSON.stringify(Object.fromEntries(fieldNames.map((name) => [name, header[name]]))));
 }
@@ -100,7 +100,7 @@ export function decodeHeader(bytes: Uint8Array): BackupHeader | string {
   }
   if (typeof parsed !== 'object' || parsed === null) return 'its header is not an object';
   const header = parsed as Readonly<Record<string, unknown>>;
-  const invalid = fieldNames.find((name) => !fieldChecks[name](header[name]));
+  const invalid = fieldNames.find((name) => !fieldValidators[name](header[name]));
   if (invalid !== undefined) return `its header has no valid "${invalid}"`;
   const present = fieldNames.filter((name) => header[name] !== undefined);
   const known = Object.fromEntries(present.map((name) => [name, header[name]])) as unknown as BackupHeader;

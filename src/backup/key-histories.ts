@@ -5,13 +5,13 @@
 
 import { uint64At, putUint64 } from '../base/bytes.js';
 import { Hash64 } from '../base/hash.js';
-import { followsVersion, hashSavedVersion, incompleteBackupError } from '../kv/backup/integrity.js';
+import { isValidNextVersion, hashSavedVersion, incompleteBackupError } from '../kv/backup/integrity.js';
 import type { SavedVersion } from '../kv/backup/types.js';
 import type { Revision } from '../kv/commands.js';
 import { ContentHash } from '../kv/state-hash.js';
 import { BlockSpool, type SpoolOptions } from './block-spool.js';
 
-export interface KeyHistoriesOptions extends SpoolOptions {
+export interface KeyHistoryCheckerOptions extends SpoolOptions {
   /** The most keys in memory during the replay. Default 131,072. */
   readonly keysMax?: number | undefined;
   /** Awaited after a few milliseconds of the replay. It rejects to cancel the replay. */
@@ -42,13 +42,13 @@ interface VersionDigest extends Pick<SavedVersion, 'deleted' | 'revision' | 'cre
 }
 
 /** Calls must not overlap, and the instance must be closed. */
-export class KeyHistories {
-  private readonly options: KeyHistoriesOptions;
+export class KeyHistoryChecker {
+  private readonly options: KeyHistoryCheckerOptions;
   private readonly spool: BlockSpool;
   private readonly partitions = new Map<number, Partition>();
   private bytesSinceYield = 0;
 
-  constructor(options: KeyHistoriesOptions) {
+  constructor(options: KeyHistoryCheckerOptions) {
     this.options = options;
     this.spool = new BlockSpool(blockBytes, options);
   }
@@ -87,8 +87,8 @@ export class KeyHistories {
   }
 
   private append(saved: SavedVersion): Partition {
-    const first = new Hash64().text(saved.key).signedWords();
-    const second = new Hash64(0x6a09e667, 0x3c6ef372).text(saved.key).signedWords();
+    const first = new Hash64().addText(saved.key).toSignedWords();
+    const second = new Hash64(0x6a09e667, 0x3c6ef372).addText(saved.key).toSignedWords();
     const index = second[1] & (partitionCount - 1);
     let partition = this.partitions.get(index);
     if (partition === undefined) {
@@ -154,7 +154,7 @@ function checkVersionFollowsPrevious(
 ): void {
   // A restore does not look for a live key that a creation replaces, even in compacted history.
   const createsLiveKey = replaced !== undefined && !digest.deleted && digest.version <= 1;
-  if (createsLiveKey || !followsVersion(digest, replaced, compactedRevision)) {
+  if (createsLiveKey || !isValidNextVersion(digest, replaced, compactedRevision)) {
     throw incompleteBackupError(`a key that changed at revision ${digest.revision} lacks its previous version`);
   }
 }

@@ -3,20 +3,20 @@
 // cluster needs later: history without gaps, which a snapshot for another member requires, and revision
 // timestamps without duplicates, which loading the store requires.
 
-import { assertNever, defined } from '../base/assert.js';
+import { assertNever, assertDefined } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
-import { restoredAccessRecord } from '../kv/backup/access.js';
+import { toRestoredAccessRecord } from '../kv/backup/access.js';
 import { checkContentMatchesHeader, checkRestorableState, incompleteBackupError } from '../kv/backup/integrity.js';
 import type { SavedVersion } from '../kv/backup/types.js';
-import { checkKnownLevel, currentFormatSupport } from '../kv/format-level.js';
+import { checkSupportedLevel, currentFormatSupport } from '../kv/format-level.js';
 import type { HistoryPosition } from '../kv/records/schema.js';
 import { isNextPosition, revisionMarginMin } from '../kv/revision-gaps.js';
 import { BackupDecoder, type BackupPart } from './decoder.js';
 import type { Frame } from './frames.js';
 import type { BackupHeader } from './header.js';
-import { KeyHistories, type KeyHistoriesOptions } from './key-histories.js';
+import { KeyHistoryChecker, type KeyHistoryCheckerOptions } from './key-histories.js';
 
-export interface VerifierOptions extends KeyHistoriesOptions {
+export interface VerifierOptions extends KeyHistoryCheckerOptions {
   /**
    * Rejects a format level that this release cannot restore. Off by default, so that a client can save the
    * backup of a newer cluster.
@@ -28,18 +28,18 @@ export interface VerifierOptions extends KeyHistoriesOptions {
 export class BackupVerifier {
   private readonly options: VerifierOptions;
   private readonly decoder = new BackupDecoder();
-  private readonly histories: KeyHistories;
+  private readonly histories: KeyHistoryChecker;
   private header: BackupHeader | undefined;
   private position: HistoryPosition = { revision: 0, sub: 0 };
   private lastAccessKey: ByteString = '';
-  private lastTimedRevision = -1;
+  private lastRevisionWithTime = -1;
 
   constructor(options: VerifierOptions = {}) {
     this.options = options;
-    this.histories = new KeyHistories(options);
+    this.histories = new KeyHistoryChecker(options);
   }
 
-  get progress(): Pick<BackupDecoder, 'bytesRead' | 'revisionRead' | 'totalsRead'> {
+  get progress(): Pick<BackupDecoder, 'bytesRead' | 'lastRevisionRead' | 'totalsRead'> {
     return this.decoder;
   }
 
@@ -74,7 +74,7 @@ export class BackupVerifier {
   }
 
   private get requiredHeader(): BackupHeader {
-    return defined(this.header, 'the header, which is the first frame');
+    return assertDefined(this.header, 'the header, which is the first frame');
   }
 
   private async verifyPart(part: BackupPart): Promise<void> {
@@ -82,21 +82,21 @@ export class BackupVerifier {
       case 'header':
         this.header = part.header;
         if (this.options.checksFormatLevel === true) {
-          checkKnownLevel(part.header.formatLevel, currentFormatSupport, 'the backup has');
+          checkSupportedLevel(part.header.formatLevel, currentFormatSupport, 'the backup has');
         }
         return checkRestorableState(part.header, part.header.keepsRevisions === true ? 0 : revisionMarginMin);
       case 'access':
-        for (const item of part.items) this.lastAccessKey = restoredAccessRecord(item, this.lastAccessKey).key;
+        for (const item of part.items) this.lastAccessKey = toRestoredAccessRecord(item, this.lastAccessKey).key;
         return;
       case 'versions':
         this.checkPositions(part.versions);
         return await this.histories.add(part.versions);
       case 'revisionTimes':
         for (const { revision } of part.revisionTimes) {
-          if (revision <= this.lastTimedRevision) {
+          if (revision <= this.lastRevisionWithTime) {
             throw incompleteBackupError(`the timestamp of revision ${revision} is out of order`);
           }
-          this.lastTimedRevision = revision;
+          this.lastRevisionWithTime = revision;
         }
         return;
       case 'end': {

@@ -20,7 +20,7 @@ export function assertNever(value: never): never {
 }
 
 /** Returns `value`, which the caller knows to be defined, or throws `AssertionError`. */
-export function defined<T>(value: T | undefined, what: string): T {
+export function assertDefined<T>(value: T | undefined, what: string): T {
   if (value === undefined) throw new AssertionError(`${what} is undefined`);
   return value;
 }

@@ -21,13 +21,13 @@ export function toByteString(bytes: Uint8Array): ByteString {
   return asBuffer(bytes).toString('latin1');
 }
 
-/** The bytes of a `ByteString`, from the same pool as `pooledBytes`. */
+/** The bytes of a `ByteString`, from the same pool as `allocatePooled`. */
 export function fromByteString(text: ByteString): Uint8Array {
   return Buffer.from(text, 'latin1');
 }
 
 /** Like `fromByteString`, but in memory of its own, for bytes that an application may keep. */
-export function unpooledBytes(text: ByteString): Uint8Array {
+export function toUnpooledBytes(text: ByteString): Uint8Array {
   const bytes = Buffer.alloc(text.length);
   writeByteString(bytes, 0, text);
   return bytes;
@@ -44,13 +44,13 @@ export function asBuffer(bytes: Uint8Array): Buffer {
  * separate allocation. Use it only for short-lived data: each buffer keeps its whole block of the pool alive,
  * which is 8 KiB, or 64 KiB on Node 26.
  */
-export function pooledBytes(length: number): Buffer {
+export function allocatePooled(length: number): Buffer {
   return Buffer.allocUnsafe(length);
 }
 
-/** Copies the bytes into a buffer from `pooledBytes`. */
-export function pooledCopy(bytes: Uint8Array): Buffer {
-  const copy = pooledBytes(bytes.length);
+/** Copies the bytes into a buffer from `allocatePooled`. */
+export function copyToPooled(bytes: Uint8Array): Buffer {
+  const copy = allocatePooled(bytes.length);
   copy.set(bytes);
   return copy;
 }

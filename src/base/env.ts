@@ -55,10 +55,10 @@ export interface Logger {
 }
 
 /** Receives a component's events. It only observes, and must not affect the component's behavior. */
-export type Report<Event> = (event: Event) => void;
+export type EventReporter<Event> = (event: Event) => void;
 
 /** Called once, with the error or with `undefined` on success. */
-export type Done = (error: Error | undefined) => void;
+export type DoneCallback = (error: Error | undefined) => void;
 
 /**
  * An open file. Offsets and lengths are bytes. After any failed write or sync the caller must not use it
@@ -73,11 +73,11 @@ export interface DiskFile {
   /** Like `readSync`, without blocking the event loop. */
   read(offset: number, length: number, done: (error: Error | undefined, bytes: Uint8Array) => void): void;
   /** Writes the parts consecutively from `offset`. Success means that every byte was written. */
-  write(offset: number, parts: readonly Uint8Array[], done: Done): void;
+  write(offset: number, parts: readonly Uint8Array[], done: DoneCallback): void;
   /** Like `write`, but blocks the event loop. Use it only during startup. */
   writeSync(offset: number, bytes: Uint8Array): void;
   /** Makes the file's data, and a changed length, durable (fdatasync). */
-  sync(done: Done): void;
+  sync(done: DoneCallback): void;
   syncSync(): void;
   closeSync(): void;
 }
@@ -103,7 +103,7 @@ export interface Disk {
   removeSync(path: string, options?: { mayFreeLater: boolean }): void;
   /** Fsyncs a directory, which makes creations, renames and removals in it durable. */
   syncDirectorySync(directory: string): void;
-  syncDirectory(directory: string, done: Done): void;
+  syncDirectory(directory: string, done: DoneCallback): void;
   /** Bytes that can still be written to the file system. */
   freeBytes(done: (error: Error | undefined, bytes: number) => void): void;
 }
@@ -112,7 +112,7 @@ export interface Disk {
 export type LinkId = number;
 
 /** Where a connection comes from. */
-export interface Origin {
+export interface RemoteOrigin {
   /** The key for per-address limits: an IPv4 address or an IPv6 /64 prefix. */
   readonly address: string;
   /** A loopback connection, exempt from per-address limits. */
@@ -181,7 +181,7 @@ export interface Network {
    * Reserves memory for large output to clients that can wait, before it is encoded. Returns false while too
    * much of it is unsent; try again shortly. With 0 bytes it only checks.
    */
-  reserve?(bytes: number): boolean;
+  reserveOutput?(bytes: number): boolean;
   /** Bytes accepted by `send` but not yet sent; 0 for a closed link. */
   bufferedBytes(link: LinkId): number;
   /**
@@ -191,12 +191,12 @@ export interface Network {
    */
   admit(link: LinkId, usage?: () => SlotUsage): KvorumError | undefined;
   /** The link's remote origin; `undefined` if it is closed. */
-  originOf(link: LinkId): Origin | undefined;
+  getOrigin(link: LinkId): RemoteOrigin | undefined;
   /**
    * The remote identity, verified before the first message was read. `undefined` if the link is closed or
    * unauthenticated.
    */
-  identityOf(link: LinkId): Identity | undefined;
+  getIdentity(link: LinkId): Identity | undefined;
   /** The unverified bearer token that a client link was opened with. The network may forget it afterwards. */
   takeToken?(link: LinkId): string | undefined;
   /**
@@ -219,5 +219,5 @@ export interface NodeEnv<Event = never> {
   readonly entropy: Entropy;
   readonly disk: Disk;
   readonly network: Network;
-  readonly report: Report<Event>;
+  readonly report: EventReporter<Event>;
 }

@@ -3,12 +3,12 @@
 // printed key can be passed to another command.
 
 import { Buffer } from 'node:buffer';
-import { hiddenCharacters, escapeHiddenInJson } from './text.js';
+import { hiddenCharacterRanges, escapeHiddenInJson } from './text.js';
 
 const utf8Decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** The text the bytes encode, or `undefined` when they are not UTF-8. */
-export function decodeText(bytes: Uint8Array): string | undefined {
+export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
   try {
     return utf8Decoder.decode(bytes);
   } catch {
@@ -16,9 +16,9 @@ export function decodeText(bytes: Uint8Array): string | undefined {
   }
 }
 
-const hiddenCharacter = new RegExp(`[${hiddenCharacters}]`, 'g');
+const hiddenCharacterPattern = new RegExp(`[${hiddenCharacterRanges}]`, 'g');
 /** Also escapes U+FFFD, which `checkArguments` rejects on a command line. */
-const needsEscapePattern = new RegExp(`[${hiddenCharacters}\\ufffd\\\\]`, 'g');
+const needsEscapePattern = new RegExp(`[${hiddenCharacterRanges}\\ufffd\\\\]`, 'g');
 
 const lineEscapes = new Map([
   ['\n', '\\n'],
@@ -45,7 +45,7 @@ export function escapeKey(bytes: Uint8Array): string {
 function escapeWith(bytes: Uint8Array, escape: (character: string) => string): string {
   const escapeText = (text: string): string =>
     text.replace(needsEscapePattern, (character) => (character === '\\' ? '\\\\' : escape(character)));
-  const text = decodeText(bytes);
+  const text = tryDecodeUtf8(bytes);
   if (text !== undefined) return escapeText(text);
   return [...bytes].map((byte) => (byte < 0x80 ? escapeText(String.fromCharCode(byte)) : toHexDigits(byte))).join('');
 }
@@ -76,16 +76,18 @@ export function parseKey(text: string): Uint8Array {
 
 /** Escapes the control characters of untrusted text for one line. Backslashes are unchanged. */
 export function escapeControls(text: string): string {
-  return text.replace(hiddenCharacter, (character) => lineEscapes.get(character) ?? hexEscape(character));
+  return text.replace(hiddenCharacterPattern, (character) => lineEscapes.get(character) ?? hexEscape(character));
 }
 
 /** Like `escapeControls`, but keeps line feeds and tabs. */
 export function escapeLines(text: string): string {
-  return text.replace(hiddenCharacter, (character) => (/[\n\t]/.test(character) ? character : hexEscape(character)));
+  return text.replace(hiddenCharacterPattern, (character) =>
+    /[\n\t]/.test(character) ? character : hexEscape(character),
+  );
 }
 
 /** Matches a colour code of `paint`, a line feed, a tab, or a character to escape. */
-const colorOrControlPattern = new RegExp(`\\u001b\\[(?:[012]|3[123])m|[\\n\\t]|[${hiddenCharacters}]`, 'g');
+const colorOrControlPattern = new RegExp(`\\u001b\\[(?:[012]|3[123])m|[\\n\\t]|[${hiddenCharacterRanges}]`, 'g');
 
 /** Escapes every control character except line feeds, tabs and the colours of `paint`. */
 export function escapeForTerminal(lines: string): string {
@@ -101,6 +103,6 @@ export function toJsonLine(value: unknown): string {
 
 /** A field `name` with the text, or `<name>Base64` if the bytes are not UTF-8. */
 export function bytesToJson(name: string, bytes: Uint8Array): Record<string, string> {
-  const text = decodeText(bytes);
+  const text = tryDecodeUtf8(bytes);
   return text === undefined ? { [`${name}Base64`]: Buffer.from(bytes).toString('base64') } : { [name]: text };
 }

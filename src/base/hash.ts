@@ -6,7 +6,7 @@
  * assembling them from bytes.
  */
 const scratchWords = new Int32Array(1_024);
-const wordBytes = new Uint8Array(scratchWords.buffer);
+const scratchBytes = new Uint8Array(scratchWords.buffer);
 const isLittleEndian = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1;
 
 export class Hash64 {
@@ -20,7 +20,7 @@ export class Hash64 {
   }
 
   /** Adds one integer of up to 53 bits. */
-  number(value: number): this {
+  addNumber(value: number): this {
     this.addWord(value | 0);
     this.addWord(value >>> 0 === value ? 0 : Math.floor(value / 0x1_0000_0000) | 0);
     return this;
@@ -30,10 +30,10 @@ export class Hash64 {
    * Adds the bytes from `start` to `end`, and their count so that the boundaries between fields affect the
    * hash.
    */
-  bytes(bytes: Uint8Array, start = 0, end: number = bytes.length): this {
+  addBytes(bytes: Uint8Array, start = 0, end: number = bytes.length): this {
     const length = end - start;
     const whole = length & ~3;
-    if (isLittleEndian && length > wordBytes.length) this.addWordsInPieces(bytes, start, start + whole);
+    if (isLittleEndian && length > scratchBytes.length) this.addWordsInPieces(bytes, start, start + whole);
     else if (isLittleEndian && length === bytes.length) this.addWordsByCopy(bytes, whole >> 2);
     else this.addWordsByByte(bytes, start, start + whole);
     this.length += whole >> 2;
@@ -45,7 +45,7 @@ export class Hash64 {
   }
 
   /** Adds the text's code units and their count. */
-  text(text: string): this {
+  addText(text: string): this {
     let { high, low } = this;
     for (let i = 0; i < text.length; i++) {
       const unit = text.charCodeAt(i);
@@ -60,14 +60,14 @@ export class Hash64 {
   }
 
   /** The hash of all that was added, as 16 hexadecimal digits. */
-  hex(): string {
-    const [high, low] = this.words();
+  toHex(): string {
+    const [high, low] = this.toWords();
     return high.toString(16).padStart(8, '0') + low.toString(16).padStart(8, '0');
   }
 
   /** The hash of all that was added, as two unsigned 32-bit words, high first. */
-  words(): [high: number, low: number] {
-    const [high, low] = this.signedWords();
+  toWords(): [high: number, low: number] {
+    const [high, low] = this.toSignedWords();
     return [high >>> 0, low >>> 0];
   }
 
@@ -75,13 +75,13 @@ export class Hash64 {
    * The hash as two signed words. V8 stores these unboxed, whereas half of all unsigned words need a heap
    * number.
    */
-  signedWords(): [high: number, low: number] {
+  toSignedWords(): [high: number, low: number] {
     const high = finalMix(this.high ^ this.length);
     const low = finalMix(this.low ^ high);
     return [finalMix(high ^ low), low];
   }
 
-  /** Only the low word of `signedWords`. */
+  /** Only the low word of `toSignedWords`. */
   lowWord(): number {
     return finalMix(this.low ^ finalMix(this.high ^ this.length));
   }
@@ -104,14 +104,14 @@ export class Hash64 {
   }
 
   private addWordsInPieces(bytes: Uint8Array, start: number, end: number): void {
-    for (let at = start; at < end; at += wordBytes.length) {
-      const piece = bytes.subarray(at, Math.min(at + wordBytes.length, end));
+    for (let at = start; at < end; at += scratchBytes.length) {
+      const piece = bytes.subarray(at, Math.min(at + scratchBytes.length, end));
       this.addWordsByCopy(piece, piece.length >> 2);
     }
   }
 
   private addWordsByCopy(bytes: Uint8Array, count: number): void {
-    wordBytes.set(bytes);
+    scratchBytes.set(bytes);
     let { high, low } = this;
     for (let i = 0; i < count; i++) {
       const word = scratchWords[i] as number;

@@ -17,7 +17,7 @@ export interface HostLookupOptions {
   /** Calls `callback` after the delay, and returns a function that cancels it. */
   setTimer(delayMs: number, callback: () => void): () => void;
   /** How many look-ups the thread pool runs at once. */
-  threads(): number;
+  threadCount(): number;
 }
 
 interface HostEntry {
@@ -36,7 +36,7 @@ const waitersMax = 16_384;
 export class HostLookup {
   private readonly options: HostLookupOptions;
   /** Least recently used first. */
-  private readonly names = new Map<string, HostEntry>();
+  private readonly entriesByHost = new Map<string, HostEntry>();
 
   constructor(options: HostLookupOptions) {
     this.options = options;
@@ -77,16 +77,16 @@ export class HostLookup {
   }
 
   private hasSpareThread(): boolean {
-    const slow = [...this.names.values()].filter(({ isSlow, waiters }) => isSlow && waiters !== undefined);
-    return slow.length < Math.max(1, this.options.threads() - 1);
+    const slow = [...this.entriesByHost.values()].filter(({ isSlow, waiters }) => isSlow && waiters !== undefined);
+    return slow.length < Math.max(1, this.options.threadCount() - 1);
   }
 
   private touchEntry(host: string): HostEntry {
-    const name = this.names.get(host) ?? { addresses: undefined, isSlow: false, waiters: undefined };
-    this.names.delete(host);
-    const [oldest] = this.names.keys();
-    if (oldest !== undefined && this.names.size >= cachedHostsMax) this.names.delete(oldest);
-    this.names.set(host, name);
+    const name = this.entriesByHost.get(host) ?? { addresses: undefined, isSlow: false, waiters: undefined };
+    this.entriesByHost.delete(host);
+    const [oldest] = this.entriesByHost.keys();
+    if (oldest !== undefined && this.entriesByHost.size >= cachedHostsMax) this.entriesByHost.delete(oldest);
+    this.entriesByHost.set(host, name);
     return name;
   }
 }
@@ -103,7 +103,7 @@ function busyError(host: string): NodeJS.ErrnoException {
 const defaultPoolThreads = 4;
 
 /** The size of libuv's thread pool. */
-export function poolThreads(): number {
+export function threadPoolSize(): number {
   return Number.parseInt(process.env['UV_THREADPOOL_SIZE'] ?? '', 10) || defaultPoolThreads;
 }
 
@@ -121,5 +121,5 @@ export const lookupHost: HostLookup['lookup'] = new HostLookup({
     const timer = setTimeout(callback, delayMs);
     return () => clearTimeout(timer);
   },
-  threads: () => Math.ceil(poolThreads() / 2),
+  threadCount: () => Math.ceil(threadPoolSize() / 2),
 }).lookup;

@@ -1,7 +1,7 @@
 // The interface between the node's HTTP listener and the APIs that are mounted on it. It has no sockets and no
 // timers, so the simulator can call an API directly. The listener's side is `transport/api-exchange.ts`.
 
-import type { ClientKind, Identity, Origin } from './env.js';
+import type { ClientKind, Identity, RemoteOrigin } from './env.js';
 
 export interface ApiRequest {
   /** As sent. A response to HEAD is sent without its body. */
@@ -16,7 +16,7 @@ export interface ApiRequest {
   readonly isSecure: boolean;
   /** From the connection's verified certificate, if it has one. */
   readonly identity: Identity | undefined;
-  readonly remote: Origin;
+  readonly remote: RemoteOrigin;
   /**
    * Aborts if the caller disconnects, or the node stops, before the response is complete. It is created on
    * first use, which takes a few microseconds.
@@ -32,7 +32,7 @@ export interface ApiRequest {
    * Reads the whole body, at most once. Rejects with `TOO_LARGE`, with `TIMEOUT` if it arrives too slowly, and
    * with `ABORTED` if the caller disconnects. A body that is not read is discarded.
    */
-  body(bytesMax: number): Promise<Uint8Array>;
+  readBodyBytes(bytesMax: number): Promise<Uint8Array>;
 }
 
 /**
@@ -53,14 +53,14 @@ export interface ApiResponse {
    */
   readonly stream?: AsyncIterable<ApiContent> | undefined;
   /** The memory that `stream` holds until it ends. It counts in the buffer budget that connections share. */
-  readonly heldBytes?: number | undefined;
+  readonly retainedBytes?: number | undefined;
 }
 
 /** A rejection is logged as a bug, and the connection is closed without a response. */
 export type ApiHandler = (request: ApiRequest) => Promise<ApiResponse>;
 
 /** Stands for a kvorum token that was sent without the scheme `Bearer`. It is always refused. */
-export const tokenWithoutBearer = 'no-bearer';
+export const nonBearerToken = 'no-bearer';
 
 /**
  * Returns the unverified bearer token of a request. An `Authorization` header with another scheme, such as
@@ -70,11 +70,11 @@ export const tokenWithoutBearer = 'no-bearer';
 export function parseBearerToken(headers: ApiRequest['headers']): string | undefined {
   const header = headers['authorization']?.toString() ?? '';
   const token = /^bearer\b(.*)$/is.exec(header)?.[1]?.trim();
-  return token ?? (/kvt_[0-9a-f]{16}_/.test(header) ? tokenWithoutBearer : undefined);
+  return token ?? (/kvt_[0-9a-f]{16}_/.test(header) ? nonBearerToken : undefined);
 }
 
 /** The address for per-address limits and the audit log. Empty for a loopback connection. */
-export function clientAddress({ address, isLocal }: Origin): string {
+export function clientAddress({ address, isLocal }: RemoteOrigin): string {
   return isLocal ? '' : address;
 }
 

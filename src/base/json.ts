@@ -7,7 +7,7 @@
  */
 const depthMax = 64;
 
-const whitespace = /[ \t\r\n]*/y;
+const whitespacePattern = /[ \t\r\n]*/y;
 const stringPartPattern = /[^"\\\u0000-\u001f]+|\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/y;
 const literalPattern = /(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null)(?![\w.])/y;
 
@@ -37,26 +37,26 @@ class JsonParser {
   }
 
   parseDocument(): unknown {
-    const value = this.value(0);
-    this.skip(whitespace);
+    const value = this.parseValue(0);
+    this.skip(whitespacePattern);
     if (this.offset < this.text.length) throw this.syntaxError('the end of the file');
     return value;
   }
 
-  private value(depth: number): unknown {
+  private parseValue(depth: number): unknown {
     const { valuesMax = Infinity, parseNumber = Number } = this.options;
-    if (depth > depthMax) throw this.error(`values are nested more than ${depthMax} levels deep`);
+    if (depth > depthMax) throw this.createError(`values are nested more than ${depthMax} levels deep`);
     if (++this.valueCount > valuesMax) throw new RangeError(`it has more than ${valuesMax} values`);
-    if (this.accept('{')) {
+    if (this.consumeIf('{')) {
       const keyOffsets = new Map<string, number>();
       const properties: [string, unknown][] = [];
       this.parseItems('}', () => properties.push(this.parseProperty(keyOffsets, depth)));
       // Unlike an assignment, this makes `__proto__` an ordinary property.
       return Object.fromEntries(properties);
     }
-    if (this.accept('[')) {
+    if (this.consumeIf('[')) {
       const items: unknown[] = [];
-      this.parseItems(']', () => items.push(this.value(depth + 1)));
+      this.parseItems(']', () => items.push(this.parseValue(depth + 1)));
       return items;
     }
     if (this.peek() === '"') return this.parseString();
@@ -67,13 +67,13 @@ class JsonParser {
   }
 
   private parseItems(close: string, item: () => void): void {
-    if (this.accept(close)) return;
+    if (this.consumeIf(close)) return;
     for (;;) {
       item();
-      if (this.accept(close)) return;
-      if (!this.accept(',')) throw this.syntaxError(`a comma or ${close}`);
+      if (this.consumeIf(close)) return;
+      if (!this.consumeIf(',')) throw this.syntaxError(`a comma or ${close}`);
       const commaOffset = this.offset - 1;
-      if (this.peek() === close) throw this.error(`remove the comma before ${close}`, commaOffset);
+      if (this.peek() === close) throw this.createError(`remove the comma before ${close}`, commaOffset);
     }
   }
 
@@ -83,31 +83,31 @@ class JsonParser {
     const key = this.parseString();
     const earlier = keyOffsets.get(key);
     if (earlier !== undefined) {
-      const message = `duplicate key ${JSON.stringify(key)}, first used on line ${this.position(earlier).line}`;
-      throw this.error(message, start);
+      const message = `duplicate key ${JSON.stringify(key)}, first used on line ${this.lineAndColumnAt(earlier).line}`;
+      throw this.createError(message, start);
     }
     const { propertiesMax = Infinity } = this.options;
     if (keyOffsets.set(key, start).size > propertiesMax)
       throw new RangeError(`an object has more than ${propertiesMax} properties`);
-    if (!this.accept(':')) throw this.syntaxError('a colon');
-    return [key, this.value(depth + 1)];
+    if (!this.consumeIf(':')) throw this.syntaxError('a colon');
+    return [key, this.parseValue(depth + 1)];
   }
 
   private parseString(): string {
     const start = this.offset++;
     while (this.skip(stringPartPattern));
-    if (this.text[this.offset] === '\\') throw this.error('invalid escape; write a backslash as \\\\');
+    if (this.text[this.offset] === '\\') throw this.createError('invalid escape; write a backslash as \\\\');
     if (this.text[this.offset] !== '"') throw this.syntaxError('a closing double quote');
     return JSON.parse(this.text.slice(start, ++this.offset)) as string;
   }
 
   /** The next character that is not whitespace. */
   private peek(): string | undefined {
-    this.skip(whitespace);
+    this.skip(whitespacePattern);
     return this.text[this.offset];
   }
 
-  private accept(character: string): boolean {
+  private consumeIf(character: string): boolean {
     if (this.peek() !== character) return false;
     this.offset++;
     return true;
@@ -122,16 +122,16 @@ class JsonParser {
 
   private syntaxError(expected: string): SyntaxError {
     const rest = this.text.slice(this.offset, this.offset + 10);
-    if (/^(?:\/[/*]|#)/.test(rest)) return this.error('JSON does not allow comments');
-    return this.error(`expected ${expected}, found ${describeUnexpectedText(rest)}`);
+    if (/^(?:\/[/*]|#)/.test(rest)) return this.createError('JSON does not allow comments');
+    return this.createError(`expected ${expected}, found ${describeUnexpectedText(rest)}`);
   }
 
-  private error(message: string, offset = this.offset): SyntaxError {
-    const { line, column } = this.position(offset);
+  private createError(message: string, offset = this.offset): SyntaxError {
+    const { line, column } = this.lineAndColumnAt(offset);
     return new SyntaxError(`line ${line}, column ${column}: ${message}`);
   }
 
-  private position(offset: number): { readonly line: number; readonly column: number } {
+  private lineAndColumnAt(offset: number): { readonly line: number; readonly column: number } {
     const { text } = this;
     let line = 1;
     let lineStart = 0;

@@ -6,7 +6,7 @@ import type { X509Certificate } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
 import { isCaCertificate, isSelfIssued, isSignedBy } from './x509.js';
 
-export interface Chain {
+export interface CertificateChain {
   readonly leaf: X509Certificate;
   /** The other certificates that came with the leaf. */
   readonly presentedCertificates: readonly X509Certificate[];
@@ -32,7 +32,7 @@ export function buildChain(
   leaf: X509Certificate,
   presentedCertificates: readonly X509Certificate[],
   cas: readonly X509Certificate[],
-): Chain {
+): CertificateChain {
   const candidates = new Map<string, X509Certificate>();
   for (const one of [...cas, ...presentedCertificates.filter(isCaCertificate)]) {
     if (!candidates.has(one.fingerprint256)) candidates.set(one.fingerprint256, one);
@@ -56,7 +56,7 @@ export function buildChain(
  * Builds the chain of a certificate from a TLS socket. The certificate's `issuerCertificate` links list the
  * certificates that the peer sent.
  */
-export function buildPeerChain(leaf: X509Certificate, cas: readonly X509Certificate[]): Chain {
+export function buildPeerChain(leaf: X509Certificate, cas: readonly X509Certificate[]): CertificateChain {
   const presented: X509Certificate[] = [];
   let next = leaf.issuerCertificate;
   for (; next !== undefined && presented.length <= presentedCertificatesMax; next = next.issuerCertificate) {

@@ -6,7 +6,7 @@ import type { X509Certificate } from 'node:crypto';
 import { parseElements, encodeObjectId, derTags, type DerElement } from './der.js';
 import { formatIpAddress } from './hosts.js';
 import {
-  extensionIds,
+  extensionOids,
   findExtension,
   parseExtensions,
   nameTags,
@@ -15,11 +15,11 @@ import {
 } from './x509.js';
 
 /** The role of a certificate in a TLS connection: client or server. */
-export type Purpose = keyof typeof purposeOids;
+export type KeyPurpose = keyof typeof purposeOids;
 
-const nameConstraintsId = '2.5.29.30';
-const netscapeTypeId = '2.16.840.1.113730.1.1';
-const netscapeBits = { client: 0x80, server: 0x40 } as const satisfies Record<Purpose, number>;
+const nameConstraintsOid = '2.5.29.30';
+const netscapeTypeOid = '2.16.840.1.113730.1.1';
+const netscapeBits = { client: 0x80, server: 0x40 } as const satisfies Record<KeyPurpose, number>;
 const digitalSignatureBit = 0x80;
 const subtreeTags = { permitted: 0xa0, excluded: 0xa1 } as const;
 
@@ -27,7 +27,7 @@ const subtreeTags = { permitted: 0xa0, excluded: 0xa1 } as const;
 const supportedExtensions = [
   ...[15, 17, 19, 30, 31, 32, 33, 36, 37, 54].map((arc) => `2.5.29.${arc}`),
   ...['1.7', '1.8', '1.14', '48.1.5'].map((arcs) => `1.3.6.1.5.5.7.${arcs}`),
-  netscapeTypeId,
+  netscapeTypeOid,
 ].map((id) => Buffer.from(encodeObjectId(id)));
 
 /**
@@ -36,7 +36,7 @@ const supportedExtensions = [
  */
 export function findConstraintProblem(
   path: readonly X509Certificate[],
-  needed: readonly Purpose[],
+  needed: readonly KeyPurpose[],
 ): string | undefined {
   const [leaf, ...cas] = path;
   if (leaf === undefined) return undefined;
@@ -54,22 +54,22 @@ export function findConstraintProblem(
 }
 
 /** Node's `keyUsage` is the extended key usage. A certificate without that extension allows everything. */
-export function allowsPurpose({ keyUsage }: X509Certificate, purpose: Purpose): boolean {
+export function allowsPurpose({ keyUsage }: X509Certificate, purpose: KeyPurpose): boolean {
   return keyUsage === undefined || keyUsage.includes(purposeOids[purpose]);
 }
 
-function findPurposeProblem(certificate: X509Certificate, needed: readonly Purpose[]): string | undefined {
+function findPurposeProblem(certificate: X509Certificate, needed: readonly KeyPurpose[]): string | undefined {
   const missing = needed.filter((purpose) => !allowsPurpose(certificate, purpose));
   if (missing.length === 0) return undefined;
-  const names = (list: readonly Purpose[]): string => list.map((one) => `${one}Auth`).join(' and ');
+  const names = (list: readonly KeyPurpose[]): string => list.map((one) => `${one}Auth`).join(' and ');
   return `lacks the extended key usage ${names(missing)}: reissue it with ${names(needed)}`;
 }
 
-function findKeyUsageProblem(leaf: X509Certificate, needed: readonly Purpose[]): string | undefined {
-  if (lacksUsageBit(leaf, extensionIds.keyUsage, digitalSignatureBit)) {
+function findKeyUsageProblem(leaf: X509Certificate, needed: readonly KeyPurpose[]): string | undefined {
+  if (lacksUsageBit(leaf, extensionOids.keyUsage, digitalSignatureBit)) {
     return 'lacks the key usage digitalSignature, which a TLS handshake needs';
   }
-  const missing = needed.find((purpose) => lacksUsageBit(leaf, netscapeTypeId, netscapeBits[purpose]));
+  const missing = needed.find((purpose) => lacksUsageBit(leaf, netscapeTypeOid, netscapeBits[purpose]));
   return missing && `has an nsCertType without "${missing}": reissue it without nsCertType`;
 }
 
@@ -90,7 +90,7 @@ function findExtensionProblem(certificate: X509Certificate): string | undefined 
 }
 
 function findPathLengthProblem(ca: X509Certificate, below: readonly X509Certificate[]): string | undefined {
-  const limit = extensionFields(ca, extensionIds.basicConstraints).find(({ tag }) => tag === derTags.integer);
+  const limit = parseExtensionFields(ca, extensionOids.basicConstraints).find(({ tag }) => tag === derTags.integer);
   if (limit === undefined) return undefined;
   const max = limit.content.reduce((sum, byte) => sum * 256 + byte, 0);
   const count = below.filter(({ subject, issuer }) => subject !== issuer).length;
@@ -99,7 +99,7 @@ function findPathLengthProblem(ca: X509Certificate, below: readonly X509Certific
 
 /** Checks the leaf's DNS names, URIs and IP addresses against the name constraints of `ca`. */
 function findNameProblem(ca: X509Certificate, leaf: X509Certificate): string | undefined {
-  const constraints = extensionFields(ca, nameConstraintsId);
+  const constraints = parseExtensionFields(ca, nameConstraintsOid);
   const basesOf = (list: number, kind: number): Uint8Array[] =>
     constraints
       .filter(({ tag }) => tag === list)
@@ -125,7 +125,7 @@ type GeneralName = Pick<DerElement, 'tag' | 'content'>;
  */
 function constrainedNames(leaf: X509Certificate): GeneralName[] {
   const kinds: readonly number[] = Object.values(nameTags);
-  const names = extensionFields(leaf, extensionIds.subjectNames).filter(({ tag }) => kinds.includes(tag));
+  const names = parseExtensionFields(leaf, extensionOids.subjectNames).filter(({ tag }) => kinds.includes(tag));
   const commonName = /^CN=([\w-]+(?:\.[\w-]+)+)$/m.exec(leaf.subject)?.[1];
   if (commonName === undefined || names.some(({ tag }) => tag === nameTags.dns)) return names;
   return [...names, { tag: nameTags.dns, content: Buffer.from(commonName) }];
@@ -145,7 +145,7 @@ function isInSubtree({ tag, content }: GeneralName, base: Uint8Array): boolean {
 }
 
 /** The fields of an extension whose value is a sequence; none if the extension is absent. */
-function extensionFields(certificate: X509Certificate, id: string): DerElement[] {
+function parseExtensionFields(certificate: X509Certificate, id: string): DerElement[] {
   const value = findExtension(certificate, id);
   return value === undefined ? [] : parseElements(parseElements(value)[0]?.content ?? value);
 }

@@ -4,15 +4,15 @@
 
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
-import { buildChain, isTrustAnchor, type Chain } from './chain.js';
-import { allowsPurpose, findConstraintProblem, type Purpose } from './constraints.js';
+import { buildChain, isTrustAnchor, type CertificateChain } from './chain.js';
+import { allowsPurpose, findConstraintProblem, type KeyPurpose } from './constraints.js';
 import { encodeObjectId, encodeSequence } from './der.js';
 import { encodePem, readCertificates, readKey, type NamedText } from './pem.js';
 import { parseExpiryMs, isCaCertificate, isSelfIssued, formatDistinguishedName, purposeOids } from './x509.js';
 
 export type { NamedText };
 
-export interface CredentialTexts {
+export interface CredentialPems {
   /** One or more trusted CAs, roots or intermediates. */
   readonly ca: NamedText;
   /**
@@ -49,15 +49,15 @@ export class Credentials {
   /** Whether an intermediate CA is trusted without its root. */
   readonly hasIntermediateAnchor: boolean;
   /** The chain of this side's certificate, as presented in handshakes. */
-  readonly chain: Chain | undefined;
-  readonly #ca: string;
+  readonly chain: CertificateChain | undefined;
+  readonly #caPem: string;
   readonly #key: KeyObject | undefined;
 
   /**
    * `clockSkewMs`: accepts certificates that become valid within this time. Throws `CONFIG`, naming the file or
    * option and what is wrong with it.
    */
-  constructor(texts: CredentialTexts, nowMs: number, clockSkewMs = 0) {
+  constructor(texts: CredentialPems, nowMs: number, clockSkewMs = 0) {
     const { ca, certificate, key, passphrase } = texts;
     const time = { nowMs, clockSkewMs };
     const cas = readCertificates(ca);
@@ -67,7 +67,7 @@ export class Credentials {
     this.hasIntermediateAnchor = anchors.length > 0;
     // The CAs that are marked as trust anchors come first, because OpenSSL keeps only the first of two copies
     // of a certificate.
-    this.#ca = [...anchors.map(encodeTrustAnchor), ...cas].join('');
+    this.#caPem = [...anchors.map(encodeTrustAnchor), ...cas].join('');
     if (certificate === undefined || key === undefined) {
       if (certificate === undefined && key === undefined) return;
       const [given, missing] = certificate === undefined ? [key, 'certificate'] : [certificate, 'key'];
@@ -99,7 +99,7 @@ export class Credentials {
    * Throws `CONFIG` if peers would reject this side's certificate, read from `source`, for one of the
    * `needed` purposes.
    */
-  checkUsableAs(needed: readonly Purpose[], source: string): void {
+  checkUsableAs(needed: readonly KeyPurpose[], source: string): void {
     const fault = findConstraintProblem(this.chain?.path ?? [], needed);
     if (fault !== undefined) throw new KvorumError('CONFIG', `${source}: ${fault}`);
   }
@@ -108,14 +108,14 @@ export class Credentials {
    * Whether the chain of a peer reaches a trust anchor that is valid at `nowMs`. OpenSSL does not check the
    * dates of an intermediate that `encodeTrustAnchor` has marked.
    */
-  hasValidAnchor({ issuers }: Chain, nowMs: number): boolean {
+  hasValidAnchor({ issuers }: CertificateChain, nowMs: number): boolean {
     const { cas } = this;
     const time = { nowMs, clockSkewMs: 0 };
     return issuers.some((one) => cas.includes(one) && isWithinValidity(one, time) && isTrustAnchor(one, cas));
   }
 
   toTlsMaterial(): TlsMaterial {
-    const ca = this.#ca;
+    const ca = this.#caPem;
     if (this.chain === undefined || this.#key === undefined) return { ca };
     const cert = [this.chain.leaf, ...this.chain.presentedCertificates].join('');
     return { ca, cert, key: this.#key.export({ type: 'pkcs8', format: 'pem' }).toString() };
@@ -171,7 +171,7 @@ function chooseChain(
   inFile: readonly X509Certificate[],
   cas: readonly X509Certificate[],
   time: ValidationTime,
-): Chain {
+): CertificateChain {
   const isValid = (one: X509Certificate): boolean => isWithinValidity(one, time);
   const any = buildChain(leaf, inFile, cas);
   const { path, isTrusted } = buildChain(leaf, inFile.filter(isValid), cas.filter(isValid));
@@ -184,7 +184,7 @@ function chooseChain(
  * above the leaf, for peers that trust another root. If there are no intermediates, it returns the root,
  * which OpenSSL would add anyway.
  */
-function certificatesToPresent({ path, issuers }: Chain, nowMs: number): X509Certificate[] {
+function certificatesToPresent({ path, issuers }: CertificateChain, nowMs: number): X509Certificate[] {
   const all = [...path.slice(1), ...issuers.filter((one) => nowMs <= parseExpiryMs(one))];
   const distinct = new Map(all.map((one) => [one.fingerprint256, one]));
   const intermediates = [...distinct.values()].filter((one) => !isSelfIssued(one));
@@ -223,7 +223,7 @@ function checkValidityPeriod(certificate: X509Certificate, source: string, time:
 
 /** Explains where the chain breaks off. */
 function untrustedError(
-  { leaf, path, presentedCertificates }: Chain,
+  { leaf, path, presentedCertificates }: CertificateChain,
   cas: readonly X509Certificate[],
   source: string,
   caSource: string,

@@ -37,7 +37,7 @@ export interface IdentityFiles {
   readonly request: string;
 }
 
-export function identityFiles(directory: string, { kind, name }: Pick<Identity, 'kind' | 'name'>): IdentityFiles {
+export function identityFilePaths(directory: string, { kind, name }: Pick<Identity, 'kind' | 'name'>): IdentityFiles {
   const path = join(directory, `${kind}-${name}`);
   return { key: `${path}.key`, certificate: `${path}.crt`, request: `${path}.request` };
 }

@@ -16,7 +16,7 @@ import { KvorumError } from '../base/errors.js';
 import { encodeBitString, encodeElement, parseElements, encodeObjectId, encodeSequence, derTags } from './der.js';
 import { parseIpAddress } from './hosts.js';
 import { isValidIdentityName, identityUri } from './identity.js';
-import { extensionIds, findExtension, fieldTags, nameTags, purposeOids, rawSubject } from './x509.js';
+import { extensionOids, findExtension, fieldTags, nameTags, purposeOids, rawSubject } from './x509.js';
 
 export interface Validity {
   readonly fromMs: number;
@@ -67,13 +67,13 @@ export function createCa(cluster: string, key: KeyObject, validity: Validity): s
   const extensions = [
     // Path length 0: no intermediate CAs.
     encodeExtension(
-      extensionIds.basicConstraints,
+      extensionOids.basicConstraints,
       encodeSequence(derTrue, encodeElement(derTags.integer, Buffer.of(0))),
       true,
     ),
-    encodeExtension(extensionIds.keyUsage, caKeyUsage, true),
-    encodeExtension(extensionIds.subjectKeyId, encodeElement(derTags.octetString, keyId)),
-    encodeExtension(extensionIds.authorityKeyId, encodeSequence(encodeElement(keyIdTag, keyId))),
+    encodeExtension(extensionOids.keyUsage, caKeyUsage, true),
+    encodeExtension(extensionOids.subjectKeyId, encodeElement(derTags.octetString, keyId)),
+    encodeExtension(extensionOids.authorityKeyId, encodeSequence(encodeElement(keyIdTag, keyId))),
   ];
   return signCertificate(key, { issuer: name, subject: name, publicKey: createPublicKey(key), validity, extensions });
 }
@@ -92,18 +92,18 @@ export function issueCertificate({ certificate, key }: SigningCa, leaf: LeafSpec
   const isNode = identity.kind === 'node';
   const uses = (isNode ? [purposeOids.server, purposeOids.client] : [purposeOids.client]).map(encodeObjectId);
   const uri = encodeElement(nameTags.uri, Buffer.from(identityUri(identity), 'latin1'));
-  const issuerKeyId = findExtension(certificate, extensionIds.subjectKeyId);
+  const issuerKeyId = findExtension(certificate, extensionOids.subjectKeyId);
   const signerKeyId =
     issuerKeyId === undefined
       ? computeKeyId(certificate.publicKey)
       : (parseElements(issuerKeyId)[0]?.content ?? issuerKeyId);
   const extensions = [
-    encodeExtension(extensionIds.basicConstraints, encodeSequence(), true),
-    encodeExtension(extensionIds.keyUsage, leafKeyUsage, true),
-    encodeExtension(extensionIds.extendedKeyUsage, encodeSequence(...uses)),
-    encodeExtension(extensionIds.subjectNames, encodeSequence(uri, ...hosts.map(encodeHostName))),
-    encodeExtension(extensionIds.subjectKeyId, encodeElement(derTags.octetString, computeKeyId(publicKey))),
-    encodeExtension(extensionIds.authorityKeyId, encodeSequence(encodeElement(keyIdTag, signerKeyId))),
+    encodeExtension(extensionOids.basicConstraints, encodeSequence(), true),
+    encodeExtension(extensionOids.keyUsage, leafKeyUsage, true),
+    encodeExtension(extensionOids.extendedKeyUsage, encodeSequence(...uses)),
+    encodeExtension(extensionOids.subjectNames, encodeSequence(uri, ...hosts.map(encodeHostName))),
+    encodeExtension(extensionOids.subjectKeyId, encodeElement(derTags.octetString, computeKeyId(publicKey))),
+    encodeExtension(extensionOids.authorityKeyId, encodeSequence(encodeElement(keyIdTag, signerKeyId))),
   ];
   const subject = encodeName(identity.cluster, `${identity.kind} ${identity.name}`);
   return signCertificate(key, { issuer: rawSubject(certificate), subject, publicKey, validity, extensions });

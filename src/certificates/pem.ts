@@ -19,12 +19,12 @@ interface PemBlock {
 }
 
 const markerPattern = /-----(BEGIN|END) ([A-Z0-9 #]{1,40})-----/g;
-const malformedMarker = /-----(?:BEGIN|END)|(?:BEGIN|END)\sCERTIFICATE/;
+const malformedMarkerPattern = /-----(?:BEGIN|END)|(?:BEGIN|END)\sCERTIFICATE/;
 /** The headers of a key encrypted in OpenSSL's traditional format, as step-ca writes it. */
-const encryptionHeaders = /Proc-Type: ?4,ENCRYPTED\s+DEK-Info: ?(\S+)/;
+const encryptionHeaderPattern = /Proc-Type: ?4,ENCRYPTED\s+DEK-Info: ?(\S+)/;
 
 /** Decodes UTF-8 or UTF-16. Anything else is read as Latin-1, since only comments can be outside ASCII. */
-export function decodeText(bytes: Uint8Array): string {
+export function decodePemText(bytes: Uint8Array): string {
   try {
     return decodeFileText(bytes);
   } catch {
@@ -66,7 +66,7 @@ export function readKey(file: NamedText, passphrase?: string): KeyObject {
     );
   }
   const { label, body, line } = block;
-  const [headers = '', cipher] = encryptionHeaders.exec(body) ?? [];
+  const [headers = '', cipher] = encryptionHeaderPattern.exec(body) ?? [];
   const isEncrypted = cipher !== undefined || label.startsWith('ENCRYPTED');
   if (isEncrypted && passphrase === undefined) {
     throw configError(`${source} is encrypted: its passphrase is needed (KVORUM_KEY_PASSPHRASE, or passphrase in tls)`);
@@ -105,7 +105,7 @@ function parsePemBlocks({ source, text }: NamedText): PemBlock[] {
     const parts = content.split(markerPattern);
     for (let at = 0; at < parts.length; at += 3) {
       const [between = '', kind, label = ''] = parts.slice(at, at + 3);
-      if (malformedMarker.test(between)) {
+      if (malformedMarkerPattern.test(between)) {
         throw configError(`${source}: line ${line} is a malformed BEGIN or END line: each side needs five "-"`);
       }
       if (open !== undefined) open = { ...open, body: `${open.body}${between}\n` };

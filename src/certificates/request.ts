@@ -28,7 +28,7 @@ const requestPemPattern = new RegExp(
 );
 
 /** Creates a request, signed with the requester's private `key`. */
-export function createRequest({ identity, hosts }: Omit<Subject, 'publicKey'>, key: KeyObject): string {
+export function createSigningRequest({ identity, hosts }: Omit<Subject, 'publicKey'>, key: KeyObject): string {
   const signedText = [
     'kvorum certificate request 1\n',
     `identity ${identityUri(identity)}\n`,
@@ -39,7 +39,7 @@ export function createRequest({ identity, hosts }: Omit<Subject, 'publicKey'>, k
 }
 
 /** Parses and verifies a request. Throws `CONFIG`, naming the file and the problem. */
-export function readRequest({ source, text }: NamedText): Subject {
+export function parseSigningRequest({ source, text }: NamedText): Subject {
   const reject = (problem: string): KvorumError => new KvorumError('CONFIG', `${source} ${problem}`);
   const [, signedText, uri = '', hostList = '', keyText = '', signature = ''] =
     requestPemPattern.exec(text.replaceAll('\r\n', '\n')) ?? [];

@@ -5,7 +5,7 @@
 import { createHash, type KeyObject, type X509Certificate } from 'node:crypto';
 import type { Identity } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
-import { buildPeerChain, type Chain } from './chain.js';
+import { buildPeerChain, type CertificateChain } from './chain.js';
 import { allowsPurpose } from './constraints.js';
 import { commonNamePrefix, parseIdentityPath, parseIdentityUri, identityScheme, identityUri } from './identity.js';
 import { isSelfIssued, formatDistinguishedName, parseCommonName, parseSubjectNames } from './x509.js';
@@ -36,7 +36,7 @@ const shownNameCharactersMax = 120;
 export function verifyCertificate(
   leaf: X509Certificate,
   rules: IdentityRules,
-  chain: Chain = buildPeerChain(leaf, []),
+  chain: CertificateChain = buildPeerChain(leaf, []),
 ): Identity {
   const reject = (rule: string): KvorumError => certificateRejection(leaf, rule);
   const deny = (what: string): KvorumError => certificateRejection(leaf, `${what} is denied`, 'DENIED');
@@ -75,7 +75,7 @@ export function verifyCertificate(
  * Whether `ca` is a root that comes only from the CA file. Such a root is exempt from the key strength rules,
  * because the operator chose to trust it.
  */
-function isRootOnlyInCaFile(ca: X509Certificate, { presentedCertificates }: Chain): boolean {
+function isRootOnlyInCaFile(ca: X509Certificate, { presentedCertificates }: CertificateChain): boolean {
   return isSelfIssued(ca) && !presentedCertificates.some((one) => one.fingerprint256 === ca.fingerprint256);
 }
 

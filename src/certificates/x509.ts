@@ -5,7 +5,7 @@ import type { X509Certificate } from 'node:crypto';
 import { parseElements, encodeObjectId, derTags, type DerElement } from './der.js';
 import { formatIpAddress } from './hosts.js';
 
-export const extensionIds = {
+export const extensionOids = {
   subjectKeyId: '2.5.29.14',
   keyUsage: '2.5.29.15',
   subjectNames: '2.5.29.17',
@@ -33,7 +33,7 @@ export interface SubjectNames {
 
 /** The subject alternative names, read from the DER bytes. Throws `IDENTITY` if they are malformed. */
 export function parseSubjectNames(certificate: X509Certificate): SubjectNames {
-  const names = findExtension(certificate, extensionIds.subjectNames);
+  const names = findExtension(certificate, extensionOids.subjectNames);
   const all = names === undefined ? [] : parseElements(parseElements(names)[0]?.content ?? names);
   const textsOf = (tag: number): string[] =>
     all.filter((one) => one.tag === tag).map(({ content }) => Buffer.from(content).toString('latin1'));
@@ -55,17 +55,17 @@ export function rawSubject(certificate: X509Certificate): Uint8Array {
   return fields[at]?.bytes ?? new Uint8Array();
 }
 
-const commonNameId = encodeObjectId('2.5.4.3');
+const commonNameOid = encodeObjectId('2.5.4.3');
 /** UTF8String, PrintableString and IA5String. */
-const textTags: ReadonlySet<number> = new Set([derTags.utf8String, 0x13, 0x16]);
+const stringTags: ReadonlySet<number> = new Set([derTags.utf8String, 0x13, 0x16]);
 
 /** The subject's common name; `undefined` unless it has exactly one. Throws `IDENTITY` if the subject is malformed. */
 export function parseCommonName(certificate: X509Certificate): string | undefined {
   const children = ({ content }: DerElement): DerElement[] => parseElements(content);
   const attributes = parseElements(rawSubject(certificate)).flatMap(children).flatMap(children).map(children);
-  const found = attributes.filter(([id]) => id !== undefined && Buffer.compare(id.bytes, commonNameId) === 0);
+  const found = attributes.filter(([id]) => id !== undefined && Buffer.compare(id.bytes, commonNameOid) === 0);
   const value = found.length === 1 ? found[0]?.[1] : undefined;
-  return value !== undefined && textTags.has(value.tag) ? Buffer.from(value.content).toString() : undefined;
+  return value !== undefined && stringTags.has(value.tag) ? Buffer.from(value.content).toString() : undefined;
 }
 
 export interface Extension {

@@ -22,7 +22,7 @@ export class RunClock {
 }
 
 /** Resolves after `delayMs`, or as soon as the signal is aborted. */
-export function pause(delayMs: number, signal?: AbortSignal): Promise<void> {
+export function abortableSleep(delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted === true) {
       resolve();

@@ -63,7 +63,7 @@ export interface NodeControl {
 
 /** The result of comparing the mirror with the cluster under test after the faults ended. */
 export interface MirrorResult {
-  readonly keys: number;
+  readonly keyCount: number;
   /** Keys that differ between the two clusters. */
   readonly differingKeys: readonly string[];
   /** The number of times that the mirror could not resume and needed a full copy. */
@@ -91,7 +91,7 @@ export interface UnexpectedExit {
   readonly nodeId: string;
   readonly exitDescription: string;
   /** The node's last log line, for display only. */
-  readonly lastLine: string;
+  readonly lastLogLine: string;
   /** The failure that the node reported. Absent if it exited before it could report one. */
   readonly failure?: NodeFailure;
 }
@@ -113,7 +113,7 @@ export interface LoadExit {
 export interface LoadProcess {
   send(command: LoadCommand): void;
   /** Resolves when the process has exited. No report arrives after that. */
-  readonly ended: Promise<LoadExit>;
+  readonly exitPromise: Promise<LoadExit>;
   kill(): void;
 }
 
@@ -121,6 +121,6 @@ export interface LoadProcess {
 export type LaunchLoad = (onReport: (report: LoadReport) => void) => LoadProcess;
 
 /** Returns a callback, so that a client rereads the certificates, which a run may replace. */
-export function reloadingTls(tls: TlsOptions | undefined): (() => TlsOptions) | undefined {
+export function toTlsProvider(tls: TlsOptions | undefined): (() => TlsOptions) | undefined {
   return tls === undefined ? undefined : () => tls;
 }

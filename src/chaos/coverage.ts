@@ -4,10 +4,10 @@
 
 import { computeStats, type ChaosStats } from './report/stats.js';
 import { analyzeLeadership, type LeaderChange, type LeaderGap, type LeadershipAnalysis } from './leadership.js';
-import { Outages } from './fault-attribution.js';
-import { faultKinds, type PlannedFault } from './plan.js';
+import { OutageIndex } from './fault-attribution.js';
+import { faultSpecByName, type PlannedFault } from './plan.js';
 import { operationsPerSecond, type ChaosEvidence } from './run.js';
-import { formatCount, formatDuration, formatNumber, formatRunTime, formatPercent } from './format.js';
+import { formatCount, formatDuration, formatNumber, formatElapsedTime, formatPercent } from './format.js';
 
 /** A count and its required minimum. */
 export interface CoverageMeasure {
@@ -72,12 +72,12 @@ export function computeCoverage(evidence: ChaosEvidence): Coverage {
     ledShare: Math.round(ledShare * 1_000) / 1_000,
     gaps,
     leaderChanges: changes,
-    unexplainedLeaderChanges: unexplainedChanges(leadership).length,
+    unexplainedLeaderChanges: findUnexplainedChanges(leadership).length,
     nodes: computeNodeCoverage(evidence),
   };
 }
 
-function unexplainedChanges({ changes }: LeadershipAnalysis): readonly LeaderChange[] {
+function findUnexplainedChanges({ changes }: LeadershipAnalysis): readonly LeaderChange[] {
   return changes.filter(({ faults }) => faults.length === 0);
 }
 
@@ -93,7 +93,7 @@ function computeMeasures(
   const faultsMin = programs === undefined ? 0 : Math.min(1, plan.faults.length);
   const half = Math.max(1, Math.ceil((lengthMs / 1_000) * (operationsPerSecond / 2) * acknowledgedShareMin));
   const endsLeader = ({ kind, scope }: PlannedFault): boolean =>
-    scope === 'leader' && faultKinds[kind].holds === 'process' && kind !== 'pause';
+    scope === 'leader' && faultSpecByName[kind].exclusiveResource === 'process' && kind !== 'pause';
   return [
     { name: 'writes', found: stats.acknowledgedWrites, least: half },
     { name: 'reads', found: stats.acknowledgedReads, least: half },
@@ -120,7 +120,7 @@ function describeSufficientRun(stats: ChaosStats, leadership: LeadershipAnalysis
 
 function describeLeaderChanges(leadership: LeadershipAnalysis): string {
   const count = leadership.changes.length;
-  const unexplained = unexplainedChanges(leadership).length;
+  const unexplained = findUnexplainedChanges(leadership).length;
   const changes = formatCount(count, 'leader change');
   if (count === 0) return changes;
   if (unexplained === 0) return `${changes}, ${count === 1 ? '' : 'each '}explained by a fault`;
@@ -142,7 +142,7 @@ function describeShortfall(
     why = 'The faults end when the command exits: keep it running for KVORUM_CHAOS_SECONDS.';
   } else if (longest !== undefined && ledShare < 1 / 2) {
     const { fromNs, toNs, reason } = longest;
-    const when = `began at ${formatRunTime((fromNs - loadFromNs) / 1e6)} and lasted ${formatDuration((toNs - fromNs) / 1e6)}`;
+    const when = `began at ${formatElapsedTime((fromNs - loadFromNs) / 1e6)} and lasted ${formatDuration((toNs - fromNs) / 1e6)}`;
     why = `There was no leader for ${formatPercent(1 - ledShare)} of the time. The longest gap ${when}: ${reason}.`;
   }
   return `Coverage is too low to rely on the result: ${facts.join(', ')}. ${why}`;
@@ -153,11 +153,11 @@ const unresponsiveMsMin = 1_000;
 
 function computeNodeCoverage(evidence: ChaosEvidence): NodeCoverage[] {
   const { faults, loadFromNs, loadToNs } = evidence;
-  const outages = new Outages(evidence);
+  const outages = new OutageIndex(evidence);
   const done = faults.filter((fault) => fault.done === 'done');
   return outages.nodes.map((id) => {
     const own = done.filter(({ nodes, pairs }) => nodes.includes(id) || pairs.some((pair) => pair.includes(id)));
-    const { duringFaultNs, outsideFaultNs } = outages.unresponsiveTime(id, loadFromNs, loadToNs);
+    const { duringFaultNs, outsideFaultNs } = outages.measureUnresponsiveTime(id, loadFromNs, loadToNs);
     const [heldMs, silentMs] = [duringFaultNs, outsideFaultNs].map((ns) => Math.round(ns / 1e6)) as [number, number];
     const notes: string[] = [];
     if (own.length === 0) {

@@ -6,7 +6,7 @@ import { appendTo } from '../base/collections.js';
 import { assertNever } from '../base/assert.js';
 import type { FaultRecord } from './faults/injector.js';
 import type { NodeStatePeriod } from './observer.js';
-import { faultKinds, type FaultName } from './plan.js';
+import { faultSpecByName, type FaultName } from './plan.js';
 import type { ChaosEvidence } from './run.js';
 
 interface Outage {
@@ -27,16 +27,16 @@ const statusPollNsMax = 1e9;
 /** A node in any other state does not vote or does not respond. */
 const participatingStates: ReadonlySet<string> = new Set(['leader', 'follower', 'candidate', 'precandidate']);
 
-export class Outages {
+export class OutageIndex {
   readonly nodes: readonly string[];
   private readonly clusterSize: number;
-  private readonly phasesByNode = new Map<string, NodeStatePeriod[]>();
+  private readonly statePeriodsByNode = new Map<string, NodeStatePeriod[]>();
   private readonly outages: readonly Outage[];
 
-  constructor({ faults, phases, plan }: Pick<ChaosEvidence, 'faults' | 'phases' | 'plan'>) {
+  constructor({ faults, statePeriods, plan }: Pick<ChaosEvidence, 'faults' | 'statePeriods' | 'plan'>) {
     this.clusterSize = plan.nodes;
-    for (const phase of phases) appendTo(this.phasesByNode, phase.node, phase);
-    this.nodes = [...this.phasesByNode.keys()].sort();
+    for (const phase of statePeriods) appendTo(this.statePeriodsByNode, phase.node, phase);
+    this.nodes = [...this.statePeriodsByNode.keys()].sort();
     this.outages = faults.filter(({ done }) => done === 'done').flatMap((fault) => this.outagesCausedBy(fault));
   }
 
@@ -50,14 +50,14 @@ export class Outages {
    * How long the node did not respond in the period: during a fault on it (`duringFaultNs`) and otherwise
    * (`outsideFaultNs`).
    */
-  unresponsiveTime(
+  measureUnresponsiveTime(
     node: string,
     fromNs: number,
     toNs: number,
   ): { readonly duringFaultNs: number; readonly outsideFaultNs: number } {
     const own = this.outages.filter(({ target }) => target[0] === node && target.length === 1);
     let [duringFaultNs, outsideFaultNs] = [0, 0];
-    for (const phase of this.phasesByNode.get(node) ?? []) {
+    for (const phase of this.statePeriodsByNode.get(node) ?? []) {
       const [from, to] = [Math.max(phase.fromNs, fromNs), Math.min(phase.toNs, toNs)];
       if (phase.state !== 'down' || to <= from) continue;
       const isHeld = own.some((obstacle) => obstacle.fromNs <= to && obstacle.untilNs >= from);
@@ -69,11 +69,11 @@ export class Outages {
 
   private outagesCausedBy(fault: FaultRecord): Outage[] {
     const { fromNs, toNs, nodes, pairs } = fault;
-    const { group } = faultKinds[fault.kind];
+    const { group } = faultSpecByName[fault.kind];
     switch (group) {
       case 'process':
       case 'disk':
-        return nodes.map((node) => ({ fault, target: [node], fromNs, untilNs: this.recoveredAt(node, toNs) }));
+        return nodes.map((node) => ({ fault, target: [node], fromNs, untilNs: this.recoveredAtNs(node, toNs) }));
       case 'network':
         return pairs.map((target) => ({ fault, target, fromNs, untilNs: toNs }));
       case 'clients':
@@ -84,8 +84,8 @@ export class Outages {
   }
 
   /** When the node was first seen participating after `afterNs`, or `Infinity`. */
-  private recoveredAt(node: string, afterNs: number): number {
-    const back = this.phasesByNode.get(node)?.find(({ state, fromNs, toNs }) => {
+  private recoveredAtNs(node: string, afterNs: number): number {
+    const back = this.statePeriodsByNode.get(node)?.find(({ state, fromNs, toNs }) => {
       // A phase that began before the fault is recorded as lasting until the next poll, so it does not show
       // that the node has recovered.
       return participatingStates.has(state) && (fromNs >= afterNs || toNs > afterNs + statusPollNsMax);

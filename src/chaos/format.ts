@@ -20,7 +20,7 @@ export function formatDuration(milliseconds: number): string {
 }
 
 /** Formats a time within the run: `0:07`, `12:30`. */
-export function formatRunTime(milliseconds: number): string {
+export function formatElapsedTime(milliseconds: number): string {
   const seconds = Math.max(0, Math.floor(milliseconds / 1_000));
   return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;
 }

@@ -4,7 +4,7 @@
 
 import { defaultRaftConfig } from '../raft/config.js';
 import type { FaultRecord } from './faults/injector.js';
-import { Outages } from './fault-attribution.js';
+import { OutageIndex } from './fault-attribution.js';
 import type { LeadershipPeriod } from './observer.js';
 import type { ChaosEvidence } from './run.js';
 import { formatDuration } from './format.js';
@@ -41,22 +41,23 @@ export interface LeadershipAnalysis {
  * A follower that missed a heartbeat because of a fault starts an election within this time, even if the
  * fault has ended.
  */
-const faultAftermathNs = defaultRaftConfig.electionTimeoutMsMax * 1e6;
+const faultAttributionWindowNs = defaultRaftConfig.electionTimeoutMsMax * 1e6;
 /** Shorter gaps are a normal election, or fall between two status polls. */
 const leaderGapNsMin = defaultRaftConfig.electionTimeoutMsMin * 1e6;
 /** A warning that the leader reported within this time before losing leadership may be the cause. */
 const warningLookbackNs = 5e9;
 
-type WarningsAndOutages = Pick<ChaosEvidence, 'warnings'> & { readonly outages: Outages };
+type WarningsAndOutages = Pick<ChaosEvidence, 'warnings'> & { readonly outages: OutageIndex };
 
 export function analyzeLeadership(evidence: ChaosEvidence): LeadershipAnalysis {
-  const { leaderships, warnings, loss, loadFromNs, loadToNs } = evidence;
-  const observations = { warnings, outages: new Outages(evidence) };
+  const { leadershipPeriods, warnings, clusterLoss, loadFromNs, loadToNs } = evidence;
+  const observations = { warnings, outages: new OutageIndex(evidence) };
   // A restored cluster resumes from the backup's term, so its terms are ordered separately.
-  const incarnationOf = ({ fromNs }: LeadershipPeriod): number => (fromNs > (loss?.lostNs ?? Infinity) ? 2 : 1);
-  const byTerm = [...leaderships].sort((a, b) => incarnationOf(a) - incarnationOf(b) || a.term - b.term);
+  const incarnationOf = ({ fromNs }: LeadershipPeriod): number =>
+    fromNs > (clusterLoss?.lostAtNs ?? Infinity) ? 2 : 1;
+  const byTerm = [...leadershipPeriods].sort((a, b) => incarnationOf(a) - incarnationOf(b) || a.term - b.term);
   const changes = byTerm.slice(1).map((next, i) => explainLeaderChange(byTerm[i] ?? next, next, observations));
-  const holes = leaderlessPeriods(byTerm, loadFromNs, loadToNs);
+  const holes = findLeaderlessPeriods(byTerm, loadFromNs, loadToNs);
   const leaderlessNs = holes.reduce((sum, [from, to]) => sum + to - from, 0);
   return {
     ledShare: 1 - leaderlessNs / Math.max(1, loadToNs - loadFromNs),
@@ -76,12 +77,12 @@ function explainLeaderChange(
   next: LeadershipPeriod,
   observations: WarningsAndOutages,
 ): LeaderChange {
-  const lostNs = Math.min(last.lostNs ?? Infinity, next.fromNs);
+  const lostNs = Math.min(last.lostAtNs ?? Infinity, next.fromNs);
   const ledNs = Math.min(last.toNs, lostNs);
-  const window = observations.outages.selectWindow(ledNs - faultAftermathNs, lostNs);
+  const window = observations.outages.selectWindow(ledNs - faultAttributionWindowNs, lostNs);
   const faults = window
     .outageBoundariesNs(ledNs, lostNs)
-    .map((atNs) => window.faultsBlocking(last.node, atNs, faultAftermathNs))
+    .map((atNs) => window.faultsBlocking(last.node, atNs, faultAttributionWindowNs))
     .find((found) => found.length > 0);
   const nodeStatus = (): string =>
     describeNodeWarning(last.node, Math.max(last.fromNs, ledNs - warningLookbackNs), lostNs, observations);
@@ -97,7 +98,7 @@ function explainLeaderChange(
 }
 
 /** The periods without a leader. */
-function leaderlessPeriods(
+function findLeaderlessPeriods(
   leaderships: readonly LeadershipPeriod[],
   fromNs: number,
   toNs: number,
@@ -138,8 +139,8 @@ function explainGap(
   const change = changes.find(({ atNs }) => atNs >= toNs);
   if (blockedNs === 0 && change !== undefined) reasons.push(`the leader was lost: ${change.reason}`);
   // A gap no longer than a normal election needs no further explanation.
-  if (toNs - fromNs - blockedNs > faultAftermathNs) {
-    const description = longestWarning(warnings, fromNs, toNs);
+  if (toNs - fromNs - blockedNs > faultAttributionWindowNs) {
+    const description = findLongestWarning(warnings, fromNs, toNs);
     if (description !== undefined) reasons.push(description);
   }
   return reasons.length === 0 ? 'no node reported a reason' : reasons.join('; ');
@@ -153,15 +154,15 @@ function describeNodeWarning(
   { warnings, outages }: WarningsAndOutages,
 ): string {
   const own = warnings.filter((warning) => warning.node === node);
-  const description = longestWarning(own, fromNs, toNs);
+  const description = findLongestWarning(own, fromNs, toNs);
   if (description !== undefined) return description;
-  const silentMs = outages.unresponsiveTime(node, fromNs, toNs).outsideFaultNs / 1e6;
+  const silentMs = outages.measureUnresponsiveTime(node, fromNs, toNs).outsideFaultNs / 1e6;
   if (silentMs === 0) return 'it reported no warning';
   return `it did not respond for ${formatDuration(silentMs)}, which suggests an overloaded machine`;
 }
 
 /** The warning that was active longest in that period, with the node that reported it. */
-function longestWarning(warnings: ChaosEvidence['warnings'], fromNs: number, toNs: number): string | undefined {
+function findLongestWarning(warnings: ChaosEvidence['warnings'], fromNs: number, toNs: number): string | undefined {
   let found: { readonly description: string; readonly ns: number } | undefined;
   for (const warning of warnings) {
     const ns = Math.min(warning.toNs, toNs) - Math.max(warning.fromNs, fromNs);

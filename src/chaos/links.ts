@@ -14,9 +14,9 @@ export interface LinkNode {
 /** An active network fault. */
 export interface LinkRule {
   /** What happens to bytes that `from` sends to `to`, or `undefined` if this fault does not affect them. */
-  flow?(from: string, to: string): Partial<TrafficShape> | undefined;
+  trafficShape?(from: string, to: string): Partial<TrafficShape> | undefined;
   /** Whether new connections from `from` to `to` are refused. */
-  refuses?(from: string, to: string): boolean;
+  refusesConnection?(from: string, to: string): boolean;
 }
 
 interface Link {
@@ -28,7 +28,7 @@ interface Link {
 }
 
 /** The dialer ID of a proxy that all members share, so that the real dialer is unknown. */
-export const anyDialer = '*';
+export const wildcardDialerId = '*';
 
 /**
  * The dialer ID of the proxies that nodes advertise to the user's programs. They suffer the faults of every
@@ -78,12 +78,12 @@ export class ProxiedLinks {
     return this.links.reduce((count, link) => count + (link.from === from ? link.proxy.dialCount : 0), 0);
   }
 
-  add(rule: LinkRule): void {
+  addRule(rule: LinkRule): void {
     this.rules.add(rule);
     this.applyRules();
   }
 
-  remove(rule: LinkRule): void {
+  removeRule(rule: LinkRule): void {
     if (this.rules.delete(rule)) this.applyRules();
   }
 
@@ -98,7 +98,7 @@ export class ProxiedLinks {
     let count = 0;
     for (const { from, to, proxy } of this.links) {
       if (!touches(from, to)) continue;
-      count += proxy.openConnections;
+      count += proxy.openConnectionCount;
       proxy.resetAll();
     }
     return count;
@@ -111,8 +111,8 @@ export class ProxiedLinks {
   private applyRules(): void {
     for (const { from, to, proxy } of this.links) {
       const dialers = from === sharedProgramDialerId ? this.programIds : [from];
-      proxy.setRefusing([...this.rules].some((rule) => dialers.some((dialer) => rule.refuses?.(dialer, to))));
-      if (from !== anyDialer)
+      proxy.setRefusing([...this.rules].some((rule) => dialers.some((dialer) => rule.refusesConnection?.(dialer, to))));
+      if (from !== wildcardDialerId)
         proxy.setTrafficShapes(this.trafficShapeBetween(dialers, [to]), this.trafficShapeBetween([to], dialers));
       else proxy.setTrafficShapes(this.leastImpairedShape(to, 'arriving'), this.leastImpairedShape(to, 'leaving'));
     }
@@ -139,7 +139,7 @@ export class ProxiedLinks {
   private trafficShapeBetween(senders: readonly string[], receivers: readonly string[]): TrafficShape {
     let flow = unimpairedTraffic;
     for (const rule of this.rules) {
-      const [effect = {}] = senders.flatMap((from) => receivers.flatMap((to) => rule.flow?.(from, to) ?? []));
+      const [effect = {}] = senders.flatMap((from) => receivers.flatMap((to) => rule.trafficShape?.(from, to) ?? []));
       flow = combineTrafficShapes(flow, effect);
     }
     return flow;

@@ -2,7 +2,7 @@
 // with a stale fencing token was applied. The simulator uses the same rules.
 
 import { assertNever } from '../base/assert.js';
-import { findEarlyLosses, findStaleWrites } from '../sim/checkers/clients/locks.js';
+import { findPrematureLockLosses, findStaleWrites } from '../sim/checkers/clients/locks.js';
 import type { HistoryOutcome } from '../sim/history/file.js';
 
 /** Times are nanoseconds since the run began. */
@@ -35,18 +35,18 @@ export type LockRecord =
     };
 
 type Acquisition = Extract<LockRecord, { readonly kind: 'held' }>;
-type Write = Extract<LockRecord, { readonly kind: 'write' }>;
+type FencedWriteRecord = Extract<LockRecord, { readonly kind: 'write' }>;
 
 export interface LockCheckResult {
   /** One message per violation. */
   readonly problems: readonly string[];
   /** The number of acquisitions. */
-  readonly acquisitions: number;
+  readonly acquisitionCount: number;
   /** How many of the acquisitions were elections. */
-  readonly elections: number;
-  readonly writes: number;
+  readonly electionCount: number;
+  readonly writeCount: number;
   /** Guarded writes that were rejected. */
-  readonly rejectedWrites: number;
+  readonly rejectedWriteCount: number;
 }
 
 export function checkLockRecords(records: readonly LockRecord[]): LockCheckResult {
@@ -57,21 +57,21 @@ export function checkLockRecords(records: readonly LockRecord[]): LockCheckResul
     const next = inOrder[at + 1];
     return next === undefined ? [] : [{ previous, next, validUntilNs: previous.untilNs, lostAtNs: next.fromNs }];
   });
-  for (const { previous, next, earlyMs } of findEarlyLosses(handovers)) {
+  for (const { previous, next, earlyMs } of findPrematureLockLosses(handovers)) {
     problems.push(
       `${next.clientId} acquired the lock with token ${next.token} while ${previous.clientId} held it for another ${earlyMs} ms`,
     );
   }
-  const writes = records.filter((record): record is Write => record.kind === 'write');
+  const writes = records.filter((record): record is FencedWriteRecord => record.kind === 'write');
   const done = writes.flatMap(({ clientId, token, revision }) =>
     revision === undefined ? [] : [{ c: clientId, token, revision }],
   );
-  for (const { c, token, revision, holder } of findStaleWrites(done)) {
-    problems.push(`${c} wrote revision ${revision} with stale token ${token}, after a write with token ${holder}`);
+  for (const { c, token, revision, holderToken } of findStaleWrites(done)) {
+    problems.push(`${c} wrote revision ${revision} with stale token ${token}, after a write with token ${holderToken}`);
   }
-  const rejectedWrites = writes.filter(({ outcome }) => outcome === 'fail').length;
-  const elections = held.filter(({ isElected }) => isElected).length;
-  return { problems, acquisitions: held.length, elections, writes: done.length, rejectedWrites };
+  const rejectedWriteCount = writes.filter(({ outcome }) => outcome === 'fail').length;
+  const electionCount = held.filter(({ isElected }) => isElected).length;
+  return { problems, acquisitionCount: held.length, electionCount, writeCount: done.length, rejectedWriteCount };
 }
 
 /** Lower and upper bounds on the number of revisions that these records created. */

@@ -4,8 +4,8 @@
 // violation.
 
 import { connect, KvorumError, type KvorumClient, type NodeReport, type TlsOptions } from '../client/index.js';
-import { pause, type RunClock } from './clock.js';
-import { reloadingTls } from './control.js';
+import { abortableSleep, type RunClock } from './clock.js';
+import { toTlsProvider } from './control.js';
 
 export interface ObservedNode {
   readonly id: string;
@@ -33,7 +33,7 @@ export interface LeadershipPeriod {
   readonly fromNs: number;
   toNs: number;
   /** When the node was first known to have lost leadership, from its own report or from a new leader. */
-  lostNs?: number;
+  lostAtNs?: number;
 }
 
 /** A warning in a node's status, and the period in which it was reported. */
@@ -48,13 +48,13 @@ const statusPollIntervalMs = 100;
 const statusTimeoutMs = 400;
 /** The number of indexes whose state hash is remembered. The oldest are evicted first. */
 const hashesMax = 50_000;
-const phasesMax = 200_000;
+const statePeriodsMax = 200_000;
 const warningsMax = 50_000;
 const problemsMax = 20;
 
 export class ClusterObserver {
-  readonly phases: NodeStatePeriod[] = [];
-  readonly leaderships: LeadershipPeriod[] = [];
+  readonly statePeriods: NodeStatePeriod[] = [];
+  readonly leadershipPeriods: LeadershipPeriod[] = [];
   readonly warnings: NodeWarning[] = [];
   /** Messages for the first violations found. */
   readonly problems: string[] = [];
@@ -62,15 +62,15 @@ export class ClusterObserver {
   private readonly tls: TlsOptions | undefined;
   private readonly clock: RunClock;
   private readonly pollIntervalMs: number;
-  private readonly clients = new Map<string, KvorumClient>();
-  private readonly latestReports = new Map<string, NodeReport>();
+  private readonly clientByNode = new Map<string, KvorumClient>();
+  private readonly latestReportByNode = new Map<string, NodeReport>();
   /** When each node's latest status was requested. */
-  private readonly statusRequestedAtNs = new Map<string, number>();
-  private readonly latestPhases = new Map<string, NodeStatePeriod>();
-  private readonly latestWarnings = new Map<string, NodeWarning>();
+  private readonly statusRequestedAtNsByNode = new Map<string, number>();
+  private readonly latestStatePeriodByNode = new Map<string, NodeStatePeriod>();
+  private readonly latestWarningByNode = new Map<string, NodeWarning>();
   private readonly hashByIndex = new Map<number, { readonly hash: string; readonly node: string }>();
   private readonly stopController = new AbortController();
-  private pollingDone: Promise<unknown> = Promise.resolve();
+  private pollingPromise: Promise<unknown> = Promise.resolve();
 
   constructor(
     nodes: readonly ObservedNode[],
@@ -88,22 +88,22 @@ export class ClusterObserver {
   async start(): Promise<void> {
     for (const { id, address } of this.nodes) {
       const limits = { dialTimeoutMs: 500, reconnectMsMax: 200, pingAfterMs: 500, pongTimeoutMs: 500 };
-      const tls = reloadingTls(this.tls);
+      const tls = toTlsProvider(this.tls);
       const client = await connect({ endpoints: [address], tls, endpointsOnly: true, lazy: true, limits });
-      this.clients.set(id, client);
+      this.clientByNode.set(id, client);
     }
-    this.pollingDone = Promise.all(this.nodes.map(({ id }) => this.pollNode(id)));
+    this.pollingPromise = Promise.all(this.nodes.map(({ id }) => this.pollNode(id)));
   }
 
   async stop(): Promise<void> {
     this.stopController.abort();
-    await Promise.all([...this.clients.values()].map((client) => client.close()));
-    await this.pollingDone;
+    await Promise.all([...this.clientByNode.values()].map((client) => client.close()));
+    await this.pollingPromise;
   }
 
   /** The reachable node that claims leadership in the highest term. */
   get leader(): string | undefined {
-    const leaders = [...this.latestReports.entries()].filter(
+    const leaders = [...this.latestReportByNode.entries()].filter(
       ([, { reachable, role }]) => reachable && role === 'leader',
     );
     leaders.sort(([, a], [, b]) => (b.term ?? 0) - (a.term ?? 0));
@@ -111,43 +111,43 @@ export class ClusterObserver {
   }
 
   /** The newest report of a node; `undefined` before the first. */
-  report(nodeId: string): NodeReport | undefined {
-    return this.latestReports.get(nodeId);
+  latestReport(nodeId: string): NodeReport | undefined {
+    return this.latestReportByNode.get(nodeId);
   }
 
   /** Records a node's report of a new leader: another node, itself, or none. */
-  leaderChanged(nodeId: string, leaderId: string | undefined, term: number): void {
+  onLeaderChanged(nodeId: string, leaderId: string | undefined, term: number): void {
     if (this.stopController.signal.aborted) return;
     const nowNs = this.clock.nowNs();
     if (leaderId !== nodeId) this.recordLeaderLoss(nodeId, nowNs);
-    else if (!this.leaderships.some((known) => known.term === term && known.node === nodeId)) {
+    else if (!this.leadershipPeriods.some((known) => known.term === term && known.node === nodeId)) {
       this.recordLeader(nodeId, term, nowNs);
     }
   }
 
   /** Whether the node's latest status was requested after `afterNs` and shows it as running. */
   isHealthy(nodeId: string, afterNs: number): boolean {
-    const report = this.latestReports.get(nodeId);
-    const requestedNs = this.statusRequestedAtNs.get(nodeId) ?? 0;
+    const report = this.latestReportByNode.get(nodeId);
+    const requestedNs = this.statusRequestedAtNsByNode.get(nodeId) ?? 0;
     return requestedNs > afterNs && report?.reachable === true && report.state === 'running';
   }
 
   /** Why the nodes have not converged, or `undefined` if they all have the same state and a leader. */
   describeDisagreement(): string | undefined {
-    const reports = this.nodes.map(({ id }) => ({ id, report: this.latestReports.get(id) }));
+    const reports = this.nodes.map(({ id }) => ({ id, report: this.latestReportByNode.get(id) }));
     const missing = reports.filter(({ report }) => report?.reachable !== true);
     if (missing.length > 0) return `no response from ${missing.map(({ id }) => id).join(', ')}`;
     const busy = reports.filter(({ report }) => report?.state !== 'running');
     if (busy.length > 0) return busy.map(({ id, report }) => `${id} is ${report?.state ?? '?'}`).join(', ');
     if (this.leader === undefined) return 'no leader';
     const states = reports.map(({ report }) => JSON.stringify([report?.stateHashIndex, report?.stateHash]));
-    if (new Set(states).size > 1) return `applied indexes or state hashes differ: ${this.describeIndexes()}`;
+    if (new Set(states).size > 1) return `applied indexes or state hashes differ: ${this.describeAppliedIndexes()}`;
     if (new Set(reports.map(({ report }) => report?.revision)).size > 1) return 'revisions differ';
     return undefined;
   }
 
-  private describeIndexes(): string {
-    return this.nodes.map(({ id }) => `${id} ${this.latestReports.get(id)?.appliedIndex ?? '?'}`).join(', ');
+  private describeAppliedIndexes(): string {
+    return this.nodes.map(({ id }) => `${id} ${this.latestReportByNode.get(id)?.appliedIndex ?? '?'}`).join(', ');
   }
 
   private async pollNode(nodeId: string): Promise<void> {
@@ -156,17 +156,17 @@ export class ClusterObserver {
       const requestedNs = this.clock.nowNs();
       const report = await this.fetchStatus(nodeId);
       if (signal.aborted) return;
-      this.latestReports.set(nodeId, report);
-      this.statusRequestedAtNs.set(nodeId, requestedNs);
+      this.latestReportByNode.set(nodeId, report);
+      this.statusRequestedAtNsByNode.set(nodeId, requestedNs);
       this.recordReport(nodeId, report);
-      await pause(this.pollIntervalMs, signal);
+      await abortableSleep(this.pollIntervalMs, signal);
     }
   }
 
   private async fetchStatus(nodeId: string): Promise<NodeReport> {
     const down: NodeReport = { id: nodeId, address: '', reachable: false };
     try {
-      const status = await this.clients.get(nodeId)?.status({ timeoutMs: statusTimeoutMs });
+      const status = await this.clientByNode.get(nodeId)?.status({ timeoutMs: statusTimeoutMs });
       return status?.nodes[0] ?? down;
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
@@ -178,17 +178,17 @@ export class ClusterObserver {
     const nowNs = this.clock.nowNs();
     const { reachable, role, state, term = 0 } = report;
     const condition = !reachable ? 'down' : state === 'running' ? (role ?? 'down') : (state ?? 'down');
-    const latest = this.latestPhases.get(nodeId);
+    const latest = this.latestStatePeriodByNode.get(nodeId);
     if (latest?.state === condition && (latest.term === term || !reachable)) {
       latest.toNs = nowNs;
-    } else if (this.phases.length < phasesMax) {
+    } else if (this.statePeriods.length < statePeriodsMax) {
       if (latest !== undefined) latest.toNs = nowNs;
       const phase = { node: nodeId, state: condition, term, fromNs: nowNs, toNs: nowNs };
-      this.phases.push(phase);
-      this.latestPhases.set(nodeId, phase);
+      this.statePeriods.push(phase);
+      this.latestStatePeriodByNode.set(nodeId, phase);
     }
     if (!reachable) {
-      this.latestWarnings.delete(nodeId);
+      this.latestWarningByNode.delete(nodeId);
       return;
     }
     if (role === 'leader') this.recordLeader(nodeId, term, nowNs);
@@ -198,7 +198,7 @@ export class ClusterObserver {
   }
 
   private recordLeader(node: string, term: number, nowNs: number): void {
-    const known = this.leaderships.find((leadership) => leadership.term === term);
+    const known = this.leadershipPeriods.find((leadership) => leadership.term === term);
     if (known?.node === node) {
       known.toNs = nowNs;
       return;
@@ -208,24 +208,24 @@ export class ClusterObserver {
       return;
     }
     this.recordLeaderLoss(node, nowNs);
-    this.leaderships.push({ term, node, fromNs: nowNs, toNs: nowNs });
+    this.leadershipPeriods.push({ term, node, fromNs: nowNs, toNs: nowNs });
   }
 
   /** Ends the node's last recorded leadership. */
   private recordLeaderLoss(node: string, nowNs: number): void {
-    const last = this.leaderships.findLast((leadership) => leadership.node === node);
-    if (last !== undefined) last.lostNs ??= nowNs;
+    const last = this.leadershipPeriods.findLast((leadership) => leadership.node === node);
+    if (last !== undefined) last.lostAtNs ??= nowNs;
   }
 
   private recordWarning(node: string, description: string, nowNs: number): void {
-    const latest = this.latestWarnings.get(node);
+    const latest = this.latestWarningByNode.get(node);
     if (latest !== undefined) latest.toNs = nowNs;
     if (latest?.message === description) return;
-    this.latestWarnings.delete(node);
+    this.latestWarningByNode.delete(node);
     if (description === '' || this.warnings.length >= warningsMax) return;
     const warning = { node, message: description, fromNs: nowNs, toNs: nowNs };
     this.warnings.push(warning);
-    this.latestWarnings.set(node, warning);
+    this.latestWarningByNode.set(node, warning);
   }
 
   /** The state hash at an index must be the same on every node and at all times. */

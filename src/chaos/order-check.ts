@@ -43,7 +43,11 @@ export function checkOrders(records: readonly OrderRecord[], final: FinalInvento
   });
   if (final === undefined) return looks;
   const problem = findInventoryProblem(final);
-  return [...looks, ...(problem === undefined ? [] : [`final state: ${problem}`]), ...idsThatDiffer(records, final)];
+  return [
+    ...looks,
+    ...(problem === undefined ? [] : [`final state: ${problem}`]),
+    ...findMismatchedOrderIds(records, final),
+  ];
 }
 
 /** Lower and upper bounds on the number of revisions that these records created. */
@@ -65,7 +69,7 @@ function findInventoryProblem({ left, orders }: Inventory): string | undefined {
   return sum === totalStock ? undefined : `${description}: the total is ${sum}, expected ${totalStock}`;
 }
 
-function idsThatDiffer(records: readonly OrderRecord[], { ids }: FinalInventory): string[] {
+function findMismatchedOrderIds(records: readonly OrderRecord[], { ids }: FinalInventory): string[] {
   const there = new Set(ids);
   const ordered = new Map<string, OrderRecord['out']>();
   const canceled = new Map<string, OrderRecord['out']>();

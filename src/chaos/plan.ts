@@ -7,40 +7,45 @@ import { Prng } from '../base/prng.js';
 /** The target of a fault: one node, chosen by role, or several nodes. */
 export type FaultScope = 'leader' | 'follower' | 'any' | 'majority' | 'all';
 
-interface FaultKind {
+interface FaultSpec {
   /** A short description for users. */
   readonly description: string;
   readonly group: 'process' | 'network' | 'clients' | 'disk';
   /** The relative frequency. 0 means once per run, or in turn for the faults on services. */
   readonly weight: number;
   /** Shortest and longest duration. */
-  readonly ms: readonly [number, number];
+  readonly durationRangeMs: readonly [number, number];
   readonly scopes: readonly FaultScope[];
   /** `all`: the fault targets every node, regardless of its scope. */
-  readonly victims: 'scope' | 'all';
+  readonly targets: 'scope' | 'all';
   /** `process`: while it is active, no other fault may stop, pause or start its nodes. */
-  readonly holds: 'process' | 'nothing';
+  readonly exclusiveResource: 'process' | 'nothing';
   /** True if it destroys durable data, and so may affect at most a minority. */
   readonly destroysData: boolean;
   /** True if the fault affects nodes or peer links, and so cannot be used on an external cluster. */
-  readonly needsOwnNodes: boolean;
+  readonly needsManagedCluster: boolean;
 }
 
 /** The defaults of a fault that stops or pauses its nodes, and of one that leaves them running. */
-const processFaultDefaults = { victims: 'scope', holds: 'process', destroysData: false, needsOwnNodes: true } as const;
-const runningNodeFaultDefaults = { ...processFaultDefaults, holds: 'nothing' } as const;
+const processFaultDefaults = {
+  targets: 'scope',
+  exclusiveResource: 'process',
+  destroysData: false,
+  needsManagedCluster: true,
+} as const;
+const runningNodeFaultDefaults = { ...processFaultDefaults, exclusiveResource: 'nothing' } as const;
 
 const appFaultDefaults = { ...runningNodeFaultDefaults, group: 'process', weight: 0, scopes: ['any'] } as const;
 
 /**
  * Every fault, by the name that `--faults` takes. A new entry does not compile until the injector handles it.
  */
-export const faultKinds = {
+export const faultSpecByName = {
   kill: {
     description: 'SIGKILL, then a restart',
     group: 'process',
     weight: 5,
-    ms: [200, 4_000],
+    durationRangeMs: [200, 4_000],
     scopes: ['leader', 'leader', 'follower', 'any', 'majority', 'all'],
     ...processFaultDefaults,
   },
@@ -48,7 +53,7 @@ export const faultKinds = {
     description: 'SIGTERM, then a restart',
     group: 'process',
     weight: 3,
-    ms: [100, 2_000],
+    durationRangeMs: [100, 2_000],
     scopes: ['leader', 'leader', 'follower', 'any'],
     ...processFaultDefaults,
   },
@@ -56,7 +61,7 @@ export const faultKinds = {
     description: 'SIGSTOP, then SIGCONT',
     group: 'process',
     weight: 4,
-    ms: [200, 6_000],
+    durationRangeMs: [200, 6_000],
     scopes: ['leader', 'leader', 'follower', 'any', 'majority', 'all'],
     ...processFaultDefaults,
   },
@@ -64,7 +69,7 @@ export const faultKinds = {
     description: 'a node is lost with its data and replaced, or removed and a new member added',
     group: 'process',
     weight: 3,
-    ms: [200, 3_000],
+    durationRangeMs: [200, 3_000],
     scopes: ['leader', 'follower', 'any'],
     ...processFaultDefaults,
     destroysData: true,
@@ -73,7 +78,7 @@ export const faultKinds = {
     description: 'one node can send but not receive, or the reverse',
     group: 'network',
     weight: 3,
-    ms: [1_000, 6_000],
+    durationRangeMs: [1_000, 6_000],
     scopes: ['leader', 'leader', 'any'],
     ...runningNodeFaultDefaults,
   },
@@ -81,7 +86,7 @@ export const faultKinds = {
     description: 'one node is partitioned from the other nodes, while clients can still reach it',
     group: 'network',
     weight: 3,
-    ms: [1_000, 8_000],
+    durationRangeMs: [1_000, 8_000],
     scopes: ['leader', 'leader', 'leader', 'any'],
     ...runningNodeFaultDefaults,
   },
@@ -89,25 +94,25 @@ export const faultKinds = {
     description: 'a partition into two groups, with clients on both sides',
     group: 'network',
     weight: 3,
-    ms: [1_000, 8_000],
+    durationRangeMs: [1_000, 8_000],
     scopes: ['any'],
     ...runningNodeFaultDefaults,
-    victims: 'all',
+    targets: 'all',
   },
   ring: {
     description: 'each node reaches only its two neighbors (with three nodes, in one direction only)',
     group: 'network',
     weight: 2,
-    ms: [1_000, 6_000],
+    durationRangeMs: [1_000, 6_000],
     scopes: ['any'],
     ...runningNodeFaultDefaults,
-    victims: 'all',
+    targets: 'all',
   },
   flapping: {
     description: 'one node is repeatedly cut off and reconnected, at about the election timeout',
     group: 'network',
     weight: 2,
-    ms: [2_000, 6_000],
+    durationRangeMs: [2_000, 6_000],
     scopes: ['leader', 'any'],
     ...runningNodeFaultDefaults,
   },
@@ -115,61 +120,61 @@ export const faultKinds = {
     description: 'links with added latency or limited bandwidth',
     group: 'network',
     weight: 2,
-    ms: [2_000, 6_000],
+    durationRangeMs: [2_000, 6_000],
     scopes: ['any', 'all'],
     ...runningNodeFaultDefaults,
-    needsOwnNodes: false,
+    needsManagedCluster: false,
   },
   lossy: {
     description: 'packet loss, so that traffic waits for retransmissions',
     group: 'network',
     weight: 2,
-    ms: [2_000, 6_000],
+    durationRangeMs: [2_000, 6_000],
     scopes: ['any', 'all'],
     ...runningNodeFaultDefaults,
-    needsOwnNodes: false,
+    needsManagedCluster: false,
   },
   drop: {
     description: 'traffic from one node is dropped, and its connections break',
     group: 'network',
     weight: 2,
-    ms: [500, 4_000],
+    durationRangeMs: [500, 4_000],
     scopes: ['leader', 'any'],
     ...runningNodeFaultDefaults,
-    needsOwnNodes: false,
+    needsManagedCluster: false,
   },
   reset: {
     description: 'all connections of one node are reset',
     group: 'network',
     weight: 2,
-    ms: [100, 100],
+    durationRangeMs: [100, 100],
     scopes: ['leader', 'any', 'all'],
     ...runningNodeFaultDefaults,
-    needsOwnNodes: false,
+    needsManagedCluster: false,
   },
   clients: {
     description: 'clients cannot reach one node, get no responses from it, or are refused by it',
     group: 'clients',
     weight: 3,
-    ms: [1_000, 6_000],
+    durationRangeMs: [1_000, 6_000],
     scopes: ['leader', 'leader', 'any', 'all'],
     ...runningNodeFaultDefaults,
-    needsOwnNodes: false,
+    needsManagedCluster: false,
   },
   certificates: {
     description: 'all certificates are reissued, or the CA is rotated; this must not fail any request',
     group: 'clients',
     weight: 2,
-    ms: [500, 3_000],
+    durationRangeMs: [500, 3_000],
     scopes: ['all'],
     ...runningNodeFaultDefaults,
-    victims: 'all',
+    targets: 'all',
   },
   'torn-tail': {
     description: 'SIGKILL, then some or all of the unsynced tail of the log is lost or corrupted',
     group: 'disk',
     weight: 4,
-    ms: [200, 3_000],
+    durationRangeMs: [200, 3_000],
     scopes: ['leader', 'leader', 'follower', 'any', 'majority', 'all'],
     ...processFaultDefaults,
   },
@@ -177,7 +182,7 @@ export const faultKinds = {
     description: 'SIGKILL, then the synced log gets a bit flip or is truncated (on a minority of nodes at most)',
     group: 'disk',
     weight: 2,
-    ms: [200, 2_000],
+    durationRangeMs: [200, 2_000],
     scopes: ['leader', 'follower', 'any'],
     ...processFaultDefaults,
     destroysData: true,
@@ -186,7 +191,7 @@ export const faultKinds = {
     description: 'SIGKILL, then a bit is flipped in a LevelDB table (on a minority of nodes at most)',
     group: 'disk',
     weight: 1,
-    ms: [200, 2_000],
+    durationRangeMs: [200, 2_000],
     scopes: ['leader', 'follower', 'any'],
     ...processFaultDefaults,
     destroysData: true,
@@ -195,7 +200,7 @@ export const faultKinds = {
     description: 'a node has no disk space for its log or for new files',
     group: 'disk',
     weight: 1,
-    ms: [2_000, 6_000],
+    durationRangeMs: [2_000, 6_000],
     scopes: ['leader', 'any', 'all'],
     ...runningNodeFaultDefaults,
   },
@@ -203,32 +208,40 @@ export const faultKinds = {
     description: 'once: every node is lost with its data, and the cluster is restored from a backup',
     group: 'process',
     weight: 0,
-    ms: [1_000, 4_000],
+    durationRangeMs: [1_000, 4_000],
     scopes: ['all'],
     ...processFaultDefaults,
-    victims: 'all',
+    targets: 'all',
   },
   rescue: {
     description: 'once: a majority is lost permanently, and the cluster is restored from a surviving node',
     group: 'process',
     weight: 0,
-    ms: [1_000, 3_000],
+    durationRangeMs: [1_000, 3_000],
     scopes: ['all'],
     ...processFaultDefaults,
-    victims: 'all',
+    targets: 'all',
   },
-  'app-kill': { description: 'SIGKILL to a service of --app, then a restart', ms: [200, 2_000], ...appFaultDefaults },
-  'app-restart': {
-    description: 'SIGTERM to a service of --app, then a restart',
-    ms: [100, 1_000],
+  'app-kill': {
+    description: 'SIGKILL to a service of --app, then a restart',
+    durationRangeMs: [200, 2_000],
     ...appFaultDefaults,
   },
-  'app-pause': { description: 'SIGSTOP to a service of --app, then SIGCONT', ms: [500, 6_000], ...appFaultDefaults },
-} as const satisfies Record<string, FaultKind>;
+  'app-restart': {
+    description: 'SIGTERM to a service of --app, then a restart',
+    durationRangeMs: [100, 1_000],
+    ...appFaultDefaults,
+  },
+  'app-pause': {
+    description: 'SIGSTOP to a service of --app, then SIGCONT',
+    durationRangeMs: [500, 6_000],
+    ...appFaultDefaults,
+  },
+} as const satisfies Record<string, FaultSpec>;
 
-export type FaultName = keyof typeof faultKinds;
+export type FaultName = keyof typeof faultSpecByName;
 
-export const faultNames = Object.keys(faultKinds) as FaultName[];
+export const faultNames = Object.keys(faultSpecByName) as FaultName[];
 
 /** Faults that destroy the cluster, which is then restored. A run has at most one. */
 export const clusterLossFaults: readonly FaultName[] = ['loss', 'rescue'];
@@ -250,7 +263,9 @@ export const defaultFaults: readonly FaultName[] = faultNames.filter(
 );
 
 /** The faults that affect only client links, and so work on an external cluster. */
-export const clientSideFaults: readonly FaultName[] = faultNames.filter((name) => !faultKinds[name].needsOwnNodes);
+export const clientSideFaults: readonly FaultName[] = faultNames.filter(
+  (name) => !faultSpecByName[name].needsManagedCluster,
+);
 
 export interface PlannedFault {
   /** Faults are numbered from 1, in the order of `atMs`. */
@@ -321,7 +336,7 @@ function planAppFaults({ seed, durationMs, faults: names }: PlanOptions): Unnumb
     for (const kind of prng.shuffle(kinds)) {
       atMs += prng.integer(appFaultGapRangeMs[0], appFaultGapRangeMs[1]);
       if (atMs >= endMs) return faults;
-      const [minMs, maxMs] = faultKinds[kind].ms;
+      const [minMs, maxMs] = faultSpecByName[kind].durationRangeMs;
       const lengthMs = Math.min(prng.integer(minMs, maxMs), endMs - atMs);
       faults.push({ kind, atMs, durationMs: lengthMs, scope: 'any', dice: prng.uint32() });
       atMs += lengthMs;
@@ -333,7 +348,7 @@ function planAppFaults({ seed, durationMs, faults: names }: PlanOptions): Unnumb
 function planClusterFaults({ seed, durationMs, faults: names }: PlanOptions): UnnumberedFault[] {
   const prng = new Prng(seed);
   const faults: UnnumberedFault[] = [];
-  const deck = names.flatMap((name) => Array.from({ length: faultKinds[name].weight }, () => name));
+  const deck = names.flatMap((name) => Array.from({ length: faultSpecByName[name].weight }, () => name));
   const endMs = durationMs - faultFreeMarginMs;
   const fatalAtMs = Math.max(faultFreeMarginMs, Math.round(clusterLossStartFraction * durationMs));
   let atMs: number = deck.length === 0 ? fatalAtMs : faultFreeMarginMs;
@@ -342,11 +357,11 @@ function planClusterFaults({ seed, durationMs, faults: names }: PlanOptions): Un
   while (deck.length > 0 || fatal !== undefined) {
     const due = atMs >= fatalAtMs ? fatal : undefined;
     const kind = due ?? prng.pick(deck);
-    const { ms, scopes } = faultKinds[kind];
+    const { durationRangeMs, scopes } = faultSpecByName[kind];
     const fault = {
       kind,
       atMs,
-      durationMs: prng.integer(ms[0], ms[1]),
+      durationMs: prng.integer(durationRangeMs[0], durationRangeMs[1]),
       scope: prng.pick<FaultScope>(scopes),
       dice: prng.uint32(),
     };

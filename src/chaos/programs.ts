@@ -7,23 +7,23 @@ export interface ProgramSettings {
   /** The program and its arguments, or none. It runs once, and the faults end when it exits. */
   readonly command: readonly string[];
   /** Shell commands of services, which must keep running. */
-  readonly apps: readonly string[];
+  readonly appCommands: readonly string[];
   /** A shell command that runs after the faults and `command` have ended, while the services still run. */
-  readonly check: string | undefined;
+  readonly checkCommand: string | undefined;
   /** How long `command` may go on once the cluster has recovered, and how long `check` may take. */
   readonly timeoutMs: number;
 }
 
-export const commandId = 'command';
-export const checkId = 'check';
+export const commandProgramId = 'command';
+export const checkProgramId = 'check';
 
 export function appId(index: number): string {
   return `app${index + 1}`;
 }
 
 /** The programs that run during the faults. Each has its own links to the nodes. */
-export function dialingProgramIds({ command, apps }: ProgramSettings): string[] {
-  return [...(command.length === 0 ? [] : [commandId]), ...apps.map((_, index) => appId(index))];
+export function dialingProgramIds({ command, appCommands }: ProgramSettings): string[] {
+  return [...(command.length === 0 ? [] : [commandProgramId]), ...appCommands.map((_, index) => appId(index))];
 }
 
 /** One start of a program. */
@@ -49,7 +49,7 @@ export interface ProgramRecord {
   readonly processes: readonly ProgramProcess[];
   /** The first and the last lines of its stdout and stderr. */
   readonly lines: readonly OutputLine[];
-  readonly omittedLines: number;
+  readonly omittedLineCount: number;
 }
 
 /** Controls the services, for the faults on them. */

@@ -18,11 +18,11 @@ export interface SplitHistory {
    */
   readonly afterRestore: readonly HistoryOperation[];
   /**
-   * The numbers of acknowledged writes that the restored cluster must have (`keptWrites`) and must not have
-   * (`lostWrites`).
+   * The numbers of acknowledged writes that the restored cluster must have (`keptWriteCount`) and must not have
+   * (`lostWriteCount`).
    */
-  readonly keptWrites: number;
-  readonly lostWrites: number;
+  readonly keptWriteCount: number;
+  readonly lostWriteCount: number;
   /**
    * An operation that returned before this time is covered by the backup, even if its response has no
    * revision.
@@ -31,14 +31,14 @@ export interface SplitHistory {
 }
 
 export function splitAtRestore(operations: readonly HistoryOperation[], loss: ClusterLoss): SplitHistory {
-  const backedUpBeforeNs = lastBackedUpCallNs(operations, loss.revision);
-  const shift = findRevisionShift(operations, loss.revision);
+  const backedUpBeforeNs = lastBackedUpCallNs(operations, loss.backupRevision);
+  const shift = findRevisionShift(operations, loss.backupRevision);
   const beforeRestore: HistoryOperation[] = [];
   const afterRestore: HistoryOperation[] = [];
-  let [keptWrites, lostWrites] = [0, 0];
+  let [keptWriteCount, lostWriteCount] = [0, 0];
   for (const operation of operations) {
     const { call, ret, out } = operation;
-    const isOfFirst = call < loss.lostNs;
+    const isOfFirst = call < loss.lostAtNs;
     // The response reveals nothing, and the operation may have been applied before the backup was taken, so
     // the restored cluster's history includes it too.
     if (out.st === 'unknown' || (out.st === 'fail' && out.v === undefined)) {
@@ -50,31 +50,31 @@ export function splitAtRestore(operations: readonly HistoryOperation[], loss: Cl
     if (revision === undefined) {
       if (!isOfFirst) afterRestore.push(operation);
       // The operation spans the loss, so either cluster may have responded.
-      if (ret === null || ret > loss.lostNs) continue;
+      if (ret === null || ret > loss.lostAtNs) continue;
       beforeRestore.push(operation);
       if (ret < backedUpBeforeNs) afterRestore.push(operation);
     } else if (revision > revisionBumpMin) {
       if (!expectsLostRevision(operation)) afterRestore.push(operation);
     } else {
       beforeRestore.push(operation);
-      const isKept = revision <= loss.revision;
+      const isKept = revision <= loss.backupRevision;
       if (isKept) afterRestore.push(shiftRevisions(operation, shift));
       if (!isEffectiveWrite(operation)) continue;
-      if (isKept) keptWrites++;
-      else lostWrites++;
+      if (isKept) keptWriteCount++;
+      else lostWriteCount++;
     }
   }
-  return { beforeRestore, afterRestore, keptWrites, lostWrites, backedUpBeforeNs };
+  return { beforeRestore, afterRestore, keptWriteCount, lostWriteCount, backedUpBeforeNs };
 }
 
 /** Marks the orders from just before the loss as unknown, because the backup may not contain them. */
 export function markUncertainOrders(
   orders: readonly OrderRecord[],
-  { lostNs }: ClusterLoss,
+  { lostAtNs }: ClusterLoss,
   backedUpBeforeNs: number,
 ): OrderRecord[] {
   return orders.map((order) => {
-    const isOpen = order.call < lostNs && order.ret >= backedUpBeforeNs;
+    const isOpen = order.call < lostAtNs && order.ret >= backedUpBeforeNs;
     return isOpen && order.op !== 'look' && order.out === 'done' ? { ...order, out: 'unknown' } : order;
   });
 }

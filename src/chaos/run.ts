@@ -6,7 +6,7 @@ import { connect, KvorumError, type KvorumClient, type TlsOptions } from '../cli
 import { assertNever } from '../base/assert.js';
 import { Prng } from '../base/prng.js';
 import type { HistoryOperation } from '../sim/history/file.js';
-import { pause, RunClock } from './clock.js';
+import { abortableSleep, RunClock } from './clock.js';
 import type {
   LaunchLoad,
   LoadProcess,
@@ -42,11 +42,11 @@ import { formatCount } from './format.js';
 export interface ChaosOptions {
   readonly plan: ChaosPlan;
   /** Ids of the load processes, for which `links` has proxies. */
-  readonly loadIds: readonly string[];
+  readonly loadProcessIds: readonly string[];
   /** The total number of logical clients across all load processes. */
-  readonly clients: number;
+  readonly clientCount: number;
   /** The number of keys in use at one time. */
-  readonly keys: number;
+  readonly keyCount: number;
   readonly keyPrefix: string;
   readonly nodes: readonly ObservedNode[];
   readonly links: ProxiedLinks;
@@ -78,8 +78,8 @@ export type Convergence =
 /** Everything recorded during a run. Times are nanoseconds since it began. */
 export interface ChaosEvidence {
   readonly plan: ChaosPlan;
-  readonly clients: number;
-  readonly keys: number;
+  readonly clientCount: number;
+  readonly keyCount: number;
   /**
    * All operations, in the order in which they were reported. The final reads are included, under the client
    * name `final`.
@@ -94,31 +94,31 @@ export interface ChaosEvidence {
   /** The records of all lease holders. */
   readonly leaseRecords: readonly LeaseRecord[];
   /** Lease keys that did not expire after the faults ended, or `undefined` if they could not be read. */
-  readonly leasedKeysLeft: readonly string[] | undefined;
+  readonly unexpiredLeaseKeys: readonly string[] | undefined;
   /** The shop's final state, or `undefined` if it could not be read. */
   readonly finalInventory: FinalInventory | undefined;
   readonly faults: readonly FaultRecord[];
   /** Set if the cluster was lost and restored from a backup. */
-  readonly loss?: ClusterLoss;
-  readonly mirrored?: MirrorResult;
+  readonly clusterLoss?: ClusterLoss;
+  readonly mirrorResult?: MirrorResult;
   /** Set if the run had programs of the user. */
   readonly programs?: readonly ProgramRecord[];
   /** The command line that repeats the plan. */
   readonly repeatCommand: string;
-  readonly phases: readonly NodeStatePeriod[];
+  readonly statePeriods: readonly NodeStatePeriod[];
   /** The periods in which each node led, in the order in which they were noticed. */
-  readonly leaderships: readonly LeadershipPeriod[];
+  readonly leadershipPeriods: readonly LeadershipPeriod[];
   readonly warnings: readonly NodeWarning[];
   /** The violations that the observer found. */
-  readonly problems: readonly string[];
-  readonly exits: readonly UnexpectedExit[];
+  readonly observerProblems: readonly string[];
+  readonly unexpectedExits: readonly UnexpectedExit[];
   readonly detectedCorruptions: readonly DetectedCorruption[];
   readonly convergence: Convergence;
   /** The store's final revision. Set only if the store started empty, only the load wrote, and all nodes agree. */
   readonly finalRevision: number | undefined;
   /** Keys whose final read failed. */
-  readonly unreadKeys: readonly string[];
-  readonly interrupted: boolean;
+  readonly unreadableKeys: readonly string[];
+  readonly isInterrupted: boolean;
   /** Set if a load process of an interrupted run exited unexpectedly, so that some operations are missing. */
   readonly loadFailure?: string;
   readonly loadFromNs: number;
@@ -146,21 +146,21 @@ export class ChaosRun {
   private observer: ClusterObserver;
   /** The observer of the cluster before it was lost. */
   private observerBeforeLoss: ClusterObserver | undefined;
-  private loss: ClusterLoss | undefined;
+  private clusterLoss: ClusterLoss | undefined;
   private mirrorResult: MirrorResult | undefined;
   private readonly injector: FaultInjector;
   private readonly interruptController = new AbortController();
   /** Aborted when the faults must end before their time. */
-  private readonly faultsController = new AbortController();
+  private readonly stopFaultsController = new AbortController();
   private readonly operations: HistoryOperation[] = [];
   private readonly orders: OrderRecord[] = [];
   private readonly watcherRecords: WatcherRecord[] = [];
   private readonly lockRecords: LockRecord[] = [];
   private readonly leaseRecords: LeaseRecord[] = [];
-  private leasedKeysLeft: readonly string[] | undefined;
+  private unexpiredLeaseKeys: readonly string[] | undefined;
   private finalInventory: FinalInventory | undefined;
   private readonly faults: FaultRecord[] = [];
-  private readonly exits: UnexpectedExit[] = [];
+  private readonly unexpectedExits: UnexpectedExit[] = [];
   private readonly detectedCorruptions: DetectedCorruption[] = [];
   private pendingObserverSwap: Promise<unknown> = Promise.resolve();
   private readonly loadProcesses: LoadProcess[] = [];
@@ -174,11 +174,11 @@ export class ChaosRun {
 
   constructor(options: ChaosOptions) {
     this.options = options;
-    const { nodes, loadIds, control, links, programs } = options;
+    const { nodes, loadProcessIds, control, links, programs } = options;
     this.observer = new ClusterObserver(nodes, options.tls, this.clock, options.scenario?.statusPollIntervalMs);
     this.injector = new FaultInjector({
       nodeIds: nodes.map(({ id }) => id),
-      clientIds: [...loadIds, ...(programs?.dialerIds ?? [])],
+      clientIds: [...loadProcessIds, ...(programs?.dialerIds ?? [])],
       control,
       apps: programs,
       links,
@@ -194,7 +194,7 @@ export class ChaosRun {
   }
 
   /** A progress line with the counts so far. */
-  get progress(): string {
+  get progressText(): string {
     const done = this.faults.filter((record) => record.done === 'done').length;
     const faults = `${done} of ${formatCount(this.options.plan.faults.length, 'fault')}`;
     return `${formatCount(this.operations.length, 'operation')}, ${faults}`;
@@ -203,33 +203,33 @@ export class ChaosRun {
   /** Ends the run early. `run` resolves soon with the evidence so far. */
   interrupt(): void {
     this.isInterrupted = true;
-    this.endEarly();
+    this.abortRun();
   }
 
   /** Records an unexpected exit of a node and restarts it, so that the run continues. */
-  nodeEnded(exit: UnexpectedExit): void {
-    this.exits.push(exit);
-    void pause(500, this.interruptController.signal).then(() => {
+  onUnexpectedExit(exit: UnexpectedExit): void {
+    this.unexpectedExits.push(exit);
+    void abortableSleep(500, this.interruptController.signal).then(() => {
       if (!this.isStopping && !this.interruptController.signal.aborted) this.options.control?.start(exit.nodeId);
     });
   }
 
   /** Records that a node reported disk corruption. */
-  corruptionDetected(nodeId: string): void {
+  onCorruptionDetected(nodeId: string): void {
     this.detectedCorruptions.push({ nodeId, atNs: this.clock.nowNs() });
   }
 
   /** Records a node's report of a new leader. */
-  leaderChanged(nodeId: string, leaderId: string | undefined, term: number): void {
-    this.observer.leaderChanged(nodeId, leaderId, term);
+  onLeaderChanged(nodeId: string, leaderId: string | undefined, term: number): void {
+    this.observer.onLeaderChanged(nodeId, leaderId, term);
   }
 
   /**
    * Starts a new observer, because the terms and hashes of the restored cluster are unrelated to those of the
    * lost one.
    */
-  private onClusterLoss(loss: ClusterLoss): void {
-    this.loss = loss;
+  private onClusterLoss(clusterLoss: ClusterLoss): void {
+    this.clusterLoss = clusterLoss;
     this.observerBeforeLoss = this.observer;
     const { nodes, tls } = this.options;
     this.observer = new ClusterObserver(nodes, tls, this.clock);
@@ -248,24 +248,24 @@ export class ChaosRun {
       await mirror?.start(signal);
       onPhase('running the load and injecting faults', true);
       const loadFromNs = this.clock.nowNs();
-      if (!signal.aborted) await this.startLoads();
+      if (!signal.aborted) await this.startLoadProcesses();
       await this.startPrograms();
       await this.injectFaults();
       onPhase('healing');
       this.injector.heal();
-      await this.stopLoads();
+      await this.stopLoadProcesses();
       const loadToNs = this.clock.nowNs();
       await this.finishPrograms();
       const problem = this.fatalLoadError ?? (this.isInterrupted ? undefined : this.loadFailure);
       if (problem !== undefined) throw new KvorumError('INTERNAL', problem);
       const convergence = await this.measureConvergence();
-      const unreadKeys = convergence.kind === 'skipped' ? [] : await this.readBackAllKeys(convergence);
+      const unreadableKeys = convergence.kind === 'skipped' ? [] : await this.readBackAllKeys(convergence);
       if (convergence.kind === 'converged') await this.switchOverToMirror();
       // A restore shifts revisions, and programs write without a record, so revisions no longer count the writes.
-      const isOwn = this.options.control !== undefined && this.loss === undefined && programs === undefined;
+      const isOwn = this.options.control !== undefined && this.clusterLoss === undefined && programs === undefined;
       const isCounted = convergence.kind === 'converged' && isOwn;
-      const finalRevision = isCounted ? this.observer.report(this.firstNodeId)?.revision : undefined;
-      return this.collectEvidence({ convergence, finalRevision, unreadKeys, loadFromNs, loadToNs });
+      const finalRevision = isCounted ? this.observer.latestReport(this.firstNodeId)?.revision : undefined;
+      return this.collectEvidence({ convergence, finalRevision, unreadableKeys, loadFromNs, loadToNs });
     } finally {
       await this.stopAll();
     }
@@ -274,15 +274,15 @@ export class ChaosRun {
   private async injectFaults(): Promise<void> {
     const { plan, scenario, control, programs, tls } = this.options;
     const { injector, observer, clock, faults } = this;
-    const { signal } = this.faultsController;
-    if (scenario === undefined) await Promise.all([injector.run(plan.faults), pause(plan.durationMs, signal)]);
+    const { signal } = this.stopFaultsController;
+    if (scenario === undefined) await Promise.all([injector.run(plan.faults), abortableSleep(plan.durationMs, signal)]);
     else if (!signal.aborted) await scenario.run({ control, programs, tls, injector, faults, observer, clock, signal });
   }
 
   private collectEvidence(
-    part: Pick<ChaosEvidence, 'convergence' | 'finalRevision' | 'unreadKeys' | 'loadFromNs' | 'loadToNs'>,
+    part: Pick<ChaosEvidence, 'convergence' | 'finalRevision' | 'unreadableKeys' | 'loadFromNs' | 'loadToNs'>,
   ): ChaosEvidence {
-    const { plan, clients, keys, programs, repeatCommand } = this.options;
+    const { plan, clientCount, keyCount, programs, repeatCommand } = this.options;
     const seen = this.observerBeforeLoss === undefined ? [this.observer] : [this.observerBeforeLoss, this.observer];
     const {
       operations,
@@ -292,34 +292,34 @@ export class ChaosRun {
       leaseRecords,
       finalInventory,
       faults,
-      exits,
+      unexpectedExits,
       detectedCorruptions,
     } = this;
     return {
       ...part,
       plan,
-      clients,
-      keys,
+      clientCount,
+      keyCount,
       operations,
       orders,
       watcherRecords,
       lockRecords,
       leaseRecords,
-      leasedKeysLeft: this.leasedKeysLeft,
+      unexpiredLeaseKeys: this.unexpiredLeaseKeys,
       finalInventory,
       faults,
-      ...(this.loss === undefined ? {} : { loss: this.loss }),
-      ...(this.mirrorResult === undefined ? {} : { mirrored: this.mirrorResult }),
+      ...(this.clusterLoss === undefined ? {} : { clusterLoss: this.clusterLoss }),
+      ...(this.mirrorResult === undefined ? {} : { mirrorResult: this.mirrorResult }),
       ...(programs === undefined ? {} : { programs: programs.records() }),
       repeatCommand,
-      phases: seen.flatMap(({ phases }) => phases),
-      leaderships: seen.flatMap(({ leaderships }) => leaderships),
+      statePeriods: seen.flatMap(({ statePeriods }) => statePeriods),
+      leadershipPeriods: seen.flatMap(({ leadershipPeriods }) => leadershipPeriods),
       warnings: seen.flatMap(({ warnings }) => warnings),
-      problems: seen.flatMap(({ problems }) => problems),
-      exits,
+      observerProblems: seen.flatMap(({ problems }) => problems),
+      unexpectedExits,
       detectedCorruptions,
       ...(this.loadFailure === undefined ? {} : { loadFailure: this.loadFailure }),
-      interrupted: this.interruptController.signal.aborted,
+      isInterrupted: this.interruptController.signal.aborted,
       endNs: this.clock.nowNs(),
     };
   }
@@ -350,7 +350,7 @@ export class ChaosRun {
     const endNs = this.clock.nowNs() + timeoutMs * 1e6;
     while (!(await condition())) {
       if (signal.aborted || this.clock.nowNs() >= endNs) return false;
-      await pause(50, signal);
+      await abortableSleep(50, signal);
     }
     return true;
   }
@@ -360,7 +360,7 @@ export class ChaosRun {
     if (programs === undefined) return;
     // A command may exit at once, and a history without a successful operation would be inconclusive.
     await this.waitUntil(() => this.operations.some(({ out }) => out.st === 'ok'), bootstrapTimeoutMs);
-    if (!this.interruptController.signal.aborted) programs.start(this.clock, () => this.endFaults());
+    if (!this.interruptController.signal.aborted) programs.start(this.clock, () => this.stopFaults());
   }
 
   /**
@@ -411,17 +411,18 @@ export class ChaosRun {
     return plan.faults.some(({ kind }) => clusterLossFaults.includes(kind)) ? 'plain' : 'idempotent';
   }
 
-  private async startLoads(): Promise<void> {
-    const { plan, loadIds, clients, keys, keyPrefix, nodes, links, tls, launchLoad } = this.options;
+  private async startLoadProcesses(): Promise<void> {
+    const { plan, loadProcessIds, clientCount, keyCount, keyPrefix, nodes, links, tls, launchLoad } = this.options;
     const { loadShare = 1 } = this.options.scenario ?? {};
     const seeds = new Prng(plan.seed ^ 0x10ad);
     const hasLongTimeouts = plan.faults.length > 0 && plan.faults.every(({ kind }) => kind === 'certificates');
     await Promise.all(
-      loadIds.map((id, index) => {
-        const share = Math.floor(clients / loadIds.length) + (index < clients % loadIds.length ? 1 : 0);
+      loadProcessIds.map((id, index) => {
+        const share =
+          Math.floor(clientCount / loadProcessIds.length) + (index < clientCount % loadProcessIds.length ? 1 : 0);
         const settings = {
           id,
-          keys,
+          keys: keyCount,
           keyPrefix,
           keyTtlMs,
           clients: share,
@@ -431,7 +432,7 @@ export class ChaosRun {
           http: hasLongTimeouts ? undefined : this.httpMode(),
           seed: seeds.uint32(),
           clockBase: this.clock.serializedOrigin,
-          pauseMs: (clients / operationsPerSecond / loadShare) * 1_000,
+          pauseMs: (clientCount / operationsPerSecond / loadShare) * 1_000,
           pauseScale: 1 / loadShare,
           // Compaction would also remove the history of the programs' keys.
           compacts: this.options.control !== undefined && this.options.programs === undefined,
@@ -446,7 +447,7 @@ export class ChaosRun {
             resolve();
           });
           this.loadProcesses.push(load);
-          void load.ended.then(({ isCleanExit, exitDescription }) => {
+          void load.exitPromise.then(({ isCleanExit, exitDescription }) => {
             if (!this.isStopping && !isCleanExit) this.onLoadExit(`load process ${id} ended with ${exitDescription}`);
             resolve();
           });
@@ -475,7 +476,7 @@ export class ChaosRun {
         for (const record of report.leaseRecords) this.leaseRecords.push(record);
         return;
       case 'failed':
-        this.fail(`load process ${id} failed: ${report.message}`);
+        this.failRun(`load process ${id} failed: ${report.message}`);
         return;
       default:
         assertNever(report);
@@ -483,37 +484,37 @@ export class ChaosRun {
   }
 
   /** Fails the run, because an incomplete history proves nothing. */
-  private fail(problem: string): void {
+  private failRun(problem: string): void {
     this.fatalLoadError ??= problem;
-    this.endEarly();
+    this.abortRun();
   }
 
   /**
-   * Like `fail`, unless the run is interrupted. A service manager that stops this process may stop the load
+   * Like `failRun`, unless the run is interrupted. A service manager that stops this process may stop the load
    * processes at the same moment, and the evidence is then still worth checking.
    */
   private onLoadExit(description: string): void {
     this.loadFailure ??= description;
-    this.endEarly();
+    this.abortRun();
   }
 
-  private endEarly(): void {
+  private abortRun(): void {
     this.interruptController.abort();
-    this.endFaults();
+    this.stopFaults();
   }
 
-  private endFaults(): void {
-    this.faultsController.abort();
+  private stopFaults(): void {
+    this.stopFaultsController.abort();
     this.injector.stop();
   }
 
-  private async stopLoads(): Promise<void> {
+  private async stopLoadProcesses(): Promise<void> {
     const abort = this.interruptController.signal.aborted;
     for (const load of this.loadProcesses) load.send({ kind: 'stop', abort });
-    const ended = Promise.all(this.loadProcesses.map((load) => load.ended)).then(() => true);
-    if (await Promise.race([ended, pause(loadStopTimeoutMs, this.interruptController.signal)])) return;
+    const ended = Promise.all(this.loadProcesses.map((load) => load.exitPromise)).then(() => true);
+    if (await Promise.race([ended, abortableSleep(loadStopTimeoutMs, this.interruptController.signal)])) return;
     for (const load of this.loadProcesses) load.send({ kind: 'stop', abort: true });
-    if (await Promise.race([ended, pause(loadStopTimeoutMs)])) return;
+    if (await Promise.race([ended, abortableSleep(loadStopTimeoutMs)])) return;
     this.fatalLoadError ??= 'a load process did not exit when asked to stop';
   }
 
@@ -554,7 +555,7 @@ export class ChaosRun {
       this.finalInventory = await this.readInventory(client);
       if (kind === 'converged') {
         const { signal } = this.interruptController;
-        this.leasedKeysLeft = await waitForExpiry(client, `${keyPrefix}leased/`, expiryTimeoutMs, signal);
+        this.unexpiredLeaseKeys = await waitForExpiry(client, `${keyPrefix}leased/`, expiryTimeoutMs, signal);
       }
     } finally {
       await client.close();
@@ -583,7 +584,7 @@ export class ChaosRun {
     this.isStopping = true;
     onPhase('stopping');
     for (const load of this.loadProcesses) load.kill();
-    await Promise.all(this.loadProcesses.map((load) => load.ended));
+    await Promise.all(this.loadProcesses.map((load) => load.exitPromise));
     await programs?.stopAll();
     await this.pendingObserverSwap;
     await this.observer.stop();

@@ -24,7 +24,7 @@ import { formatCount, formatDuration, formatNumber } from './format.js';
 export type CheckResult = 'holds' | 'violated' | 'undecided' | 'skipped';
 
 /** The name of the only check whose proofs are minimal. */
-export const linearizableName = 'linearizable';
+export const linearizabilityCheckName = 'linearizable';
 
 export interface Check {
   readonly name: string;
@@ -44,10 +44,10 @@ export interface Verdict {
    */
   readonly result: 'holds' | 'violated' | 'failed' | 'undecided' | 'interrupted';
   /** A one-sentence summary. */
-  readonly words: string;
+  readonly summary: string;
   readonly checks: readonly Check[];
   /** The coverage, which shows how meaningful a pass is. */
-  readonly tested: Coverage;
+  readonly coverage: Coverage;
 }
 
 /**
@@ -59,13 +59,13 @@ const linearizabilityBudgetMs = 120_000;
 export function evaluateRun(evidence: ChaosEvidence, scenarioChecks: readonly Check[] = []): Verdict {
   const about = (kind: Check['about'], found: readonly CheckOutcome[]): Check[] =>
     found.map((check) => ({ ...check, about: kind }));
-  const { loss } = evidence;
-  const split = loss === undefined ? undefined : splitAtRestore(evidence.operations, loss);
+  const { clusterLoss } = evidence;
+  const split = clusterLoss === undefined ? undefined : splitAtRestore(evidence.operations, clusterLoss);
   // These checks use the history before the loss. The final reads belong to the restored cluster.
   const first = split === undefined ? evidence : { ...evidence, operations: split.beforeRestore };
   const ofHistory = [
     ...[checkLinearizable, checkRevisions, checkAppliedOnce].map((check) => check(first)),
-    split === undefined ? checkDurable(evidence) : checkRestore(evidence, split),
+    split === undefined ? checkWriteDurability(evidence) : checkRestore(evidence, split),
   ];
   const checks = [
     ...about(
@@ -80,33 +80,33 @@ export function evaluateRun(evidence: ChaosEvidence, scenarioChecks: readonly Ch
     ]),
     ...about('safety', [checkReplicasAgree(evidence), ...checkCorruption(evidence), ...checkMirror(evidence)]),
     ...about('liveness', [checkConvergence(evidence), ...checkSwitchover(evidence)]),
-    ...about('processes', [checkExits(evidence)]),
+    ...about('processes', [checkNodeExits(evidence)]),
     ...scenarioChecks,
   ];
-  const tested = computeCoverage(evidence);
+  const coverage = computeCoverage(evidence);
   const ofPrograms = about(
     'programs',
     (evidence.programs ?? []).map((record) => ({ name: record.id, proof: [], ...checkProgram(record) })),
   );
-  const overall = mergeProgramChecks(overallVerdict(evidence, checks, tested), ofPrograms);
-  return { ...overall, checks: [...ofPrograms, ...checks], tested };
+  const overall = mergeProgramChecks(overallVerdict(evidence, checks, coverage), ofPrograms);
+  return { ...overall, checks: [...ofPrograms, ...checks], coverage };
 }
 
-type Summary = Pick<Verdict, 'result' | 'words'>;
+type VerdictSummary = Pick<Verdict, 'result' | 'summary'>;
 
 /** A violation by kvorum comes first, because it may be the reason why a program failed. */
-function mergeProgramChecks(ofCluster: Summary, checks: readonly Check[]): Summary {
-  const { result, words } = ofCluster;
+function mergeProgramChecks(ofCluster: VerdictSummary, checks: readonly Check[]): VerdictSummary {
+  const { result, summary } = ofCluster;
   if (checks.length === 0 || result === 'violated') return ofCluster;
   const failed = checks.filter((check) => check.result === 'violated').map(({ name }) => name);
   if (failed.length > 0) {
-    const cluster = result === 'holds' ? 'No guarantee of kvorum was violated.' : words;
-    return { result: 'failed', words: `Your test failed: ${failed.join(', ')}. ${cluster}` };
+    const cluster = result === 'holds' ? 'No guarantee of kvorum was violated.' : summary;
+    return { result: 'failed', summary: `Your test failed: ${failed.join(', ')}. ${cluster}` };
   }
   if (result !== 'holds') return ofCluster;
   const unfinished = checks.filter((check) => check.result !== 'holds').map(({ name }) => name);
-  if (unfinished.length === 0) return { result, words: `Your test passed. ${words}` };
-  return { result: 'undecided', words: `Inconclusive: the cluster recovered too late for ${unfinished.join(', ')}.` };
+  if (unfinished.length === 0) return { result, summary: `Your test passed. ${summary}` };
+  return { result: 'undecided', summary: `Inconclusive: the cluster recovered too late for ${unfinished.join(', ')}.` };
 }
 
 type CheckOutcome = Omit<Check, 'about'>;
@@ -131,42 +131,42 @@ function downgradeIfInconclusive(evidence: ChaosEvidence, check: CheckOutcome): 
   return check;
 }
 
-function overallVerdict(evidence: ChaosEvidence, checks: readonly Check[], { isEnough }: Coverage): Summary {
-  const { interrupted, operations, faults, loadFailure } = evidence;
+function overallVerdict(evidence: ChaosEvidence, checks: readonly Check[], { isEnough }: Coverage): VerdictSummary {
+  const { isInterrupted, operations, faults, loadFailure } = evidence;
   const done = faults.filter((fault) => fault.done === 'done').length;
   const through = `${formatCount(operations.length, 'operation')} through ${formatCount(done, 'fault')}`;
   const violated = checks.filter((check) => check.result === 'violated');
   if (violated.length > 0) {
     const names = violated.map((check) => check.name).join(', ');
-    return { result: 'violated', words: `A guarantee was broken: ${names} (${through}).` };
+    return { result: 'violated', summary: `A guarantee was broken: ${names} (${through}).` };
   }
   const undecided = checks.filter((check) => check.result === 'undecided');
   if (undecided.length > 0) {
     const names = undecided.map((check) => check.name).join(', ');
     return {
       result: 'undecided',
-      words: `No violation was found, but these checks are undecided: ${names}.`,
+      summary: `No violation was found, but these checks are undecided: ${names}.`,
     };
   }
   if (!hasSuccesses(evidence)) {
     const nothing = `no operation succeeded (${through})`;
-    if (interrupted) return { result: 'interrupted', words: `Cut short: ${nothing}.` };
-    return { result: 'undecided', words: `Inconclusive: ${nothing}.` };
+    if (isInterrupted) return { result: 'interrupted', summary: `Cut short: ${nothing}.` };
+    return { result: 'undecided', summary: `Inconclusive: ${nothing}.` };
   }
-  if (interrupted) {
+  if (isInterrupted) {
     const lost = loadFailure === undefined ? '' : `; ${loadFailure}`;
-    return { result: 'interrupted', words: `Cut short: no violation was found (${through}${lost}).` };
+    return { result: 'interrupted', summary: `Cut short: no violation was found (${through}${lost}).` };
   }
-  if (!isEnough) return { result: 'holds', words: `No violation was found, but coverage is low: ${through}.` };
-  const lost = evidence.loss === undefined ? 'lost' : 'in the backup lost';
+  if (!isEnough) return { result: 'holds', summary: `No violation was found, but coverage is low: ${through}.` };
+  const lost = evidence.clusterLoss === undefined ? 'lost' : 'in the backup lost';
   return {
     result: 'holds',
-    words: `Every guarantee held: ${through}, no acknowledged write ${lost}, none applied twice.`,
+    summary: `Every guarantee held: ${through}, no acknowledged write ${lost}, none applied twice.`,
   };
 }
 
 function checkLinearizable({ operations }: ChaosEvidence): CheckOutcome {
-  const name = linearizableName;
+  const name = linearizabilityCheckName;
   const found = checkLinearizability(operations, {
     budgetMs: linearizabilityBudgetMs,
     nowMs: () => performance.now(),
@@ -237,9 +237,9 @@ function checkAppliedOnce(evidence: ChaosEvidence): CheckOutcome {
 }
 
 /** Checks acknowledged writes against the final reads. */
-function checkDurable({ operations, convergence, unreadKeys }: ChaosEvidence): CheckOutcome {
+function checkWriteDurability({ operations, convergence, unreadableKeys }: ChaosEvidence): CheckOutcome {
   const name = 'durable';
-  const unread = new Set(unreadKeys);
+  const unread = new Set(unreadableKeys);
   const final = new Map<string, FinalState>();
   for (const { c, k, out } of operations) {
     if (c !== finalReadClientId) continue;
@@ -258,10 +258,12 @@ function checkDurable({ operations, convergence, unreadKeys }: ChaosEvidence): C
 function checkRestore(evidence: ChaosEvidence, split: SplitHistory): CheckOutcome {
   const name = 'restored';
   const second = { ...evidence, operations: split.afterRestore };
-  const checks = [checkLinearizable, checkRevisions, checkAppliedOnce, checkDurable].map((check) => check(second));
+  const checks = [checkLinearizable, checkRevisions, checkAppliedOnce, checkWriteDurability].map((check) =>
+    check(second),
+  );
   const wrong = checks.find(({ result }) => result === 'violated') ?? checks.find(({ result }) => result !== 'holds');
   if (wrong !== undefined) return { ...wrong, name, words: `${wrong.name}: ${wrong.words}` };
-  const description = `the cluster was lost and restored from a backup: each of ${formatCount(split.keptWrites, 'acknowledged write')} up to its revision exists once, ${formatNumber(split.lostWrites)} later ones are gone, and clients continued from that state`;
+  const description = `the cluster was lost and restored from a backup: each of ${formatCount(split.keptWriteCount, 'acknowledged write')} up to its revision exists once, ${formatNumber(split.lostWriteCount)} later ones are gone, and clients continued from that state`;
   return { name, result: 'holds', words: description, proof: [] };
 }
 
@@ -278,14 +280,14 @@ function toViolation(name: string, problems: readonly string[]): CheckOutcome {
   return { name, result: 'violated', words: `${problems[0]}${more}`, proof: [] };
 }
 
-function checkSwitchover({ mirrored: end }: ChaosEvidence): CheckOutcome[] {
+function checkSwitchover({ mirrorResult: end }: ChaosEvidence): CheckOutcome[] {
   if (end?.failure === undefined) return [];
   return [toViolation('mirrored', [`the switchover to the mirror failed: ${end.failure}`])];
 }
 
-function checkMirror({ mirrored: end }: ChaosEvidence): CheckOutcome[] {
+function checkMirror({ mirrorResult: end }: ChaosEvidence): CheckOutcome[] {
   if (end === undefined || end.failure !== undefined) return [];
-  const { keys, differingKeys, fullCopyCount } = end;
+  const { keyCount, differingKeys, fullCopyCount } = end;
   const name = 'mirrored';
   if (differingKeys.length > 0) {
     return [
@@ -296,18 +298,20 @@ function checkMirror({ mirrored: end }: ChaosEvidence): CheckOutcome[] {
   }
   const recopyNote =
     fullCopyCount === 0 ? '' : `; the mirror had to copy all keys again ${formatCount(fullCopyCount, 'time')}`;
-  const description = `the mirror has the same ${formatCount(keys, 'key')}${recopyNote}`;
+  const description = `the mirror has the same ${formatCount(keyCount, 'key')}${recopyNote}`;
   return [{ name, result: 'holds', words: description, proof: [] }];
 }
 
 /** Checks that multi-key transactions are atomic: stock and orders add up at every revision. */
 function checkAtomicity(
-  { orders: given, finalInventory, loadFailure, loss }: ChaosEvidence,
+  { orders: given, finalInventory, loadFailure, clusterLoss }: ChaosEvidence,
   split: SplitHistory | undefined,
 ): CheckOutcome {
   const name = 'transactions';
   const orders =
-    loss === undefined || split === undefined ? given : markUncertainOrders(given, loss, split.backedUpBeforeNs);
+    clusterLoss === undefined || split === undefined
+      ? given
+      : markUncertainOrders(given, clusterLoss, split.backedUpBeforeNs);
   const problems = checkOrders(orders, loadFailure === undefined ? finalInventory : undefined);
   if (problems.length > 0) return toViolation(name, problems);
   const done = given.filter(({ out }) => out === 'done');
@@ -323,60 +327,69 @@ function checkAtomicity(
  */
 function checkWatches({ watcherRecords, operations }: ChaosEvidence): CheckOutcome {
   const name = 'watches';
-  const { problems, watchers, changes, expectedChanges, resyncCount, delaysMs } = checkWatcherRecords(
-    watcherRecords,
-    operations.filter(isEffectiveWrite),
-  );
+  const { problems, watcherCount, changeCount, expectedChangeCount, resyncCount, deliveryDelaysMs } =
+    checkWatcherRecords(watcherRecords, operations.filter(isEffectiveWrite));
   if (problems.length > 0) return toViolation(name, problems);
-  if (expectedChanges === 0) return { name, result: 'skipped', words: 'no watcher received a write', proof: [] };
-  const delay = (share: number): string => formatDuration(delaysMs[Math.floor(share * (delaysMs.length - 1))] ?? 0);
+  if (expectedChangeCount === 0) return { name, result: 'skipped', words: 'no watcher received a write', proof: [] };
+  const delay = (share: number): string =>
+    formatDuration(deliveryDelaysMs[Math.floor(share * (deliveryDelaysMs.length - 1))] ?? 0);
   const resyncNote =
     resyncCount === 0
       ? ''
       : `, except for compacted history, where ${formatCount(resyncCount, 'resync')} delivered the current state instead`;
-  const description = `${formatCount(watchers, 'watcher')} received ${formatCount(changes, 'change')}, each once and in order, and missed none of ${formatCount(expectedChanges, 'acknowledged write')}${resyncNote}; delay after the acknowledgement: median ${delay(0.5)}, 99th percentile ${delay(0.99)}, maximum ${delay(1)}`;
+  const description = `${formatCount(watcherCount, 'watcher')} received ${formatCount(changeCount, 'change')}, each once and in order, and missed none of ${formatCount(expectedChangeCount, 'acknowledged write')}${resyncNote}; delay after the acknowledgement: median ${delay(0.5)}, 99th percentile ${delay(0.99)}, maximum ${delay(1)}`;
   return { name, result: 'holds', words: description, proof: [] };
 }
 
 /** Checks mutual exclusion, and that a former holder's guarded writes are rejected. */
 function checkLocks({ lockRecords }: ChaosEvidence): CheckOutcome {
   const name = 'locks';
-  const { problems, acquisitions: times, elections: terms, writes, rejectedWrites } = checkLockRecords(lockRecords);
+  const {
+    problems,
+    acquisitionCount: times,
+    electionCount: terms,
+    writeCount,
+    rejectedWriteCount,
+  } = checkLockRecords(lockRecords);
   if (problems.length > 0) return toViolation(name, problems);
   if (times === 0) return { name, result: 'skipped', words: 'the lock was never acquired', proof: [] };
   const late =
-    rejectedWrites === 0 ? '' : `; ${formatCount(rejectedWrites, 'write')} rejected, usually because the lock was lost`;
+    rejectedWriteCount === 0
+      ? ''
+      : `; ${formatCount(rejectedWriteCount, 'write')} rejected, usually because the lock was lost`;
   const elected = terms === 0 ? '' : `, ${formatNumber(terms)} of them by election`;
-  const description = `the lock was acquired ${formatCount(times, 'time')} without overlap${elected}; ${formatCount(writes, 'guarded write')}, each by the current holder${late}`;
+  const description = `the lock was acquired ${formatCount(times, 'time')} without overlap${elected}; ${formatCount(writeCount, 'guarded write')}, each by the current holder${late}`;
   return { name, result: 'holds', words: description, proof: [] };
 }
 
 /** Checks that lease keys exist while the holder may rely on them, are deleted atomically, and expire. */
-function checkLeases({ leaseRecords, leasedKeysLeft }: ChaosEvidence): CheckOutcome {
+function checkLeases({ leaseRecords, unexpiredLeaseKeys }: ChaosEvidence): CheckOutcome {
   const name = 'leases';
   const { problems, revokedCount, abandonedCount, readCount, deletionCount } = checkLeaseRecords(
     leaseRecords,
-    leasedKeysLeft ?? [],
+    unexpiredLeaseKeys ?? [],
   );
   if (problems.length > 0) return toViolation(name, problems);
   if (readCount === 0) return { name, result: 'skipped', words: 'no keys were read under a live lease', proof: [] };
-  const end = leasedKeysLeft === undefined ? 'the final read failed' : 'no key outlived its lease';
+  const end = unexpiredLeaseKeys === undefined ? 'the final read failed' : 'no key outlived its lease';
   const description = `${formatCount(revokedCount + abandonedCount, 'lease')} with attached keys; none expired early in ${formatCount(readCount, 'read')}; ${formatNumber(revokedCount)} revoked, ${formatNumber(deletionCount)} of them verified to delete their keys atomically; ${formatNumber(abandonedCount)} abandoned or lost; ${end}`;
   return { name, result: 'holds', words: description, proof: [] };
 }
 
 /** Checks that every poll showed equal state hashes at equal indexes, and one leader per term. */
-function checkReplicasAgree({ problems, leaderships }: ChaosEvidence): CheckOutcome {
+function checkReplicasAgree({ observerProblems, leadershipPeriods }: ChaosEvidence): CheckOutcome {
   const name = 'replicas agree';
-  if (problems.length > 0) return { name, result: 'violated', words: problems.join('; '), proof: [] };
-  if (leaderships.length === 0) return { name, result: 'skipped', words: 'no leader was seen', proof: [] };
+  if (observerProblems.length > 0) return { name, result: 'violated', words: observerProblems.join('; '), proof: [] };
+  if (leadershipPeriods.length === 0) return { name, result: 'skipped', words: 'no leader was seen', proof: [] };
   const led =
-    leaderships.length === 1 ? 'one leader, in one term' : `one leader in each of ${leaderships.length} terms`;
+    leadershipPeriods.length === 1
+      ? 'one leader, in one term'
+      : `one leader in each of ${leadershipPeriods.length} terms`;
   const description = `no two nodes reported different state hashes at the same index; ${led}`;
   return { name, result: 'holds', words: description, proof: [] };
 }
 
-function checkConvergence({ convergence: found, unreadKeys }: ChaosEvidence): CheckOutcome {
+function checkConvergence({ convergence: found, unreadableKeys }: ChaosEvidence): CheckOutcome {
   const name = 'recovers';
   switch (found.kind) {
     case 'skipped':
@@ -390,11 +403,11 @@ function checkConvergence({ convergence: found, unreadKeys }: ChaosEvidence): Ch
       };
     case 'converged': {
       const seconds = (found.afterMs / 1_000).toFixed(1);
-      if (unreadKeys.length === 0) {
+      if (unreadableKeys.length === 0) {
         const description = `all nodes had the same state hash at the same index ${seconds} s after the load ended`;
         return { name, result: 'holds', words: description, proof: [] };
       }
-      const words = `${formatCount(unreadKeys.length, 'key')} could not be read after all faults were healed`;
+      const words = `${formatCount(unreadableKeys.length, 'key')} could not be read after all faults were healed`;
       return { name, result: 'violated', words, proof: [] };
     }
     default:
@@ -403,36 +416,38 @@ function checkConvergence({ convergence: found, unreadKeys }: ChaosEvidence): Ch
 }
 
 /** Checks that nodes exit only when signaled, or because of a full disk or a corrupt table. */
-function checkExits({ exits, faults }: ChaosEvidence): CheckOutcome {
+function checkNodeExits({ unexpectedExits, faults }: ChaosEvidence): CheckOutcome {
   const name = 'nodes stay up';
   const rotten = new Set(faults.flatMap(({ kind, nodes, done }) => (kind === 'rot' && done === 'done' ? nodes : [])));
-  const unexpected = exits.filter(({ nodeId, failure }) => {
+  const unexpected = unexpectedExits.filter(({ nodeId, failure }) => {
     const isRotten = rotten.has(nodeId) && failure?.code === ('CORRUPT' satisfies ErrorCode);
     return failure?.isOutOfSpace !== true && !isRotten;
   });
   if (unexpected.length > 0) {
     const description = unexpected.map(
-      ({ nodeId, exitDescription, lastLine }) => `${nodeId} ended with ${exitDescription}: ${lastLine}`,
+      ({ nodeId, exitDescription, lastLogLine }) => `${nodeId} ended with ${exitDescription}: ${lastLogLine}`,
     );
     return { name, result: 'violated', words: description.slice(0, 5).join('; '), proof: [] };
   }
   const forced =
-    exits.length === 0
+    unexpectedExits.length === 0
       ? ''
-      : `, apart from ${formatCount(exits.length, 'exit')} caused by a full disk or a corrupt table`;
+      : `, apart from ${formatCount(unexpectedExits.length, 'exit')} caused by a full disk or a corrupt table`;
   return { name, result: 'holds', words: `no node exited unexpectedly${forced}`, proof: [] };
 }
 
 /** Checks that a node detects every corruption of its synced log, however small. */
-function checkCorruption({ faults, detectedCorruptions, interrupted }: ChaosEvidence): CheckOutcome[] {
+function checkCorruption({ faults, detectedCorruptions, isInterrupted }: ChaosEvidence): CheckOutcome[] {
   const name = 'damage is noticed';
   const done = faults.filter((fault) => fault.kind === 'damage' && fault.done === 'done');
   if (done.length === 0) return [];
   const missed = done.filter(({ nodes, fromNs }) => {
-    const next = Math.min(...done.filter((other) => hitsNodesAfter(other, nodes, fromNs)).map((other) => other.fromNs));
+    const next = Math.min(
+      ...done.filter((other) => targetsNodesAfter(other, nodes, fromNs)).map((other) => other.fromNs),
+    );
     return !detectedCorruptions.some(({ nodeId, atNs }) => nodes.includes(nodeId) && atNs > fromNs && atNs < next);
   });
-  if (missed.length > 0 && !interrupted) {
+  if (missed.length > 0 && !isInterrupted) {
     const description = missed.map(({ words: what }) => what).join('; ');
     return [{ name, result: 'violated', words: `corruption not detected: ${description}`, proof: [] }];
   }
@@ -440,6 +455,6 @@ function checkCorruption({ faults, detectedCorruptions, interrupted }: ChaosEvid
   return [{ name, result: missed.length > 0 ? 'skipped' : 'holds', words, proof: [] }];
 }
 
-function hitsNodesAfter({ nodes, fromNs }: FaultRecord, of: readonly string[], afterNs: number): boolean {
+function targetsNodesAfter({ nodes, fromNs }: FaultRecord, of: readonly string[], afterNs: number): boolean {
   return fromNs > afterNs && nodes.some((node) => of.includes(node));
 }

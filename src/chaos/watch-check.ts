@@ -24,19 +24,19 @@ export type WatcherRecord =
   /** The watcher stopped, having received everything up to this revision. */
   | { readonly kind: 'ended'; readonly clientId: string; readonly revision: number };
 
-type Change = Extract<WatcherRecord, { readonly kind: 'change' }>;
+type ChangeRecord = Extract<WatcherRecord, { readonly kind: 'change' }>;
 
 export interface WatchCheckResult {
   /** One message per violation. */
   readonly problems: readonly string[];
-  readonly watchers: number;
-  readonly changes: number;
+  readonly watcherCount: number;
+  readonly changeCount: number;
   /** The number of acknowledged writes that watchers were required to receive. */
-  readonly expectedChanges: number;
+  readonly expectedChangeCount: number;
   /** The number of resyncs. */
   readonly resyncCount: number;
   /** The delays from a write's acknowledgement to its delivery, ascending. */
-  readonly delaysMs: readonly number[];
+  readonly deliveryDelaysMs: readonly number[];
 }
 
 /** `acknowledged` lists all writes of the run that changed something. */
@@ -48,14 +48,14 @@ export function checkWatcherRecords(
   for (const record of records) appendTo(byWatcher, record.clientId, record);
   const problems: string[] = [];
   const delaysMs: number[] = [];
-  let expectedChanges = 0;
+  let expectedChangeCount = 0;
   for (const [c, own] of byWatcher) {
     const history = buildWatcherHistory(own);
     for (const problem of history.problems) problems.push(`${c} ${problem}`);
     for (const { op, k, v = null, ret, out } of acknowledged) {
       const { rev } = out;
       if (rev === undefined || !history.coversRevision(rev)) continue;
-      expectedChanges++;
+      expectedChangeCount++;
       const change = history.changes.get(`${rev} ${k}`);
       if (change === undefined) problems.push(`${c} missed revision ${rev} (${op} ${k})`);
       else if (change.value !== v)
@@ -65,25 +65,25 @@ export function checkWatcherRecords(
   }
   return {
     problems,
-    watchers: byWatcher.size,
-    changes: records.filter(({ kind }) => kind === 'change').length,
-    expectedChanges,
+    watcherCount: byWatcher.size,
+    changeCount: records.filter(({ kind }) => kind === 'change').length,
+    expectedChangeCount,
     resyncCount: records.filter(({ kind }) => kind === 'gone').length,
-    delaysMs: delaysMs.sort((a, b) => a - b),
+    deliveryDelaysMs: delaysMs.sort((a, b) => a - b),
   };
 }
 
 interface WatcherHistory {
   readonly problems: readonly string[];
   /** The changes that the watcher received, by revision and key. */
-  readonly changes: ReadonlyMap<string, Change>;
+  readonly changes: ReadonlyMap<string, ChangeRecord>;
   /** Whether the watcher had to receive the events of this revision. */
   coversRevision(revision: number): boolean;
 }
 
 function buildWatcherHistory(records: readonly WatcherRecord[]): WatcherHistory {
   const problems: string[] = [];
-  const changes = new Map<string, Change>();
+  const changes = new Map<string, ChangeRecord>();
   const gaps: { readonly after: number; readonly through: number }[] = [];
   let begun = Infinity;
   let deliveredThrough = 0;

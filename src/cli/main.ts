@@ -4,7 +4,7 @@
 import { Command, CommanderError, Option } from 'commander';
 import { readFileSync } from 'node:fs';
 import {
-  asksForJson,
+  hasJsonFlag,
   checkArguments,
   checkCommandName,
   checkOptionPositions,
@@ -14,8 +14,8 @@ import { normalizeEnvironment, parseBooleanVariables } from './terminal/environm
 import { ErrorReporter } from './terminal/errors.js';
 import { escapeLines } from '../base/escapes.js';
 import { UsageError } from './terminal/exit-codes.js';
-import { configureHelpLayout, describeCommands } from './terminal/help.js';
-import { endOnBrokenPipe } from './terminal/output.js';
+import { configureHelpLayout, addCommandHelp } from './terminal/help.js';
+import { exitOnBrokenPipe } from './terminal/output.js';
 import { redactSecretOption } from './terminal/token.js';
 
 interface CommandGroup {
@@ -99,7 +99,7 @@ export async function createProgram(argv: readonly string[] = [], isQuiet = fals
   const matching = commandGroups.filter(({ names }) => names.some((name) => name === argv[0]));
   const added = await Promise.all((matching.length === 0 ? commandGroups : matching).map(({ load }) => load()));
   for (const addTo of added) addTo(program);
-  describeCommands(program);
+  addCommandHelp(program);
   for (const command of runnableCommands(program)) configureCommand(command);
   return program;
 }
@@ -138,9 +138,9 @@ export function fullCommandName(command: Command): string {
 
 /** Runs one command line and leaves the exit code in `process.exitCode`. Never rejects. */
 export async function run(argv: readonly string[]): Promise<void> {
-  const json = asksForJson(argv);
+  const json = hasJsonFlag(argv);
   const errors = new ErrorReporter(json);
-  endOnBrokenPipe();
+  exitOnBrokenPipe();
   process.on('uncaughtException', (error) => errors.reportBugAndExit(error));
   process.on('unhandledRejection', (reason) => errors.reportBugAndExit(reason));
   try {

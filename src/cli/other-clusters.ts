@@ -28,7 +28,7 @@ export async function findOtherClusters(flags: ClientFlags, status: ClusterStatu
   if (status.clusterId === undefined) return [];
   const reached = status.nodes.filter(({ reachable }) => reachable).map(({ address }) => address);
   const identifyAll = async (endpoints: readonly string[]): Promise<NodeProcess[]> =>
-    (await Promise.all(endpoints.map((endpoint) => identify(flags, endpoint)))).flat();
+    (await Promise.all(endpoints.map((endpoint) => identifyNodeProcess(flags, endpoint)))).flat();
   const found = await identifyAll(flags.endpoints.filter((endpoint) => !reached.includes(toAddress(endpoint))));
   const others = found.filter(({ clusterId }) => clusterId !== status.clusterId);
   const own = found.filter(({ clusterId }) => clusterId === status.clusterId);
@@ -37,11 +37,14 @@ export async function findOtherClusters(flags: ClientFlags, status: ClusterStatu
   const members = await identifyAll(
     rows.map(({ address }) => flags.endpoints.find((endpoint) => toAddress(endpoint) === address) ?? address),
   );
-  return [...others.map(({ address, clusterId }) => ({ address, clusterId })), ...findCopies([...members, ...own])];
+  return [
+    ...others.map(({ address, clusterId }) => ({ address, clusterId })),
+    ...findDuplicateNodes([...members, ...own]),
+  ];
 }
 
 /** The processes that have the cluster id and node id of an earlier one, but another process id. */
-function findCopies(processes: readonly NodeProcess[]): OtherCluster[] {
+function findDuplicateNodes(processes: readonly NodeProcess[]): OtherCluster[] {
   return processes.flatMap(({ address, clusterId, id, pid }) => {
     const first = processes.find((other) => other.clusterId === clusterId && other.id === id);
     if (first === undefined || first.pid === pid) return [];
@@ -67,7 +70,7 @@ function toAddress(endpoint: string): string {
 }
 
 /** Returns nothing if no node responds at the endpoint. */
-async function identify(flags: ClientFlags, endpoint: string): Promise<NodeProcess[]> {
+async function identifyNodeProcess(flags: ClientFlags, endpoint: string): Promise<NodeProcess[]> {
   const address = toAddress(endpoint);
   if (!(await acceptsConnections(address, timeoutMs))) return [];
   try {

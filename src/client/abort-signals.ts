@@ -16,7 +16,7 @@ export interface Cancellable {
  * bounds their number.
  */
 class SignalListener {
-  readonly calls = new Set<Cancellable>();
+  readonly cancellables = new Set<Cancellable>();
   private readonly signal: AbortSignal;
   private readonly listener = (): void => this.onAbort();
 
@@ -41,7 +41,7 @@ class SignalListener {
   }
 
   private onAbort(): void {
-    const calls = [...this.calls];
+    const calls = [...this.cancellables];
     const reason = abortReason(this.signal);
     for (const call of calls) call.cancel(reason);
   }
@@ -74,7 +74,7 @@ export function cancelOnAbort(signal: AbortSignal, call: Cancellable): void {
     listener = new SignalListener(signal);
     listenerBySignal.set(signal, listener);
   }
-  listener.calls.add(call);
+  listener.cancellables.add(call);
 }
 
 /** Throws INVALID_ARGUMENT if no listener can be added to the signal. */
@@ -89,8 +89,8 @@ export function checkSignalAcceptsListener(signal: AbortSignal | undefined): voi
 export function stopListening(signal: AbortSignal, call: Cancellable): void {
   const listener = listenerBySignal.get(signal);
   if (listener === undefined) return;
-  listener.calls.delete(call);
-  if (listener.calls.size === 0) listener.stop();
+  listener.cancellables.delete(call);
+  if (listener.cancellables.size === 0) listener.stop();
 }
 
 /**

@@ -4,11 +4,11 @@
 
 import { copyBytes, prefixEnd, toByteString, toBytes, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
-import { decodeText } from '../certificates/pem.js';
+import { decodePemText } from '../certificates/pem.js';
 import type { Condition, Guard, LeaseId, Revision } from '../kv/commands.js';
 import type { Consistency } from '../wire/clients/consistency.js';
 import { fieldLimits, timeoutMsMax, wireLimits } from '../wire/limits.js';
-import { isNodeId, nodeIdRule } from '../wire/node-id.js';
+import { isNodeId, nodeIdRuleText } from '../wire/node-id.js';
 import { allowLargeValue, valueSizeLimit } from './copied-value.js';
 import { storeLimits, type ClientLimits } from './engine/limits.js';
 import type { UpdateFunction } from './api.js';
@@ -33,10 +33,10 @@ const endpointsMax = 32;
 const endpointPattern = /^(?:(wss?):\/\/)?(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+):(\d{1,5})\/?$/;
 /** A host name or IP address, as it can appear in a certificate or in SNI. */
 const hostPattern = /^[A-Za-z0-9._:-]{1,253}$/;
-const loneSurrogate = /\p{Surrogate}/u;
-const nonAscii = /[\x80-\uffff]/;
+const loneSurrogatePattern = /\p{Surrogate}/u;
+const nonAsciiPattern = /[\x80-\uffff]/;
 
-export function invalid(message: string, cause?: unknown): KvorumError {
+export function invalidArgumentError(message: string, cause?: unknown): KvorumError {
   return new KvorumError('INVALID_ARGUMENT', message, { cause });
 }
 
@@ -59,11 +59,11 @@ export function isArray(value: unknown): value is unknown[] {
 }
 
 function getterThrewError(name: string, cause: unknown): KvorumError {
-  return invalid(`${name} cannot be read: accessing it threw an error (see cause)`, cause);
+  return invalidArgumentError(`${name} cannot be read: accessing it threw an error (see cause)`, cause);
 }
 
 /** Runs `read` on a caller's object. An exception from a getter or proxy becomes INVALID_ARGUMENT. */
-export function readSafely<T>(name: string, read: () => T): T {
+export function readUntrustedObject<T>(name: string, read: () => T): T {
   try {
     return read();
   } catch (cause) {
@@ -86,10 +86,10 @@ export function checkOptions<Options extends object>(options: Options, call: key
 /** The check of `checkOptions`, for any call and its `known` options. */
 export function copyOptions<Options extends object>(options: Options, call: string, known: FieldNames): Options {
   if (options === null || typeof options !== 'object' || isArray(options) || ArrayBuffer.isView(options)) {
-    throw invalid(`${call} takes an object of options, not ${describeArgument(options)}`);
+    throw invalidArgumentError(`${call} takes an object of options, not ${describeArgument(options)}`);
   }
   return checkFields(options, known, `the options of ${call}`, (name) =>
-    invalid(`${name} is not an option of ${call}; its options are ${known.join(', ')}`),
+    invalidArgumentError(`${name} is not an option of ${call}; its options are ${known.join(', ')}`),
   );
 }
 
@@ -126,8 +126,8 @@ export function checkFields<Fields extends object>(
     throw getterThrewError(currentField, cause);
   }
   if (unknownField !== undefined) throw unknownFieldError(unknownField.slice(0, 80));
-  if (ownFields === 0 && !readSafely(what, () => isOptionsObject(given, known))) {
-    throw invalid(`${what} must be a plain object, not a Map, a promise or another class instance`);
+  if (ownFields === 0 && !readUntrustedObject(what, () => isOptionsObject(given, known))) {
+    throw invalidArgumentError(`${what} must be a plain object, not a Map, a promise or another class instance`);
   }
   return fields as Fields;
 }
@@ -145,8 +145,8 @@ function isOptionsObject(given: object, known: readonly string[]): boolean {
 
 function checkBytes(value: unknown, name: string): Uint8Array {
   if (typeof value === 'string') {
-    if (!loneSurrogate.test(value)) return toBytes(value);
-    throw invalid(`${name} contains an unpaired surrogate, which UTF-8 cannot encode; pass bytes instead`);
+    if (!loneSurrogatePattern.test(value)) return toBytes(value);
+    throw invalidArgumentError(`${name} contains an unpaired surrogate, which UTF-8 cannot encode; pass bytes instead`);
   }
   // Not `instanceof`: a proxy of a Uint8Array passes that test but has no bytes.
   if (ArrayBuffer.isView(value)) {
@@ -156,7 +156,7 @@ function checkBytes(value: unknown, name: string): Uint8Array {
       throw getterThrewError(name, cause);
     }
   }
-  throw invalid(`${name} must be a string or a Uint8Array, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`${name} must be a string or a Uint8Array, not ${describeArgument(value)}`);
 }
 
 const typedArrayValues = Uint8Array.prototype.values;
@@ -178,14 +178,15 @@ export function isKey(value: unknown): value is BytesLike {
 /** Validates a key of 1 to 4,096 bytes. */
 export function checkKey(value: unknown, name = 'key'): ByteString {
   const key = checkBound(value, name);
-  if (key.length === 0) throw invalid(`${name} must not be empty; it must have 1 .. ${storeLimits.keyBytesMax} bytes`);
+  if (key.length === 0)
+    throw invalidArgumentError(`${name} must not be empty; it must have 1 .. ${storeLimits.keyBytesMax} bytes`);
   return key;
 }
 
 /** Validates a range bound or a prefix, which may be empty. */
 export function checkBound(value: unknown, name: string): ByteString {
   // Fast path: most keys are ASCII text, which is already a byte string.
-  const bytes = typeof value === 'string' && !nonAscii.test(value) ? value : checkBytes(value, name);
+  const bytes = typeof value === 'string' && !nonAsciiPattern.test(value) ? value : checkBytes(value, name);
   const { keyBytesMax } = storeLimits;
   if (bytes.length <= keyBytesMax) return typeof bytes === 'string' ? bytes : toByteString(bytes);
   throw new KvorumError('TOO_LARGE', `${name} has ${bytes.length} bytes, its limit is ${keyBytesMax}`, {
@@ -213,12 +214,14 @@ export function needsFullPutPath({ previous, lease, ttlMs, guard }: PutOptions):
 
 export function checkUpdateFunction(value: unknown): UpdateFunction {
   if (typeof value === 'function') return value as UpdateFunction;
-  throw invalid(`update takes a function that returns the new value, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`update takes a function that returns the new value, not ${describeArgument(value)}`);
 }
 
 export function checkTransactionFunction<T>(value: unknown): TransactionFunction<T> {
   if (typeof value === 'function') return value as TransactionFunction<T>;
-  throw invalid(`transact takes a function that reads and writes through its argument, not ${describeArgument(value)}`);
+  throw invalidArgumentError(
+    `transact takes a function that reads and writes through its argument, not ${describeArgument(value)}`,
+  );
 }
 
 export function checkRegisterFunction(value: unknown, call: string): RegisterFunction {
@@ -228,7 +231,7 @@ export function checkRegisterFunction(value: unknown, call: string): RegisterFun
 /** Validates a callback argument of `call`. */
 export function checkFunction(value: unknown, call: string): (...given: never[]) => unknown {
   if (typeof value === 'function') return value as () => unknown;
-  throw invalid(`${call} takes a function, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`${call} takes a function, not ${describeArgument(value)}`);
 }
 
 /** Validates the result of an update function: the new value, or `undefined` to leave the key unchanged. */
@@ -237,7 +240,7 @@ export function checkUpdateResult(value: unknown): Uint8Array | undefined {
   if (!(value instanceof Promise)) return checkValue(value);
   // Prevents an unhandled rejection.
   value.catch(() => undefined);
-  throw invalid(
+  throw invalidArgumentError(
     'the update callback must return the value itself, not a promise; do asynchronous work before the update, or use get and then put with ifRevision',
   );
 }
@@ -246,16 +249,16 @@ export function checkUpdateResult(value: unknown): Uint8Array | undefined {
 export function checkBooleanOption(value: unknown, name: string): boolean {
   if (value === undefined) return false;
   if (typeof value === 'boolean') return value;
-  throw invalid(`${name} must be a boolean, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`${name} must be a boolean, not ${describeArgument(value)}`);
 }
 
 /** Accepts an AbortSignal of any realm or library. `abort-signals.ts` handles one that misbehaves later. */
 export function checkSignal(value: unknown): AbortSignal | undefined {
   if (value === undefined) return undefined;
-  if (typeof value === 'object' && value !== null && readSafely('signal', () => isSignal(value))) {
+  if (typeof value === 'object' && value !== null && readUntrustedObject('signal', () => isSignal(value))) {
     return value as AbortSignal;
   }
-  throw invalid(
+  throw invalidArgumentError(
     `signal must be an AbortSignal, such as the signal of an AbortController, not ${describeArgument(value)}`,
   );
 }
@@ -269,7 +272,7 @@ function isSignal(value: object): boolean {
 /** Validates a member id or node name. */
 export function checkNodeId(value: unknown): string {
   if (typeof value === 'string' && isNodeId(value)) return value;
-  throw invalid(`the id of a node must be ${nodeIdRule}, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`the id of a node must be ${nodeIdRuleText}, not ${describeArgument(value)}`);
 }
 
 /** Validates an address and returns it as `host:port`. */
@@ -280,14 +283,14 @@ export function checkAddress(value: unknown): string {
 /** Validates a revision of at least `min`. */
 export function checkRevision(value: unknown, name: string, min: number): Revision {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min) return value;
-  throw invalid(`${name} must be an integer of at least ${min}, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`${name} must be an integer of at least ${min}, not ${describeArgument(value)}`);
 }
 
 /** Converts a Date or a Unix time in milliseconds to whole milliseconds. */
 export function checkDate(value: unknown): number {
-  const timeMs: unknown = typeof value === 'object' ? readSafely('date', () => readDateMs(value)) : value;
+  const timeMs: unknown = typeof value === 'object' ? readUntrustedObject('date', () => readDateMs(value)) : value;
   if (typeof timeMs === 'number' && timeMs >= 0 && timeMs <= 8.64e15) return Math.floor(timeMs);
-  throw invalid(`date must be a Date, or milliseconds since 1970, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`date must be a Date, or milliseconds since 1970, not ${describeArgument(value)}`);
 }
 
 function readDateMs(value: object | null): unknown {
@@ -300,7 +303,7 @@ export function checkFormatLevel(level: unknown): number {
   if (typeof level === 'number' && Number.isSafeInteger(level) && level >= 1 && level <= formatLevelMax) {
     return level;
   }
-  throw invalid(`level must be an integer 1 .. ${formatLevelMax}, not ${describeArgument(level)}`);
+  throw invalidArgumentError(`level must be an integer 1 .. ${formatLevelMax}, not ${describeArgument(level)}`);
 }
 
 /** `ifRevision` 0 and `ifAbsent` both mean that the key must not exist. */
@@ -311,7 +314,7 @@ export function checkCondition(options: {
   const { ifRevision, ifAbsent } = options;
   const absent = checkBooleanOption(ifAbsent, 'ifAbsent');
   if (ifRevision === undefined) return absent ? { kind: 'modRevision', revision: 0 } : undefined;
-  if (absent) throw invalid('ifRevision and ifAbsent exclude each other; give one of them');
+  if (absent) throw invalidArgumentError('ifRevision and ifAbsent exclude each other; give one of them');
   return { kind: 'modRevision', revision: checkRevision(ifRevision, 'ifRevision', 0) };
 }
 
@@ -322,7 +325,7 @@ export function checkRange(selection: RangeSelection): { start: ByteString; end:
   const { prefix, start, end } = selection;
   if (prefix !== undefined) {
     if (start !== undefined || end !== undefined) {
-      throw invalid('prefix cannot be combined with start or end; give either prefix, or start and end');
+      throw invalidArgumentError('prefix cannot be combined with start or end; give either prefix, or start and end');
     }
     const bytes = checkBound(prefix, 'prefix');
     return { start: bytes, end: prefixEnd(bytes) };
@@ -331,7 +334,7 @@ export function checkRange(selection: RangeSelection): { start: ByteString; end:
   if (end === undefined) return { start: from, end: undefined };
   const to = checkBound(end, 'end');
   if (from < to) return { start: from, end: to };
-  throw invalid(`start must sort before end in byte order; end is exclusive`);
+  throw invalidArgumentError(`start must sort before end in byte order; end is exclusive`);
 }
 
 /**
@@ -340,26 +343,28 @@ export function checkRange(selection: RangeSelection): { start: ByteString; end:
  */
 export function checkDeleteRange(given: RangeSelection): { start: ByteString; end: ByteString | undefined } {
   if (given === null || typeof given !== 'object' || isArray(given)) {
-    throw invalid(`delete takes a key, { prefix } or { start, end }, not ${describeArgument(given)}`);
+    throw invalidArgumentError(`delete takes a key, { prefix } or { start, end }, not ${describeArgument(given)}`);
   }
   const selection = checkFields(given, selectionNames, 'the range of delete', (name) => {
     const fields = selectionNames.join(', ');
-    return invalid(`${name} is not a field of a range; its fields are ${fields}, and options come after it`);
+    return invalidArgumentError(
+      `${name} is not a field of a range; its fields are ${fields}, and options come after it`,
+    );
   });
   const { prefix, start, end } = selection;
   if (prefix === undefined && start === undefined && end === undefined) {
-    throw invalid("delete needs a key, prefix, start or end; to delete every key give { start: '' }");
+    throw invalidArgumentError("delete needs a key, prefix, start or end; to delete every key give { start: '' }");
   }
   const range = checkRange(selection);
   if (prefix === undefined || range.start !== '') return range;
-  throw invalid("prefix must not be empty; to delete every key give { start: '' }");
+  throw invalidArgumentError("prefix must not be empty; to delete every key give { start: '' }");
 }
 
 /** Validates `attemptsMax`, the maximum number of runs of a transaction function. */
 export function checkAttempts(value: unknown): number {
   if (value === undefined) return Infinity;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= 1_000) return value;
-  throw invalid(`attemptsMax must be an integer 1 .. 1000, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`attemptsMax must be an integer 1 .. 1000, not ${describeArgument(value)}`);
 }
 
 /** Validates the maximum number of changes that a call returns. */
@@ -369,13 +374,13 @@ export function checkChangesLimit(value: unknown, otherwise: number): number {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= pageRecordsMax) {
     return value;
   }
-  throw invalid(`limit must be an integer 1 .. ${pageRecordsMax}, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`limit must be an integer 1 .. ${pageRecordsMax}, not ${describeArgument(value)}`);
 }
 
 export function checkLimit(value: unknown): number {
   if (value === undefined) return Number.MAX_SAFE_INTEGER;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1) return value;
-  throw invalid(`limit must be an integer of at least 1, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`limit must be an integer of at least 1, not ${describeArgument(value)}`);
 }
 
 const linearizable: Consistency = { kind: 'linearizable' };
@@ -384,25 +389,25 @@ export function checkConsistency(value: ConsistencyLevel | undefined): Consisten
   if (value === undefined || value === 'linearizable') return linearizable;
   if (value === 'leaderLease' || value === 'serializable') return { kind: value };
   const maxStalenessMs: unknown =
-    typeof value === 'object' ? readSafely('consistency', () => value?.maxStalenessMs) : undefined;
+    typeof value === 'object' ? readUntrustedObject('consistency', () => value?.maxStalenessMs) : undefined;
   if (typeof maxStalenessMs === 'number' && maxStalenessMs >= 0 && maxStalenessMs <= timeoutMsMax) {
     return { kind: 'bounded', maxStalenessMs: Math.floor(maxStalenessMs) };
   }
-  throw invalid(
+  throw invalidArgumentError(
     `consistency must be 'linearizable', 'leaderLease', 'serializable' or { maxStalenessMs: 0 .. ${timeoutMsMax} }, not ${describeArgument(value)}`,
   );
 }
 
 export function checkReadFrom(value: unknown): 'leader' | 'nearest' {
   if (value === 'leader' || value === 'nearest') return value;
-  throw invalid(`readFrom must be 'leader' or 'nearest', not ${describeArgument(value)}`);
+  throw invalidArgumentError(`readFrom must be 'leader' or 'nearest', not ${describeArgument(value)}`);
 }
 
 /** Validates a timeout of 1 to 2^31-1 ms. Returns `fallback` if it is absent. */
 export function checkTimeout(value: unknown, fallback: number): number {
   if (value === undefined) return fallback;
   if (typeof value === 'number' && value >= 1 && Math.floor(value) <= timeoutMsMax) return Math.floor(value);
-  throw invalid(`timeoutMs must be 1 .. ${timeoutMsMax}, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`timeoutMs must be 1 .. ${timeoutMsMax}, not ${describeArgument(value)}`);
 }
 
 /** `endpoints` are distinct `host:port` addresses. `isSecure` means that all connections use TLS. */
@@ -415,18 +420,18 @@ interface Endpoints {
  * Validates the endpoints. A client uses TLS for all nodes or for none. `hasTls`: the `tls` option is set.
  */
 export function checkEndpoints(value: unknown, hasTls: boolean): Endpoints {
-  const given = isArray(value) ? readSafely('endpoints', () => value.slice(0, endpointsMax + 1)) : undefined;
+  const given = isArray(value) ? readUntrustedObject('endpoints', () => value.slice(0, endpointsMax + 1)) : undefined;
   if (given === undefined || given.length === 0 || given.length > endpointsMax) {
     const what =
       given?.length === 0 ? 'an empty array' : given === undefined ? describeArgument(value) : 'a longer array';
-    throw invalid(`endpoints must be an array of 1 .. ${endpointsMax} addresses, not ${what}`);
+    throw invalidArgumentError(`endpoints must be an array of 1 .. ${endpointsMax} addresses, not ${what}`);
   }
   const found = Array.from(given, (endpoint, index) => checkEndpoint(endpoint, `endpoints[${index}]`));
   const isSecure = hasTls || found.some(({ scheme }) => scheme === 'wss');
   const plain = found.findIndex(({ scheme }) => scheme === 'ws');
   if (isSecure && plain >= 0) {
     const other = hasTls ? 'tls is given' : 'another endpoint begins with wss://';
-    throw invalid(
+    throw invalidArgumentError(
       `endpoints[${plain}] begins with ws://, which means no TLS, but ${other}; use TLS for all endpoints or for none`,
     );
   }
@@ -441,17 +446,19 @@ export function checkTls(value: unknown): TlsInput {
   if (typeof value !== 'object' || value === null || isArray(value) || ArrayBuffer.isView(value)) {
     // Never print the string: it may be a private key.
     const what = typeof value === 'string' ? 'text' : describeArgument(value);
-    throw invalid(`tls must be an object of ${fields}, or a function that returns one, not ${what}`);
+    throw invalidArgumentError(`tls must be an object of ${fields}, or a function that returns one, not ${what}`);
   }
   const given = checkFields(value as TlsOptions, tlsNames, 'tls', (name) => {
-    return invalid(`${name} is not a field of tls; its fields are ${fields}`);
+    return invalidArgumentError(`${name} is not a field of tls; its fields are ${fields}`);
   });
   const { passphrase, servername } = given;
   if (passphrase !== undefined && typeof passphrase !== 'string') {
-    throw invalid(`tls.passphrase must be text, not ${typeof passphrase}`);
+    throw invalidArgumentError(`tls.passphrase must be text, not ${typeof passphrase}`);
   }
   if (servername !== undefined && !(typeof servername === 'string' && hostPattern.test(servername))) {
-    throw invalid(`tls.servername must be a host name or an IP address, not ${describeArgument(servername)}`);
+    throw invalidArgumentError(
+      `tls.servername must be a host name or an IP address, not ${describeArgument(servername)}`,
+    );
   }
   return {
     ca: checkPem(given.ca, 'tls.ca'),
@@ -463,20 +470,20 @@ export function checkTls(value: unknown): TlsInput {
 }
 
 /** A string is PEM or a path; bytes are always PEM. */
-function checkPem(value: unknown, option: string): PemInput | undefined {
+function checkPem(value: unknown, optionName: string): PemInput | undefined {
   if (value === undefined) return undefined;
-  const text = typeof value === 'string' ? value : decodeText(copyBytes(checkBytes(value, option)));
-  if (text === '') throw invalid(`${option} must not be empty`);
-  return { option, text, isPath: typeof value === 'string' && !text.includes('-----BEGIN') };
+  const text = typeof value === 'string' ? value : decodePemText(copyBytes(checkBytes(value, optionName)));
+  if (text === '') throw invalidArgumentError(`${optionName} must not be empty`);
+  return { optionName, text, isPath: typeof value === 'string' && !text.includes('-----BEGIN') };
 }
 
 /** Copies the `limits` option. `resolveLimits` validates its fields. */
 export function checkLimits(value: unknown): Partial<ClientLimits> | undefined {
   if (typeof value !== 'object' || value === null || isArray(value)) return value as undefined;
-  return readSafely('limits', () => {
+  return readUntrustedObject('limits', () => {
     const limits = { ...value };
     if (Object.keys(limits).length > 0 || isOptionsObject(value, [])) return limits;
-    throw invalid('limits must be a plain object');
+    throw invalidArgumentError('limits must be a plain object');
   });
 }
 
@@ -487,7 +494,7 @@ function checkEndpoint(
   const [, scheme, host, digits] = (typeof value === 'string' ? endpointPattern.exec(value) : null) ?? [];
   const port = Number(digits);
   if (host !== undefined && port >= 1 && port <= 65_535) return { address: `${host}:${port}`, scheme };
-  throw invalid(
+  throw invalidArgumentError(
     `${name} must be host:port, wss://host:port or ws://host:port with a port of 1 .. 65535, for example 127.0.0.1:7401, not ${describeArgument(value)}`,
   );
 }
@@ -498,21 +505,23 @@ export function checkTtl(value: unknown, name = 'ttlMs'): number {
   const isInteger = typeof value === 'number' && Number.isSafeInteger(value);
   if (isInteger && value >= leaseTtlMsMin && value <= leaseTtlMsMax) return value;
   const bounds = `${leaseTtlMsMin} .. ${leaseTtlMsMax} (30 days)`;
-  throw invalid(`${name} must be an integer of milliseconds, ${bounds}, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`${name} must be an integer of milliseconds, ${bounds}, not ${describeArgument(value)}`);
 }
 
 /** Returns the lease id from a lease object or an id. */
 export function checkLeaseId(value: unknown, name = 'lease'): LeaseId | undefined {
   if (value === undefined) return undefined;
   const id =
-    typeof value === 'object' && value !== null ? readSafely(name, () => (value as { id?: unknown }).id) : value;
+    typeof value === 'object' && value !== null
+      ? readUntrustedObject(name, () => (value as { id?: unknown }).id)
+      : value;
   if (typeof id === 'number' && Number.isSafeInteger(id) && id >= 1) return id;
-  throw invalid(`${name} must be a lease from kv.lease or a lease id, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`${name} must be a lease from kv.lease or a lease id, not ${describeArgument(value)}`);
 }
 
 export function requireLeaseId(value: unknown): LeaseId {
   const id = checkLeaseId(value);
-  if (id === undefined) throw invalid('lease must be a lease from kv.lease or a lease id');
+  if (id === undefined) throw invalidArgumentError('lease must be a lease from kv.lease or a lease id');
   return id;
 }
 
@@ -521,18 +530,18 @@ export function requireLeaseId(value: unknown): LeaseId {
  * state.
  */
 export function checkOwnLease(value: unknown): LeaseState {
-  if (typeof value === 'object' && value !== null && readSafely('lease', () => 'isAlive' in value)) {
+  if (typeof value === 'object' && value !== null && readUntrustedObject('lease', () => 'isAlive' in value)) {
     requireLeaseId(value);
     return value as LeaseState;
   }
-  throw invalid(`lease must be a lease from kv.lease, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`lease must be a lease from kv.lease, not ${describeArgument(value)}`);
 }
 
 /** Validates the `guard` option: the lock that a write is conditional on. */
 export function checkGuard(value: unknown): Guard | undefined {
   if (value === undefined) return undefined;
   if (typeof value === 'object' && value !== null) {
-    const { key, token } = readSafely('guard', () => readGuardFields(value));
+    const { key, token } = readUntrustedObject('guard', () => readGuardFields(value));
     if (key !== undefined && token !== undefined) {
       return {
         key: checkKey(key, 'guard.key'),
@@ -540,7 +549,9 @@ export function checkGuard(value: unknown): Guard | undefined {
       };
     }
   }
-  throw invalid(`guard must be a lock, or an object with its key and token, not ${describeArgument(value)}`);
+  throw invalidArgumentError(
+    `guard must be a lock, or an object with its key and token, not ${describeArgument(value)}`,
+  );
 }
 
 function readGuardFields(guard: object): { readonly key: unknown; readonly token: unknown } {
@@ -553,7 +564,7 @@ function readGuardFields(guard: object): { readonly key: unknown; readonly token
  * must leave space for it.
  */
 export function checkLockName(value: unknown): string {
-  if (typeof value !== 'string') throw invalid(`the name must be text, not ${describeArgument(value)}`);
+  if (typeof value !== 'string') throw invalidArgumentError(`the name must be text, not ${describeArgument(value)}`);
   const bytes = checkKey(value, 'the name').length;
   const bytesMax = storeLimits.keyBytesMax - lockSuffixBytesMax;
   if (bytes <= bytesMax) return value;
@@ -569,29 +580,29 @@ const lockSuffixBytesMax = 15;
 export function checkWaitMs(value: unknown): number | undefined {
   if (value === undefined) return undefined;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0 && value <= timeoutMsMax) return value;
-  throw invalid(`waitMs must be an integer 0 .. ${timeoutMsMax}, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`waitMs must be an integer 0 .. ${timeoutMsMax}, not ${describeArgument(value)}`);
 }
 
 /** Converts the `shared` and `permits` options to a lock mode. `places` is another name for `permits`. */
 export function checkLockMode(options: LockOptions): 'exclusive' | 'shared' | `places ${number}` {
   const { shared, permits, places } = options;
   if (permits !== undefined && places !== undefined && !Object.is(permits, places)) {
-    throw invalid(
+    throw invalidArgumentError(
       `permits (${describeArgument(permits)}) and places (${describeArgument(places)}) are the same option and must be equal; pass only permits`,
     );
   }
   const [name, count] = permits === undefined ? ['places', places] : ['permits', permits];
   const isShared = checkBooleanOption(shared, 'shared');
   if (count === undefined || count === 1) return isShared ? 'shared' : 'exclusive';
-  if (isShared) throw invalid(`shared and ${name} exclude each other; give one of them`);
+  if (isShared) throw invalidArgumentError(`shared and ${name} exclude each other; give one of them`);
   if (Number.isSafeInteger(count) && count >= 1 && count <= 1_000) return `places ${count}`;
-  throw invalid(`${name} must be an integer 1 .. 1000, not ${describeArgument(count)}`);
+  throw invalidArgumentError(`${name} must be an integer 1 .. 1000, not ${describeArgument(count)}`);
 }
 
 /** Validates the number of participants of a barrier. */
 export function checkParties(value: unknown): number {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= 1_000) return value;
-  throw invalid(`parties must be an integer 1 .. 1000, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`parties must be an integer 1 .. 1000, not ${describeArgument(value)}`);
 }
 
 /** Validates the name of a queue. The name must leave space for the suffixes of the item and claim keys. */
@@ -614,5 +625,5 @@ export function checkList(given: unknown, what: string): readonly unknown[];
 export function checkList(given: unknown, what: string): readonly unknown[] {
   if (given === undefined) return [];
   if (isArray(given)) return Array.from(given);
-  throw invalid(`${what} must be an array, not ${describeArgument(given)}`);
+  throw invalidArgumentError(`${what} must be an array, not ${describeArgument(given)}`);
 }

@@ -38,13 +38,13 @@ export function formatKey(key: ByteString): string {
 /**
  * The error for a request that failed in the engine or on a node. `call` overrides the name of the operation.
  */
-export function callError(error: KvorumError, request: EngineRequest, call?: string): KvorumError {
+export function withCallContext(error: KvorumError, request: EngineRequest, call?: string): KvorumError {
   const context = callContext(request);
   return withContext(call === undefined ? context : { ...context, operation: call }, error);
 }
 
 /** The error for an update, whether its read or its write failed. */
-export function updateError(error: KvorumError, key: ByteString): KvorumError {
+export function withUpdateContext(error: KvorumError, key: ByteString): KvorumError {
   return withKeyContext('update', key, error);
 }
 
@@ -59,7 +59,7 @@ export function previousEntryReadError(
   operation: ClientOperation,
   revision: Revision,
 ): KvorumError {
-  const { code, cause, details } = callError(error, { kind: 'write', operation });
+  const { code, cause, details } = withCallContext(error, { kind: 'write', operation });
   const message = `the write took effect, but the previous entry could not be read: ${error.message}`;
   const allDetails = { ...details, revision };
   return withCodeInStack(new KvorumError(code, message, { outcome: 'applied', details: allDetails, cause }));
@@ -119,7 +119,7 @@ export function responseOrThrow<Result extends EngineResult>(
   response: Result | KvorumError,
   request: EngineRequest,
 ): Result {
-  if (response instanceof KvorumError) throw callError(response, request);
+  if (response instanceof KvorumError) throw withCallContext(response, request);
   return response;
 }
 
@@ -136,7 +136,7 @@ function prefixMessage({ operation, key }: CallContext, message: string): string
 }
 
 /** The public method names of request kinds, where they differ. */
-const callNames = new Map<string, string>([
+const callNameByKind = new Map<string, string>([
   ['deleteRange', 'delete'],
   ['changes', 'diff'],
   ['changeMember', 'members'],
@@ -145,7 +145,7 @@ const callNames = new Map<string, string>([
 /** The operation and keys of a request, for `details`. */
 export function callContext(request: EngineRequest): CallContext {
   const context = request.kind === 'write' ? request.operation : request;
-  const operation = callNames.get(context.kind) ?? context.kind;
+  const operation = callNameByKind.get(context.kind) ?? context.kind;
   if ('key' in context) return { operation, key: formatKey(context.key) };
   if (!('start' in context)) return { operation };
   const { start, end } = context;

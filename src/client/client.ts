@@ -2,18 +2,18 @@
 // validates arguments before anything is sent; the engine handles leader changes, retries and deadlines. The
 // methods are documented in `api.ts`.
 
-import { defined } from '../base/assert.js';
+import { assertDefined } from '../base/assert.js';
 import { KvorumError } from '../base/errors.js';
 import type { ClientOperation, Guard, LeaseId, PutOperation, Revision, TransactionOperation } from '../kv/commands.js';
 import type { CountResponse, TransactionResponse, WriteResponse } from '../wire/clients/responses.js';
-import { checkRaisedRevision } from '../wire/commands/operations.js';
+import { checkBumpedRevision } from '../wire/commands/operations.js';
 import { AccessClient } from './access/access.js';
 import type { Access } from './access/types.js';
 import * as check from './arguments.js';
 import { openBackup } from './backups/backup.js';
 import type { Backup } from './backups/types.js';
 import { submitAbortable, checkSignalAcceptsListener } from './abort-signals.js';
-import { responseOrThrow, callError, writeResultOrThrow } from './call-errors.js';
+import { responseOrThrow, withCallContext, writeResultOrThrow } from './call-errors.js';
 import type { ClientClock } from './clock-types.js';
 import { createClientClock } from './clock.js';
 import { createValueFormat } from './collections/arguments.js';
@@ -27,8 +27,8 @@ import type { EngineResponses, EngineCallback, EngineRequest, RequestKind } from
 import { Entry } from './entry.js';
 import { remainingRange } from './key-order.js';
 import type { EntryRange, Kvorum, UpdateFunction } from './api.js';
-import { historyCalls, writeAndReadPrevious, type Requester } from './history/calls.js';
-import { diff, keyHistory, undo } from './history/history.js';
+import { createHistoryCalls, writeAndReadPrevious, type Requester } from './history/calls.js';
+import { diff, readKeyHistory, undo } from './history/history.js';
 import type { Change, Difference, UndoResult } from './history/types.js';
 import { Leases } from './leases/leases.js';
 import { TtlKeys, type TtlWrite } from './leases/ttl-keys.js';
@@ -72,7 +72,7 @@ import type {
 } from './options.js';
 import { MembersClient } from './members/members.js';
 import { PagedRange } from './range.js';
-import { getAtRevision, buildGet, readAtRevision, buildReadFields } from './read-requests.js';
+import { buildGetAtRevision, buildGet, readFieldsAtRevision, buildReadFields } from './read-requests.js';
 import { Recipes } from './recipes/recipes.js';
 import type { Leader, LeadFunction, Lock, LockedFunction, Queue } from './recipes/types.js';
 import { requireLeaderAddress, readStatus } from './status.js';
@@ -100,7 +100,7 @@ import {
 import { isTraced, traceRequest } from './tracing.js';
 import { UpdateRunner } from './update.js';
 import { parseWatchQuery } from './watch/arguments.js';
-import { changesAfter, toChangesPage } from './watch/changes-since.js';
+import { parseChangesRequest, toChangesPage } from './watch/changes-since.js';
 import { OpenLiveView } from './watch/live-view.js';
 import type { ChangesPage, LiveView, Watch } from './watch/types.js';
 import { OpenWatch } from './watch/watch.js';
@@ -112,7 +112,7 @@ export class KvorumClient implements Kvorum {
   readonly clock: ClientClock;
   readonly #engine: ClientEngine;
   readonly #conflictQueues: ConflictQueues;
-  readonly #release: (done: () => void) => void;
+  readonly #releaseNetwork: (done: () => void) => void;
   readonly #timeoutMs: number;
   readonly #requester: Requester;
   readonly #updates: UpdateRunner;
@@ -131,7 +131,7 @@ export class KvorumClient implements Kvorum {
   constructor(engine: ClientEngine, timeoutMs: number, release: (done: () => void) => void) {
     this.#engine = engine;
     this.#timeoutMs = timeoutMs;
-    this.#release = release;
+    this.#releaseNetwork = release;
     this.clock = createClientClock(engine);
     this.#conflictQueues = new ConflictQueues(engine);
     this.#requester = {
@@ -145,10 +145,10 @@ export class KvorumClient implements Kvorum {
     this.#updates = new UpdateRunner(engine);
     this.#leases = new Leases(engine, {
       write: (operation, options) => this.#write(operation, options),
-      leases: (after, limit, options) =>
-        this.#callOrThrow<'leases'>({ kind: 'leases', after, limit, ...readAtRevision(0) }, options),
-      leaseKeys: (page, options) =>
-        this.#callOrThrow<'leaseKeys'>({ kind: 'leaseKeys', ...page, ...readAtRevision(0) }, options),
+      listLeases: (after, limit, options) =>
+        this.#callOrThrow<'leases'>({ kind: 'leases', after, limit, ...readFieldsAtRevision(0) }, options),
+      listLeaseKeys: (page, options) =>
+        this.#callOrThrow<'leaseKeys'>({ kind: 'leaseKeys', ...page, ...readFieldsAtRevision(0) }, options),
     });
     this.members = new MembersClient({
       list: (options) => this.#callOrThrow<'members'>({ kind: 'members' }, options),
@@ -161,7 +161,7 @@ export class KvorumClient implements Kvorum {
       grant: (ttlMs, timeLeftMs) => this.#leases.grantWithoutRenewal(ttlMs, { timeoutMs: timeLeftMs }),
       renew: (id, timeLeftMs) => this.keepLease(id, { timeoutMs: timeLeftMs }),
       countKeys: async (id, options) => {
-        const request = { kind: 'leases', after: id - 1, limit: 1, ...readAtRevision(0) } as const;
+        const request = { kind: 'leases', after: id - 1, limit: 1, ...readFieldsAtRevision(0) } as const;
         const [first] = (await this.#callOrThrow<'leases'>(request, options)).leases;
         return first?.leaseId === id ? first.keyCount : undefined;
       },
@@ -200,7 +200,7 @@ export class KvorumClient implements Kvorum {
     const operation = buildGetMany(keys);
     const request = { kind: 'readTransaction', operation, ...buildReadFields(given) } as const;
     const response = await this.#call<'readTransaction'>(request, given);
-    if (response instanceof KvorumError) throw callError(response, request, 'getMany');
+    if (response instanceof KvorumError) throw withCallContext(response, request, 'getMany');
     return buildOutcome(operation, response).results.map(({ entry }) => entry);
   }
 
@@ -222,7 +222,7 @@ export class KvorumClient implements Kvorum {
       put: (operation, timeoutMs) =>
         guard === undefined
           ? this.#call<'write'>({ kind: 'write', operation }, { timeoutMs, signal })
-          : this.#callGuarded<'write'>({ kind: 'write', operation, guard }, guard, { timeoutMs, signal }),
+          : this.#callWithGuard<'write'>({ kind: 'write', operation, guard }, guard, { timeoutMs, signal }),
     });
   }
 
@@ -278,7 +278,7 @@ export class KvorumClient implements Kvorum {
       hasWrites(operation) || given.guard !== undefined
         ? await this.#commit(operation, given)
         : await this.#callOrThrow<'readTransaction'>(
-            { kind: 'readTransaction', operation, ...readAtRevision(0) },
+            { kind: 'readTransaction', operation, ...readFieldsAtRevision(0) },
             given,
           );
     const { succeeded, results } = buildOutcome(operation, response);
@@ -304,7 +304,7 @@ export class KvorumClient implements Kvorum {
     const operation = buildIncrement(key, by, previous, given.ttlMs);
     const response = await this.#commit(operation, given);
     const result = buildOutcome(operation, response).results.at(-1);
-    const entry = defined(result?.entry, 'the number that was incremented');
+    const entry = assertDefined(result?.entry, 'the number that was incremented');
     const done = { revision: response.revision, value: Number(entry.text()), entry };
     return previous ? { ...done, previous: result?.previous } : done;
   }
@@ -314,20 +314,20 @@ export class KvorumClient implements Kvorum {
     const { revision } = given;
     const from = revision === undefined ? 0 : check.checkRevision(revision, 'revision', 1);
     const limit = check.checkChangesLimit(given.limit, 100);
-    return keyHistory(historyCalls(this.#requester, given), check.checkKey(key), from, limit);
+    return readKeyHistory(createHistoryCalls(this.#requester, given), check.checkKey(key), from, limit);
   }
 
   async diff(from: Revision, to?: Revision, options: DiffOptions = check.noOptions): Promise<readonly Difference[]> {
     const given = check.checkOptions(options, 'diff');
     const first = check.checkRevision(from, 'from', 0);
     const last = to === undefined ? 0 : check.checkRevision(to, 'to', Math.max(1, first));
-    return diff(historyCalls(this.#requester, given), check.checkRange(given), first, last);
+    return diff(createHistoryCalls(this.#requester, given), check.checkRange(given), first, last);
   }
 
   async undo(revision: Revision, options: UndoOptions = check.noOptions): Promise<UndoResult> {
     const given = check.checkOptions(options, 'undo');
     return undo(
-      historyCalls(this.#requester, given),
+      createHistoryCalls(this.#requester, given),
       check.checkRevision(revision, 'revision', 1),
       check.checkRange(given),
     );
@@ -335,7 +335,7 @@ export class KvorumClient implements Kvorum {
 
   async revisionAt(date: Date | number, options: CallOptions = check.noOptions): Promise<Revision> {
     const given = check.checkOptions(options, 'revisionAt');
-    const request = { kind: 'revisionAt', wallTimeMs: check.checkDate(date), ...readAtRevision(0) } as const;
+    const request = { kind: 'revisionAt', wallTimeMs: check.checkDate(date), ...readFieldsAtRevision(0) } as const;
     return (await this.#callOrThrow<'revisionAt'>(request, given)).revision;
   }
 
@@ -365,9 +365,9 @@ export class KvorumClient implements Kvorum {
     options: ChangesSinceOptions = check.noOptions,
   ): Promise<ChangesPage> {
     const given = check.checkOptions(options, 'changesSince');
-    const request = { kind: 'changes', ...changesAfter(position, given), ...readAtRevision(0) } as const;
+    const request = { kind: 'changes', ...parseChangesRequest(position, given), ...readFieldsAtRevision(0) } as const;
     const response = await this.#call<'changes'>(request, given);
-    if (response instanceof KvorumError) throw callError(response, request, 'changesSince');
+    if (response instanceof KvorumError) throw withCallContext(response, request, 'changesSince');
     return toChangesPage(response);
   }
 
@@ -390,7 +390,7 @@ export class KvorumClient implements Kvorum {
 
   async raiseRevision(revision: Revision, options: WriteOptions = check.noOptions): Promise<Revision> {
     const given = check.checkOptions(options, 'raiseRevision');
-    checkRaisedRevision(check.checkRevision(revision, 'revision', 1));
+    checkBumpedRevision(check.checkRevision(revision, 'revision', 1));
     return (await this.#write({ kind: 'raiseRevision', revision }, given)).revision;
   }
 
@@ -549,7 +549,7 @@ export class KvorumClient implements Kvorum {
   on<Name extends keyof ClientEvents>(name: Name, listener: (event: ClientEvents[Name]) => void): this {
     this.#listeners.add(name, listener);
     // The engine produces no events, and spends nothing on them, until the first listener is added.
-    this.#engine.report ??= (event) => this.#listeners.emit(event);
+    this.#engine.onEvent ??= (event) => this.#listeners.emit(event);
     return this;
   }
 
@@ -568,8 +568,8 @@ export class KvorumClient implements Kvorum {
   }
 
   async #close(): Promise<void> {
-    if (this.#leases.hasOpen) await this.#leases.close();
-    await new Promise<void>((resolve) => this.#engine.close(() => this.#release(resolve)));
+    if (this.#leases.hasOpenLeases) await this.#leases.close();
+    await new Promise<void>((resolve) => this.#engine.close(() => this.#releaseNetwork(resolve)));
   }
 
   async #putWithOptions(operation: PutOperation, given: PutOptions): Promise<PutResult> {
@@ -582,7 +582,7 @@ export class KvorumClient implements Kvorum {
       return { revision, previous };
     };
     if (given.ttlMs === undefined) return put(leaseId, given);
-    if (leaseId !== undefined) throw check.invalid('lease and ttlMs exclude each other; give one of them');
+    if (leaseId !== undefined) throw check.invalidArgumentError('lease and ttlMs exclude each other; give one of them');
     const ttlMs = check.checkTtl(given.ttlMs);
     return this.#ttlKeys.write(
       this.#prepareTtlWrite({ kind: 'write', operation }, [ttlMs], given),
@@ -598,7 +598,7 @@ export class KvorumClient implements Kvorum {
       isTransaction: request.kind === 'transaction',
       timeoutMs: check.checkTimeout(options.timeoutMs, this.#timeoutMs),
       signal: check.checkSignal(options.signal),
-      describe: (error) => callError(error, request),
+      addErrorContext: (error) => withCallContext(error, request),
     };
   }
 
@@ -609,9 +609,10 @@ export class KvorumClient implements Kvorum {
     const guard = check.checkGuard(given.guard);
     const within = (timeLeftMs: number): CallOptions => ({ timeoutMs: timeLeftMs, signal });
     const calls: TransactCalls = {
-      get: (key, revision, timeLeftMs) => this.#callOrThrow<'get'>(getAtRevision(key, revision), within(timeLeftMs)),
+      get: (key, revision, timeLeftMs) =>
+        this.#callOrThrow<'get'>(buildGetAtRevision(key, revision), within(timeLeftMs)),
       range: (page, revision, timeLeftMs) =>
-        this.#callOrThrow<'range'>({ kind: 'range', ...page, ...readAtRevision(revision) }, within(timeLeftMs)),
+        this.#callOrThrow<'range'>({ kind: 'range', ...page, ...readFieldsAtRevision(revision) }, within(timeLeftMs)),
       isWithinLimits: (operation) => findLimitErrorWithLeases(operation, guard) === undefined,
       commit: (operation, timeLeftMs) => this.#commit(operation, { timeoutMs: timeLeftMs, signal, guard: given.guard }),
       commitDetached: (operation, limitMs) => this.#commit(operation, { timeoutMs: limitMs, guard: given.guard }),
@@ -629,7 +630,7 @@ export class KvorumClient implements Kvorum {
     const guard = check.checkGuard(options.guard);
     if (guard === undefined) return writeResultOrThrow(await this.#call<'write'>(plain, options), plain);
     const request = { ...plain, guard };
-    return writeResultOrThrow(await this.#callGuarded<'write'>(request, guard, options), request);
+    return writeResultOrThrow(await this.#callWithGuard<'write'>(request, guard, options), request);
   }
 
   #commit(operation: TransactionOperation, options: WriteOptions): Promise<TransactionResponse> {
@@ -638,7 +639,7 @@ export class KvorumClient implements Kvorum {
     const timed = this.#prepareTtlWrite({ kind: 'transaction', operation }, ttlsMs, options);
     // Check the size first, so that no lease is granted for a transaction that is too large to send.
     const tooLarge = findLimitErrorWithLeases(operation, check.checkGuard(options.guard));
-    if (tooLarge !== undefined) return Promise.reject(timed.describe(tooLarge));
+    if (tooLarge !== undefined) return Promise.reject(timed.addErrorContext(tooLarge));
     return this.#ttlKeys.write(timed, (leaseOf, timeoutMs) =>
       this.#sendTransaction(withLeases(operation, leaseOf), { ...options, timeoutMs }),
     );
@@ -649,18 +650,18 @@ export class KvorumClient implements Kvorum {
     const guard = check.checkGuard(options.guard);
     if (guard === undefined) return this.#callOrThrow<'transaction'>(plain, options);
     const request = { ...plain, guard };
-    return responseOrThrow(await this.#callGuarded<'transaction'>(request, guard, options), request);
+    return responseOrThrow(await this.#callWithGuard<'transaction'>(request, guard, options), request);
   }
 
   /** Like `#call`, but a GUARD_FAILED error also names the current holder of the lock. */
-  async #callGuarded<Kind extends 'write' | 'transaction'>(
+  async #callWithGuard<Kind extends 'write' | 'transaction'>(
     request: EngineRequest & { readonly kind: Kind },
     guard: Guard,
     options: CallOptions,
   ): Promise<EngineResponses[Kind] | KvorumError> {
     const response = await this.#call<Kind>(request, options);
     return response instanceof KvorumError && response.code === 'GUARD_FAILED'
-      ? this.#recipes.guardFailed(guard, response)
+      ? this.#recipes.onGuardFailed(guard, response)
       : response;
   }
 

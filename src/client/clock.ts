@@ -22,12 +22,14 @@ export function createClientClock(engine: ClockSource): ClientClock {
     random: () => (engine.randomId() - 1) / 2 ** 53,
     randomBytes(length) {
       if (Number.isInteger(length) && length >= 0 && length <= randomBytesMax) return engine.randomBytes(length);
-      throw check.invalid(`length must be an integer 0 .. ${randomBytesMax}, not ${check.describeArgument(length)}`);
+      throw check.invalidArgumentError(
+        `length must be an integer 0 .. ${randomBytesMax}, not ${check.describeArgument(length)}`,
+      );
     },
     sleep: async (ms, options) => sleep(engine, checkDelay(ms), check.checkSignal(options?.signal)),
     setTimer(ms, callback) {
       if (typeof callback !== 'function') {
-        throw check.invalid(`setTimer takes a function, not ${check.describeArgument(callback)}`);
+        throw check.invalidArgumentError(`setTimer takes a function, not ${check.describeArgument(callback)}`);
       }
       return engine.setDeadline(engine.nowMs() + checkDelay(ms), (isClosed) => {
         // In `kvorum/testing`, the end of a wait pauses virtual time until pending promise callbacks have
@@ -42,7 +44,7 @@ export function createClientClock(engine: ClockSource): ClientClock {
 
 function checkDelay(ms: unknown): number {
   if (typeof ms === 'number' && ms >= 0 && ms <= timeoutMsMax) return ms;
-  throw check.invalid(`the delay must be 0 .. ${timeoutMsMax} ms, not ${check.describeArgument(ms)}`);
+  throw check.invalidArgumentError(`the delay must be 0 .. ${timeoutMsMax} ms, not ${check.describeArgument(ms)}`);
 }
 
 function sleep(engine: ClockSource, ms: number, signal: AbortSignal | undefined): Promise<void> {
@@ -68,10 +70,10 @@ function sleep(engine: ClockSource, ms: number, signal: AbortSignal | undefined)
 }
 
 /** Resolves after a random time between `msMin` and `msMax`. */
-export function randomPause(engine: ClientEngine, msMin: number, msMax: number): Promise<void> {
+export function sleepRandom(engine: ClientEngine, msMin: number, msMax: number): Promise<void> {
   return new Promise((resolve) => {
     engine.beginCallerWait();
-    engine.pause(msMin, msMax, () => {
+    engine.sleepRandom(msMin, msMax, () => {
       engine.endCallerWait();
       resolve();
     });

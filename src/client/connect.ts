@@ -68,7 +68,7 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
   checkSignalAcceptsListener(signal);
   const startedAtMs = platform.nowMs();
   const credentials = isSecure ? await loadCredentials(given.tls, timeoutMs, signal) : undefined;
-  const { onEnded, allUntrusted } = detectUntrustedEndpoints(endpoints);
+  const { onDialEnded, allUntrustedError } = detectUntrustedEndpoints(endpoints);
   const network = new WebSocketClient({
     // The engine stops sending once `connectionBufferBytesMax` bytes are buffered. Twice that leaves space
     // for one more large message.
@@ -77,18 +77,18 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
     credentials,
     token,
     hasTokenFile: given.tokenFile !== undefined,
-    onEnded,
+    onDialEnded,
   });
   const addresses = { endpoints, endpointsOnly, limits };
   const engine = allowExitOnIdle
-    ? new IdleExitEngine(realEnv(network, unrefTimeout), addresses, (done) => network.whenDrained(done))
-    : new ClientEngine(realEnv(network, platform.setTimeout), addresses);
+    ? new IdleExitEngine(createRealEnv(network, unrefTimeout), addresses, (done) => network.whenDrained(done))
+    : new ClientEngine(createRealEnv(network, platform.setTimeout), addresses);
   network.attach(engine.handler);
   const client = new KvorumClient(engine, timeoutMs, (done) => network.whenDrained(done));
   engine.start();
   if (lazy) return client;
   const leftMs = Math.max(1, timeoutMs - Math.round(platform.nowMs() - startedAtMs));
-  const failure = await Promise.race([waitForLeaderResponse(engine, leftMs, signal), allUntrusted]);
+  const failure = await Promise.race([waitForLeaderResponse(engine, leftMs, signal), allUntrustedError]);
   if (failure === undefined) return client;
   const seen = { description: engine.describe(), endpoints: engine.stateByAddress() };
   await client.close();
@@ -96,23 +96,23 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
 }
 
 /**
- * `allUntrusted` resolves once every endpoint has presented an untrusted certificate, since waiting cannot help
+ * `allUntrustedError` resolves once every endpoint has presented an untrusted certificate, since waiting cannot help
  * then. An endpoint that has not responded may still be trustworthy.
  */
 function detectUntrustedEndpoints(endpoints: readonly string[]): {
-  readonly onEnded: (address: string, isDistrusted: boolean) => void;
-  readonly allUntrusted: Promise<KvorumError>;
+  readonly onDialEnded: (address: string, isDistrusted: boolean) => void;
+  readonly allUntrustedError: Promise<KvorumError>;
 } {
   const possible = new Set(endpoints);
   let resolve: (error: KvorumError) => void;
-  const allUntrusted = new Promise<KvorumError>((given) => (resolve = given));
-  const onEnded = (address: string, isDistrusted: boolean): void => {
+  const allUntrustedError = new Promise<KvorumError>((given) => (resolve = given));
+  const onDialEnded = (address: string, isDistrusted: boolean): void => {
     if (isDistrusted) possible.delete(address);
     else if (endpoints.includes(address)) possible.add(address);
     if (possible.size === 0)
       resolve(new KvorumError('IDENTITY', 'no endpoint presented a certificate that this client trusts'));
   };
-  return { onEnded, allUntrusted };
+  return { onDialEnded, allUntrustedError };
 }
 
 /**
@@ -179,7 +179,7 @@ function waitForLeaderResponse(
 const unrefTimeout = (callback: () => void, delayMs: number): NodeJS.Timeout =>
   platform.setTimeout(callback, delayMs).unref();
 
-function realEnv(
+function createRealEnv(
   network: ClientNetwork,
   setTimeout: (callback: () => void, delayMs: number) => NodeJS.Timeout,
 ): ClientEnv {

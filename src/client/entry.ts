@@ -1,12 +1,12 @@
 // `Entry`, one version of one key as the client returns it. An entry owns a copy of its bytes, so holding it
 // does not retain the network message and no other code can change them.
 
-import { asBuffer, copyBytes, unpooledBytes, type ByteString } from '../base/bytes.js';
+import { asBuffer, copyBytes, toUnpooledBytes, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import type { KeyRecord, Revision } from '../kv/commands.js';
 import { printableBytes } from './printable.js';
 
-const nonAscii = /[\x80-\xff]/;
+const nonAsciiPattern = /[\x80-\xff]/;
 
 /** The maximum number of characters of a value that `console.log` prints. */
 const shownCharactersMax = 200;
@@ -31,7 +31,7 @@ export class Entry {
   constructor(record: KeyRecord) {
     const { key, value, createRevision, modRevision, version, leaseId } = record;
     this.#key = key;
-    this.keyText = nonAscii.test(key) ? Buffer.from(key, 'latin1').toString('utf8') : key;
+    this.keyText = nonAsciiPattern.test(key) ? Buffer.from(key, 'latin1').toString('utf8') : key;
     // Copy the value, because the record's bytes belong to a whole network message or to a transaction's
     // pending write.
     this.value = copyBytes(value);
@@ -43,7 +43,7 @@ export class Entry {
 
   /** The key's bytes. Each access returns a new array. */
   get key(): Uint8Array {
-    return unpooledBytes(this.#key);
+    return toUnpooledBytes(this.#key);
   }
 
   /** Decodes the value as UTF-8. Invalid bytes become U+FFFD. */

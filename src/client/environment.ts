@@ -20,7 +20,7 @@ export function withEnvironment(options: ConnectOptions, environment: Environmen
   const listed = (read('KVORUM_ENDPOINTS') ?? '').split(',').map((part) => part.trim());
   const endpoints = listed.filter((part) => part !== '');
   if (endpoints.length === 0) {
-    throw check.invalid(
+    throw check.invalidArgumentError(
       'connect has no endpoints: pass the option endpoints, or set KVORUM_ENDPOINTS to host:port,host:port',
     );
   }

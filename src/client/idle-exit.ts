@@ -21,7 +21,7 @@ export class IdleExitEngine extends ClientEngine {
   protected override wrapCallback(_request: EngineRequest, done: EngineCallback): EngineCallback {
     this.#trackActivity();
     return (result) => {
-      this.#end();
+      this.#endActivity();
       done(result);
     };
   }
@@ -31,14 +31,14 @@ export class IdleExitEngine extends ClientEngine {
   }
 
   override endCallerWait(): void {
-    this.#end();
+    this.#endActivity();
   }
 
   override close(done: () => void): void {
     this.#trackActivity();
     super.close(() => {
       done();
-      this.#whenDrained(() => this.#end());
+      this.#whenDrained(() => this.#endActivity());
     });
   }
 
@@ -47,7 +47,7 @@ export class IdleExitEngine extends ClientEngine {
     if (this.#inFlightCount++ === 0) this.#keepAliveTimer.refresh().ref();
   }
 
-  #end(): void {
+  #endActivity(): void {
     if (--this.#inFlightCount === 0) this.#keepAliveTimer.unref();
   }
 }

@@ -7,7 +7,7 @@ export {
   copyOptions,
   describeArgument,
   checkBooleanOption,
-  invalid,
+  invalidArgumentError,
   isArray,
   checkKey,
   checkLockName,
@@ -27,17 +27,17 @@ export { defaultCallTimeoutMs } from './engine/limits.js';
 export type { PendingRequest, SentRequest } from './engine/pending-request.js';
 export { requestTraits, type EngineCallback, type EngineRequest, type EngineResponses } from './engine/requests.js';
 export { errorFromResponse, retryActionFor } from './engine/retry-policy.js';
-export { rejectedStream, validateStreamRequest } from './engine/streams.js';
+export { createRejectedStream, validateStreamRequest } from './engine/streams.js';
 export { findTransactionLimitError } from './engine/transaction-limits.js';
 export { outcomeToJson, statusToJson } from './json.js';
 export { nextKey, remainingRange } from './key-order.js';
-export { revokeAfter } from './leases/holders.js';
+export { deferRevokeUntil } from './leases/holders.js';
 export { platform } from './links/platform.js';
 export { CredentialSource, readCredentials, type PemInput, type TlsCredentials } from './links/tls-credentials.js';
 export { TlsDial } from './links/tls.js';
 export { listenersMax } from './listeners.js';
 export type { BytesLike } from './options.js';
-export { findConflicting, conflicts, permitCount, type ContenderMode } from './recipes/modes.js';
+export { findConflicting, modesConflict, permitCount, type ContenderMode } from './recipes/modes.js';
 export { parseContenders, readWaitQueue, type Contender, type WaitQueueState } from './recipes/wait-queue.js';
 export { neverSettles } from './transactions/attempt.js';
 export { requireScopeControl, scopeControl, type DetachedCommit, type ScopeControl } from './transactions/control.js';

@@ -14,14 +14,14 @@ function resultToJson(result: StepResult): Json {
   const { entry, previous, entries, transaction, ...rest } = result;
   return {
     ...rest,
-    ...('entry' in result ? { entry: orNull(entry) } : {}),
-    ...('previous' in result ? { previous: orNull(previous) } : {}),
-    ...(entries === undefined ? {} : { entries: entries.map(orNull) }),
+    ...('entry' in result ? { entry: entryToJson(entry) } : {}),
+    ...('previous' in result ? { previous: entryToJson(previous) } : {}),
+    ...(entries === undefined ? {} : { entries: entries.map(entryToJson) }),
     ...(transaction === undefined ? {} : { transaction: outcomeToJson(transaction) }),
   };
 }
 
-function orNull(entry: Entry | undefined): Json | null {
+function entryToJson(entry: Entry | undefined): Json | null {
   return entry === undefined ? null : entry.toJSON();
 }
 

@@ -1,7 +1,7 @@
 // Computes the successor of a key or prefix. Keys have a maximum length, so the successor is not always the
 // key plus a zero byte: for a key of maximum length it is the first key that does not have it as a prefix.
 
-import { unpooledBytes, prefixEnd as endOfPrefix, type ByteString } from '../base/bytes.js';
+import { toUnpooledBytes, prefixEnd as endOfPrefix, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import { checkBound, checkKey } from './arguments.js';
 import { storeLimits } from './engine/limits.js';
@@ -43,7 +43,7 @@ export function remainingRange({ start, end }: KeyRange, key: ByteString, revers
  */
 export function prefixEnd(prefix: BytesLike): Uint8Array | undefined {
   const end = endOfPrefix(checkBound(prefix, 'prefix'));
-  return end === undefined ? undefined : unpooledBytes(end);
+  return end === undefined ? undefined : toUnpooledBytes(end);
 }
 
 /**
@@ -60,6 +60,6 @@ export function prefixEnd(prefix: BytesLike): Uint8Array | undefined {
  */
 export function keyAfter(key: BytesLike): Uint8Array {
   const next = nextKey(checkKey(key));
-  if (next !== undefined) return unpooledBytes(next);
+  if (next !== undefined) return toUnpooledBytes(next);
   throw new KvorumError('INVALID_ARGUMENT', 'key is the largest possible key: no key comes after it');
 }

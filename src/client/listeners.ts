@@ -6,21 +6,21 @@ import { KvorumError } from '../base/errors.js';
 import type { ClientEvent, ClientEvents } from './engine/env.js';
 import { platform } from './links/platform.js';
 
-type Name = keyof ClientEvents;
+type EventName = keyof ClientEvents;
 type Listener = (event: never) => unknown;
 
 /** The most listeners of one event. More than this indicates a listener leak. */
 export const listenersMax = 100;
 
 export class Listeners {
-  readonly #byName = {
+  readonly #listenersByEvent = {
     connected: new Set<Listener>(),
     disconnected: new Set<Listener>(),
     leader: new Set<Listener>(),
-  } satisfies Record<Name, Set<Listener>>;
+  } satisfies Record<EventName, Set<Listener>>;
 
   /** Throws INVALID_ARGUMENT for an unknown event or a non-function, and OVERLOADED above the limit. */
-  add(name: Name, listener: Listener): void {
+  add(name: EventName, listener: Listener): void {
     const listeners = this.#listenersFor(name, listener);
     if (listeners.size >= listenersMax && !listeners.has(listener)) {
       const message = `${name} has ${listenersMax} listeners already, which is the limit; remove some with off`;
@@ -29,33 +29,33 @@ export class Listeners {
     listeners.add(listener);
   }
 
-  remove(name: Name, listener: Listener): void {
+  remove(name: EventName, listener: Listener): void {
     this.#listenersFor(name, listener).delete(listener);
   }
 
   emit({ name, event }: ClientEvent): void {
-    for (const listener of [...this.#byName[name]]) {
+    for (const listener of [...this.#listenersByEvent[name]]) {
       try {
         const result = listener(event as never);
-        if (result instanceof Promise) result.catch((error: unknown) => warn(name, error));
+        if (result instanceof Promise) result.catch((error: unknown) => warnListenerFailed(name, error));
       } catch (error) {
-        warn(name, error);
+        warnListenerFailed(name, error);
       }
     }
   }
 
-  #listenersFor(name: Name, listener: Listener): Set<Listener> {
-    if (typeof name !== 'string' || !Object.hasOwn(this.#byName, name)) {
-      const names = Object.keys(this.#byName).join(', ');
+  #listenersFor(name: EventName, listener: Listener): Set<Listener> {
+    if (typeof name !== 'string' || !Object.hasOwn(this.#listenersByEvent, name)) {
+      const names = Object.keys(this.#listenersByEvent).join(', ');
       const given = typeof name === 'string' ? JSON.stringify((name as string).slice(0, 80)) : typeof name;
       throw new KvorumError('INVALID_ARGUMENT', `${given} is not an event of a client; the events are ${names}`);
     }
-    if (typeof listener === 'function') return this.#byName[name];
+    if (typeof listener === 'function') return this.#listenersByEvent[name];
     throw new KvorumError('INVALID_ARGUMENT', `the listener must be a function, not ${typeof listener}`);
   }
 }
 
-function warn(name: Name, error: unknown): void {
+function warnListenerFailed(name: EventName, error: unknown): void {
   let reason: string;
   try {
     reason = error instanceof Error ? (error.stack ?? error.message) : String(error);

@@ -4,7 +4,7 @@
 import { asBuffer } from '../base/bytes.js';
 
 type Fields = Record<string, unknown>;
-type Inspect = (value: unknown, options: object) => string;
+type InspectValue = (value: unknown, options: object) => string;
 
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
@@ -18,7 +18,7 @@ export function printableBytes(name: string, bytes: Uint8Array): Record<string, 
 }
 
 /** Gives the instances of a class a `toJSON` with these fields, and prints them under the public `name`. */
-export function showFields<T>(prototype: T, name: string, fieldsOf: (object: T) => Fields): void {
+export function defineInspectFields<T>(prototype: T, name: string, fieldsOf: (object: T) => Fields): void {
   const method = { configurable: true, writable: true };
   Object.defineProperty(prototype, 'toJSON', {
     ...method,
@@ -28,7 +28,7 @@ export function showFields<T>(prototype: T, name: string, fieldsOf: (object: T) 
   });
   Object.defineProperty(prototype, Symbol.for('nodejs.util.inspect.custom'), {
     ...method,
-    value(this: T, _depth: number, options: object, inspect: Inspect): string {
+    value(this: T, _depth: number, options: object, inspect: InspectValue): string {
       return `${name} ${inspect(fieldsOf(this), options)}`;
     },
   });

@@ -10,7 +10,7 @@ import type { Revision } from '../kv/commands.js';
 import type { EngineRange } from './engine/requests.js';
 import { remainingRange } from './key-order.js';
 import type { EntryRange } from './api.js';
-import { showFields } from './printable.js';
+import { defineInspectFields } from './printable.js';
 
 /** The range to read. `limit` counts entries across all pages. */
 export type RangeQuery = EngineRange;
@@ -89,6 +89,6 @@ export class PagedRange implements EntryRange {
   }
 
   static {
-    showFields(this.prototype, 'EntryRange', ({ revision }) => ({ revision }));
+    defineInspectFields(this.prototype, 'EntryRange', ({ revision }) => ({ revision }));
   }
 }

@@ -18,16 +18,16 @@ export function buildGet(key: ByteString, options: ReadOptions): EngineGet {
   };
 }
 
-/** Builds a get request with the settings of `readAtRevision`. */
-export function getAtRevision(key: ByteString, revision: Revision): EngineGet {
-  const { consistency, minRevision, readFrom } = readAtRevision(revision);
+/** Builds a get request with the settings of `readFieldsAtRevision`. */
+export function buildGetAtRevision(key: ByteString, revision: Revision): EngineGet {
+  const { consistency, minRevision, readFrom } = readFieldsAtRevision(revision);
   return { kind: 'get', consistency, revision, minRevision, readFrom, key };
 }
 
 /**
  * Revision 0 means the latest and needs a linearizable read. Any other can be served by any node that has it.
  */
-export function readAtRevision(revision: Revision): Omit<EngineGet, 'kind' | 'key'> {
+export function readFieldsAtRevision(revision: Revision): Omit<EngineGet, 'kind' | 'key'> {
   const consistency = { kind: revision === 0 ? 'linearizable' : 'serializable' } as const;
   return { consistency, revision, minRevision: revision, readFrom: 'leaderOrFaster' };
 }

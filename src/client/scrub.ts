@@ -36,12 +36,12 @@ export function scrubNode(
       const report = decodeScrubReport(payload);
       if (report.state === 'intact' || report.state === 'corrupt') return end(report);
       idleTimeout.set(engine.nowMs() + timeoutMs);
-      stream.consumed(payload.length);
+      stream.markConsumed(payload.length);
       onProgress(report);
     };
     const stream = engine.openStream(
       { topic: scrubTopic, argument: new Uint8Array(), creditBytes: windowBytes, nodeId },
-      { data, end: (error) => end(scrubError(nodeId, error)) },
+      { data, onEnd: (error) => end(scrubError(nodeId, error)) },
     );
     idleTimeout.set(engine.nowMs() + timeoutMs);
   });

@@ -19,7 +19,7 @@ export async function readStatus(
   send: (request: EngineStatus, timeoutMs: number) => Promise<StatusResponse>,
 ): Promise<ClusterStatus> {
   let denial: KvorumError | undefined;
-  const views: HealthView[] = [];
+  const views: NodeHealthReport[] = [];
   const nodes = await Promise.all(
     engine.nodes().map(async ({ nodeId, address }): Promise<NodeReport> => {
       try {
@@ -85,7 +85,7 @@ async function fetchNodeStatus(
   );
 }
 
-interface HealthView {
+interface NodeHealthReport {
   readonly status: NodeStatus;
   readonly health: NodeHealth;
 }
@@ -94,7 +94,7 @@ interface HealthView {
  * Quorum information from the best-informed node: in the highest term, the leader, or else a node with a
  * quorum.
  */
-function summarizeQuorum(views: readonly HealthView[], leader: string | undefined): Partial<ClusterStatus> {
+function summarizeQuorum(views: readonly NodeHealthReport[], leader: string | undefined): Partial<ClusterStatus> {
   const [best] = [...views].sort(
     (one, other) =>
       other.status.term - one.status.term ||

@@ -12,10 +12,10 @@ import { copyBytes, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import type { KeyRecord, PutOperation } from '../kv/commands.js';
 import type { GetResponse, WriteResponse } from '../wire/clients/responses.js';
-import { randomPause } from './clock.js';
+import { sleepRandom } from './clock.js';
 import { isAborted, abortReason, stopListening, cancelOnAbort } from './abort-signals.js';
 import * as check from './arguments.js';
-import { updateError } from './call-errors.js';
+import { withUpdateContext } from './call-errors.js';
 import type { ClientEngine } from './engine/engine.js';
 import { idleUpdateQueuesMax, updatesWaitingMax } from './engine/limits.js';
 import { Entry } from './entry.js';
@@ -39,7 +39,7 @@ interface UpdateQueue {
   /** In arrival order. */
   readonly waiters: Set<Waiter>;
   /** The number of writes in the current burst. */
-  burstWrites: number;
+  burstWriteCount: number;
   /** The total duration of those writes. */
   burstMs: number;
   /** The preceding update's write, within a burst. */
@@ -85,7 +85,7 @@ export class UpdateRunner {
     const calledMs = this.#engine.nowMs();
     const active = this.#activeQueues.get(key);
     const error = active === undefined ? undefined : await this.#wait(active, update);
-    if (error !== undefined) throw updateError(error, key);
+    if (error !== undefined) throw withUpdateContext(error, key);
     const queue = active ?? this.#acquireQueue(key);
     const before = queue.lastWrite;
     queue.lastWrite = undefined;
@@ -95,19 +95,19 @@ export class UpdateRunner {
       if (completedWrite !== undefined) {
         // A win after a conflict means that another client's burst has ended and a new one starts here.
         if (completedWrite.conflictCount > 0) beginBurst(queue);
-        queue.burstWrites++;
+        queue.burstWriteCount++;
         queue.burstMs += this.#cappedElapsedMs(completedWrite.sentAtMs);
-        if (queue.burstWrites < burstWritesMax) {
+        if (queue.burstWriteCount < burstWritesMax) {
           queue.lastWrite = completedWrite;
         } else {
-          yieldMs = queue.burstMs / queue.burstWrites;
+          yieldMs = queue.burstMs / queue.burstWriteCount;
           beginBurst(queue);
         }
       }
       return copyToEntry(record);
     } finally {
       if (yieldMs === 0) this.#releaseQueue(key, queue);
-      else this.#engine.pause(4 * yieldMs, 6 * yieldMs, () => this.#releaseQueue(key, queue));
+      else this.#engine.sleepRandom(4 * yieldMs, 6 * yieldMs, () => this.#releaseQueue(key, queue));
     }
   }
 
@@ -122,7 +122,7 @@ export class UpdateRunner {
       const sentAtMs = this.#engine.nowMs();
       if (conflictCount > 0 && sentAtMs >= deadlineMs) {
         const message = `other clients changed the key ${conflictCount} times within ${timeoutMs} ms, so this update changed nothing; increase timeoutMs or spread the writes over several keys`;
-        throw updateError(new KvorumError('TIMEOUT', message, { details: { conflicts: conflictCount } }), key);
+        throw withUpdateContext(new KvorumError('TIMEOUT', message, { details: { conflicts: conflictCount } }), key);
       }
       const value = check.checkUpdateResult(fn(copyToEntry(record)));
       if (value === undefined) return { record, completedWrite: undefined };
@@ -132,7 +132,7 @@ export class UpdateRunner {
       const leaseId = record?.leaseId ?? 0;
       const operation = leaseId === 0 ? put : { ...put, leaseId };
       const response = await update.put(operation, this.#remainingMs(deadlineMs));
-      if (response instanceof KvorumError) throw updateError(response, key);
+      if (response instanceof KvorumError) throw withUpdateContext(response, key);
       if (response.code === 'OK') {
         record = recordAfterPut(key, value, response.revision, record);
         return { record, completedWrite: { record, sentAtMs, conflictCount } };
@@ -157,7 +157,7 @@ export class UpdateRunner {
     let paceMs = writeMs;
     for (let polls = 0; polls < pollsMax; polls++) {
       const polledMs = this.#engine.nowMs();
-      await randomPause(this.#engine, paceMs, 2 * paceMs);
+      await sleepRandom(this.#engine, paceMs, 2 * paceMs);
       if (this.#engine.nowMs() >= deadlineMs) break;
       const found = await this.#read(update, deadlineMs);
       if (found?.modRevision === record?.modRevision) break;
@@ -171,7 +171,7 @@ export class UpdateRunner {
 
   async #read(update: UpdateCall, deadlineMs: number): Promise<KeyRecord | undefined> {
     const found = await update.get(this.#remainingMs(deadlineMs));
-    if (found instanceof KvorumError) throw updateError(found, update.key);
+    if (found instanceof KvorumError) throw withUpdateContext(found, update.key);
     return found.record;
   }
 
@@ -186,7 +186,7 @@ export class UpdateRunner {
   #acquireQueue(key: ByteString): UpdateQueue {
     const queue = this.#idleQueues.get(key) ?? {
       waiters: new Set(),
-      burstWrites: 0,
+      burstWriteCount: 0,
       burstMs: 0,
       lastWrite: undefined,
     };
@@ -243,7 +243,7 @@ export class UpdateRunner {
 }
 
 function beginBurst(queue: UpdateQueue): void {
-  queue.burstWrites = 0;
+  queue.burstWriteCount = 0;
   queue.burstMs = 0;
 }
 

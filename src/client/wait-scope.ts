@@ -10,11 +10,11 @@ import { timeoutMsMax } from '../wire/limits.js';
 export class WaitScope {
   readonly #cleanups: (() => void)[] = [];
   readonly #pendingRejects = new Set<(error: KvorumError) => void>();
-  #end: KvorumError | undefined;
+  #endError: KvorumError | undefined;
 
   /** The error that ended the scope, if it has ended. */
-  get end(): KvorumError | undefined {
-    return this.#end;
+  get endError(): KvorumError | undefined {
+    return this.#endError;
   }
 
   /** Ends the scope when the signal aborts. Throws INVALID_ARGUMENT if no listener can be added. */
@@ -42,8 +42,8 @@ export class WaitScope {
         onCancel?.();
         reject(error);
       };
-      if (this.#end === undefined) this.#pendingRejects.add(stop);
-      else stop(this.#end);
+      if (this.#endError === undefined) this.#pendingRejects.add(stop);
+      else stop(this.#endError);
       const settled = (): void => void this.#pendingRejects.delete(stop);
       awaited.then(resolve, reject).finally(settled);
     });
@@ -51,8 +51,8 @@ export class WaitScope {
 
   /** Calls `listener` synchronously when the scope ends. */
   onEnd(listener: (error: KvorumError) => void): void {
-    if (this.#end === undefined) this.#pendingRejects.add(listener);
-    else listener(this.#end);
+    if (this.#endError === undefined) this.#pendingRejects.add(listener);
+    else listener(this.#endError);
   }
 
   /** Ends the scope with `error`. */
@@ -66,8 +66,8 @@ export class WaitScope {
   }
 
   #finish(error: KvorumError): void {
-    if (this.#end !== undefined) return;
-    this.#end = error;
+    if (this.#endError !== undefined) return;
+    this.#endError = error;
     this.close();
     for (const stop of [...this.#pendingRejects]) stop(error);
   }

@@ -11,7 +11,7 @@ import {
   config,
   isReadOnly,
   isSignInOpen,
-  ownBaseUrl,
+  pageBaseUrl,
   authRejection,
   currentUser,
   token,
@@ -20,8 +20,8 @@ import { HistoryScreen } from './keys/prefix-history.js';
 import { KeysScreen } from './keys/screen.js';
 import { KitScreen } from './kit/screen.js';
 import { LocksScreen } from './locks.js';
-import { Actions } from './ui/action.js';
-import { Empty, Notice } from './ui/parts.js';
+import { ActionOverlay } from './ui/action.js';
+import { EmptyState, Notice } from './ui/parts.js';
 import { SignIn, signOut } from './ui/sign-in.js';
 import { theme, toggleTheme } from './ui/theme.js';
 
@@ -87,9 +87,9 @@ export function App(): VNode {
       </aside>
       <main>
         <Banners />
-        {isLockedOut ? <Empty title="Not signed in">Sign in to see this cluster.</Empty> : <screen.View />}
+        {isLockedOut ? <EmptyState title="Not signed in">Sign in to see this cluster.</EmptyState> : <screen.View />}
       </main>
-      <Actions />
+      <ActionOverlay />
       {isSignInOpen.value && <SignIn />}
     </div>
   );
@@ -99,7 +99,7 @@ function Settings(): VNode {
   const { isEnabled = false, user } = currentUser.value ?? {};
   return (
     <div class="settings">
-      {apiBase.value !== ownBaseUrl && (
+      {apiBase.value !== pageBaseUrl && (
         <small class="muted" role="status">
           {config.value.nodeId} served this page, and is down or cut off. Requests go to another node.
         </small>

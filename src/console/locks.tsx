@@ -4,10 +4,20 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { asApiError, getJson } from './data/api.js';
 import { useLoad } from './data/load.js';
-import { encode, readBytesField, showKey } from './text/bytes.js';
-import { formatCount, formatDuration, plural } from './text/format.js';
-import { proposeAction, showToast } from './ui/action.js';
-import { Badge, Card, Empty, Form, Heading, Name, LoadResultView, Table, WriteButton } from './ui/parts.js';
+import { encodeUtf8, readBytesField, formatKey } from './text/bytes.js';
+import { formatCount, formatDuration, pluralize } from './text/format.js';
+import { confirmAction, showToast } from './ui/action.js';
+import {
+  Badge,
+  Card,
+  EmptyState,
+  Form,
+  Heading,
+  PrintableName,
+  LoadResultView,
+  Table,
+  WriteButton,
+} from './ui/parts.js';
 
 interface Lease {
   readonly id: number;
@@ -32,11 +42,11 @@ export function LocksScreen(): VNode {
   const leases = useLoad(
     (stop) => getJson<{ leases: Lease[]; more: boolean }>('/v1/leases', { after, limit: pageSize }, stop),
     [after],
-    { everyMs: 1_000 },
+    { pollIntervalMs: 1_000 },
   );
-  const query = name === '' ? { after } : { name: encode(name) };
+  const query = name === '' ? { after } : { name: encodeUtf8(name) };
   const locks = useLoad((stop) => getJson<{ locks: Lock[] }>('/v1/locks', query, stop), [query], {
-    everyMs: 1_000,
+    pollIntervalMs: 1_000,
   });
   const known = leases.data?.leases ?? [];
   const search = (
@@ -46,15 +56,15 @@ export function LocksScreen(): VNode {
   );
   return (
     <>
-      <Heading title="Locks and leases" about="Holders, fencing tokens, wait queues and time left.">
+      <Heading title="Locks and leases" description="Holders, fencing tokens, wait queues and time left.">
         {after > 0 && <button onClick={() => setAfter(0)}>First page</button>}
         {leases.data?.more && <button onClick={() => setAfter(known.at(-1)?.id ?? 0)}>Next page</button>}
       </Heading>
-      <Card title="Locks" tools={search}>
-        <LoadResultView of={locks}>{(data) => <LockTable locks={data.locks} leases={known} />}</LoadResultView>
+      <Card title="Locks" toolbar={search}>
+        <LoadResultView result={locks}>{(data) => <LockTable locks={data.locks} leases={known} />}</LoadResultView>
       </Card>
       <Card title="Leases">
-        <LoadResultView of={leases}>{(data) => <LeaseTable leases={data.leases} />}</LoadResultView>
+        <LoadResultView result={leases}>{(data) => <LeaseTable leases={data.leases} />}</LoadResultView>
       </Card>
     </>
   );
@@ -72,15 +82,17 @@ function TimeLeft({ lease }: { readonly lease: Lease | undefined }): VNode {
 
 function LockTable({ locks, leases }: { readonly locks: readonly Lock[]; readonly leases: readonly Lease[] }): VNode {
   if (locks.length === 0)
-    return <Empty title="No lock is held">Locks and elections appear here while a client holds them.</Empty>;
+    return <EmptyState title="No lock is held">Locks and elections appear here while a client holds them.</EmptyState>;
   return (
-    <Table head={['Lock', 'State', 'Mode', 'Fencing token', 'Lease', 'Time left']}>
+    <Table columnTitles={['Lock', 'State', 'Mode', 'Fencing token', 'Lease', 'Time left']}>
       {locks.flatMap(({ name, contenders }) =>
         contenders.slice(0, contendersMax).map(({ lease, token, mode, isHolder }, at) => (
           <tr class={at > 0 ? 'continued' : undefined}>
             <td>
-              {at === 0 && <Name text={name} />}
-              {at === contendersMax - 1 && <span class="muted">{plural(contenders.length, 'contender')} in all</span>}
+              {at === 0 && <PrintableName text={name} />}
+              {at === contendersMax - 1 && (
+                <span class="muted">{pluralize(contenders.length, 'contender')} in all</span>
+              )}
             </td>
             <td>
               <Badge tone={isHolder ? 'good' : 'plain'}>{isHolder ? 'holds' : 'waits'}</Badge>
@@ -99,7 +111,7 @@ function LockTable({ locks, leases }: { readonly locks: readonly Lock[]; readonl
         .map(({ name }) => (
           <tr>
             <td>
-              <Name text={name} />
+              <PrintableName text={name} />
             </td>
             <td class="muted" colSpan={5}>
               Too much data is stored below this name to list its holders and waiters.
@@ -112,11 +124,11 @@ function LockTable({ locks, leases }: { readonly locks: readonly Lock[]; readonl
 
 function LeaseTable({ leases }: { readonly leases: readonly Lease[] }): VNode {
   if (leases.length === 0)
-    return <Empty title="No leases">A lease deletes its keys when its client stops renewing it.</Empty>;
+    return <EmptyState title="No leases">A lease deletes its keys when its client stops renewing it.</EmptyState>;
   const revoke = (id: number): void =>
-    void proposeRevocation(id).catch((error) => showToast(`Cannot read the lease: ${asApiError(error).message}`));
+    void confirmRevocation(id).catch((error) => showToast(`Cannot read the lease: ${asApiError(error).message}`));
   return (
-    <Table head={['Lease', 'TTL', 'Time left', 'Keys', '']}>
+    <Table columnTitles={['Lease', 'TTL', 'Time left', 'Keys', '']}>
       {leases.map((lease) => (
         <tr key={lease.id}>
           <td>{lease.id}</td>
@@ -136,15 +148,15 @@ function LeaseTable({ leases }: { readonly leases: readonly Lease[] }): VNode {
   );
 }
 
-async function proposeRevocation(id: number): Promise<void> {
+async function confirmRevocation(id: number): Promise<void> {
   const path = `/v1/leases/${id}`;
   const { keys, attached } = await getJson<Lease & { attached: object[] }>(path, { limit: 10 });
-  proposeAction({
+  confirmAction({
     title: `Revoke lease ${id}`,
     details: (
       <>
-        <p>This deletes its {plural(keys, 'key')}, and its holder loses its locks.</p>
-        {keys > 0 && <pre>{attached.map((one) => showKey(readBytesField(one, 'key') ?? '')).join('\n')}</pre>}
+        <p>This deletes its {pluralize(keys, 'key')}, and its holder loses its locks.</p>
+        {keys > 0 && <pre>{attached.map((one) => formatKey(readBytesField(one, 'key') ?? '')).join('\n')}</pre>}
       </>
     ),
     call: { method: 'DELETE', path },

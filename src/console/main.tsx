@@ -5,17 +5,17 @@ import { App } from './app.js';
 import { asApiError, fetchJson } from './data/api.js';
 import { startPolling } from './data/cluster.js';
 import { config, consoleSession, type PageConfig } from './data/session.js';
-import { jsonCall } from './text/curl.js';
-import { Empty } from './ui/parts.js';
+import { buildJsonCall } from './text/curl.js';
+import { EmptyState } from './ui/parts.js';
 
-const secretInUrl = (): string | undefined => /^#secret=([\w-]+)$/.exec(location.hash)?.[1];
+const readSecretFromUrl = (): string | undefined => /^#secret=([\w-]+)$/.exec(location.hash)?.[1];
 
 async function start(): Promise<void> {
-  const secret = secretInUrl();
+  const secret = readSecretFromUrl();
   if (secret !== undefined) history.replaceState(null, '', location.pathname);
   config.value = await fetchJson<PageConfig>({ path: '/console/config.json' });
   if (config.value.needsSession && secret !== undefined) {
-    const call = jsonCall('POST', '/console/session', { secret });
+    const call = buildJsonCall('POST', '/console/session', { secret });
     consoleSession.value = (await fetchJson<{ session: string }>(call)).session;
   }
   if (config.value.needsSession && consoleSession.value === '')
@@ -25,8 +25,8 @@ async function start(): Promise<void> {
 }
 
 // A link that is pasted into an open tab changes only the fragment.
-addEventListener('hashchange', () => secretInUrl() !== undefined && location.reload());
+addEventListener('hashchange', () => readSecretFromUrl() !== undefined && location.reload());
 
 start().catch((error: unknown) =>
-  render(<Empty title="The console cannot start">{asApiError(error).message}</Empty>, document.body),
+  render(<EmptyState title="The console cannot start">{asApiError(error).message}</EmptyState>, document.body),
 );

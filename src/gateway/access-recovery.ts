@@ -13,7 +13,7 @@ import type { NodeParts } from '../server/server.js';
 import type { MountedAdapter } from './adapters.js';
 import type { Backend } from './backend.js';
 
-const fileName = 'recovery.token';
+const tokenFileName = 'recovery.token';
 const tokenTtlMs = 3_600_000;
 const retryMs = 200;
 /** Created if the only root user is `anonymous`, which cannot hold a token. */
@@ -35,14 +35,14 @@ export function startAccessRecovery(backend: Backend, parts: NodeParts): Mounted
 }
 
 async function recoverWithRetries(backend: Backend, parts: NodeParts, signal: AbortSignal): Promise<void> {
-  const path = join(parts.options.dataDirectory, fileName);
+  const path = join(parts.options.dataDirectory, tokenFileName);
   // A script that waits for the file must not read the token of an earlier recovery.
   await rm(path, { force: true });
   while (!signal.aborted) {
     try {
       // A ready node has applied every committed change of the access table.
-      const table = (await backend.readiness()) === undefined ? parts.node.stateMachine?.access : undefined;
-      if (table !== undefined) return await recover(backend, parts, table, path);
+      const table = (await backend.findUnreadyReason()) === undefined ? parts.node.stateMachine?.access : undefined;
+      if (table !== undefined) return await recoverRootAccess(backend, parts, table, path);
     } catch (error) {
       // Retry even after an unknown outcome. If that attempt did create a token, nobody receives it, and it
       // expires.
@@ -52,7 +52,7 @@ async function recoverWithRetries(backend: Backend, parts: NodeParts, signal: Ab
   }
 }
 
-async function recover(backend: Backend, parts: NodeParts, table: AccessView, path: string): Promise<void> {
+async function recoverRootAccess(backend: Backend, parts: NodeParts, table: AccessView, path: string): Promise<void> {
   if (!table.state.isEnabled) throw new Error('access control is off, so clients need no token');
   const user = findRootUser(table) ?? (await addFallbackUser(backend));
   const name = tokenUri(parts.options.cluster.tls?.cluster, user);

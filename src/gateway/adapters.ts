@@ -25,7 +25,7 @@ export function mountAdapters(backend: Backend, parts: NodeParts, devOrigin?: st
     config,
     addresses,
     report: parts.report,
-    responses: parts.metrics.httpResponses,
+    responseCountByStatus: parts.metrics.httpResponses,
   });
   if (config?.enabled !== false) {
     const { network } = parts.listeners;

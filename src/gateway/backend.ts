@@ -75,26 +75,26 @@ export interface WatchTransport {
   /** While it is false, its watches get no events, whatever their credit. */
   readonly isWritable: boolean;
   /** Resolves when it is writable, or its watches have been closed. */
-  drained(): Promise<void>;
+  waitForDrain(): Promise<void>;
 }
 
 /** Receives a watch. It is called outside the node and never before `watch` returns, so it may call the backend. */
-export interface WatchReader {
+export interface WatchListener {
   /** The watches of one outlet must have the same principal. */
   readonly transport?: WatchTransport | undefined;
   /** While it is true, new events are not held to be batched with later ones. */
   readonly isUrgent?: boolean;
   /**
    * The next events, in order. Readers of the same events usually get the same array, by which its encoding can
-   * be shared. It must not be changed. Pass `bytes` to `consumed` once they have left the process. `hasMore`
+   * be shared. It must not be changed. Pass `bytes` to `returnCredit` once they have left the process. `hasMore`
    * means that another call follows immediately, so the reader can send the events of both together.
    */
-  events(events: readonly WatchEvent[], bytes: number, hasMore: boolean): void;
+  onEvents(events: readonly WatchEvent[], bytes: number, hasMore: boolean): void;
   /**
    * Called once, last, unless the watch was closed. The backend does not resume a watch: after `UNAVAILABLE`
    * (a snapshot install, or the node stops) the caller may resume from its position on any node.
    */
-  end(error: KvorumError): void;
+  onEnd(error: KvorumError): void;
 }
 
 /** The methods do nothing once the watch has ended. */
@@ -104,7 +104,7 @@ export interface WatchHandle {
   /** Events that are held to be batched with later ones are delivered in the next ticks. */
   releaseHeldEvents(): void;
   /** Returns credit. A watch without credit gets no events, and catches up from history later. */
-  consumed(bytes: number): void;
+  returnCredit(bytes: number): void;
   /**
    * The revision through which the reader has received every change, if the watch is up to date with this node
    * at this moment. `undefined` while it is catching up, events are on their way, or the node is stalled.
@@ -173,7 +173,7 @@ export interface Backend {
   waitForRevision(revision: Revision, call: BackendCallOptions): Promise<void>;
 
   /** Opens a watch on this node, with a window of `creditBytes` (1 .. 16 MiB) of unconsumed events. */
-  watch(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle;
+  watch(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchListener): WatchHandle;
 
   /**
    * Streams a backup file from this node, with every write that completed before the call. The timeout applies to
@@ -204,7 +204,7 @@ export interface Backend {
    * Counts the principal's token as in use by an open stream, until the returned function is called. `ended` is
    * called, outside the node, if the token is revoked or expires before that.
    */
-  holdToken(principal: Principal, ended: () => void): () => void;
+  trackToken(principal: Principal, ended: () => void): () => void;
 
   /**
    * Rejects with `DENIED` unless the requester has the rights; `details.reason` is `token`, `user` or `right`.
@@ -218,19 +218,19 @@ export interface Backend {
    * `OVERLOADED` if the user is at a connection or rate limit now. Without this call, the commands and
    * queries of a user at a rate limit are delayed instead.
    */
-  admit(principal: Principal, isWrite: boolean): () => void;
+  admitRequest(principal: Principal, isWrite: boolean): () => void;
 
-  /** Like `admit`, but checks only the limit on connections. */
-  countConnection(principal: Principal): () => void;
+  /** Like `admitRequest`, but checks only the limit on connections. */
+  registerConnection(principal: Principal): () => void;
 
   /** Whether the principal is a user with valid credentials, as this node knows it now. */
-  classify(principal: Principal): ClientKind;
+  classifyClient(principal: Principal): ClientKind;
 
   /** Whether access control is on, as this node knows it. It may be `undefined` while the node is not a running member. */
   isAccessEnabled(): boolean | undefined;
 
   /** What the principal's roles allow, as this node knows it; `undefined` if it is not a user. */
-  permissionsOf(principal: Principal): UserPermissions | undefined;
+  getPermissions(principal: Principal): UserPermissions | undefined;
 
   /** Cheap enough for every request. `undefined` while the node is not a running member. */
   cluster(): ClusterInfo | undefined;
@@ -245,5 +245,5 @@ export interface Backend {
   status(): { readonly status: NodeStatus; readonly health: NodeHealth | undefined };
 
   /** Resolves with `undefined` if the node can serve a linearizable read now, otherwise with the reason. */
-  readiness(): Promise<string | undefined>;
+  findUnreadyReason(): Promise<string | undefined>;
 }

@@ -7,8 +7,8 @@ import { backupTopic, encodeBackupRequest } from '../wire/clients/backups.js';
 import type { StreamData, StreamEnd } from '../wire/clients/responses.js';
 import type { BackendCallOptions } from './backend.js';
 import type { GatewayContext } from './context.js';
-import type { PrincipalCallers } from './local-callers.js';
-import { checkTimeout } from './validation.js';
+import type { PrincipalCallerPool } from './local-callers.js';
+import { validateTimeoutMs } from './validation.js';
 
 /** The flow-control window. It may be exceeded by one frame. */
 const creditBytes = 1_048_576;
@@ -16,12 +16,12 @@ const creditBytes = 1_048_576;
 /** See `Backend.backup`. */
 export async function* readBackup(
   { node, env }: GatewayContext,
-  callers: PrincipalCallers,
+  callers: PrincipalCallerPool,
   call: BackendCallOptions,
 ): AsyncGenerator<Uint8Array, void> {
-  const timeoutMs = checkTimeout(call);
+  const timeoutMs = validateTimeoutMs(call);
   const caller = callers.getOrCreate(call.principal);
-  const requestId = ++caller.lastId;
+  const requestId = ++caller.lastRequestId;
   const frames: (StreamData | StreamEnd)[] = [];
   let wake = (): void => undefined;
   const waitForFrame = async (): Promise<void> => {
@@ -35,7 +35,7 @@ export async function* readBackup(
   });
   try {
     const argument = encodeBackupRequest({ currentOnly: false });
-    node.local.openStream(caller, { kind: 'openStream', requestId, topic: backupTopic, argument, creditBytes });
+    node.localRequests.openStream(caller, { kind: 'openStream', requestId, topic: backupTopic, argument, creditBytes });
     for (;;) {
       if (frames.length === 0) await waitForFrame();
       const frame = frames.shift();
@@ -46,9 +46,10 @@ export async function* readBackup(
       }
       yield frame.payload;
       if (caller.streamHandlers.has(requestId))
-        node.local.credit(caller, { kind: 'streamCredit', requestId, bytes: frame.payload.length });
+        node.localRequests.credit(caller, { kind: 'streamCredit', requestId, bytes: frame.payload.length });
     }
   } finally {
-    if (caller.streamHandlers.delete(requestId)) node.local.closeStream(caller, { kind: 'closeStream', requestId });
+    if (caller.streamHandlers.delete(requestId))
+      node.localRequests.closeStream(caller, { kind: 'closeStream', requestId });
   }
 }

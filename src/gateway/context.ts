@@ -20,7 +20,7 @@ export interface WaitTracker {
 export interface GatewayContext {
   readonly node: ServerNode;
   readonly env: BackendEnv;
-  readonly activity?: WaitTracker | undefined;
+  readonly waitTracker?: WaitTracker | undefined;
 }
 
 /**

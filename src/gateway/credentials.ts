@@ -5,7 +5,7 @@ import { toBytes } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import { errorFromResponse, retryActionFor } from '../client/internal.js';
 import { accessLimits } from '../kv/access/model.js';
-import { isAccessName } from '../kv/access/validation.js';
+import { isValidAccessName } from '../kv/access/validation.js';
 import { commandLevels } from '../kv/format-level.js';
 import type { Requester } from '../server/access/authorizer.js';
 import { loginFailedMessage } from '../server/access/logins.js';
@@ -20,7 +20,7 @@ import { PrincipalCaller } from './local-callers.js';
 const loginTimeoutMs = 10_000;
 const retryMs = 100;
 
-export class Credentials {
+export class GatewayAuthenticator {
   private readonly context: GatewayContext;
   /** Fails a pending call. */
   private readonly pendingRejects = new Set<(error: KvorumError) => void>();
@@ -31,11 +31,11 @@ export class Credentials {
   }
 
   authenticate(token: string, address: string): Promise<Principal> {
-    return this.call((done) => this.context.node.access.authenticate(token, address, done));
+    return this.callWithCallback((done) => this.context.node.access.authenticate(token, address, done));
   }
 
   authorize(requester: Requester, rights: Rights): Promise<undefined> {
-    return this.call((done) => this.context.node.access.authorize(requester, rights, done));
+    return this.callWithCallback((done) => this.context.node.access.authorize(requester, rights, done));
   }
 
   /** Retries while there is no leader. */
@@ -43,7 +43,7 @@ export class Credentials {
     const { clock, timers } = this.context.env;
     const password = toBytes(text);
     // No user has such a name or password, so a quick refusal reveals nothing.
-    if (!isAccessName(user) || password.length === 0 || password.length > accessLimits.passwordBytesMax) {
+    if (!isValidAccessName(user) || password.length === 0 || password.length > accessLimits.passwordBytesMax) {
       throw new KvorumError('DENIED', loginFailedMessage);
     }
     const deadlineMs = clock.nowMs() + (options.timeoutMs ?? loginTimeoutMs);
@@ -62,7 +62,7 @@ export class Credentials {
       if (retryActionFor(code, false, false) !== 'retry' || clock.nowMs() + 2 * retryMs >= retryUntilMs) {
         throw errorFromResponse(code === 'NOT_LEADER' ? 'UNAVAILABLE' : code, message, 'none');
       }
-      await this.call<undefined>((done) => timers.set(retryMs, () => done(undefined)));
+      await this.callWithCallback<undefined>((done) => timers.set(retryMs, () => done(undefined)));
     }
   }
 
@@ -77,27 +77,27 @@ export class Credentials {
     const { node } = this.context;
     const caller = new PrincipalCaller(anonymousPrincipal, address);
     try {
-      return await this.call<ResponseFrame>((done) => {
+      return await this.callWithCallback<ResponseFrame>((done) => {
         caller.responseHandlers.set(frame.requestId, done);
-        node.request(caller, frame);
+        node.handleRequest(caller, frame);
       });
     } finally {
-      node.local.release(caller);
+      node.localRequests.release(caller);
     }
   }
 
-  private call<T>(start: (done: (result: T | KvorumError) => void) => void): Promise<T> {
-    const { activity } = this.context;
+  private callWithCallback<T>(start: (done: (result: T | KvorumError) => void) => void): Promise<T> {
+    const { waitTracker } = this.context;
     return new Promise((resolve, reject) => {
       if (this.isClosed) throw stoppedError();
       const done = (result: T | KvorumError): void => {
         if (!this.pendingRejects.delete(done)) return;
-        activity?.endWait();
+        waitTracker?.endWait();
         if (result instanceof KvorumError) reject(result);
         else resolve(result);
       };
       this.pendingRejects.add(done);
-      activity?.beginWait();
+      waitTracker?.beginWait();
       start(done);
     });
   }

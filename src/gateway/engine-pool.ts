@@ -28,7 +28,7 @@ export const engineIdleMs: number = kvLimits.sessionTtlMs;
 /** An engine as one principal uses it. */
 export class PrincipalEngineView {
   readonly engine: ClientEngine;
-  wasUsed = true;
+  wasUsedSinceSweep = true;
   private cachedClient: KvorumClient | undefined;
 
   constructor(engine: ClientEngine) {
@@ -45,9 +45,9 @@ export class PooledEngine {
   readonly createdMs: number;
   /** The calls that are using the engine. */
   refCount = 0;
-  wasUsed = true;
+  wasUsedSinceSweep = true;
   /** By `principalKey`, oldest first. */
-  private readonly views = new Map<string, PrincipalEngineView>();
+  private readonly viewsByPrincipal = new Map<string, PrincipalEngineView>();
 
   constructor(context: GatewayContext, name: Principal['name']) {
     this.engine = new GatewayEngine(context, { name });
@@ -55,38 +55,38 @@ export class PooledEngine {
     this.engine.start();
   }
 
-  viewFor(principal: Principal): PrincipalEngineView {
+  getOrCreateView(principal: Principal): PrincipalEngineView {
     const key = principalKey(principal);
-    let view = this.views.get(key);
+    let view = this.viewsByPrincipal.get(key);
     if (view === undefined) {
       const requester = { principal: withoutAddress(principal), address: principal.address ?? '' };
-      view = new PrincipalEngineView(key === principal.name ? this.engine : this.engine.viewFor(requester));
-      const [oldest = key] = this.views.keys();
-      if (this.views.size >= viewsMax) this.views.delete(oldest);
-      this.views.set(key, view);
+      view = new PrincipalEngineView(key === principal.name ? this.engine : this.engine.createView(requester));
+      const [oldest = key] = this.viewsByPrincipal.keys();
+      if (this.viewsByPrincipal.size >= viewsMax) this.viewsByPrincipal.delete(oldest);
+      this.viewsByPrincipal.set(key, view);
     }
-    view.wasUsed = true;
+    view.wasUsedSinceSweep = true;
     return view;
   }
 
   /** Forgets the views that were not used since the last call. */
   sweepViews(): void {
-    for (const [key, view] of this.views) {
-      if (!view.wasUsed) this.views.delete(key);
-      view.wasUsed = false;
+    for (const [key, view] of this.viewsByPrincipal) {
+      if (!view.wasUsedSinceSweep) this.viewsByPrincipal.delete(key);
+      view.wasUsedSinceSweep = false;
     }
   }
 
   release(): void {
     this.refCount--;
-    this.wasUsed = true;
+    this.wasUsedSinceSweep = true;
   }
 }
 
 export class EnginePool {
   private readonly context: GatewayContext;
   /** Oldest first. */
-  private readonly engines = new Map<string, PooledEngine>();
+  private readonly enginesByPrincipal = new Map<string, PooledEngine>();
   private sweepTimer: TimerHandle | undefined;
   private isClosed = false;
 
@@ -95,12 +95,12 @@ export class EnginePool {
   }
 
   get size(): number {
-    return this.engines.size;
+    return this.enginesByPrincipal.size;
   }
 
   /** The caller must `release` the engine. Throws `OVERLOADED` at the limit, and `UNAVAILABLE` after `close`. */
   acquire({ name }: Principal): PooledEngine {
-    const pooled = this.engines.get(name) ?? this.create(name);
+    const pooled = this.enginesByPrincipal.get(name) ?? this.create(name);
     pooled.refCount++;
     return pooled;
   }
@@ -108,25 +108,25 @@ export class EnginePool {
   close(): void {
     this.isClosed = true;
     if (this.sweepTimer !== undefined) this.context.env.timers.clear(this.sweepTimer);
-    for (const { engine } of this.engines.values()) engine.shutDown(stoppedError().message);
-    this.engines.clear();
+    for (const { engine } of this.enginesByPrincipal.values()) engine.shutDown(stoppedError().message);
+    this.enginesByPrincipal.clear();
   }
 
   private create(name: Principal['name']): PooledEngine {
     if (this.isClosed) throw stoppedError();
-    if (this.engines.size >= enginesMax && name !== gatewayPrincipal.name && !this.evict()) {
+    if (this.enginesByPrincipal.size >= enginesMax && name !== gatewayPrincipal.name && !this.evict()) {
       const message = `this node is forwarding writes for ${enginesMax} users, which is its limit; retry later or use another node`;
       throw new KvorumError('OVERLOADED', message, { details: { enginesMax } });
     }
     const pooled = new PooledEngine(this.context, name);
-    this.engines.set(name, pooled);
+    this.enginesByPrincipal.set(name, pooled);
     this.scheduleSweep();
     return pooled;
   }
 
   private evict(): boolean {
     const newestMs = this.context.env.clock.nowMs() - engineIdleMs;
-    for (const [key, pooled] of this.engines) {
+    for (const [key, pooled] of this.enginesByPrincipal) {
       if (pooled.createdMs > newestMs) return false;
       if (pooled.refCount > 0) continue;
       this.remove(key, pooled);
@@ -136,17 +136,17 @@ export class EnginePool {
   }
 
   private remove(key: string, { engine }: PooledEngine): void {
-    this.engines.delete(key);
+    this.enginesByPrincipal.delete(key);
     engine.close(() => undefined);
   }
 
   private scheduleSweep(): void {
-    if (this.sweepTimer !== undefined || this.engines.size === 0) return;
+    if (this.sweepTimer !== undefined || this.enginesByPrincipal.size === 0) return;
     this.sweepTimer = this.context.env.timers.set(engineIdleMs, () => {
       this.sweepTimer = undefined;
-      for (const [key, pooled] of this.engines) {
-        if (pooled.refCount === 0 && !pooled.wasUsed) this.remove(key, pooled);
-        pooled.wasUsed = false;
+      for (const [key, pooled] of this.enginesByPrincipal) {
+        if (pooled.refCount === 0 && !pooled.wasUsedSinceSweep) this.remove(key, pooled);
+        pooled.wasUsedSinceSweep = false;
         pooled.sweepViews();
       }
       this.scheduleSweep();

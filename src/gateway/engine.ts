@@ -5,7 +5,7 @@
 import { KvorumError } from '../base/errors.js';
 import {
   ClientEngine,
-  rejectedStream,
+  createRejectedStream,
   requestTraits,
   type ClientNetwork,
   type ClientNetworkHandler,
@@ -29,38 +29,38 @@ export const engineBytesMax = 64 * 1_048_576;
 class InProcessNetwork implements ClientNetwork {
   readonly principal: string | undefined;
   /** By pending request. The others are made by the engine's user, without a token or an address. */
-  readonly requesters = new WeakMap<object, LinkRequester>();
+  readonly requesterByRequest = new WeakMap<object, LinkRequester>();
   private readonly links = new Map<LinkId, InProcessLink & { readonly queue: RequesterQueue }>();
-  private lastId = 0;
+  private lastLinkId = 0;
   private readonly context: GatewayContext;
   private readonly caller: Principal;
-  private readonly handler: () => ClientNetworkHandler;
+  private readonly getHandler: () => ClientNetworkHandler;
 
-  constructor(context: GatewayContext, caller: Principal, handler: () => ClientNetworkHandler) {
+  constructor(context: GatewayContext, caller: Principal, getHandler: () => ClientNetworkHandler) {
     this.principal = caller.name === 'anonymous' ? undefined : caller.name;
     this.context = context;
     this.caller = caller;
-    this.handler = handler;
+    this.getHandler = getHandler;
   }
 
   open(): LinkId {
-    const id = ++this.lastId;
+    const id = ++this.lastLinkId;
     const queue = new RequesterQueue();
-    const link = this.context.node.connect(withoutAddress(this.caller), {
+    const link = this.context.node.connectInProcess(withoutAddress(this.caller), {
       takeRequester: (requestId) => queue.take(requestId),
-      onMessage: (message) => this.handler().onMessage(id, message),
+      onMessage: (message) => this.getHandler().onMessage(id, message),
       onClosed: (reason) => {
         this.links.delete(id);
-        this.handler().onClosed(id, reason);
+        this.getHandler().onClosed(id, reason);
       },
     });
     this.links.set(id, { ...link, queue });
-    this.context.env.timers.defer(() => this.handler().onOpen(id));
+    this.context.env.timers.defer(() => this.getHandler().onOpen(id));
     return id;
   }
 
   onRequest(id: LinkId, requestId: number, request: object): void {
-    this.links.get(id)?.queue.add(requestId, this.requesters.get(request));
+    this.links.get(id)?.queue.add(requestId, this.requesterByRequest.get(request));
   }
 
   send(id: LinkId, message: Uint8Array): boolean {
@@ -80,14 +80,14 @@ class InProcessNetwork implements ClientNetwork {
   disconnect(reason: string): void {
     for (const id of [...this.links.keys()]) {
       this.close(id);
-      this.handler().onClosed(id, reason);
+      this.getHandler().onClosed(id, reason);
     }
   }
 }
 
 export class GatewayEngine extends ClientEngine {
   /** Resolves once the first attempt to connect has ended, after which the members are known. */
-  readonly firstDial: Promise<void>;
+  readonly firstDialCompleted: Promise<void>;
   private onDialed: () => void = () => undefined;
   private readonly gateway: GatewayContext;
   private readonly network: InProcessNetwork;
@@ -98,23 +98,23 @@ export class GatewayEngine extends ClientEngine {
     super({ ...gateway.env, network }, { endpoints: ['local'], dialsMembers: false, limits });
     this.gateway = gateway;
     this.network = network;
-    this.firstDial = new Promise((resolve) => (this.onDialed = resolve));
+    this.firstDialCompleted = new Promise((resolve) => (this.onDialed = resolve));
   }
 
   /**
    * The engine as one of the user's tokens or addresses sees it: its requests are made by `requester`. Streams
    * cannot be attributed like that, and would outlive the token, so it opens none.
    */
-  viewFor(requester: LinkRequester): ClientEngine {
+  createView(requester: LinkRequester): ClientEngine {
     const submitCancellable: ClientEngine['submitCancellable'] = (request, timeoutMs, done) => {
       // The engine sends nothing before the end of the tick.
       const pending = this.submitCancellable(request, timeoutMs, done);
-      this.network.requesters.set(pending, requester);
+      this.network.requesterByRequest.set(pending, requester);
       return pending;
     };
     const openStream: ClientEngine['openStream'] = (_request, reader) => {
       const error = new KvorumError('UNSUPPORTED', 'a client of the gateway cannot open streams; use Backend.watch');
-      return rejectedStream(error, reader, (callback) => this.defer(callback));
+      return createRejectedStream(error, reader, (callback) => this.defer(callback));
     };
     const overrides: Partial<Record<PropertyKey, unknown>> = {
       submit: submitCancellable,
@@ -141,8 +141,8 @@ export class GatewayEngine extends ClientEngine {
     this.onDialed();
   }
 
-  override onLost(connection: Connection, requests: readonly SentRequest[]): void {
-    super.onLost(connection, requests);
+  override onConnectionLost(connection: Connection, requests: readonly SentRequest[]): void {
+    super.onConnectionLost(connection, requests);
     this.onDialed();
   }
 
@@ -168,20 +168,20 @@ export class GatewayEngine extends ClientEngine {
   }
 
   protected override wrapCallback(_request: EngineRequest, done: EngineCallback): EngineCallback {
-    const { activity } = this.gateway;
-    if (activity === undefined) return done;
-    activity.beginWait();
+    const { waitTracker } = this.gateway;
+    if (waitTracker === undefined) return done;
+    waitTracker.beginWait();
     return (result) => {
-      activity.endWait();
+      waitTracker.endWait();
       done(result);
     };
   }
 
   override beginCallerWait(): void {
-    this.gateway.activity?.beginWait();
+    this.gateway.waitTracker?.beginWait();
   }
 
   override endCallerWait(): void {
-    this.gateway.activity?.endWait();
+    this.gateway.waitTracker?.endWait();
   }
 }

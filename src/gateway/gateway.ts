@@ -22,18 +22,18 @@ import type {
   RequestResult,
   Rights,
   WatchHandle,
-  WatchReader,
+  WatchListener,
   WatchRequest,
 } from './backend.js';
 import { readBackup } from './backups.js';
 import { stoppedError, type GatewayContext } from './context.js';
-import { Credentials } from './credentials.js';
+import { GatewayAuthenticator } from './credentials.js';
 import { EnginePool } from './engine-pool.js';
-import { PrincipalCallers } from './local-callers.js';
+import { PrincipalCallerPool } from './local-callers.js';
 import { LoginExtender } from './login-extender.js';
-import { Queries } from './queries.js';
-import { checkCommand, checkTimeout } from './validation.js';
-import { Watches } from './watches.js';
+import { QueryRunner } from './queries.js';
+import { checkCommand, validateTimeoutMs } from './validation.js';
+import { WatchRunner } from './watches.js';
 
 /** Every principal may read this key, whatever its rights. Whether it exists does not matter. */
 const probeQuery = { kind: 'get', key: '\0' } as const;
@@ -42,19 +42,19 @@ export class Gateway implements Backend {
   readonly env: BackendEnv;
   private readonly context: GatewayContext;
   private readonly engines: EnginePool;
-  private readonly callers: PrincipalCallers;
-  private readonly queries: Queries;
-  private readonly watches: Watches;
-  private readonly credentials: Credentials;
+  private readonly callerPool: PrincipalCallerPool;
+  private readonly queryRunner: QueryRunner;
+  private readonly watchRunner: WatchRunner;
+  private readonly authenticator: GatewayAuthenticator;
 
   constructor(context: GatewayContext) {
     this.env = context.env;
     this.context = context;
-    this.credentials = new Credentials(context);
+    this.authenticator = new GatewayAuthenticator(context);
     this.engines = new EnginePool(context);
-    this.callers = new PrincipalCallers(context);
-    this.queries = new Queries(context, this.callers);
-    this.watches = new Watches(context, this.callers);
+    this.callerPool = new PrincipalCallerPool(context);
+    this.queryRunner = new QueryRunner(context, this.callerPool);
+    this.watchRunner = new WatchRunner(context, this.callerPool);
     const extender = new LoginExtender(this);
     context.node.access.extendLogins = (extensions) => extender.extend(extensions);
   }
@@ -66,7 +66,7 @@ export class Gateway implements Backend {
 
   execute<Request extends Command>(command: Request, call: BackendCallOptions): Promise<RequestResult<Request>> {
     return new Promise((resolve, reject) => {
-      const timeoutMs = checkTimeout(call);
+      const timeoutMs = validateTimeoutMs(call);
       checkCommand(command);
       const pooled = this.engines.acquire(call.principal);
       const done: EngineCallback = (result) => {
@@ -74,14 +74,14 @@ export class Gateway implements Backend {
         if (result instanceof KvorumError) reject(closedToUnavailable(result));
         else resolve(result as unknown as RequestResult<Request>);
       };
-      const { engine } = pooled.viewFor(call.principal);
+      const { engine } = pooled.getOrCreateView(call.principal);
       if (call.signal === undefined) engine.submit(command, timeoutMs, done);
       else submitAbortable(engine, command, timeoutMs, call.signal, done);
     });
   }
 
   query<Request extends Query>(query: Request, call: BackendCallOptions): Promise<RequestResult<Request>> {
-    return this.queries.run(query, call) as unknown as Promise<RequestResult<Request>>;
+    return this.queryRunner.run(query, call) as unknown as Promise<RequestResult<Request>>;
   }
 
   async readIndex(call: BackendCallOptions): Promise<Revision> {
@@ -97,19 +97,19 @@ export class Gateway implements Backend {
     await this.query({ ...probeQuery, minRevision: revision }, call);
   }
 
-  watch(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle {
-    return this.watches.open(request, principal, creditBytes, reader);
+  watch(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchListener): WatchHandle {
+    return this.watchRunner.open(request, principal, creditBytes, reader);
   }
 
   backup(call: BackendCallOptions): AsyncIterable<Uint8Array> {
-    return readBackup(this.context, this.callers, call);
+    return readBackup(this.context, this.callerPool, call);
   }
 
   async withClient<T>(principal: Principal, use: (client: KvorumClient) => Promise<T>): Promise<T> {
     const pooled = this.engines.acquire(principal);
     try {
-      await this.waitFor(pooled.engine.firstDial);
-      return await use(pooled.viewFor(principal).client);
+      await this.trackWait(pooled.engine.firstDialCompleted);
+      return await use(pooled.getOrCreateView(principal).client);
     } catch (error) {
       throw KvorumError.is(error) ? closedToUnavailable(error) : error;
     } finally {
@@ -118,16 +118,16 @@ export class Gateway implements Backend {
   }
 
   authenticate(token: string, address: string): Promise<Principal> {
-    return this.credentials.authenticate(token, address);
+    return this.authenticator.authenticate(token, address);
   }
 
   login(user: string, password: string, address: string, options?: LoginOptions): Promise<LoginResult> {
-    return this.credentials.login(user, password, address, options);
+    return this.authenticator.login(user, password, address, options);
   }
 
-  holdToken(principal: Principal, ended: () => void): () => void {
+  trackToken(principal: Principal, ended: () => void): () => void {
     const { access } = this.context.node;
-    const release = access.holdLogin(principal);
+    const release = access.keepLoginAlive(principal);
     const stopWatching = access.watchToken(principal, () => this.env.timers.defer(ended));
     return () => {
       release();
@@ -136,30 +136,30 @@ export class Gateway implements Backend {
   }
 
   authorize(requester: Requester, rights: Rights): Promise<void> {
-    return this.credentials.authorize(requester, rights);
+    return this.authenticator.authorize(requester, rights);
   }
 
-  admit(principal: Principal, isWrite: boolean): () => void {
-    const excess = this.context.node.access.rates.checkWithoutCharging(principal, isWrite);
+  admitRequest(principal: Principal, isWrite: boolean): () => void {
+    const excess = this.context.node.access.rateLimiter.checkWithoutCharging(principal, isWrite);
     if (excess !== undefined) throw excess;
-    return this.countConnection(principal);
+    return this.registerConnection(principal);
   }
 
-  countConnection(principal: Principal): () => void {
-    const result = this.context.node.access.connections.take(principal);
+  registerConnection(principal: Principal): () => void {
+    const result = this.context.node.access.connectionLimiter.acquireSlot(principal);
     if (result instanceof KvorumError) throw result;
     return result;
   }
 
-  classify(principal: Principal): ReturnType<Backend['classify']> {
-    return this.context.node.access.classify(principal);
+  classifyClient(principal: Principal): ReturnType<Backend['classifyClient']> {
+    return this.context.node.access.classifyClient(principal);
   }
 
   isAccessEnabled(): boolean | undefined {
     return this.context.node.access.isEnabled;
   }
 
-  permissionsOf(principal: Principal): ReturnType<Backend['permissionsOf']> {
+  getPermissions(principal: Principal): ReturnType<Backend['getPermissions']> {
     return this.context.node.access.permissionsOf(principal);
   }
 
@@ -167,7 +167,7 @@ export class Gateway implements Backend {
     const { serving } = this.context.node;
     if (serving === undefined) return undefined;
     const { raft } = serving.replica;
-    const { revision, compactedRevision, prunedRevision } = serving.opened.stateMachine;
+    const { revision, compactedRevision, prunedRevision } = serving.openedStore.stateMachine;
     return {
       clusterId: serving.bootstrap.clusterId,
       nodeId: serving.localIdentity.nodeId,
@@ -194,25 +194,25 @@ export class Gateway implements Backend {
     return { status: node.status(), health: node.health };
   }
 
-  readiness(): Promise<string | undefined> {
-    return this.waitFor(new Promise((resolve) => this.context.node.readiness(resolve)));
+  findUnreadyReason(): Promise<string | undefined> {
+    return this.trackWait(new Promise((resolve) => this.context.node.checkReadiness(resolve)));
   }
 
   /** Fails all pending calls and ends all watches with `UNAVAILABLE`. Call it once the node has stopped. */
   close(): void {
-    this.queries.close();
-    this.credentials.close();
-    this.watches.isClosed = true;
-    this.callers.close(stoppedError().message);
+    this.queryRunner.close();
+    this.authenticator.close();
+    this.watchRunner.isClosed = true;
+    this.callerPool.close(stoppedError().message);
     this.engines.close();
-    this.watches.deliver();
+    this.watchRunner.deliver();
   }
 
-  private waitFor<T>(promise: Promise<T>): Promise<T> {
-    const { activity } = this.context;
-    if (activity === undefined) return promise;
-    activity.beginWait();
-    return promise.finally(() => activity.endWait());
+  private trackWait<T>(promise: Promise<T>): Promise<T> {
+    const { waitTracker } = this.context;
+    if (waitTracker === undefined) return promise;
+    waitTracker.beginWait();
+    return promise.finally(() => waitTracker.endWait());
   }
 }
 

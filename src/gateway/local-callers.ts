@@ -11,7 +11,7 @@ import type { Principal, WatchTransport } from './backend.js';
 import { principalKey, withoutAddress, type GatewayContext } from './context.js';
 
 /** The node's own limits on pending reads and open streams apply. Adapters limit each of their connections. */
-const limits: CallerLimits = { requestsMax: 100_000, streamsMax: 1_000_000 };
+const callerLimits: CallerLimits = { requestsMax: 100_000, streamsMax: 1_000_000 };
 
 /** A caller without requests or streams is released within this time. */
 const sweepIntervalMs = 10_000;
@@ -19,14 +19,14 @@ const sweepIntervalMs = 10_000;
 /** The handlers run inside the node, so they must not call it. */
 export class PrincipalCaller implements StreamCaller {
   readonly principal: Principal;
-  readonly limits = limits;
+  readonly limits = callerLimits;
   readonly address: string;
   readonly supportsSlots = false;
   readonly supportsHealth = true;
   readonly isGone = false;
   readonly responseHandlers = new Map<number, (response: ResponseFrame) => void>();
   readonly streamHandlers = new Map<number, (frame: StreamData | StreamEnd) => void>();
-  lastId = 0;
+  lastRequestId = 0;
 
   constructor(principal: Principal, address = principal.address ?? '') {
     this.address = address;
@@ -59,7 +59,7 @@ export class PrincipalCaller implements StreamCaller {
 class TransportCaller extends PrincipalCaller {
   private readonly context: GatewayContext;
   private readonly transport: WatchTransport;
-  private isWaiting = false;
+  private isAwaitingDrain = false;
 
   constructor(principal: Principal, context: GatewayContext, outlet: WatchTransport) {
     super(principal);
@@ -70,17 +70,17 @@ class TransportCaller extends PrincipalCaller {
   /** After it has returned 0, the node is notified when the outlet drains. */
   override get writableBytes(): number {
     if (this.transport.isWritable) return Infinity;
-    if (this.isWaiting) return 0;
-    this.isWaiting = true;
-    void this.transport.drained().then(() => {
-      this.isWaiting = false;
-      this.context.node.local.drained(this);
+    if (this.isAwaitingDrain) return 0;
+    this.isAwaitingDrain = true;
+    void this.transport.waitForDrain().then(() => {
+      this.isAwaitingDrain = false;
+      this.context.node.localRequests.onCallerDrained(this);
     });
     return 0;
   }
 }
 
-export class PrincipalCallers {
+export class PrincipalCallerPool {
   private readonly context: GatewayContext;
   private readonly callers = new Map<string | WatchTransport, PrincipalCaller>();
   private sweepTimer: TimerHandle | undefined;
@@ -107,7 +107,7 @@ export class PrincipalCallers {
     if (this.sweepTimer !== undefined) this.context.env.timers.clear(this.sweepTimer);
     const code = 'UNAVAILABLE';
     for (const caller of this.callers.values()) {
-      this.context.node.local.release(caller);
+      this.context.node.localRequests.release(caller);
       for (const requestId of [...caller.responseHandlers.keys()])
         caller.respond({ kind: 'error', requestId, code, message, outcome: 'none' });
       caller.sendFrames(
@@ -124,7 +124,7 @@ export class PrincipalCallers {
       for (const [key, caller] of this.callers) {
         if (caller.responseHandlers.size > 0 || caller.streamHandlers.size > 0) continue;
         this.callers.delete(key);
-        this.context.node.local.release(caller);
+        this.context.node.localRequests.release(caller);
       }
       this.scheduleSweep();
     });

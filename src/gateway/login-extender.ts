@@ -9,7 +9,7 @@ const batchSize = 500;
 
 export class LoginExtender {
   private readonly backend: Backend;
-  private isBusy = false;
+  private isWriting = false;
 
   constructor(backend: Backend) {
     this.backend = backend;
@@ -17,9 +17,9 @@ export class LoginExtender {
 
   /** May be called inside the node. Extensions that are dropped here, or fail, are reported as due again. */
   extend(extensions: readonly LoginExtension[]): void {
-    if (this.isBusy) return;
-    this.isBusy = true;
-    const finish = (): void => void (this.isBusy = false);
+    if (this.isWriting) return;
+    this.isWriting = true;
+    const finish = (): void => void (this.isWriting = false);
     this.backend.env.timers.defer(() => void this.write(extensions).then(finish, finish));
   }
 

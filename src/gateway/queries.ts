@@ -19,23 +19,23 @@ import type { Consistency } from '../wire/clients/consistency.js';
 import type { ErrorResponse } from '../wire/clients/responses.js';
 import type { BackendCallOptions, Query } from './backend.js';
 import { stoppedError, type GatewayContext } from './context.js';
-import type { PrincipalCaller, PrincipalCallers } from './local-callers.js';
-import { checkFrame, checkTimeout } from './validation.js';
+import type { PrincipalCaller, PrincipalCallerPool } from './local-callers.js';
+import { buildValidatedFrame, validateTimeoutMs } from './validation.js';
 
 const linearizable: Consistency = { kind: 'linearizable' };
 const retryMsMin = 5;
 const retryMsMax = 100;
 
-export class Queries {
+export class QueryRunner {
   readonly context: GatewayContext;
-  readonly callers: PrincipalCallers;
+  readonly callerPool: PrincipalCallerPool;
   /** The queries that wait to be retried. */
   readonly queriesAwaitingRetry = new Set<PendingQuery>();
   isClosed = false;
 
-  constructor(context: GatewayContext, callers: PrincipalCallers) {
+  constructor(context: GatewayContext, callerPool: PrincipalCallerPool) {
     this.context = context;
-    this.callers = callers;
+    this.callerPool = callerPool;
   }
 
   run(query: Query, call: BackendCallOptions): Promise<ResponseFrame> {
@@ -53,8 +53,8 @@ export class Queries {
 }
 
 class PendingQuery {
-  private readonly owner: Queries;
-  private readonly call: BackendCallOptions;
+  private readonly runner: QueryRunner;
+  private readonly callOptions: BackendCallOptions;
   private readonly frame: RequestFrame;
   private readonly onLeader: true | undefined;
   private readonly deadlineMs: number;
@@ -67,26 +67,26 @@ class PendingQuery {
 
   /** Throws `INVALID_ARGUMENT` for a query that a native client could not have sent. */
   constructor(
-    owner: Queries,
+    runner: QueryRunner,
     query: Query,
-    call: BackendCallOptions,
+    callOptions: BackendCallOptions,
     resolve: PendingQuery['resolve'],
     reject: PendingQuery['reject'],
   ) {
-    const timeoutMs = checkTimeout(call);
-    this.owner = owner;
-    this.call = call;
-    this.frame = checkFrame(() => toRequestFrame(query, timeoutMs));
+    const timeoutMs = validateTimeoutMs(callOptions);
+    this.runner = runner;
+    this.callOptions = callOptions;
+    this.frame = buildValidatedFrame(() => toRequestFrame(query, timeoutMs));
     this.onLeader = query.onLeader === true ? true : undefined;
-    this.deadlineMs = owner.context.env.clock.nowMs() + timeoutMs;
+    this.deadlineMs = runner.context.env.clock.nowMs() + timeoutMs;
     this.resolve = resolve;
     this.reject = reject;
   }
 
   start(): void {
-    const { signal } = this.call;
+    const { signal } = this.callOptions;
     if (signal !== undefined) cancelOnAbort(signal, this);
-    this.owner.context.activity?.beginWait();
+    this.runner.context.waitTracker?.beginWait();
     if (isAborted(signal)) this.cancel(abortReason(signal));
     else this.send(this.frame.timeoutMs);
   }
@@ -97,19 +97,19 @@ class PendingQuery {
 
   fail(error: KvorumError): void {
     this.caller?.responseHandlers.delete(this.requestId);
-    if (this.owner.queriesAwaitingRetry.delete(this)) this.owner.context.env.timers.clear(this.retryTimer);
+    if (this.runner.queriesAwaitingRetry.delete(this)) this.runner.context.env.timers.clear(this.retryTimer);
     this.finish();
     this.reject(error);
   }
 
   private finish(): void {
-    if (this.call.signal !== undefined) stopListening(this.call.signal, this);
-    this.owner.context.activity?.endWait();
+    if (this.callOptions.signal !== undefined) stopListening(this.callOptions.signal, this);
+    this.runner.context.waitTracker?.endWait();
   }
 
   private send(timeoutMs: number): void {
-    const caller = this.owner.callers.getOrCreate(this.call.principal);
-    const requestId = ++caller.lastId;
+    const caller = this.runner.callerPool.getOrCreate(this.callOptions.principal);
+    const requestId = ++caller.lastRequestId;
     this.caller = caller;
     this.requestId = requestId;
     caller.responseHandlers.set(requestId, (response) => {
@@ -117,19 +117,19 @@ class PendingQuery {
       this.finish();
       this.resolve(response);
     });
-    this.owner.context.node.request(caller, { ...this.frame, requestId, timeoutMs }, this.onLeader);
+    this.runner.context.node.handleRequest(caller, { ...this.frame, requestId, timeoutMs }, this.onLeader);
   }
 
   private onRejected({ code, message }: ErrorResponse): void {
-    const { clock, timers } = this.owner.context.env;
-    const isFinal = this.owner.isClosed || retryActionFor(code, false, false) === 'fail';
+    const { clock, timers } = this.runner.context.env;
+    const isFinal = this.runner.isClosed || retryActionFor(code, false, false) === 'fail';
     if (isFinal || clock.nowMs() + 2 * this.retryMs >= this.deadlineMs) {
       this.fail(errorFromResponse(code === 'NOT_LEADER' ? 'UNAVAILABLE' : code, message, 'none'));
       return;
     }
-    this.owner.queriesAwaitingRetry.add(this);
+    this.runner.queriesAwaitingRetry.add(this);
     this.retryTimer = timers.set(this.retryMs, () => {
-      this.owner.queriesAwaitingRetry.delete(this);
+      this.runner.queriesAwaitingRetry.delete(this);
       this.send(Math.max(1, Math.ceil(this.deadlineMs - clock.nowMs())));
     });
     this.retryMs = Math.min(retryMsMax, 2 * this.retryMs);
@@ -141,5 +141,5 @@ function toRequestFrame(query: Query, timeoutMs: number): RequestFrame {
   // A spread followed by new properties takes V8's slow path, and would be the most expensive step of a get.
   const defaults = { consistency, revision, minRevision, readFrom: 'nearest' };
   const request = Object.assign({}, query, defaults) as EngineRequest;
-  return requestTraits(request).frame(request, 0, timeoutMs, undefined) as RequestFrame;
+  return requestTraits(request).buildFrame(request, 0, timeoutMs, undefined) as RequestFrame;
 }

@@ -4,10 +4,10 @@
 
 import { KvorumError } from '../base/errors.js';
 import { defaultCallTimeoutMs, findTransactionLimitError } from '../client/internal.js';
-import { clientCommand, type SessionHeader } from '../kv/commands.js';
+import { createClientCommand, type SessionHeader } from '../kv/commands.js';
 import { clientFrames, type ClientFrame } from '../wire/clients/requests.js';
 import { decodeClientCommand, encodeCommand } from '../wire/commands/command-codec.js';
-import type { Frame } from '../wire/frame.js';
+import type { FrameDefinition } from '../wire/frame.js';
 import { timeoutMsMax } from '../wire/limits.js';
 import type { BackendCallOptions, Command } from './backend.js';
 
@@ -18,16 +18,16 @@ const placeholderSession: SessionHeader = {
   acknowledgedThrough: 0,
 };
 
-export function checkTimeout({ timeoutMs = defaultCallTimeoutMs }: BackendCallOptions): number {
+export function validateTimeoutMs({ timeoutMs = defaultCallTimeoutMs }: BackendCallOptions): number {
   if (timeoutMs > 0 && timeoutMs <= timeoutMsMax) return Math.ceil(timeoutMs);
   throw new KvorumError('INVALID_ARGUMENT', `timeoutMs must be 1 .. ${timeoutMsMax}, not ${timeoutMs}`);
 }
 
 /** Returns the frame that `build` makes. Throws `INVALID_ARGUMENT` or `TOO_LARGE` if a node would reject it. */
-export function checkFrame<T extends ClientFrame>(build: () => T): T {
+export function buildValidatedFrame<T extends ClientFrame>(build: () => T): T {
   return runValidation(() => {
     const frame = build();
-    const declared = clientFrames[frame.kind] as unknown as Frame<ClientFrame>;
+    const declared = clientFrames[frame.kind] as unknown as FrameDefinition<ClientFrame>;
     // On the wire, an absent field arrives as nil.
     declared.decode(declared.encode(frame).map((field) => field ?? null));
     return frame;
@@ -37,7 +37,7 @@ export function checkFrame<T extends ClientFrame>(build: () => T): T {
 /** Throws `INVALID_ARGUMENT` or `TOO_LARGE` for a command that cannot be encoded. */
 export function checkCommand(command: Command): void {
   if (command.kind === 'changeMember') {
-    checkFrame(() => ({ ...command, requestId: 0, timeoutMs: 1 }));
+    buildValidatedFrame(() => ({ ...command, requestId: 0, timeoutMs: 1 }));
     return;
   }
   const { operation, guard } = command;
@@ -46,7 +46,7 @@ export function checkCommand(command: Command): void {
   const tooLarge = operation.kind === 'transaction' ? findTransactionLimitError(operation, guard) : undefined;
   if (tooLarge !== undefined) throw tooLarge;
   runValidation(() =>
-    decodeClientCommand(encodeCommand(clientCommand(placeholderSession, operation, guard, undefined))),
+    decodeClientCommand(encodeCommand(createClientCommand(placeholderSession, operation, guard, undefined))),
   );
 }
 

@@ -6,14 +6,14 @@
 
 import type { Millis, TimerHandle } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
-import { errorFromResponse, rejectedStream, validateStreamRequest } from '../client/internal.js';
+import { errorFromResponse, createRejectedStream, validateStreamRequest } from '../client/internal.js';
 import type { Revision } from '../kv/commands.js';
 import type { Principal } from '../server/api/caller.js';
 import type { StreamData, StreamEnd } from '../wire/clients/responses.js';
 import { decodeWatchFrames, decodeWatchRequest, encodeWatchRequest, watchTopic } from '../wire/clients/watches.js';
-import type { WatchEvent, WatchHandle, WatchReader, WatchRequest } from './backend.js';
+import type { WatchEvent, WatchHandle, WatchListener, WatchRequest } from './backend.js';
 import { stoppedError, type GatewayContext } from './context.js';
-import type { PrincipalCaller, PrincipalCallers } from './local-callers.js';
+import type { PrincipalCaller, PrincipalCallerPool } from './local-callers.js';
 import { runValidation } from './validation.js';
 
 /** A delivery costs its reader about one write to a socket, so thousands of them are spread over several ticks. */
@@ -44,45 +44,45 @@ class LocalWatch implements WatchHandle {
   /** Set once the watch has been opened on the node. */
   stream: { readonly caller: PrincipalCaller; readonly requestId: number } | undefined;
   isEnded = false;
-  readonly reader: WatchReader;
+  readonly listener: WatchListener;
   private readonly context: GatewayContext;
-  private readonly owner: Watches;
+  private readonly owner: WatchRunner;
   /** Bytes that the reader has received and not consumed. */
-  private heldBytes = 0;
+  private unconsumedBytes = 0;
   /** Frames that the node has sent and the reader has not received. Bounded by the credit. */
-  queuedFrames: (StreamData | StreamEnd)[] = [];
+  queuedFrameCount: (StreamData | StreamEnd)[] = [];
   /** What remains of the credit at the node. */
   creditBytes: number;
   holdUntilMs: Millis = -Infinity;
 
-  constructor(context: GatewayContext, owner: Watches, reader: WatchReader, creditBytes: number) {
+  constructor(context: GatewayContext, owner: WatchRunner, listener: WatchListener, creditBytes: number) {
     this.context = context;
     this.owner = owner;
-    this.reader = reader;
+    this.listener = listener;
     this.creditBytes = creditBytes;
   }
 
   isAccepted(): boolean {
     if (this.isEnded || this.stream === undefined) return false;
-    return this.context.node.local.isAllowed(this.stream.caller, this.stream.requestId);
+    return this.context.node.localRequests.isAllowed(this.stream.caller, this.stream.requestId);
   }
 
   releaseHeldEvents(): void {
     this.owner.releaseIfHeld(this);
   }
 
-  consumed(consumedBytes: number): void {
-    const bytes = Math.min(consumedBytes, this.heldBytes);
+  returnCredit(consumedBytes: number): void {
+    const bytes = Math.min(consumedBytes, this.unconsumedBytes);
     if (this.isEnded || this.stream === undefined || !(bytes > 0)) return;
     const { caller, requestId } = this.stream;
-    this.heldBytes -= bytes;
+    this.unconsumedBytes -= bytes;
     this.creditBytes += bytes;
-    this.context.node.local.credit(caller, { kind: 'streamCredit', requestId, bytes });
+    this.context.node.localRequests.credit(caller, { kind: 'streamCredit', requestId, bytes });
   }
 
   syncedRevision(): Revision | undefined {
-    if (this.isEnded || this.stream === undefined || this.queuedFrames.length > 0) return undefined;
-    return this.context.node.local.syncedRevision(this.stream.caller, this.stream.requestId);
+    if (this.isEnded || this.stream === undefined || this.queuedFrameCount.length > 0) return undefined;
+    return this.context.node.localRequests.syncedRevision(this.stream.caller, this.stream.requestId);
   }
 
   close(): void {
@@ -91,12 +91,12 @@ class LocalWatch implements WatchHandle {
     if (this.stream === undefined) return;
     const { caller, requestId } = this.stream;
     caller.streamHandlers.delete(requestId);
-    this.context.node.local.closeStream(caller, { kind: 'closeStream', requestId });
+    this.context.node.localRequests.closeStream(caller, { kind: 'closeStream', requestId });
   }
 
   /** Passes the queued frames to the reader. Returns whether they held changes. */
   deliver(): boolean {
-    const frames = this.queuedFrames;
+    const frames = this.queuedFrameCount;
     let hasChanges = false;
     for (let frame = frames.shift(); frame !== undefined; frame = frames.shift()) {
       const events = this.deliverFrame(frame, frames[0]?.kind === 'streamData');
@@ -109,19 +109,19 @@ class LocalWatch implements WatchHandle {
     if (this.isEnded) return [];
     if (frame.kind === 'streamEnd') {
       this.isEnded = true;
-      this.reader.end(errorFromResponse(frame.code === 'OK' ? 'UNAVAILABLE' : frame.code, frame.message, 'none'));
+      this.listener.onEnd(errorFromResponse(frame.code === 'OK' ? 'UNAVAILABLE' : frame.code, frame.message, 'none'));
       return [];
     }
-    this.heldBytes += frame.payload.length;
+    this.unconsumedBytes += frame.payload.length;
     try {
       const events = decodeEvents(frame.payload);
-      this.reader.events(events, frame.payload.length, hasMore);
+      this.listener.onEvents(events, frame.payload.length, hasMore);
       return events;
     } catch (cause) {
       // One reader's failure must not cost the other watches of this step their events.
       this.close();
       const reason = cause instanceof Error ? cause.message : String(cause);
-      this.reader.end(new KvorumError('INTERNAL', `the watch failed: ${reason}`, { cause }));
+      this.listener.onEnd(new KvorumError('INTERNAL', `the watch failed: ${reason}`, { cause }));
       return [];
     }
   }
@@ -129,15 +129,15 @@ class LocalWatch implements WatchHandle {
 
 interface OpenWatchRequest {
   readonly principal: Principal;
-  readonly transport: WatchReader['transport'];
-  readonly argument: Uint8Array;
+  readonly transport: WatchListener['transport'];
+  readonly encodedRequest: Uint8Array;
   readonly creditBytes: number;
 }
 
-export class Watches {
+export class WatchRunner {
   isClosed = false;
   private readonly context: GatewayContext;
-  private readonly callers: PrincipalCallers;
+  private readonly callerPool: PrincipalCallerPool;
   /** The watches whose frames are delivered in the next ticks, and those whose frames wait for `holdTimer`. */
   private readonly ready = new Set<LocalWatch>();
   private readonly held = new Set<LocalWatch>();
@@ -145,18 +145,18 @@ export class Watches {
   private busyUntilMs: Millis = -Infinity;
   private isDeliveryScheduled = false;
 
-  constructor(context: GatewayContext, callers: PrincipalCallers) {
+  constructor(context: GatewayContext, callerPool: PrincipalCallerPool) {
     this.context = context;
-    this.callers = callers;
+    this.callerPool = callerPool;
   }
 
-  open(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle {
-    const argument = this.isClosed ? stoppedError() : encodeArgument(request, creditBytes);
-    if (argument instanceof KvorumError) return this.createRejectedWatch(argument, reader);
+  open(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchListener): WatchHandle {
+    const encodedRequest = this.isClosed ? stoppedError() : tryEncodeWatchRequest(request, creditBytes);
+    if (encodedRequest instanceof KvorumError) return this.createRejectedWatch(encodedRequest, reader);
     const watch = new LocalWatch(this.context, this, reader, creditBytes);
     this.openWithRateLimitRetry(
       watch,
-      { principal, transport: reader.transport, argument, creditBytes },
+      { principal, transport: reader.transport, encodedRequest, creditBytes },
       rateLimitWaitMsMax,
     );
     return watch;
@@ -164,17 +164,23 @@ export class Watches {
 
   private openWithRateLimitRetry(watch: LocalWatch, opening: OpenWatchRequest, waitMs: number): void {
     const { node, env } = this.context;
-    const { principal, transport, argument, creditBytes } = opening;
+    const { principal, transport, encodedRequest, creditBytes } = opening;
     if (watch.isEnded) return;
-    if (waitMs > 0 && node.access.rates.checkWithoutCharging(principal, false) !== undefined) {
+    if (waitMs > 0 && node.access.rateLimiter.checkWithoutCharging(principal, false) !== undefined) {
       env.timers.set(rateLimitRetryMs, () => this.openWithRateLimitRetry(watch, opening, waitMs - rateLimitRetryMs));
       return;
     }
-    const caller = this.callers.getOrCreate(principal, transport);
-    const requestId = ++caller.lastId;
+    const caller = this.callerPool.getOrCreate(principal, transport);
+    const requestId = ++caller.lastRequestId;
     watch.stream = { caller, requestId };
     caller.streamHandlers.set(requestId, this.createHandler(watch));
-    node.local.openStream(caller, { kind: 'openStream', requestId, topic: watchTopic, argument, creditBytes });
+    node.localRequests.openStream(caller, {
+      kind: 'openStream',
+      requestId,
+      topic: watchTopic,
+      argument: encodedRequest,
+      creditBytes,
+    });
   }
 
   /** Not inlined, for the reason given at `createRejectedWatch`. */
@@ -185,12 +191,12 @@ export class Watches {
   private enqueue(watch: LocalWatch, frame: StreamData | StreamEnd): void {
     const { clock, timers } = this.context.env;
     if (frame.kind === 'streamData') watch.creditBytes -= frame.payload.length;
-    const isFirst = watch.queuedFrames.push(frame) === 1;
+    const isFirst = watch.queuedFrameCount.push(frame) === 1;
     // Holding a watch without credit would limit its throughput.
     if (frame.kind === 'streamEnd' || watch.creditBytes <= 0) return this.markReady(watch);
     if (!isFirst) return;
     const holdMs = watch.holdUntilMs - clock.nowMs();
-    if (holdMs < holdMsMin || watch.reader.isUrgent === true) return this.markReady(watch);
+    if (holdMs < holdMsMin || watch.listener.isUrgent === true) return this.markReady(watch);
     this.held.add(watch);
     this.holdTimer ??= timers.set(Math.ceil(holdMs), () => this.releaseHeld());
   }
@@ -212,13 +218,13 @@ export class Watches {
   }
 
   /** Not inlined in `open`, whose closures would then keep the pooled argument alive as long as the watch. */
-  private createRejectedWatch(error: KvorumError, reader: WatchReader): WatchHandle {
-    const ended = { data: () => undefined, end: () => reader.end(error) };
-    const handle = rejectedStream(error, ended, (callback) => this.context.env.timers.defer(callback));
+  private createRejectedWatch(error: KvorumError, reader: WatchListener): WatchHandle {
+    const ended = { data: () => undefined, onEnd: () => reader.onEnd(error) };
+    const handle = createRejectedStream(error, ended, (callback) => this.context.env.timers.defer(callback));
     return {
       isAccepted: () => false,
       releaseHeldEvents: () => undefined,
-      consumed: () => undefined,
+      returnCredit: () => undefined,
       syncedRevision: () => undefined,
       close: () => handle.close(),
     };
@@ -255,7 +261,7 @@ export class Watches {
   }
 }
 
-function encodeArgument(request: WatchRequest, creditBytes: number): Uint8Array | KvorumError {
+function tryEncodeWatchRequest(request: WatchRequest, creditBytes: number): Uint8Array | KvorumError {
   try {
     const argument = runValidation(() => encodeWatchRequest(request));
     const error = validateStreamRequest({ topic: watchTopic, argument, creditBytes });

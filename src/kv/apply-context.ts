@@ -55,14 +55,14 @@ export interface ApplyContext {
   /** The session of the current command while that command is partly applied. */
   activeSession: Session | undefined;
   /** The range that the current command waits for. */
-  neededRange: StoreRange | undefined;
+  rangeToFetch: StoreRange | undefined;
 }
 
 /** Starts an entry: advances the timestamps and chains its index into the state hash. */
 export function createApplyContext(entry: EntryToApply, base: StateBeforeEntry): ApplyContext {
   const { index, term, times } = entry;
   assert(times !== undefined || entry.commands.length === 0, () => `entry ${index} has commands but no timestamps`);
-  const effectsHash = new Hash64(base.stateHashHigh, base.stateHashLow).number(index);
+  const effectsHash = new Hash64(base.stateHashHigh, base.stateHashLow).addNumber(index);
   let { clusterTimeMs, wallTimeMs, formatLevel } = base;
   if (times !== undefined) {
     assert(
@@ -72,12 +72,12 @@ export function createApplyContext(entry: EntryToApply, base: StateBeforeEntry):
     // Neither time goes backwards, whatever the leader wrote.
     clusterTimeMs = Math.max(clusterTimeMs, times.clusterTimeMs);
     wallTimeMs = Math.max(wallTimeMs, times.wallTimeMs);
-    effectsHash.number(clusterTimeMs).number(wallTimeMs);
+    effectsHash.addNumber(clusterTimeMs).addNumber(wallTimeMs);
   }
   if (entry.formatLevel !== undefined) {
     assert(index === 1, () => `entry ${index} sets the initial format level, which only entry 1 may do`);
     formatLevel = entry.formatLevel;
-    effectsHash.number(formatLevel);
+    effectsHash.addNumber(formatLevel);
   }
   return {
     index,
@@ -91,21 +91,21 @@ export function createApplyContext(entry: EntryToApply, base: StateBeforeEntry):
     principal: undefined,
     isRoot: false,
     activeSession: undefined,
-    neededRange: undefined,
+    rangeToFetch: undefined,
   };
 }
 
 /** Supplies the records that the entry waits for. Throws CORRUPT. */
 export function provideRecords(context: ApplyContext, range: StoreRange, records: readonly StoreRecord[]): void {
-  const { prefetch, neededRange } = context;
+  const { prefetch, rangeToFetch } = context;
   assert(
-    prefetch !== undefined && neededRange !== undefined,
+    prefetch !== undefined && rangeToFetch !== undefined,
     () => `entry ${context.index} is not waiting for a range`,
   );
   assert(
-    neededRange.start === range.start && neededRange.end === range.end && neededRange.limit === range.limit,
+    rangeToFetch.start === range.start && rangeToFetch.end === range.end && rangeToFetch.limit === range.limit,
     () => `entry ${context.index} is waiting for a different range than the one provided`,
   );
-  context.neededRange = undefined;
-  prefetch.provide(neededRange, records);
+  context.rangeToFetch = undefined;
+  prefetch.provideRecords(rangeToFetch, records);
 }

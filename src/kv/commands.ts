@@ -131,13 +131,13 @@ export interface KeySpan {
   readonly end: ByteString | undefined;
 }
 
-export type Relation = '=' | '!=' | '<' | '>';
+export type CompareOperator = '=' | '!=' | '<' | '>';
 
 /** Compares a number of one key, or of every key in a span. The number is 0 for a missing key. */
 export interface CompareNumber {
   readonly kind: 'version' | 'createRevision' | 'modRevision' | 'leaseId';
   readonly of: ByteString | KeySpan;
-  readonly relation: Relation;
+  readonly relation: CompareOperator;
   readonly number: number;
 }
 
@@ -145,7 +145,7 @@ export interface CompareNumber {
 export interface CompareValue {
   readonly kind: 'value';
   readonly of: ByteString | KeySpan;
-  readonly relation: Relation;
+  readonly relation: CompareOperator;
   readonly value: Uint8Array;
 }
 
@@ -261,7 +261,7 @@ export interface BeginRevisionsOperation {
  * Moves the store's revision forward to at least the given revision, without writing a key
  * (revision-gaps.ts). It has no effect if the store's revision is already that high.
  */
-export interface RaiseRevisionOperation {
+export interface BumpRevisionOperation {
   readonly kind: 'raiseRevision';
   /** 1 .. `kvLimits.raisedRevisionMax`. */
   readonly revision: Revision;
@@ -278,7 +278,7 @@ export interface GrantLeaseOperation {
 }
 
 /** Renews each of these leases that exists. The result counts the renewed leases. */
-export interface KeepLeasesOperation {
+export interface RenewLeasesOperation {
   readonly kind: 'keepLeases';
   readonly leaseIds: readonly LeaseId[];
 }
@@ -321,10 +321,10 @@ export type ClientOperation =
   | CloseSessionOperation
   | TransactionOperation
   | CompactOperation
-  | RaiseRevisionOperation
+  | BumpRevisionOperation
   | BeginRevisionsOperation
   | GrantLeaseOperation
-  | KeepLeasesOperation
+  | RenewLeasesOperation
   | RevokeLeaseOperation
   | ChangeAccessOperation;
 
@@ -353,7 +353,7 @@ export interface ClientCommand {
 /**
  * Creates a client command. Hot paths use this function so that all commands have the same V8 object shape.
  */
-export function clientCommand(
+export function createClientCommand(
   session: SessionHeader,
   operation: ClientOperation,
   guard: Guard | undefined,
@@ -375,7 +375,7 @@ export interface ExpireTablesCommand {
  * Proposed by the leader: upgrades the state to this format level (format-level.ts). The level never
  * decreases.
  */
-export interface RaiseFormatCommand {
+export interface UpgradeFormatCommand {
   readonly kind: 'raiseFormat';
   readonly level: number;
 }
@@ -403,7 +403,12 @@ export interface LoginCommand {
 }
 
 export type Command =
-  ClientCommand | LoginCommand | ExpireTablesCommand | RaiseFormatCommand | CompactHistoryCommand | ExpireLeasesCommand;
+  | ClientCommand
+  | LoginCommand
+  | ExpireTablesCommand
+  | UpgradeFormatCommand
+  | CompactHistoryCommand
+  | ExpireLeasesCommand;
 
 /** Commands that only a leader proposes. */
 export type LeaderCommand = Exclude<Command, ClientCommand>;

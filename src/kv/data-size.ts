@@ -3,10 +3,10 @@
 // the change. A scan is needed only if an older release wrote the store last.
 
 import type { ByteString } from '../base/bytes.js';
-import type { Done } from '../base/env.js';
+import type { DoneCallback } from '../base/env.js';
 import { sliceKeysMax } from './reading/pages.js';
 import type { KeyHead } from './records/schema.js';
-import { putSize, readSavedSize, sizeKey, type ContentHashFields } from './records/size-record.js';
+import { putSizeOperation, readSavedSize, sizeKey, type ContentHashFields } from './records/size-record.js';
 import type { OrderedStore, StoreOperation } from './store.js';
 import { scan, type Throttle, type ScanSource, type RecordVisitor } from './reading/scan.js';
 
@@ -25,7 +25,7 @@ export function dataGrowthBytes(key: ByteString, replaced: KeyHead | undefined, 
 }
 
 /** What is known of the size before it is measured. */
-export interface UnmeasuredSize {
+export interface SizeEstimate {
   /** The last size that was saved, which an older release has not updated; 0 if there is none. */
   readonly outdatedBytes: number;
   /** The growth since the store was loaded. May be negative. */
@@ -56,12 +56,12 @@ export class DataSize {
   /** Adds the size, if it is known, to the batch of a flush. `content` is the current content hash. */
   save(operations: StoreOperation[], content: { high: number; low: number }): void {
     const { bytes } = this;
-    if (bytes !== undefined) operations.push(putSize(bytes, content));
+    if (bytes !== undefined) operations.push(putSizeOperation(bytes, content));
     this.isUnsaved = false;
   }
 
   /** Scans the keys at the current revision. Fails like a range read. */
-  measure(source: ScanSource, throttle: Throttle, done: Done): void {
+  measure(source: ScanSource, throttle: Throttle, done: DoneCallback): void {
     let baseBytes = -this.growthBytes;
     const visit: RecordVisitor = (key, { valueBytes }) => {
       baseBytes += entryDataBytes(key, valueBytes);
@@ -69,7 +69,7 @@ export class DataSize {
     };
     const span = { start: '', end: undefined };
     const revision = source.newestRevision();
-    const limits = { sliceKeys: sliceKeysMax, batchBytes: scanBatchBytes };
+    const limits = { sliceKeysMax, batchBytesMax: scanBatchBytes };
     scan(source, { span, reverse: false, revision, requiredData: 'heads', ...limits, throttle }, visit, (error) => {
       if (error === undefined) {
         this.baseBytes = baseBytes;

@@ -4,7 +4,7 @@
 // A command is never executed twice. A command that waits for a range fetch leaves no trace, and a command
 // above the state's format level has no effect.
 
-import { defined } from '../base/assert.js';
+import { assertDefined } from '../base/assert.js';
 import type {
   ClientCommand,
   ClientOperation,
@@ -22,7 +22,7 @@ import type { ApplyContext } from './apply-context.js';
 import { isValidHeader, type Session, type SessionCheckResult } from './tables/sessions.js';
 
 // These numbers are part of the state hash and must never change.
-const resultCodeNumbers: Readonly<Record<CommandResult['code'], number>> = {
+const numberByResultCode: Readonly<Record<CommandResult['code'], number>> = {
   OK: 0,
   CONFLICT: 1,
   STALE: 2,
@@ -41,10 +41,10 @@ const resultCodeNumbers: Readonly<Record<CommandResult['code'], number>> = {
 };
 
 export class Executor {
-  private readonly scope: OperationState;
+  private readonly state: OperationState;
 
-  constructor(scope: OperationState) {
-    this.scope = scope;
+  constructor(state: OperationState) {
+    this.state = state;
   }
 
   /**
@@ -59,36 +59,36 @@ export class Executor {
   }
 
   private executeLeaderCommand(context: ApplyContext, command: LeaderCommand): CommandResult | undefined {
-    const { scope } = this;
+    const { state } = this;
     const { kind } = command;
     if (this.isEnabledAtFormatLevel(context, kind)) {
-      const result = leaderCommandRules[kind].apply(scope, context, command);
+      const result = leaderCommandRules[kind].apply(state, context, command);
       if (result !== undefined && context.prefetch !== undefined) endPrefetch(context, context.prefetch);
       return result;
     }
-    context.effectsHash.number(resultCodeNumbers.UNSUPPORTED);
-    return scope.txn.result('UNSUPPORTED', 0);
+    context.effectsHash.addNumber(numberByResultCode.UNSUPPORTED);
+    return state.txn.buildResult('UNSUPPORTED', 0);
   }
 
   private executeClientCommand(context: ApplyContext, command: ClientCommand): CommandResult | undefined {
-    const { scope } = this;
-    const { sessions } = scope.tables;
+    const { state } = this;
+    const { sessions } = state.tables;
     const { session: header, operation } = command;
     const rule = operationRules[operation.kind];
     context.principal = this.isEnabledAtFormatLevel(context, 'principal') ? command.principal : undefined;
     context.isRoot = command.authorization?.isRoot === true;
-    if (context.activeSession !== undefined) return this.write(context, command, rule, context.activeSession);
+    if (context.activeSession !== undefined) return this.applyOperation(context, command, rule, context.activeSession);
     // A command with a malformed session header is never executed and touches no session.
     const isValid = isValidHeader(header);
     let verdict: SessionCheckResult = isValid
-      ? sessions.check(header, context.clusterTimeMs, rule.endsSession, context.principal)
+      ? sessions.checkCommand(header, context.clusterTimeMs, rule.endsSession, context.principal)
       : 'STALE';
-    if (verdict === 'execute' && scope.tables.access.state.isEnabled) verdict = this.checkAccess(command);
+    if (verdict === 'execute' && state.tables.access.state.isEnabled) verdict = this.checkAccess(command);
     let isHeld = true;
     if (verdict === 'execute') {
-      if (!this.isEnabledAtFormatLevel(context, findNewestFeature(command, scope.software.commandLevels)))
+      if (!this.isEnabledAtFormatLevel(context, findNewestFeature(command, state.formatSupport.commandLevels)))
         verdict = 'UNSUPPORTED';
-      else isHeld = this.isGuardHeld(command);
+      else isHeld = this.isGuardSatisfied(command);
       if (verdict === 'execute' && isHeld && !this.isPrefetched(context, operation, rule)) return undefined;
     }
     const epoch = header.sequence === 1 ? this.currentEpoch(context) : undefined;
@@ -96,31 +96,31 @@ export class Executor {
       ? sessions.recordCommandArrival(header, context.clusterTimeMs, verdict, context.principal, epoch)
       : undefined;
     if (verdict === 'execute') {
-      scope.txn.begin(context);
-      const known = defined(session, 'the session of the executed command');
-      if (isHeld) return this.write(context, command, rule, known);
-      const rejection = scope.txn.result('GUARD_FAILED', 0);
+      state.txn.begin(context);
+      const known = assertDefined(session, 'the session of the executed command');
+      if (isHeld) return this.applyOperation(context, command, rule, known);
+      const rejection = state.txn.buildResult('GUARD_FAILED', 0);
       sessions.cacheResult(known, header.sequence, rejection);
       return this.hashResult(context, command, known, rejection);
     }
     // "If it receives a command whose serial number has already been executed, it responds immediately
     // without re-executing the request" (§6.3).
-    const result = typeof verdict === 'string' ? scope.txn.result(verdict, 0) : verdict;
+    const result = typeof verdict === 'string' ? state.txn.buildResult(verdict, 0) : verdict;
     return this.hashResult(context, command, session, result);
   }
 
-  private write(
+  private applyOperation(
     context: ApplyContext,
     command: ClientCommand,
     rule: OperationRule<ClientOperation>,
     session: Session,
   ): CommandResult | undefined {
-    const { scope } = this;
-    const result = rule.apply(scope, context, command.operation, session);
+    const { state } = this;
+    const result = rule.apply(state, context, command.operation, session);
     context.activeSession = result === undefined ? session : undefined;
     if (result === undefined) return undefined;
     if (context.prefetch !== undefined) endPrefetch(context, context.prefetch);
-    if (rule.cachesResult) scope.tables.sessions.cacheResult(session, command.session.sequence, result);
+    if (rule.cachesResult) state.tables.sessions.cacheResult(session, command.session.sequence, result);
     return this.hashResult(context, command, session, result);
   }
 
@@ -132,15 +132,15 @@ export class Executor {
     result: CommandResult,
   ): CommandResult {
     const { code, revision, count, path } = result;
-    context.effectsHash.number(resultCodeNumbers[code]).number(revision).number(count);
-    if (path !== undefined) context.effectsHash.text(path);
-    if (session !== undefined) this.scope.tables.sessions.hashState(session, sequence, context.effectsHash);
+    context.effectsHash.addNumber(numberByResultCode[code]).addNumber(revision).addNumber(count);
+    if (path !== undefined) context.effectsHash.addText(path);
+    if (session !== undefined) this.state.tables.sessions.hashState(session, sequence, context.effectsHash);
     return result;
   }
 
   /** Uses the state's format level, never the level in an entry header, so that all replicas decide alike. */
   private isEnabledAtFormatLevel(context: ApplyContext, kind: keyof CommandLevels): boolean {
-    return this.scope.software.commandLevels[kind] <= context.formatLevel;
+    return this.state.formatSupport.commandLevels[kind] <= context.formatLevel;
   }
 
   /**
@@ -159,16 +159,16 @@ export class Executor {
    * the rejection is not cached, so the leader can authorize the command again.
    */
   private checkAccess({ authorization, principal, session }: ClientCommand): SessionCheckResult {
-    const { access, sessions } = this.scope.tables;
+    const { access, sessions } = this.state.tables;
     if (authorization?.accessRevision !== access.state.accessRevision) return 'UNAVAILABLE';
     if (!sessions.opensSession(session)) return 'execute';
     return sessions.countForOwner(principal) < access.userLimit(principal, 'sessions') ? 'execute' : 'SESSION_LIMIT';
   }
 
   /** Whether the lock that guards the command still has the same holder. */
-  private isGuardHeld({ guard }: ClientCommand): boolean {
+  private isGuardSatisfied({ guard }: ClientCommand): boolean {
     if (guard === undefined) return true;
-    return liveHead(this.scope.memtables.head(guard.key))?.createRevision === guard.createRevision;
+    return liveHead(this.state.memtables.head(guard.key))?.createRevision === guard.createRevision;
   }
 
   /** Whether all ranges that the command needs have been fetched. If not, sets `context.neededRange`. */
@@ -177,9 +177,9 @@ export class Executor {
     operation: ClientOperation,
     rule: OperationRule<ClientOperation>,
   ): boolean {
-    if (rule.neededRange === undefined) return true;
-    const needed = rule.neededRange(this.scope, context, operation);
-    context.neededRange = needed === 'nextTick' ? undefined : needed;
+    if (rule.nextFetch === undefined) return true;
+    const needed = rule.nextFetch(this.state, context, operation);
+    context.rangeToFetch = needed === 'nextTick' ? undefined : needed;
     return needed === undefined;
   }
 }

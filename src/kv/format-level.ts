@@ -59,10 +59,10 @@ export const formatLevels = { min: 1, max: 10 } as const;
 export const memberChangesLevel = 5;
 
 /** Access control can be set up from this level on. */
-export const accessLevel = 8;
+export const accessControlLevel = 8;
 
 /** The etcd API is served from this level on. */
-export const etcdLevel = 9;
+export const etcdApiLevel = 9;
 
 /** From this level on, the bootstrap entry can hold users, roles and tokens, and enable access control. */
 export const initialAccessLevel = 10;
@@ -85,10 +85,10 @@ export const commandLevels: CommandLevels = {
   deadlinePages: 6,
   distinctKeys: 7,
   raiseRevision: 7,
-  changeAccess: accessLevel,
-  login: accessLevel,
-  beginRevisions: etcdLevel,
-  etcdOption: etcdLevel,
+  changeAccess: accessControlLevel,
+  login: accessControlLevel,
+  beginRevisions: etcdApiLevel,
+  etcdOption: etcdApiLevel,
   slidingLogin: 10,
   largeBulkDelete: 10,
   renewalRights: 10,
@@ -130,7 +130,7 @@ export function extendsLogins(operation: ClientOperation): boolean {
 function usesEtcdOption(part: ClientOperation | TransactionStep): boolean {
   switch (part.kind) {
     case 'put':
-      return part.keepValue === true || part.keepLease === true || isLarge(part.value);
+      return part.keepValue === true || part.keepLease === true || isLargeValue(part.value);
     case 'deleteRange':
       return part.bulk === true;
     case 'compact':
@@ -141,7 +141,7 @@ function usesEtcdOption(part: ClientOperation | TransactionStep): boolean {
       return true;
     case 'transaction':
       return (
-        part.compare.some((compare) => compare.kind === 'value' && isLarge(compare.value)) ||
+        part.compare.some((compare) => compare.kind === 'value' && isLargeValue(compare.value)) ||
         part.success.some(usesEtcdOption) ||
         part.failure.some(usesEtcdOption)
       );
@@ -163,23 +163,23 @@ function usesEtcdOption(part: ClientOperation | TransactionStep): boolean {
 }
 
 /**
- * Whether the value exceeds the normal size limit, so that only software that supports `etcdLevel` can store
+ * Whether the value exceeds the normal size limit, so that only software that supports `etcdApiLevel` can store
  * or decode it.
  */
-export function isLarge(value: Uint8Array): boolean {
+export function isLargeValue(value: Uint8Array): boolean {
   return value.length > kvLimits.valueBytesMax;
 }
 
 function putsWithLease(operation: ClientOperation): boolean {
-  if (operation.kind === 'transaction') return hasLeases(operation);
+  if (operation.kind === 'transaction') return hasLeasedPuts(operation);
   return operation.kind === 'put' && operation.leaseId !== undefined;
 }
 
-function hasLeases({ success, failure }: TransactionOperation): boolean {
+function hasLeasedPuts({ success, failure }: TransactionOperation): boolean {
   for (const steps of [success, failure]) {
     for (const step of steps) {
       if (step.kind === 'transaction') {
-        if (hasLeases(step)) return true;
+        if (hasLeasedPuts(step)) return true;
       } else if ('leaseId' in step && step.leaseId !== undefined) {
         return true;
       }
@@ -192,7 +192,7 @@ function hasLeases({ success, failure }: TransactionOperation): boolean {
  * Throws `FORMAT` for a level that the software does not support. This is not corruption and triggers no
  * repair. `what` is the part of the message before the level.
  */
-export function checkKnownLevel(
+export function checkSupportedLevel(
   level: number,
   { formatLevelMax }: Pick<FormatSupport, 'formatLevelMax'>,
   what: string,

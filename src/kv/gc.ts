@@ -10,7 +10,7 @@
 
 import { assert } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
-import type { Done } from '../base/env.js';
+import type { DoneCallback } from '../base/env.js';
 import type { Revision } from './commands.js';
 import { catchKvorumError } from './records/failure.js';
 import {
@@ -22,7 +22,7 @@ import {
   parseHistoryKey,
   gcProgressKey,
   subRevisionMax,
-  supersededEnd,
+  supersededPrefixEnd,
   tombstoneKey,
   versionKey,
   versionPrefix,
@@ -34,7 +34,7 @@ import { decodeVersion, readVersionKey } from './records/version-record.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from './store.js';
 
 /** Records deleted per batch. A revision is never split, so a batch may hold more. */
-const sliceRecords = 8_192;
+const sliceRecordsMax = 8_192;
 /** Records per fetch of `warmPageCache`. A flush waits for the fetch in progress. */
 const warmedRecordsMax = 256;
 
@@ -42,7 +42,7 @@ const warmedRecordsMax = 256;
 interface DeletionBatch {
   throughRevision: Revision;
   readonly supersededPositions: HistoryPosition[];
-  readonly deletions: HistoryPosition[];
+  readonly tombstonePositions: HistoryPosition[];
   /** The keys of `G/` records that are fully processed. */
   readonly supersededKeys: ByteString[];
 }
@@ -53,9 +53,9 @@ export class GarbageCollector {
   /** The progress recorded in the store. */
   private storedProgress: GcProgress = noGcProgress;
   /** Garbage through this revision is deleted, even if the store's record does not show it yet. */
-  private collectedThrough: Revision = 0;
+  private collectedThroughRevision: Revision = 0;
   /** The next batch, ready to be written. */
-  private slice: DeletionBatch | undefined;
+  private pendingDeletions: DeletionBatch | undefined;
   private isReadingSlice = false;
   /** The compacted revision when the current pass began. A pass ends when no garbage is left. */
   private passTargetRevision: Revision | undefined;
@@ -69,46 +69,46 @@ export class GarbageCollector {
   /** Resumes from the stored progress. The last batch may have been interrupted, so it is repeated. */
   beginPass(stored: GcProgress): void {
     this.storedProgress = stored;
-    this.collectedThrough = stored.doneThroughRevision;
+    this.collectedThroughRevision = stored.doneThroughRevision;
   }
 
   /** History records through this revision may be missing from the store. */
-  get startedThrough(): Revision {
+  get startedThroughRevision(): Revision {
     return this.storedProgress.startedThroughRevision;
   }
 
   /** Whether there is work to do and no batch is in progress. */
-  get isDue(): boolean {
-    if (this.isReadingSlice || this.slice !== undefined) return false;
+  get isCollectionDue(): boolean {
+    if (this.isReadingSlice || this.pendingDeletions !== undefined) return false;
     return (
-      this.collectedThrough < this.compactedRevision() ||
+      this.collectedThroughRevision < this.compactedRevision() ||
       this.storedProgress.doneThroughRevision !== this.storedProgress.startedThroughRevision
     );
   }
 
   /** True from when a compaction overtakes the current pass until no garbage is left. */
-  get isBehind(): boolean {
+  get hasBacklog(): boolean {
     return this.passTargetRevision !== undefined && this.compactedRevision() > this.passTargetRevision;
   }
 
   /** Collects the next batch. `done` gets CORRUPT or a store error. */
-  readSlice(done: Done): void {
-    assert(this.isDue, 'garbage collection is not due');
+  readSlice(done: DoneCallback): void {
+    assert(this.isCollectionDue, 'garbage collection is not due');
     this.isReadingSlice = true;
     this.passTargetRevision ??= this.compactedRevision();
-    const slice: DeletionBatch = {
-      throughRevision: this.collectedThrough,
+    const pendingDeletions: DeletionBatch = {
+      throughRevision: this.collectedThroughRevision,
       supersededPositions: [],
-      deletions: [],
+      tombstonePositions: [],
       supersededKeys: [],
     };
-    this.readSuperseded(slice, this.compactedRevision(), (error) => {
-      const finish: Done = (failure) => {
+    this.readSuperseded(pendingDeletions, this.compactedRevision(), (error) => {
+      const finish: DoneCallback = (failure) => {
         this.isReadingSlice = false;
-        if (failure === undefined) this.slice = slice;
+        if (failure === undefined) this.pendingDeletions = pendingDeletions;
         done(failure);
       };
-      if (error === undefined) this.warmPageCache(slice.deletions, 0, finish);
+      if (error === undefined) this.warmPageCache(pendingDeletions.tombstonePositions, 0, finish);
       else finish(error);
     });
   }
@@ -118,33 +118,37 @@ export class GarbageCollector {
    * completion.
    */
   takeDeletions(): Iterable<StoreOperation> {
-    const { slice, collectedThrough } = this;
-    assert(slice !== undefined, 'no garbage collection batch was gathered');
-    const isEmpty = slice.supersededPositions.length === 0 && slice.deletions.length === 0;
-    // `startedThrough` never decreases, because a restore or an interrupted collection may have left gaps in history
+    const { pendingDeletions, collectedThroughRevision } = this;
+    assert(pendingDeletions !== undefined, 'no garbage collection batch was gathered');
+    const isEmpty =
+      pendingDeletions.supersededPositions.length === 0 && pendingDeletions.tombstonePositions.length === 0;
+    // `startedThroughRevision` never decreases, because a restore or an interrupted collection may have left gaps in history
     // beyond this slice.
-    const startedThroughRevision = Math.max(this.storedProgress.startedThroughRevision, slice.throughRevision);
+    const startedThroughRevision = Math.max(
+      this.storedProgress.startedThroughRevision,
+      pendingDeletions.throughRevision,
+    );
     this.storedProgress = {
       startedThroughRevision,
-      doneThroughRevision: isEmpty ? slice.throughRevision : collectedThrough,
+      doneThroughRevision: isEmpty ? pendingDeletions.throughRevision : collectedThroughRevision,
     };
     const { store, storedProgress } = this;
-    return { [Symbol.iterator]: () => deleteOperations(store, slice, storedProgress) };
+    return { [Symbol.iterator]: () => deleteOperations(store, pendingDeletions, storedProgress) };
   }
 
   /** Records that the batch is durable. */
   onBatchWritten(): void {
-    assert(this.slice !== undefined, 'a garbage collection batch completed but none was started');
-    this.collectedThrough = this.slice.throughRevision;
-    this.slice = undefined;
-    if (this.collectedThrough >= this.compactedRevision()) this.passTargetRevision = undefined;
+    assert(this.pendingDeletions !== undefined, 'a garbage collection batch completed but none was started');
+    this.collectedThroughRevision = this.pendingDeletions.throughRevision;
+    this.pendingDeletions = undefined;
+    if (this.collectedThroughRevision >= this.compactedRevision()) this.passTargetRevision = undefined;
   }
 
   /**
    * Reads ahead the records that `deleteOperations` reads synchronously. The results are not kept,
    * because a flush may change a tombstone.
    */
-  private warmPageCache(deletions: readonly HistoryPosition[], offset: number, done: Done): void {
+  private warmPageCache(deletions: readonly HistoryPosition[], offset: number, done: DoneCallback): void {
     const isSlow = [versionPrefix, livePrefix].some((prefix) => this.store.isSlow?.(prefix) === true);
     if (offset >= deletions.length || !isSlow) return done(undefined);
     const end = offset + warmedRecordsMax;
@@ -164,10 +168,10 @@ export class GarbageCollector {
   }
 
   /** Reads `G/` records until the slice is full. */
-  private readSuperseded(slice: DeletionBatch, compacted: Revision, done: Done): void {
-    if (slice.throughRevision >= compacted || sliceSize(slice) >= sliceRecords) return done(undefined);
+  private readSuperseded(slice: DeletionBatch, compacted: Revision, done: DoneCallback): void {
+    if (slice.throughRevision >= compacted || deletionCount(slice) >= sliceRecordsMax) return done(undefined);
     const start = supersededKey(slice.throughRevision + 1);
-    this.store.fetchRange({ start, end: supersededEnd, limit: 1, reverse: false }, (error, [record]) => {
+    this.store.fetchRange({ start, end: supersededPrefixEnd, limit: 1, reverse: false }, (error, [record]) => {
       if (error !== undefined) return done(error);
       let listedFrom: Revision = Infinity;
       const corruption = catchKvorumError(() => {
@@ -182,7 +186,7 @@ export class GarbageCollector {
   }
 
   /** Scans history after `position` until the slice is full, stopping at a revision boundary. */
-  private readHistory(slice: DeletionBatch, position: HistoryPosition, through: Revision, done: Done): void {
+  private readHistory(slice: DeletionBatch, position: HistoryPosition, through: Revision, done: DoneCallback): void {
     this.store.fetchRange(historyPageRange(position, through), (error, records) => {
       if (error !== undefined) return done(error);
       let next = position;
@@ -190,7 +194,7 @@ export class GarbageCollector {
       const corruption = catchKvorumError(() => {
         for (const { key: storeKey, value } of records) {
           const here = parseHistoryKey(storeKey) ?? position;
-          isFull = here.revision > next.revision && sliceSize(slice) >= sliceRecords;
+          isFull = here.revision > next.revision && deletionCount(slice) >= sliceRecordsMax;
           if (isFull) return;
           next = here;
           const { revision, sub } = here;
@@ -206,14 +210,14 @@ export class GarbageCollector {
   }
 }
 
-function sliceSize({ supersededPositions, deletions }: DeletionBatch): number {
-  return supersededPositions.length + deletions.length;
+function deletionCount({ supersededPositions, tombstonePositions }: DeletionBatch): number {
+  return supersededPositions.length + tombstonePositions.length;
 }
 
 function addVersionToSlice(slice: DeletionBatch, version: PredecessorLink): void {
   const { revision, sub, deleted, previousRevision, previousSub } = version;
   if (previousRevision !== 0) slice.supersededPositions.push({ revision: previousRevision, sub: previousSub });
-  if (deleted) slice.deletions.push({ revision, sub });
+  if (deleted) slice.tombstonePositions.push({ revision, sub });
 }
 
 /** Adds a `G/` record to the slice unless there is a gap before it. Returns the record's first revision. */
@@ -230,12 +234,12 @@ function addSupersededToSlice(slice: DeletionBatch, { key, value }: StoreRecord,
 
 function* deleteOperations(
   store: OrderedStore,
-  { supersededPositions, deletions, supersededKeys }: DeletionBatch,
+  { supersededPositions, tombstonePositions, supersededKeys }: DeletionBatch,
   stored: GcProgress,
 ): Generator<StoreOperation> {
   yield { type: 'put', key: gcProgressKey, value: encodeGcProgress(stored) };
   for (const key of supersededKeys) yield { type: 'delete', key };
-  for (const { revision, sub } of deletions) {
+  for (const { revision, sub } of tombstonePositions) {
     const storeKey = versionKey(revision, sub);
     const record = store.getSync(storeKey);
     // An earlier process deleted this record and exited before recording its progress.
@@ -247,5 +251,5 @@ function* deleteOperations(
     if (isNewest) yield { type: 'delete', key: deletedKey };
   }
   for (const { revision, sub } of supersededPositions) yield { type: 'delete', key: versionKey(revision, sub) };
-  for (const { revision, sub } of deletions) yield { type: 'delete', key: versionKey(revision, sub) };
+  for (const { revision, sub } of tombstonePositions) yield { type: 'delete', key: versionKey(revision, sub) };
 }

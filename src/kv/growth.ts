@@ -37,7 +37,7 @@ export interface DataGrowthEstimate {
   /** Every value that it writes is attached to a lease. */
   readonly areAllWritesLeased: boolean;
   /** It requires the revision of an existing key that it does not write, such as the claim of a task. */
-  readonly isFenced: boolean;
+  readonly hasGuardCompare: boolean;
 }
 
 /** The most that an operation can add to any state. It needs no reads. */
@@ -53,13 +53,13 @@ export function estimateGrowth(
   const selected = new GrowthEstimator(source, 'selected');
   const bytes = selected.estimateStep(operation);
   const worstCaseBytes = new GrowthEstimator(source, 'all').estimateStep(operation);
-  const { hasDeletes, areAllWritesLeased, fenceKeys, writtenKeys } = selected;
+  const { hasDeletes, areAllWritesLeased, guardKeys, writtenKeys } = selected;
   return {
     bytes,
     worstCaseBytes,
     hasDeletes,
     areAllWritesLeased,
-    isFenced: fenceKeys.some((key) => !writtenKeys.has(key)),
+    hasGuardCompare: guardKeys.some((key) => !writtenKeys.has(key)),
   };
 }
 
@@ -92,23 +92,23 @@ function sumStepGrowth(steps: readonly TransactionStep[], measure: (step: Transa
 class GrowthEstimator {
   hasDeletes = false;
   areAllWritesLeased = true;
-  readonly fenceKeys: ByteString[] = [];
+  readonly guardKeys: ByteString[] = [];
   readonly writtenKeys = new Set<ByteString>();
   private readonly source: CurrentKeyReader;
-  private readonly branches: 'selected' | 'all';
+  private readonly branchesToEstimate: 'selected' | 'all';
   /** The keys whose deletion is counted on the current path. A transaction may delete a key twice. */
   private freedKeys = new Set<ByteString>();
 
-  constructor(source: CurrentKeyReader, branches: 'selected' | 'all') {
+  constructor(source: CurrentKeyReader, branchesToEstimate: 'selected' | 'all') {
     this.source = source;
-    this.branches = branches;
+    this.branchesToEstimate = branchesToEstimate;
   }
 
   readonly estimateStep = (step: TransactionStep): number =>
-    step.kind === 'transaction' ? this.estimateTransaction(step) : this.estimatePlainStep(step);
+    step.kind === 'transaction' ? this.estimateTransaction(step) : this.estimateLeafStep(step);
 
   private estimateTransaction({ compare, success, failure }: TransactionOperation): number {
-    const outcomes = this.branches === 'all' ? [undefined] : compare.map((one) => this.evaluate(one));
+    const outcomes = this.branchesToEstimate === 'all' ? [undefined] : compare.map((one) => this.evaluate(one));
     if (outcomes.includes(false)) return sumStepGrowth(failure, this.estimateStep);
     if (!outcomes.includes(undefined)) return sumStepGrowth(success, this.estimateStep);
     const before = failure.length === 0 ? undefined : new Set(this.freedKeys);
@@ -126,11 +126,11 @@ class GrowthEstimator {
     if (compare.kind === 'unchanged' || compare.kind === 'value' || isSpan(compare.of)) return undefined;
     const isTrue = numberCompareHolds(compare, this.source.liveHead(compare.of));
     const isFence = compare.kind === 'modRevision' && compare.relation === '=' && compare.number > 0;
-    if (isTrue && isFence) this.fenceKeys.push(compare.of);
+    if (isTrue && isFence) this.guardKeys.push(compare.of);
     return isTrue;
   }
 
-  private estimatePlainStep(step: LeafStep): number {
+  private estimateLeafStep(step: LeafStep): number {
     switch (step.kind) {
       case 'put':
         return this.estimatePut(step);
@@ -157,7 +157,8 @@ class GrowthEstimator {
     const head = this.source.liveHead(step.key);
     this.writtenKeys.add(step.key);
     this.areAllWritesLeased &&= step.leaseId !== undefined;
-    if (step.keepValue === true || (this.branches === 'selected' && !conditionHolds(step.condition, head))) return 0;
+    if (step.keepValue === true || (this.branchesToEstimate === 'selected' && !conditionHolds(step.condition, head)))
+      return 0;
     return head === undefined ? stepGrowthBytesMax(step) : step.value.length - head.valueBytes;
   }
 

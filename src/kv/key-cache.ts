@@ -11,7 +11,7 @@
 
 import {
   matchesByteStringAt,
-  pooledCopy,
+  copyToPooled,
   uint32At,
   writeByteString,
   putUint32,
@@ -23,14 +23,14 @@ import { headBytes, readHead, writeHead, type KeyHead } from './records/schema.j
 // key, head and value, and possibly unused space left from an earlier state.
 const slotOffset = 4;
 const keyLengthOffset = 8;
-const isUsedOffset = 12;
-const hasValueOffset = 13;
+const usedFlagOffset = 12;
+const valueFlagOffset = 13;
 const keyOffset = 14;
 
 /** A slot is two words: the key's hash, and the offset of its record plus 1 (0 if the slot is free). */
-const slotWords = 2;
+const wordsPerSlot = 2;
 /** Eight slots, which is one CPU cache line. */
-const bucketWords = 16;
+const wordsPerBucket = 16;
 /** One bucket per this many cache bytes. With the smallest records, two thirds of the slots are in use. */
 const bytesPerBucket = 512;
 const noSlot = -1;
@@ -39,9 +39,9 @@ const noSlot = -1;
  * Values up to this size are cached without a further admission check. It is also the most unused space that
  * a record keeps when the key's state shrinks.
  */
-const smallValueBytes = 4_096;
+const smallValueBytesMax = 4_096;
 /** A value larger than this fraction of the cache is always read from the store. */
-const valueShareMax = 1 / 32;
+const valueFractionMax = 1 / 32;
 /**
  * The initial size of the cache. Most stores are small, so the cache grows only when it is full or too small
  * for a value.
@@ -51,7 +51,7 @@ const initialBytesMax = 131_072;
  * A full cache admits every seventh new key. Otherwise a cyclic scan over more keys than fit would always
  * evict a key that is needed sooner, and never get a hit.
  */
-const admissionInterval = 7;
+const admitEveryNthKey = 7;
 /**
  * Bounds the work of one eviction when all records are in use: recently used records get a second chance only
  * up to the new record's length plus this many bytes.
@@ -77,7 +77,7 @@ export class KeyCache {
     const { ring } = this;
     const at = ring.find(key);
     if (at === noSlot) return undefined;
-    ring.records[at + isUsedOffset] = 1;
+    ring.records[at + usedFlagOffset] = 1;
     return readHead(ring.records, at + keyOffset + key.length);
   }
 
@@ -85,9 +85,9 @@ export class KeyCache {
   getValue(key: ByteString, head: KeyHead): Uint8Array | undefined {
     const { ring } = this;
     const at = ring.find(key);
-    if (at === noSlot || ring.records[at + hasValueOffset] === 0) return undefined;
+    if (at === noSlot || ring.records[at + valueFlagOffset] === 0) return undefined;
     const valueAt = at + keyOffset + key.length + headBytes(head);
-    return pooledCopy(ring.records.subarray(valueAt, valueAt + head.valueBytes));
+    return copyToPooled(ring.records.subarray(valueAt, valueAt + head.valueBytes));
   }
 
   /** Records the latest state of a key. Must be called for every write. */
@@ -99,10 +99,10 @@ export class KeyCache {
   /** Caches the value of the key's latest state. The caller has verified its checksum. */
   setValue(key: ByteString, head: KeyHead, value: Uint8Array): void {
     const at = this.ring.find(key);
-    if (at === noSlot || this.ring.records[at + hasValueOffset] === 1) return;
-    if (value.length > smallValueBytes) {
-      if (value.length > this.bytesMax * valueShareMax) return;
-      if (value.length > this.ring.capacityBytes * valueShareMax) this.grow();
+    if (at === noSlot || this.ring.records[at + valueFlagOffset] === 1) return;
+    if (value.length > smallValueBytesMax) {
+      if (value.length > this.bytesMax * valueFractionMax) return;
+      if (value.length > this.ring.capacityBytes * valueFractionMax) this.grow();
       if (!this.ring.shouldAdmitNewKey()) return;
     }
     this.write(key, head, value);
@@ -118,7 +118,7 @@ export class KeyCache {
     const at = ring.reserve(key, valueAt + (value?.length ?? 0));
     if (at === noSlot) return;
     writeHead(ring.records, head, at + keyOffset + key.length);
-    ring.records[at + hasValueOffset] = value === undefined ? 0 : 1;
+    ring.records[at + valueFlagOffset] = value === undefined ? 0 : 1;
     if (value !== undefined) ring.records.set(value, at + valueAt);
   }
 }
@@ -144,7 +144,7 @@ class RingBuffer {
   constructor(bytes: number) {
     this.capacityBytes = bytes;
     this.bucketCount = Math.max(1, Math.floor(bytes / bytesPerBucket));
-    this.slots = new Int32Array(this.bucketCount * bucketWords);
+    this.slots = new Int32Array(this.bucketCount * wordsPerBucket);
     this.records = Buffer.allocUnsafeSlow(Math.max(0, bytes - this.slots.byteLength));
   }
 
@@ -155,7 +155,7 @@ class RingBuffer {
   /** Whether to admit a key that is not cached. */
   shouldAdmitNewKey(): boolean {
     if (!this.isFull) return true;
-    this.admissionCount = (this.admissionCount + 1) % admissionInterval;
+    this.admissionCount = (this.admissionCount + 1) % admitEveryNthKey;
     return this.admissionCount === 0;
   }
 
@@ -180,20 +180,20 @@ class RingBuffer {
       // Reuse the record only if little of it stays unused. This releases the space of a large value, which
       // may never be read again.
       const spareBytes = uint32At(records, before) - length;
-      if (spareBytes >= 0 && spareBytes <= smallValueBytes) return before;
+      if (spareBytes >= 0 && spareBytes <= smallValueBytesMax) return before;
       slots[this.lastSlot + 1] = 0;
       this.lastSlot = noSlot;
     }
     if (length > records.length) return noSlot;
     const at = this.allocate(length);
-    const slot = this.slotFor(this.lastHash);
+    const slot = this.chooseSlot(this.lastHash);
     slots[slot] = this.lastHash;
     slots[slot + 1] = at + 1;
     this.lastSlot = slot;
     putUint32(records, length, at);
     putUint32(records, slot, at + slotOffset);
     putUint32(records, key.length, at + keyLengthOffset);
-    records[at + isUsedOffset] = 0;
+    records[at + usedFlagOffset] = 0;
     writeByteString(records, at + keyOffset, key);
     return at;
   }
@@ -204,8 +204,8 @@ class RingBuffer {
 
   private findSlot(key: ByteString, hash: number): number {
     const { records, slots } = this;
-    const first = (hash % this.bucketCount) * bucketWords;
-    for (let slot = first; slot < first + bucketWords; slot += slotWords) {
+    const first = (hash % this.bucketCount) * wordsPerBucket;
+    for (let slot = first; slot < first + wordsPerBucket; slot += wordsPerSlot) {
       if (slots[slot] !== hash) continue;
       const at = this.recordOffset(slot);
       if (at === noSlot || uint32At(records, at + keyLengthOffset) !== key.length) continue;
@@ -215,12 +215,12 @@ class RingBuffer {
   }
 
   /** Picks a slot in the hash's bucket: a free one, else preferably one whose key was not used recently. */
-  private slotFor(hash: number): number {
-    const first = (hash % this.bucketCount) * bucketWords;
-    const end = first + bucketWords;
-    for (let slot = first; slot < end; slot += slotWords) if (this.recordOffset(slot) === noSlot) return slot;
-    for (let slot = first; slot < end; slot += slotWords) {
-      if (this.records[this.recordOffset(slot) + isUsedOffset] === 0) return slot;
+  private chooseSlot(hash: number): number {
+    const first = (hash % this.bucketCount) * wordsPerBucket;
+    const end = first + wordsPerBucket;
+    for (let slot = first; slot < end; slot += wordsPerSlot) if (this.recordOffset(slot) === noSlot) return slot;
+    for (let slot = first; slot < end; slot += wordsPerSlot) {
+      if (this.records[this.recordOffset(slot) + usedFlagOffset] === 0) return slot;
     }
     return first;
   }
@@ -253,11 +253,11 @@ class RingBuffer {
     const slot = uint32At(records, at + slotOffset);
     this.oldestOffset += uint32At(records, at);
     if (this.recordOffset(slot) !== at) return 0;
-    if (!maySpare || records[at + isUsedOffset] === 0) {
+    if (!maySpare || records[at + usedFlagOffset] === 0) {
       slots[slot + 1] = 0;
       return 0;
     }
-    records[at + isUsedOffset] = 0;
+    records[at + usedFlagOffset] = 0;
     records.copyWithin(this.writeOffset, at, this.oldestOffset);
     slots[slot + 1] = this.writeOffset + 1;
     this.writeOffset += this.oldestOffset - at;

@@ -3,7 +3,7 @@
 // just long enough to reach V8's old generation, leaving 700 bytes of garbage there per put. Because blocks
 // are reused, only the flush batch may receive views into them.
 
-import { lowerBound, pooledBytes, uint32At, putUint32, type ByteString } from '../base/bytes.js';
+import { lowerBound, allocatePooled, uint32At, putUint32, type ByteString } from '../base/bytes.js';
 import type { KeySpan, Revision } from './commands.js';
 import { checksumBytes, writeChecksum } from './records/checksum.js';
 import {
@@ -54,20 +54,20 @@ type StoredVersion = Version | number;
 
 export class Memtable {
   /** The estimated size of this memtable in the flush batch. */
-  bytes = 0;
+  sizeBytes = 0;
   private readonly spareBlocks: Buffer[];
   private readonly blocks: Buffer[] = [];
   /** Bytes used in the last block. */
-  private usedBytes = blockBytes;
+  private lastBlockUsedBytes = blockBytes;
   // Three parallel arrays, sorted by revision and then by `sub`, the position of a write within its revision.
   private readonly revisions: Revision[] = [];
   private readonly subRevisions: number[] = [];
   private readonly versions: StoredVersion[] = [];
   /** The newest version or tombstone of each key. */
-  private readonly heads = new Map<ByteString, StoredVersion>();
+  private readonly headsByKey = new Map<ByteString, StoredVersion>();
   /** Keys that have or had a tombstone, so the store may hold a tombstone (`T/`) record for them. */
   private readonly everDeletedKeys = new Set<ByteString>();
-  /** Invariant: `sortedKeys` and `unsortedKeys` together are the keys of `heads`, each once. */
+  /** Invariant: `sortedKeys` and `unsortedKeys` together are the keys of `headsByKey`, each once. */
   private sortedKeys: ByteString[] = [];
   private unsortedKeys: ByteString[] = [];
 
@@ -87,11 +87,11 @@ export class Memtable {
     this.revisions.push(version.modRevision);
     this.subRevisions.push(version.sub);
     this.versions.push(stored);
-    const { size } = this.heads;
-    this.heads.set(key, stored);
-    if (this.heads.size > size) this.unsortedKeys.push(key);
+    const { size } = this.headsByKey;
+    this.headsByKey.set(key, stored);
+    if (this.headsByKey.size > size) this.unsortedKeys.push(key);
     if (version.deleted) this.everDeletedKeys.add(key);
-    this.bytes += versionOverheadBytes + 2 * key.length + valueBytes;
+    this.sizeBytes += versionOverheadBytes + 2 * key.length + valueBytes;
   }
 
   /**
@@ -104,13 +104,13 @@ export class Memtable {
 
   /** The key's latest state in this memtable. */
   head(key: ByteString): KeyHead | undefined {
-    const stored = this.heads.get(key);
+    const stored = this.headsByKey.get(key);
     return stored === undefined ? undefined : this.unpackHead(stored);
   }
 
   /** Like `head`, with the value and the link to the previous version. */
   newestVersion(key: ByteString): Version | undefined {
-    const stored = this.heads.get(key);
+    const stored = this.headsByKey.get(key);
     return stored === undefined ? undefined : this.unpackVersion(stored);
   }
 
@@ -166,11 +166,11 @@ export class Memtable {
       const value = this.toVersionRecord(this.versions[at] as StoredVersion);
       yield { type: 'put', key: versionKey(revision, sub), value };
       const full = superseded.add(readPredecessorLink(value, revision, sub));
-      if (full !== undefined) yield supersededOperation(full);
+      if (full !== undefined) yield putSupersededRecord(full);
     }
     const rest = superseded.end();
-    if (rest !== undefined) yield supersededOperation(rest);
-    for (const { 0: key, 1: stored } of this.heads) {
+    if (rest !== undefined) yield putSupersededRecord(rest);
+    for (const { 0: key, 1: stored } of this.headsByKey) {
       const wasDeleted = this.everDeletedKeys.has(key);
       if (wasDeleted && this.unpackHead(stored).deleted) {
         yield { type: 'delete', key: liveKey(key) };
@@ -193,14 +193,14 @@ export class Memtable {
   private packVersion(version: Version): number {
     const versionAt = headOffset + headBytes(version) + checksumBytes;
     const length = versionAt + versionRecordBytes(version);
-    if (this.usedBytes + length > blockBytes) {
-      this.blocks.push(this.spareBlocks.pop() ?? pooledBytes(blockBytes));
-      this.usedBytes = 0;
+    if (this.lastBlockUsedBytes + length > blockBytes) {
+      this.blocks.push(this.spareBlocks.pop() ?? allocatePooled(blockBytes));
+      this.lastBlockUsedBytes = 0;
     }
     const number = this.blocks.length - 1;
     const block = this.blocks[number] as Buffer;
-    const at = this.usedBytes;
-    this.usedBytes += length;
+    const at = this.lastBlockUsedBytes;
+    this.lastBlockUsedBytes += length;
     putUint32(block, at + versionAt, at);
     putUint32(block, at + length, at + endOffset);
     writeHead(block, version, at + headOffset);
@@ -257,7 +257,7 @@ export class Memtable {
 }
 
 /** Writes a record of superseded versions, which garbage collection reads instead of scanning history. */
-function supersededOperation(superseded: SupersededRecord): StoreOperation {
+function putSupersededRecord(superseded: SupersededRecord): StoreOperation {
   return { type: 'put', key: supersededKey(superseded.lastRevision), value: encodeSuperseded(superseded) };
 }
 

@@ -5,9 +5,9 @@
 // started. A flushed memtable is therefore kept until all such fetches have ended. Memtables are dropped
 // oldest first; otherwise an older one would hide newer data.
 
-import { assert, defined } from '../base/assert.js';
+import { assert, assertDefined } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
-import type { Done } from '../base/env.js';
+import type { DoneCallback } from '../base/env.js';
 import type { KeyRecord, KeySpan, Revision } from './commands.js';
 import {
   decodeLive,
@@ -35,7 +35,7 @@ const absentKeysMax = 512;
  * Identifies an open fetch, and keeps in memory the memtables that the fetch may need. A hold is released
  * once the fetched records have been merged.
  */
-export type FetchHold = number;
+export type FetchPin = number;
 
 /** The newest state of a key within a range. */
 export interface KeyWithHead {
@@ -68,9 +68,9 @@ export class Memtables {
    * For each durable memtable, oldest first: the number of the first hold that was opened after the memtable
    * became durable, and so does not need it.
    */
-  private readonly firstHoldAfterFlush: FetchHold[] = [];
-  private readonly openHolds = new Set<FetchHold>();
-  private nextHold: FetchHold = 1;
+  private readonly firstPinAfterFlush: FetchPin[] = [];
+  private readonly openPins = new Set<FetchPin>();
+  private nextPinId: FetchPin = 1;
   private readonly keyCache: KeyCache;
   private readonly prefixCache: PrefixCache;
   /**
@@ -99,12 +99,12 @@ export class Memtables {
 
   /** The number of durable memtables pinned by open fetches. */
   get pinnedCount(): number {
-    return this.firstHoldAfterFlush.length;
+    return this.firstPinAfterFlush.length;
   }
 
   /** Memory used by the key cache and, as an estimate, by all memtables. */
   get memoryBytes(): Record<'keys' | 'groups', number> {
-    return { keys: this.keyCache.usedBytes, groups: this.memtables.reduce((sum, { bytes }) => sum + bytes, 0) };
+    return { keys: this.keyCache.usedBytes, groups: this.memtables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) };
   }
 
   /** Adds a version or a tombstone to the active memtable. */
@@ -117,18 +117,18 @@ export class Memtables {
   }
 
   /**
-   * Call before a fetch that will be merged with the memtables. Until `closeHold`, it pins every memtable
+   * Call before a fetch that will be merged with the memtables. Until `releasePin`, it pins every memtable
    * that the fetch may miss in the store.
    */
-  openHold(): FetchHold {
-    const hold = this.nextHold++;
-    this.openHolds.add(hold);
+  acquirePin(): FetchPin {
+    const hold = this.nextPinId++;
+    this.openPins.add(hold);
     return hold;
   }
 
-  closeHold(hold: FetchHold): void {
-    assert(this.openHolds.delete(hold), `memtable hold ${hold} does not exist or was already released`);
-    this.dropUnneeded();
+  releasePin(hold: FetchPin): void {
+    assert(this.openPins.delete(hold), `memtable hold ${hold} does not exist or was already released`);
+    this.dropUnpinnedMemtables();
   }
 
   /**
@@ -136,12 +136,12 @@ export class Memtables {
    * is never called before this returns. A fetched head cannot become stale meanwhile: the hold keeps every later
    * write in the memtables, which are read first.
    */
-  prefetch(lookups: readonly Lookup[], done: Done): () => void {
-    const hold = this.openHold();
+  prefetch(lookups: readonly Lookup[], done: DoneCallback): () => void {
+    const hold = this.acquirePin();
     const discardRecords = this.reader.prefetch(lookups, done);
     return () => {
       discardRecords();
-      this.closeHold(hold);
+      this.releasePin(hold);
     };
   }
 
@@ -157,9 +157,9 @@ export class Memtables {
   /** Records that the frozen memtable's batch is durable. */
   markFlushed(): void {
     assert(this.frozenMemtable !== undefined, 'a flush completed but no memtable was frozen');
-    this.firstHoldAfterFlush.push(this.nextHold);
+    this.firstPinAfterFlush.push(this.nextPinId);
     this.frozenMemtable = undefined;
-    this.dropUnneeded();
+    this.dropUnpinnedMemtables();
   }
 
   /** The key's latest version or tombstone in any memtable. */
@@ -191,10 +191,10 @@ export class Memtables {
   }
 
   /** The record for a live `head` that was just looked up. Throws CORRUPT. */
-  recordForHead(key: ByteString, head: KeyHead): KeyRecord {
+  readRecordForHead(key: ByteString, head: KeyHead): KeyRecord {
     const cached = this.cachedRecord(key, head);
     if (cached !== undefined) return cached;
-    const found = verifyAgainstHead(head, this.version(key, head.modRevision, head.sub));
+    const found = verifyAgainstHead(head, this.readVersion(key, head.modRevision, head.sub));
     this.keyCache.setValue(key, head, found.value);
     return toKeyRecord(found);
   }
@@ -212,7 +212,7 @@ export class Memtables {
   }
 
   /** A version in history, from memory or the store. Throws CORRUPT if there is none. */
-  version(key: ByteString, revision: Revision, sub: number): Version {
+  readVersion(key: ByteString, revision: Revision, sub: number): Version {
     return (
       this.versionAtInMemory(revision, sub) ??
       decodeVersion(this.reader.get(versionKey(revision, sub)), key, revision, sub)
@@ -257,9 +257,9 @@ export class Memtables {
 
   /** The live keys of a span in ascending order, if the prefix cache has them. */
   cachedKeysInSpan(span: KeySpan): readonly KeyWithHead[] | undefined {
-    return this.prefixCache.keysOf(span)?.map((key) => {
+    return this.prefixCache.getKeys(span)?.map((key) => {
       const version = this.versionInMemory(key);
-      return { key, head: version ?? defined(this.head(key), 'a key that exists'), version };
+      return { key, head: version ?? assertDefined(this.head(key), 'a key that exists'), version };
     });
   }
 
@@ -371,15 +371,15 @@ export class Memtables {
     return reverse ? keys.slice(distinct - limit) : keys.slice(0, limit);
   }
 
-  private dropUnneeded(): void {
-    let oldestHold = this.nextHold;
-    for (const hold of this.openHolds) {
+  private dropUnpinnedMemtables(): void {
+    let oldestHold = this.nextPinId;
+    for (const hold of this.openPins) {
       // Holds are numbered upwards and a Set keeps their order, so the first one is the oldest.
       oldestHold = hold;
       break;
     }
-    while ((this.firstHoldAfterFlush[0] ?? Infinity) <= oldestHold) {
-      this.firstHoldAfterFlush.shift();
+    while ((this.firstPinAfterFlush[0] ?? Infinity) <= oldestHold) {
+      this.firstPinAfterFlush.shift();
       this.memtables.pop()?.release();
     }
   }

@@ -6,7 +6,7 @@
 // collection of history until the view is closed, or expire the view first.
 
 import type { ByteString } from '../base/bytes.js';
-import type { Done } from '../base/env.js';
+import type { DoneCallback } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { RecordSpool } from './record-spool.js';
 import { prefixRange, metadataPrefix, versionPrefix } from './records/schema.js';
@@ -15,8 +15,8 @@ import { orderedKinds, type TableKinds } from './tables/index.js';
 
 type FetchCallback = (error: Error | undefined, records: readonly StoreRecord[]) => void;
 
-const pageRecords = 1_024;
-const pageBytes = 262_144;
+const pageRecordsMax = 1_024;
+const pageBytesMax = 262_144;
 
 export class PinnedView implements StoreView {
   /**
@@ -28,7 +28,7 @@ export class PinnedView implements StoreView {
   private readonly prefixes: readonly ByteString[];
   private readonly onEnded: () => void;
   private spool = new RecordSpool();
-  /** The reads that are waiting for `capture` to finish; `undefined` once it has finished. */
+  /** The reads that are waiting for `captureTables` to finish; `undefined` once it has finished. */
   private waitingReads: (() => void)[] | undefined = [];
   private failure: Error | undefined;
 
@@ -46,10 +46,10 @@ export class PinnedView implements StoreView {
    * Copies the metadata and tables, which fixes the state that the view shows. No batch may be in progress
    * from this call until `done`.
    */
-  capture(done: () => void): void {
-    this.copy(0, '', (error) => {
+  captureTables(done: () => void): void {
+    this.copyTables(0, '', (error) => {
       if (error !== undefined) this.expire(error);
-      this.releaseWaiting();
+      this.runWaitingReads();
       done();
     });
   }
@@ -59,7 +59,7 @@ export class PinnedView implements StoreView {
     return this.store.getSync(key);
   }
 
-  warmPageCache(keys: readonly ByteString[], done: Done): void {
+  warmPageCache(keys: readonly ByteString[], done: DoneCallback): void {
     const slowKeys = keys.filter((key) => this.store.isSlow?.(key) === true);
     if (slowKeys.length === 0) done(undefined);
     else this.store.fetchMany(slowKeys, (error) => done(this.failure ?? error));
@@ -91,24 +91,24 @@ export class PinnedView implements StoreView {
     if (this.failure !== undefined) return;
     this.failure = error;
     this.spool = new RecordSpool();
-    this.releaseWaiting();
+    this.runWaitingReads();
     this.onEnded();
   }
 
-  private copy(position: number, after: ByteString, done: Done): void {
+  private copyTables(position: number, after: ByteString, done: DoneCallback): void {
     const prefix = this.prefixes[position];
     if (prefix === undefined) return done(undefined);
-    const page = { ...prefixRange(prefix, after, pageRecords), bytesMax: pageBytes };
+    const page = { ...prefixRange(prefix, after, pageRecordsMax), bytesMax: pageBytesMax };
     this.store.fetchRange(page, (error, records) => {
       if (error !== undefined || this.failure !== undefined) return done(error);
       const last = records.at(-1);
-      if (last === undefined) return this.copy(position + 1, '', done);
+      if (last === undefined) return this.copyTables(position + 1, '', done);
       this.spool.append(records);
-      this.copy(position, last.key, done);
+      this.copyTables(position, last.key, done);
     });
   }
 
-  private releaseWaiting(): void {
+  private runWaitingReads(): void {
     const { waitingReads = [] } = this;
     this.waitingReads = undefined;
     for (const read of waitingReads) read();
@@ -117,12 +117,12 @@ export class PinnedView implements StoreView {
 
 /** Returns the key prefixes of all tables. A view for a snapshot must copy all of them. */
 export function tablePrefixes(kinds: TableKinds): ByteString[] {
-  return orderedKinds(kinds).map(({ record }) => record.keyOrPrefix);
+  return orderedKinds(kinds).map(({ recordKind }) => recordKind.keyOrPrefix);
 }
 
 /** Opens a view of an idle store. The caller must not write to the store while the view is open. */
 export function openIdleStoreView(store: OrderedStore, tables: readonly ByteString[]): StoreView {
   const view = new PinnedView(store, tables);
-  view.capture(() => undefined);
+  view.captureTables(() => undefined);
   return view;
 }

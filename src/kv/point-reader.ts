@@ -3,7 +3,7 @@
 // that would block. The record is fetched and the lookup is repeated, so both paths run the same code.
 
 import type { ByteString } from '../base/bytes.js';
-import type { Done } from '../base/env.js';
+import type { DoneCallback } from '../base/env.js';
 import { PreviousValueDemand } from './previous-demand.js';
 import { catchKvorumError } from './records/failure.js';
 import { livePrefix, versionPrefix } from './records/schema.js';
@@ -76,7 +76,7 @@ export class PointReader {
    * Fetches the slow records that the lookups need, and serves them to all lookups until the returned function is
    * called. `done` is never called before this returns. Use `Memtables.prefetch`, which keeps them valid.
    */
-  prefetch(lookups: readonly Lookup[], done: Done): () => void {
+  prefetch(lookups: readonly Lookup[], done: DoneCallback): () => void {
     const records: FetchedRecords = new Map();
     this.prefetches.push(records);
     this.fetchRound(lookups.toReversed(), records, done, true);
@@ -96,7 +96,7 @@ export class PointReader {
   }
 
   /** `pending` is a stack. A lookup returns to it until it has all its records. */
-  private fetchRound(pending: Lookup[], records: FetchedRecords, done: Done, isFirst: boolean): void {
+  private fetchRound(pending: Lookup[], records: FetchedRecords, done: DoneCallback, isFirst: boolean): void {
     const blocked: Lookup[] = [];
     const keys = new Set<ByteString>();
     for (let count = 0; pending.length > 0 && blocked.length < roundKeysMax && count < roundLookupsMax; count++) {
@@ -116,7 +116,7 @@ export class PointReader {
     });
   }
 
-  private fetchInParallel(keys: readonly ByteString[], records: FetchedRecords, done: Done): void {
+  private fetchInParallel(keys: readonly ByteString[], records: FetchedRecords, done: DoneCallback): void {
     const size = Math.max(fetchKeysMin, Math.ceil(keys.length / roundFetchesMax));
     const fetchCount = Math.max(1, Math.ceil(keys.length / size));
     let finishedCount = 0;

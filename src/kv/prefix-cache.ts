@@ -8,7 +8,7 @@ import type { KeySpan } from './commands.js';
 /** Only prefixes that end with this separator are cached, so a write can find all prefixes of its key. */
 const separator = '/';
 /** The byte after the separator, which ends the span of such a prefix. */
-const afterSeparator = '0';
+const characterAfterSeparator = '0';
 
 /** The maximum number of separators in a prefix, because each write looks up every prefix of its key. */
 const depthMax = 16;
@@ -26,8 +26,8 @@ const overheadBytes = 64;
 
 export class PrefixCache {
   private readonly bytesMax: number;
-  private readonly prefixes = new Map<ByteString, Set<ByteString>>();
-  private bytes = 0;
+  private readonly keysByPrefix = new Map<ByteString, Set<ByteString>>();
+  private sizeBytes = 0;
 
   /** `cacheBytesMax` is the store's total cache budget. 0 disables the cache. */
   constructor(cacheBytesMax: number) {
@@ -35,8 +35,8 @@ export class PrefixCache {
   }
 
   /** The live keys of a span in ascending order, or `undefined` if the span is not cached. */
-  keysOf(span: KeySpan): readonly ByteString[] | undefined {
-    const keys = this.prefixes.get(span.start);
+  getKeys(span: KeySpan): readonly ByteString[] | undefined {
+    const keys = this.keysByPrefix.get(span.start);
     return keys === undefined || cacheablePrefix(span) === undefined ? undefined : [...keys].sort();
   }
 
@@ -45,45 +45,45 @@ export class PrefixCache {
     const prefix = cacheablePrefix(span);
     if (prefix === undefined || keys.length > keysMax || this.bytesMax === 0) return;
     this.evict(prefix);
-    this.prefixes.set(prefix, new Set(keys));
-    for (const each of [prefix, ...keys]) this.bytes += each.length + overheadBytes;
+    this.keysByPrefix.set(prefix, new Set(keys));
+    for (const each of [prefix, ...keys]) this.sizeBytes += each.length + overheadBytes;
     this.evictToFit();
   }
 
   /** Records that a key was written or deleted. */
   onWrite(key: ByteString, exists: boolean): void {
-    if (this.prefixes.size === 0) return;
+    if (this.keysByPrefix.size === 0) return;
     let at = key.indexOf(separator);
     for (let depth = 1; at >= 0 && depth <= depthMax; depth++, at = key.indexOf(separator, at + 1)) {
       const prefix = key.slice(0, at + 1);
-      const keys = this.prefixes.get(prefix);
+      const keys = this.keysByPrefix.get(prefix);
       if (keys === undefined || keys.has(key) === exists) continue;
       if (exists) keys.add(key);
       else keys.delete(key);
-      this.bytes += (exists ? 1 : -1) * (key.length + overheadBytes);
+      this.sizeBytes += (exists ? 1 : -1) * (key.length + overheadBytes);
       if (keys.size > keysMax) this.evict(prefix);
     }
     this.evictToFit();
   }
 
   private evictToFit(): void {
-    while (this.bytes > this.bytesMax || this.prefixes.size > prefixesMax) {
-      const [first] = this.prefixes.keys();
+    while (this.sizeBytes > this.bytesMax || this.keysByPrefix.size > prefixesMax) {
+      const [first] = this.keysByPrefix.keys();
       if (first === undefined) return;
       this.evict(first);
     }
   }
 
   private evict(prefix: ByteString): void {
-    const keys = this.prefixes.get(prefix);
+    const keys = this.keysByPrefix.get(prefix);
     if (keys === undefined) return;
-    this.prefixes.delete(prefix);
-    for (const each of [prefix, ...keys]) this.bytes -= each.length + overheadBytes;
+    this.keysByPrefix.delete(prefix);
+    for (const each of [prefix, ...keys]) this.sizeBytes -= each.length + overheadBytes;
   }
 }
 
 /** The prefix whose keys are exactly this span, if it is cacheable. */
 function cacheablePrefix({ start, end }: KeySpan): ByteString | undefined {
-  if (!start.endsWith(separator) || end !== start.slice(0, -1) + afterSeparator) return undefined;
+  if (!start.endsWith(separator) || end !== start.slice(0, -1) + characterAfterSeparator) return undefined;
   return start.split(separator).length - 1 <= depthMax ? start : undefined;
 }

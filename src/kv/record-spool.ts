@@ -5,7 +5,7 @@
 
 import { assert } from '../base/assert.js';
 import { writeByteString, type ByteString } from '../base/bytes.js';
-import { truncatePage, recordsBytes, type StoreRange, type StoreRecord } from './store.js';
+import { truncatePage, totalRecordBytes, type StoreRange, type StoreRecord } from './store.js';
 
 /** The size of the header that precedes each record: u32 key length, u32 value length. */
 const headerBytes = 8;
@@ -17,7 +17,7 @@ export class RecordSpool {
   append(records: readonly StoreRecord[]): void {
     const last = records.at(-1);
     if (last === undefined) return;
-    const bytes = Buffer.allocUnsafe(recordsBytes(records) + headerBytes * records.length);
+    const bytes = Buffer.allocUnsafe(totalRecordBytes(records) + headerBytes * records.length);
     let at = 0;
     for (const { key, value } of records) {
       bytes.writeUInt32BE(key.length, at);
@@ -41,7 +41,7 @@ export class RecordSpool {
       if (lastKey < start) continue;
       const records = unpackPage(bytes).filter(({ key }) => key >= start && key < end);
       found.push(...records);
-      foundBytes += recordsBytes(records);
+      foundBytes += totalRecordBytes(records);
       if (lastKey >= end || found.length >= limit || foundBytes >= bytesMax) break;
     }
     return truncatePage(found.slice(0, limit), bytesMax);

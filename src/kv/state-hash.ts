@@ -8,10 +8,10 @@ import { Hash64 } from '../base/hash.js';
 import type { Revision } from './commands.js';
 
 /** How many of the newest state hashes a node keeps to compare with others. */
-export const stateHashesKept = 1_024;
+export const retainedStateHashCount = 1_024;
 
 /** 16 hexadecimal digits of two 32-bit words, signed or not. */
-export function hashHex(high: number, low: number): string {
+export function formatHashHex(high: number, low: number): string {
   return (high >>> 0).toString(16).padStart(8, '0') + (low >>> 0).toString(16).padStart(8, '0');
 }
 
@@ -25,18 +25,18 @@ export function hashRecord(
   leaseId: number,
 ): [high: number, low: number] {
   return new Hash64()
-    .number(modRevision)
-    .number(createRevision)
-    .number(version)
-    .number(leaseId)
-    .text(key)
-    .bytes(value)
-    .signedWords();
+    .addNumber(modRevision)
+    .addNumber(createRevision)
+    .addNumber(version)
+    .addNumber(leaseId)
+    .addText(key)
+    .addBytes(value)
+    .toSignedWords();
 }
 
 /** The hash of a key's deletion, in signed words. */
 export function hashDeletion(key: ByteString, revision: Revision): [high: number, low: number] {
-  return new Hash64(0x2545f491, 0x4f6cdd1d).number(revision).text(key).signedWords();
+  return new Hash64(0x2545f491, 0x4f6cdd1d).addNumber(revision).addText(key).toSignedWords();
 }
 
 /** The sum of record hashes modulo 2^64. The words that are added or subtracted may be signed. */
@@ -64,12 +64,12 @@ export class ContentHash {
 }
 
 /** A fixed-size ring of the latest state hashes, by log index. */
-export class StateHashes {
+export class StateHashHistory {
   /**
-   * Invariant: slot `i % stateHashesKept` holds index i for the newest indexes without a gap; -1 is empty.
+   * Invariant: slot `i % retainedStateHashCount` holds index i for the newest indexes without a gap; -1 is empty.
    */
-  private readonly indexes = new Float64Array(stateHashesKept).fill(-1);
-  private readonly hashWords = new Uint32Array(2 * stateHashesKept);
+  private readonly indexes = new Float64Array(retainedStateHashCount).fill(-1);
+  private readonly hashWords = new Uint32Array(2 * retainedStateHashCount);
   private newestIndex = -1;
 
   /**
@@ -77,7 +77,7 @@ export class StateHashes {
    * previous index.
    */
   push(index: number, high: number, low: number): void {
-    const slot = index % stateHashesKept;
+    const slot = index % retainedStateHashCount;
     this.indexes[slot] = index;
     this.hashWords[2 * slot] = high;
     this.hashWords[2 * slot + 1] = low;
@@ -87,13 +87,13 @@ export class StateHashes {
   /** The hash after entry `index`, or `undefined` if it is not in the ring. */
   at(index: number): string | undefined {
     if (index < 0) return undefined;
-    const slot = index % stateHashesKept;
+    const slot = index % retainedStateHashCount;
     if (this.indexes[slot] !== index) return undefined;
-    return hashHex(this.hashWords[2 * slot] ?? 0, this.hashWords[2 * slot + 1] ?? 0);
+    return formatHashHex(this.hashWords[2 * slot] ?? 0, this.hashWords[2 * slot + 1] ?? 0);
   }
 
   /** Returns up to `count` of the newest pairs of index and hash, oldest first. */
-  newestPairs(count: number): (readonly [index: number, hash: string])[] {
+  newestHashes(count: number): (readonly [index: number, hash: string])[] {
     const pairs: (readonly [index: number, hash: string])[] = [];
     for (let index = Math.max(0, this.newestIndex - count + 1); index <= this.newestIndex; index++) {
       const hash = this.at(index);

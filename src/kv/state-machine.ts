@@ -4,9 +4,9 @@
 
 import { assert } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
-import type { Done } from '../base/env.js';
+import type { DoneCallback } from '../base/env.js';
 import type { AccessView } from './access/model.js';
-import type { Permissions } from './access/permissions.js';
+import type { PermissionsCache } from './access/permissions.js';
 import { WriteTxn } from './write-txn.js';
 import type {
   Command,
@@ -19,9 +19,9 @@ import type {
   SessionId,
   SessionSlot,
 } from './commands.js';
-import { DataSize, type UnmeasuredSize } from './data-size.js';
+import { DataSize, type SizeEstimate } from './data-size.js';
 import { Executor } from './execute.js';
-import { checkKnownLevel, formatLevels, type FormatSupport } from './format-level.js';
+import { checkSupportedLevel, formatLevels, type FormatSupport } from './format-level.js';
 import { Memtables } from './memtables.js';
 import { initializeAccess } from './operations/access/initialize.js';
 import { liveHead } from './operations/keys/condition.js';
@@ -37,7 +37,7 @@ import {
   type ChangesQuery,
   type KeyHistoryQuery,
 } from './reading/history.js';
-import { readAt, readWithinBudget, revisionError, type HeavyRead } from './reading/reads.js';
+import { readAt, readWithinBudget, findRevisionError, type HeavyRead } from './reading/reads.js';
 import { previousRecord, readRevisions, revisionsInMemory, type RevisionBatch } from './reading/revisions.js';
 import type { Throttle, ScanSource } from './reading/scan.js';
 import { catchKvorumError } from './records/failure.js';
@@ -61,7 +61,7 @@ import {
 import { GarbageCollector } from './gc.js';
 import { mayFollowGap } from './revision-gaps.js';
 import { createApplyContext, provideRecords, type EntryToApply, type ApplyContext } from './apply-context.js';
-import { hashHex, StateHashes } from './state-hash.js';
+import { formatHashHex, StateHashHistory } from './state-hash.js';
 import type { OrderedStore, StoreOperation, StoreRange, StoreRecord } from './store.js';
 import type { AppliedConfiguration } from './tables/configuration.js';
 import { Tables, type TableKinds, type TableName } from './tables/index.js';
@@ -118,9 +118,9 @@ export class StateMachine {
   private readonly memtables: Memtables;
   private readonly txn: WriteTxn;
   private readonly tables: Tables;
-  private readonly software: FormatSupport;
+  private readonly formatSupport: FormatSupport;
   private readonly executor: Executor;
-  private readonly hashes = new StateHashes();
+  private readonly hashes = new StateHashHistory();
   private readonly dataSize = new DataSize();
   private readonly scanSource: ScanSource;
   /** The default pace: continues as soon as possible, but asynchronously. */
@@ -137,15 +137,15 @@ export class StateMachine {
   readonly gc: GarbageCollector;
 
   /** `load` must succeed before any other call. `cacheBytesMax` is the size of the key cache. */
-  constructor(store: OrderedStore, software: FormatSupport, kinds: TableKinds, cacheBytesMax: number) {
+  constructor(store: OrderedStore, formatSupport: FormatSupport, kinds: TableKinds, cacheBytesMax: number) {
     this.store = store;
-    this.software = software;
+    this.formatSupport = formatSupport;
     this.memtables = new Memtables(store, cacheBytesMax);
     this.tables = new Tables(kinds);
-    this.txn = new WriteTxn(this.memtables, this.tables, software.commandLevels.compact);
+    this.txn = new WriteTxn(this.memtables, this.tables, formatSupport.commandLevels.compact);
     this.gc = new GarbageCollector(store, () => this.durableState.prunedRevision);
     const { memtables, txn, tables } = this;
-    this.executor = new Executor({ memtables, txn, tables, software });
+    this.executor = new Executor({ memtables, txn, tables, formatSupport });
     this.scanSource = {
       store,
       memtables,
@@ -193,7 +193,7 @@ export class StateMachine {
   }
 
   /** The latest revision timestamp at or before both `clusterTimeMs` and `revision`. */
-  revisionTimeThrough(clusterTimeMs: number, revision: Revision): RevisionTime | undefined {
+  latestRevisionTime(clusterTimeMs: number, revision: Revision): RevisionTime | undefined {
     return this.tables.revisionTimes.latestAtOrBefore(clusterTimeMs, revision);
   }
 
@@ -202,12 +202,12 @@ export class StateMachine {
     return this.txn.supersededBytes;
   }
 
-  /** The size of the live keys and values; `undefined` if it was not saved, until `measureData` succeeds. */
+  /** The size of the live keys and values; `undefined` if it was not saved, until `measureDataSize` succeeds. */
   get dataBytes(): number | undefined {
     return this.dataSize.bytes;
   }
 
-  get unmeasuredSize(): UnmeasuredSize {
+  get sizeEstimate(): SizeEstimate {
     return this.dataSize;
   }
 
@@ -233,23 +233,23 @@ export class StateMachine {
   }
 
   /** The access table. It may include commands of a partly applied entry, which are committed. */
-  get access(): AccessView & { readonly permissions: Permissions } {
+  get access(): AccessView & { readonly permissions: PermissionsCache } {
     return this.tables.access;
   }
 
   /** The hash of all entries and effects through `appliedIndex`, as 16 hexadecimal digits. */
   get stateHash(): string {
-    return hashHex(this.appliedState.stateHashHigh, this.appliedState.stateHashLow);
+    return formatHashHex(this.appliedState.stateHashHigh, this.appliedState.stateHashLow);
   }
 
   /** Hash of all current records, 16 hexadecimal digits. */
   get contentHash(): string {
-    return hashHex(this.appliedState.contentHashHigh, this.appliedState.contentHashLow);
+    return formatHashHex(this.appliedState.contentHashHigh, this.appliedState.contentHashLow);
   }
 
   /** The number of items in a table, such as open sessions. */
   tableSize(table: TableName): number {
-    return this.tables.visibleSize(table);
+    return this.tables.publishedSize(table);
   }
 
   /**
@@ -269,7 +269,7 @@ export class StateMachine {
 
   /** Whether a renewal by the principal would be applied now. */
   mayRenew(lease: Lease, principal: PrincipalName | undefined): boolean {
-    return mayRenew(this.tables, lease, principal, this.software.commandLevels.renewalRights <= this.formatLevel);
+    return mayRenew(this.tables, lease, principal, this.formatSupport.commandLevels.renewalRights <= this.formatLevel);
   }
 
   /**
@@ -277,7 +277,7 @@ export class StateMachine {
    * it.
    */
   nextLeaseDeadlineMs(nowMs: number): number | undefined {
-    return this.tables.leases.nextDeadlineAt(nowMs);
+    return this.tables.leases.earliestDeadlineMs(nowMs);
   }
 
   /** Memory used by the key cache and, as an estimate, by all memtables. */
@@ -287,11 +287,11 @@ export class StateMachine {
 
   /** The estimated size of the batch that `freeze` would return now. */
   get activeMemtableBytes(): number {
-    return this.memtables.active.bytes + this.tables.flushBytes;
+    return this.memtables.active.sizeBytes + this.tables.flushBytes;
   }
 
   /** The number of flushed memtables pinned by open reads; 0 when no read is open. */
-  get pinnedMemtables(): number {
+  get pinnedMemtableCount(): number {
     return this.memtables.pinnedCount;
   }
 
@@ -307,7 +307,7 @@ export class StateMachine {
 
   /** The newest `count` or fewer state hashes with their indexes, oldest first. */
   stateHashes(count: number): readonly (readonly [index: number, hash: string])[] {
-    return this.hashes.newestPairs(count);
+    return this.hashes.newestHashes(count);
   }
 
   /**
@@ -315,7 +315,7 @@ export class StateMachine {
    * CORRUPT for corrupt records or a newer record layout, and with FORMAT for an unsupported format level,
    * which is not corruption.
    */
-  load(done: Done): void {
+  load(done: DoneCallback): void {
     assert(!this.isLoaded, 'the state machine was already loaded');
     this.isLoaded = true;
     this.store.fetchRange(firstStateRecordRange, (error, records) => {
@@ -325,7 +325,7 @@ export class StateMachine {
         applied = this.loadApplied(records.length > 0);
       });
       if (failure !== undefined) return done(failure);
-      this.checkHistory(applied?.revision ?? 0, this.gc.startedThrough, (corruption) => {
+      this.checkHistory(applied?.revision ?? 0, this.gc.startedThroughRevision, (corruption) => {
         if (corruption !== undefined) return done(corruption);
         loadTables(this.store, this.tables, (loadError) => {
           this.tables.publishSizes();
@@ -346,7 +346,7 @@ export class StateMachine {
       index === context.index && term === context.term,
       () => `entry ${index} of term ${term} interrupts entry ${context.index} of term ${context.term}`,
     );
-    if (context.neededRange !== undefined) return unfinishedApplyProgress(context);
+    if (context.rangeToFetch !== undefined) return unfinishedApplyProgress(context);
     this.memtables.reader.hasBlocked = false;
     while (context.results.length < commands.length) {
       const result = this.executor.execute(context, commands[context.results.length] as Command);
@@ -381,7 +381,7 @@ export class StateMachine {
   }
 
   /** See `Memtables.prefetch`. */
-  prefetch(lookups: readonly Lookup[], done: Done): () => void {
+  prefetch(lookups: readonly Lookup[], done: DoneCallback): () => void {
     return this.memtables.prefetch(lookups, done);
   }
 
@@ -406,7 +406,7 @@ export class StateMachine {
   }
 
   /** Scans all keys once, after which `dataBytes` stays current. Fails like `range`. */
-  measureData(pace: Throttle, done: Done): void {
+  measureDataSize(pace: Throttle, done: DoneCallback): void {
     this.dataSize.measure(this.scanSource, pace, done);
   }
 
@@ -525,7 +525,7 @@ export class StateMachine {
     if (this.appliedState.appliedIndex === this.frozenState.appliedIndex && !this.dataSize.isUnsaved) return undefined;
     const memtable = this.memtables.freeze();
     const operations: StoreOperation[] = [];
-    for (const table of this.tables.all) table.takeOperations(operations);
+    for (const table of this.tables.allTables) table.drainFlushOperations(operations);
     this.dataSize.save(operations, this.txn.contentHash);
     const tables = this.tables.hash();
     operations.push({
@@ -545,14 +545,14 @@ export class StateMachine {
   }
 
   /** Records that the batch of the last `freeze` is durable. */
-  flushCompleted(): void {
+  onFlushCompleted(): void {
     this.memtables.markFlushed();
     this.durableState = this.frozenState;
   }
 
   private assertReadable(revision: Revision): void {
     if (revision === 0) return;
-    const rejection = revisionError(revision, this.appliedState.revision, this.appliedState.compactedRevision);
+    const rejection = findRevisionError(revision, this.appliedState.revision, this.appliedState.compactedRevision);
     if (rejection !== undefined) throw rejection;
   }
 
@@ -562,7 +562,7 @@ export class StateMachine {
     if (applied === undefined) {
       if (hasState) throw corruptRecordError(appliedKey, 'is missing although the store is not empty');
     } else {
-      checkKnownLevel(applied.formatLevel, this.software, 'the store has');
+      checkSupportedLevel(applied.formatLevel, this.formatSupport, 'the store has');
       this.appliedState = { ...applied, prunedRevision: computePrunedRevision(applied) };
       this.txn.prunedRevision = this.appliedState.prunedRevision;
       this.txn.hasLargeValues = applied.hasLargeValues === true;
@@ -585,7 +585,7 @@ export class StateMachine {
    * when they are read. Every revision has a record, unless the revision is at or below `removed` or was
    * skipped on purpose (revision-gaps.ts).
    */
-  private checkHistory(revision: Revision, removed: Revision, done: Done): void {
+  private checkHistory(revision: Revision, removed: Revision, done: DoneCallback): void {
     this.store.fetchRange(lastHistoryRecordRange({ revision, sub: subRevisionMax }), (error, [last]) => {
       const found = last === undefined ? 0 : parseHistoryKey(last.key)?.revision;
       if (error !== undefined || found === revision || revision <= removed) return done(error);
@@ -597,8 +597,8 @@ export class StateMachine {
   /** Verifies the table hash, which is the only way to detect a missing table record. */
   private checkTables(applied: AppliedRecord | undefined): void {
     const { high, low } = this.tables.hash();
-    const found = hashHex(high, low);
-    const expected = hashHex(applied?.tablesHashHigh ?? 0, applied?.tablesHashLow ?? 0);
+    const found = formatHashHex(high, low);
+    const expected = formatHashHex(applied?.tablesHashHigh ?? 0, applied?.tablesHashLow ?? 0);
     if (found === expected) return;
     throw corruptRecordError(appliedKey, `records the table hash ${expected}, but the table records hash to ${found}`);
   }
@@ -609,13 +609,13 @@ export class StateMachine {
       () => `entry ${entry.index} is applied after ${this.appliedState.appliedIndex}, not after ${entry.index - 1}`,
     );
     if (entry.formatLevel !== undefined) {
-      checkKnownLevel(entry.formatLevel, this.software, 'the cluster was bootstrapped at');
+      checkSupportedLevel(entry.formatLevel, this.formatSupport, 'the cluster was bootstrapped at');
     }
     return createApplyContext(entry, this.appliedState);
   }
 
   private endEntry(context: ApplyContext): void {
-    const [high, low] = context.effectsHash.words();
+    const [high, low] = context.effectsHash.toWords();
     this.appliedState = {
       appliedIndex: context.index,
       term: context.term,
@@ -637,6 +637,6 @@ export class StateMachine {
   }
 }
 
-function unfinishedApplyProgress({ neededRange }: ApplyContext): ApplyProgress {
-  return neededRange === undefined ? { kind: 'more' } : { kind: 'needs', range: neededRange };
+function unfinishedApplyProgress({ rangeToFetch }: ApplyContext): ApplyProgress {
+  return rangeToFetch === undefined ? { kind: 'more' } : { kind: 'needs', range: rangeToFetch };
 }

@@ -3,7 +3,7 @@
 // batches are atomic and durable on completion.
 
 import type { ByteString } from '../base/bytes.js';
-import type { Done } from '../base/env.js';
+import type { DoneCallback } from '../base/env.js';
 
 /**
  * The key prefix of history. History records are written once, in order, and never changed. No other record
@@ -41,7 +41,7 @@ export interface StoreRecord {
 }
 
 /** The total size of the records' keys and values. */
-export function recordsBytes(records: readonly StoreRecord[]): number {
+export function totalRecordBytes(records: readonly StoreRecord[]): number {
   let bytes = 0;
   for (const { key, value } of records) bytes += key.length + value.length;
   return bytes;
@@ -68,7 +68,7 @@ export interface StoreView {
    */
   getLatest(key: ByteString): Uint8Array | undefined;
   /** Brings the keys into the page cache if `getLatest` would wait for the disk. May call `done` at once. */
-  warmPageCache?(keys: readonly ByteString[], done: Done): void;
+  warmPageCache?(keys: readonly ByteString[], done: DoneCallback): void;
   /**
    * Reads a range of the metadata, of a table, or of history. Metadata and tables are returned as of the
    * view's index. History also contains the versions written later, so a history range must end at the view's
@@ -108,7 +108,7 @@ export interface OrderedStore {
    * operations each time until `done`; afterwards their bytes may change. `isAwaited` means that a caller is
    * blocked on this batch, so it does not yield to other work.
    */
-  writeBatch(operations: Iterable<StoreOperation>, done: Done, isAwaited?: boolean): void;
+  writeBatch(operations: Iterable<StoreOperation>, done: DoneCallback, isAwaited?: boolean): void;
   /**
    * Called when disk space is low. Starts to free the space of all deleted records, however small the gain.
    * The call is cheap when there is nothing to free. Stores that free space immediately on deletion omit this
@@ -128,11 +128,11 @@ export interface ClosableStore extends OrderedStore {
   /** The size of the store's files when last measured. */
   bytesOnDisk(): number;
   /** Waits for pending operations, then releases the files. The store must not be used after this call. */
-  close(done: Done): void;
+  close(done: DoneCallback): void;
 }
 
 /** The stores of one node, by name. A store can be open only once at a time. */
-export interface Stores {
+export interface StoreManager {
   /**
    * Opens a store, creating it durably if needed. `done` gets `CORRUPT` for a corrupt store and `DISK` for a
    * system error.
@@ -144,5 +144,5 @@ export interface Stores {
    * Removes a closed store atomically and durably: after a crash it is either intact or gone. Removing a
    * missing store succeeds.
    */
-  remove(name: string, done: Done): void;
+  remove(name: string, done: DoneCallback): void;
 }

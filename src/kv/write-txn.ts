@@ -11,9 +11,9 @@ import type { ByteString } from '../base/bytes.js';
 import { Hash64 } from '../base/hash.js';
 import type { CommandResult, LeaseId, ResultWithCode, Revision } from './commands.js';
 import { entryDataBytes } from './data-size.js';
-import { isLarge } from './format-level.js';
+import { isLargeValue } from './format-level.js';
 import type { Memtables } from './memtables.js';
-import { headLinksAfter, clearCompactedLinks, noSkipLinks, skipLinksFor } from './records/skip-list.js';
+import { headLinksAfter, clearCompactedLinks, noSkipLinks, selectSkipLinks } from './records/skip-list.js';
 import type { KeyHead } from './records/schema.js';
 import type { ApplyContext } from './apply-context.js';
 import { ContentHash, hashDeletion, hashRecord } from './state-hash.js';
@@ -45,7 +45,7 @@ export class WriteTxn {
   growthBytes = 0;
   private readonly revisionTimes: RevisionTimeTable;
   private readonly leases: LeaseTable;
-  private readonly revisionTimesLevel: number;
+  private readonly revisionTimesFormatLevel: number;
   private context: Pick<ApplyContext, 'effectsHash' | 'formatLevel' | 'clusterTimeMs' | 'wallTimeMs'> = {
     effectsHash: new Hash64(),
     formatLevel: 0,
@@ -54,16 +54,16 @@ export class WriteTxn {
   };
   private versionsWritten = 0;
 
-  /** `revisionTimesLevel` is the first format level that records revision timestamps. */
+  /** `revisionTimesFormatLevel` is the first format level that records revision timestamps. */
   constructor(
     memtables: Memtables,
     { revisionTimes, leases }: { readonly revisionTimes: RevisionTimeTable; readonly leases: LeaseTable },
-    revisionTimesLevel: number,
+    revisionTimesFormatLevel: number,
   ) {
     this.memtables = memtables;
     this.revisionTimes = revisionTimes;
     this.leases = leases;
-    this.revisionTimesLevel = revisionTimesLevel;
+    this.revisionTimesFormatLevel = revisionTimesFormatLevel;
   }
 
   /** Starts a command. Its writes are hashed into the effects of `context`. */
@@ -108,12 +108,12 @@ export class WriteTxn {
     this.moveToLease(key, existing === undefined ? 0 : existing.leaseId, leaseId);
     if (existing !== undefined) {
       this.contentHash.subtract(existing.hashHigh, existing.hashLow);
-      this.supersede(key, existing.valueBytes);
+      this.countSuperseded(key, existing.valueBytes);
     }
     this.contentHash.add(hashHigh, hashLow);
     this.growthBytes += existing === undefined ? entryDataBytes(key, value.length) : value.length - existing.valueBytes;
-    if (isLarge(value)) this.hasLargeValues = true;
-    this.context.effectsHash.number(hashHigh >>> 0).number(hashLow >>> 0);
+    if (isLargeValue(value)) this.hasLargeValues = true;
+    this.context.effectsHash.addNumber(hashHigh >>> 0).addNumber(hashLow >>> 0);
     this.memtables.add({
       key,
       value,
@@ -131,7 +131,7 @@ export class WriteTxn {
       previousRevision: previous === undefined ? 0 : previous.modRevision,
       previousSub: previous === undefined ? 0 : previous.sub,
       previousValueBytes: previous === undefined ? 0 : previous.valueBytes,
-      skipLinks: skipLinksFor(historyLength, headLinks),
+      skipLinks: selectSkipLinks(historyLength, headLinks),
     });
     if (known?.deleted === true) this.memtables.active.clearTombstone(key);
   }
@@ -146,10 +146,10 @@ export class WriteTxn {
     this.moveToLease(key, existing.leaseId, 0);
     this.contentHash.subtract(existing.hashHigh, existing.hashLow);
     // Count both the old version and the tombstone, which compaction also removes.
-    this.supersede(key, existing.valueBytes);
-    this.supersede(key, 0);
+    this.countSuperseded(key, existing.valueBytes);
+    this.countSuperseded(key, 0);
     this.growthBytes -= entryDataBytes(key, existing.valueBytes);
-    this.context.effectsHash.number(hashHigh >>> 0).number(hashLow >>> 0);
+    this.context.effectsHash.addNumber(hashHigh >>> 0).addNumber(hashLow >>> 0);
     this.memtables.add({
       key,
       value: emptyBytes,
@@ -167,12 +167,12 @@ export class WriteTxn {
       previousRevision: existing.modRevision,
       previousSub: existing.sub,
       previousValueBytes: existing.valueBytes,
-      skipLinks: skipLinksFor(historyLength, headLinks),
+      skipLinks: selectSkipLinks(historyLength, headLinks),
     });
   }
 
   /** Builds the command's result at the current revision. */
-  result<C extends CommandResult['code']>(code: C, count: number, path?: ByteString): ResultWithCode<C> {
+  buildResult<C extends CommandResult['code']>(code: C, count: number, path?: ByteString): ResultWithCode<C> {
     const { revision } = this;
     return path === undefined ? { code, revision, count } : { code, revision, count, path };
   }
@@ -188,7 +188,7 @@ export class WriteTxn {
   /** Records that the current revision stops being the newest at the time of this entry. */
   private recordRevisionTime(): void {
     const { formatLevel, clusterTimeMs, wallTimeMs } = this.context;
-    if (formatLevel >= this.revisionTimesLevel) {
+    if (formatLevel >= this.revisionTimesFormatLevel) {
       this.revisionTimes.record(this.revision, clusterTimeMs, wallTimeMs, this.supersededBytes);
     }
   }
@@ -199,8 +199,8 @@ export class WriteTxn {
     if (now !== 0) this.leases.attach(now, key);
   }
 
-  private supersede(key: ByteString, valueBytes: number): void {
-    if (this.context.formatLevel >= this.revisionTimesLevel) {
+  private countSuperseded(key: ByteString, valueBytes: number): void {
+    if (this.context.formatLevel >= this.revisionTimesFormatLevel) {
       this.supersededBytes += versionOverheadBytes + key.length + valueBytes;
     }
   }

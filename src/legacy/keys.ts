@@ -5,7 +5,7 @@
 import { decodeVersions, encodeVersions } from '../backup/bodies.js';
 import { asBuffer, fromByteString, type ByteString } from '../base/bytes.js';
 import type { SavedVersion } from '../kv/backup/types.js';
-import { ContentHash, hashHex, hashRecord } from '../kv/state-hash.js';
+import { ContentHash, formatHashHex, hashRecord } from '../kv/state-hash.js';
 import { openDatabase, type Database } from '../storage/leveldb/database.js';
 import { readPage } from '../storage/leveldb/pages.js';
 
@@ -20,25 +20,25 @@ const batchBytes = 4 * 1_048_576;
 /** The estimated memory use of a pending change, excluding its key and value. */
 const changeOverheadBytes = 200;
 
-export class ScratchKeys {
+export class ScratchKeyStore {
   private readonly database: Database;
-  private readonly content = new ContentHash();
+  private readonly contentHasher = new ContentHash();
   /** The changes that are not written to the database yet. `undefined` marks a deleted key. */
   private readonly pendingChanges = new Map<ByteString, LiveKey | undefined>();
   private pendingVersions: SavedVersion[] = [];
   private pendingBytes = 0;
-  private versionBatches = 0;
+  private versionBatchCount = 0;
 
   private constructor(database: Database) {
     this.database = database;
   }
 
-  static async create(directory: string): Promise<ScratchKeys> {
-    return new ScratchKeys(await openDatabase(directory));
+  static async create(directory: string): Promise<ScratchKeyStore> {
+    return new ScratchKeyStore(await openDatabase(directory));
   }
 
   get contentHash(): string {
-    return hashHex(this.content.high, this.content.low);
+    return formatHashHex(this.contentHasher.high, this.contentHasher.low);
   }
 
   get isFull(): boolean {
@@ -54,9 +54,9 @@ export class ScratchKeys {
   /** Makes `next` the newest version of its key. `before` must be the result of `get` for that key. */
   apply(next: SavedVersion, before: LiveKey | undefined): void {
     const { key, value, revision, createRevision, version } = next;
-    if (before !== undefined) this.content.subtract(...before.hash);
+    if (before !== undefined) this.contentHasher.subtract(...before.hash);
     const hash = next.deleted ? undefined : hashRecord(key, value, createRevision, revision, version, 0);
-    if (hash !== undefined) this.content.add(...hash);
+    if (hash !== undefined) this.contentHasher.add(...hash);
     this.pendingChanges.set(key, hash && { revision, createRevision, version, hash });
     this.pendingBytes += changeOverheadBytes + key.length;
   }
@@ -86,7 +86,7 @@ export class ScratchKeys {
       else batch.put(storeKey(`L/${key}`), Buffer.from(JSON.stringify(live)));
     }
     if (this.pendingVersions.length > 0) {
-      batch.put(storeKey(`V/${this.versionBatches++}`), asBuffer(encodeVersions(this.pendingVersions)));
+      batch.put(storeKey(`V/${this.versionBatchCount++}`), asBuffer(encodeVersions(this.pendingVersions)));
     }
     await batch.write();
     this.pendingChanges.clear();
@@ -96,7 +96,7 @@ export class ScratchKeys {
 
   /** Yields the versions passed to `applyAndSave`, in order. Versions that are not flushed yet are omitted. */
   *readSavedVersions(): Generator<SavedVersion[], void> {
-    for (let number = 0; number < this.versionBatches; number++) {
+    for (let number = 0; number < this.versionBatchCount; number++) {
       yield decodeVersions(this.database.getSync(storeKey(`V/${number}`)) as Buffer);
     }
   }

@@ -5,10 +5,10 @@ import { uint64At, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import { Hash64 } from '../base/hash.js';
 import type { SavedVersion } from '../kv/backup/types.js';
-import { hashDeletion, hashHex, hashRecord } from '../kv/state-hash.js';
+import { hashDeletion, formatHashHex, hashRecord } from '../kv/state-hash.js';
 import type { LegacySession } from './sessions.js';
 
-export interface LegacyApplied {
+export interface LegacyAppliedState {
   readonly index: number;
   readonly term: number;
   readonly contentHash: string;
@@ -25,7 +25,7 @@ const storeFormatVersion = 2;
 const checksumBytes = 4;
 
 /** u32 format, u64 index, u64 term, u64 state hash, u64 content hash, u64 revision, u64 and u64 times. */
-export function decodeApplied(record: Buffer): LegacyApplied {
+export function decodeApplied(record: Buffer): LegacyAppliedState {
   if (record.length !== 64 || !hasValidChecksum(record)) throw corruptRecordError(appliedKey);
   const format = record.readUInt32BE(0);
   if (format !== storeFormatVersion) {
@@ -34,7 +34,7 @@ export function decodeApplied(record: Buffer): LegacyApplied {
   return {
     index: uint64At(record, 4),
     term: uint64At(record, 12),
-    contentHash: hashHex(record.readUInt32BE(28), record.readUInt32BE(32)),
+    contentHash: formatHashHex(record.readUInt32BE(28), record.readUInt32BE(32)),
     revision: uint64At(record, 36),
     clusterTimeMs: uint64At(record, 44),
     wallTimeMs: uint64At(record, 52),
@@ -57,10 +57,10 @@ export function decodeVersion(storeKey: Buffer, record: Buffer): SavedVersion {
     ? hashDeletion(key, revision)
     : hashRecord(key, value, createRevision, revision, version, 0);
   const check = new Hash64(high, low)
-    .number(uint64At(record, 1))
-    .number(record.readUInt32BE(9))
-    .number(deleted ? -key.length - 1 : key.length);
-  if (check.words()[1] !== record.readUInt32BE(39)) throw corruptRecordError(`V/${revision}.${sub}`);
+    .addNumber(uint64At(record, 1))
+    .addNumber(record.readUInt32BE(9))
+    .addNumber(deleted ? -key.length - 1 : key.length);
+  if (check.toWords()[1] !== record.readUInt32BE(39)) throw corruptRecordError(`V/${revision}.${sub}`);
   return { revision, sub, key, deleted, value, createRevision, version, leaseId: 0 };
 }
 
@@ -79,14 +79,14 @@ export function decodeSession(storeKey: ByteString, record: Buffer): LegacySessi
     createdMs: uint64At(record, 0),
     deadlineMs: uint64At(record, 8),
     acknowledgedThrough,
-    closed: record[24] === 1,
+    isClosed: record[24] === 1,
     executedSequences,
   };
 }
 
 function hasValidChecksum(record: Buffer): boolean {
   const end = record.length - checksumBytes;
-  return record.readUInt32BE(end) === new Hash64().bytes(record.subarray(0, end)).words()[1];
+  return record.readUInt32BE(end) === new Hash64().addBytes(record.subarray(0, end)).toWords()[1];
 }
 
 function corruptRecordError(name: ByteString): KvorumError {

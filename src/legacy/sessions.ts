@@ -16,30 +16,30 @@ export interface LegacySession {
   readonly createdMs: number;
   deadlineMs: number;
   acknowledgedThrough: number;
-  closed: boolean;
+  isClosed: boolean;
   /** Executed sequences above `acknowledgedThrough`. */
   readonly executedSequences: Set<number>;
 }
 
-const ttlMs = 60_000;
+const sessionTtlMs = 60_000;
 const clockSkewMsMax = 300_000;
 const sessionsMax = 10_000;
 const sequenceWindow = 4_096;
 const tableBytesMax = 64 * 1_048_576;
 /** A session with fewer cached results than this may execute commands even when the table is full. */
-const guaranteedOutcomes = 64;
+const guaranteedResultCount = 64;
 const sessionBytes = 256;
-const outcomeBytes = 96;
+const cachedResultBytes = 96;
 
 export class LegacySessions {
   private readonly sessions = new Map<ByteString, LegacySession>();
-  private bytes = 0;
+  private memoryBytes = 0;
   private openCount = 0;
 
   add(id: ByteString, session: LegacySession): void {
     this.sessions.set(id, session);
-    this.bytes += sessionBytes + outcomeBytes * session.executedSequences.size;
-    if (!session.closed) this.openCount++;
+    this.memoryBytes += sessionBytes + cachedResultBytes * session.executedSequences.size;
+    if (!session.isClosed) this.openCount++;
   }
 
   /** Updates the table for one command, and returns whether the command is executed. */
@@ -47,21 +47,21 @@ export class LegacySessions {
     const { sessionId, createdMs, sequence } = stamp;
     const acknowledged = Math.min(stamp.acknowledgedThrough, sequence - 1);
     let session = this.sessions.get(sessionId);
-    if (session?.closed === true) return false;
+    if (session?.isClosed === true) return false;
     const isNew = session === undefined ? this.mayOpen(stamp, nowMs) : this.mayRun(session, stamp, closes);
     if (session === undefined) {
       if (!isNew) return false;
-      session = { createdMs, deadlineMs: 0, acknowledgedThrough: 0, closed: false, executedSequences: new Set() };
+      session = { createdMs, deadlineMs: 0, acknowledgedThrough: 0, isClosed: false, executedSequences: new Set() };
       this.add(sessionId, session);
     }
-    session.deadlineMs = Math.max(session.createdMs, nowMs) + ttlMs;
+    session.deadlineMs = Math.max(session.createdMs, nowMs) + sessionTtlMs;
     this.acknowledge(session, acknowledged);
     if (!isNew) return false;
     if (closes) {
       this.close(sessionId, session, nowMs);
     } else {
       session.executedSequences.add(sequence);
-      this.bytes += outcomeBytes;
+      this.memoryBytes += cachedResultBytes;
     }
     return true;
   }
@@ -72,8 +72,8 @@ export class LegacySessions {
 
   private mayOpen({ sequence, createdMs }: LegacySessionHeader, nowMs: number): boolean {
     const ageMs = nowMs - createdMs;
-    if (sequence !== 1 || ageMs >= ttlMs || ageMs < -clockSkewMsMax) return false;
-    return this.openCount < sessionsMax && this.bytes + sessionBytes + outcomeBytes <= tableBytesMax;
+    if (sequence !== 1 || ageMs >= sessionTtlMs || ageMs < -clockSkewMsMax) return false;
+    return this.openCount < sessionsMax && this.memoryBytes + sessionBytes + cachedResultBytes <= tableBytesMax;
   }
 
   private mayRun(session: LegacySession, stamp: LegacySessionHeader, closes: boolean): boolean {
@@ -81,8 +81,8 @@ export class LegacySessions {
     if (sequence <= session.acknowledgedThrough || session.executedSequences.has(sequence)) return false;
     const acknowledged = Math.max(session.acknowledgedThrough, Math.min(stamp.acknowledgedThrough, sequence - 1));
     if (sequence > acknowledged + sequenceWindow) return false;
-    const isFull = this.bytes + outcomeBytes > tableBytesMax;
-    return !isFull || closes || session.executedSequences.size < guaranteedOutcomes;
+    const isFull = this.memoryBytes + cachedResultBytes > tableBytesMax;
+    return !isFull || closes || session.executedSequences.size < guaranteedResultCount;
   }
 
   private acknowledge(session: LegacySession, through: number): void {
@@ -91,7 +91,7 @@ export class LegacySessions {
     for (const sequence of session.executedSequences) {
       if (sequence > through) continue;
       session.executedSequences.delete(sequence);
-      this.bytes -= outcomeBytes;
+      this.memoryBytes -= cachedResultBytes;
     }
   }
 
@@ -100,13 +100,13 @@ export class LegacySessions {
    */
   private close(id: ByteString, session: LegacySession, nowMs: number): void {
     this.remove(id, session);
-    const deadlineMs = session.createdMs + ttlMs;
-    if (deadlineMs > nowMs) this.add(id, { ...session, deadlineMs, closed: true, executedSequences: new Set() });
+    const deadlineMs = session.createdMs + sessionTtlMs;
+    if (deadlineMs > nowMs) this.add(id, { ...session, deadlineMs, isClosed: true, executedSequences: new Set() });
   }
 
   private remove(id: ByteString, session: LegacySession): void {
     this.sessions.delete(id);
-    this.bytes -= sessionBytes + outcomeBytes * session.executedSequences.size;
-    if (!session.closed) this.openCount--;
+    this.memoryBytes -= sessionBytes + cachedResultBytes * session.executedSequences.size;
+    if (!session.isClosed) this.openCount--;
   }
 }

@@ -12,7 +12,7 @@ import { openDatabase, type Database } from '../storage/leveldb/database.js';
 import { readPages } from '../storage/leveldb/pages.js';
 import type { ReadOnlyWal } from '../storage/wal/read-only-wal.js';
 import { decodeBatch, type LegacyBatch, type LegacyOperation } from './commands.js';
-import { ScratchKeys, storeKey, type LiveKey } from './keys.js';
+import { ScratchKeyStore, storeKey, type LiveKey } from './keys.js';
 import {
   appliedKey,
   decodeApplied,
@@ -20,24 +20,24 @@ import {
   decodeVersion,
   historyRange,
   sessionRange,
-  type LegacyApplied,
+  type LegacyAppliedState,
 } from './records.js';
 import { LegacySessions } from './sessions.js';
 
 export interface LegacyPaths {
   /** The path of the store in the data directory. It is used only in error messages. */
-  readonly originalStore: string;
+  readonly originalStorePath: string;
   /** The path of a copy of the store, which LevelDB may modify. */
-  readonly copy: string;
+  readonly copyPath: string;
   /** The path for the scratch database. The directory must not exist yet. */
-  readonly scratch: string;
+  readonly scratchPath: string;
 }
 
 const pageBytes = 1_048_576;
 /** A range delete that exceeds either of these two limits has no effect. */
 const deleteKeysMax = 10_000;
 const deleteKeyBytesMax = 8 * 1_048_576;
-const initialAppliedState: LegacyApplied = {
+const initialAppliedState: LegacyAppliedState = {
   index: 0,
   term: 0,
   revision: 0,
@@ -48,46 +48,46 @@ const initialAppliedState: LegacyApplied = {
 
 export class LegacyState {
   private readonly store: Database;
-  private readonly keys: ScratchKeys;
+  private readonly keys: ScratchKeyStore;
   private readonly sessions = new LegacySessions();
-  private applied = initialAppliedState;
+  private appliedState = initialAppliedState;
   private revision = 0;
 
-  private constructor(store: Database, keys: ScratchKeys) {
+  private constructor(store: Database, keys: ScratchKeyStore) {
     this.store = store;
     this.keys = keys;
   }
 
   /** Opens and verifies the store. Rejects with `CORRUPT`, `FORMAT` or `DISK`. */
-  static async open({ originalStore, copy, scratch }: LegacyPaths): Promise<LegacyState> {
+  static async open({ originalStorePath, copyPath, scratchPath }: LegacyPaths): Promise<LegacyState> {
     const opened: { close(): Promise<void> }[] = [];
     try {
-      const corruption = await findStoreCorruption(copy);
+      const corruption = await findStoreCorruption(copyPath);
       if (corruption !== undefined) throw new KvorumError('CORRUPT', corruption);
-      const store = await openDatabase(copy, { createIfMissing: false });
+      const store = await openDatabase(copyPath, { createIfMissing: false });
       opened.push(store);
-      const keys = await ScratchKeys.create(scratch);
+      const keys = await ScratchKeyStore.create(scratchPath);
       opened.push(keys);
       const state = new LegacyState(store, keys);
       await state.load();
       return state;
     } catch (error) {
       for (const database of opened) await database.close();
-      throw storeError(originalStore, error);
+      throw storeError(originalStorePath, error);
     }
   }
 
   /** The last log entry that the state includes. */
   get appliedIndex(): number {
-    return this.applied.index;
+    return this.appliedState.index;
   }
 
   /** Applies every entry after `appliedIndex`, committed or not. Rejects with `CORRUPT` or `DISK`. */
   async replay(log: Pick<ReadOnlyWal, 'lastIndex' | 'entriesFrom'>): Promise<void> {
-    while (this.applied.index < log.lastIndex) {
-      for (const entry of log.entriesFrom(this.applied.index + 1, pageBytes)) {
+    while (this.appliedState.index < log.lastIndex) {
+      for (const entry of log.entriesFrom(this.appliedState.index + 1, pageBytes)) {
         if (entry.kind === 'command') await this.applyBatch(decodeBatch(entry));
-        this.applied = { ...this.applied, index: entry.index, term: entry.term };
+        this.appliedState = { ...this.appliedState, index: entry.index, term: entry.term };
       }
     }
     await this.keys.flush();
@@ -96,7 +96,7 @@ export class LegacyState {
   savedState(currentOnly: boolean): SavedState {
     const { revision } = this;
     return {
-      ...this.applied,
+      ...this.appliedState,
       revision,
       contentHash: this.keys.contentHash,
       compactedRevision: currentOnly ? revision : 0,
@@ -107,9 +107,9 @@ export class LegacyState {
   }
 
   /** Yields all versions in order or, with `currentOnly`, only the current version of each live key. */
-  async *parts(currentOnly: boolean): AsyncGenerator<SavedPart, void> {
+  async *readBackupParts(currentOnly: boolean): AsyncGenerator<SavedPart, void> {
     const isLive = ({ key, revision }: SavedVersion): boolean => this.keys.get(key)?.revision === revision;
-    for (const pages of [this.history(), this.keys.readSavedVersions()]) {
+    for (const pages of [this.readHistory(), this.keys.readSavedVersions()]) {
       for await (const page of pages) yield { kind: 'versions', versions: currentOnly ? page.filter(isLive) : page };
     }
   }
@@ -121,9 +121,9 @@ export class LegacyState {
 
   private async load(): Promise<void> {
     const record = this.store.getSync(storeKey(appliedKey));
-    if (record !== undefined) this.applied = decodeApplied(asBuffer(record));
+    if (record !== undefined) this.appliedState = decodeApplied(asBuffer(record));
     let last = { revision: 0, sub: 0 };
-    for await (const page of this.history()) {
+    for await (const page of this.readHistory()) {
       for (const version of page) {
         const before = this.keys.get(version.key);
         if (!isNextVersion(version, last, before)) {
@@ -134,7 +134,7 @@ export class LegacyState {
       }
       if (this.keys.isFull) await this.keys.flush();
     }
-    const { revision, contentHash } = this.applied;
+    const { revision, contentHash } = this.appliedState;
     if (last.revision !== revision || this.keys.contentHash !== contentHash) {
       throw new KvorumError(
         'CORRUPT',
@@ -147,15 +147,15 @@ export class LegacyState {
     }
   }
 
-  private async *history(): AsyncGenerator<SavedVersion[], void> {
+  private async *readHistory(): AsyncGenerator<SavedVersion[], void> {
     for await (const page of readPages(this.store, historyRange))
       yield page.map(({ key, value }) => decodeVersion(storeKey(key), asBuffer(value)));
   }
 
   private async applyBatch(batch: LegacyBatch): Promise<void> {
-    const clusterTimeMs = Math.max(this.applied.clusterTimeMs, batch.clusterTimeMs);
-    const wallTimeMs = Math.max(this.applied.wallTimeMs, batch.wallTimeMs);
-    this.applied = { ...this.applied, clusterTimeMs, wallTimeMs };
+    const clusterTimeMs = Math.max(this.appliedState.clusterTimeMs, batch.clusterTimeMs);
+    const wallTimeMs = Math.max(this.appliedState.wallTimeMs, batch.wallTimeMs);
+    this.appliedState = { ...this.appliedState, clusterTimeMs, wallTimeMs };
     for (const command of batch.commands) {
       if (command.kind === 'expireSessions') {
         this.sessions.expire(clusterTimeMs);

@@ -8,7 +8,7 @@ import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { hasSignals } from '../base/platform.js';
-import { commandPath } from './paths.js';
+import { cliScriptPath } from './paths.js';
 
 export interface LocalNode {
   readonly id: string;
@@ -22,9 +22,9 @@ export interface NodeExit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
   /** The exit was requested with `signal`, `stop` or `stopAll`. */
-  readonly expected: boolean;
+  readonly wasExpected: boolean;
   /** The last lines it wrote to stderr, at most 20. */
-  readonly lastLines: readonly string[];
+  readonly lastLogLines: readonly string[];
 }
 
 export interface LocalCertificates {
@@ -72,7 +72,7 @@ export interface LocalClusterOptions {
 interface RunningNode {
   readonly child: ChildProcess;
   readonly exitPromise: Promise<NodeExit>;
-  readonly lastLines: string[];
+  readonly lastLogLines: string[];
   isExitExpected: boolean;
 }
 
@@ -85,7 +85,7 @@ export const usesProcessGroups = process.platform !== 'win32';
 /** How long a node gets to transfer leadership and shut down before it is killed. */
 const stopGraceMs = 8_000;
 const lastLinesMax = 20;
-const portTriesMax = 1_000;
+const portAttemptsMax = 1_000;
 
 export class LocalCluster {
   readonly directory: string;
@@ -97,7 +97,7 @@ export class LocalCluster {
   private readonly options: LocalClusterOptions;
   private readonly runningById = new Map<string, RunningNode>();
   private readonly killOnExit = (): void => this.killAll();
-  private stopping = false;
+  private isStopping = false;
 
   /** Writes the cluster file; starts nothing. */
   constructor(options: LocalClusterOptions) {
@@ -135,33 +135,33 @@ export class LocalCluster {
   /** Starts a node. Does nothing if it is running, or if the cluster is stopping. */
   start(nodeId: string): void {
     const node = this.node(nodeId);
-    if (this.stopping || this.runningById.has(nodeId)) return;
+    if (this.isStopping || this.runningById.has(nodeId)) return;
     const flags = ['--cluster', this.clusterFilePathFor(nodeId), '--node', node.id, '--data-dir', node.dataDirectory];
     flags.push(...(this.options.extraFlags?.(nodeId) ?? []), '--log-level', this.options.logLevel ?? 'warn');
-    const usual = { commandPath, flags, env: { ...process.env, ...this.certificates?.environment } };
+    const usual = { commandPath: cliScriptPath, flags, env: { ...process.env, ...this.certificates?.environment } };
     const launch = this.options.adjustLaunch?.(nodeId, usual) ?? usual;
     const child = spawn(process.execPath, [launch.commandPath, 'start', ...launch.flags], {
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
       detached: usesProcessGroups,
       env: launch.env,
     });
-    const lastLines: string[] = [];
+    const lastLogLines: string[] = [];
     const exitPromise = new Promise<NodeExit>((finish) => {
       const end = (code: number | null, signal: NodeJS.Signals | null): void => {
         if (this.runningById.get(nodeId)?.child === child) this.runningById.delete(nodeId);
-        const exit = { code, signal, expected: entry.isExitExpected, lastLines };
+        const exit = { code, signal, wasExpected: entry.isExitExpected, lastLogLines };
         finish(exit);
         this.options.onExit?.(nodeId, exit);
       };
       onceClosed(child, end);
       child.once('error', (error) => {
-        lastLines.push(error.message);
+        lastLogLines.push(error.message);
         if (child.pid === undefined) end(1, null);
       });
     });
-    const entry: RunningNode = { child, exitPromise, lastLines, isExitExpected: false };
+    const entry: RunningNode = { child, exitPromise, lastLogLines, isExitExpected: false };
     this.runningById.set(nodeId, entry);
-    if (child.stderr !== null) this.readLines(nodeId, child.stderr, lastLines);
+    if (child.stderr !== null) this.readLines(nodeId, child.stderr, lastLogLines);
     child.on('message', (message) => this.options.onMessage?.(nodeId, message));
     this.options.onStart?.(nodeId);
   }
@@ -217,14 +217,14 @@ export class LocalCluster {
 
   /** Stops every node and prevents further starts. Idempotent. */
   async stopAll(): Promise<void> {
-    this.stopping = true;
+    this.isStopping = true;
     await Promise.all(this.nodes.map((node) => this.stop(node.id)));
     process.off('exit', this.killOnExit);
   }
 
   /** Kills every node synchronously, for use when this process exits. */
   killAll(): void {
-    this.stopping = true;
+    this.isStopping = true;
     for (const node of this.nodes) this.signal(node.id, 'SIGKILL');
   }
 
@@ -268,13 +268,13 @@ function onceClosed(child: ChildProcess, callback: (code: number | null, signal:
  * Finds consecutive loopback ports that are currently free. They are below the ephemeral range (from 32768 or
  * 49152), where an outgoing connection could take a port before its node listens or while it is down.
  */
-export async function freePorts(count: number): Promise<number[]> {
-  for (let tries = 0; tries < portTriesMax; tries++) {
+export async function findFreePorts(count: number): Promise<number[]> {
+  for (let tries = 0; tries < portAttemptsMax; tries++) {
     const first = randomInt(22_000, 32_000);
     const ports = Array.from({ length: count }, (_, i) => first + i);
     if ((await findPortInUse(ports)) === undefined) return ports;
   }
-  throw new Error(`cannot find ${count} consecutive free ports on 127.0.0.1 after ${portTriesMax} attempts`);
+  throw new Error(`cannot find ${count} consecutive free ports on 127.0.0.1 after ${portAttemptsMax} attempts`);
 }
 
 /** The first of `ports` that cannot be bound on loopback, with the errno. */

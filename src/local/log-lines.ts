@@ -2,7 +2,7 @@
 
 import { escapeControls } from '../base/escapes.js';
 
-const levels = new Map([
+const levelNamesByNumber = new Map([
   [10, 'trace'],
   [20, 'debug'],
   [30, 'info'],
@@ -14,7 +14,7 @@ const levels = new Map([
 const hiddenFields = new Set(['level', 'time', 'pid', 'hostname', 'msg', 'event', 'node', 'nodeId', 'name']);
 
 /** Parses a JSON log line. Returns `undefined` for any other line. */
-export function logRecord(line: string): Readonly<Record<string, unknown>> | undefined {
+export function parseLogRecord(line: string): Readonly<Record<string, unknown>> | undefined {
   if (!line.startsWith('{')) return undefined;
   try {
     return JSON.parse(line) as Record<string, unknown>;
@@ -27,11 +27,11 @@ export function logRecord(line: string): Readonly<Record<string, unknown>> | und
  * Formats `{"level":40,"msg":"slow disk","ms":80}` as the single line `warning: slow disk (ms 80)`. Other
  * lines are returned unchanged.
  */
-export function readableLogLine(line: string): string {
-  const record = logRecord(line);
+export function formatLogLine(line: string): string {
+  const record = parseLogRecord(line);
   const message = record?.['msg'];
   if (record === undefined || typeof message !== 'string') return line;
-  const level = levels.get(Number(record['level'])) ?? String(record['level']);
+  const level = levelNamesByNumber.get(Number(record['level'])) ?? String(record['level']);
   const fields = Object.entries(record)
     .filter(([name]) => !hiddenFields.has(name))
     .map(([name, value]) => `${name} ${typeof value === 'object' ? JSON.stringify(value) : String(value)}`);

@@ -4,10 +4,10 @@ import { relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /** The program that child processes run. */
-export const commandPath = fileURLToPath(new URL('../../bin/kvorum.js', import.meta.url));
+export const cliScriptPath = fileURLToPath(new URL('../../bin/kvorum.js', import.meta.url));
 
 /** The path relative to the working directory if it is inside it, otherwise unchanged. */
-export function shortPath(path: string): string {
+export function displayPath(path: string): string {
   const below = relative('', path);
   return below === '' || below.startsWith('..') ? path : below;
 }

@@ -5,7 +5,7 @@ import { KvorumError, type Kvorum } from '../client/index.js';
 /**
  * Returns a warning if the source has access control on and the target does not, and otherwise `undefined`.
  */
-export async function accessWarning(source: Kvorum, target: Kvorum): Promise<string | undefined> {
+export async function findAccessWarning(source: Kvorum, target: Kvorum): Promise<string | undefined> {
   if ((await isAccessEnabled(source)) !== true || (await isAccessEnabled(target)) !== false) return undefined;
   return 'warning: the source has access control on and the target does not, so every client of the target can read the mirrored keys; users and roles are not mirrored';
 }

@@ -26,10 +26,10 @@ interface SourceRevision {
  * The limits on the writes and bytes of one step. A single revision that exceeds them becomes a step of its
  * own.
  */
-const writesMax = 1_000;
-const bytesMax = 262_144;
+const batchWritesMax = 1_000;
+const batchBytesMax = 262_144;
 /** When the backlog holds more bytes than this, the mirror stops reading from the source (backpressure). */
-const waitingBytesMax = 4 * bytesMax;
+const backlogBytesMax = 4 * batchBytesMax;
 /** Estimated overhead per revision and per key, in addition to key and value bytes. */
 const overheadBytes = 100;
 
@@ -39,7 +39,7 @@ export function splitIntoTransactions(writes: readonly WriteStep[]): WriteStep[]
   let bytes = Infinity;
   for (const step of writes) {
     const stepBytes = Object.values(step).reduce<number>((sum, field) => sum + (field as Uint8Array).length, 0);
-    if (bytes + stepBytes > bytesMax || pieces.at(-1)?.length === writesMax) {
+    if (bytes + stepBytes > batchBytesMax || pieces.at(-1)?.length === batchWritesMax) {
       pieces.push([]);
       bytes = 0;
     }
@@ -63,7 +63,7 @@ export class Backlog {
   }
 
   get isFull(): boolean {
-    return this.completeRevisionCount > 0 && this.bytes > waitingBytesMax;
+    return this.completeRevisionCount > 0 && this.bytes > backlogBytesMax;
   }
 
   /** When the oldest buffered change arrived. */
@@ -102,7 +102,7 @@ export class Backlog {
     let taken = 0;
     let bytes = 0;
     for (const next of this.revisions.slice(0, this.completeRevisionCount)) {
-      const exceedsLimit = writes.size + next.writes.length > writesMax || bytes + next.bytes > bytesMax;
+      const exceedsLimit = writes.size + next.writes.length > batchWritesMax || bytes + next.bytes > batchBytesMax;
       if (taken > 0 && exceedsLimit) break;
       for (const { name, step } of next.writes) writes.set(name, step);
       bytes += next.bytes;

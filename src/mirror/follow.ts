@@ -29,7 +29,7 @@ const pollMs = 200;
  * While no mirrored key changes, the mirror record is advanced this often. This keeps the recorded revision
  * within the source's history, which is kept for at least a minute.
  */
-const idleWriteMs = 10_000;
+const idleCheckpointMs = 10_000;
 
 export class SourceFollower {
   private readonly options: FollowOptions;
@@ -60,7 +60,7 @@ export class SourceFollower {
   }
 
   /** The longest time from a change's arrival to its write, since the previous call. */
-  takeLagMs(): number {
+  takePeakLagMs(): number {
     const nowMs = this.options.env.nowMs();
     const lagMs = Math.max(this.peakLagMs, nowMs - (this.backlog.oldestArrivalMs ?? nowMs));
     this.peakLagMs = 0;
@@ -121,6 +121,6 @@ export class SourceFollower {
     if (!isIdle || revision <= this.mirroredRevision) return;
     const nowMs = env.nowMs();
     const isEnd = untilRevision !== undefined && revision >= untilRevision;
-    if (isEnd || nowMs - this.lastWriteMs >= idleWriteMs) this.write({ revision, writes: [], arrivedMs: nowMs });
+    if (isEnd || nowMs - this.lastWriteMs >= idleCheckpointMs) this.write({ revision, writes: [], arrivedMs: nowMs });
   }
 }

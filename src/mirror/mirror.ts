@@ -12,7 +12,7 @@ import { scanWithRetries, OutageRetrier, type MirrorEnv } from './outages.js';
 import {
   overwriteAdvice,
   parseRecord,
-  rangeText,
+  encodeRange,
   recordKey,
   findResumeError,
   targetTookOverError,
@@ -63,7 +63,7 @@ export class Mirror {
   /** The warning to show if the switch-over could not raise the target's revision. */
   warning: string | undefined;
   private readonly options: MirrorOptions;
-  private readonly outages: OutageRetrier;
+  private readonly retrier: OutageRetrier;
   private readonly target: MirrorTarget;
   /** The record as stored in the target. `undefined` until the resume position is known. */
   private record: MirrorRecord | undefined;
@@ -72,8 +72,8 @@ export class Mirror {
 
   constructor(options: MirrorOptions) {
     this.options = options;
-    this.outages = new OutageRetrier(options.env);
-    this.target = new MirrorTarget(options.target, this.outages, options.signal);
+    this.retrier = new OutageRetrier(options.env);
+    this.target = new MirrorTarget(options.target, this.retrier, options.signal);
   }
 
   /** `undefined` until the mirror has started. */
@@ -88,9 +88,9 @@ export class Mirror {
       targetRevision: this.target.recordModRevision,
       sourceRevision: Math.max(newestKnown, revision),
       state,
-      lagMs: Math.round(follower?.takeLagMs() ?? 0),
+      lagMs: Math.round(follower?.takePeakLagMs() ?? 0),
       written: keysWritten,
-      trouble: this.outages.description,
+      trouble: this.retrier.outageMessage,
     };
   }
 
@@ -118,28 +118,28 @@ export class Mirror {
     let quietRevision = (this.record as MirrorRecord).revision;
     // Pauses are counted instead of the time, because no writer can show itself while the source is unavailable.
     for (let leftMs = quietMs; leftMs > 0; leftMs -= quietPollMs) {
-      await env.pause(Math.min(leftMs, quietPollMs));
-      quietRevision = await this.checkSourceQuietSince(quietRevision, stillWrittenError);
+      await env.sleep(Math.min(leftMs, quietPollMs));
+      quietRevision = await this.checkSourceQuietSince(quietRevision, sourceStillWrittenError);
     }
     const revision = takeoverRevision(quietRevision);
-    this.warning = await this.outages.retry('target', () => bumpRevisionOrWarn(target, revision, { signal }));
-    await this.checkSourceQuietSince(quietRevision, stillWrittenError);
+    this.warning = await this.retrier.retry('target', () => bumpRevisionOrWarn(target, revision, { signal }));
+    await this.checkSourceQuietSince(quietRevision, sourceStillWrittenError);
     await this.target.release();
   }
 
   /** Returns the source's newest revision. Throws if a mirrored key was written after `revision`. */
   private async checkSourceQuietSince(revision: number, createError: (key: Uint8Array) => Error): Promise<number> {
     const newest = await this.newestRevision();
-    await expectNoSourceWrites({ ...this.options, outages: this.outages, createError }, revision, newest);
+    await expectNoSourceWrites({ ...this.options, retrier: this.retrier, createError }, revision, newest);
     return Math.max(newest, revision);
   }
 
   /** Whether an earlier command has completed this switch-over. Throws `CONFLICT` if the source was written since. */
   private async isSwitchedOver(): Promise<boolean> {
     const { range, overwrite } = this.options;
-    const record = overwrite ? undefined : await this.target.readSwitchedOver();
+    const record = overwrite ? undefined : await this.target.readSwitchedOverRecord();
     if (record === undefined) return false;
-    const wanted = { source: await this.sourceId(), range: rangeText(range) };
+    const wanted = { source: await this.readSourceClusterId(), range: encodeRange(range) };
     if (findResumeError(record, wanted) !== undefined) return false;
     try {
       await this.checkSourceQuietSince(record.revision, (key) => lateWriteError(key, record));
@@ -156,7 +156,7 @@ export class Mirror {
     const value = await this.target.read();
     const found = value && parseRecord(value);
     if (found?.phase === 'released') throw targetTookOverError(found);
-    const wanted = { source: await this.sourceId(), range: rangeText(range) };
+    const wanted = { source: await this.readSourceClusterId(), range: encodeRange(range) };
     if (value !== undefined && !overwrite) {
       const rejection = findResumeError(found, wanted);
       if (rejection !== undefined || found === undefined) throw rejection;
@@ -172,9 +172,9 @@ export class Mirror {
   }
 
   /** The source's cluster ID. Throws `IDENTITY` if the mirror would follow itself, directly or in a cycle. */
-  private async sourceId(): Promise<string> {
+  private async readSourceClusterId(): Promise<string> {
     const { source, target, signal } = this.options;
-    const entry = await this.outages.retry('source', () => source.get(recordKey, { signal }));
+    const entry = await this.retrier.retry('source', () => source.get(recordKey, { signal }));
     const [{ clusterId: sourceId = '' }, { clusterId: targetId = '' }] = [
       await source.status({ signal }),
       await target.status({ signal }),
@@ -194,7 +194,7 @@ export class Mirror {
 
   private async checkTargetEmpty(): Promise<void> {
     const { target, range, signal } = this.options;
-    for await (const entry of scanWithRetries(this.outages, 'target', target, {
+    for await (const entry of scanWithRetries(this.retrier, 'target', target, {
       ...range,
       keysOnly: true,
       signal,
@@ -215,7 +215,7 @@ export class Mirror {
     const { target, range, signal } = this.options;
     const { recordModRevision: recordRevision, lastReadRevision: revision } = this.target;
     if (revision === recordRevision) return;
-    const keys = scanWithRetries(this.outages, 'target', target, { ...range, revision, keysOnly: true, signal });
+    const keys = scanWithRetries(this.retrier, 'target', target, { ...range, revision, keysOnly: true, signal });
     for await (const entry of keys) {
       if (entry.modRevision <= recordRevision || !isMirrored(entry)) continue;
       throw new KvorumError(
@@ -228,7 +228,7 @@ export class Mirror {
   private async newestRevision(): Promise<number> {
     const { source, signal } = this.options;
     const request = (): ReturnType<Kvorum['getWithRevision']> => source.getWithRevision(recordKey, { signal });
-    return (await this.outages.retry('source', request)).revision;
+    return (await this.retrier.retry('source', request)).revision;
   }
 
   private async copy(begun: MirrorRecord): Promise<void> {
@@ -236,8 +236,8 @@ export class Mirror {
     const { revision, through: after } = begun;
     const rest = { ...range, after, signal };
     // Revision 0 is the empty store, and cannot be read.
-    const wanted = revision === 0 ? [] : scanWithRetries(this.outages, 'source', source, { ...rest, revision });
-    const found = scanWithRetries(this.outages, 'target', target, rest);
+    const wanted = revision === 0 ? [] : scanWithRetries(this.retrier, 'source', source, { ...rest, revision });
+    const found = scanWithRetries(this.retrier, 'target', target, rest);
     for await (const { writes, lastKey } of copyBatches(wanted, found)) {
       await this.commit(writes, { ...begun, through: lastKey });
     }
@@ -248,7 +248,7 @@ export class Mirror {
     const { source, range, env, signal } = this.options;
     const record = this.record as MirrorRecord;
     if (untilRevision !== undefined && record.revision >= untilRevision) return;
-    const write = (step: BacklogBatch): Promise<void> => this.writeStep(step);
+    const write = (step: BacklogBatch): Promise<void> => this.writeBatch(step);
     this.follower = new SourceFollower({
       source,
       range,
@@ -266,7 +266,7 @@ export class Mirror {
    * keeps the previous revision until the last piece, so a mirror that restarts between pieces writes the
    * whole step again.
    */
-  private async writeStep({ writes, revision }: BacklogBatch): Promise<void> {
+  private async writeBatch({ writes, revision }: BacklogBatch): Promise<void> {
     const before = this.record as MirrorRecord;
     const isStillPartial = before.partial !== undefined && before.partial > revision;
     const after = { ...before, revision, partial: isStillPartial ? before.partial : undefined };
@@ -308,7 +308,7 @@ export class Mirror {
   }
 }
 
-function stillWrittenError(key: Uint8Array): KvorumError {
+function sourceStillWrittenError(key: Uint8Array): KvorumError {
   return new KvorumError(
     'CONFLICT',
     `the source is still being written (${escapeKey(key)} has just changed), so the target remains a mirror: stop every writer of the source, and repeat the switch-over`,

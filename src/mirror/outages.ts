@@ -6,7 +6,7 @@ import { KvorumError, type Entry, type Kvorum, type RangeOptions } from '../clie
 
 export interface MirrorEnv {
   nowMs(): number;
-  pause(delayMs: number): Promise<unknown>;
+  sleep(delayMs: number): Promise<unknown>;
   /** Calls `callback` periodically until the returned function is called. */
   setInterval(intervalMs: number, callback: () => void): () => void;
 }
@@ -15,11 +15,11 @@ export interface MirrorEnv {
 type MirrorSide = 'source' | 'target';
 
 /** Delay before a retry. */
-const pauseMs = 500;
+const retryDelayMs = 500;
 
 export class OutageRetrier {
   /** Which cluster is not responding and why, or `undefined` if both are. */
-  description: string | undefined;
+  outageMessage: string | undefined;
   private readonly env: MirrorEnv;
 
   constructor(env: MirrorEnv) {
@@ -34,8 +34,8 @@ export class OutageRetrier {
       error.code !== 'CLOSED' &&
       (error.retryable || error.outcome !== 'none');
     if (!isTransient) throw error;
-    this.description = `the ${side} is not responding: ${error.message}`;
-    await this.env.pause(pauseMs);
+    this.outageMessage = `the ${side} is not responding: ${error.message}`;
+    await this.env.sleep(retryDelayMs);
   }
 
   /** Retries `request` until it succeeds or fails permanently. */
@@ -43,7 +43,7 @@ export class OutageRetrier {
     for (;;) {
       try {
         const response = await request();
-        this.description = undefined;
+        this.outageMessage = undefined;
         return response;
       } catch (error) {
         await this.waitIfTransient(side, error);
@@ -65,7 +65,7 @@ export async function* scanWithRetries(
       for await (const entry of client.range({ ...range, after })) {
         yield entry;
         after = entry.key;
-        outages.description = undefined;
+        outages.outageMessage = undefined;
       }
       return;
     } catch (error) {
@@ -80,7 +80,7 @@ export async function* scanWithRetries(
 /** The real clock and timers. */
 export const systemEnv: MirrorEnv = {
   nowMs: () => performance.now(),
-  pause: (delayMs) => sleep(delayMs),
+  sleep: (delayMs) => sleep(delayMs),
   setInterval: (intervalMs, callback) => {
     const timer = setInterval(callback, intervalMs);
     return () => clearInterval(timer);

@@ -3,18 +3,18 @@
 // revision to a source revision.
 
 import { KvorumError, type RangeSelection } from '../client/index.js';
-import { decodeText, bytesToJson } from '../base/escapes.js';
+import { tryDecodeUtf8, bytesToJson } from '../base/escapes.js';
 
 /** The key of the mirror record. It is an ordinary key, but it is never mirrored. */
 export const recordKey = 'kvorum/mirror';
 
 /** The mirrored range as stored in the record. `{}` means all keys. */
-export type RangeText = Readonly<Record<string, string>>;
+export type EncodedRange = Readonly<Record<string, string>>;
 
 export interface MirrorRecord {
   /** The source's cluster ID. */
   readonly source: string;
-  readonly range: RangeText;
+  readonly range: EncodedRange;
   /** `released`: the target has taken over from a lost source, and no mirror may write to it. */
   readonly phase: 'copying' | 'following' | 'released';
   /** The source revision that is being copied, or that the target matches. */
@@ -32,7 +32,7 @@ export interface MirrorRecord {
   readonly raiseTo?: number | undefined;
 }
 
-export function rangeText(range: RangeSelection = {}): RangeText {
+export function encodeRange(range: RangeSelection = {}): EncodedRange {
   const fields = (['prefix', 'start', 'end'] as const).flatMap((name) => {
     const bound = range[name];
     if (bound === undefined) return [];
@@ -51,7 +51,7 @@ export function encodeRecord({ through, ...facts }: MirrorRecord): Uint8Array {
 export function parseRecord(value: Uint8Array): MirrorRecord | undefined {
   let fields: Partial<Record<string, unknown>>;
   try {
-    fields = { ...(JSON.parse(decodeText(value) ?? '') as object) };
+    fields = { ...(JSON.parse(tryDecodeUtf8(value) ?? '') as object) };
   } catch {
     return undefined;
   }
@@ -65,7 +65,7 @@ export function parseRecord(value: Uint8Array): MirrorRecord | undefined {
   if (!isRecord) return undefined;
   return {
     source,
-    range: range as RangeText,
+    range: range as EncodedRange,
     phase,
     revision,
     through: parseLastCopiedKey(fields),

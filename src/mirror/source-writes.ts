@@ -8,14 +8,14 @@ import { SourceFollower, type FollowOptions } from './follow.js';
 import type { OutageRetrier } from './outages.js';
 
 export interface SourceWriteOptions extends Pick<FollowOptions, 'source' | 'range' | 'env' | 'signal'> {
-  readonly outages: OutageRetrier;
+  readonly retrier: OutageRetrier;
   /** Creates the error for the first key that was written. */
   readonly createError: (key: Uint8Array) => Error;
 }
 
 /** Rejects if a mirrored key was put or deleted after `fromRevision`, up to at least `untilRevision`. */
 export async function expectNoSourceWrites(
-  { source, range, env, signal, outages, createError }: SourceWriteOptions,
+  { source, range, env, signal, retrier, createError }: SourceWriteOptions,
   fromRevision: number,
   untilRevision: number,
 ): Promise<void> {
@@ -26,7 +26,7 @@ export async function expectNoSourceWrites(
     if (put !== undefined) throw createError(put.key);
   };
   const expectNotMirrored = async (key: Uint8Array): Promise<void> => {
-    const entry = await outages.retry('source', () => source.get(key, { revision: fromRevision, signal }));
+    const entry = await retrier.retry('source', () => source.get(key, { revision: fromRevision, signal }));
     if (entry !== undefined && isMirrored(entry)) throw createError(key);
   };
   const write = async ({ writes }: BacklogBatch): Promise<void> => {

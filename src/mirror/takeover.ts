@@ -22,7 +22,7 @@ const attemptsMax = 100;
  * target is not a mirror or its initial copy is incomplete.
  */
 export async function takeOver(target: Kvorum, signal: AbortSignal): Promise<TakeoverResult> {
-  const record = await release(target, signal);
+  const record = await releaseTarget(target, signal);
   const warnings: string[] = [];
   if (record.partial !== undefined) {
     warnings.push(`warning: the target holds only a part of revision ${record.partial} of the source`);
@@ -34,7 +34,7 @@ export async function takeOver(target: Kvorum, signal: AbortSignal): Promise<Tak
   return { record, warnings };
 }
 
-async function release(target: Kvorum, signal: AbortSignal): Promise<MirrorRecord> {
+async function releaseTarget(target: Kvorum, signal: AbortSignal): Promise<MirrorRecord> {
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
     const entry = await target.get(recordKey, { signal });
     const record = entry && parseRecord(entry.value);

@@ -13,19 +13,19 @@ export class MirrorTarget {
   /** The target's own revision at the last `read`. */
   lastReadRevision = 0;
   private readonly client: Kvorum;
-  private readonly outages: OutageRetrier;
+  private readonly retrier: OutageRetrier;
   private readonly signal: AbortSignal;
 
-  constructor(client: Kvorum, outages: OutageRetrier, signal: AbortSignal) {
+  constructor(client: Kvorum, retrier: OutageRetrier, signal: AbortSignal) {
     this.client = client;
-    this.outages = outages;
+    this.retrier = retrier;
     this.signal = signal;
   }
 
   /** Reads the record. Later writes fail if another client has changed it. */
   async read(): Promise<Uint8Array | undefined> {
     const { client, signal } = this;
-    const { entry, revision } = await this.outages.retry('target', () => client.getWithRevision(recordKey, { signal }));
+    const { entry, revision } = await this.retrier.retry('target', () => client.getWithRevision(recordKey, { signal }));
     this.recordModRevision = entry?.modRevision ?? 0;
     this.lastReadRevision = revision;
     return entry?.value;
@@ -52,9 +52,9 @@ export class MirrorTarget {
   }
 
   /** The record that a switch-over has deleted, while it is still in the target's history. */
-  async readSwitchedOver(): Promise<MirrorRecord | undefined> {
+  async readSwitchedOverRecord(): Promise<MirrorRecord | undefined> {
     const { client, signal } = this;
-    const [deletion, last] = await this.outages.retry('target', () => client.history(recordKey, { limit: 2, signal }));
+    const [deletion, last] = await this.retrier.retry('target', () => client.history(recordKey, { limit: 2, signal }));
     const record = last?.entry && parseRecord(last.entry.value);
     if (deletion === undefined || deletion.entry !== undefined || record?.phase !== 'following') return undefined;
     // A record that was deleted by hand is not preceded by a raise of the revision.
@@ -64,11 +64,11 @@ export class MirrorTarget {
   private commit(success: readonly WriteStep[]): Promise<TransactionResult> {
     const { recordModRevision: modRevision, signal } = this;
     const transaction = { compare: [{ key: recordKey, modRevision }], success };
-    return this.outages.retry('target', () => this.client.txn(transaction, { signal }));
+    return this.retrier.retry('target', () => this.client.txn(transaction, { signal }));
   }
 
   private fetchRecord(): ReturnType<Kvorum['get']> {
-    return this.outages.retry('target', () => this.client.get(recordKey, { signal: this.signal }));
+    return this.retrier.retry('target', () => this.client.get(recordKey, { signal: this.signal }));
   }
 }
 

@@ -5,7 +5,7 @@
 
 import { assert } from '../base/assert.js';
 import { appendDiverges } from './divergence.js';
-import { noteAppended, noteTruncated } from './membership.js';
+import { onEntriesAppended, onEntriesTruncated } from './membership.js';
 import type { AppendEntries } from './messages.js';
 import { sendResult } from './output.js';
 import { becomeFollower, newElectionDeadlineMs } from './roles.js';
@@ -21,7 +21,7 @@ export function followLeader(state: RaftState, leaderId: NodeId): Follower {
       role.leaderId === leaderId,
       () => `${leaderId} and ${role.leaderId} are both leaders of term ${state.currentTerm}`,
     );
-    role.leaderContactMs = state.now;
+    role.leaderContactMs = state.nowMs;
     role.isLeaderLinkDown = false;
     role.electionDeadlineMs = newElectionDeadlineMs(state);
     return role;
@@ -103,13 +103,13 @@ function appendNewEntries(state: RaftState, entries: readonly LogEntry[]): void 
     assert(firstIndex > state.commitIndex, () => `the leader's entry ${firstIndex} conflicts with a committed one`);
     log.truncateSuffix(firstIndex);
     state.persistQueue.onTruncated(firstIndex - 1);
-    noteTruncated(state, firstIndex);
+    onEntriesTruncated(state, firstIndex);
     output.truncateSuffix = firstIndex;
   }
   // 4. "Append any new entries not already in the log".
   log.append(fresh);
   output.append(fresh);
-  noteAppended(state, fresh);
+  onEntriesAppended(state, fresh);
 }
 
 function acknowledge(state: RaftState, to: NodeId, matchIndex: LogIndex): void {

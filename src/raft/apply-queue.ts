@@ -10,14 +10,14 @@ export class ApplyQueue {
   appliedIndex: LogIndex;
   applyingIndex: LogIndex;
   /** Entries handed to the state machine but not yet applied. */
-  readonly unappliedWindow = new OutstandingBatches();
+  readonly unappliedBatches = new OutstandingBatches();
   /** A `readEntries` request for the state machine is outstanding. */
   isReading = false;
   /**
    * When to retry a `readEntries` that returned nothing; Infinity if no retry is pending. It is a separate
    * deadline because a follower with a healthy leader has no other timeout.
    */
-  retryReadMs: Millis = Infinity;
+  retryReadAtMs: Millis = Infinity;
 
   constructor(appliedIndex: LogIndex) {
     this.appliedIndex = appliedIndex;

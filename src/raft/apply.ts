@@ -9,7 +9,7 @@ import type { RaftState } from './state.js';
 import type { LogEntry, LogIndex } from './types.js';
 
 /** The state machine has applied everything through `index`. */
-export function noteApplied(state: RaftState, index: LogIndex): void {
+export function onApplied(state: RaftState, index: LogIndex): void {
   const { applyQueue } = state;
   assert(
     index <= applyQueue.applyingIndex,
@@ -17,7 +17,7 @@ export function noteApplied(state: RaftState, index: LogIndex): void {
       `entry ${index} was reported as applied, but entries were handed to the state machine only up to ${applyQueue.applyingIndex}`,
   );
   applyQueue.appliedIndex = Math.max(applyQueue.appliedIndex, index);
-  applyQueue.unappliedWindow.releaseThrough(index);
+  applyQueue.unappliedBatches.releaseThrough(index);
 }
 
 /** Hands over the committed, locally durable entries that fit the limit, or requests them from disk. */
@@ -25,11 +25,11 @@ export function emitCommitted(state: RaftState): void {
   const { applyQueue, log, config } = state;
   const endIndex = Math.min(state.commitIndex, log.durableIndex);
   if (applyQueue.applyingIndex >= endIndex || applyQueue.isReading) return;
-  const availableBytes = config.applyBytesMax - applyQueue.unappliedWindow.bytes;
-  if (availableBytes <= 0 && applyQueue.unappliedWindow.count > 0) return;
+  const availableBytes = config.applyBytesMax - applyQueue.unappliedBatches.bytes;
+  if (availableBytes <= 0 && applyQueue.unappliedBatches.count > 0) return;
   const firstIndex = applyQueue.applyingIndex + 1;
   if (firstIndex < log.cacheFirstIndex) {
-    if (applyQueue.retryReadMs !== Infinity) return;
+    if (applyQueue.retryReadAtMs !== Infinity) return;
     applyQueue.isReading = true;
     const lastIndex = Math.min(endIndex, log.cacheFirstIndex - 1);
     state.output.requestEntries({
@@ -41,7 +41,7 @@ export function emitCommitted(state: RaftState): void {
     return;
   }
   const firstBytes = log.entry(firstIndex)?.payload.length ?? 0;
-  if (applyQueue.unappliedWindow.count > 0 && firstBytes > availableBytes) return;
+  if (applyQueue.unappliedBatches.count > 0 && firstBytes > availableBytes) return;
   emitEntries(state, log.slice(firstIndex, endIndex, { entriesMax: Infinity, bytesMax: availableBytes }));
 }
 
@@ -50,7 +50,7 @@ export function receiveEntriesToApply(state: RaftState, entries: readonly LogEnt
   const { applyQueue, log } = state;
   applyQueue.isReading = false;
   if (entries.length === 0) {
-    applyQueue.retryReadMs = state.now + state.config.heartbeatIntervalMs;
+    applyQueue.retryReadAtMs = state.nowMs + state.config.heartbeatIntervalMs;
     return;
   }
   // Committed entries are never truncated, so the result must be exactly the requested entries.
@@ -73,6 +73,6 @@ function emitEntries(state: RaftState, entries: readonly LogEntry[]): void {
   let bytes = 0;
   for (const entry of entries) bytes += entry.payload.length;
   applyQueue.applyingIndex += entries.length;
-  applyQueue.unappliedWindow.push(applyQueue.applyingIndex, bytes);
+  applyQueue.unappliedBatches.push(applyQueue.applyingIndex, bytes);
   output.commit(entries);
 }

@@ -12,10 +12,10 @@ import type { LogIndex } from './types.js';
 const compactAfterSlots = 64;
 
 export class OutstandingBatches {
-  /** Ascending. The batches from `head` on are outstanding. */
+  /** Ascending. The batches from `headIndex` on are outstanding. */
   private lastIndexes: LogIndex[] = [];
-  private sizes: number[] = [];
-  private head = 0;
+  private batchBytes: number[] = [];
+  private headIndex = 0;
   private pendingBytes = 0;
 
   /** Total bytes of the outstanding batches. */
@@ -25,7 +25,7 @@ export class OutstandingBatches {
 
   /** Number of outstanding batches. */
   get count(): number {
-    return this.sizes.length - this.head;
+    return this.batchBytes.length - this.headIndex;
   }
 
   /** Adds a batch that ends at `lastIndex`, which must not be below the previous batch's. */
@@ -36,28 +36,28 @@ export class OutstandingBatches {
       'batches were added to the window out of order',
     );
     this.lastIndexes.push(lastIndex);
-    this.sizes.push(bytes);
+    this.batchBytes.push(bytes);
     this.pendingBytes += bytes;
   }
 
   /** Releases all batches that end at or below `index`. */
   releaseThrough(index: LogIndex): void {
-    while (this.head < this.sizes.length && (this.lastIndexes[this.head] as number) <= index) {
-      this.pendingBytes -= this.sizes[this.head] as number;
-      this.head++;
+    while (this.headIndex < this.batchBytes.length && (this.lastIndexes[this.headIndex] as number) <= index) {
+      this.pendingBytes -= this.batchBytes[this.headIndex] as number;
+      this.headIndex++;
     }
-    if (this.head === this.sizes.length) this.clear();
-    else if (this.head > compactAfterSlots && this.head * 2 > this.sizes.length) {
-      this.lastIndexes = this.lastIndexes.slice(this.head);
-      this.sizes = this.sizes.slice(this.head);
-      this.head = 0;
+    if (this.headIndex === this.batchBytes.length) this.clear();
+    else if (this.headIndex > compactAfterSlots && this.headIndex * 2 > this.batchBytes.length) {
+      this.lastIndexes = this.lastIndexes.slice(this.headIndex);
+      this.batchBytes = this.batchBytes.slice(this.headIndex);
+      this.headIndex = 0;
     }
   }
 
   clear(): void {
     this.lastIndexes.length = 0;
-    this.sizes.length = 0;
-    this.head = 0;
+    this.batchBytes.length = 0;
+    this.headIndex = 0;
     this.pendingBytes = 0;
   }
 }

@@ -11,20 +11,20 @@ import {
   type SettingValues,
 } from '../base/settings.js';
 
-const timeMsMax = 60_000;
+const durationMsMax = 60_000;
 
 export const raftSettings = {
   heartbeatIntervalMs: {
     default: 100,
     min: 1,
-    max: timeMsMax / 3,
+    max: durationMsMax / 3,
     unit: 'ms',
     description: 'interval between a leader’s heartbeats; at most a third of `electionTimeoutMsMin`',
   },
   electionTimeoutMsMin: {
     default: 1_000,
     min: 3,
-    max: timeMsMax,
+    max: durationMsMax,
     unit: 'ms',
     description:
       'lower bound of the random election timeout, after which a follower without leader contact starts a pre-vote',
@@ -32,35 +32,35 @@ export const raftSettings = {
   electionTimeoutMsMax: {
     default: 2_000,
     min: 3,
-    max: timeMsMax,
+    max: durationMsMax,
     unit: 'ms',
     description: 'upper bound of the random election timeout',
   },
   linkDownElectionMsMin: {
     default: 20,
     min: 1,
-    max: timeMsMax,
+    max: durationMsMax,
     unit: 'ms',
     description: 'lower bound of the random delay before a pre-vote when the link to the leader breaks',
   },
   linkDownElectionMsMax: {
     default: 60,
     min: 1,
-    max: timeMsMax,
+    max: durationMsMax,
     unit: 'ms',
     description: 'upper bound of the random delay before a pre-vote when the link to the leader breaks',
   },
   startElectionMsMin: {
     default: 200,
     min: 1,
-    max: timeMsMax,
+    max: durationMsMax,
     unit: 'ms',
     description: 'replaces `electionTimeoutMsMin`, if lower, for the first election timeout after a node starts',
   },
   diskHungMs: {
     default: 5_000,
     min: 1,
-    max: timeMsMax,
+    max: durationMsMax,
     unit: 'ms',
     description: 'a leader transfers leadership if one WAL write takes longer than this',
   },

@@ -8,31 +8,31 @@ import { isVoter } from './quorum.js';
 import type { Configuration, LogIndex, NodeId } from './types.js';
 
 /** A configuration and the index of its entry. */
-export interface ConfigurationAt {
+export interface IndexedConfiguration {
   readonly index: LogIndex;
   readonly configuration: Configuration;
 }
 
-export class Configurations {
+export class ConfigurationHistory {
   /**
    * The configurations in log order; never empty. The first one is committed, and the others are not known to
    * be committed.
    */
-  private readonly history: ConfigurationAt[];
+  private readonly history: IndexedConfiguration[];
 
   /** `committed` is the latest configuration at or below the commit index. It may precede the log's base. */
-  constructor(committed: ConfigurationAt) {
+  constructor(committed: IndexedConfiguration) {
     this.history = [committed];
   }
 
   /** The configuration in effect. */
   get latest(): Configuration {
-    return this.last.configuration;
+    return this.latestEntry.configuration;
   }
 
   /** The log index of the configuration in effect. */
   get latestIndex(): LogIndex {
-    return this.last.index;
+    return this.latestEntry.index;
   }
 
   append(index: LogIndex, configuration: Configuration): void {
@@ -50,7 +50,7 @@ export class Configurations {
 
   /** Drops the configurations superseded by one at or below the commit index `index`. */
   commitThrough(index: LogIndex): void {
-    while (this.history.length > 1 && (this.history[1] as ConfigurationAt).index <= index) this.history.shift();
+    while (this.history.length > 1 && (this.history[1] as IndexedConfiguration).index <= index) this.history.shift();
   }
 
   /**
@@ -61,7 +61,7 @@ export class Configurations {
     return this.history.some(({ configuration }) => isVoter(configuration, node));
   }
 
-  private get last(): ConfigurationAt {
-    return this.history[this.history.length - 1] as ConfigurationAt;
+  private get latestEntry(): IndexedConfiguration {
+    return this.history[this.history.length - 1] as IndexedConfiguration;
   }
 }

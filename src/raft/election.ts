@@ -26,8 +26,8 @@ import type { LogIndex, NodeId, Term } from './types.js';
  * The election timer of a member that is not leader. "If election timeout elapses …: convert to candidate"
  * (Figure 2).
  */
-export function electionTimeout(state: RaftState, role: Follower | PreCandidate | Candidate): void {
-  if (state.now < role.electionDeadlineMs) return;
+export function onElectionTimeout(state: RaftState, role: Follower | PreCandidate | Candidate): void {
+  if (state.nowMs < role.electionDeadlineMs) return;
   if (!canCampaign(state)) {
     // A member that may not campaign (a learner, or one that is recovering lost log entries) only forgets its
     // silent leader.
@@ -37,15 +37,15 @@ export function electionTimeout(state: RaftState, role: Follower | PreCandidate 
   if (!isDiskIdle(state)) {
     // Wait for the disk, one heartbeat interval at a time. Entries that are not durable yet may complete a
     // majority once they are, and a node with a hung disk must not lead.
-    role.electionDeadlineMs = state.now + state.config.heartbeatIntervalMs;
+    role.electionDeadlineMs = state.nowMs + state.config.heartbeatIntervalMs;
     if (role.name === 'follower' && role.leaderId !== undefined) {
       becomeFollower(state, state.currentTerm, undefined).electionDeadlineMs = role.electionDeadlineMs;
     }
     return;
   }
-  if (defersCampaign(state)) {
+  if (shouldDeferCampaign(state)) {
     const follower = becomeFollower(state, state.currentTerm, undefined);
-    follower.electionDeadlineMs = state.now + state.config.heartbeatIntervalMs;
+    follower.electionDeadlineMs = state.nowMs + state.config.heartbeatIntervalMs;
     return;
   }
   startPreVote(state);
@@ -56,20 +56,20 @@ export function electionTimeout(state: RaftState, role: Follower | PreCandidate 
  * its log, so a member whose apply backlog exceeds `applyBytesMax` holds back. It does so for only one
  * election timeout, because it may be the only member that can win.
  */
-function defersCampaign(state: RaftState): boolean {
+function shouldDeferCampaign(state: RaftState): boolean {
   const { applyQueue, log, configuration, config } = state;
-  const isApplying = applyQueue.unappliedWindow.count > 0 || applyQueue.isReading;
+  const isApplying = applyQueue.unappliedBatches.count > 0 || applyQueue.isReading;
   const hasBacklog = isApplying && applyQueue.applyingIndex < Math.min(state.commitIndex, log.durableIndex);
   if (!hasBacklog || configuration.voters.every((voter) => voter === state.nodeId)) return false;
-  state.deferCampaignUntilMs ??= state.now + config.electionTimeoutMsMax;
-  return state.now < state.deferCampaignUntilMs;
+  state.deferCampaignUntilMs ??= state.nowMs + config.electionTimeoutMsMax;
+  return state.nowMs < state.deferCampaignUntilMs;
 }
 
 /** Asks all voters whether they would vote for this member in the next term. */
 function startPreVote(state: RaftState): void {
   const precandidate = becomePreCandidate(state);
   for (const to of listPeers(state.configuration, state.nodeId)) {
-    if (isVoter(state.configuration, to)) preVote(state, to);
+    if (isVoter(state.configuration, to)) sendPreVote(state, to);
   }
   countPreVotes(state, precandidate);
 }
@@ -83,7 +83,7 @@ export function campaign(state: RaftState, options: { leadershipTransfer: boolea
   assert(isDiskIdle(state), 'a member with a pending WAL write must not campaign');
   const candidate = becomeCandidate(state, options.leadershipTransfer);
   for (const to of listPeers(state.configuration, state.nodeId)) {
-    if (isVoter(state.configuration, to)) requestVote(state, candidate, to);
+    if (isVoter(state.configuration, to)) sendRequestVote(state, candidate, to);
   }
 }
 
@@ -113,8 +113,8 @@ export function onGrantedVoteDurable(state: RaftState, follower: Follower, seque
 /** Resends the vote request after a reconnect, because the one on the previous link may be lost. */
 export function resendVoteRequest(state: RaftState, role: PreCandidate | Candidate, peer: NodeId): void {
   if (peer === state.nodeId || !isVoter(state.configuration, peer)) return;
-  if (role.name === 'precandidate') preVote(state, peer);
-  else requestVote(state, role, peer);
+  if (role.name === 'precandidate') sendPreVote(state, peer);
+  else sendRequestVote(state, role, peer);
 }
 
 /** Handles a PreVote request. It never changes the term, the vote or the election timer. */
@@ -133,7 +133,7 @@ export function handlePreVote(state: RaftState, message: PreVote): void {
     // (etcd#8243).
     term: voteGranted ? message.term : state.currentTerm,
     voteGranted,
-    refusal: voteGranted ? undefined : preVoteRejection(state, message),
+    refusal: voteGranted ? undefined : preVoteRejectionReason(state, message),
   });
 }
 
@@ -179,7 +179,7 @@ export function handleRequestVote(state: RaftState, message: RequestVote): void 
     to: message.from,
     term: state.currentTerm,
     voteGranted,
-    refusal: voteGranted ? undefined : voteRejection(state, isFree, isBound),
+    refusal: voteGranted ? undefined : voteRejectionReason(state, isFree, isBound),
   } as const;
   if (!voteGranted) {
     sendResult(state, result);
@@ -187,7 +187,7 @@ export function handleRequestVote(state: RaftState, message: RequestVote): void 
   }
   if (state.votedFor === undefined) {
     state.votedFor = message.from;
-    state.hardStateChanged = true;
+    state.hasHardStateChanged = true;
   }
   // A member that grants its vote does not compete with that candidate.
   if (state.role.name === 'precandidate') becomeFollower(state, state.currentTerm, undefined);
@@ -195,7 +195,7 @@ export function handleRequestVote(state: RaftState, message: RequestVote): void 
   // Followers).
   if (state.role.name === 'follower') {
     state.role.electionDeadlineMs = newElectionDeadlineMs(state);
-    state.role.voteWriteSequence = state.hardStateChanged
+    state.role.voteWriteSequence = state.hasHardStateChanged
       ? state.persistQueue.nextSequence
       : state.persistQueue.lastSequence;
   }
@@ -229,28 +229,28 @@ export function rejectStaleVoteRequest(state: RaftState, to: NodeId): void {
  * shortened. This affects timing only: a live leader resets the timer with its next message. It is disabled
  * with leader leases, because a partitioned leader keeps serving reads.
  */
-export function noteLinkDown(state: RaftState, peer: NodeId): void {
+export function onPeerLinkDown(state: RaftState, peer: NodeId): void {
   const { role, config } = state;
-  if (state.leaderLease) return;
+  if (state.usesLeaderLease) return;
   if (role.name !== 'follower' || role.leaderId !== peer || role.isLeaderLinkDown) return;
   role.isLeaderLinkDown = true;
   const waitMs = state.prng.integer(config.linkDownElectionMsMin, config.linkDownElectionMsMax);
-  role.electionDeadlineMs = Math.min(role.electionDeadlineMs, state.now + waitMs);
+  role.electionDeadlineMs = Math.min(role.electionDeadlineMs, state.nowMs + waitMs);
 }
 
 /** Whether this member has no pending WAL write. */
 export function isDiskIdle(state: RaftState): boolean {
-  return state.persistQueue.isEmpty && !state.output.changesLog && !state.hardStateChanged;
+  return state.persistQueue.isEmpty && !state.output.hasLogChanges && !state.hasHardStateChanged;
 }
 
 /** The reason for a rejected vote. */
-function voteRejection(state: RaftState, isFree: boolean, isBound: boolean): VoteRejection {
+function voteRejectionReason(state: RaftState, isFree: boolean, isBound: boolean): VoteRejection {
   if (isBound) return 'leaderAlive';
   return isFree ? rejectionForStaleLog(state) : 'voted';
 }
 
 /** The reason for a rejected pre-vote. */
-function preVoteRejection(state: RaftState, message: PreVote): VoteRejection {
+function preVoteRejectionReason(state: RaftState, message: PreVote): VoteRejection {
   if (isLeaderAlive(state)) return 'leaderAlive';
   return message.term > state.currentTerm ? rejectionForStaleLog(state) : 'termOver';
 }
@@ -259,8 +259,8 @@ function rejectionForStaleLog({ isCatchingUp }: RaftState): VoteRejection {
   return isCatchingUp ? 'catchingUp' : 'logBehind';
 }
 
-function preVote(state: RaftState, to: NodeId): void {
-  state.voteRejections.onRequested(to);
+function sendPreVote(state: RaftState, to: NodeId): void {
+  state.lastVoteResponses.onRequested(to);
   state.output.send({
     kind: 'preVote',
     from: state.nodeId,
@@ -271,7 +271,7 @@ function preVote(state: RaftState, to: NodeId): void {
   });
 }
 
-function requestVote(state: RaftState, { leadershipTransfer }: Candidate, to: NodeId): void {
+function sendRequestVote(state: RaftState, { leadershipTransfer }: Candidate, to: NodeId): void {
   state.output.sendAfterPersist({
     kind: 'requestVote',
     from: state.nodeId,
@@ -288,7 +288,7 @@ function requestVote(state: RaftState, { leadershipTransfer }: Candidate, to: No
  * current term.
  */
 function recordVote(state: RaftState, role: PreCandidate | Candidate, result: PreVoteResult | RequestVoteResult): void {
-  state.voteRejections.onResponse(result.from, result.voteGranted, result.refusal);
+  state.lastVoteResponses.onResponse(result.from, result.voteGranted, result.refusal);
   if (result.voteGranted || !role.votes.has(result.from)) role.votes.set(result.from, result.voteGranted);
 }
 
@@ -317,7 +317,7 @@ function isLeaderAlive(state: RaftState): boolean {
   if (isBoundByLease(state)) return true;
   if (role.name === 'leader') return true;
   if (role.name !== 'follower' || role.leaderId === undefined || role.isLeaderLinkDown) return false;
-  return state.now - role.leaderContactMs < state.config.electionTimeoutMsMin;
+  return state.nowMs - role.leaderContactMs < state.config.electionTimeoutMsMin;
 }
 
 /**

@@ -17,7 +17,7 @@ import { confirmRounds, fastestQuorum, resendReadRequest } from './reads.js';
 import { probeForLostAppends } from './replication.js';
 import { becomeFollower, hasCommittedInTerm } from './roles.js';
 import type { Leader, RaftState } from './state.js';
-import { continueTransfer, isTransferLate, startTransfer } from './transfer.js';
+import { continueTransfer, isTransferTimedOut, startTransfer } from './transfer.js';
 import type { NodeId } from './types.js';
 
 /**
@@ -30,30 +30,30 @@ const readBroadcastDelayMsMin = 2;
  * The leader's timer: steps down if necessary, and otherwise sends what is due. A late timer never causes a
  * step-down.
  */
-export function leaderTimeout(state: RaftState, leader: Leader, isLate: boolean): void {
+export function onLeaderTimeout(state: RaftState, leader: Leader, isLate: boolean): void {
   // A leader that stalled has unread responses, so it cannot evaluate check-quorum yet. It must still send
   // its heartbeats now.
   if (!isLate && mustStepDown(state, leader)) {
     becomeFollower(state, state.currentTerm, undefined);
     return;
   }
-  if (state.now >= leader.nextHeartbeatMs) {
+  if (state.nowMs >= leader.nextHeartbeatAtMs) {
     // Only the timer moves this deadline. If read rounds did, frequent reads would postpone the periodic
     // checks forever.
-    leader.nextHeartbeatMs = state.now + state.config.heartbeatIntervalMs;
+    leader.nextHeartbeatAtMs = state.nowMs + state.config.heartbeatIntervalMs;
     broadcastHeartbeat(state, leader);
     continueTransfer(state, leader);
     return;
   }
-  if (state.now >= leader.commitNoticeAtMs) sendCommitNotices(state, leader);
-  if (state.now >= leader.broadcastReadRoundAtMs) broadcastReadRound(state, leader);
+  if (state.nowMs >= leader.commitNoticeAtMs) sendCommitNotices(state, leader);
+  if (state.nowMs >= leader.broadcastReadRoundAtMs) broadcastReadRound(state, leader);
 }
 
 function broadcastHeartbeat(state: RaftState, leader: Leader): void {
   leader.commitNoticeAtMs = Infinity;
   leader.broadcastReadRoundAtMs = Infinity;
   for (const peer of leader.removedPeers.keys()) dropRemovedPeer(state, leader, peer, 0);
-  beginHeartbeatRound(state, leader, leader.progress.values());
+  beginHeartbeatRound(state, leader, leader.progressByPeer.values());
 }
 
 /** Starts a heartbeat round to `peers`. Queued reads join it. */
@@ -79,15 +79,15 @@ export function openReadRound(state: RaftState, leader: Leader): void {
   beginHeartbeatRound(state, leader, peers);
   if (peers.length === 0) return;
   let waitMs = readBroadcastDelayMsMin;
-  for (const { roundTrip } of peers) waitMs = Math.max(waitMs, 2 * (roundTrip.smoothedMs ?? 0));
-  leader.broadcastReadRoundAtMs = state.now + waitMs;
+  for (const { rttEstimator } of peers) waitMs = Math.max(waitMs, 2 * (rttEstimator.smoothedMs ?? 0));
+  leader.broadcastReadRoundAtMs = state.nowMs + waitMs;
 }
 
 /** The read round is overdue: sends it once to every peer that has not acknowledged it. */
 function broadcastReadRound(state: RaftState, leader: Leader): void {
   leader.broadcastReadRoundAtMs = Infinity;
   if (!leader.reads.isRoundOpen) return;
-  for (const progress of leader.progress.values()) {
+  for (const progress of leader.progressByPeer.values()) {
     if (progress.acknowledgedRound < leader.heartbeatRound) sendHeartbeat(state, leader, progress);
   }
 }
@@ -123,10 +123,10 @@ export function handleHeartbeatResult(
 ): void {
   // A diverged follower's response acknowledges nothing.
   if (heartbeatResultDiverges(state, message)) return;
-  progress.roundTrip.onResponse(message.round, state.now);
+  progress.rttEstimator.onResponse(message.round, state.nowMs);
   progress.acknowledgedRound = Math.max(progress.acknowledgedRound, message.round);
   const { promisedMs = 0 } = message;
-  if (promisedMs >= state.config.electionTimeoutMsMin) progress.leaseAcks.recordPromise(message.round);
+  if (promisedMs >= state.config.electionTimeoutMsMin) progress.leasePromises.recordPromise(message.round);
   // The peer is alive, so unacknowledged entries are either being written or lost. Probing is cheap, and
   // without it a lost window would stay full forever (etcd-io/raft#31).
   if (progress.mode === 'probe') progress.resumeProbe();
@@ -143,7 +143,7 @@ export function handleHeartbeatResult(
 function mustStepDown(state: RaftState, leader: Leader): boolean {
   if (!hasQuorum(state, leader)) return true;
   const isHung = isDiskHung(state);
-  if (isTransferLate(state, leader)) {
+  if (isTransferTimedOut(state, leader)) {
     if (isHung || isRemovedFromVoters(state)) return true;
     leader.transfer = undefined;
   }
@@ -157,9 +157,9 @@ function mustStepDown(state: RaftState, leader: Leader): boolean {
  */
 function hasQuorum(state: RaftState, leader: Leader): boolean {
   const lastContactMs = quorumValue(state.configuration, (node) =>
-    node === state.nodeId ? state.now : (leader.progress.get(node)?.lastContactMs ?? -Infinity),
+    node === state.nodeId ? state.nowMs : (leader.progressByPeer.get(node)?.lastContactMs ?? -Infinity),
   );
-  return state.now - lastContactMs <= state.config.electionTimeoutMsMin;
+  return state.nowMs - lastContactMs <= state.config.electionTimeoutMsMin;
 }
 
 /**
@@ -167,7 +167,7 @@ function hasQuorum(state: RaftState, leader: Leader): boolean {
  * that can write (hashicorp/raft#503).
  */
 function isDiskHung(state: RaftState): boolean {
-  return state.now - state.persistQueue.busySinceMs > state.config.diskHungMs;
+  return state.nowMs - state.persistQueue.busySinceMs > state.config.diskHungMs;
 }
 
 /**
@@ -176,22 +176,22 @@ function isDiskHung(state: RaftState): boolean {
  */
 function sendCommitNotices(state: RaftState, leader: Leader): void {
   leader.commitNoticeAtMs = Infinity;
-  for (const progress of leader.progress.values()) {
+  for (const progress of leader.progressByPeer.values()) {
     if (progress.commitIndexSent < Math.min(state.commitIndex, progress.matchIndex)) {
       sendHeartbeat(state, leader, progress);
     }
   }
 }
 
-export function notePeerAwaitsCommits({ role }: RaftState, peer: NodeId, untilMs: number): void {
-  const progress = role.name === 'leader' ? role.progress.get(peer) : undefined;
+export function onPeerAwaitsCommits({ role }: RaftState, peer: NodeId, untilMs: number): void {
+  const progress = role.name === 'leader' ? role.progressByPeer.get(peer) : undefined;
   if (progress !== undefined) progress.awaitsCommitsUntilMs = untilMs;
 }
 
 /** Like `sendCommitNotices`, at the end of every step, for the followers that wait for commits. */
 export function sendAwaitedCommitNotices(state: RaftState, leader: Leader): void {
-  for (const progress of leader.progress.values()) {
-    if (state.now >= progress.awaitsCommitsUntilMs) continue;
+  for (const progress of leader.progressByPeer.values()) {
+    if (state.nowMs >= progress.awaitsCommitsUntilMs) continue;
     const known = Math.min(state.commitIndex, progress.matchIndex);
     if (progress.commitIndexSent < known) sendHeartbeat(state, leader, progress);
   }
@@ -214,8 +214,8 @@ function sendHeartbeatResult(state: RaftState, to: NodeId, round: number, promis
 function sendHeartbeat(state: RaftState, leader: Leader, progress: Progress): void {
   const leaderCommit = Math.min(state.commitIndex, progress.matchIndex);
   progress.commitIndexSent = Math.max(progress.commitIndexSent, leaderCommit);
-  progress.roundTrip.onHeartbeatSent(leader.heartbeatRound, state.now);
-  progress.leaseAcks.onHeartbeatSent(leader.heartbeatRound, state.now);
+  progress.rttEstimator.onHeartbeatSent(leader.heartbeatRound, state.nowMs);
+  progress.leasePromises.onHeartbeatSent(leader.heartbeatRound, state.nowMs);
   state.output.send({
     kind: 'heartbeat',
     from: state.nodeId,

@@ -2,10 +2,10 @@
 // For each output the driving loop must, in order:
 // 1. Persist `hardState`, `truncateSuffix` and `entries` in one atomic WAL write. `messages` may be sent
 //    immediately.
-// 2. Once that is durable, send `messagesAfterPersist` and then feed back `persist` as a `persisted` input.
+// 2. Once that is durable, send `messagesAfterPersist` and then feed back `walWriteId` as a `persisted` input.
 //    WAL writes become durable in output order, and a failed one stops the node.
 // 3. Apply `committed` in order, and feed back `applied`.
-// 4. Serve `reads` once the applied index reaches their `readIndex`, and fail `readsFailed`.
+// 4. Serve `confirmedReads` once the applied index reaches their `readIndex`, and fail `failedReadIds`.
 // 5. Re-arm a single timer for `deadlineMs`, and feed back `timeout` when it fires.
 //
 // Steps 1 and 2 ensure that votes, acknowledgements and the member's own share of a majority survive a crash
@@ -16,7 +16,7 @@ import type { EntryKind, HardState, LogEntry, LogIndex, NodeId, Term } from './t
 
 /** Every input carries the current monotonic time, which must not decrease. */
 interface Timestamped {
-  readonly now: number;
+  readonly nowMs: number;
 }
 
 export type Input = Timestamped &
@@ -28,10 +28,10 @@ export type Input = Timestamped &
      * normal `timeout` must follow once those messages are fed in.
      */
     | { readonly kind: 'timeout'; readonly isLate?: boolean }
-    /** New entries from this node's clients. The result is `proposal` in the same output. */
+    /** New entries from this node's clients. The result is `proposalResult` in the same output. */
     | { readonly kind: 'propose'; readonly proposals: readonly Proposal[] }
     /**
-     * A WAL write is durable. The fields are the `persist` of the output that requested the write, unchanged.
+     * A WAL write is durable. The fields are the `walWriteId` of the output that requested the write, unchanged.
      * The term identifies a completion that belongs to an older log.
      */
     | { readonly kind: 'persisted'; readonly term: Term; readonly index: LogIndex; readonly sequence: number }
@@ -42,7 +42,7 @@ export type Input = Timestamped &
     | { readonly kind: 'walWriteDelayed' }
     /** Everything up to `index` has been applied. */
     | { readonly kind: 'applied'; readonly index: LogIndex }
-    /** The result of a `readEntries` request; empty if the entries could no longer be read. */
+    /** The result of a `entryReadRequests` request; empty if the entries could no longer be read. */
     | { readonly kind: 'entriesRead'; readonly reader: EntryReader; readonly entries: readonly LogEntry[] }
     /**
      * Requests a ReadIndex for one or more reads. The caller chooses `requestId`: unique within the process
@@ -68,7 +68,7 @@ export type Input = Timestamped &
      */
     | { readonly kind: 'truncatePrefix'; readonly index: LogIndex }
     /**
-     * A transfer requested by `sendSnapshots` has ended. `installed` is true if the peer confirmed the whole
+     * A transfer requested by `peersNeedingSnapshot` has ended. `installed` is true if the peer confirmed the whole
      * snapshot, and false if the transfer failed for any reason.
      */
     | { readonly kind: 'snapshotEnded'; readonly peer: NodeId; readonly installed: boolean }
@@ -151,29 +151,29 @@ export interface Output {
    */
   readonly divergence?: LogDivergence;
   /** Present if step 1 has anything to persist. */
-  readonly persist?: WalWriteId;
+  readonly walWriteId?: WalWriteId;
   readonly hardState?: HardState;
   /** Remove all entries from this index on, before `entries` are appended. */
   readonly truncateSuffix?: LogIndex;
   readonly entries: readonly LogEntry[];
   readonly messages: readonly Message[];
   /**
-   * Sent once `persist` and all earlier WAL writes are durable. Without `persist`, they wait only for the
+   * Sent once `walWriteId` and all earlier WAL writes are durable. Without `walWriteId`, they wait only for the
    * earlier writes.
    */
   readonly messagesAfterPersist: readonly Message[];
   readonly committed: readonly LogEntry[];
-  readonly readEntries: readonly ReadEntriesRequest[];
+  readonly entryReadRequests: readonly ReadEntriesRequest[];
   /**
    * Peers that need entries already truncated from the log. The loop sends each a snapshot and feeds back
    * `snapshotEnded`. A peer is listed once each time it enters mode `snapshot`.
    */
-  readonly sendSnapshots: readonly NodeId[];
-  readonly reads: readonly ConfirmedRead[];
+  readonly peersNeedingSnapshot: readonly NodeId[];
+  readonly confirmedReads: readonly ConfirmedRead[];
   /** ReadIndex requests that failed because there is no leader or leadership changed. They may be retried. */
-  readonly readsFailed: readonly number[];
+  readonly failedReadIds: readonly number[];
   /** The result of a `propose` input. */
-  readonly proposal?: ProposalResult;
-  /** When the next `timeout` is due, on the clock of `now`. */
+  readonly proposalResult?: ProposalResult;
+  /** When the next `timeout` is due, on the clock of `nowMs`. */
   readonly deadlineMs: number;
 }

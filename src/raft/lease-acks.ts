@@ -3,7 +3,7 @@
 // arrived ("start + election timeout / clock drift bound", dissertation §6.4.1). Only one heartbeat is
 // tracked at a time, so the state has constant size.
 
-export class LeaseAcks {
+export class LeasePromiseTracker {
   /**
    * The time from which the follower's promise is counted: the send time of the latest heartbeat known to
    * have been sent before the promise was made.

@@ -22,15 +22,15 @@ export const undetectedPauseFraction = 1 / 25;
  * leader, unless its leader requests a transfer. Returns `undefined` if leases are off.
  */
 export function makeLeasePromise(state: RaftState): number | undefined {
-  if (!state.leaderLease) return undefined;
+  if (!state.usesLeaderLease) return undefined;
   const { electionTimeoutMsMin } = state.config;
-  state.leasePromisedUntilMs = state.now + electionTimeoutMsMin;
+  state.leasePromisedUntilMs = state.nowMs + electionTimeoutMsMin;
   return electionTimeoutMsMin;
 }
 
 /** Whether this member is bound by a promise, including one it may have made before it restarted. */
 export function isBoundByLease(state: RaftState): boolean {
-  return state.now < state.leasePromisedUntilMs;
+  return state.nowMs < state.leasePromisedUntilMs;
 }
 
 /**
@@ -40,10 +40,10 @@ export function isBoundByLease(state: RaftState): boolean {
  */
 export function holdsLease(state: RaftState, nowMs: number): boolean {
   const { role, config, configuration, nodeId } = state;
-  if (!state.leaderLease || role.name !== 'leader' || role.hasStartedTransfer) return false;
+  if (!state.usesLeaderLease || role.name !== 'leader' || role.hasStartedTransfer) return false;
   if (!hasCommittedInTerm(state)) return false;
   const fromMs = quorumValue(configuration, (node) =>
-    node === nodeId ? Infinity : (role.progress.get(node)?.leaseAcks.promiseStartMs ?? -Infinity),
+    node === nodeId ? Infinity : (role.progressByPeer.get(node)?.leasePromises.promiseStartMs ?? -Infinity),
   );
   return nowMs < fromMs + config.electionTimeoutMsMin * leaseSafetyFraction;
 }

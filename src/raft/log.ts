@@ -21,7 +21,7 @@ export class Log {
   private cache: (LogEntry | undefined)[];
   private cacheHead = 0;
   private cachedBytes = 0;
-  private last: LogIndex;
+  private lastEntryIndex: LogIndex;
   private lastDurableIndex: LogIndex;
 
   /** Takes the recovered log, all of which is durable. Throws `AssertionError` if it is inconsistent. */
@@ -29,7 +29,7 @@ export class Log {
     this.base = { index: recovered.baseIndex, term: recovered.baseTerm };
     this.termRuns = [...recovered.termRuns];
     this.cache = [...recovered.recentEntries];
-    this.last = recovered.lastIndex;
+    this.lastEntryIndex = recovered.lastIndex;
     this.lastDurableIndex = recovered.lastIndex;
     for (const entry of recovered.recentEntries) this.cachedBytes += entry.payload.length;
     this.checkRecovered(recovered);
@@ -49,7 +49,7 @@ export class Log {
   }
 
   get lastIndex(): LogIndex {
-    return this.last;
+    return this.lastEntryIndex;
   }
 
   get lastTerm(): Term {
@@ -63,7 +63,7 @@ export class Log {
 
   /** The first entry whose payload is in memory; lastIndex + 1 when none is. */
   get cacheFirstIndex(): LogIndex {
-    return this.last + 1 - (this.cache.length - this.cacheHead);
+    return this.lastEntryIndex + 1 - (this.cache.length - this.cacheHead);
   }
 
   /** Payload bytes in memory. */
@@ -73,15 +73,15 @@ export class Log {
 
   /** The term of the entry at `index`; `undefined` outside baseIndex .. lastIndex. */
   termAt(index: LogIndex): Term | undefined {
-    if (index > this.last || index < this.baseIndex) return undefined;
+    if (index > this.lastEntryIndex || index < this.baseIndex) return undefined;
     if (index === this.baseIndex) return this.baseTerm;
-    return this.termRuns[this.findRun(index)]?.term;
+    return this.termRuns[this.findTermRun(index)]?.term;
   }
 
   /** The entry at `index` if its payload is in memory. */
   entry(index: LogIndex): LogEntry | undefined {
     const cacheFirst = this.cacheFirstIndex;
-    if (index < cacheFirst || index > this.last) return undefined;
+    if (index < cacheFirst || index > this.lastEntryIndex) return undefined;
     return this.cache[this.cacheHead + index - cacheFirst];
   }
 
@@ -90,9 +90,12 @@ export class Log {
    * limits. The array is new, and the payloads are shared.
    */
   slice(firstIndex: LogIndex, lastIndex: LogIndex, limits: { entriesMax: number; bytesMax: number }): LogEntry[] {
-    assert(firstIndex >= this.cacheFirstIndex && firstIndex <= this.last, () => `entry ${firstIndex} is not in memory`);
+    assert(
+      firstIndex >= this.cacheFirstIndex && firstIndex <= this.lastEntryIndex,
+      () => `entry ${firstIndex} is not in memory`,
+    );
     const start = this.cacheHead + firstIndex - this.cacheFirstIndex;
-    const end = start + Math.min(limits.entriesMax, Math.min(lastIndex, this.last) - firstIndex + 1);
+    const end = start + Math.min(limits.entriesMax, Math.min(lastIndex, this.lastEntryIndex) - firstIndex + 1);
     let bytes = 0;
     let stop = start;
     while (stop < end) {
@@ -107,8 +110,8 @@ export class Log {
   append(entries: readonly LogEntry[]): void {
     for (const entry of entries) {
       assert(
-        entry.index === this.last + 1,
-        () => `entry ${entry.index} is not contiguous with a log that ends at ${this.last}`,
+        entry.index === this.lastEntryIndex + 1,
+        () => `entry ${entry.index} is not contiguous with a log that ends at ${this.lastEntryIndex}`,
       );
       const lastTerm = this.lastTerm;
       assert(
@@ -120,21 +123,24 @@ export class Log {
       if (isNewRun) this.termRuns.push({ firstIndex: entry.index, term: entry.term });
       this.cache.push(entry);
       this.cachedBytes += entry.payload.length;
-      this.last = entry.index;
+      this.lastEntryIndex = entry.index;
     }
   }
 
   /** Removes `firstIndex` and everything after it. */
   truncateSuffix(firstIndex: LogIndex): void {
-    assert(firstIndex > this.baseIndex && firstIndex <= this.last, () => `cannot truncate the log from ${firstIndex}`);
+    assert(
+      firstIndex > this.baseIndex && firstIndex <= this.lastEntryIndex,
+      () => `cannot truncate the log from ${firstIndex}`,
+    );
     const kept = Math.max(0, firstIndex - this.cacheFirstIndex);
     for (let slot = this.cacheHead + kept; slot < this.cache.length; slot++) {
       this.cachedBytes -= this.cache[slot]?.payload.length ?? 0;
     }
     this.cache.length = this.cacheHead + kept;
     while ((this.termRuns.at(-1)?.firstIndex ?? 0) >= firstIndex) this.termRuns.pop();
-    this.last = firstIndex - 1;
-    this.lastDurableIndex = Math.min(this.lastDurableIndex, this.last);
+    this.lastEntryIndex = firstIndex - 1;
+    this.lastDurableIndex = Math.min(this.lastDurableIndex, this.lastEntryIndex);
   }
 
   /**
@@ -148,7 +154,7 @@ export class Log {
       () => `cannot compact the log through ${index}: it is durable only through ${this.lastDurableIndex}`,
     );
     const term = this.termAt(index) as Term;
-    const kept = index === this.last ? [] : this.termRuns.slice(this.findRun(index + 1));
+    const kept = index === this.lastEntryIndex ? [] : this.termRuns.slice(this.findTermRun(index + 1));
     const first = kept[0];
     if (first !== undefined) kept[0] = { firstIndex: index + 1, term: first.term };
     this.termRuns = kept;
@@ -164,7 +170,10 @@ export class Log {
    * WAL write that has now completed was issued.
    */
   markDurable(index: LogIndex): void {
-    assert(index <= this.last, () => `index ${index} cannot be durable in a log that ends at ${this.last}`);
+    assert(
+      index <= this.lastEntryIndex,
+      () => `index ${index} cannot be durable in a log that ends at ${this.lastEntryIndex}`,
+    );
     this.lastDurableIndex = Math.max(this.lastDurableIndex, index);
   }
 
@@ -174,9 +183,9 @@ export class Log {
    * are unknown, so a result below the base means only that any match lies below the base.
    */
   lastIndexAtOrBelow(index: LogIndex, term: Term): LogIndex {
-    let candidate = Math.min(index, this.last);
+    let candidate = Math.min(index, this.lastEntryIndex);
     if (candidate > this.baseIndex) {
-      for (let run = this.findRun(candidate); run >= 0; run--) {
+      for (let run = this.findTermRun(candidate); run >= 0; run--) {
         const { firstIndex, term: runTerm } = this.termRuns[run] as TermRun;
         if (runTerm <= term) return candidate;
         candidate = firstIndex - 1;
@@ -209,7 +218,7 @@ export class Log {
   }
 
   /** The position in `termRuns` of the run that holds `index`, which is in baseIndex+1 .. lastIndex. */
-  private findRun(index: LogIndex): number {
+  private findTermRun(index: LogIndex): number {
     let low = 0;
     let high = this.termRuns.length - 1;
     // Nearly all lookups are for the latest term.
@@ -236,12 +245,15 @@ export class Log {
       assert(follows, () => `the recovered run of same-term entries at index ${run.firstIndex} is out of order`);
       previous = run;
     }
-    assert(previous.firstIndex <= this.last, 'a recovered run of same-term entries begins after the end of the log');
     assert(
-      (this.termRuns.length === 0) === (this.last === this.baseIndex),
+      previous.firstIndex <= this.lastEntryIndex,
+      'a recovered run of same-term entries begins after the end of the log',
+    );
+    assert(
+      (this.termRuns.length === 0) === (this.lastEntryIndex === this.baseIndex),
       'the recovered terms do not cover every log entry',
     );
-    let index = this.last - recovered.recentEntries.length;
+    let index = this.lastEntryIndex - recovered.recentEntries.length;
     assert(index >= this.baseIndex, 'more recovered entries than the log has');
     for (const entry of recovered.recentEntries) {
       index++;

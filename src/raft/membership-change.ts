@@ -15,10 +15,10 @@ import { startTransfer } from './transfer.js';
 export function advanceMembershipChange(state: RaftState, leader: Leader): void {
   const { configurations, configuration, commitIndex } = state;
   if (configurations.latestIndex > commitIndex || leader.transfer !== undefined) return;
-  if (configuration.successor !== undefined) {
+  if (configuration.nextConfigurationPayload !== undefined) {
     // A leader that inherited the joint configuration must first commit an entry in its own term.
     if (!hasCommittedInTerm(state)) return;
-    appendAsLeader(state, leader, [{ kind: 'configuration', payload: configuration.successor }]);
+    appendAsLeader(state, leader, [{ kind: 'configuration', payload: configuration.nextConfigurationPayload }]);
   } else if (isRemovedFromVoters(state)) {
     startTransfer(state, undefined);
   }

@@ -24,18 +24,18 @@ export function canChangeMembership(state: RaftState): boolean {
 }
 
 /** Adopts any configurations among the newly appended entries. */
-export function noteAppended(state: RaftState, entries: readonly LogEntry[]): void {
+export function onEntriesAppended(state: RaftState, entries: readonly LogEntry[]): void {
   let isNew = false;
   for (const { index, kind, payload } of entries) {
     if (kind !== 'configuration') continue;
-    state.configurations.append(index, state.readConfiguration(payload));
+    state.configurations.append(index, state.decodeConfiguration(payload));
     isNew = true;
   }
   if (isNew) adoptLatestConfiguration(state);
 }
 
 /** Reverts the configurations at or after `firstIndex`, whose entries were truncated. */
-export function noteTruncated(state: RaftState, firstIndex: LogIndex): void {
+export function onEntriesTruncated(state: RaftState, firstIndex: LogIndex): void {
   state.configurations.truncateSuffix(firstIndex);
   adoptLatestConfiguration(state);
 }
@@ -46,9 +46,9 @@ export function noteTruncated(state: RaftState, firstIndex: LogIndex): void {
 export function dropRemovedPeer(state: RaftState, leader: Leader, peer: NodeId, peerCommitIndex: LogIndex): void {
   const removed = leader.removedPeers.get(peer);
   if (removed === undefined) return;
-  if (peerCommitIndex < removed.index && state.now - removed.sinceMs < removedPeerGraceMs) return;
+  if (peerCommitIndex < removed.index && state.nowMs - removed.sinceMs < removedPeerGraceMs) return;
   leader.removedPeers.delete(peer);
-  leader.progress.delete(peer);
+  leader.progressByPeer.delete(peer);
 }
 
 function adoptLatestConfiguration(state: RaftState): void {
@@ -62,13 +62,13 @@ function adoptLatestConfiguration(state: RaftState): void {
  * Tracks progress for all members. Removed peers stay for a while, because only the leader can notify them of
  * their removal.
  */
-function syncProgress(state: RaftState, { progress, removedPeers }: Leader): void {
+function syncProgress(state: RaftState, { progressByPeer, removedPeers }: Leader): void {
   for (const peer of listPeers(state.configuration, state.nodeId)) {
     removedPeers.delete(peer);
-    if (!progress.has(peer)) progress.set(peer, new Progress(peer, state.log, state.now));
+    if (!progressByPeer.has(peer)) progressByPeer.set(peer, new Progress(peer, state.log, state.nowMs));
   }
-  for (const peer of progress.keys()) {
+  for (const peer of progressByPeer.keys()) {
     if (isMember(state.configuration, peer) || removedPeers.has(peer)) continue;
-    removedPeers.set(peer, { index: state.configurations.latestIndex, sinceMs: state.now });
+    removedPeers.set(peer, { index: state.configurations.latestIndex, sinceMs: state.nowMs });
   }
 }

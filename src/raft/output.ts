@@ -13,19 +13,19 @@ type Mutable<T> = { -readonly [Key in keyof T]: T[Key] };
 
 export class OutputCollector {
   truncateSuffix: LogIndex | undefined;
-  proposal: ProposalResult | undefined;
+  proposalResult: ProposalResult | undefined;
   divergence: LogDivergence | undefined;
   private entries: readonly LogEntry[] = emptyArray;
   private messages: Message[] | undefined;
   private messagesAfterPersist: Message[] | undefined;
   private committed: readonly LogEntry[] = emptyArray;
-  private readEntries: ReadEntriesRequest[] | undefined;
-  private sendSnapshots: NodeId[] | undefined;
-  private reads: ConfirmedRead[] | undefined;
-  private readsFailed: number[] | undefined;
+  private entryReadRequests: ReadEntriesRequest[] | undefined;
+  private peersNeedingSnapshot: NodeId[] | undefined;
+  private confirmedReads: ConfirmedRead[] | undefined;
+  private failedReadIds: number[] | undefined;
 
   /** Whether the log changed in this step, which then needs a WAL write. */
-  get changesLog(): boolean {
+  get hasLogChanges(): boolean {
     return this.entries.length > 0 || this.truncateSuffix !== undefined;
   }
 
@@ -50,38 +50,38 @@ export class OutputCollector {
   }
 
   requestEntries(request: ReadEntriesRequest): void {
-    (this.readEntries ??= []).push(request);
+    (this.entryReadRequests ??= []).push(request);
   }
 
   requestSnapshot(peer: NodeId): void {
-    (this.sendSnapshots ??= []).push(peer);
+    (this.peersNeedingSnapshot ??= []).push(peer);
   }
 
   confirmRead(read: ConfirmedRead): void {
-    (this.reads ??= []).push(read);
+    (this.confirmedReads ??= []).push(read);
   }
 
   failRead(requestId: number): void {
-    (this.readsFailed ??= []).push(requestId);
+    (this.failedReadIds ??= []).push(requestId);
   }
 
   /** Returns the collected output and resets the collector. */
-  take(persist: WalWriteId | undefined, hardState: HardState | undefined, deadlineMs: number): Output {
+  take(walWriteId: WalWriteId | undefined, hardState: HardState | undefined, deadlineMs: number): Output {
     const output: Mutable<Output> = {
       entries: this.entries,
       messages: this.messages ?? emptyArray,
       messagesAfterPersist: this.messagesAfterPersist ?? emptyArray,
       committed: this.committed,
-      readEntries: this.readEntries ?? emptyArray,
-      sendSnapshots: this.sendSnapshots ?? emptyArray,
-      reads: this.reads ?? emptyArray,
-      readsFailed: this.readsFailed ?? emptyArray,
+      entryReadRequests: this.entryReadRequests ?? emptyArray,
+      peersNeedingSnapshot: this.peersNeedingSnapshot ?? emptyArray,
+      confirmedReads: this.confirmedReads ?? emptyArray,
+      failedReadIds: this.failedReadIds ?? emptyArray,
       deadlineMs,
     };
-    if (persist !== undefined) output.persist = persist;
+    if (walWriteId !== undefined) output.walWriteId = walWriteId;
     if (hardState !== undefined) output.hardState = hardState;
     if (this.truncateSuffix !== undefined) output.truncateSuffix = this.truncateSuffix;
-    if (this.proposal !== undefined) output.proposal = this.proposal;
+    if (this.proposalResult !== undefined) output.proposalResult = this.proposalResult;
     if (this.divergence !== undefined) output.divergence = this.divergence;
     this.reset();
     return output;
@@ -89,16 +89,16 @@ export class OutputCollector {
 
   private reset(): void {
     this.truncateSuffix = undefined;
-    this.proposal = undefined;
+    this.proposalResult = undefined;
     this.divergence = undefined;
     this.entries = emptyArray;
     this.messages = undefined;
     this.messagesAfterPersist = undefined;
     this.committed = emptyArray;
-    this.readEntries = undefined;
-    this.sendSnapshots = undefined;
-    this.reads = undefined;
-    this.readsFailed = undefined;
+    this.entryReadRequests = undefined;
+    this.peersNeedingSnapshot = undefined;
+    this.confirmedReads = undefined;
+    this.failedReadIds = undefined;
   }
 }
 

@@ -5,7 +5,7 @@
 
 import { assert } from '../base/assert.js';
 import type { WalWriteId } from './io.js';
-import { SlowestSync } from './slowest-sync.js';
+import { SyncLatencyTracker } from './slowest-sync.js';
 import type { LogIndex, Term } from './types.js';
 
 interface PendingWrite {
@@ -19,7 +19,7 @@ interface PendingWrite {
 
 export class PersistQueue {
   /** Measured over the completed writes. */
-  readonly slowestSync = new SlowestSync();
+  readonly syncLatency = new SyncLatencyTracker();
   /** Ascending sequences, without gaps. */
   private readonly pendingWrites: PendingWrite[] = [];
   /** The sequence of the latest write; 0 before the first. */
@@ -64,7 +64,7 @@ export class PersistQueue {
   }
 
   /** Records that the WAL finished an internal write. */
-  noteInternalWrite(nowMs: number): void {
+  recordInternalWrite(nowMs: number): void {
     this.idleSinceMs = nowMs;
   }
 
@@ -79,7 +79,7 @@ export class PersistQueue {
    */
   complete(persisted: WalWriteId, nowMs: number): LogIndex {
     assert(persisted.sequence <= this.lastSequence, () => `WAL write ${persisted.sequence} was never issued`);
-    if (this.isPending(persisted)) this.slowestSync.record(nowMs, nowMs - this.busySinceMs);
+    if (this.isPending(persisted)) this.syncLatency.record(nowMs, nowMs - this.busySinceMs);
     let coveredIndex = 0;
     for (let first = this.pendingWrites[0]; first !== undefined; first = this.pendingWrites[0]) {
       if (first.sequence > persisted.sequence) break;

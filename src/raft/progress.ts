@@ -11,8 +11,8 @@
 
 import { assert } from '../base/assert.js';
 import { OutstandingBatches } from './byte-window.js';
-import { LeaseAcks } from './lease-acks.js';
-import { RoundTrip } from './round-trip.js';
+import { LeasePromiseTracker } from './lease-acks.js';
+import { RttEstimator } from './round-trip.js';
 import type { LogIndex, NodeId } from './types.js';
 
 export type ProgressMode = 'probe' | 'replicate' | 'snapshot';
@@ -37,9 +37,9 @@ export class Progress {
   hasResponded = false;
   /** The peer has applied at least this much, as reported since its link last opened; 0 when unknown. */
   appliedIndex: LogIndex = 0;
-  readonly roundTrip = new RoundTrip();
+  readonly rttEstimator = new RttEstimator();
   /** The start of the peer's latest lease promise. */
-  readonly leaseAcks = new LeaseAcks();
+  readonly leasePromises = new LeasePromiseTracker();
   /** The highest heartbeat round of this leader that the peer has acknowledged. */
   acknowledgedRound = 0;
   /** The highest commit index sent to the peer. Used only to skip redundant commit notices. */
@@ -48,21 +48,21 @@ export class Progress {
   awaitsCommitsUntilMs = -Infinity;
   /** AppendEntries with entries, sent in mode `replicate` and not acknowledged. */
   readonly inFlight = new OutstandingBatches();
-  private readonly log: LogBounds;
+  private readonly logBounds: LogBounds;
   private currentMode: ProgressMode = 'probe';
-  private match: LogIndex = 0;
-  private next: LogIndex;
+  private currentMatchIndex: LogIndex = 0;
+  private currentNextIndex: LogIndex;
   private isProbePending = false;
-  private resets = 0;
+  private currentResetCount = 0;
 
   /**
    * "for each server, index of the next log entry to send to that server (initialized to leader last log
-   * index + 1)". `log` is the leader's live log.
+   * index + 1)". `logBounds` is the leader's live log.
    */
-  constructor(peer: NodeId, log: LogBounds, nowMs: number) {
+  constructor(peer: NodeId, logBounds: LogBounds, nowMs: number) {
     this.peer = peer;
-    this.log = log;
-    this.next = log.lastIndex + 1;
+    this.logBounds = logBounds;
+    this.currentNextIndex = logBounds.lastIndex + 1;
     this.lastContactMs = nowMs;
   }
 
@@ -72,7 +72,7 @@ export class Progress {
 
   /** The peer's log durably matches through this index. Invariant: 0 <= matchIndex < nextIndex. */
   get matchIndex(): LogIndex {
-    return this.match;
+    return this.currentMatchIndex;
   }
 
   /**
@@ -80,17 +80,17 @@ export class Progress {
    * mode `snapshot`, where it is at or below the base.
    */
   get nextIndex(): LogIndex {
-    return this.next;
+    return this.currentNextIndex;
   }
 
   /** How many times the peer has lost acknowledged entries. Only such a reset lowers matchIndex. */
   get resetCount(): number {
-    return this.resets;
+    return this.currentResetCount;
   }
 
   /** Whether any pipelined entries are unacknowledged. */
   get hasUnacknowledged(): boolean {
-    return this.currentMode === 'replicate' && this.match + 1 < this.next;
+    return this.currentMode === 'replicate' && this.currentMatchIndex + 1 < this.currentNextIndex;
   }
 
   /** Whether a message whose first entry has `bytes` may be sent now. */
@@ -104,12 +104,15 @@ export class Progress {
   /** Records that entries through `lastIndex` were sent. */
   onEntriesSent(lastIndex: LogIndex, bytes: number): void {
     assert(this.currentMode !== 'snapshot', () => `entries sent to ${this.peer}, which needs a snapshot first`);
-    assert(lastIndex >= this.next, () => `entries through ${lastIndex} were sent, but nextIndex is ${this.next}`);
+    assert(
+      lastIndex >= this.currentNextIndex,
+      () => `entries through ${lastIndex} were sent, but nextIndex is ${this.currentNextIndex}`,
+    );
     if (this.currentMode === 'probe') {
       this.isProbePending = true;
       return;
     }
-    this.next = lastIndex + 1;
+    this.currentNextIndex = lastIndex + 1;
     this.inFlight.push(lastIndex, bytes);
   }
 
@@ -123,16 +126,16 @@ export class Progress {
    * duplicate ones are harmless.
    */
   onAcknowledged(matchIndex: LogIndex): boolean {
-    const isNew = matchIndex > this.match;
+    const isNew = matchIndex > this.currentMatchIndex;
     if (isNew) {
-      this.match = matchIndex;
-      this.next = Math.max(this.next, matchIndex + 1);
+      this.currentMatchIndex = matchIndex;
+      this.currentNextIndex = Math.max(this.currentNextIndex, matchIndex + 1);
       this.inFlight.releaseThrough(matchIndex);
     }
     // Replication resumes, even from mode `snapshot`, if the response confirms at least the known match and
     // the log still continues from there. A response with a lower index belongs to an older request, so the
     // match point is still unknown or still truncated.
-    const confirmsMatch = matchIndex >= this.match && matchIndex >= this.log.baseIndex;
+    const confirmsMatch = matchIndex >= this.currentMatchIndex && matchIndex >= this.logBounds.baseIndex;
     if (this.currentMode !== 'replicate' && confirmsMatch) this.becomeReplicate();
     return isNew;
   }
@@ -143,10 +146,10 @@ export class Progress {
    * below. Enters mode `snapshot` if the needed entry was truncated. Returns false for a stale rejection.
    */
   onRejected(rejectedIndex: LogIndex, agreeIndex: LogIndex): boolean {
-    if (this.currentMode === 'snapshot' || rejectedIndex <= this.match) return false;
-    if (this.currentMode === 'probe' && rejectedIndex !== this.next - 1) return false;
-    const neededIndex = Math.max(Math.min(rejectedIndex, agreeIndex + 1), this.match + 1);
-    if (neededIndex > this.log.baseIndex) this.enterMode('probe', neededIndex);
+    if (this.currentMode === 'snapshot' || rejectedIndex <= this.currentMatchIndex) return false;
+    if (this.currentMode === 'probe' && rejectedIndex !== this.currentNextIndex - 1) return false;
+    const neededIndex = Math.max(Math.min(rejectedIndex, agreeIndex + 1), this.currentMatchIndex + 1);
+    if (neededIndex > this.logBounds.baseIndex) this.enterMode('probe', neededIndex);
     else this.enterMode('snapshot', neededIndex);
     return true;
   }
@@ -156,7 +159,10 @@ export class Progress {
    * still have more, so this probes at the end of the log, as a new leader does.
    */
   becomeProbe(): void {
-    this.enterMode('probe', this.match >= this.log.baseIndex ? this.match + 1 : this.log.lastIndex + 1);
+    this.enterMode(
+      'probe',
+      this.currentMatchIndex >= this.logBounds.baseIndex ? this.currentMatchIndex + 1 : this.logBounds.lastIndex + 1,
+    );
   }
 
   /** Stops sending until the peer responds again. A snapshot transfer continues. */
@@ -173,10 +179,10 @@ export class Progress {
 
   /** Handles a move of the log's base. If nextIndex was truncated, probes the peer again. */
   onLogTruncated(): void {
-    if (this.currentMode === 'snapshot' || this.next > this.log.baseIndex) return;
+    if (this.currentMode === 'snapshot' || this.currentNextIndex > this.logBounds.baseIndex) return;
     // A silent peer stays paused.
     const isWaiting = this.currentMode === 'probe' && this.isProbePending;
-    this.enterMode('probe', this.log.lastIndex + 1);
+    this.enterMode('probe', this.logBounds.lastIndex + 1);
     this.isProbePending = isWaiting;
   }
 
@@ -195,20 +201,20 @@ export class Progress {
    * peer was in this term at the time.
    */
   reset(): void {
-    this.resets++;
-    this.match = 0;
+    this.currentResetCount++;
+    this.currentMatchIndex = 0;
     this.commitIndexSent = 0;
     this.appliedIndex = 0;
-    this.enterMode('probe', this.log.lastIndex + 1);
+    this.enterMode('probe', this.logBounds.lastIndex + 1);
   }
 
   private becomeReplicate(): void {
-    this.enterMode('replicate', this.match + 1);
+    this.enterMode('replicate', this.currentMatchIndex + 1);
   }
 
   private enterMode(mode: ProgressMode, nextIndex: LogIndex): void {
     this.currentMode = mode;
-    this.next = nextIndex;
+    this.currentNextIndex = nextIndex;
     this.isProbePending = false;
     this.inFlight.clear();
   }

@@ -5,27 +5,33 @@
 import { assert, assertNever } from '../base/assert.js';
 import { Prng } from '../base/prng.js';
 import { ApplyQueue } from './apply-queue.js';
-import { emitCommitted, noteApplied, receiveEntriesToApply } from './apply.js';
+import { emitCommitted, onApplied, receiveEntriesToApply } from './apply.js';
 import type { RaftConfig } from './config.js';
-import { Configurations } from './configurations.js';
-import { resendVoteRequest, countOwnVote, electionTimeout, onGrantedVoteDurable, noteLinkDown } from './election.js';
-import { leaderTimeout, notePeerAwaitsCommits, openReadRound, sendAwaitedCommitNotices } from './heartbeat.js';
+import { ConfigurationHistory } from './configurations.js';
+import {
+  resendVoteRequest,
+  countOwnVote,
+  onElectionTimeout,
+  onGrantedVoteDurable,
+  onPeerLinkDown,
+} from './election.js';
+import { onLeaderTimeout, onPeerAwaitsCommits, openReadRound, sendAwaitedCommitNotices } from './heartbeat.js';
 import { holdsLease } from './lease.js';
 import type { EntryReader, Input, Output, WalWriteId } from './io.js';
 import { Log } from './log.js';
-import { noteAppended } from './membership.js';
+import { onEntriesAppended } from './membership.js';
 import { advanceMembershipChange } from './membership-change.js';
 import { OutputCollector } from './output.js';
 import type { ProgressMode } from './progress.js';
 import { listPeers } from './quorum.js';
-import { readIndex } from './reads.js';
+import { requestReadIndex } from './reads.js';
 import { LastVoteResponses, type VoterResponse } from './vote-rejections.js';
 import { receive } from './receive.js';
 import { advanceCommitIndex, propose, receiveEntriesToSend, sendAppends } from './replication.js';
 import { canCampaign, findLeaderId, firstElectionDeadlineMs } from './roles.js';
-import { resetPeer, snapshotEnded, truncatePrefix } from './snapshot.js';
+import { resetPeer, onSnapshotEnded, truncatePrefix } from './snapshot.js';
 import type { RaftState, Role } from './state.js';
-import { notePeerApplied, resumeTimeoutNow, startTransfer } from './transfer.js';
+import { onPeerApplied, resumeTimeoutNow, startTransfer } from './transfer.js';
 import type { Configuration, LogEntry, LogIndex, NodeId, RecoveredState, Term } from './types.js';
 import { PersistQueue } from './persist-queue.js';
 
@@ -40,8 +46,8 @@ export interface RaftOptions {
   /** The log index of `configuration`. The default, 0, means the bootstrap configuration. */
   readonly configurationIndex?: LogIndex;
   /** Decodes an already validated configuration entry. May be omitted if the membership never changes. */
-  readonly readConfiguration?: (payload: Uint8Array) => Configuration;
-  readonly recovered: RecoveredState;
+  readonly decodeConfiguration?: (payload: Uint8Array) => Configuration;
+  readonly recoveredState: RecoveredState;
   /** The last index that the state machine holds; within the recovered baseIndex .. lastIndex. */
   readonly appliedIndex: LogIndex;
   /**
@@ -50,11 +56,11 @@ export interface RaftOptions {
    */
   readonly isCatchingUp?: boolean;
   /** Enables lease reads (lease.ts), at the cost of slower failover. Default false. */
-  readonly leaderLease?: boolean;
+  readonly usesLeaderLease?: boolean;
   /** Must be unique to this process: members with equal seeds keep splitting the vote. */
   readonly seed: number;
   /** Monotonic ms; no input is earlier. */
-  readonly now: number;
+  readonly nowMs: number;
 }
 
 /** What a leader knows of one follower, for status and metrics. */
@@ -84,16 +90,16 @@ export interface PeerProgress {
  * The cache size limit for entries that neither the state machine nor a known follower still needs. If this
  * member is elected, it can send those entries to slightly lagging followers without reading the disk.
  */
-const unneededCacheBytesMax = 2 * 1_048_576;
+const evictableCacheBytesMax = 2 * 1_048_576;
 
 /**
  * The index through which entries were handed to the state machine and, on a leader, replicated to all
  * followers.
  */
-function lastUnneededIndex({ applyQueue, role }: RaftState): LogIndex {
+function lastEvictableIndex({ applyQueue, role }: RaftState): LogIndex {
   let through = applyQueue.applyingIndex;
   if (role.name !== 'leader') return through;
-  for (const { matchIndex } of role.progress.values()) through = Math.min(through, matchIndex);
+  for (const { matchIndex } of role.progressByPeer.values()) through = Math.min(through, matchIndex);
   return through;
 }
 
@@ -105,55 +111,58 @@ export class Raft {
    * they come with the first output. Throws `AssertionError` if the recovered state is inconsistent.
    */
   constructor(options: RaftOptions) {
-    const { nodeId, config, configuration, recovered, appliedIndex, now } = options;
-    const log = new Log(recovered.log);
+    const { nodeId, config, configuration, recoveredState, appliedIndex, nowMs } = options;
+    const log = new Log(recoveredState.log);
     assert(configuration.voters.length > 0, 'a configuration needs a voter');
     assert(appliedIndex <= log.lastIndex, `applied ${appliedIndex} is beyond the log's end ${log.lastIndex}`);
     assert(appliedIndex >= log.baseIndex, `applied ${appliedIndex} is before the log's start ${log.baseIndex}`);
-    assert(log.lastTerm <= recovered.hardState.currentTerm, 'the log has entries of a term that was never recorded');
+    assert(
+      log.lastTerm <= recoveredState.hardState.currentTerm,
+      'the log has entries of a term that was never recorded',
+    );
     const role: Role = {
       name: 'follower',
       leaderId: undefined,
       leaderContactMs: -Infinity,
       isLeaderLinkDown: false,
       verifiedIndex: 0,
-      electionDeadlineMs: now,
+      electionDeadlineMs: nowMs,
       voteWriteSequence: undefined,
       timeoutNowExpiresAtMs: -Infinity,
       waitingReadIds: [],
     };
     // Applied entries and the log's base are committed. The persisted commit index is a lower bound, but may
     // refer to entries of the same WAL write that never reached the disk.
-    const committed = Math.max(recovered.hardState.commitIndex, appliedIndex, log.baseIndex);
+    const committed = Math.max(recoveredState.hardState.commitIndex, appliedIndex, log.baseIndex);
     const commitIndex = Math.min(log.lastIndex, committed);
     this.state = {
       nodeId,
       config,
-      configurations: new Configurations({ index: options.configurationIndex ?? 0, configuration }),
+      configurations: new ConfigurationHistory({ index: options.configurationIndex ?? 0, configuration }),
       configuration,
-      readConfiguration: options.readConfiguration ?? ((): Configuration => configuration),
+      decodeConfiguration: options.decodeConfiguration ?? ((): Configuration => configuration),
       prng: new Prng(options.seed),
       log,
-      persistQueue: new PersistQueue(recovered.hardState.currentTerm),
+      persistQueue: new PersistQueue(recoveredState.hardState.currentTerm),
       applyQueue: new ApplyQueue(appliedIndex),
       output: new OutputCollector(),
       peersAwaitingLogRead: new Set(),
-      voteRejections: new LastVoteResponses(),
-      now,
-      currentTerm: recovered.hardState.currentTerm,
-      votedFor: recovered.hardState.votedFor,
+      lastVoteResponses: new LastVoteResponses(),
+      nowMs,
+      currentTerm: recoveredState.hardState.currentTerm,
+      votedFor: recoveredState.hardState.votedFor,
       isCatchingUp: options.isCatchingUp ?? false,
-      leaderLease: options.leaderLease ?? false,
+      usesLeaderLease: options.usesLeaderLease ?? false,
       // Assume that the previous process made a lease promise just before it stopped.
-      leasePromisedUntilMs: options.leaderLease === true ? now + config.electionTimeoutMsMin : -Infinity,
+      leasePromisedUntilMs: options.usesLeaderLease === true ? nowMs + config.electionTimeoutMsMin : -Infinity,
       deferCampaignUntilMs: undefined,
-      hardStateChanged: false,
+      hasHardStateChanged: false,
       commitIndex,
-      lastOutputCommitIndex: Math.min(commitIndex, recovered.hardState.commitIndex),
+      lastOutputCommitIndex: Math.min(commitIndex, recoveredState.hardState.commitIndex),
       role,
     };
-    const later = recovered.log.configurations?.filter(({ index }) => index > appliedIndex);
-    noteAppended(this.state, later ?? []);
+    const later = recoveredState.log.configurations?.filter(({ index }) => index > appliedIndex);
+    onEntriesAppended(this.state, later ?? []);
     this.state.configurations.commitThrough(commitIndex);
     // The only member of a cluster campaigns immediately.
     const isAlone = canCampaign(this.state) && listPeers(this.state.configuration, nodeId).length === 0;
@@ -167,54 +176,57 @@ export class Raft {
    */
   step(input: Input): Output {
     const { state } = this;
-    assert(input.now >= state.now, () => `the monotonic clock went backwards from ${state.now} to ${input.now}`);
-    state.now = input.now;
+    assert(
+      input.nowMs >= state.nowMs,
+      () => `the monotonic clock went backwards from ${state.nowMs} to ${input.nowMs}`,
+    );
+    state.nowMs = input.nowMs;
     switch (input.kind) {
       case 'message':
         receive(state, input.message);
         break;
       case 'timeout':
-        this.timeout(input.isLate ?? false);
+        this.onTimeout(input.isLate ?? false);
         break;
       case 'propose':
-        state.output.proposal = propose(state, input.proposals);
+        state.output.proposalResult = propose(state, input.proposals);
         break;
       case 'persisted':
         this.onPersisted({ term: input.term, index: input.index, sequence: input.sequence });
         break;
       case 'walWriteDelayed':
-        state.persistQueue.noteInternalWrite(state.now);
+        state.persistQueue.recordInternalWrite(state.nowMs);
         break;
       case 'applied':
-        noteApplied(state, input.index);
+        onApplied(state, input.index);
         resumeTimeoutNow(state);
         break;
       case 'peerApplied':
-        notePeerApplied(state, input.peer, input.index);
+        onPeerApplied(state, input.peer, input.index);
         break;
       case 'peerAwaitsCommits':
-        notePeerAwaitsCommits(state, input.peer, input.untilMs);
+        onPeerAwaitsCommits(state, input.peer, input.untilMs);
         break;
       case 'entriesRead':
-        this.entriesRead(input.reader, input.entries);
+        this.onEntriesRead(input.reader, input.entries);
         break;
       case 'readIndex':
-        readIndex(state, input.requestId, input.mayUseLease ?? false);
+        requestReadIndex(state, input.requestId, input.mayUseLease ?? false);
         break;
       case 'transferLeadership':
         startTransfer(state, input.to);
         break;
       case 'peerDown':
-        this.peerDown(input.peer);
+        this.onPeerDown(input.peer);
         break;
       case 'peerUp':
-        this.peerUp(input.peer);
+        this.onPeerUp(input.peer);
         break;
       case 'truncatePrefix':
         truncatePrefix(state, input.index);
         break;
       case 'snapshotEnded':
-        snapshotEnded(state, input.peer, input.installed);
+        onSnapshotEnded(state, input.peer, input.installed);
         break;
       case 'peerReset':
         resetPeer(state, input.peer);
@@ -300,12 +312,12 @@ export class Raft {
 
   /** The slowest WAL write of the last 5 to 10 s; 0 if there was none. */
   get slowestSyncMs(): number {
-    return this.state.persistQueue.slowestSync.recentMaxMs(this.state.now);
+    return this.state.persistQueue.syncLatency.recentMaxMs(this.state.nowMs);
   }
 
   /** The voter's response to the latest vote request since the last known leader. For diagnostics. */
   lastVoteResponse(peer: NodeId): VoterResponse | undefined {
-    return this.state.voteRejections.lastResponseFrom(peer);
+    return this.state.lastVoteResponses.lastResponseFrom(peer);
   }
 
   /** Payload bytes of entries in memory. */
@@ -316,10 +328,10 @@ export class Raft {
   /** When the next timeout is due, as in the last output. Finite. */
   get deadlineMs(): number {
     const { role, applyQueue } = this.state;
-    if (role.name !== 'leader') return Math.min(role.electionDeadlineMs, applyQueue.retryReadMs);
+    if (role.name !== 'leader') return Math.min(role.electionDeadlineMs, applyQueue.retryReadAtMs);
     const transferMs = role.transfer?.deadlineMs ?? Infinity;
-    const { nextHeartbeatMs, commitNoticeAtMs, broadcastReadRoundAtMs } = role;
-    return Math.min(nextHeartbeatMs, commitNoticeAtMs, broadcastReadRoundAtMs, transferMs, applyQueue.retryReadMs);
+    const { nextHeartbeatAtMs, commitNoticeAtMs, broadcastReadRoundAtMs } = role;
+    return Math.min(nextHeartbeatAtMs, commitNoticeAtMs, broadcastReadRoundAtMs, transferMs, applyQueue.retryReadAtMs);
   }
 
   /** Whether this member neither votes nor stands for election, because its log may have lost entries. */
@@ -364,7 +376,7 @@ export class Raft {
   progress(): PeerProgress[] {
     const { role } = this.state;
     if (role.name !== 'leader') return [];
-    return [...role.progress.values()].map((progress) => ({
+    return [...role.progressByPeer.values()].map((progress) => ({
       peer: progress.peer,
       mode: progress.mode,
       matchIndex: progress.matchIndex,
@@ -375,27 +387,27 @@ export class Raft {
       inFlightBytes: progress.inFlight.bytes,
       lastContactMs: progress.lastContactMs,
       hasResponded: progress.hasResponded,
-      roundTripMs: progress.roundTrip.smoothedMs,
+      roundTripMs: progress.rttEstimator.smoothedMs,
     }));
   }
 
-  private timeout(isLate: boolean): void {
+  private onTimeout(isLate: boolean): void {
     const { state } = this;
-    if (state.now >= state.applyQueue.retryReadMs) state.applyQueue.retryReadMs = Infinity;
-    if (state.role.name === 'leader') leaderTimeout(state, state.role, isLate);
-    else if (!isLate) electionTimeout(state, state.role);
+    if (state.nowMs >= state.applyQueue.retryReadAtMs) state.applyQueue.retryReadAtMs = Infinity;
+    if (state.role.name === 'leader') onLeaderTimeout(state, state.role, isLate);
+    else if (!isLate) onElectionTimeout(state, state.role);
   }
 
   private onPersisted(persist: WalWriteId): void {
     const { state } = this;
-    const coveredIndex = state.persistQueue.complete(persist, state.now);
+    const coveredIndex = state.persistQueue.complete(persist, state.nowMs);
     state.log.markDurable(coveredIndex);
     if (state.role.name === 'candidate') countOwnVote(state, state.role, persist.sequence);
     else if (state.role.name === 'follower') onGrantedVoteDurable(state, state.role, persist.sequence);
     if (state.role.name === 'leader') advanceCommitIndex(state, state.role);
   }
 
-  private entriesRead(reader: EntryReader, entries: readonly LogEntry[]): void {
+  private onEntriesRead(reader: EntryReader, entries: readonly LogEntry[]): void {
     const { state } = this;
     if (reader.for === 'apply') {
       receiveEntriesToApply(state, entries);
@@ -406,21 +418,21 @@ export class Raft {
   }
 
   /** Messages in flight on the previous link are lost. */
-  private peerUp(peer: NodeId): void {
+  private onPeerUp(peer: NodeId): void {
     const { role } = this.state;
-    if (role.name === 'leader') role.progress.get(peer)?.becomeProbe();
+    if (role.name === 'leader') role.progressByPeer.get(peer)?.becomeProbe();
     else if (role.name !== 'follower') resendVoteRequest(this.state, role, peer);
   }
 
-  private peerDown(peer: NodeId): void {
+  private onPeerDown(peer: NodeId): void {
     const { state } = this;
-    state.voteRejections.forget(peer);
+    state.lastVoteResponses.forget(peer);
     // The peer may have restarted, in which case it reapplies its log from the last index in its store. Its
     // reported applied index is therefore no longer valid.
-    const progress = state.role.name === 'leader' ? state.role.progress.get(peer) : undefined;
+    const progress = state.role.name === 'leader' ? state.role.progressByPeer.get(peer) : undefined;
     if (progress !== undefined) progress.appliedIndex = 0;
-    if (state.role.name === 'leader') state.role.progress.get(peer)?.pause();
-    else noteLinkDown(state, peer);
+    if (state.role.name === 'leader') state.role.progressByPeer.get(peer)?.pause();
+    else onPeerLinkDown(state, peer);
   }
 
   /** Does the follow-up work common to all inputs, once per step, and returns the output. */
@@ -435,23 +447,23 @@ export class Raft {
     }
     emitCommitted(state);
     state.log.evict(state.config.entryCacheBytesMax);
-    state.log.evict(unneededCacheBytesMax, lastUnneededIndex(state));
+    state.log.evict(evictableCacheBytesMax, lastEvictableIndex(state));
     return this.takeOutput();
   }
 
   private takeOutput(): Output {
     const { state } = this;
     const { output } = state;
-    if (!state.hardStateChanged && !output.changesLog) return output.take(undefined, undefined, this.deadlineMs);
-    const isHardStateNew = state.hardStateChanged || state.commitIndex > state.lastOutputCommitIndex;
+    if (!state.hasHardStateChanged && !output.hasLogChanges) return output.take(undefined, undefined, this.deadlineMs);
+    const isHardStateNew = state.hasHardStateChanged || state.commitIndex > state.lastOutputCommitIndex;
     const hardState = {
       currentTerm: state.currentTerm,
       votedFor: state.votedFor,
       commitIndex: state.commitIndex,
     };
-    state.hardStateChanged = false;
+    state.hasHardStateChanged = false;
     state.lastOutputCommitIndex = state.commitIndex;
-    const persist = state.persistQueue.addWrite(state.currentTerm, state.log.lastIndex, state.now);
+    const persist = state.persistQueue.addWrite(state.currentTerm, state.log.lastIndex, state.nowMs);
     return output.take(persist, isHardStateNew ? hardState : undefined, this.deadlineMs);
   }
 }

@@ -58,7 +58,10 @@ export class ReadRounds {
    * Removes each request whose round is confirmed for its node, and calls `respond` for it. `confirmedFor`
    * counts the request itself as that node's acknowledgement.
    */
-  release(confirmedFor: (from: NodeId) => number, respond: (request: ReadRequest, readIndex: LogIndex) => void): void {
+  releaseConfirmed(
+    confirmedFor: (from: NodeId) => number,
+    respond: (request: ReadRequest, readIndex: LogIndex) => void,
+  ): void {
     if (this.batches.length === 0) return;
     const confirmed = new Map<NodeId, number>();
     for (const batch of this.batches) {

@@ -19,9 +19,9 @@ import type { LogIndex, NodeId } from './types.js';
  * Requests a ReadIndex for local reads. Fails immediately without a leader or above `readsMax`. With
  * `mayUseLease`, a leader that holds its lease skips the round (§6.4.1).
  */
-export function readIndex(state: RaftState, requestId: number, mayUseLease: boolean): void {
+export function requestReadIndex(state: RaftState, requestId: number, mayUseLease: boolean): void {
   const { role, config, output } = state;
-  if (mayUseLease && holdsLease(state, state.now)) {
+  if (mayUseLease && holdsLease(state, state.nowMs)) {
     output.confirmRead({ requestId, readIndex: state.commitIndex, isByLease: true });
     return;
   }
@@ -78,7 +78,7 @@ export function resendReadRequest(state: RaftState, follower: Follower): void {
 
 /** Confirms the reads whose round a quorum has acknowledged. */
 export function confirmRounds(state: RaftState, leader: Leader): void {
-  leader.reads.release(
+  leader.reads.releaseConfirmed(
     (from) => confirmedRound(state, leader, from),
     (request, index) => respond(state, request, index),
   );
@@ -91,23 +91,23 @@ export function confirmRounds(state: RaftState, leader: Leader): void {
 export function fastestQuorum({ configuration, nodeId }: RaftState, leader: Leader): Progress[] {
   const chosen: Progress[] = [];
   const confirms = (node: NodeId) => Number(node === nodeId || chosen.some((progress) => progress.peer === node));
-  for (const progress of [...leader.progress.values()].sort(byResponsiveness)) {
+  for (const progress of [...leader.progressByPeer.values()].sort(compareResponsiveness)) {
     if (quorumValue(configuration, confirms) === 1) break;
     if (isVoter(configuration, progress.peer)) chosen.push(progress);
   }
   return chosen;
 }
 
-function byResponsiveness(a: Progress, b: Progress): number {
+function compareResponsiveness(a: Progress, b: Progress): number {
   if (a.acknowledgedRound !== b.acknowledgedRound) return b.acknowledgedRound - a.acknowledgedRound;
-  return (a.roundTrip.smoothedMs ?? 0) - (b.roundTrip.smoothedMs ?? 0);
+  return (a.rttEstimator.smoothedMs ?? 0) - (b.rttEstimator.smoothedMs ?? 0);
 }
 
 /** The last round acknowledged by a quorum, counting a request from `from` as that node's acknowledgement. */
 function confirmedRound(state: RaftState, leader: Leader, from: NodeId): number {
   return quorumValue(state.configuration, (node) => {
     if (node === state.nodeId || node === from) return Infinity;
-    return leader.progress.get(node)?.acknowledgedRound ?? -Infinity;
+    return leader.progressByPeer.get(node)?.acknowledgedRound ?? -Infinity;
   });
 }
 

@@ -46,15 +46,15 @@ export function receive(state: RaftState, message: Message): void {
     // (Figure 2).
     becomeFollower(state, message.term, undefined);
   }
-  if (message.term < state.currentTerm) receiveStale(state, message);
-  else receiveCurrent(state, message);
+  if (message.term < state.currentTerm) receiveStaleTerm(state, message);
+  else receiveCurrentTerm(state, message);
 }
 
 /**
  * "If a server receives a request with a stale term number, it rejects the request" (§3.3); stale results are
  * dropped.
  */
-function receiveStale(state: RaftState, message: Message): void {
+function receiveStaleTerm(state: RaftState, message: Message): void {
   switch (message.kind) {
     case 'requestVote':
       rejectStaleVoteRequest(state, message.from);
@@ -83,7 +83,7 @@ function receiveStale(state: RaftState, message: Message): void {
   }
 }
 
-function receiveCurrent(state: RaftState, message: Message): void {
+function receiveCurrentTerm(state: RaftState, message: Message): void {
   switch (message.kind) {
     case 'preVote':
       return;
@@ -127,9 +127,9 @@ function receiveAsLeader(
   leader: Leader,
   message: Extract<Message, { kind: 'appendEntriesResult' | 'heartbeatResult' | 'readIndex' }>,
 ): void {
-  const progress = leader.progress.get(message.from);
+  const progress = leader.progressByPeer.get(message.from);
   if (progress === undefined) return;
-  progress.lastContactMs = state.now;
+  progress.lastContactMs = state.nowMs;
   progress.hasResponded = true;
   switch (message.kind) {
     case 'appendEntriesResult':

@@ -8,7 +8,7 @@ import { reportDivergence } from './divergence.js';
 import type { Proposal, ProposalResult } from './io.js';
 import type { AppendEntriesResult } from './messages.js';
 import type { Progress } from './progress.js';
-import { canChangeMembership, noteAppended } from './membership.js';
+import { canChangeMembership, onEntriesAppended } from './membership.js';
 import { quorumValue } from './quorum.js';
 import { requestSnapshot } from './snapshot.js';
 import type { Leader, RaftState } from './state.js';
@@ -30,7 +30,7 @@ export function propose(state: RaftState, proposals: readonly Proposal[]): Propo
   let bytes = 0;
   for (const proposal of proposals) bytes += proposal.payload.length;
   // With nothing uncommitted, one batch may exceed the limit. Otherwise a large entry could never be written.
-  if (role.uncommittedWindow.bytes > 0 && role.uncommittedWindow.bytes + bytes > config.uncommittedBytesMax) {
+  if (role.uncommittedBatches.bytes > 0 && role.uncommittedBatches.bytes + bytes > config.uncommittedBytesMax) {
     return { accepted: false, reason: 'uncommittedLimit' };
   }
   return { accepted: true, term: state.currentTerm, firstIndex: appendAsLeader(state, role, proposals) };
@@ -46,14 +46,14 @@ export function appendAsLeader(state: RaftState, leader: Leader, proposals: read
   });
   state.log.append(entries);
   state.output.append(entries);
-  leader.uncommittedWindow.push(state.log.lastIndex, bytes);
-  noteAppended(state, entries);
+  leader.uncommittedBatches.push(state.log.lastIndex, bytes);
+  onEntriesAppended(state, entries);
   return firstIndex;
 }
 
 /** Sends pending entries as far as the windows allow. Called at the end of each leader step. */
 export function sendAppends(state: RaftState, leader: Leader): void {
-  for (const progress of leader.progress.values()) {
+  for (const progress of leader.progressByPeer.values()) {
     while (sendAppend(state, progress));
   }
 }
@@ -98,14 +98,14 @@ function handleRejection(state: RaftState, leader: Leader, progress: Progress, m
 export function advanceCommitIndex(state: RaftState, leader: Leader): void {
   const { log } = state;
   const index = quorumValue(state.configuration, (node) =>
-    node === state.nodeId ? log.durableIndex : (leader.progress.get(node)?.matchIndex ?? 0),
+    node === state.nodeId ? log.durableIndex : (leader.progressByPeer.get(node)?.matchIndex ?? 0),
   );
   if (index <= state.commitIndex) return;
   // "Raft never commits log entries from previous terms by counting replicas" (§3.6.2; Figure 8 shows why).
   if (log.termAt(index) !== state.currentTerm) return;
   state.commitIndex = index;
-  leader.uncommittedWindow.releaseThrough(index);
-  const noticeMs = state.now + state.config.heartbeatIntervalMs / commitNoticesPerHeartbeat;
+  leader.uncommittedBatches.releaseThrough(index);
+  const noticeMs = state.nowMs + state.config.heartbeatIntervalMs / commitNoticesPerHeartbeat;
   leader.commitNoticeAtMs = Math.min(leader.commitNoticeAtMs, noticeMs);
 }
 
@@ -124,7 +124,7 @@ export function receiveEntriesToSend(
   entries: readonly LogEntry[],
 ): void {
   const { log, config } = state;
-  const progress = leader.progress.get(peer);
+  const progress = leader.progressByPeer.get(peer);
   if (progress === undefined || progress.mode !== 'replicate') return;
   if (entries.length === 0) {
     // Pause rather than retry immediately, or an unreadable log would cause a busy loop.

@@ -20,17 +20,17 @@ export function becomeFollower(state: RaftState, term: Term, leaderId: NodeId | 
   // win.
   const keepsDeadline = role.name !== 'leader' && leaderId === undefined;
   leaveRole(state);
-  if (leaderId !== undefined) state.voteRejections.forget();
+  if (leaderId !== undefined) state.lastVoteResponses.forget();
   if (leaderId !== undefined) state.deferCampaignUntilMs = undefined;
   if (term > state.currentTerm) {
     state.currentTerm = term;
     state.votedFor = undefined;
-    state.hardStateChanged = true;
+    state.hasHardStateChanged = true;
   }
   const follower: Follower = {
     name: 'follower',
     leaderId,
-    leaderContactMs: leaderId === undefined ? -Infinity : state.now,
+    leaderContactMs: leaderId === undefined ? -Infinity : state.nowMs,
     isLeaderLinkDown: false,
     verifiedIndex: state.commitIndex,
     electionDeadlineMs: keepsDeadline ? role.electionDeadlineMs : newElectionDeadlineMs(state),
@@ -67,7 +67,7 @@ export function becomeCandidate(state: RaftState, leadershipTransfer: boolean): 
   leaveRole(state);
   state.currentTerm++;
   state.votedFor = state.nodeId;
-  state.hardStateChanged = true;
+  state.hasHardStateChanged = true;
   const candidate: Candidate = {
     name: 'candidate',
     votes: new Map(),
@@ -84,22 +84,22 @@ export function becomeLeader(state: RaftState): Leader {
   assert(state.role.name === 'candidate', 'only a candidate may become leader');
   assert(state.votedFor === state.nodeId, 'a leader must have voted for itself');
   leaveRole(state);
-  state.voteRejections.forget();
-  const progress = new Map<NodeId, Progress>();
+  state.lastVoteResponses.forget();
+  const progressByPeer = new Map<NodeId, Progress>();
   for (const peer of listPeers(state.configuration, state.nodeId)) {
     // Peers count as active from now, which gives a new leader one full check-quorum period.
-    progress.set(peer, new Progress(peer, state.log, state.now));
+    progressByPeer.set(peer, new Progress(peer, state.log, state.nowMs));
   }
   const leader: Leader = {
     name: 'leader',
-    progress,
+    progressByPeer,
     removedPeers: new Map(),
     heartbeatRound: 0,
-    nextHeartbeatMs: state.now + state.config.heartbeatIntervalMs,
+    nextHeartbeatAtMs: state.nowMs + state.config.heartbeatIntervalMs,
     commitNoticeAtMs: Infinity,
     broadcastReadRoundAtMs: Infinity,
     reads: new ReadRounds(),
-    uncommittedWindow: new OutstandingBatches(),
+    uncommittedBatches: new OutstandingBatches(),
     transfer: undefined,
     hasStartedTransfer: false,
   };
@@ -115,8 +115,8 @@ export function becomeLeader(state: RaftState): Leader {
 export function firstElectionDeadlineMs(state: RaftState): number {
   const { startElectionMsMin, electionTimeoutMsMin } = state.config;
   const deadlineMs = newElectionDeadlineMs(state);
-  if (state.leaderLease || startElectionMsMin >= electionTimeoutMsMin) return deadlineMs;
-  return state.now + Math.ceil(((deadlineMs - state.now) * startElectionMsMin) / electionTimeoutMsMin);
+  if (state.usesLeaderLease || startElectionMsMin >= electionTimeoutMsMin) return deadlineMs;
+  return state.nowMs + Math.ceil(((deadlineMs - state.nowMs) * startElectionMsMin) / electionTimeoutMsMin);
 }
 
 /** The member that leads currentTerm as far as this one knows. */
@@ -144,7 +144,7 @@ export function hasCommittedInTerm(state: RaftState): boolean {
 /** "Raft uses randomized election timeouts to ensure that split votes are rare" (§5.2). */
 export function newElectionDeadlineMs(state: RaftState): number {
   const { electionTimeoutMsMin, electionTimeoutMsMax } = state.config;
-  return state.now + state.prng.integer(electionTimeoutMsMin, electionTimeoutMsMax);
+  return state.nowMs + state.prng.integer(electionTimeoutMsMin, electionTimeoutMsMax);
 }
 
 /**
@@ -152,7 +152,7 @@ export function newElectionDeadlineMs(state: RaftState): number {
  * queued ahead of it. The sync time is capped at `diskHungMs`.
  */
 export function slowDiskElectionExtraMs(state: RaftState): number {
-  return 2 * Math.min(state.persistQueue.slowestSync.recentMaxMs(state.now), state.config.diskHungMs);
+  return 2 * Math.min(state.persistQueue.syncLatency.recentMaxMs(state.nowMs), state.config.diskHungMs);
 }
 
 /**
@@ -163,7 +163,7 @@ export function slowDiskElectionExtraMs(state: RaftState): number {
  */
 export function splitVoteDelayMs(state: RaftState): number {
   const { electionTimeoutMsMin, electionTimeoutMsMax, diskHungMs } = state.config;
-  const syncMs = Math.min(state.persistQueue.slowestSync.shorterOfLastTwoMs, diskHungMs);
+  const syncMs = Math.min(state.persistQueue.syncLatency.shorterOfLastTwoMs, diskHungMs);
   const missingMs = Math.floor(4 * syncMs) - (electionTimeoutMsMax - electionTimeoutMsMin);
   return missingMs > 0 ? state.prng.integer(0, missingMs) : 0;
 }

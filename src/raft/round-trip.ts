@@ -4,7 +4,7 @@
 /** The weight of a new measurement. */
 const sampleWeight = 0.2;
 
-export class RoundTrip {
+export class RttEstimator {
   /** `undefined` before the first response. */
   smoothedMs: number | undefined;
   /** The heartbeat round that is being timed, or 0 if there is none. */

@@ -3,7 +3,7 @@
 
 const bucketMs = 5_000;
 
-export class SlowestSync {
+export class SyncLatencyTracker {
   private bucketBeginMs = -Infinity;
   private currentBucketMaxMs = 0;
   private previousBucketMaxMs = 0;

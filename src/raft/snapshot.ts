@@ -19,7 +19,7 @@ export function truncatePrefix(state: RaftState, index: LogIndex): void {
   );
   log.truncatePrefix(index);
   if (role.name !== 'leader') return;
-  for (const progress of role.progress.values()) progress.onLogTruncated();
+  for (const progress of role.progressByPeer.values()) progress.onLogTruncated();
 }
 
 /**
@@ -33,14 +33,14 @@ export function requestSnapshot(state: RaftState, leader: Leader, peer: NodeId):
 }
 
 /** Handles the end of a transfer requested by `sendSnapshots`. */
-export function snapshotEnded(state: RaftState, peer: NodeId, installed: boolean): void {
-  if (state.role.name === 'leader') state.role.progress.get(peer)?.onSnapshotEnded(installed);
+export function onSnapshotEnded(state: RaftState, peer: NodeId, installed: boolean): void {
+  if (state.role.name === 'leader') state.role.progressByPeer.get(peer)?.onSnapshotEnded(installed);
 }
 
 /** Resets the progress of a peer that lost acknowledged entries. */
 export function resetPeer(state: RaftState, peer: NodeId): void {
   if (state.role.name !== 'leader') return;
-  state.role.progress.get(peer)?.reset();
+  state.role.progressByPeer.get(peer)?.reset();
   abandonTransferTo(state.role, peer);
 }
 

@@ -6,7 +6,7 @@ import type { Prng } from '../base/prng.js';
 import type { ApplyQueue } from './apply-queue.js';
 import type { OutstandingBatches } from './byte-window.js';
 import type { RaftConfig } from './config.js';
-import type { Configurations } from './configurations.js';
+import type { ConfigurationHistory } from './configurations.js';
 import type { Log } from './log.js';
 import type { OutputCollector } from './output.js';
 import type { Progress } from './progress.js';
@@ -19,11 +19,11 @@ export interface RaftState {
   readonly nodeId: NodeId;
   readonly config: RaftConfig;
   /** The configurations in the log. Only membership.ts changes them and the state derived from them. */
-  readonly configurations: Configurations;
+  readonly configurations: ConfigurationHistory;
   /** The configuration in effect, which is the latest in the log. */
   configuration: Configuration;
   /** Decodes the payload of a configuration entry. */
-  readonly readConfiguration: (payload: Uint8Array) => Configuration;
+  readonly decodeConfiguration: (payload: Uint8Array) => Configuration;
   readonly prng: Prng;
   readonly log: Log;
   readonly persistQueue: PersistQueue;
@@ -35,9 +35,9 @@ export interface RaftState {
    */
   readonly peersAwaitingLogRead: Set<NodeId>;
   /** The voters' responses since the last known leader. */
-  readonly voteRejections: LastVoteResponses;
+  readonly lastVoteResponses: LastVoteResponses;
   /** The time of the input that is being processed, ms. Never goes back. */
-  now: number;
+  nowMs: number;
   /** "latest term server has seen (initialized to 0 on first boot, increases monotonically)". */
   currentTerm: Term;
   /**
@@ -51,7 +51,7 @@ export interface RaftState {
    */
   isCatchingUp: boolean;
   /** Whether leader leases are enabled. They need the cooperation of all members. */
-  readonly leaderLease: boolean;
+  readonly usesLeaderLease: boolean;
   /** The end of this member's lease promise (lease.ts). It survives changes of role and term. */
   leasePromisedUntilMs: number;
   /**
@@ -60,7 +60,7 @@ export interface RaftState {
    */
   deferCampaignUntilMs: number | undefined;
   /** Whether currentTerm or votedFor changed in this step. */
-  hardStateChanged: boolean;
+  hasHardStateChanged: boolean;
   /** "index of highest log entry known to be committed (…increases monotonically)". At most lastIndex. */
   commitIndex: LogIndex;
   /** The commit index in the last HardState that was output. At most commitIndex. */
@@ -125,22 +125,22 @@ export interface Candidate {
 export interface Leader {
   readonly name: 'leader';
   /** One entry for each other voter and learner, and for each recently removed peer. */
-  readonly progress: Map<NodeId, Progress>;
+  readonly progressByPeer: Map<NodeId, Progress>;
   /** The removed peers in `progress`, which may not know of their removal yet. */
   readonly removedPeers: Map<NodeId, RemovedPeer>;
   /** The last heartbeat round that was sent; grows by one with each broadcast of this leader. */
   heartbeatRound: number;
   /** When the next periodic heartbeat and step-down check are due. */
-  nextHeartbeatMs: number;
+  nextHeartbeatAtMs: number;
   /** When to send a commit index that no AppendEntries has carried; Infinity if none is pending. */
   commitNoticeAtMs: number;
   /** When to extend the current read round to the remaining peers; Infinity if that is not scheduled. */
   broadcastReadRoundAtMs: number;
   readonly reads: ReadRounds;
   /** Proposals of this leader that are not committed. */
-  readonly uncommittedWindow: OutstandingBatches;
+  readonly uncommittedBatches: OutstandingBatches;
   /** The leadership transfer in progress. Proposals are rejected meanwhile (§3.10). */
-  transfer: Transfer | undefined;
+  transfer: LeadershipTransfer | undefined;
   /** Whether a transfer was ever started in this term, even one that failed. */
   hasStartedTransfer: boolean;
 }
@@ -151,7 +151,7 @@ export interface RemovedPeer {
   readonly sinceMs: number;
 }
 
-export interface Transfer {
+export interface LeadershipTransfer {
   readonly target: NodeId;
   /** When the transfer is aborted. */
   readonly deadlineMs: number;

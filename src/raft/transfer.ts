@@ -29,11 +29,11 @@ export function startTransfer(state: RaftState, to: NodeId | undefined): void {
   const target = to ?? bestTransferTarget(state, leader);
   if (target === undefined || !isVoter(state.configuration, target)) return;
   // A peer that needs a snapshot cannot catch up in time.
-  const progress = leader.progress.get(target);
+  const progress = leader.progressByPeer.get(target);
   if (progress === undefined || progress.mode === 'snapshot') return;
   if (leader.transfer?.target === target) return;
   // The election waits for the target's and the voters' disks, which may be as slow as this one.
-  const deadlineMs = state.now + state.config.electionTimeoutMsMax + slowDiskElectionExtraMs(state);
+  const deadlineMs = state.nowMs + state.config.electionTimeoutMsMax + slowDiskElectionExtraMs(state);
   leader.transfer = { target, deadlineMs };
   leader.hasStartedTransfer = true;
   continueTransfer(state, leader);
@@ -46,7 +46,7 @@ export function startTransfer(state: RaftState, to: NodeId | undefined): void {
 export function continueTransfer(state: RaftState, leader: Leader): void {
   const { transfer } = leader;
   if (transfer === undefined) return;
-  if (leader.progress.get(transfer.target)?.matchIndex !== state.log.lastIndex) return;
+  if (leader.progressByPeer.get(transfer.target)?.matchIndex !== state.log.lastIndex) return;
   state.output.send({ kind: 'timeoutNow', from: state.nodeId, to: transfer.target, term: state.currentTerm });
 }
 
@@ -54,8 +54,8 @@ export function continueTransfer(state: RaftState, leader: Leader): void {
  * "If leadership transfer does not complete after about an election timeout, the prior leader aborts the
  * transfer" (§3.10) and accepts proposals again.
  */
-export function isTransferLate(state: RaftState, { transfer }: Leader): boolean {
-  return transfer !== undefined && state.now >= transfer.deadlineMs;
+export function isTransferTimedOut(state: RaftState, { transfer }: Leader): boolean {
+  return transfer !== undefined && state.nowMs >= transfer.deadlineMs;
 }
 
 /** The leader asks this member to succeed it. Precondition: the message's term is currentTerm. */
@@ -63,14 +63,14 @@ export function handleTimeoutNow(state: RaftState, message: TimeoutNow): void {
   const { role } = state;
   if (role.name !== 'follower' || (role.leaderId !== undefined && role.leaderId !== message.from)) return;
   // The leader repeats the request with each heartbeat, for as long as it wants the transfer.
-  role.timeoutNowExpiresAtMs = state.now + state.config.heartbeatIntervalMs;
+  role.timeoutNowExpiresAtMs = state.nowMs + state.config.heartbeatIntervalMs;
   resumeTimeoutNow(state);
 }
 
 /** Campaigns if a recent TimeoutNow asks for it and everything committed is applied. */
 export function resumeTimeoutNow(state: RaftState): void {
   const { role } = state;
-  if (role.name !== 'follower' || state.now >= role.timeoutNowExpiresAtMs) return;
+  if (role.name !== 'follower' || state.nowMs >= role.timeoutNowExpiresAtMs) return;
   if (state.applyQueue.appliedIndex < state.commitIndex) return;
   // If a WAL write is pending, the next TimeoutNow retries one heartbeat later.
   if (!canCampaign(state) || !isDiskIdle(state)) return;
@@ -78,20 +78,20 @@ export function resumeTimeoutNow(state: RaftState): void {
 }
 
 /** Records a peer's report of its applied index. Reports may be repeated and reordered. */
-export function notePeerApplied({ role }: RaftState, peer: NodeId, index: LogIndex): void {
-  const progress = role.name === 'leader' ? role.progress.get(peer) : undefined;
+export function onPeerApplied({ role }: RaftState, peer: NodeId, index: LogIndex): void {
+  const progress = role.name === 'leader' ? role.progressByPeer.get(peer) : undefined;
   if (progress !== undefined) progress.appliedIndex = Math.max(progress.appliedIndex, index);
 }
 
 function bestTransferTarget(state: RaftState, leader: Leader): NodeId | undefined {
-  const sinceMs = state.now - unresponsiveAfterHeartbeats * state.config.heartbeatIntervalMs;
+  const sinceMs = state.nowMs - unresponsiveAfterHeartbeats * state.config.heartbeatIntervalMs;
   const compare = (one: Progress, other: Progress): number =>
     Number(one.lastContactMs >= sinceMs) - Number(other.lastContactMs >= sinceMs) ||
     one.appliedIndex - other.appliedIndex ||
     one.matchIndex - other.matchIndex ||
     one.lastContactMs - other.lastContactMs;
   let best: Progress | undefined;
-  for (const progress of leader.progress.values()) {
+  for (const progress of leader.progressByPeer.values()) {
     if (!isVoter(state.configuration, progress.peer) || progress.mode === 'snapshot') continue;
     if (best === undefined || compare(progress, best) > 0) best = progress;
   }

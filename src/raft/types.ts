@@ -51,7 +51,7 @@ export interface Configuration {
   /** "Non-voting members" (§4.2.1): receive the log, are not counted. */
   readonly learners: readonly NodeId[];
   /** Only with `outgoingVoters`: the payload of the configuration that ends the change. */
-  readonly successor?: Uint8Array;
+  readonly nextConfigurationPayload?: Uint8Array;
 }
 
 /** All entries from `firstIndex` up to the next run (or the end of the log) have this term. */

@@ -2,8 +2,8 @@
 // node but not the process, which may host several. After the node has stopped no callback runs, so nothing
 // more is written.
 
-import type { Disk, DiskFile, Done, NetworkHandler, NodeTimers } from '../base/env.js';
-import type { ClosableStore, Stores } from '../kv/store.js';
+import type { Disk, DiskFile, DoneCallback, NetworkHandler, NodeTimers } from '../base/env.js';
+import type { ClosableStore, StoreManager } from '../kv/store.js';
 
 /** Runs `run` unless the node has stopped, and stops the node if it throws. */
 export type ErrorBoundary = (run: () => void) => void;
@@ -29,7 +29,7 @@ export function guardNetwork(handler: NetworkHandler, runGuarded: ErrorBoundary)
   };
 }
 
-export function guardStores(stores: Stores, runGuarded: ErrorBoundary): Stores {
+export function guardStores(stores: StoreManager, runGuarded: ErrorBoundary): StoreManager {
   return {
     open: (name, done) => {
       stores.open(name, (error, store) => {
@@ -81,9 +81,9 @@ function guardFile(file: DiskFile, runGuarded: ErrorBoundary): DiskFile {
     sizeSync: () => file.sizeSync(),
     readSync: (offset, length) => file.readSync(offset, length),
     read: (offset, length, done) => file.read(offset, length, withErrorBoundary(runGuarded, done)),
-    write: (offset, parts, done: Done) => file.write(offset, parts, withErrorBoundary(runGuarded, done)),
+    write: (offset, parts, done: DoneCallback) => file.write(offset, parts, withErrorBoundary(runGuarded, done)),
     writeSync: (offset, bytes) => file.writeSync(offset, bytes),
-    sync: (done: Done) => file.sync(withErrorBoundary(runGuarded, done)),
+    sync: (done: DoneCallback) => file.sync(withErrorBoundary(runGuarded, done)),
     syncSync: () => file.syncSync(),
     closeSync: () => file.closeSync(),
   };

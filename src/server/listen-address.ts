@@ -1,6 +1,6 @@
 // Checks that the listen address is safe to expose, and waits at startup for its host name to resolve.
 
-import type { Report } from '../base/env.js';
+import type { EventReporter } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { splitAddress } from './config/address.js';
 import type { NodeEvent } from './events.js';
@@ -17,7 +17,7 @@ const unresolvedCodes: ReadonlySet<string> = new Set(['ENOTFOUND', 'EAI_AGAIN'])
 export async function listenWhenResolvable(
   tryToListen: () => Promise<unknown>,
   listen: string,
-  report: Report<NodeEvent>,
+  report: EventReporter<NodeEvent>,
   pause: () => Promise<void> = () => new Promise((resolve) => setTimeout(resolve, dnsRetryMs)),
 ): Promise<void> {
   for (let waitedMs = 0; ; waitedMs += dnsRetryMs) {
@@ -40,7 +40,7 @@ export function isLoopback(address: string): boolean {
 }
 
 /** Throws `CONFIG` for a non-loopback address without TLS, unless `isInsecure` is set. */
-export function checkExposure(listen: string, hasTls: boolean, isInsecure: boolean): void {
+export function checkInsecureListen(listen: string, hasTls: boolean, isInsecure: boolean): void {
   if (hasTls || isInsecure || isLoopback(listen)) return;
   throw new KvorumError(
     'CONFIG',

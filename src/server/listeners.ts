@@ -2,7 +2,7 @@
 // health checks. Without TLS a node listens only on loopback unless the operator opts out, which the log,
 // status and metrics then report.
 
-import type { Report } from '../base/env.js';
+import type { EventReporter } from '../base/env.js';
 import { startupClockSkewMs } from '../certificates/credentials.js';
 import type { HttpRoutes } from '../transport/http.js';
 import { HealthListener } from '../transport/health.js';
@@ -12,16 +12,16 @@ import { WebSocketNetwork } from '../transport/websocket-network.js';
 import { splitAddress } from './config/address.js';
 import { loadDenyList, loadTlsPolicy, tlsFilesVersion, type TlsConfig } from './config/tls.js';
 import type { NodeEvent } from './events.js';
-import { checkExposure, isLoopback, listenWhenResolvable } from './listen-address.js';
+import { checkInsecureListen, isLoopback, listenWhenResolvable } from './listen-address.js';
 import { CertificateReloader } from './tls/cert-reloader.js';
 import { systemClock, systemTimers } from './platform.js';
 
 export interface ListenerOptions {
   readonly nodeId: string;
   /** host:port. */
-  readonly listen: string;
+  readonly listenAddress: string;
   /** The host:port of a separate health check listener, if any. */
-  readonly health: string | undefined;
+  readonly healthAddress: string | undefined;
   /** A second host:port for the main endpoint, if any. */
   readonly extraListenAddress?: string | undefined;
   readonly tls: TlsConfig | undefined;
@@ -31,7 +31,7 @@ export interface ListenerOptions {
 
 export interface ListenerDependencies {
   readonly limits: Partial<TransportLimits>;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   readonly routes: () => HttpRoutes;
   /** Whether access control is on. */
   readonly isAccessEnabled?: () => boolean;
@@ -53,18 +53,20 @@ export class Listeners {
   private readonly dependencies: ListenerDependencies;
   /** The non-loopback listen address, if there is one and clients need no certificate to connect to it. */
   private readonly exposedAddress: string | undefined;
-  private health: HealthListener | undefined;
+  private healthListener: HealthListener | undefined;
 
   /** `loaded` is the result of `loadTls` for these options. */
   constructor(options: ListenerOptions, loaded: LoadedTls | undefined, parts: ListenerDependencies) {
-    const { listen, tls } = options;
+    const { listenAddress, tls } = options;
     const { limits, report, routes } = parts;
     this.options = options;
     this.dependencies = parts;
-    const exposed = [listen, options.extraListenAddress ?? listen].find((address) => !isLoopback(address));
+    const exposed = [listenAddress, options.extraListenAddress ?? listenAddress].find(
+      (address) => !isLoopback(address),
+    );
     this.exposedAddress = tls?.clients === 'required' ? undefined : exposed;
     this.network = new WebSocketNetwork({
-      ...splitAddress(listen),
+      ...splitAddress(listenAddress),
       report,
       routes,
       limits,
@@ -97,18 +99,18 @@ export class Listeners {
 
   /** Rejects with `CONFIG`, naming the address and the remedy, if an address cannot be bound. */
   async listen(): Promise<void> {
-    const { listen, extraListenAddress, health } = this.options;
+    const { listenAddress, extraListenAddress, healthAddress } = this.options;
     const { report, limits, routes } = this.dependencies;
-    await listenWhenResolvable(() => this.network.listen(), listen, report);
+    await listenWhenResolvable(() => this.network.listen(), listenAddress, report);
     if (extraListenAddress !== undefined) {
       const { host, port } = splitAddress(extraListenAddress);
       await listenWhenResolvable(() => this.network.addListenAddress(host, port), extraListenAddress, report);
     }
     if (this.exposedAddress !== undefined) report({ kind: 'listensInTheOpen', listen: this.exposedAddress });
-    if (health === undefined) return;
+    if (healthAddress === undefined) return;
     const pages = Object.fromEntries(Object.entries(routes()).filter(([path]) => healthPathPattern.test(path)));
-    this.health = await HealthListener.open({
-      ...splitAddress(health),
+    this.healthListener = await HealthListener.open({
+      ...splitAddress(healthAddress),
       routes: pages,
       limits: { ...defaultTransportLimits, ...limits },
       report,
@@ -117,7 +119,7 @@ export class Listeners {
 
   async close(): Promise<void> {
     this.certificates?.stop();
-    await this.health?.close();
+    await this.healthListener?.close();
     await this.network.stop();
   }
 }
@@ -127,10 +129,10 @@ export class Listeners {
  * TLS unless `isInsecure` is set.
  */
 export function loadTls(options: ListenerOptions): LoadedTls | undefined {
-  const { nodeId, listen, tls, isInsecure } = options;
-  checkExposure(listen, tls !== undefined, isInsecure);
+  const { nodeId, listenAddress, tls, isInsecure } = options;
+  checkInsecureListen(listenAddress, tls !== undefined, isInsecure);
   if (options.extraListenAddress !== undefined)
-    checkExposure(options.extraListenAddress, tls !== undefined, isInsecure);
+    checkInsecureListen(options.extraListenAddress, tls !== undefined, isInsecure);
   if (tls === undefined) return undefined;
   const filesVersion = tlsFilesVersion(tls, nodeId);
   return { policy: readTlsPolicy(options, tls, startupClockSkewMs), filesVersion };

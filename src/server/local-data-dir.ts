@@ -12,16 +12,16 @@ import { resolveAddress, type AddressChoice } from './cluster/address-rule.js';
 import { readClusterRecord } from './cluster/cluster-record.js';
 import { readLocalMember, type LocalMember } from './lifecycle/join.js';
 import { systemClock, systemEntropy } from './platform.js';
-import { makeToken, tokenTtl } from './members/token.js';
+import { createJoinToken, tokenTtl } from './members/token.js';
 
 /** Calls `readLocalMember` on the directory at this path. */
-export function localMemberAt(dataDirectory: string): LocalMember | undefined {
+export function readLocalMemberAt(dataDirectory: string): LocalMember | undefined {
   rejectLegacyDirectory(dataDirectory);
   return readLocalMember(new NodeDisk(dataDirectory));
 }
 
 /** The member's own logged address, after the edits in `file`. Throws `CONFIG` if an address is in doubt. */
-export function localAddressAt(
+export function readLocalAddressAt(
   dataDirectory: string,
   file: readonly Member[],
   choice: AddressChoice | undefined,
@@ -70,5 +70,5 @@ export function makeJoinToken(dataDirectory: string, ttlMs: number = tokenTtl.de
       `${dataDirectory} is not the data directory of a cluster member: pass the directory of a node that runs on this machine`,
     );
   }
-  return makeToken(record.secret, systemClock, systemEntropy, ttlMs);
+  return createJoinToken(record.secret, systemClock, systemEntropy, ttlMs);
 }

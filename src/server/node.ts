@@ -8,7 +8,7 @@ import type { DurationHistogram } from '../base/histogram.js';
 import { KvorumError } from '../base/errors.js';
 import type { FormatSupport } from '../kv/format-level.js';
 import type { StateMachine } from '../kv/state-machine.js';
-import type { Stores } from '../kv/store.js';
+import type { StoreManager } from '../kv/store.js';
 import type { Message } from '../raft/messages.js';
 import type { Raft } from '../raft/raft.js';
 import { AccessControlMarker } from '../storage/data-dir/access-marker.js';
@@ -35,7 +35,7 @@ import { removedError } from './cluster/identity.js';
 import { buildServerHello } from './lifecycle/hello.js';
 import { Lifecycle } from './lifecycle/lifecycle.js';
 import { findBootstrapRecord, findOpenStore, type RunningState } from './lifecycle/state.js';
-import { partBytesMax, type MemoryPart } from './config/memory-budget.js';
+import { bytesMaxByPart, type MemoryPart } from './config/memory-budget.js';
 import type { NodeConfig } from './config/node-config.js';
 import { PeerDialer } from './peers/dialing.js';
 import { Peers } from './peers/peers.js';
@@ -55,7 +55,7 @@ export interface NodeOptions extends ServicesOptions {
   readonly name?: string | undefined;
   readonly view: ClusterView;
   readonly config: NodeConfig;
-  readonly stores: Stores;
+  readonly stores: StoreManager;
   /** See `BootstrapperOptions`. */
   readonly initialAccess?: string | undefined;
   /** Stream topics in addition to the built-in ones. */
@@ -65,7 +65,7 @@ export interface NodeOptions extends ServicesOptions {
   /** Describes another cluster at a member's address, if there is one. */
   readonly alarm?: () => string | undefined;
   /** The formats that this build supports. */
-  readonly software: FormatSupport;
+  readonly formatSupport: FormatSupport;
   readonly version: string;
   readonly pid: number;
   /** Called once when the node has stopped: with `undefined` after `stop`, otherwise with the fatal error. */
@@ -92,7 +92,7 @@ export interface MemoryStats {
   readonly usedBytes: Readonly<Record<MemoryPart, number>>;
 }
 
-const withdrawnReason = 'this node has a corrupt store, and serves no client until it is repaired';
+const corruptStoreMessage = 'this node has a corrupt store, and serves no client until it is repaired';
 
 type Phase = 'started' | 'stopping' | 'stopped';
 
@@ -122,10 +122,10 @@ export class ServerNode {
   /** The services of the current replica. */
   private services: Services | undefined;
   /** The replica whose store a scrub has found corrupt. */
-  private withdrawnReplica: Replica | undefined;
+  private nonServingReplica: Replica | undefined;
   private phase: Phase = 'started';
   private isFlushScheduled = false;
-  private readonly afterStop: (() => void)[] = [];
+  private readonly stopCallbacks: (() => void)[] = [];
 
   constructor(options: NodeOptions) {
     this.options = options;
@@ -142,33 +142,33 @@ export class ServerNode {
       },
     };
     const { network, report, timers } = this.env;
-    const wake = (): void => this.wake();
+    const scheduleFlush = (): void => this.scheduleFlush();
     this.dispatcher = new RequestDispatcher({
       topics: options.topics ?? {},
       services: () => this.services,
-      chargeStream: (principal) => this.access.rates.charge(principal, { kind: 'openStream' }),
+      chargeStream: (principal) => this.access.rateLimiter.charge(principal, { kind: 'openStream' }),
       clock: env.clock,
       report,
       streamsMax: config.limits.streamsMax,
       sliceMs: config.sliceMs,
-      wake,
+      scheduleFlush,
       defer: (callback) => timers.defer(callback),
     });
     const marker = new AccessControlMarker(this.env.disk);
     const gate = () => (this.phase === 'stopped' ? undefined : this.services?.access);
     this.access = new AccessService(gate, marker, runGuarded, env.clock);
     const extendLogins: ServicesOptions['extendLogins'] = (extensions) => this.access.extendLogins?.(extensions);
-    this.clients = this.createClients(network, wake, this.access.connections);
+    this.clients = this.createClients(network, scheduleFlush, this.access.connectionLimiter);
     this.inProcessLinks = new InProcessLinks(env.timers, runGuarded, () => this.inProcessClients);
-    this.inProcessClients = this.createClients(this.inProcessLinks, wake);
+    this.inProcessClients = this.createClients(this.inProcessLinks, scheduleFlush);
     this.localCallers = new LocalCallers({
       dispatcher: this.dispatcher,
-      isServing: () => this.phase !== 'stopped' && this.replica?.isHalted === false && !this.isWithdrawn,
-      drained: () => this.services?.api.reads.drained(),
+      isServing: () => this.phase !== 'stopped' && this.replica?.isHalted === false && !this.hasStoppedServing,
+      onDrained: () => this.services?.requestService.reads.onDrained(),
       runGuarded,
     });
-    this.peers = this.createPeers(wake);
-    this.forwarding = this.createForwarding(wake);
+    this.peers = this.createPeers(scheduleFlush);
+    this.forwarding = this.createForwarding(scheduleFlush);
     this.dialer = new PeerDialer(network, timers, view, this.peers);
     this.lifecycle = new Lifecycle({
       env: this.env,
@@ -178,18 +178,18 @@ export class ServerNode {
       view,
       config,
       initialAccess: options.initialAccess,
-      software: options.software,
+      formatSupport: options.formatSupport,
       version: options.version,
       pid: options.pid,
-      warnings: () => [view.otherCopyWarning, options.warnings?.()].filter(Boolean).join('; '),
+      warnings: () => [view.clusterCloneWarning, options.warnings?.()].filter(Boolean).join('; '),
       alarm: options.alarm,
       clients: this.allClients(),
       peers: this.peers,
       createServices: (replica) => (this.services = new Services(replica, { ...options, extendLogins }, marker)),
-      expectMember: (node) => this.services?.members.queueExpectedNode(node),
+      queueExpectedNode: (node) => this.services?.memberChanges.queueExpectedNode(node),
       fail: (error) => this.fail(error),
-      wake,
-      membersChanged: () => this.membersChanged(),
+      scheduleFlush,
+      onMembersChanged: () => this.onMembersChanged(),
       runGuarded,
     });
     this.handler = guardNetwork(this.createHandler(), runGuarded);
@@ -215,7 +215,7 @@ export class ServerNode {
 
   /** The store in use. */
   get storeName(): string {
-    return this.lifecycle.state.current.store;
+    return this.lifecycle.state.currentFile.store;
   }
 
   /** How many times a snapshot or a repair has replaced the store and log in this process. */
@@ -237,11 +237,11 @@ export class ServerNode {
    * Checks whether this node can serve a linearizable read now. Calls `verdict` within an election timeout,
    * with `undefined` or the reason why not.
    */
-  readiness(verdict: ReadinessCallback): void {
+  checkReadiness(verdict: ReadinessCallback): void {
     const { replica } = this;
     if (this.phase !== 'started') verdict('the node is stopping');
     else if (replica === undefined) verdict(`the node is not a running member yet: ${this.status().state}`);
-    else if (this.isWithdrawn) verdict(withdrawnReason);
+    else if (this.hasStoppedServing) verdict(corruptStoreMessage);
     else replica.readiness.check(verdict);
   }
 
@@ -249,12 +249,12 @@ export class ServerNode {
   get gauges(): NodeGauges {
     const none = { writes: 0, writeBytes: 0, reads: 0 };
     const { writes, writeBytes, reads } = this.services?.pendingRequests ?? none;
-    const { outboundLinks, inboundLinks, waitingBytes: peerBytes } = this.peers.stats;
+    const { outboundLinkCount, inboundLinkCount, waitingBytes: peerBytes } = this.peers.stats;
     return {
-      connections: { client: this.clients.count, peerDialed: outboundLinks, peerAccepted: inboundLinks },
+      connections: { client: this.clients.count, peerDialed: outboundLinkCount, peerAccepted: inboundLinkCount },
       pendingWrites: writes,
       pendingReads: reads,
-      leaseReads: this.leaseReads,
+      leaseReads: this.leaderLeaseReadCount,
       watches: this.services?.watches.stats ?? { live: 0, behind: 0 },
       queuedBytes: { proposals: writeBytes, answers: this.clients.waitingBytes, peers: peerBytes },
     };
@@ -275,54 +275,54 @@ export class ServerNode {
     const ofState = this.stateMachine?.memoryBytes ?? { keys: 0, groups: 0 };
     return {
       budgetBytes: config.memory.budgetBytes,
-      bytesMax: partBytesMax(config),
+      bytesMax: bytesMaxByPart(config),
       usedBytes: { ...ofState, entries: this.raft?.cacheBytes ?? 0 },
     };
   }
 
   /** Reads served under the leader lease so far. */
-  get leaseReads(): number {
-    return this.services?.api.reads.leaseReads ?? 0;
+  get leaderLeaseReadCount(): number {
+    return this.services?.requestService.reads.leaderLeaseReadCount ?? 0;
   }
 
   /** Sync durations since the log was opened; `undefined` while there is no log. */
-  get syncTimes(): DurationHistogram | undefined {
-    return this.lifecycle.running?.wal.stats.syncTimes;
+  get walSyncDurations(): DurationHistogram | undefined {
+    return this.lifecycle.stateIfRunning?.wal.stats.syncTimes;
   }
 
   /** The log in use; `undefined` while the node is not a running member, or is replacing it. */
   get openLog(): Pick<Wal, 'readEntries'> | undefined {
-    const { running } = this.lifecycle;
-    return this.phase === 'started' && running?.isInstalling === false ? running.wal : undefined;
+    const { stateIfRunning } = this.lifecycle;
+    return this.phase === 'started' && stateIfRunning?.isInstalling === false ? stateIfRunning.wal : undefined;
   }
 
   get snapshotStats(): SnapshotStats {
-    return collectSnapshotStats(this.lifecycle.running);
+    return collectSnapshotStats(this.lifecycle.stateIfRunning);
   }
 
   private get replica(): Replica | undefined {
-    return this.lifecycle.running?.replica;
+    return this.lifecycle.stateIfRunning?.replica;
   }
 
-  private get isWithdrawn(): boolean {
-    return this.withdrawnReplica !== undefined && this.withdrawnReplica === this.replica;
+  private get hasStoppedServing(): boolean {
+    return this.nonServingReplica !== undefined && this.nonServingReplica === this.replica;
   }
 
   /** Requests and streams from within this process. They end with `UNAVAILABLE` while no replica runs. */
-  get local(): Omit<LocalCallers, 'closeAll'> {
+  get localRequests(): Omit<LocalCallers, 'closeAll'> {
     return this.localCallers;
   }
 
   /** Like `local.request`, but forwards a request that needs the leader, or any request with `onLeader`. */
-  request(caller: Caller, frame: RequestFrame, onLeader?: true): void {
-    const excess = this.access.rates.charge(caller.principal, frame);
+  handleRequest(caller: Caller, frame: RequestFrame, onLeader?: true): void {
+    const excess = this.access.rateLimiter.charge(caller.principal, frame);
     if (excess !== undefined) caller.respond(errorResponse(frame.requestId, excess.code, excess.message));
-    else if (this.phase === 'stopped' || !this.forwarding.forward(caller, frame, onLeader))
-      this.localCallers.request(caller, frame);
+    else if (this.phase === 'stopped' || !this.forwarding.tryForward(caller, frame, onLeader))
+      this.localCallers.handleRequest(caller, frame);
   }
 
   /** Opens a client connection from within this process. */
-  connect(principal: Principal, client: InProcessClient): InProcessLink {
+  connectInProcess(principal: Principal, client: InProcessClient): InProcessLink {
     return this.inProcessLinks.open(principal, client);
   }
 
@@ -338,11 +338,11 @@ export class ServerNode {
   }
 
   /** Stops serving clients until the store is replaced. The node still votes and replicates. */
-  withdraw(): void {
+  stopServingClients(): void {
     this.runGuarded(() => {
       this.dispatcher.streams.serveCallers();
-      this.withdrawnReplica = this.replica;
-      this.closeCallers(withdrawnReason);
+      this.nonServingReplica = this.replica;
+      this.closeCallers(corruptStoreMessage);
       this.replica?.stopServing();
     });
   }
@@ -373,7 +373,7 @@ export class ServerNode {
       done();
       return;
     }
-    this.afterStop.push(done);
+    this.stopCallbacks.push(done);
     if (this.phase === 'stopping') return;
     this.phase = 'stopping';
     this.lifecycle.drainStorageSwaps(() => {
@@ -391,8 +391,8 @@ export class ServerNode {
     for (const { nodeId, from, to } of this.options.view.updateAddresses(members, state)) {
       this.env.report({ kind: 'memberMoved', nodeId, from, to });
     }
-    for (const { nodeId } of this.options.view.others) this.confirmIfConnected(nodeId);
-    this.membersChanged();
+    for (const { nodeId } of this.options.view.otherMembers) this.confirmIfConnected(nodeId);
+    this.onMembersChanged();
   }
 
   status(): NodeStatus {
@@ -403,9 +403,9 @@ export class ServerNode {
     this.flush();
     this.closeCallers('the node is stopping');
     const close = (): void => this.lifecycle.close((error) => this.end(error));
-    const { running } = this.lifecycle;
-    if (running === undefined) close();
-    else running.installer.receiver.close(close);
+    const { stateIfRunning } = this.lifecycle;
+    if (stateIfRunning === undefined) close();
+    else stateIfRunning.installer.receiver.close(close);
   }
 
   private closeCallers(reason: string): void {
@@ -415,7 +415,7 @@ export class ServerNode {
     this.localCallers.closeAll(reason);
   }
 
-  private membersChanged(): void {
+  private onMembersChanged(): void {
     if (this.phase !== 'started' || this.lifecycle.state.kind === 'opening') return;
     this.dialer.update();
     this.peers.sendBootstrapToEmptyPeers();
@@ -428,10 +428,10 @@ export class ServerNode {
   private receive(message: Message): void {
     // Drop entries while a snapshot is being installed. The old log would reject them, and the leader would
     // send the same snapshot again.
-    const { running } = this.lifecycle;
-    if (running?.isInstalling === true && message.kind === 'appendEntries') return;
+    const { stateIfRunning } = this.lifecycle;
+    if (stateIfRunning?.isInstalling === true && message.kind === 'appendEntries') return;
     try {
-      running?.replica.receive(message);
+      stateIfRunning?.replica.receive(message);
     } catch (error) {
       if (KvorumError.is(error, 'PROTOCOL')) throw error;
       this.fail(error instanceof Error ? error : new Error(String(error)));
@@ -439,36 +439,38 @@ export class ServerNode {
   }
 
   private receiveSnapshot(peer: NodeId, frame: SnapshotFrame): void {
-    const { running } = this.lifecycle;
+    const { stateIfRunning } = this.lifecycle;
     switch (frame.kind) {
       case 'snapshotCursor':
       case 'snapshotResult':
-        running?.replica.receiveSnapshot(peer, frame);
+        stateIfRunning?.replica.receiveSnapshot(peer, frame);
         return;
       case 'snapshotOffer':
       case 'snapshotChunk':
-        if (this.phase === 'started') running?.installer.receiver.receive(peer, frame);
+        if (this.phase === 'started') stateIfRunning?.installer.receiver.receive(peer, frame);
         return;
       default:
         return assertNever(frame);
     }
   }
 
-  private peerDown(peer: NodeId): void {
-    const { running } = this.lifecycle;
-    running?.installer.receiver.linkDown(peer);
-    running?.replica.peerDown(peer);
+  private onPeerDown(peer: NodeId): void {
+    const { stateIfRunning } = this.lifecycle;
+    stateIfRunning?.installer.receiver.onLinkDown(peer);
+    stateIfRunning?.replica.onPeerDown(peer);
   }
 
   /** The state of the running member; `undefined` while the node cannot serve clients. */
   get serving(): RunningState | undefined {
-    const { running } = this.lifecycle;
-    return this.phase === 'started' && running?.replica.isHalted === false && !this.isWithdrawn ? running : undefined;
+    const { stateIfRunning } = this.lifecycle;
+    return this.phase === 'started' && stateIfRunning?.replica.isHalted === false && !this.hasStoppedServing
+      ? stateIfRunning
+      : undefined;
   }
 
   /** Returns the hello for clients, or the reason why the node cannot serve them yet. */
   serverHello(): ServerHello | string {
-    if (this.isWithdrawn) return withdrawnReason;
+    if (this.hasStoppedServing) return corruptStoreMessage;
     const { serving } = this;
     if (serving !== undefined) return buildServerHello(this.options.view, serving);
     return this.isBootstrapping
@@ -481,7 +483,7 @@ export class ServerNode {
       notifyLeader: (notice) => {
         this.clients.notifyLeader(notice);
         this.inProcessClients.notifyLeader(notice);
-        this.forwarding.leaderChanged(notice.leaderId);
+        this.forwarding.onLeaderChanged(notice.leaderId);
       },
       resendHello: () => {
         this.clients.resendHello();
@@ -491,7 +493,7 @@ export class ServerNode {
     };
   }
 
-  private createForwarding(wake: () => void): RequestForwarding {
+  private createForwarding(scheduleFlush: () => void): RequestForwarding {
     const { nodeId, config } = this.options;
     const { clock, timers, entropy } = this.env;
     return new RequestForwarding({
@@ -504,12 +506,16 @@ export class ServerNode {
       limits: { requestsMax: config.limits.connectionRequestsMax, streamsMax: 0 },
       leaderId: () => this.raft?.leaderId,
       leaderTimeMs: () => (this.raft?.role === 'leader' ? this.replica?.clusterTimeMs : undefined),
-      drained: () => this.services?.api.reads.drained(),
-      wake,
+      onDrained: () => this.services?.requestService.reads.onDrained(),
+      scheduleFlush,
     });
   }
 
-  private createClients(network: ClientLinks, wake: () => void, connections?: UserCountLimiter): ClientConnections {
+  private createClients(
+    network: ClientLinks,
+    scheduleFlush: () => void,
+    connectionLimiter?: UserCountLimiter,
+  ): ClientConnections {
     const { report, timers } = this.env;
     const { limits } = this.options.config;
     const { dispatcher } = this;
@@ -518,22 +524,22 @@ export class ServerNode {
       report,
       timers,
       limits: { requestsMax: limits.connectionRequestsMax, streamsMax: limits.connectionStreamsMax },
-      hello: () => this.serverHello(),
+      serverHello: () => this.serverHello(),
       tokens: this.access,
-      classify: (principal) => this.access.classify(principal),
-      rates: this.access.rates,
-      connections,
-      request: (caller, frame) => dispatcher.request(caller, frame),
-      forward: (caller, frame) => this.forwarding.forward(caller, frame),
-      clusterTime: (caller, done) => this.forwarding.clusterTime(caller, done),
+      classifyClient: (principal) => this.access.classifyClient(principal),
+      rateLimiter: this.access.rateLimiter,
+      connectionLimiter,
+      handleRequest: (caller, frame) => dispatcher.handleRequest(caller, frame),
+      tryForward: (caller, frame) => this.forwarding.tryForward(caller, frame),
+      fetchClusterTime: (caller, done) => this.forwarding.fetchClusterTime(caller, done),
       openStream: (caller, frame) => dispatcher.openStream(caller, frame),
       streams: dispatcher.streams,
-      drained: () => this.services?.api.reads.drained(),
-      wake,
+      onDrained: () => this.services?.requestService.reads.onDrained(),
+      scheduleFlush,
     });
   }
 
-  private createPeers(wake: () => void): Peers {
+  private createPeers(scheduleFlush: () => void): Peers {
     const { network, report, timers, entropy } = this.env;
     return new Peers({
       network,
@@ -545,42 +551,42 @@ export class ServerNode {
       checkHello: (hello) => this.lifecycle.checkHello(hello),
       checkPeer: (peer) => this.lifecycle.checkPeer(peer),
       onAuthenticated: (peer, hasLost) => {
-        this.lifecycle.peerAuthenticated(peer, hasLost);
+        this.lifecycle.onPeerAuthenticated(peer, hasLost);
         this.confirmIfConnected(peer.nodeId);
       },
       onRejectedAsDuplicate: (peer) => {
         const { view } = this.options;
         if (!view.recordDuplicateRejection(peer)) return;
         report({ kind: 'otherCopyFound', peer, address: view.addressOf(peer) ?? '' });
-        this.advertisedMembersChanged();
+        this.onAdvertisedMembersChanged();
       },
       onEmptyPeer: (hello) => this.lifecycle.onEmptyPeer(hello),
-      emptyPeerDisconnected: (peer) => this.lifecycle.onEmptyPeerDisconnected(peer),
+      onEmptyPeerDisconnected: (peer) => this.lifecycle.onEmptyPeerDisconnected(peer),
       onRejected: (rejection) => this.lifecycle.onRejectedByPeer(rejection),
       onRemoved: () => this.fail(removedError(this.options.nodeId)),
-      bootstrapReceived: (peer, frame) => this.lifecycle.receiveMembership(peer, frame),
+      onBootstrapFrame: (peer, frame) => this.lifecycle.receiveMembership(peer, frame),
       bootstrapFrameFor: (peer, instanceId, echoes) => this.lifecycle.bootstrapFrameFor(peer, instanceId, echoes),
       currentTerm: () => this.raft?.currentTerm ?? 0,
-      onPeerUp: (peer) => this.replica?.peerUp(peer),
-      onPeerDown: (peer) => this.peerDown(peer),
-      unreachable: (peer) => {
-        if (this.options.view.markUnreachable(peer)) this.membersChanged();
+      onPeerUp: (peer) => this.replica?.onPeerUp(peer),
+      onPeerDown: (peer) => this.onPeerDown(peer),
+      onPeerUnreachable: (peer) => {
+        if (this.options.view.markUnreachable(peer)) this.onMembersChanged();
       },
       onRaftMessage: (message) => this.receive(message),
       onSnapshotFrame: (peer, frame) => this.receiveSnapshot(peer, frame),
       onStateHash: (peer, frame) => this.replica?.receiveStateHash(peer, frame),
       onForwardedFrame: (peer, frame) => this.forwarding.receive(peer, frame),
-      linkLost: (peer) => this.forwarding.linkLost(peer),
-      wake,
+      onLinkLost: (peer) => this.forwarding.onLinkLost(peer),
+      scheduleFlush,
     });
   }
 
   private confirmIfConnected(peer: NodeId): void {
-    if (this.peers.hasInboundLink(peer) && this.options.view.confirmMember(peer)) this.advertisedMembersChanged();
+    if (this.peers.hasInboundLink(peer) && this.options.view.confirmMember(peer)) this.onAdvertisedMembersChanged();
   }
 
-  private advertisedMembersChanged(): void {
-    this.membersChanged();
+  private onAdvertisedMembersChanged(): void {
+    this.onMembersChanged();
     this.allClients().resendHello();
   }
 
@@ -588,21 +594,21 @@ export class ServerNode {
 
   private createHandler(): NetworkHandler {
     return {
-      onPeerDialed: (link, peer) => this.peers.dialed(link, peer),
-      onPeerUnreachable: (peer) => this.replica?.peerDown(peer),
+      onPeerDialed: (link, peer) => this.peers.onLinkDialed(link, peer),
+      onPeerUnreachable: (peer) => this.replica?.onPeerDown(peer),
       onPeerAccepted: (link) => {
         if (this.lifecycle.state.kind === 'opening') this.env.network.close(link, 'the node is still opening its data');
-        else this.peers.accepted(link);
+        else this.peers.onLinkAccepted(link);
       },
       onClientAccepted: (link) => this.clients.accept(link),
-      onClientDrained: (link) => this.clients.drained(link),
+      onClientDrained: (link) => this.clients.onLinkDrained(link),
       onMessage: (link, message) => {
         if (this.clients.has(link)) this.clients.receive(link, message);
         else this.peers.receive(link, message);
       },
       onClosed: (link) => {
-        this.clients.closed(link);
-        this.peers.closed(link);
+        this.clients.onLinkClosed(link);
+        this.peers.onLinkClosed(link);
       },
     };
   }
@@ -611,7 +617,7 @@ export class ServerNode {
    * Schedules a flush at the end of the tick, which batches the tick's work into one entry, one ReadIndex
    * round and one message per connection.
    */
-  private wake(): void {
+  private scheduleFlush(): void {
     if (this.isFlushScheduled) return;
     this.isFlushScheduled = true;
     this.env.timers.atTickEnd(() => {
@@ -621,7 +627,7 @@ export class ServerNode {
   }
 
   private flush(): void {
-    if (this.replica?.isHalted === false) this.services?.api.flush();
+    if (this.replica?.isHalted === false) this.services?.requestService.flush();
     this.peers.flush();
     this.forwarding.flush();
     this.clients.flush();
@@ -659,6 +665,6 @@ export class ServerNode {
     this.dialer.end();
     this.peers.reconnectAll('the node has stopped');
     this.options.onStopped(error);
-    for (const done of this.afterStop) done();
+    for (const done of this.stopCallbacks) done();
   }
 }

@@ -3,34 +3,34 @@
 
 import { resolve as resolvePath } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import type { Clock, Disk, Entropy, Report, Timers } from '../base/env.js';
+import type { Clock, Disk, Entropy, EventReporter, Timers } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import type { AccessChange } from '../kv/access/model.js';
 import { currentFormatSupport } from '../kv/format-level.js';
 import { rejectLegacyDirectory } from '../legacy/directory.js';
 import { lockDataDirectory, type DirectoryLock } from '../storage/data-dir/lock.js';
 import { makePrivateDirectory } from '../storage/data-dir/permissions.js';
-import { LevelStores } from '../storage/leveldb/stores.js';
-import { DescriptorReserve, spareDescriptors } from '../storage/disk/descriptors.js';
+import { LevelStoreManager } from '../storage/leveldb/stores.js';
+import { DescriptorReserve, spareDescriptorCount } from '../storage/disk/descriptors.js';
 import { NodeDisk } from '../storage/disk/node-disk.js';
 import { withSyncTracking } from '../storage/disk/sync-tracking.js';
 import type { TransportLimits } from '../transport/limits.js';
 import type { Member } from '../wire/clients/responses.js';
 import { scrubTopic } from '../wire/clients/scrubs.js';
 import type { NodeStatus } from '../wire/clients/status.js';
-import { isNodeId, nodeIdRule } from '../wire/node-id.js';
+import { isNodeId, nodeIdRuleText } from '../wire/node-id.js';
 import { encodeInitialAccess } from '../wire/commands/access.js';
 import { checkFitsBootstrap, checkInitialAccess, denyAccessUntilMember } from './access/initial-access.js';
 import { createJwtVerifier, type JwtVerifier } from './access/jwt-verifier.js';
 import { createPasswordHasher } from './access/low-priority-hasher.js';
-import { addressProblem } from './config/address.js';
+import { findAddressProblem } from './config/address.js';
 import type { AuditConfig } from './config/audit.js';
 import { checkBackupSchedule, type BackupConfig } from './config/backup.js';
 import type { ClusterConfig } from './config/cluster-file.js';
 import { withClusterDefaults, type ClusterOptions } from './config/cluster-options.js';
 import { etcdListenAddress } from './config/etcd.js';
 import { changedSettings, type NodeConfig } from './config/node-config.js';
-import { nodeBackupScheduler } from './backup/node-scheduler.js';
+import { createNodeBackupScheduler } from './backup/node-scheduler.js';
 import { checkNoUnfinishedRestore } from './backup/restore-marker.js';
 import { checkMayRestore, restoreNode } from './backup/restore-node.js';
 import { Listeners, loadTls, type ListenerOptions, type LoadedTls } from './listeners.js';
@@ -51,7 +51,7 @@ import { Metrics, type MetricSource } from './observability/metrics.js';
 import { NodeLog } from './observability/node-log.js';
 import { ServerNode, type NodeOptions } from './node.js';
 import { systemClock, systemEntropy, systemTimers } from './platform.js';
-import { nodeScrubber } from './scrub/node-scrubber.js';
+import { createNodeScrubber } from './scrub/node-scrubber.js';
 import { planDescriptors, type DescriptorPlan } from './resources/descriptor-plan.js';
 import { readOpenFileLimit } from './resources/open-files.js';
 import { packageVersion } from './version.js';
@@ -159,7 +159,7 @@ export interface NodeParts {
   readonly metrics: Metrics;
   /** The options, with the defaults of `cluster` filled in. */
   readonly options: ServerOptions & { readonly cluster: ClusterConfig };
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
 }
 
 /** Adds services to a node. They are stopped after the node, and before its listeners close. */
@@ -177,7 +177,7 @@ const systemEnv = {
 };
 
 /** Shutdown logs a warning after waiting this long for the disk. */
-const slowDiskMs = 5_000;
+const slowDiskThresholdMs = 5_000;
 
 /** Starts a node with the services that `mount` adds. The options and errors are those of `startServer`. */
 export async function startNode(
@@ -187,7 +187,7 @@ export async function startNode(
 ): Promise<RunningServer> {
   const options: ResolvedOptions = { ...given, accessChanges, cluster: withClusterDefaults(given.cluster) };
   const { nodeId, cluster, insecure: isInsecure = false, passphrase } = options;
-  const { address } = findMember(options);
+  const { address } = requireOwnMember(options);
   // Check this first, because taking the lock writes to the directory.
   rejectLegacyDirectory(options.dataDirectory);
   if (options.restore !== undefined) checkMayRestore(nodeId, cluster.members);
@@ -196,19 +196,27 @@ export async function startNode(
   if (accessChanges !== undefined) checkInitialAccess(accessChanges, cluster);
   if (accessChanges !== undefined && (options.restore ?? options.join) === undefined)
     checkFitsBootstrap(accessChanges, nodeId, cluster);
-  const listen = resolveListenAddress(options, address);
-  const health = options.health ?? cluster.healthOf?.get(nodeId);
-  const extraListenAddress = etcdListenAddress(cluster.etcd, listen);
-  const listenerOptions = { nodeId, listen, extraListenAddress, health, tls: cluster.tls, passphrase, isInsecure };
+  const listenAddress = resolveListenAddress(options, address);
+  const healthAddress = options.health ?? cluster.healthOf?.get(nodeId);
+  const extraListenAddress = etcdListenAddress(cluster.etcd, listenAddress);
+  const listenerOptions = {
+    nodeId,
+    listenAddress,
+    extraListenAddress,
+    healthAddress,
+    tls: cluster.tls,
+    passphrase,
+    isInsecure,
+  };
   const tls = loadTls(listenerOptions);
   const log = new NodeLog(options.logLevel ?? 'info', options.nodeId);
   let audit: AuditLog | undefined;
   try {
-    const jwts = await loadJwtVerifier(cluster, log.report);
+    const jwtVerifier = await loadJwtVerifier(cluster, log.report);
     const plan = allocateDescriptors(options.cluster, log.report);
     makePrivateDirectory(options.dataDirectory, log.report);
     audit = openAuditLog(options);
-    return await startInDirectory(options, { address, listenerOptions, tls, jwts, mount }, plan, { log, audit });
+    return await startInDirectory(options, { address, listenerOptions, tls, jwtVerifier, mount }, plan, { log, audit });
   } catch (error) {
     await audit?.stop();
     await log.end();
@@ -218,7 +226,7 @@ export async function startNode(
 
 async function loadJwtVerifier(
   { jwt, tls }: ClusterConfig,
-  report: Report<NodeEvent>,
+  report: EventReporter<NodeEvent>,
 ): Promise<JwtVerifier | undefined> {
   if (jwt === undefined) return undefined;
   return createJwtVerifier({ config: jwt, certifiedCluster: tls?.cluster, clock: systemClock, report });
@@ -239,14 +247,14 @@ interface NodeLogs {
 }
 
 /** Divides the process's file descriptors and logs the result. Throws `CONFIG`. */
-function allocateDescriptors({ members, node }: ClusterConfig, report: Report<NodeEvent>): DescriptorPlan {
+function allocateDescriptors({ members, node }: ClusterConfig, report: EventReporter<NodeEvent>): DescriptorPlan {
   const openFiles = readOpenFileLimit();
   const plan = planDescriptors({
     openFiles,
     peerCount: members.length - 1,
     clientsMax: node.limits.clientsMax,
   });
-  const { clientsMax, unauthenticatedMax, reserved } = plan;
+  const { clientsMax, unauthenticatedMax, reservedCount } = plan;
   const { limit, source: limitFrom } = openFiles;
   const isWhole = clientsMax === node.limits.clientsMax;
   report({
@@ -254,7 +262,7 @@ function allocateDescriptors({ members, node }: ClusterConfig, report: Report<No
     clientsMax,
     isWhole,
     strangersMax: unauthenticatedMax,
-    reserved,
+    reserved: reservedCount,
     limit,
     limitFrom,
   });
@@ -262,26 +270,26 @@ function allocateDescriptors({ members, node }: ClusterConfig, report: Report<No
 }
 
 /** The node's addresses and TLS policy, and what is served there. */
-interface Endpoint {
+interface ServingOptions {
   /** The advertised address. */
   readonly address: string;
   readonly listenerOptions: ListenerOptions;
   readonly tls: LoadedTls | undefined;
-  readonly jwts: JwtVerifier | undefined;
+  readonly jwtVerifier: JwtVerifier | undefined;
   readonly mount: MountServices;
 }
 
 async function startInDirectory(
   options: ResolvedOptions,
-  { address, listenerOptions, tls, jwts, mount }: Endpoint,
+  { address, listenerOptions, tls, jwtVerifier, mount }: ServingOptions,
   plan: DescriptorPlan,
   logs: NodeLogs,
 ): Promise<RunningServer> {
   const { nodeId, dataDirectory } = options;
   const { node: config } = options.cluster;
-  const { listen } = listenerOptions;
+  const { listenAddress } = listenerOptions;
   const events = new EventCounts();
-  const report = countAndLog(events, logs.log);
+  const report = createEventReporter(events, logs.log);
   let shed = (): void => undefined;
   const directory = await openDataDir(dataDirectory, plan, report, () => shed());
   const member = await prepareMember(directory, options, address, report);
@@ -295,13 +303,14 @@ async function startInDirectory(
   const checks = createBackgroundChecks(options, member, listeners, () => node, report);
   const { scrubber, pendingRepair, otherClusters } = checks;
   const node: ServerNode = new ServerNode({
-    env: { ...systemEnv, disk: wrappedDisk(directory.disk, options), network, report: logs.log.report },
+    env: { ...systemEnv, disk: applyDiskWrappers(directory.disk, options), network, report: logs.log.report },
     events,
     ...staticNodeOptions(options),
-    warnings: () => joinWarnings(listeners.warnings, jwts?.warning, backups?.stats.failure, pendingRepair.warning),
+    warnings: () =>
+      joinWarnings(listeners.warnings, jwtVerifier?.warning, backups?.stats.failure, pendingRepair.warning),
     alarm: () => otherClusters.alarm,
-    observeAccess: logs.audit?.observe,
-    jwts,
+    accessObserver: logs.audit?.observer,
+    jwtAuthenticator: jwtVerifier,
     hashPassword: createPasswordHasher(report),
     nodeId: member.view.nodeId,
     name: nodeId,
@@ -311,30 +320,30 @@ async function startInDirectory(
     topics: { [scrubTopic]: scrubber },
     onStopped: (error) => resolveStopped(error),
   });
-  const backups = nodeBackupScheduler(node, options, report);
+  const backups = createNodeBackupScheduler(node, options, report);
   const metrics = createMetrics(node, listeners, logs, { ...checks, backups }, config);
-  const routes = createRoutes(node, metrics, options.cluster.etcd?.enabled !== false, () => otherClusters.description);
-  const leases = createAnonymousLeases(listenerOptions, directory, node, report);
-  const env = { ...systemEnv, timers: serviceTimers(node) };
+  const routes = createRoutes(node, metrics, options.cluster.etcd?.enabled !== false, () => otherClusters.lineagePage);
+  const leases = createAnonymousLeaseRevoker(listenerOptions, directory, node, report);
+  const env = { ...systemEnv, timers: createServiceTimers(node) };
   const mounted = mount({ node, env, listeners, metrics, options, report });
   const close = (): Promise<Error | undefined> =>
-    closeAll([metrics, jwts, leases, ...Object.values(checks), backups, mounted], listeners, directory, report);
+    closeAll([metrics, jwtVerifier, leases, ...Object.values(checks), backups, mounted], listeners, directory, report);
   network.setHandler(node.handler);
   const listening = otherClusters.checkBeforeStart(config.raft.electionTimeoutMsMin).then(() => listeners.listen());
   await listening.catch((error: unknown) => abortStart(error, close, report));
   for (const each of [node, otherClusters, scrubber, backups]) each?.start();
-  jwts?.start(env.timers);
+  jwtVerifier?.start(env.timers);
   const stopped = ended.then((error) => closeAndFlushLogs(error, close, logs));
-  report({ kind: 'nodeStarted', address, listen, dataDirectory });
+  report({ kind: 'nodeStarted', address, listen: listenAddress, dataDirectory });
   return {
     address,
-    listen,
+    listen: listenAddress,
     stopped,
     stop: () => stopNode(node, stopped),
     ...statsAccessors(node),
     reload: (read) => {
-      listeners.certificates?.read();
-      const cluster = reload({ ...options, listen }, node, directory.disk, read, report);
+      listeners.certificates?.reloadAndReport();
+      const cluster = reload({ ...options, listen: listenAddress }, node, directory.disk, read, report);
       if (cluster?.tls?.clients === 'required') leases.warnBeforeRestart();
     },
   };
@@ -346,13 +355,13 @@ function staticNodeOptions({
   accessChanges,
 }: ResolvedOptions): Pick<
   NodeOptions,
-  'clusterName' | 'certifiedCluster' | 'initialAccess' | 'software' | 'version' | 'pid'
+  'clusterName' | 'certifiedCluster' | 'initialAccess' | 'formatSupport' | 'version' | 'pid'
 > {
   return {
     clusterName: cluster.name,
     certifiedCluster: cluster.tls?.cluster,
     initialAccess: accessChanges && encodeInitialAccess(accessChanges),
-    software: currentFormatSupport,
+    formatSupport: currentFormatSupport,
     version: packageVersion,
     pid: process.pid,
   };
@@ -368,11 +377,11 @@ function createBackgroundChecks(
   { view, record }: PreparedMember,
   { network }: Listeners,
   node: () => ServerNode,
-  report: Report<NodeEvent>,
+  report: EventReporter<NodeEvent>,
 ) {
-  const shared = { node, view, report, fetchPage: network.fetchPage.bind(network) };
+  const shared = { node, view, report, fetchPage: network.fetchFromPeer.bind(network) };
   return {
-    ...nodeScrubber({ ...shared, dataDirectory, config: cluster.node }),
+    ...createNodeScrubber({ ...shared, dataDirectory, config: cluster.node }),
     otherClusters: createOtherClusterDetector({ ...shared, record, ignoresRestored: ignoreRestoredCluster }),
   };
 }
@@ -381,7 +390,7 @@ function createBackgroundChecks(
  * Timers for the services beside the node. An error in a callback stops the node instead of reaching the host
  * process. Unlike the node's own timers they still fire after it has stopped, while the services close.
  */
-function serviceTimers(node: ServerNode): Timers {
+function createServiceTimers(node: ServerNode): Timers {
   return guardTimers(systemTimers, (run) => {
     try {
       run();
@@ -403,12 +412,12 @@ async function stopNode(node: ServerNode, stopped: Promise<unknown>): Promise<vo
   await stopped;
 }
 
-function wrappedDisk(disk: Disk, { chaosFolder, wrapDisk = (own) => own }: ServerOptions): Disk {
+function applyDiskWrappers(disk: Disk, { chaosFolder, wrapDisk = (own) => own }: ServerOptions): Disk {
   return wrapDisk(chaosFolder === undefined ? disk : withSyncTracking(disk, chaosFolder));
 }
 
 /** Counts and logs events from outside the `ServerNode`, which counts its own. */
-function countAndLog(events: EventCounts, log: NodeLog): Report<NodeEvent> {
+function createEventReporter(events: EventCounts, log: NodeLog): EventReporter<NodeEvent> {
   return (event) => {
     events.record(event);
     log.report(event);
@@ -419,7 +428,7 @@ function countAndLog(events: EventCounts, log: NodeLog): Report<NodeEvent> {
 async function abortStart(
   error: unknown,
   close: () => Promise<Error | undefined>,
-  report: Report<NodeEvent>,
+  report: EventReporter<NodeEvent>,
 ): Promise<never> {
   const closeError = await close();
   if (closeError !== undefined) report({ kind: 'folderNotClosed', error: closeError.message });
@@ -439,22 +448,22 @@ function createMetrics(
     ...jobs,
     audit,
     clock: systemClock,
-    timers: serviceTimers(node),
+    timers: createServiceTimers(node),
     electionTimeoutMs: raft.electionTimeoutMsMin,
     version: packageVersion,
-    lostLogLines: () => log.lostLines,
+    lostLogLineCount: () => log.lostLineCount,
   });
 }
 
-function createAnonymousLeases(
+function createAnonymousLeaseRevoker(
   { tls }: ListenerOptions,
   { disk }: DataDir,
   node: ServerNode,
-  report: Report<NodeEvent>,
+  report: EventReporter<NodeEvent>,
 ): AnonymousLeaseRevoker {
   const allowsAnonymous = tls?.clients !== 'required';
   return new AnonymousLeaseRevoker({
-    timers: serviceTimers(node),
+    timers: createServiceTimers(node),
     entropy: systemEntropy,
     report,
     disk,
@@ -480,7 +489,7 @@ async function closeAll(
   services: readonly (Stoppable | undefined)[],
   listeners: Listeners,
   directory: DataDir,
-  report: Report<NodeEvent>,
+  report: EventReporter<NodeEvent>,
 ): Promise<Error | undefined> {
   try {
     for (const each of services) await each?.stop();
@@ -493,30 +502,30 @@ async function closeAll(
 }
 
 function transportLimits(plan: DescriptorPlan, { limits }: NodeConfig): Partial<TransportLimits> {
-  const { clientsMax, membersMax, unauthenticatedMax } = plan;
+  const { clientsMax, memberLinksMax, unauthenticatedMax } = plan;
   const addressClientsMax = Math.max(1, Math.floor((clientsMax * limits.addressClientsPercent) / 100));
   const { bufferedBytesMax } = limits;
-  return { clientsMax, addressClientsMax, membersMax, unauthenticatedMax, bufferedBytesMax };
+  return { clientsMax, addressClientsMax, membersMax: memberLinksMax, unauthenticatedMax, bufferedBytesMax };
 }
 
 interface DataDir {
   readonly lock: DirectoryLock;
   readonly disk: NodeDisk;
-  readonly stores: LevelStores;
+  readonly stores: LevelStoreManager;
 }
 
 /** `shed` closes connections to free descriptors for files. */
 async function openDataDir(
   dataDirectory: string,
   plan: DescriptorPlan,
-  report: Report<NodeEvent>,
+  report: EventReporter<NodeEvent>,
   freeDescriptors: () => void,
 ): Promise<DataDir> {
-  const descriptors = new DescriptorReserve({ report, spareCount: spareDescriptors, freeDescriptors });
+  const descriptors = new DescriptorReserve({ report, spareCount: spareDescriptorCount, freeDescriptors });
   try {
     const lock = await lockDataDirectory(dataDirectory, descriptors);
     const disk = new NodeDisk(dataDirectory, undefined, descriptors);
-    const stores = new LevelStores(dataDirectory, { descriptors, filesMax: plan.storeFilesMax });
+    const stores = new LevelStoreManager(dataDirectory, { descriptors, filesMax: plan.storeFilesMax });
     return { lock, disk, stores };
   } catch (error) {
     descriptors.close();
@@ -544,7 +553,7 @@ async function prepareMember(
     clientProxies,
   }: ResolvedOptions,
   address: string,
-  report: Report<NodeEvent>,
+  report: EventReporter<NodeEvent>,
 ): Promise<PreparedMember> {
   const { disk, stores } = directory;
   try {
@@ -557,14 +566,14 @@ async function prepareMember(
     );
     if (accessChanges !== undefined) denyAccessUntilMember(disk);
     if (backup !== undefined) {
-      const others = cluster.members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== name);
+      const otherMemberIds = cluster.members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== name);
       await restoreNode({
         disk,
         stores,
         entropy: systemEntropy,
         nodeId: name,
         address,
-        others,
+        otherMemberIds,
         backup,
         acceptDataLoss,
         initialAccess: accessChanges,
@@ -591,8 +600,8 @@ async function prepareMember(
 }
 
 /** The lock is released last, when none of this node's I/O can still reach the disk. */
-async function closeDataDir({ stores, disk, lock }: DataDir, report: Report<NodeEvent>): Promise<void> {
-  const stuck = setTimeout(() => report({ kind: 'diskUnanswered' }), slowDiskMs);
+async function closeDataDir({ stores, disk, lock }: DataDir, report: EventReporter<NodeEvent>): Promise<void> {
+  const stuck = setTimeout(() => report({ kind: 'diskUnanswered' }), slowDiskThresholdMs);
   try {
     await stores.closeAll();
   } finally {
@@ -602,9 +611,9 @@ async function closeDataDir({ stores, disk, lock }: DataDir, report: Report<Node
   }
 }
 
-function findMember({ nodeId, cluster }: ServerOptions): Member {
+function requireOwnMember({ nodeId, cluster }: ServerOptions): Member {
   if (!isNodeId(nodeId)) {
-    throw new KvorumError('CONFIG', `${JSON.stringify(nodeId)} is not a valid node id: it must be ${nodeIdRule}`);
+    throw new KvorumError('CONFIG', `${JSON.stringify(nodeId)} is not a valid node id: it must be ${nodeIdRuleText}`);
   }
   const own = cluster.members.find((member) => member.nodeId === nodeId);
   if (own !== undefined) return own;
@@ -613,7 +622,7 @@ function findMember({ nodeId, cluster }: ServerOptions): Member {
 }
 
 function resolveListenAddress({ listen, nodeId, cluster }: ResolvedOptions, address: string): string {
-  const fault = listen === undefined ? undefined : addressProblem(listen);
+  const fault = listen === undefined ? undefined : findAddressProblem(listen);
   if (fault !== undefined) throw new KvorumError('CONFIG', `listen ${fault}, not ${JSON.stringify(listen)}`);
   return listen ?? cluster.listenOf.get(nodeId) ?? address;
 }
@@ -624,7 +633,7 @@ function reload(
   node: ServerNode,
   disk: Disk,
   read: () => ClusterOptions,
-  report: Report<NodeEvent>,
+  report: EventReporter<NodeEvent>,
 ): ClusterConfig | undefined {
   try {
     const cluster = withClusterDefaults(read());
@@ -634,9 +643,10 @@ function reload(
       computeAddressState(disk, readClusterRecord(disk), file, started.addresses),
     );
     const settings = changedSettings(started.cluster.node, cluster.node);
-    const own = findMember({ ...started, cluster });
+    const own = requireOwnMember({ ...started, cluster });
     if (cluster.listenOf.get(started.nodeId) !== started.cluster.listenOf.get(started.nodeId)) settings.push('listen');
-    else if (started.listen === findMember(started).address && own.address !== started.listen) settings.push('address');
+    else if (started.listen === requireOwnMember(started).address && own.address !== started.listen)
+      settings.push('address');
     if (cluster.healthOf?.get(started.nodeId) !== started.cluster.healthOf?.get(started.nodeId))
       settings.push('health');
     if (cluster.name !== started.cluster.name) settings.push('name');

@@ -2,7 +2,7 @@
 // set for each replica. This file only wires them up and routes the replica's notifications.
 
 import type { NodeId } from '../base/env.js';
-import { accessLevel } from '../kv/format-level.js';
+import { accessControlLevel } from '../kv/format-level.js';
 import type { CommandResult } from '../kv/commands.js';
 import type { ConfirmedRead } from '../raft/io.js';
 import type { LogIndex, Term } from '../raft/types.js';
@@ -32,42 +32,42 @@ export interface ServicesOptions {
   /** The cluster name that certificates carry; `undefined` without TLS. */
   readonly certifiedCluster?: string | undefined;
   /** Receives the decisions of access control. */
-  readonly observeAccess?: AccessObserver | undefined;
+  readonly accessObserver?: AccessObserver | undefined;
   readonly extendLogins?: AccessGateOptions['extendLogins'];
   /** Verifies JWTs. Without it they are refused. */
-  readonly jwts?: JwtAuthenticator | undefined;
+  readonly jwtAuthenticator?: JwtAuthenticator | undefined;
   /** Default: scrypt on the thread pool. */
   readonly hashPassword?: PasswordHasher | undefined;
 }
 
 export class Services implements ReplicaServices {
   readonly access: AccessGate;
-  readonly api: RequestService;
+  readonly requestService: RequestService;
   readonly requests: Requests;
   readonly proposedEntries: Proposals;
   readonly watches: WatchHub;
   readonly backups: Backups;
-  readonly members: MemberChanges;
+  readonly memberChanges: MemberChanges;
   private readonly replica: ReplicaHandle;
   private readonly logins: Logins;
 
   constructor(replica: ReplicaHandle, options: ServicesOptions, marker: AccessControlMarker) {
     const { clusterName, hashPassword = threadPoolHasher } = options;
     this.replica = replica;
-    this.access = createGate(replica, options, marker, (caller, frame, write) =>
+    this.access = createAccessGate(replica, options, marker, (caller, frame, write) =>
       this.requests.receive(caller, frame, write),
     );
     this.logins = new Logins(replica, this.access, hashPassword);
-    this.members = new MemberChanges(replica.context, () => this.access.isEnabled);
-    this.api = new RequestService(replica, {
-      handleMemberRequest: (caller, frame) => this.members.request(caller, frame),
-      login: (caller, frame) => this.logins.request(caller, frame),
+    this.memberChanges = new MemberChanges(replica.context, () => this.access.isEnabled);
+    this.requestService = new RequestService(replica, {
+      handleMemberRequest: (caller, frame) => this.memberChanges.handleRequest(caller, frame),
+      login: (caller, frame) => this.logins.handleRequest(caller, frame),
       access: this.access,
       health: () => this.health,
     });
-    this.requests = this.api.requests;
-    this.proposedEntries = this.api.proposals;
-    this.watches = createWatches(replica);
+    this.requests = this.requestService.requests;
+    this.proposedEntries = this.requestService.proposals;
+    this.watches = createWatchHub(replica);
     this.backups = new Backups(replica.context, replica.readBarrier, replica.writer, clusterName);
   }
 
@@ -75,78 +75,78 @@ export class Services implements ReplicaServices {
     return computeHealth(
       this.replica.context,
       this.replica.freeSpace,
-      this.requests.rejectedWrites,
+      this.requests.rejectedWriteCounts,
       this.replica.quota,
     );
   }
 
   get pendingRequests(): { readonly writes: number; readonly writeBytes: number; readonly reads: number } {
-    const { pendingCommands: writes, pendingBytes: writeBytes } = this.api.proposals;
-    return { writes, writeBytes, reads: this.api.reads.pendingReads };
+    const { pendingCommandCount: writes, pendingBytes: writeBytes } = this.requestService.proposals;
+    return { writes, writeBytes, reads: this.requestService.reads.pendingReadCount };
   }
 
-  entryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void {
-    this.api.entryApplied(index, term, results);
-    this.logins.applied(index, term, results);
+  onEntryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void {
+    this.requestService.onEntryApplied(index, term, results);
+    this.logins.onEntryApplied(index, term, results);
   }
 
-  stateAdvanced(index: LogIndex): void {
-    this.access.stateAdvanced();
-    this.api.reads.onIndexApplied(index);
+  onStateAdvanced(index: LogIndex): void {
+    this.access.onStateAdvanced();
+    this.requestService.reads.onIndexApplied(index);
     this.watches.applied();
   }
 
-  raftAdvanced(): void {
-    this.members.applied();
+  onRaftAdvanced(): void {
+    this.memberChanges.onEntriesApplied();
   }
 
-  storeWritten(): void {
+  onStoreWritten(): void {
     this.backups.onStoreWritten();
   }
 
-  peerApplied(peer: NodeId, index: LogIndex): void {
-    this.members.peerApplied(peer, index);
+  onPeerApplied(peer: NodeId, index: LogIndex): void {
+    this.memberChanges.onPeerApplied(peer, index);
   }
 
   confirmReads(reads: readonly ConfirmedRead[]): void {
-    this.api.reads.confirm(reads);
+    this.requestService.reads.confirmReads(reads);
   }
 
   failReads(requestIds: readonly number[]): void {
-    this.api.reads.fail(requestIds);
+    this.requestService.reads.failReads(requestIds);
   }
 
-  logIdle(): void {
-    this.api.logIdle();
+  onLogIdle(): void {
+    this.requestService.onLogIdle();
   }
 
-  leadershipEnded(): void {
-    this.api.leadershipEnded();
-    this.members.leadershipEnded();
-    this.logins.leadershipEnded();
+  onLeadershipEnded(): void {
+    this.requestService.onLeadershipEnded();
+    this.memberChanges.onLeadershipEnded();
+    this.logins.onLeadershipEnded();
   }
 
   dropWrites(): void {
-    this.api.dropWrites();
+    this.requestService.dropWrites();
   }
 
   tick(): void {
-    this.members.check();
+    this.memberChanges.check();
     this.access.tick();
   }
 
   halt(): void {
     this.access.halt();
     this.logins.halt();
-    this.api.reads.halt();
+    this.requestService.reads.halt();
     this.watches.halt();
     this.backups.halt();
   }
 }
 
-function createGate(
+function createAccessGate(
   { context, readBarrier }: ReplicaHandle,
-  { certifiedCluster, observeAccess, extendLogins, jwts }: ServicesOptions,
+  { certifiedCluster, accessObserver, extendLogins, jwtAuthenticator }: ServicesOptions,
   accessMarker: AccessControlMarker,
   serve: AccessGateOptions['serve'],
 ): AccessGate {
@@ -158,18 +158,20 @@ function createGate(
     readBarrier,
     electionTimeoutMs: config.raft.electionTimeoutMsMax,
     certifiedCluster,
-    jwts,
+    jwtAuthenticator,
     accessMarker,
-    observer: observeAccess,
+    observer: accessObserver,
     extendLogins,
-    mayHaveMissedEnable: () => raft.isCatchingUp && context.formatLevel >= accessLevel,
+    mayHaveMissedEnable: () => raft.isCatchingUp && context.formatLevel >= accessControlLevel,
     isLaggingLeader: () =>
-      raft.role === 'leader' && stateMachine.appliedTerm < raft.currentTerm && context.formatLevel >= accessLevel,
+      raft.role === 'leader' &&
+      stateMachine.appliedTerm < raft.currentTerm &&
+      context.formatLevel >= accessControlLevel,
     serve,
   });
 }
 
-function createWatches({ context, readBarrier: readPoints }: ReplicaHandle): WatchHub {
+function createWatchHub({ context, readBarrier: readPoints }: ReplicaHandle): WatchHub {
   const { env, config, stateMachine, fail } = context;
   return new WatchHub({
     stateMachine,
@@ -178,10 +180,10 @@ function createWatches({ context, readBarrier: readPoints }: ReplicaHandle): Wat
     sliceMs: config.sliceMs,
     readBarrierIntervalMs: config.raft.electionTimeoutMsMax,
     waitingBytesMax: watchesWaitingBytesMax,
-    reserve: (bytes) => env.network.reserve?.(bytes) ?? true,
+    reserveBytes: (bytes) => env.network.reserveOutput?.(bytes) ?? true,
     report: env.report,
     seed: randomUint32(env.entropy),
     awaitReadBarrier: (reached) => readPoints.await(reached),
-    corrupted: fail,
+    onCorruption: fail,
   });
 }

@@ -4,7 +4,7 @@
 // longest-idle connection of the address with the most connections is evicted. This class only decides; the
 // listener closes the sockets.
 
-import type { Origin, SlotUsage } from '../base/env.js';
+import type { RemoteOrigin, SlotUsage } from '../base/env.js';
 import type { TransportLimits } from './limits.js';
 
 export type SlotKind = 'client' | 'member';
@@ -19,7 +19,7 @@ export type AdmissionLimits = Pick<
 export type NoSlotReason = 'full' | 'address';
 
 interface Slot {
-  readonly origin: Origin;
+  readonly origin: RemoteOrigin;
   kind: 'unauthenticated' | SlotKind;
   /** Set for a client that may be evicted. */
   usage?: (() => SlotUsage) | undefined;
@@ -30,10 +30,10 @@ export class Admission<Connection> {
   private readonly slots = new Map<Connection, Slot>();
   /** The unauthenticated connections, longest idle first. */
   private readonly unauthenticatedSlots = new Map<Connection, Slot>();
-  private readonly unauthenticatedByAddress = new Map<string, number>();
-  private readonly clientsByAddress = new Map<string, number>();
-  private readonly membersByAddress = new Map<string, number>();
-  private readonly counts: Record<SlotKind, number> = { client: 0, member: 0 };
+  private readonly unauthenticatedCountByAddress = new Map<string, number>();
+  private readonly clientCountByAddress = new Map<string, number>();
+  private readonly memberCountByAddress = new Map<string, number>();
+  private readonly countsByKind: Record<SlotKind, number> = { client: 0, member: 0 };
 
   constructor(limits: AdmissionLimits) {
     this.limits = limits;
@@ -44,23 +44,23 @@ export class Admission<Connection> {
   }
 
   count(kind: SlotKind): number {
-    return this.counts[kind];
+    return this.countsByKind[kind];
   }
 
   /** Whether a member is connected from this address. */
-  hasMemberAt({ address }: Origin): boolean {
-    return this.membersByAddress.has(address);
+  hasMemberAt({ address }: RemoteOrigin): boolean {
+    return this.memberCountByAddress.has(address);
   }
 
   /** Adds a new connection as unauthenticated. Returns the connection evicted for it, if any. */
-  accept(connection: Connection, origin: Origin): Connection | undefined {
+  accept(connection: Connection, origin: RemoteOrigin): Connection | undefined {
     const slot: Slot = { origin, kind: 'unauthenticated' };
     this.slots.set(connection, slot);
     return this.addUnauthenticated(connection, slot);
   }
 
   /** Records activity on an unauthenticated connection, which moves it to the end of the eviction order. */
-  touch(connection: Connection): void {
+  markActive(connection: Connection): void {
     const slot = this.unauthenticatedSlots.get(connection);
     if (slot === undefined) return;
     this.unauthenticatedSlots.delete(connection);
@@ -77,15 +77,15 @@ export class Admission<Connection> {
     const { address, isLocal } = slot.origin;
     if (kind === 'client') {
       const { clientsMax, addressClientsMax } = this.limits;
-      if (this.counts.client >= clientsMax) return 'full';
-      const ofAddress = this.clientsByAddress.get(address) ?? 0;
+      if (this.countsByKind.client >= clientsMax) return 'full';
+      const ofAddress = this.clientCountByAddress.get(address) ?? 0;
       if (!isLocal && ofAddress >= addressClientsMax) return 'address';
-    } else if (this.counts.member >= this.limits.membersMax) return undefined;
+    } else if (this.countsByKind.member >= this.limits.membersMax) return undefined;
     this.removeUnauthenticated(connection, slot);
     slot.kind = kind;
     slot.usage = usage;
-    this.counts[kind]++;
-    add(kind === 'client' ? this.clientsByAddress : this.membersByAddress, address, 1);
+    this.countsByKind[kind]++;
+    adjustCount(kind === 'client' ? this.clientCountByAddress : this.memberCountByAddress, address, 1);
     return undefined;
   }
 
@@ -93,8 +93,8 @@ export class Admission<Connection> {
    * Evicts the client that has the weakest claim to its slot, oldest first, and returns it. It must free a slot
    * that `origin` may take, so at the limit of an address it is one of that address.
    */
-  evictClient({ address, isLocal }: Origin): Connection | undefined {
-    const isAtAddressLimit = !isLocal && (this.clientsByAddress.get(address) ?? 0) >= this.limits.addressClientsMax;
+  evictClient({ address, isLocal }: RemoteOrigin): Connection | undefined {
+    const isAtAddressLimit = !isLocal && (this.clientCountByAddress.get(address) ?? 0) >= this.limits.addressClientsMax;
     let weakest: { readonly connection: Connection; readonly rank: number } | undefined;
     for (const [connection, { kind, origin, usage }] of this.slots) {
       if (kind !== 'client' || usage === undefined || (isAtAddressLimit && origin.address !== address)) continue;
@@ -127,10 +127,10 @@ export class Admission<Connection> {
   }
 
   /** Evicts the next unauthenticated connection and returns it. */
-  evict(): Connection | undefined {
-    const most = Math.max(0, ...this.unauthenticatedByAddress.values());
+  evictUnauthenticated(): Connection | undefined {
+    const most = Math.max(0, ...this.unauthenticatedCountByAddress.values());
     for (const [connection, { origin }] of this.unauthenticatedSlots) {
-      if (this.unauthenticatedByAddress.get(origin.address) !== most) continue;
+      if (this.unauthenticatedCountByAddress.get(origin.address) !== most) continue;
       this.remove(connection);
       return connection;
     }
@@ -139,12 +139,13 @@ export class Admission<Connection> {
 
   private addUnauthenticated(connection: Connection, slot: Slot): Connection | undefined {
     this.unauthenticatedSlots.set(connection, slot);
-    add(this.unauthenticatedByAddress, slot.origin.address, 1);
-    return this.unauthenticatedSlots.size > this.limits.unauthenticatedMax ? this.evict() : undefined;
+    adjustCount(this.unauthenticatedCountByAddress, slot.origin.address, 1);
+    return this.unauthenticatedSlots.size > this.limits.unauthenticatedMax ? this.evictUnauthenticated() : undefined;
   }
 
   private removeUnauthenticated(connection: Connection, { origin }: Slot): void {
-    if (this.unauthenticatedSlots.delete(connection)) add(this.unauthenticatedByAddress, origin.address, -1);
+    if (this.unauthenticatedSlots.delete(connection))
+      adjustCount(this.unauthenticatedCountByAddress, origin.address, -1);
   }
 
   private freeSlot(connection: Connection, slot: Slot): void {
@@ -152,8 +153,12 @@ export class Admission<Connection> {
       this.removeUnauthenticated(connection, slot);
       return;
     }
-    this.counts[slot.kind]--;
-    add(slot.kind === 'client' ? this.clientsByAddress : this.membersByAddress, slot.origin.address, -1);
+    this.countsByKind[slot.kind]--;
+    adjustCount(
+      slot.kind === 'client' ? this.clientCountByAddress : this.memberCountByAddress,
+      slot.origin.address,
+      -1,
+    );
   }
 }
 
@@ -169,7 +174,7 @@ function evictionRank({ client, activity }: SlotUsage): number {
   return client === 'anonymous' ? evictionRankMax : 2;
 }
 
-function add(counts: Map<string, number>, name: string, change: number): void {
+function adjustCount(counts: Map<string, number>, name: string, change: number): void {
   const count = (counts.get(name) ?? 0) + change;
   if (count === 0) counts.delete(name);
   else counts.set(name, count);
@@ -179,7 +184,7 @@ function add(counts: Map<string, number>, name: string, change: number): void {
  * The origin of a remote address. IPv6 addresses are grouped by their /64 prefix, because one host usually
  * controls all of it.
  */
-export function toOrigin(remoteAddress: string | undefined): Origin {
+export function toOrigin(remoteAddress: string | undefined): RemoteOrigin {
   const address = (remoteAddress ?? '').replace(/^::ffff:(?=\d+\.)/, '');
   if (!address.includes(':')) return { address, isLocal: address.startsWith('127.') };
   return { address: ipv6Network(address), isLocal: address === '::1' };

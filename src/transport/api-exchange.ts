@@ -3,11 +3,11 @@
 // disconnects a caller that does not read the response.
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { ClientKind, Identity, Origin } from '../base/env.js';
+import type { ClientKind, Identity, RemoteOrigin } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import type { ApiContent, ApiRequest, ApiResponse } from '../base/http.js';
 import type { TransportLimits } from './limits.js';
-import { SendQueue, sliceBytesFor } from './send-queue.js';
+import { SendQueue, sliceBytesForSocket } from './send-queue.js';
 
 /** What all requests of one connection share. */
 export type ApiCaller = Pick<ApiRequest, 'isSecure' | 'identity' | 'remote' | 'admit'>;
@@ -24,7 +24,7 @@ const lingerMs = 2_000;
 /** Longer text is converted to a Buffer first, because a socket would hold both the string and its bytes. */
 const textLengthMax = 16 * 1_024;
 const emptyBytes = new Uint8Array(0);
-const lineEnd = Buffer.from('\r\n');
+const crlf = Buffer.from('\r\n');
 
 export class ApiExchange implements ApiRequest {
   readonly method: string;
@@ -33,11 +33,11 @@ export class ApiExchange implements ApiRequest {
   readonly headers: ApiRequest['headers'];
   readonly isSecure: boolean;
   readonly identity: Identity | undefined;
-  readonly remote: Origin;
+  readonly remote: RemoteOrigin;
   /** The memory held for the request's body, and later for a streamed response. */
   bodyBytes = 0;
   /** Set once the response has sent a list of buffers. */
-  queue: SendQueue | undefined;
+  sendQueue: SendQueue | undefined;
   private readonly request: IncomingMessage;
   private readonly response: ServerResponse;
   private readonly caller: ApiCaller;
@@ -82,7 +82,7 @@ export class ApiExchange implements ApiRequest {
     this.caller.admit(client);
   }
 
-  body(bytesMax: number): Promise<Uint8Array> {
+  readBodyBytes(bytesMax: number): Promise<Uint8Array> {
     if (!this.hasBody) return Promise.resolve(emptyBytes);
     if (Number(this.headers['content-length']) > bytesMax) return Promise.reject(bodyTooLargeError(bytesMax));
     if (this.request.destroyed) return Promise.reject(disconnectedError());
@@ -97,9 +97,9 @@ export class ApiExchange implements ApiRequest {
   }
 
   /** Sends the response. For a stream or a list of buffers, returns a promise that settles at its end. */
-  send({ status, headers, body = '', stream, heldBytes = 0 }: ApiResponse): Promise<void> | undefined {
+  send({ status, headers, body = '', stream, retainedBytes = 0 }: ApiResponse): Promise<void> | undefined {
     const { request, response } = this;
-    this.bodyBytes = heldBytes;
+    this.bodyBytes = retainedBytes;
     if (stream !== undefined && (request.socket.destroyed || this.method === 'HEAD')) this.abort();
     if (request.socket.destroyed) return undefined;
     // A flat list is the form of headers that Node writes with the least work.
@@ -109,11 +109,11 @@ export class ApiExchange implements ApiRequest {
     if (isUnread || this.isAborted) fields.push('connection', 'close');
     if (stream !== undefined && this.method !== 'HEAD') {
       response.writeHead(status, fields).flushHeaders();
-      return this.pump(stream);
+      return this.pipeStream(stream);
     }
     if (isBufferList(body) && !isUnread) {
       response.writeHead(status, [...fields, 'content-length', String(byteLength(body))]);
-      return this.pump([body]);
+      return this.pipeStream([body]);
     }
     const payload = isBufferList(body) ? Buffer.concat(body) : toWritable(body);
     if (status !== 204 && status !== 304) fields.push('content-length', String(Buffer.byteLength(payload)));
@@ -176,7 +176,7 @@ export class ApiExchange implements ApiRequest {
     request.once('end', () => response.end()).resume();
   }
 
-  private async pump(stream: AsyncIterable<ApiContent> | Iterable<ApiContent>): Promise<void> {
+  private async pipeStream(stream: AsyncIterable<ApiContent> | Iterable<ApiContent>): Promise<void> {
     const { socket } = this.request;
     for await (const part of stream) {
       if (!socket.destroyed) this.write(part);
@@ -188,7 +188,7 @@ export class ApiExchange implements ApiRequest {
   }
 
   private get isBacklogged(): boolean {
-    return !this.request.socket.destroyed && (this.response.writableNeedDrain || this.queue?.isEmpty === false);
+    return !this.request.socket.destroyed && (this.response.writableNeedDrain || this.sendQueue?.isEmpty === false);
   }
 
   private write(part: ApiContent): void {
@@ -199,16 +199,16 @@ export class ApiExchange implements ApiRequest {
     if (bytes === 0) return;
     // Node 20 makes a chunk of every write, so the chunk's framing is written here and Node's is suspended.
     const isChunked = response.chunkedEncoding;
-    this.queue ??= new SendQueue({
+    this.sendQueue ??= new SendQueue({
       write: (chunk, _isLast, done) => {
         response.chunkedEncoding = false;
         response.write(chunk, done);
         response.chunkedEncoding = isChunked;
       },
-      sliceBytes: () => sliceBytesFor(request.socket),
+      sliceBytes: () => sliceBytesForSocket(request.socket),
       onEmptied: () => this.onQueueEmptied?.(),
     });
-    this.queue.sendParts(isChunked ? [Buffer.from(`${bytes.toString(16)}\r\n`), ...part, lineEnd] : part);
+    this.sendQueue.sendParts(isChunked ? [Buffer.from(`${bytes.toString(16)}\r\n`), ...part, crlf] : part);
   }
 
   /** Resolves when the connection has made progress, or has closed. */

@@ -3,7 +3,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import type { ClientKind, Identity, Origin, Report, SlotUsage } from '../base/env.js';
+import type { ClientKind, Identity, RemoteOrigin, EventReporter, SlotUsage } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import type { ApiHandler } from '../base/http.js';
 import { toOrigin } from './admission.js';
@@ -14,9 +14,9 @@ import type { TransportLimits } from './limits.js';
 
 export interface ApiMountsOptions {
   readonly limits: TransportLimits;
-  readonly report: Report<TransportEvent>;
+  readonly report: EventReporter<TransportEvent>;
   readonly isSecure: boolean;
-  readonly identityOf: (socket: Socket) => Identity | undefined;
+  readonly getIdentity: (socket: Socket) => Identity | undefined;
   /**
    * Counts the connection towards the client limit (gives it a client slot). Returns the error if the limit
    * is reached.
@@ -28,7 +28,7 @@ export interface ApiMountsOptions {
 export class ApiConnection implements ApiCaller, BufferHolder {
   readonly isSecure: boolean;
   readonly identity: Identity | undefined;
-  readonly remote: Origin;
+  readonly remote: RemoteOrigin;
   /** The request whose response has not ended yet. */
   exchange: ApiExchange | undefined;
   /** When its last response ended. */
@@ -41,7 +41,7 @@ export class ApiConnection implements ApiCaller, BufferHolder {
 
   constructor(socket: Socket, options: ApiMountsOptions) {
     this.isSecure = options.isSecure;
-    this.identity = options.identityOf(socket);
+    this.identity = options.getIdentity(socket);
     this.remote = toOrigin(socket.remoteAddress);
     this.socket = socket;
     this.options = options;
@@ -50,11 +50,13 @@ export class ApiConnection implements ApiCaller, BufferHolder {
   get heldBytes(): number {
     if (this.socket.destroyed) return 0;
     const { writableLength } = this.socket;
-    return (this.exchange?.queue?.heldBytes(writableLength) ?? writableLength) + (this.exchange?.bodyBytes ?? 0);
+    return (
+      (this.exchange?.sendQueue?.retainedBytes(writableLength) ?? writableLength) + (this.exchange?.bodyBytes ?? 0)
+    );
   }
 
   get sharedParts(): readonly SharedSendBuffer[] | undefined {
-    return this.socket.destroyed ? undefined : this.exchange?.queue?.sharedParts;
+    return this.socket.destroyed ? undefined : this.exchange?.sendQueue?.sharedBuffers;
   }
 
   private get usage(): SlotUsage {
@@ -94,8 +96,8 @@ export class ApiMounts {
     this.mounts.push({ prefix, handler });
   }
 
-  identityOf(socket: Socket): Identity | undefined {
-    return this.options.identityOf(socket);
+  getIdentity(socket: Socket): Identity | undefined {
+    return this.options.getIdentity(socket);
   }
 
   findHandler(path: string): ApiHandler | undefined {
@@ -108,7 +110,7 @@ export class ApiMounts {
 
   /** Responds to one request. Never rejects. */
   async serve(handler: ApiHandler, request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
-    const connection = this.connectionFor(request.socket);
+    const connection = this.getOrCreateConnection(request.socket);
     const exchange = new ApiExchange(request, response, path, connection, this.options.limits);
     connection.exchange = exchange;
     try {
@@ -129,7 +131,7 @@ export class ApiMounts {
     for (const { exchange } of this.openConnections.values()) exchange?.abort();
   }
 
-  private connectionFor(socket: Socket): ApiConnection {
+  private getOrCreateConnection(socket: Socket): ApiConnection {
     const known = this.openConnections.get(socket);
     if (known !== undefined) return known;
     const connection = new ApiConnection(socket, this.options);

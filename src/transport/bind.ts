@@ -1,18 +1,18 @@
 // Binds a server to its address and reports its later errors, which would crash the process if unhandled.
 
 import type { AddressInfo, Server } from 'node:net';
-import type { Report } from '../base/env.js';
+import type { EventReporter } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import type { TransportEvent } from './events.js';
 
 /** With Node's default of 511, part of a fleet that connects at once would wait for TCP to retry. */
-const backlog = 4_096;
+const listenBacklog = 4_096;
 
 export interface BindOptions {
   readonly host: string;
   /** The port to bind. 0 means any free port. */
   readonly port: number;
-  readonly report: Report<TransportEvent>;
+  readonly report: EventReporter<TransportEvent>;
 }
 
 /** Rejects with `CONFIG`, naming the address and a remedy, if it cannot be bound. */
@@ -20,7 +20,7 @@ export function listenOn(server: Server, { host, port, report }: BindOptions): P
   return new Promise((resolve, reject) => {
     const onError = (error: NodeJS.ErrnoException): void => reject(listenError(host, port, error));
     server.once('error', onError);
-    server.listen({ host, port, backlog }, () => {
+    server.listen({ host, port, backlog: listenBacklog }, () => {
       server.off('error', onError);
       server.on('error', ({ message }) => report({ kind: 'httpServerFailed', error: message }));
       resolve({ port: (server.address() as AddressInfo).port });

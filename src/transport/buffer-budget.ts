@@ -6,7 +6,7 @@
 export interface SharedSendBuffer {
   readonly bytes: Uint8Array;
   /** When it was queued, by `performance.now`. */
-  readonly sinceMs: number;
+  readonly queuedAtMs: number;
 }
 
 export interface BufferHolder {
@@ -29,7 +29,7 @@ const slowReaderAfterMs = 2_000;
 
 export interface Eviction<H extends BufferHolder> {
   /** Total usage before the eviction. */
-  readonly heldBytes: number;
+  readonly totalBytes: number;
   readonly holders: readonly H[];
 }
 
@@ -49,10 +49,10 @@ function measureUsage<H extends BufferHolder>(all: Iterable<H>, nowMs: number): 
     for (const part of parts) counts.set(part.bytes, (counts.get(part.bytes) ?? 0) + 1);
   }
   for (const usage of usages) {
-    for (const { bytes, sinceMs } of usage.parts) {
+    for (const { bytes, queuedAtMs } of usage.parts) {
       const share = bytes.length / (counts.get(bytes) ?? 1);
       usage.bytes += share;
-      if (nowMs - sinceMs < slowReaderAfterMs) usage.recentBytes += share;
+      if (nowMs - queuedAtMs < slowReaderAfterMs) usage.recentBytes += share;
     }
   }
   return usages;
@@ -68,17 +68,17 @@ export function selectEvictions<H extends BufferHolder>(
   nowMs = performance.now(),
 ): Eviction<H> | undefined {
   const usages = measureUsage(all, nowMs);
-  const heldBytes = Math.round(usages.reduce((sum, { bytes }) => sum + bytes, 0));
-  if (heldBytes <= bytesMax) return undefined;
+  const totalBytes = Math.round(usages.reduce((sum, { bytes }) => sum + bytes, 0));
+  if (totalBytes <= bytesMax) return undefined;
   usages.sort((a, b) => b.bytes - b.recentBytes - (a.bytes - a.recentBytes) || b.bytes - a.bytes);
   const holders: H[] = [];
-  let left = heldBytes;
+  let left = totalBytes;
   for (const { holder, bytes } of usages) {
     if (left <= bytesMax * evictionTargetFraction) break;
     holders.push(holder);
     left -= bytes;
   }
-  return { heldBytes, holders };
+  return { totalBytes, holders };
 }
 
 /** Paces the output that can wait, so that readers who keep reading never fill the budget. */

@@ -41,7 +41,7 @@ export class Dialer {
   private readonly limits: TransportLimits;
   private readonly authenticator: TlsAuthenticator | undefined;
   private readonly events: DialerEvents;
-  private stopped = false;
+  private isStopped = false;
   /** The attempt in progress; `undefined` while a link is open or during backoff. */
   private connectingSocket: WebSocket | undefined;
   /** The backoff timer, or the timeout of the attempt in progress. */
@@ -67,7 +67,7 @@ export class Dialer {
 
   /** Cancels the current attempt or backoff; the owner closes an open link. No events follow. */
   stop(): void {
-    this.stopped = true;
+    this.isStopped = true;
     clearTimeout(this.timer);
     this.connectingSocket?.terminate();
     this.connectingSocket = undefined;
@@ -78,7 +78,7 @@ export class Dialer {
    * certificate change, so that both sides verify each other again.
    */
   dialReplacement(): void {
-    if (this.stopped || this.openedAtMs === undefined || this.connectingSocket !== undefined) return;
+    if (this.isStopped || this.openedAtMs === undefined || this.connectingSocket !== undefined) return;
     clearTimeout(this.timer);
     this.connect();
   }
@@ -87,7 +87,7 @@ export class Dialer {
    * Redials after the link from `onOpen` has closed: immediately if it was stable, otherwise with backoff.
    */
   onLinkClosed(): void {
-    if (this.stopped || this.openedAtMs === undefined) return;
+    if (this.isStopped || this.openedAtMs === undefined) return;
     if (performance.now() - this.openedAtMs >= this.limits.stableAfterMs) this.failureCount = 0;
     this.openedAtMs = undefined;
     // A replacement is already being dialed.
@@ -180,7 +180,7 @@ export class Dialer {
   }
 
   private fail(reason: string, isRejected = false): void {
-    if (this.stopped) return;
+    if (this.isStopped) return;
     this.failureCount++;
     this.scheduleRedial();
     // A failed replacement is not reported while the old link is still open.

@@ -11,8 +11,8 @@ import type { Socket } from 'node:net';
 import { toOrigin } from './admission.js';
 
 export interface HandshakeQueueOptions {
-  readonly begin: (socket: Socket) => void;
-  readonly runningMax: number;
+  readonly startHandshake: (socket: Socket) => void;
+  readonly concurrentHandshakesMax: number;
   /** Whether a member is connected from the same address. */
   readonly isFromMember: (socket: Socket) => boolean;
 }
@@ -29,7 +29,7 @@ const pauseExtensionMsMax = 20;
  * A handshake that takes longer than this is waiting for the remote side. Waiting costs no CPU time, so the
  * handshake stops counting as running.
  */
-const countsAsRunningMsMax = 100;
+const runningTimeoutMs = 100;
 
 export class HandshakeQueue {
   private readonly options: HandshakeQueueOptions;
@@ -38,7 +38,7 @@ export class HandshakeQueue {
   private readonly nonMemberQueue = new Set<Socket>();
   /** The address of each connection with an unfinished handshake. A stalled one counts until it closes. */
   private readonly unfinishedSockets = new Map<Socket, string>();
-  private readonly unfinishedByAddress = new Map<string, number>();
+  private readonly unfinishedCountByAddress = new Map<string, number>();
   private readonly runningSockets = new Set<Socket>();
   private isPausing = false;
   private hasNewConnection = false;
@@ -49,36 +49,36 @@ export class HandshakeQueue {
   }
 
   /** Notes that a connection was accepted, so more may be in the accept queue. */
-  noteAccepted(): void {
+  onConnectionAccepted(): void {
     this.hasNewConnection = true;
   }
 
-  /** Queues a connection for its handshake. The caller must call `end` when it closes. */
+  /** Queues a connection for its handshake. The caller must call `onHandshakeEnded` when it closes. */
   accept(socket: Socket): void {
     const { address } = toOrigin(socket.remoteAddress);
     this.unfinishedSockets.set(socket, address);
-    this.unfinishedByAddress.set(address, this.unfinishedFromAddress(socket) + 1);
+    this.unfinishedCountByAddress.set(address, this.countUnfinishedFrom(socket) + 1);
     const waiting = this.options.isFromMember(socket) ? this.memberQueue : this.nonMemberQueue;
     waiting.add(socket);
     this.schedule();
   }
 
   /** Removes a connection whose handshake has finished or that has closed. */
-  end(socket: Socket): void {
-    this.forget(socket);
-    const count = this.unfinishedFromAddress(socket) - 1;
+  onHandshakeEnded(socket: Socket): void {
+    this.removeSocket(socket);
+    const count = this.countUnfinishedFrom(socket) - 1;
     const address = this.unfinishedSockets.get(socket);
     if (address !== undefined) {
-      if (count > 0) this.unfinishedByAddress.set(address, count);
-      else this.unfinishedByAddress.delete(address);
+      if (count > 0) this.unfinishedCountByAddress.set(address, count);
+      else this.unfinishedCountByAddress.delete(address);
       this.unfinishedSockets.delete(socket);
     }
     this.releaseSlot(socket);
   }
 
   /** The unfinished handshakes from the socket's address, including its own. */
-  private unfinishedFromAddress(socket: Socket): number {
-    return this.unfinishedByAddress.get(this.unfinishedSockets.get(socket) ?? '') ?? 0;
+  private countUnfinishedFrom(socket: Socket): number {
+    return this.unfinishedCountByAddress.get(this.unfinishedSockets.get(socket) ?? '') ?? 0;
   }
 
   private releaseSlot(socket: Socket): void {
@@ -87,15 +87,15 @@ export class HandshakeQueue {
 
   private schedule(): void {
     if (this.isPausing) return;
-    const next = this.runningSockets.size < this.options.runningMax ? this.next() : undefined;
+    const next = this.runningSockets.size < this.options.concurrentHandshakesMax ? this.selectNextSocket() : undefined;
     if (next === undefined) return;
     this.servedMemberLast = this.memberQueue.has(next);
-    this.forget(next);
+    this.removeSocket(next);
     this.runningSockets.add(next);
-    setTimeout(() => this.releaseSlot(next), countsAsRunningMsMax);
+    setTimeout(() => this.releaseSlot(next), runningTimeoutMs);
     this.isPausing = true;
     setTimeout(() => this.endPause(performance.now() + pauseExtensionMsMax), gapBetweenStartsMs);
-    this.options.begin(next);
+    this.options.startHandshake(next);
   }
 
   private endPause(latestMs: number): void {
@@ -108,13 +108,13 @@ export class HandshakeQueue {
     this.schedule();
   }
 
-  private next(): Socket | undefined {
+  private selectNextSocket(): Socket | undefined {
     const [member] = this.memberQueue;
     if (member !== undefined && !this.servedMemberLast) return member;
     let next: Socket | undefined;
     let fewest = Infinity;
     for (const socket of this.nonMemberQueue) {
-      const count = this.unfinishedFromAddress(socket);
+      const count = this.countUnfinishedFrom(socket);
       if (count > fewest) continue;
       fewest = count;
       next = socket;
@@ -122,7 +122,7 @@ export class HandshakeQueue {
     return next ?? member;
   }
 
-  private forget(socket: Socket): void {
+  private removeSocket(socket: Socket): void {
     this.memberQueue.delete(socket);
     this.nonMemberQueue.delete(socket);
   }

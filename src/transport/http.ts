@@ -5,7 +5,7 @@
 import { STATUS_CODES, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { Identity, Origin, Report } from '../base/env.js';
+import type { Identity, RemoteOrigin, EventReporter } from '../base/env.js';
 import type { ErrorCode } from '../base/errors.js';
 import { errorCodeHeader } from '../base/http.js';
 import { toOrigin } from './admission.js';
@@ -26,7 +26,7 @@ export interface HttpRequest {
   readonly body: Uint8Array;
   /** From the connection's verified certificate, if it has one. */
   readonly identity: Identity | undefined;
-  readonly remote: Origin;
+  readonly remote: RemoteOrigin;
 }
 
 export interface HttpResponse {
@@ -44,16 +44,16 @@ export type HttpRoutes = Readonly<Record<string, Readonly<Partial<Record<HttpMet
 
 export interface HttpOptions {
   readonly routes: HttpRoutes;
-  readonly report: Report<TransportEvent>;
+  readonly report: EventReporter<TransportEvent>;
   readonly bodyBytesMax: number;
   /** How long a body may take to arrive, and a response may stall because the client is not reading it. */
   readonly timeoutMs: number;
   /** Serves the paths that are not in `routes`. */
-  readonly apis?: ApiMounts;
+  readonly apiMounts?: ApiMounts;
 }
 
 /** How much of an unknown path a 404 response echoes. */
-const shownLengthMax = 100;
+const shownPathLengthMax = 100;
 
 /**
  * Serves one request at a time per connection. A client that pipelines gets only the first response, and its
@@ -83,11 +83,11 @@ export class HttpDispatcher {
       return;
     }
     this.latestResponses.set(socket, response);
-    const { apis } = this.options;
+    const { apiMounts } = this.options;
     const path = requestPath(request);
-    const handler = apis?.findHandler(path);
+    const handler = apiMounts?.findHandler(path);
     if (handler === undefined) void serveRequest(this.options, request, response);
-    else void apis?.serve(handler, request, response, path);
+    else void apiMounts?.serve(handler, request, response, path);
   }
 }
 
@@ -109,13 +109,13 @@ async function serveRequest(options: HttpOptions, request: IncomingMessage, resp
   try {
     const { handler, method } = findRoute(options.routes, path, request.method ?? '');
     // Without a listener for `checkContinue`, Node has sent this already.
-    if (options.apis !== undefined && request.headers.expect !== undefined) response.writeContinue();
+    if (options.apiMounts !== undefined && request.headers.expect !== undefined) response.writeContinue();
     const body = await readBody(request, options);
     // The client aborted the request, so there is no response.
     if (body === undefined) return;
     const query = (request.url ?? '').slice(path.length + 1);
     const { headers, socket } = request;
-    const [identity, remote] = [options.apis?.identityOf(socket), toOrigin(socket.remoteAddress)];
+    const [identity, remote] = [options.apiMounts?.getIdentity(socket), toOrigin(socket.remoteAddress)];
     reply(await handler({ method, path, query, headers, body, identity, remote }));
   } catch (error) {
     if (error instanceof HttpRejection) {
@@ -177,7 +177,7 @@ function findRoute(routes: HttpRoutes, path: string, method: string): Route {
   const methods = routes[path];
   if (methods === undefined) {
     const paths = Object.keys(routes).join(', ');
-    throw new HttpRejection(404, `${path.slice(0, shownLengthMax)} not found; available paths: ${paths}`);
+    throw new HttpRejection(404, `${path.slice(0, shownPathLengthMax)} not found; available paths: ${paths}`);
   }
   const name = method === 'HEAD' ? 'GET' : method;
   const handler = methods[name as HttpMethod];

@@ -4,7 +4,7 @@
 
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import type { Identity, Origin, SlotUsage } from '../base/env.js';
+import type { Identity, RemoteOrigin, SlotUsage } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import { toOrigin } from './admission.js';
 import type { BufferHolder, SharedSendBuffer } from './buffer-budget.js';
@@ -35,15 +35,15 @@ export class Http2Connection implements BufferHolder {
   readonly stream: Duplex;
   readonly output: Http2Output;
   readonly identity: Identity | undefined;
-  readonly remote: Origin;
+  readonly remote: RemoteOrigin;
   /** Counts the connection towards the client limit. Returns the error if the limit is reached. */
   readonly admit: Http2ConnectionOptions['admit'];
   /** How long it must be without calls to count as idle. */
   readonly idleAfterMs: number;
   /** Set by the server: the bytes that it holds for this connection's calls. */
-  countHeldBytes: () => number = () => 0;
+  countRetainedBytes: () => number = () => 0;
   /** Set by the server: the shared buffers that this connection's calls have yet to send. */
-  listSharedParts: () => readonly SharedSendBuffer[] = () => [];
+  listSharedBuffers: () => readonly SharedSendBuffer[] = () => [];
   /** Set by the server: changes each piece of input before it is delivered. */
   filterInput: (piece: Buffer) => Uint8Array = (piece) => piece;
   private readonly socket: Socket;
@@ -93,7 +93,7 @@ export class Http2Connection implements BufferHolder {
   }
 
   get heldBytes(): number {
-    return this.stream.destroyed ? 0 : this.socket.writableLength + this.countHeldBytes();
+    return this.stream.destroyed ? 0 : this.socket.writableLength + this.countRetainedBytes();
   }
 
   /** Whether input has arrived that waits for its time slice. */
@@ -102,7 +102,7 @@ export class Http2Connection implements BufferHolder {
   }
 
   get sharedParts(): readonly SharedSendBuffer[] {
-    return this.stream.destroyed ? [] : this.listSharedParts();
+    return this.stream.destroyed ? [] : this.listSharedBuffers();
   }
 
   drop(): void {

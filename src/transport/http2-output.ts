@@ -3,7 +3,7 @@
 // acknowledgements of PINGs.
 
 import type { Writable } from 'node:stream';
-import { pooledBytes } from '../base/bytes.js';
+import { allocatePooled } from '../base/bytes.js';
 
 /** From this many unsent bytes on, output is not copied and the writer waits for the socket. */
 const unsentBytesMax = 16_384;
@@ -125,7 +125,7 @@ function appendPart(output: Buffer[], chunk: Buffer, start: number, end: number)
 }
 
 function trailersFrame(streamId: number, block: Uint8Array): Buffer {
-  const frame = pooledBytes(frameHeaderBytes + block.length);
+  const frame = allocatePooled(frameHeaderBytes + block.length);
   frame.writeUIntBE(block.length, 0, 3);
   frame[3] = headersType;
   frame[4] = endStreamFlag | endHeadersFlag;

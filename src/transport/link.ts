@@ -9,14 +9,14 @@ import type { Identity, LinkId } from '../base/env.js';
 import { wireLimits } from '../wire/limits.js';
 import type { SlotKind } from './admission.js';
 import type { SharedSendBuffer } from './buffer-budget.js';
-import { SendQueue, sliceBytesFor } from './send-queue.js';
+import { SendQueue, sliceBytesForSocket } from './send-queue.js';
 
 export interface LinkEvents {
   onMessage(link: Link, message: Uint8Array): void;
   /** The messages that `sendParts` had to queue have been sent. */
   onDrained(link: Link): void;
   /** The remote side closed the link, it failed, or it violated the protocol. Not called after `close`. */
-  onGone(link: Link, reason: string): void;
+  onClosed(link: Link, reason: string): void;
 }
 
 /** An open WebSocket, inbound or outbound. */
@@ -38,8 +38,8 @@ export interface LinkOptions extends Connection {
 }
 
 /** Close codes of RFC 6455 §7.4.1. */
-const closeNormal = 1_000;
-const closeUnsupportedData = 1_003;
+const closeCodeNormal = 1_000;
+const closeCodeUnsupportedData = 1_003;
 /** The limit documented by `Network.close`. A close frame allows 123 bytes. */
 const closeReasonBytesMax = 120;
 
@@ -57,9 +57,9 @@ export class Link {
   token: string | undefined;
   private readonly bufferedBytesMax: number;
   private readonly events: LinkEvents;
-  private readonly queue: SendQueue;
+  private readonly sendQueue: SendQueue;
   /** Once true, nothing is sent and no event is passed on. Never becomes false again. */
-  private ended = false;
+  private hasEnded = false;
   /** `bytesRead` at the last liveness check, and the number of consecutive checks without input. */
   private lastBytesRead = 0;
   private silentCheckCount = 0;
@@ -81,10 +81,10 @@ export class Link {
     this.token = options.token;
     this.bufferedBytesMax = options.bufferedBytesMax;
     this.events = options.events;
-    this.queue = new SendQueue({
+    this.sendQueue = new SendQueue({
       write: (chunk, isLast, done) =>
         this.webSocket.send(asBuffer(chunk), isLast ? finalFrameOptions : fragmentOptions, done),
-      sliceBytes: () => sliceBytesFor(this.socket),
+      sliceBytes: () => sliceBytesForSocket(this.socket),
       onEmptied: () => this.events.onDrained(this),
     });
     this.bytesReadAtMessageEnd = options.socket.bytesRead;
@@ -96,31 +96,31 @@ export class Link {
 
   /** Drops the message and returns false if the link is closed or its buffer limit would be exceeded. */
   send(message: Uint8Array): boolean {
-    if (!this.accepts(message.length)) return false;
-    this.queue.send(message);
+    if (!this.canSend(message.length)) return false;
+    this.sendQueue.send(message);
     return true;
   }
 
   /** See `Network.sendParts`. */
   sendParts(parts: readonly Uint8Array[]): boolean {
-    if (!this.accepts(parts.reduce((sum, { length }) => sum + length, 0))) return false;
-    this.queue.sendParts(parts);
+    if (!this.canSend(parts.reduce((sum, { length }) => sum + length, 0))) return false;
+    this.sendQueue.sendParts(parts);
     return true;
   }
 
   get bufferedBytes(): number {
-    return this.ended ? 0 : this.webSocket.bufferedAmount + this.queue.waitingBytes;
+    return this.hasEnded ? 0 : this.webSocket.bufferedAmount + this.sendQueue.queuedBytes;
   }
 
   /** Memory used by this link for unsent, unhandled and partly received messages. */
   get heldBytes(): number {
-    if (this.ended) return 0;
+    if (this.hasEnded) return 0;
     const partBytes = this.socket.bytesRead - this.bytesReadAtMessageEnd;
-    return this.queue.heldBytes(this.webSocket.bufferedAmount) + this.queuedInputBytes + partBytes;
+    return this.sendQueue.retainedBytes(this.webSocket.bufferedAmount) + this.queuedInputBytes + partBytes;
   }
 
   get sharedParts(): readonly SharedSendBuffer[] {
-    return this.queue.sharedParts;
+    return this.sendQueue.sharedBuffers;
   }
 
   /** Terminates the link and frees its buffers immediately. */
@@ -131,7 +131,7 @@ export class Link {
 
   /** Stops reading from the socket to apply backpressure. Messages already read are still delivered. */
   pause(waitingBytes: number): void {
-    if (this.ended) return;
+    if (this.hasEnded) return;
     if (this.queuedInputBytes === 0) this.webSocket.pause();
     this.queuedInputBytes = Math.max(1, waitingBytes);
   }
@@ -144,11 +144,11 @@ export class Link {
 
   /** Flushes and closes the link without an event. */
   close(reason: string): void {
-    this.ended = true;
+    this.hasEnded = true;
     // Resume reading to receive the remote close frame.
     this.resume();
-    this.queue.flush();
-    this.webSocket.close(closeNormal, clipUtf8(reason, closeReasonBytesMax));
+    this.sendQueue.flush();
+    this.webSocket.close(closeCodeNormal, truncateUtf8(reason, closeReasonBytesMax));
   }
 
   /**
@@ -159,7 +159,7 @@ export class Link {
    */
   checkLiveness(silentChecksMax: number): void {
     // A paused link reads nothing, so its silence means nothing.
-    if (this.ended || this.queuedInputBytes > 0) return;
+    if (this.hasEnded || this.queuedInputBytes > 0) return;
     const received = this.socket.bytesRead;
     if (received !== this.lastBytesRead) {
       this.lastBytesRead = received;
@@ -179,36 +179,36 @@ export class Link {
     }
   }
 
-  private accepts(bytes: number): boolean {
+  private canSend(bytes: number): boolean {
     assert(
       bytes <= wireLimits.messageBytesMax,
       () => `a message of ${bytes} bytes is over the limit that every receiver enforces`,
     );
-    if (this.ended || this.webSocket.readyState !== this.webSocket.OPEN) return false;
+    if (this.hasEnded || this.webSocket.readyState !== this.webSocket.OPEN) return false;
     return this.bufferedBytes + bytes <= this.bufferedBytesMax;
   }
 
   private receive(data: Buffer, isBinary: boolean): void {
-    if (this.ended) return;
+    if (this.hasEnded) return;
     this.bytesReadAtMessageEnd = this.socket.bytesRead;
     if (isBinary) {
       this.events.onMessage(this, data);
       return;
     }
-    this.webSocket.close(closeUnsupportedData, 'only binary WebSocket messages are accepted');
+    this.webSocket.close(closeCodeUnsupportedData, 'only binary WebSocket messages are accepted');
     this.end('it sent a text message');
   }
 
   private end(reason: string): void {
-    if (this.ended) return;
-    this.ended = true;
-    this.queue.clear();
-    this.events.onGone(this, reason);
+    if (this.hasEnded) return;
+    this.hasEnded = true;
+    this.sendQueue.clear();
+    this.events.onClosed(this, reason);
   }
 }
 
 /** The longest start of `text` that takes at most `bytesMax` bytes of UTF-8. */
-function clipUtf8(text: string, bytesMax: number): string {
+function truncateUtf8(text: string, bytesMax: number): string {
   const bytes = Buffer.from(text);
   if (bytes.length <= bytesMax) return text;
   let end = bytesMax;

@@ -32,7 +32,7 @@ export interface ListenerOptions extends BindOptions {
 }
 
 /** How many unauthenticated connections are closed when file descriptors run low. */
-const evictionBatch = 8;
+const evictionBatchSize = 8;
 
 /**
  * A request whose offer to upgrade is ignored unless it is for WebSocket (RFC 9110, 7.8). Java's HTTP clients offer
@@ -51,7 +51,7 @@ class ListenerRequest extends IncomingMessage {
 }
 
 export class Listener {
-  readonly apis: ApiMounts;
+  readonly apiMounts: ApiMounts;
   readonly protocolSwitch: ProtocolSwitch;
   private readonly options: ListenerOptions;
   private readonly server: Server;
@@ -75,13 +75,13 @@ export class Listener {
       // How often Node checks the timeout of the headers.
       connectionsCheckingInterval: limits.httpTimeoutMs / 2,
     };
-    const identityOf = (socket: Socket): Identity | undefined => this.secureServer?.verifiedPeerOf(socket)?.identity;
+    const getIdentity = (socket: Socket): Identity | undefined => this.secureServer?.getVerifiedPeer(socket)?.identity;
     const admit = (socket: Socket, usage: () => SlotUsage): KvorumError | undefined =>
       this.admit(socket, 'client', usage);
     this.protocolSwitch = new ProtocolSwitch({
       timeoutMs: limits.httpTimeoutMs,
       idleAfterMs: limits.apiEvictableAfterMs,
-      identityOf,
+      getIdentity,
       admit,
     });
     if (authenticator !== undefined) {
@@ -91,13 +91,13 @@ export class Listener {
         limits,
         report,
         isFromMember: (socket) => this.admission.hasMemberAt(toOrigin(socket.remoteAddress)),
-        onHandshake: (socket) => this.admission.touch(socket),
+        onHandshake: (socket) => this.admission.markActive(socket),
         onVerified: (socket, serve) => this.protocolSwitch.route(socket, serve),
       });
     }
     this.server = this.secureServer?.server ?? this.createPlainServer(http);
     this.admission = new Admission(limits);
-    this.apis = new ApiMounts({ limits, report, isSecure: authenticator !== undefined, identityOf, admit });
+    this.apiMounts = new ApiMounts({ limits, report, isSecure: authenticator !== undefined, getIdentity, admit });
     this.server.on('connection', (socket: Socket) => this.accept(socket));
     // `closeTimeout` is an option of ws that its type declarations do not have yet.
     const upgradeOptions: WebSocketServerOptions & { closeTimeout: number } = {
@@ -121,9 +121,9 @@ export class Listener {
     const { httpBodyBytesMax: bodyBytesMax, httpTimeoutMs: timeoutMs } = limits;
     // `listen` may be retried after a DNS failure.
     this.server.removeAllListeners('request').removeAllListeners('checkContinue');
-    const http = new HttpDispatcher({ routes: routes(), report, bodyBytesMax, timeoutMs, apis: this.apis });
+    const http = new HttpDispatcher({ routes: routes(), report, bodyBytesMax, timeoutMs, apiMounts: this.apiMounts });
     const take = (request: IncomingMessage, response: ServerResponse): void => {
-      this.admission.touch(this.tcpSocketOf(request.socket));
+      this.admission.markActive(this.getTcpSocket(request.socket));
       http.dispatch(request, response);
     };
     // A caller that sends `Expect: 100-continue` is asked for its body only when the body is read.
@@ -145,23 +145,23 @@ export class Listener {
    * Returns the error if no slot is free.
    */
   admit(socket: Socket, kind: SlotKind, usage?: () => SlotUsage): KvorumError | undefined {
-    let reason = this.admission.admit(this.tcpSocketOf(socket), kind, usage);
+    let reason = this.admission.admit(this.getTcpSocket(socket), kind, usage);
     const evicted = reason === undefined ? undefined : this.admission.evictClient(toOrigin(socket.remoteAddress));
     if (evicted !== undefined) {
       evicted.destroy();
-      reason = this.admission.admit(this.tcpSocketOf(socket), kind, usage);
+      reason = this.admission.admit(this.getTcpSocket(socket), kind, usage);
     }
     return reason === undefined ? undefined : clientLimitError(reason, this.options.limits, socket);
   }
 
   /** Frees the slot of a closing socket. It can then be evicted like an unauthenticated one. */
   release(socket: Socket): void {
-    this.admission.release(this.tcpSocketOf(socket))?.destroy();
+    this.admission.release(this.getTcpSocket(socket))?.destroy();
   }
 
   /** Closes a few of the longest-idle unauthenticated connections to free file descriptors. */
   freeDescriptors(): void {
-    for (let count = 0; count < evictionBatch; count++) this.admission.evict()?.destroy();
+    for (let count = 0; count < evictionBatchSize; count++) this.admission.evictUnauthenticated()?.destroy();
   }
 
   /** The number of unauthenticated connections, including plain HTTP. */
@@ -171,7 +171,7 @@ export class Listener {
 
   /** Stops accepting, and resolves when every connection is closed. The owner must close the links. */
   async close(): Promise<void> {
-    this.apis.abortAll();
+    this.apiMounts.abortAll();
     this.protocolSwitch.closeUndecided();
     // The only possible error is that a server was not listening.
     const servers = [this.server, ...this.extraServers];
@@ -182,7 +182,12 @@ export class Listener {
   destroyConnections(): void {
     this.server.closeAllConnections();
     for (const connection of this.protocolSwitch.connections) connection.drop();
-    for (let left = this.admission.evict(); left !== undefined; left = this.admission.evict()) left.destroy();
+    for (
+      let left = this.admission.evictUnauthenticated();
+      left !== undefined;
+      left = this.admission.evictUnauthenticated()
+    )
+      left.destroy();
   }
 
   /** Call this after the TLS policy in `authenticator` has changed. */
@@ -197,7 +202,7 @@ export class Listener {
   }
 
   /** The underlying TCP socket, which is what admission control tracks. */
-  private tcpSocketOf(socket: Socket): Socket {
+  private getTcpSocket(socket: Socket): Socket {
     return this.secureServer?.tcpSocket(socket) ?? socket;
   }
 
@@ -209,7 +214,7 @@ export class Listener {
       return rejectConnection(duplex, 403, 'web pages may not connect to a node (the request has an Origin header)');
     const kind = slotKindForPath(requestPath(request));
     if (kind === undefined) return rejectConnection(duplex, 404, 'connect to /client or /raft');
-    const verified = this.secureServer?.verifiedPeerOf(duplex);
+    const verified = this.secureServer?.getVerifiedPeer(duplex);
     if (this.secureServer !== undefined && verified?.kind !== kind) {
       return rejectConnection(
         duplex,

@@ -6,9 +6,9 @@ import type { TcpNetConnectOpts } from 'node:net';
 import { lookupHost } from '../base/host-lookup.js';
 import type { TlsAuthenticator } from './tls-policy.js';
 
-const pageLengthMax = 16_384;
+const responseLengthMax = 16_384;
 
-export class PageFetcher {
+export class PeerHttpClient {
   private readonly authenticator: TlsAuthenticator | undefined;
   private readonly timeoutMs: number;
   private readonly requests = new Set<ClientRequest>();
@@ -25,7 +25,7 @@ export class PageFetcher {
         let body = '';
         response.setEncoding('utf8').on('data', (part: string) => {
           body += part;
-          if (body.length > pageLengthMax) request.destroy();
+          if (body.length > responseLengthMax) request.destroy();
         });
         response.once('end', () => resolve(response.statusCode === 200 ? body : undefined));
         response.on('error', () => resolve(undefined));

@@ -11,11 +11,11 @@ export interface ProtocolSwitchOptions {
   readonly timeoutMs: number;
   /** How long a connection must be without calls to count as idle. */
   readonly idleAfterMs: number;
-  readonly identityOf: (socket: Socket) => Identity | undefined;
+  readonly getIdentity: (socket: Socket) => Identity | undefined;
   readonly admit: (socket: Socket, usage: () => SlotUsage) => KvorumError | undefined;
 }
 
-const preface = Buffer.from('PRI * HTTP/2.0');
+const http2Preface = Buffer.from('PRI * HTTP/2.0');
 
 export class ProtocolSwitch {
   /** Receives the HTTP/2 connections. Without it, every connection is HTTP/1.1. */
@@ -46,9 +46,9 @@ export class ProtocolSwitch {
     }, timeoutMs);
     const onData = (part: Buffer): void => {
       head = head.length === 0 ? part : Buffer.concat([head, part]);
-      const length = Math.min(head.length, preface.length);
-      const isHttp2 = head.compare(preface, 0, length, 0, length) === 0;
-      if (isHttp2 && length < preface.length) return;
+      const length = Math.min(head.length, http2Preface.length);
+      const isHttp2 = head.compare(http2Preface, 0, length, 0, length) === 0;
+      if (isHttp2 && length < http2Preface.length) return;
       stopWaiting();
       socket.off('error', destroy).pause().unshift(head);
       if (isHttp2) return this.serveHttp2(socket);
@@ -65,10 +65,10 @@ export class ProtocolSwitch {
   }
 
   private serveHttp2(socket: Socket): void {
-    const { identityOf, idleAfterMs, admit } = this.options;
+    const { getIdentity, idleAfterMs, admit } = this.options;
     const connection = new Http2Connection({
       socket,
-      identity: identityOf(socket),
+      identity: getIdentity(socket),
       inputScheduler: this.inputScheduler,
       idleAfterMs,
       admit: (usage) => admit(socket, usage),

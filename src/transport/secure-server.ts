@@ -5,7 +5,7 @@ import { createServer, type Server } from 'node:https';
 import type { ServerOptions } from 'node:http';
 import type { Server as NetServer, Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import type { Report } from '../base/env.js';
+import type { EventReporter } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import type { TransportEvent } from './events.js';
 import { HandshakeQueue } from './handshakes.js';
@@ -17,7 +17,7 @@ export interface SecureServerOptions {
   readonly http: ServerOptions;
   readonly authenticator: TlsAuthenticator;
   readonly limits: Pick<TransportLimits, 'httpTimeoutMs' | 'handshakesMax'>;
-  readonly report: Report<TransportEvent>;
+  readonly report: EventReporter<TransportEvent>;
   /** Whether a member is connected from the same address. Such handshakes get priority. */
   readonly isFromMember: (socket: Socket) => boolean;
   /** Called when a handshake starts. The time spent in the queue must not count as idle time. */
@@ -27,19 +27,19 @@ export interface SecureServerOptions {
 }
 
 /** First byte of a TLS handshake. HTTP begins with a letter. */
-const handshakeByte = 22;
+const tlsHandshakeRecordType = 22;
 const plaintextMessage =
   'this address speaks TLS, but the request was plaintext: kvorum clients need ca, cert and key (KVORUM_CA, KVORUM_CERT, KVORUM_CERT_KEY), members need tls in their cluster file, and other tools need https://';
 
 /**
  * Certificates re-verified per event-loop tick. Each takes half a millisecond, and there may be thousands.
  */
-const reverifyBatch = 8;
+const reverifyBatchSize = 8;
 
 export class SecureServer {
   readonly server: Server;
   private readonly options: SecureServerOptions;
-  private readonly handshakes: HandshakeQueue;
+  private readonly handshakeQueue: HandshakeQueue;
   /** Accepted sockets that have not finished the handshake. */
   private readonly handshakingSockets = new Map<string, Socket>();
   /**
@@ -57,14 +57,18 @@ export class SecureServer {
     const { http, authenticator, limits, isFromMember, onHandshake } = options;
     this.server = createServer({ ...http, ...authenticator.serverOptions(limits.httpTimeoutMs) });
     const serveHandshake = detachListener(this.server, 'connection');
-    const begin = (socket: Socket): void => {
+    const startHandshake = (socket: Socket): void => {
       onHandshake(socket);
       socket.off('end', destroyOnEnd).unshift(this.firstBytes.get(socket));
       this.firstBytes.delete(socket);
       serveHandshake(socket);
     };
     const serve = detachListener(this.server, 'secureConnection');
-    this.handshakes = new HandshakeQueue({ begin, runningMax: limits.handshakesMax, isFromMember });
+    this.handshakeQueue = new HandshakeQueue({
+      startHandshake,
+      concurrentHandshakesMax: limits.handshakesMax,
+      isFromMember,
+    });
     this.server.on('connection', (socket: Socket) => this.accept(socket));
     this.server.on('secureConnection', (socket) => this.onSecureConnection(socket, serve));
   }
@@ -74,7 +78,7 @@ export class SecureServer {
     return this.verifiedSockets.get(socket)?.tcpSocket ?? socket;
   }
 
-  verifiedPeerOf(socket: object): VerifiedPeer | undefined {
+  getVerifiedPeer(socket: object): VerifiedPeer | undefined {
     return this.verifiedSockets.get(socket)?.peer;
   }
 
@@ -88,7 +92,7 @@ export class SecureServer {
   /** Re-verifies the sockets in batches, yielding to the event loop between them. */
   private closeUntrusted(sockets: readonly TLSSocket[], from: number, closed: number): void {
     const { authenticator, report } = this.options;
-    const end = from + reverifyBatch;
+    const end = from + reverifyBatchSize;
     const lost = sockets.slice(from, end).filter((socket) => !authenticator.isStillTrusted(socket));
     for (const socket of lost) socket.destroy();
     const sum = closed + lost.length;
@@ -99,20 +103,21 @@ export class SecureServer {
   private accept(socket: Socket): void {
     const name = connectionKey(socket);
     this.handshakingSockets.set(name, socket);
-    this.handshakes.noteAccepted();
+    this.handshakeQueue.onConnectionAccepted();
     socket.on('error', () => socket.destroy());
     socket.once('close', () => {
       if (this.handshakingSockets.get(name) === socket) this.handshakingSockets.delete(name);
-      this.handshakes.end(socket);
+      this.handshakeQueue.onHandshakeEnded(socket);
       clearTimeout(idleTimer);
     });
     const idleTimer = setTimeout(() => socket.destroy(), this.options.limits.httpTimeoutMs);
     // A socket joins the handshake queue only after it sends something, so idle ones delay no others.
     onFirstBytes(socket, (bytes) => {
       clearTimeout(idleTimer);
-      if (bytes[0] !== handshakeByte) return rejectConnection(socket.resume(), 400, plaintextMessage, 'PROTOCOL');
+      if (bytes[0] !== tlsHandshakeRecordType)
+        return rejectConnection(socket.resume(), 400, plaintextMessage, 'PROTOCOL');
       this.firstBytes.set(socket, bytes);
-      this.handshakes.accept(socket.once('end', destroyOnEnd));
+      this.handshakeQueue.accept(socket.once('end', destroyOnEnd));
     });
   }
 
@@ -124,7 +129,7 @@ export class SecureServer {
       return;
     }
     this.handshakingSockets.delete(connectionKey(socket));
-    this.handshakes.end(tcpSocket);
+    this.handshakeQueue.onHandshakeEnded(tcpSocket);
     try {
       const verified = this.options.authenticator.verifyInbound(socket);
       this.verifiedSockets.set(socket, { tcpSocket, peer: verified });

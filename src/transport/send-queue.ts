@@ -8,7 +8,7 @@ import type { Socket } from 'node:net';
 import { joinSmallParts, sharedBytesMin } from '../base/sharing.js';
 import type { SharedSendBuffer } from './buffer-budget.js';
 
-export interface Sink {
+export interface SendSink {
   /** `isLast`: the chunk ends a message. `done` is called later, and possibly never if the sink closes. */
   write(chunk: Uint8Array, isLast: boolean, done?: (error?: Error | null) => void): void;
   /** The size of the next slice of a shared part. */
@@ -25,42 +25,42 @@ interface QueuedPart extends SharedSendBuffer {
 const tlsSliceBytes = 32_768;
 
 /** A plain socket writes from the shared buffer itself, so it needs no slices. */
-export function sliceBytesFor(socket: Socket): number {
+export function sliceBytesForSocket(socket: Socket): number {
   return 'encrypted' in socket ? tlsSliceBytes : Infinity;
 }
 
 export class SendQueue {
   /** The bytes that the sink has not been given yet. */
-  waitingBytes = 0;
-  private readonly sink: Sink;
-  private items: QueuedPart[] = [];
-  /** The part of `waitingBytes` that is not shared. */
+  queuedBytes = 0;
+  private readonly sink: SendSink;
+  private queuedParts: QueuedPart[] = [];
+  /** The part of `queuedBytes` that is not shared. */
   private unsharedBytes = 0;
   /** How much of the first item the sink has been given, and the size of the slice that it is writing. */
   private offset = 0;
-  private writingBytes = 0;
+  private inFlightBytes = 0;
 
-  constructor(sink: Sink) {
+  constructor(sink: SendSink) {
     this.sink = sink;
   }
 
   get isEmpty(): boolean {
-    return this.items.length === 0;
+    return this.queuedParts.length === 0;
   }
 
-  get sharedParts(): readonly SharedSendBuffer[] {
-    return this.items.filter(({ isShared }) => isShared);
+  get sharedBuffers(): readonly SharedSendBuffer[] {
+    return this.queuedParts.filter(({ isShared }) => isShared);
   }
 
-  /** The memory that this queue and its sink hold apart from `sharedParts`, given the sink's unsent bytes. */
-  heldBytes(sinkBytes: number): number {
-    return this.unsharedBytes + Math.max(0, sinkBytes - this.writingBytes);
+  /** The memory that this queue and its sink hold apart from `sharedBuffers`, given the sink's unsent bytes. */
+  retainedBytes(sinkBytes: number): number {
+    return this.unsharedBytes + Math.max(0, sinkBytes - this.inFlightBytes);
   }
 
   /** Sends a message that no other connection holds. */
   send(message: Uint8Array): void {
     if (this.isEmpty) this.sink.write(message, true);
-    else this.add({ bytes: message, sinceMs: 0, isShared: false, isLast: true });
+    else this.add({ bytes: message, queuedAtMs: 0, isShared: false, isLast: true });
   }
 
   /** Sends the parts as one message. Large parts are not copied, and must never be modified. */
@@ -70,7 +70,7 @@ export class SendQueue {
       const isShared = bytes.length >= sharedBytesMin;
       this.add({
         bytes,
-        sinceMs: isShared ? performance.now() : 0,
+        queuedAtMs: isShared ? performance.now() : 0,
         isShared,
         isLast: at === joined.length - 1,
       });
@@ -80,9 +80,9 @@ export class SendQueue {
 
   /** Gives the sink everything at once, before it is closed. */
   flush(): void {
-    const { items, offset } = this;
+    const { queuedParts, offset } = this;
     this.clear();
-    for (const [at, { bytes, isLast }] of items.entries()) {
+    for (const [at, { bytes, isLast }] of queuedParts.entries()) {
       const rest = bytes.subarray(at === 0 ? offset : 0);
       if (rest.length > 0) this.sink.write(rest, isLast);
     }
@@ -90,21 +90,21 @@ export class SendQueue {
 
   /** Discards what the sink has not been given. */
   clear(): void {
-    this.items = [];
-    this.waitingBytes = this.unsharedBytes = this.offset = this.writingBytes = 0;
+    this.queuedParts = [];
+    this.queuedBytes = this.unsharedBytes = this.offset = this.inFlightBytes = 0;
   }
 
   private add(item: QueuedPart): void {
-    this.items.push(item);
-    this.waitingBytes += item.bytes.length;
+    this.queuedParts.push(item);
+    this.queuedBytes += item.bytes.length;
     if (!item.isShared) this.unsharedBytes += item.bytes.length;
   }
 
   private advance(): void {
-    for (let item = this.items[0]; item !== undefined && this.writingBytes === 0; item = this.items[0]) {
+    for (let item = this.queuedParts[0]; item !== undefined && this.inFlightBytes === 0; item = this.queuedParts[0]) {
       if (item.isShared) return this.writeSlice(item);
-      this.items.shift();
-      this.waitingBytes -= item.bytes.length;
+      this.queuedParts.shift();
+      this.queuedBytes -= item.bytes.length;
       this.unsharedBytes -= item.bytes.length;
       this.sink.write(item.bytes, item.isLast);
     }
@@ -115,14 +115,14 @@ export class SendQueue {
     const end = Math.min(bytes.length, this.offset + this.sink.sliceBytes());
     const slice = bytes.subarray(this.offset, end);
     this.offset = end;
-    this.writingBytes = slice.length;
-    this.waitingBytes -= slice.length;
+    this.inFlightBytes = slice.length;
+    this.queuedBytes -= slice.length;
     this.sink.write(slice, isLast && end === bytes.length, (error) => {
       // After an error the queue stays blocked, so that nothing follows a part of a message.
-      if (this.items[0] !== item || error) return;
-      this.writingBytes = 0;
+      if (this.queuedParts[0] !== item || error) return;
+      this.inFlightBytes = 0;
       if (end === bytes.length) {
-        this.items.shift();
+        this.queuedParts.shift();
         this.offset = 0;
       }
       this.advance();

@@ -7,7 +7,7 @@ import type { ServerOptions } from 'node:https';
 import { connect, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
 import type { Identity, NodeId } from '../base/env.js';
 import { lookupHost } from '../base/host-lookup.js';
-import { buildPeerChain, type Chain } from '../certificates/chain.js';
+import { buildPeerChain, type CertificateChain } from '../certificates/chain.js';
 import type { Credentials } from '../certificates/credentials.js';
 import { matchesMemberId, identityUri } from '../certificates/identity.js';
 import {
@@ -39,7 +39,7 @@ const untrustedCaMessage = 'its CA is not trusted any more';
 
 export class TlsAuthenticator {
   private policy: TlsPolicy;
-  private readonly certificates = new WeakMap<TLSSocket, X509Certificate>();
+  private readonly certificateBySocket = new WeakMap<TLSSocket, X509Certificate>();
   /**
    * The TLS context for outbound connections. It is cached, because creating one costs as much as a handshake
    * and a member that is down is redialed often.
@@ -51,7 +51,7 @@ export class TlsAuthenticator {
   }
 
   /** Applies the policy to future handshakes and links. Returns whether the credentials are unchanged. */
-  replace(policy: TlsPolicy): boolean {
+  replacePolicy(policy: TlsPolicy): boolean {
     const isSame = policy.credentials === this.policy.credentials;
     this.policy = policy;
     this.outboundContext = undefined;
@@ -146,7 +146,7 @@ export class TlsAuthenticator {
     const leaf = this.peerCertificate(socket);
     if (leaf === undefined) return clients === 'none';
     try {
-      const chain = this.chainFor(leaf);
+      const chain = this.buildChainForLeaf(leaf);
       verifyCertificate(leaf, rules, chain);
       return chain.isTrusted;
     } catch {
@@ -159,8 +159,8 @@ export class TlsAuthenticator {
    * certificate only once: each later call returns the next one in the chain.
    */
   private peerCertificate(socket: TLSSocket): X509Certificate | undefined {
-    const certificate = this.certificates.get(socket) ?? socket.getPeerX509Certificate();
-    if (certificate !== undefined) this.certificates.set(socket, certificate);
+    const certificate = this.certificateBySocket.get(socket) ?? socket.getPeerX509Certificate();
+    if (certificate !== undefined) this.certificateBySocket.set(socket, certificate);
     return certificate;
   }
 
@@ -170,8 +170,8 @@ export class TlsAuthenticator {
   }
 
   /** Throws `IDENTITY` unless the chain ends at a CA that is trusted and valid at this moment. */
-  private verifyChain(leaf: X509Certificate): Chain {
-    const chain = this.chainFor(leaf);
+  private verifyChain(leaf: X509Certificate): CertificateChain {
+    const chain = this.buildChainForLeaf(leaf);
     // The trusted CAs may have changed since the handshake started.
     if (!chain.isTrusted) throw certificateRejection(leaf, untrustedCaMessage);
     if (this.policy.credentials.hasValidAnchor(chain, Date.now())) return chain;
@@ -182,7 +182,7 @@ export class TlsAuthenticator {
    * Builds the peer's certificate chain, using the CAs of the local CA file too. Otherwise a peer could
    * escape the deny list by omitting a denied CA from the chain that it presents.
    */
-  private chainFor(leaf: X509Certificate): Chain {
+  private buildChainForLeaf(leaf: X509Certificate): CertificateChain {
     return buildPeerChain(leaf, this.policy.credentials.cas);
   }
 }

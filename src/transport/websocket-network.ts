@@ -5,8 +5,17 @@
 import type { TLSSocket } from 'node:tls';
 import type { WebSocket } from 'ws';
 import type { BindOptions } from './bind.js';
-import { assert, defined } from '../base/assert.js';
-import type { Identity, LinkId, Network, NetworkHandler, NodeId, Origin, Report, SlotUsage } from '../base/env.js';
+import { assert, assertDefined } from '../base/assert.js';
+import type {
+  Identity,
+  LinkId,
+  Network,
+  NetworkHandler,
+  NodeId,
+  RemoteOrigin,
+  EventReporter,
+  SlotUsage,
+} from '../base/env.js';
 import { Dialer, type DialerEvents } from './dialer.js';
 import type { KvorumError } from '../base/errors.js';
 import type { ApiHandler } from '../base/http.js';
@@ -19,7 +28,7 @@ import { defaultTransportLimits, type TransportLimits } from './limits.js';
 import { OutputReservations, selectEvictions } from './buffer-budget.js';
 import { Link, type Connection, type LinkEvents, type LinkOptions } from './link.js';
 import { Listener } from './listener.js';
-import { PageFetcher } from './page-fetcher.js';
+import { PeerHttpClient } from './page-fetcher.js';
 import { TlsAuthenticator, type TlsPolicy } from './tls-policy.js';
 
 export interface WebSocketNetworkOptions extends BindOptions {
@@ -38,22 +47,22 @@ const linkReplacementGapMs = 1_000;
  * Liveness checks go round-robin over this many groups, so that pinging thousands of links never blocks the
  * event loop.
  */
-const livenessGroups = 32;
+const livenessGroupCount = 32;
 
 export class WebSocketNetwork implements Network {
-  private readonly report: Report<TransportEvent>;
+  private readonly report: EventReporter<TransportEvent>;
   private readonly limits: TransportLimits;
   private readonly authenticator: TlsAuthenticator | undefined;
   private readonly listener: Listener;
-  private readonly pageFetcher: PageFetcher;
+  private readonly peerHttpClient: PeerHttpClient;
   private readonly linkEvents: LinkEvents;
   private readonly dialerEvents: DialerEvents;
   private handler: NetworkHandler | undefined;
   private nextLinkId: LinkId = 1;
   /** Links that the handler may use: open, and not closed by either side as far as this node knows. */
   private readonly links = new Map<LinkId, Link>();
-  /** The same links by `id % livenessGroups`. */
-  private readonly linkGroups: Set<Link>[] = Array.from({ length: livenessGroups }, () => new Set<Link>());
+  /** The same links by `id % livenessGroupCount`. */
+  private readonly linkGroups: Set<Link>[] = Array.from({ length: livenessGroupCount }, () => new Set<Link>());
   private readonly dialers = new Map<NodeId, Dialer>();
   /** The dialer of a dialed link that is open. */
   private readonly dialersByLink = new Map<LinkId, Dialer>();
@@ -63,13 +72,13 @@ export class WebSocketNetwork implements Network {
   private readonly livenessTimer: NodeJS.Timeout;
   private checkedGroupIndex = 0;
   private isIsolated = false;
-  private stopping: Promise<void> | undefined;
+  private stopPromise: Promise<void> | undefined;
 
   constructor(options: WebSocketNetworkOptions) {
     this.report = options.report;
     this.limits = { ...defaultTransportLimits, ...options.limits };
     this.authenticator = options.tls && new TlsAuthenticator(options.tls);
-    this.pageFetcher = new PageFetcher(this.authenticator, this.limits.dialTimeoutMs);
+    this.peerHttpClient = new PeerHttpClient(this.authenticator, this.limits.dialTimeoutMs);
     this.listener = new Listener({
       host: options.host,
       port: options.port,
@@ -81,15 +90,15 @@ export class WebSocketNetwork implements Network {
     });
     this.linkEvents = {
       onMessage: (link, message) => this.currentHandler().onMessage(link.id, message),
-      onDrained: (link) => this.drained(link),
-      onGone: (link, reason) => this.onLinkGone(link, reason),
+      onDrained: (link) => this.onLinkDrained(link),
+      onClosed: (link, reason) => this.onLinkClosed(link, reason),
     };
     this.dialerEvents = {
       onOpen: (dialer, connection) => this.onDialed(dialer, connection),
-      onFailed: (dialer, reason, isRejected) => this.dialFailed(dialer, reason, isRejected),
+      onFailed: (dialer, reason, isRejected) => this.onDialFailed(dialer, reason, isRejected),
     };
     this.reservations = new OutputReservations(() => this.bufferHolders(), this.limits.bufferedBytesMax);
-    this.livenessTimer = setInterval(() => this.checkLiveness(), this.limits.pingIntervalMs / livenessGroups);
+    this.livenessTimer = setInterval(() => this.checkLiveness(), this.limits.pingIntervalMs / livenessGroupCount);
     // The ping timer must not keep the process alive.
     this.livenessTimer.unref();
   }
@@ -101,7 +110,7 @@ export class WebSocketNetwork implements Network {
 
   /** Serves an HTTP API at `prefix`, such as `/v1`, and at every path under it. */
   mount(prefix: string, handler: ApiHandler): void {
-    this.listener.apis.mount(prefix, handler);
+    this.listener.apiMounts.mount(prefix, handler);
   }
 
   /** Passes every connection that begins with the HTTP/2 preface to `accept`. */
@@ -128,8 +137,8 @@ export class WebSocketNetwork implements Network {
    * afterwards.
    */
   stop(): Promise<void> {
-    this.stopping ??= this.closeAll();
-    return this.stopping;
+    this.stopPromise ??= this.closeAll();
+    return this.stopPromise;
   }
 
   /**
@@ -138,7 +147,7 @@ export class WebSocketNetwork implements Network {
    */
   dial(peerId: NodeId, address: string): void {
     this.currentHandler();
-    if (this.stopping !== undefined || this.dialers.get(peerId)?.address === address) return;
+    if (this.stopPromise !== undefined || this.dialers.get(peerId)?.address === address) return;
     this.stopDialing(peerId);
     const { limits, authenticator, dialerEvents: events } = this;
     const dialer = new Dialer({ peerId, address, limits, authenticator, events });
@@ -147,8 +156,10 @@ export class WebSocketNetwork implements Network {
   }
 
   /** Fetches a page from the node at `address`. Resolves with `undefined` unless it responds with status 200. */
-  async fetchPage(address: string, path: string): Promise<string | undefined> {
-    return this.stopping !== undefined || this.isIsolated ? undefined : await this.pageFetcher.fetch(address, path);
+  async fetchFromPeer(address: string, path: string): Promise<string | undefined> {
+    return this.stopPromise !== undefined || this.isIsolated
+      ? undefined
+      : await this.peerHttpClient.fetch(address, path);
   }
 
   /** Also closes the open link to the peer, as `close` does. */
@@ -170,7 +181,7 @@ export class WebSocketNetwork implements Network {
     return this.links.get(link)?.sendParts(parts) ?? false;
   }
 
-  reserve(bytes: number): boolean {
+  reserveOutput(bytes: number): boolean {
     return this.reservations.reserve(bytes);
   }
 
@@ -182,7 +193,7 @@ export class WebSocketNetwork implements Network {
   close(link: LinkId, reason: string): void {
     const open = this.links.get(link);
     if (open === undefined) return;
-    const dialer = this.forget(open);
+    const dialer = this.removeLink(open);
     open.close(reason);
     if (open.inboundKind !== undefined) this.listener.release(open.socket);
     dialer?.onLinkClosed();
@@ -204,12 +215,12 @@ export class WebSocketNetwork implements Network {
     this.links.get(link)?.resume();
   }
 
-  originOf(link: LinkId): Origin | undefined {
+  getOrigin(link: LinkId): RemoteOrigin | undefined {
     const remoteAddress = this.links.get(link)?.socket.remoteAddress;
     return remoteAddress === undefined ? undefined : toOrigin(remoteAddress);
   }
 
-  identityOf(link: LinkId): Identity | undefined {
+  getIdentity(link: LinkId): Identity | undefined {
     return this.links.get(link)?.identity;
   }
 
@@ -225,8 +236,8 @@ export class WebSocketNetwork implements Network {
    * outbound links are replaced one at a time. Requires a network with TLS.
    */
   applyTlsPolicy(policy: TlsPolicy): void {
-    const security = defined(this.authenticator, 'the TLS policy to renew');
-    const isSame = security.replace(policy);
+    const security = assertDefined(this.authenticator, 'the TLS policy to renew');
+    const isSame = security.replacePolicy(policy);
     this.listener.applyTlsPolicy();
     let delayMs = 0;
     for (const dialer of isSame ? [] : this.dialers.values()) {
@@ -267,25 +278,25 @@ export class WebSocketNetwork implements Network {
 
   private onAccepted(kind: SlotKind, connection: Connection): void {
     const { webSocket, socket } = connection;
-    if (this.stopping !== undefined || (this.isIsolated && kind === 'member')) return discard(webSocket);
+    if (this.stopPromise !== undefined || (this.isIsolated && kind === 'member')) return discardWebSocket(webSocket);
     const { clientBufferedBytesMax, peerBufferedBytesMax } = this.limits;
     const isClient = kind === 'client';
     const bufferedBytesMax = isClient ? clientBufferedBytesMax : peerBufferedBytesMax;
     const link = this.open({ ...connection, inboundKind: kind, bufferedBytesMax });
     if (isClient) {
       // A socket emits `drain` after exceeding its high-water mark, which is far below `linkBacklogBytes`.
-      socket.on('drain', () => this.drained(link));
+      socket.on('drain', () => this.onLinkDrained(link));
       this.currentHandler().onClientAccepted(link.id);
     } else this.currentHandler().onPeerAccepted(link.id);
   }
 
-  private drained(link: Link): void {
+  private onLinkDrained(link: Link): void {
     if (this.links.has(link.id)) this.currentHandler().onClientDrained(link.id);
   }
 
   private onDialed(dialer: Dialer, connection: Connection): void {
     if (this.isIsolated) {
-      discard(connection.webSocket);
+      discardWebSocket(connection.webSocket);
       return dialer.onLinkClosed();
     }
     const { peerBufferedBytesMax: bufferedBytesMax } = this.limits;
@@ -300,12 +311,12 @@ export class WebSocketNetwork implements Network {
   private closeReplaced(id: LinkId): void {
     const link = this.links.get(id);
     if (link === undefined) return;
-    this.forget(link);
+    this.removeLink(link);
     link.close('replaced by a newer connection');
     this.currentHandler().onClosed(id);
   }
 
-  private dialFailed(dialer: Dialer, reason: string, isRejected: boolean): void {
+  private onDialFailed(dialer: Dialer, reason: string, isRejected: boolean): void {
     const { peerId, address } = dialer;
     this.report({ kind: isRejected ? 'peerRefused' : 'peerUnreachable', peerId, address, reason });
     this.currentHandler().onPeerUnreachable(peerId);
@@ -316,32 +327,32 @@ export class WebSocketNetwork implements Network {
     const id = this.nextLinkId++;
     const link = new Link({ ...options, id, events: this.linkEvents });
     this.links.set(id, link);
-    this.groupOf(id).add(link);
+    this.livenessGroup(id).add(link);
     this.webSockets.add(webSocket);
     webSocket.once('close', () => this.webSockets.delete(webSocket));
     return link;
   }
 
-  private onLinkGone(link: Link, reason: string): void {
-    const dialer = this.forget(link);
+  private onLinkClosed(link: Link, reason: string): void {
+    const dialer = this.removeLink(link);
     this.report({ kind: 'linkGone', link: link.id, reason });
     this.currentHandler().onClosed(link.id);
     dialer?.onLinkClosed();
   }
 
   /** Removes the link from all tables. Returns its dialer, if any. */
-  private forget(link: Link): Dialer | undefined {
+  private removeLink(link: Link): Dialer | undefined {
     const dialer = this.dialersByLink.get(link.id);
     this.links.delete(link.id);
-    this.groupOf(link.id).delete(link);
+    this.livenessGroup(link.id).delete(link);
     this.dialersByLink.delete(link.id);
     return dialer;
   }
 
   private checkLiveness(): void {
-    this.checkedGroupIndex = (this.checkedGroupIndex + 1) % livenessGroups;
+    this.checkedGroupIndex = (this.checkedGroupIndex + 1) % livenessGroupCount;
     const silentChecksMax = Math.ceil(this.limits.deadAfterMs / this.limits.pingIntervalMs);
-    for (const link of this.groupOf(this.checkedGroupIndex)) link.checkLiveness(silentChecksMax);
+    for (const link of this.livenessGroup(this.checkedGroupIndex)) link.checkLiveness(silentChecksMax);
     this.enforceBufferBudget();
     this.reservations.allowRemeasure();
   }
@@ -354,22 +365,22 @@ export class WebSocketNetwork implements Network {
     if (usedMemoryBytes() < bytesMax / 2) return;
     const eviction = selectEvictions(this.bufferHolders(), bytesMax);
     if (eviction === undefined) return;
-    const { heldBytes, holders } = eviction;
+    const { totalBytes, holders } = eviction;
     for (const holder of holders)
       holder.drop('the shared buffer limit was exceeded, and this connection was among the largest');
-    this.report({ kind: 'buffersFull', heldBytes, bytesMax, closed: holders.length });
+    this.report({ kind: 'buffersFull', heldBytes: totalBytes, bytesMax, closed: holders.length });
   }
 
   private *bufferHolders(): Iterable<Link | ApiConnection | Http2Connection> {
     yield* this.listener.protocolSwitch.connections;
-    yield* this.listener.apis.connections;
+    yield* this.listener.apiMounts.connections;
     for (const link of this.links.values()) {
       if (link.inboundKind !== undefined && !link.isMember) yield link;
     }
   }
 
-  private groupOf(id: number): Set<Link> {
-    return defined(this.linkGroups[id % livenessGroups], 'group of links');
+  private livenessGroup(id: number): Set<Link> {
+    return assertDefined(this.linkGroups[id % livenessGroupCount], 'group of links');
   }
 
   private currentHandler(): NetworkHandler {
@@ -381,7 +392,7 @@ export class WebSocketNetwork implements Network {
     clearInterval(this.livenessTimer);
     for (const dialer of this.dialers.values()) dialer.stop();
     this.dialers.clear();
-    this.pageFetcher.stop();
+    this.peerHttpClient.stop();
     const closed = this.listener.close();
     for (const id of [...this.links.keys()]) this.close(id, 'the node is stopping');
     const timer = setTimeout(() => {
@@ -396,7 +407,7 @@ export class WebSocketNetwork implements Network {
   }
 }
 
-function discard(webSocket: WebSocket): void {
+function discardWebSocket(webSocket: WebSocket): void {
   webSocket.on('error', () => undefined);
   webSocket.terminate();
 }

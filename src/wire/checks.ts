@@ -8,8 +8,8 @@ import { toByteString, type ByteString } from '../base/bytes.js';
 import type { NodeId } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { kvLimits } from '../kv/commands.js';
-import { isNodeId, nodeIdRule } from './node-id.js';
-import { describe, type WireArray } from './values.js';
+import { isNodeId, nodeIdRuleText } from './node-id.js';
+import { describeValue, type WireArray } from './values.js';
 
 /** Throws `PROTOCOL` unless the array has exactly `length` positions. */
 export function checkArity(frame: WireArray, length: number, name: string): void {
@@ -66,7 +66,7 @@ export function asciiAt(frame: WireArray, position: number, name: string, max: n
 export function nodeIdAt(frame: WireArray, position: number, name: string): NodeId {
   const value = frame[position];
   if (typeof value === 'string' && isNodeId(value)) return value;
-  return rejectField(position, name, `a node id (${nodeIdRule})`, value);
+  return rejectField(position, name, `a node id (${nodeIdRuleText})`, value);
 }
 
 /** Exactly `length` lower-case hexadecimal digits. */
@@ -108,6 +108,6 @@ function isPrintableAscii(text: string, max: number): boolean {
 
 /** Throws `PROTOCOL`, naming the position, the field, and the expected and actual value. */
 export function rejectField(position: number, name: string, expected: string, value: unknown): never {
-  const message = `field ${position} (${name}) must be ${expected}, not ${describe(value)}`;
+  const message = `field ${position} (${name}) must be ${expected}, not ${describeValue(value)}`;
   throw new KvorumError('PROTOCOL', message, { details: { position, field: name } });
 }

@@ -4,11 +4,11 @@
 // close the connection on every retry.
 
 import { RESET_BUFFER_MODE, Packr } from 'msgpackr/pack';
-import { asBuffer, pooledCopy } from '../base/bytes.js';
+import { asBuffer, copyToPooled } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import { wireLimits } from './limits.js';
 import { validateMsgpack } from './msgpack-validator.js';
-import { describe, type WireArray, type WireFrame, type WireValue } from './values.js';
+import { describeValue, type WireArray, type WireFrame, type WireValue } from './values.js';
 
 // Positional arrays without msgpackr records, so the bytes depend only on the value and not on earlier calls.
 const packr = new Packr({
@@ -32,7 +32,7 @@ const scratchBytesMax = 1_572_864;
  * fast as returning views into the packer's slabs, and pins no slab.
  */
 export function packValue(value: WireValue): Uint8Array {
-  const bytes = pooledCopy(packr.pack(value, RESET_BUFFER_MODE));
+  const bytes = copyToPooled(packr.pack(value, RESET_BUFFER_MODE));
   if (bytes.length > scratchBytesMax) packr.useBuffer(Buffer.allocUnsafeSlow(65_536));
   return bytes;
 }
@@ -50,7 +50,7 @@ export function unpackArray(bytes: Uint8Array): WireArray {
     throw new KvorumError('PROTOCOL', 'malformed message: it cannot be unpacked', { cause: error });
   }
   if (Array.isArray(value)) return value as WireArray;
-  throw new KvorumError('PROTOCOL', `malformed message: expected an array, not ${describe(value)}`);
+  throw new KvorumError('PROTOCOL', `malformed message: expected an array, not ${describeValue(value)}`);
 }
 
 /**
@@ -109,9 +109,9 @@ export function decodeFrame<T>(
 ): T {
   const frame = frames[at];
   try {
-    if (!Array.isArray(frame)) throw new KvorumError('PROTOCOL', `expected an array, not ${describe(frame)}`);
+    if (!Array.isArray(frame)) throw new KvorumError('PROTOCOL', `expected an array, not ${describeValue(frame)}`);
     const positions = frame as WireArray;
-    return decode(positions) ?? unknownFrame(name, positions);
+    return decode(positions) ?? rejectUnknownFrame(name, positions);
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
     throw new KvorumError(error.code, `malformed message: frame ${at}: ${error.message}`, {
@@ -120,8 +120,8 @@ export function decodeFrame<T>(
   }
 }
 
-function unknownFrame(name: string, positions: WireArray): never {
-  const message = `field 0 is not a known ${name} frame type: ${describe(positions[0])}`;
+function rejectUnknownFrame(name: string, positions: WireArray): never {
+  const message = `field 0 is not a known ${name} frame type: ${describeValue(positions[0])}`;
   throw new KvorumError('PROTOCOL', message);
 }
 

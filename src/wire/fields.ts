@@ -14,78 +14,78 @@ import { fieldLimits } from './limits.js';
 import type { WireArray, WireValue } from './values.js';
 
 /** One position of a frame. */
-export interface Field<T> {
+export interface FieldCodec<T> {
   write(value: T): WireValue;
   read(frame: WireArray, position: number, name: string): T;
 }
 
 /** Consecutive positions that make up a frame, a record or a list item. */
-export interface Row<T> {
-  readonly width: number;
+export interface RowCodec<T> {
+  readonly fieldCount: number;
   push(into: WireValue[], value: T): void;
   read(list: WireArray, first: number): T;
 }
 
-export type Fields = Readonly<Record<string, Field<unknown>>>;
-export type FieldValue<F> = F extends Field<infer T> ? T : never;
+export type Fields = Readonly<Record<string, FieldCodec<unknown>>>;
+export type FieldValue<F> = F extends FieldCodec<infer T> ? T : never;
 /** The object type described by the fields. */
 export type FieldValues<F extends Fields> = { readonly [N in keyof F]: FieldValue<F[N]> };
 
 const passThrough = <T extends WireValue>(value: T): WireValue => value;
 
 /** An integer `min` .. `max`; without bounds 0 .. 2^53-1. */
-export function uint(max: number = Number.MAX_SAFE_INTEGER, min = 0): Field<number> {
+export function uint(max: number = Number.MAX_SAFE_INTEGER, min = 0): FieldCodec<number> {
   return { write: passThrough, read: (frame, position, name) => uintAt(frame, position, name, max, min) };
 }
 
 /** As `uint` without bounds. */
-export const count: Field<number> = uint();
+export const count: FieldCodec<number> = uint();
 /** An integer of at least 1. */
-export const positive: Field<number> = uint(Number.MAX_SAFE_INTEGER, 1);
+export const positiveUint: FieldCodec<number> = uint(Number.MAX_SAFE_INTEGER, 1);
 
-export const boolean: Field<boolean> = { write: passThrough, read: booleanAt };
+export const boolean: FieldCodec<boolean> = { write: passThrough, read: booleanAt };
 
 /** `min` .. `max` bytes; what is read is a view into the message. */
-export function bytes(max: number, min = 0): Field<Uint8Array> {
+export function bytes(max: number, min = 0): FieldCodec<Uint8Array> {
   return { write: passThrough, read: (frame, position, name) => bytesAt(frame, position, name, max, min) };
 }
 
-export function byteString(max: number, min = 0): Field<ByteString> {
+export function byteString(max: number, min = 0): FieldCodec<ByteString> {
   return {
     write: fromByteString,
     read: (frame, position, name) => toByteString(bytesAt(frame, position, name, max, min)),
   };
 }
 
-export const key: Field<ByteString> = { write: fromByteString, read: keyAt };
-export const value: Field<Uint8Array> = bytes(kvLimits.largeValueBytesMax);
+export const key: FieldCodec<ByteString> = { write: fromByteString, read: keyAt };
+export const value: FieldCodec<Uint8Array> = bytes(kvLimits.largeValueBytesMax);
 
 /** Start of a range, which may be empty, or its exclusive end. */
-export const rangeBound: Field<ByteString> = byteString(fieldLimits.rangeBoundBytesMax);
+export const rangeBound: FieldCodec<ByteString> = byteString(fieldLimits.rangeBoundBytesMax);
 
 /** Free text. The sender truncates it to `max` characters. */
-export function text(max: number): Field<string> {
+export function text(max: number): FieldCodec<string> {
   return {
     write: (names) => names.slice(0, max),
     read: (frame, position, name) => textAt(frame, position, name, max),
   };
 }
 
-export function ascii(max: number): Field<string> {
+export function ascii(max: number): FieldCodec<string> {
   return { write: passThrough, read: (frame, position, name) => asciiAt(frame, position, name, max) };
 }
 
 /** A hash or an id in lower-case hexadecimal. */
-export function hex(digits: number): Field<string> {
+export function hex(digits: number): FieldCodec<string> {
   return { write: passThrough, read: (frame, position, name) => hexAt(frame, position, name, digits) };
 }
 
-export const nodeId: Field<NodeId> = { write: passThrough, read: nodeIdAt };
-export const clusterId: Field<string> = ascii(fieldLimits.clusterIdLengthMax);
-export const message: Field<string> = text(fieldLimits.messageLengthMax);
+export const nodeId: FieldCodec<NodeId> = { write: passThrough, read: nodeIdAt };
+export const clusterId: FieldCodec<string> = ascii(fieldLimits.clusterIdLengthMax);
+export const message: FieldCodec<string> = text(fieldLimits.messageLengthMax);
 
 /** Encodes `undefined` as nil. */
-export function optional<T>(field: Field<T>): Field<T | undefined> {
+export function optional<T>(field: FieldCodec<T>): FieldCodec<T | undefined> {
   return {
     write: (given) => (given === undefined ? undefined : field.write(given)),
     read: (frame, position, name) => (frame[position] === null ? undefined : field.read(frame, position, name)),
@@ -93,13 +93,13 @@ export function optional<T>(field: Field<T>): Field<T | undefined> {
 }
 
 /** Like `clusterId`, but the empty id of a node that is not bootstrapped is sent as nil. */
-export const clusterIdOrEmpty: Field<string> = {
+export const clusterIdOrEmpty: FieldCodec<string> = {
   write: (id) => (id === '' ? undefined : id),
   read: (frame, position, name) => (frame[position] === null ? '' : clusterId.read(frame, position, name)),
 };
 
 /** A string enum, sent as its numeric code. The codes must be consecutive from 0. */
-export function enumField<W extends string>(numbers: Readonly<Record<W, number>>): Field<W> {
+export function enumField<W extends string>(numbers: Readonly<Record<W, number>>): FieldCodec<W> {
   const names = namesByCode(numbers);
   const isDense = names.length === Object.keys(numbers).length && !names.includes(undefined as never);
   assert(isDense, `the codes of an enum must be 0, 1, 2 and so on: ${Object.keys(numbers).join(', ')}`);
@@ -110,11 +110,11 @@ export function enumField<W extends string>(numbers: Readonly<Record<W, number>>
 }
 
 /** Consecutive fields. A non-empty `label` prefixes their names in errors. */
-export function row<F extends Fields>(label: string, fields: F): Row<FieldValues<F>> {
+export function defineRow<F extends Fields>(label: string, fields: F): RowCodec<FieldValues<F>> {
   const read = createRowReader(label, fields);
   const entries = Object.entries(fields);
   return {
-    width: entries.length,
+    fieldCount: entries.length,
     push: (into, values: Readonly<Record<string, unknown>>) => {
       for (const [name, field] of entries) into.push(field.write(values[name]));
     },
@@ -133,14 +133,14 @@ export function createRowReader(
   return (into, positions, first) => {
     for (let i = 0; i < list.length; i++) {
       const name = names[i] as string;
-      into[name] = (list[i] as Field<unknown>).read(positions, first + i, labels[i] as string);
+      into[name] = (list[i] as FieldCodec<unknown>).read(positions, first + i, labels[i] as string);
     }
     return into;
   };
 }
 
 /** A row in an array of its own. */
-export function nested<T>(item: Row<T>): Field<T> {
+export function nestedRowField<T>(item: RowCodec<T>): FieldCodec<T> {
   return {
     write: (given) => {
       const positions: WireValue[] = [];
@@ -149,14 +149,14 @@ export function nested<T>(item: Row<T>): Field<T> {
     },
     read: (frame, position, name) => {
       const positions = arrayAt(frame, position, name, Number.MAX_SAFE_INTEGER);
-      checkArity(positions, item.width, name);
+      checkArity(positions, item.fieldCount, name);
       return item.read(positions, 0);
     },
   };
 }
 
 /** At most `max` rows, all in one array. */
-export function rowList<T>(item: Row<T>, max: number): Field<readonly T[]> {
+export function rowListField<T>(item: RowCodec<T>, max: number): FieldCodec<readonly T[]> {
   return {
     write: (items) => {
       const positions: WireValue[] = [];
@@ -164,16 +164,16 @@ export function rowList<T>(item: Row<T>, max: number): Field<readonly T[]> {
       return positions;
     },
     read: (frame, position, name) => {
-      const positions = listAt(frame, position, name, item.width, max);
+      const positions = listAt(frame, position, name, item.fieldCount, max);
       const items: T[] = [];
-      for (let i = 0; i < positions.length; i += item.width) items.push(item.read(positions, i));
+      for (let i = 0; i < positions.length; i += item.fieldCount) items.push(item.read(positions, i));
       return items;
     },
   };
 }
 
 /** At most `max` values of one field, in one array. */
-export function arrayField<T>(field: Field<T>, max: number): Field<readonly T[]> {
+export function arrayField<T>(field: FieldCodec<T>, max: number): FieldCodec<readonly T[]> {
   return {
     write: (items) => items.map((item) => field.write(item)),
     read: (frame, position, name) => {

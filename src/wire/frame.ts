@@ -6,9 +6,9 @@
 
 import { assert } from '../base/assert.js';
 import { checkArity } from './checks.js';
-import { count, optional, createRowReader, row } from './fields.js';
-import type { Field, Fields, FieldValue, FieldValues } from './fields.js';
-import { readHello, type Versions } from './versions.js';
+import { count, optional, createRowReader, defineRow } from './fields.js';
+import type { FieldCodec, Fields, FieldValue, FieldValues } from './fields.js';
+import { readHello, type SupportedVersions } from './versions.js';
 import type { MessageReader } from './message-reader.js';
 import type { MessageWriter } from './message-writer.js';
 import type { WireArray, WireFrame, WireValue } from './values.js';
@@ -23,10 +23,10 @@ export interface FastPath<T> {
   /** If the reader sets `needsFallback`, the result is discarded and the generic decoder runs instead. */
   readonly read: (from: MessageReader) => T;
   /** Whether `write` supports this frame; `undefined` if it supports all. */
-  readonly supports: ((frame: T) => boolean) | undefined;
+  readonly canEncode: ((frame: T) => boolean) | undefined;
 }
 
-export interface Frame<T extends HasKind> {
+export interface FrameDefinition<T extends HasKind> {
   /** Position 0. */
   readonly number: number;
   readonly kind: string;
@@ -36,7 +36,7 @@ export interface Frame<T extends HasKind> {
   /** Throws `PROTOCOL` for a malformed frame. */
   readonly decode: (positions: WireArray) => T;
   /** The generic declaration of a frame that has a hand-written codec. */
-  readonly declared?: Frame<T>;
+  readonly declared?: FrameDefinition<T>;
   readonly fastPath?: FastPath<T>;
 }
 
@@ -49,16 +49,16 @@ type Flatten<T> = { readonly [N in keyof T]: T[N] };
 type DeclaredFrame<K extends string, F extends Fields> = Flatten<{ readonly kind: K } & FieldValues<F>>;
 
 /** The type that a declaration stands for. */
-export type FrameOf<D> = D extends Frame<infer T> ? T : never;
+export type FrameValue<D> = D extends FrameDefinition<infer T> ? T : never;
 
-export function frame<K extends string, F extends Fields>(
+export function defineFrame<K extends string, F extends Fields>(
   number: number,
   kind: K,
   fields: F,
-): Frame<DeclaredFrame<K, F>> {
-  const { width, push } = row('', fields);
+): FrameDefinition<DeclaredFrame<K, F>> {
+  const { fieldCount, push } = defineRow('', fields);
   const read = createRowReader('', fields);
-  const arity = 1 + width;
+  const arity = 1 + fieldCount;
   return {
     number,
     kind,
@@ -75,16 +75,19 @@ export function frame<K extends string, F extends Fields>(
   };
 }
 
-type Extended<T, L extends Fields> = Flatten<T & { readonly [N in keyof L]?: FieldValue<L[N]> | undefined }>;
+type ExtendedFrame<T, L extends Fields> = Flatten<T & { readonly [N in keyof L]?: FieldValue<L[N]> | undefined }>;
 
 /**
  * Extends a frame with optional trailing fields from a later format level. They are sent only if one is set,
  * so older receivers can still read the frame without them.
  */
-export function extendFrame<T extends HasKind, L extends Fields>(declared: Frame<T>, later: L): Frame<Extended<T, L>> {
+export function extendFrame<T extends HasKind, L extends Fields>(
+  declared: FrameDefinition<T>,
+  later: L,
+): FrameDefinition<ExtendedFrame<T, L>> {
   const names = Object.keys(later);
-  const fields = Object.fromEntries(names.map((name) => [name, optional(later[name] as Field<unknown>)]));
-  const { width, push } = row('', fields);
+  const fields = Object.fromEntries(names.map((name) => [name, optional(later[name] as FieldCodec<unknown>)]));
+  const { fieldCount, push } = defineRow('', fields);
   const read = createRowReader('', fields);
   const { number, kind, arity, encode, decode } = declared;
   const byDeclaration = declared.declared;
@@ -100,10 +103,13 @@ export function extendFrame<T extends HasKind, L extends Fields>(declared: Frame
       return positions;
     },
     decode: (positions) => {
-      const isExtended = positions.length === arity + width && positions.slice(arity).some(isPresent);
-      if (!isExtended) return decode(positions) as unknown as Extended<T, L>;
+      const isExtended = positions.length === arity + fieldCount && positions.slice(arity).some(isPresent);
+      if (!isExtended) return decode(positions) as unknown as ExtendedFrame<T, L>;
       const first = decode(positions.slice(0, arity));
-      return read({ ...first } as unknown as Record<string, unknown>, positions, arity) as unknown as Extended<T, L>;
+      return read({ ...first } as unknown as Record<string, unknown>, positions, arity) as unknown as ExtendedFrame<
+        T,
+        L
+      >;
     },
   };
 }
@@ -113,11 +119,11 @@ export function extendFrame<T extends HasKind, L extends Fields>(declared: Frame
  * `latest` is encoded as `extendFrame` encodes it.
  */
 export function extendFrameTwice<T extends HasKind, L extends Fields, M extends Fields>(
-  declared: Frame<T>,
+  declared: FrameDefinition<T>,
   later: L,
   latest: M,
-): Frame<Extended<T, L & M>> {
-  const narrow = extendFrame(declared, later) as unknown as Frame<Extended<T, L & M>>;
+): FrameDefinition<ExtendedFrame<T, L & M>> {
+  const narrow = extendFrame(declared, later) as unknown as FrameDefinition<ExtendedFrame<T, L & M>>;
   const wide = extendFrame(declared, { ...later, ...latest });
   const names = Object.keys(latest);
   const narrowArity = declared.arity + Object.keys(later).length;
@@ -139,13 +145,13 @@ const versionFields = { protocolMin: count, protocolMax: count, formatLevelMax: 
  * Declares a side's first frame. It starts with the versions, and may have trailing fields unknown to this
  * version. `later` holds the fields that earlier versions do not send.
  */
-export function hello<F extends Fields, L extends Fields = Record<never, never>>(
+export function defineHelloFrame<F extends Fields, L extends Fields = Record<never, never>>(
   number: number,
   fields: F,
   later?: L,
-): Frame<Flatten<{ readonly kind: 'hello' } & Versions & FieldValues<F> & Partial<FieldValues<L>>>> {
-  type Hello = Flatten<{ readonly kind: 'hello' } & Versions & FieldValues<F> & Partial<FieldValues<L>>>;
-  const { arity, encode } = frame(number, 'hello', { ...versionFields, ...fields });
+): FrameDefinition<Flatten<{ readonly kind: 'hello' } & SupportedVersions & FieldValues<F> & Partial<FieldValues<L>>>> {
+  type Hello = Flatten<{ readonly kind: 'hello' } & SupportedVersions & FieldValues<F> & Partial<FieldValues<L>>>;
+  const { arity, encode } = defineFrame(number, 'hello', { ...versionFields, ...fields });
   const read = createRowReader('', fields);
   const first = arity - Object.keys(fields).length;
   const tail = Object.entries(later ?? {});
@@ -175,10 +181,10 @@ export function hello<F extends Fields, L extends Fields = Record<never, never>>
 
 /** Gives a hot frame a hand-written codec. `decode` is called with an array of the declared arity. */
 export function withCustomCodec<T extends HasKind>(
-  declared: Frame<T>,
+  declared: FrameDefinition<T>,
   encode: (frame: NoInfer<T>) => WireFrame,
   decode: (positions: WireArray) => NoInfer<T>,
-): Frame<T> {
+): FrameDefinition<T> {
   const { arity, kind } = declared;
   return {
     ...declared,
@@ -193,17 +199,17 @@ export function withCustomCodec<T extends HasKind>(
 
 /** Gives a hot frame a fast path. Unusual input falls back to the declaration. */
 export function withFastPath<T extends HasKind>(
-  declared: Frame<T>,
+  declared: FrameDefinition<T>,
   write: (into: MessageWriter, frame: NoInfer<T>) => void,
   read: (from: MessageReader) => NoInfer<T>,
-  supports?: (frame: NoInfer<T>) => boolean,
-): Frame<T> {
-  return { ...declared, fastPath: { write, read, supports } };
+  canEncode?: (frame: NoInfer<T>) => boolean,
+): FrameDefinition<T> {
+  return { ...declared, fastPath: { write, read, canEncode } };
 }
 
 /** One declaration for each kind of a union. */
 export type FrameTable<T extends HasKind> = {
-  readonly [K in T['kind']]: Frame<Extract<T, { readonly kind: K }>>;
+  readonly [K in T['kind']]: FrameDefinition<Extract<T, { readonly kind: K }>>;
 };
 
 /** Encodes a union of frames, dispatching on `kind`. */
@@ -222,22 +228,22 @@ export interface FrameCodec<T extends HasKind> extends FrameEncoder<T> {
 }
 
 export function frameCodec<T extends HasKind>(table: FrameTable<T>): FrameCodec<T> {
-  const byKind = table as unknown as Readonly<Record<string, Frame<T>>>;
-  const byNumber: (Frame<T> | undefined)[] = [];
+  const byKind = table as unknown as Readonly<Record<string, FrameDefinition<T>>>;
+  const byNumber: (FrameDefinition<T> | undefined)[] = [];
   for (const declared of Object.values(byKind)) {
     const other = byNumber[declared.number];
     assert(other === undefined, `${declared.kind} and ${other?.kind} have the same frame number`);
     byNumber[declared.number] = declared;
   }
   return {
-    encode: (given) => (byKind[given.kind] as Frame<T>).encode(given),
+    encode: (given) => (byKind[given.kind] as FrameDefinition<T>).encode(given),
     decode: (positions) => {
       const number = positions[0];
       return typeof number === 'number' ? byNumber[number]?.decode(positions) : undefined;
     },
     writeFast: (into, given) => {
-      const { fastPath, arity, number } = byKind[given.kind] as Frame<T>;
-      if (fastPath === undefined || fastPath.supports?.(given) === false) return false;
+      const { fastPath, arity, number } = byKind[given.kind] as FrameDefinition<T>;
+      if (fastPath === undefined || fastPath.canEncode?.(given) === false) return false;
       into.writeArrayHeader(arity);
       into.writeUint(number);
       fastPath.write(into, given);

@@ -9,7 +9,7 @@
 export const loopbackHeaderName = 'kvorum-connection';
 
 /** The fields of `net.Socket` that identify a connection. */
-export interface SocketEnds {
+export interface SocketEndpoints {
   readonly remoteAddress?: string | undefined;
   readonly remotePort?: number | undefined;
   readonly localPort?: number | undefined;
@@ -19,7 +19,7 @@ export interface SocketEnds {
  * Returns the value of `loopbackHeaderName` for an accepted socket, or `undefined` if the socket is not a
  * loopback connection.
  */
-export function formatLoopbackPorts(accepted: SocketEnds): string | undefined {
+export function formatLoopbackPorts(accepted: SocketEndpoints): string | undefined {
   return isLoopback(accepted) ? `${accepted.remotePort} ${accepted.localPort}` : undefined;
 }
 
@@ -28,27 +28,27 @@ export function formatLoopbackPorts(accepted: SocketEnds): string | undefined {
  * proxy in between. A loopback address alone does not prove this, because sidecars and port forwards also
  * listen on loopback. Such a proxy is detected because it connects to the node from a different port.
  */
-export function isDirectLoopback(dialed: SocketEnds | undefined, header: unknown): boolean {
+export function isDirectLoopback(dialed: SocketEndpoints | undefined, header: unknown): boolean {
   return dialed !== undefined && isLoopback(dialed) && header === `${dialed.localPort} ${dialed.remotePort}`;
 }
 
-function isLoopback({ remoteAddress = '' }: SocketEnds): boolean {
+function isLoopback({ remoteAddress = '' }: SocketEndpoints): boolean {
   return /^(?:::ffff:)?127\.|^::1$/.test(remoteAddress);
 }
 
-const keyBytes = 4;
+const maskKeyBytes = 4;
 const poolBytes = 1_024;
 
 /** The masking keys of one connection: random until `disable` is called. */
 export class FrameMasks {
-  private readonly fillSecurely: (bytes: Uint8Array) => void;
+  private readonly fillRandom: (bytes: Uint8Array) => void;
   private readonly pool = new Uint8Array(poolBytes);
   private usedBytes = poolBytes;
   private isDisabled = false;
 
-  /** `fillSecurely` fills its argument from a cryptographically strong source. */
-  constructor(fillSecurely: (bytes: Uint8Array) => void) {
-    this.fillSecurely = fillSecurely;
+  /** `fillRandom` fills its argument from a cryptographically strong source. */
+  constructor(fillRandom: (bytes: Uint8Array) => void) {
+    this.fillRandom = fillRandom;
   }
 
   /** Call only when no proxy can read the connection. */
@@ -63,9 +63,9 @@ export class FrameMasks {
       return;
     }
     if (this.usedBytes === poolBytes) {
-      this.fillSecurely(this.pool);
+      this.fillRandom(this.pool);
       this.usedBytes = 0;
     }
-    for (let at = 0; at < keyBytes; at++) mask[at] = this.pool[this.usedBytes++] as number;
+    for (let at = 0; at < maskKeyBytes; at++) mask[at] = this.pool[this.usedBytes++] as number;
   };
 }

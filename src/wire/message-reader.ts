@@ -32,19 +32,19 @@ export class MessageReader {
 
   /** The length of an array, whose values follow. */
   readArrayHeader(): number {
-    const length = this.arrayLength();
+    const length = this.readArrayLength();
     this.elementCount += length;
-    return this.elementCount <= wireLimits.elementsMax ? length : this.fallBack();
+    return this.elementCount <= wireLimits.elementsMax ? length : this.requestFallback();
   }
 
   readBoolean(): boolean {
     const token = this.bytes[this.offset++];
-    if (token !== 0xc2 && token !== 0xc3) this.fallBack();
+    if (token !== 0xc2 && token !== 0xc3) this.requestFallback();
     return token === 0xc3;
   }
 
   /** Consumes a nil if one is next, and returns whether it did. */
-  isNil(): boolean {
+  consumeNil(): boolean {
     if (this.bytes[this.offset] !== 0xc0) return false;
     this.offset++;
     return true;
@@ -53,30 +53,30 @@ export class MessageReader {
   /** An integer `min` .. `max`; without bounds 0 .. 2^53-1. */
   readUint(max: number = Number.MAX_SAFE_INTEGER, min = 0): number {
     const value = this.readAnyUint();
-    return value >= min && value <= max ? value : this.fallBack();
+    return value >= min && value <= max ? value : this.requestFallback();
   }
 
   /** `min` .. `max` bytes; a view into the message. */
   readBinary(max: number, min = 0): Uint8Array {
-    const length = this.binaryLength(max, min);
+    const length = this.readBinaryLength(max, min);
     return this.bytes.subarray(this.offset, (this.offset += length));
   }
 
   readByteString(max: number, min = 0): ByteString {
-    const length = this.binaryLength(max, min);
+    const length = this.readBinaryLength(max, min);
     return this.bytes.toString('latin1', this.offset, (this.offset += length));
   }
 
-  fallBack(): number {
+  requestFallback(): number {
     this.needsFallback = true;
     return 0;
   }
 
-  private arrayLength(): number {
+  private readArrayLength(): number {
     const token = this.bytes[this.offset++] ?? 0;
     if (token >= 0x90 && token < 0xa0) return token - 0x90;
     if (token === 0xdc) return this.readNumber(2);
-    return token === 0xdd ? this.readNumber(4) : this.fallBack();
+    return token === 0xdd ? this.readNumber(4) : this.requestFallback();
   }
 
   private readAnyUint(): number {
@@ -86,26 +86,28 @@ export class MessageReader {
     if (token === 0xcc) return this.readNumber(1);
     if (token === 0xcd) return this.readNumber(2);
     if (token === 0xce) return this.readNumber(4);
-    if (token !== 0xcb || this.offset + 8 > this.bytes.length) return this.fallBack();
+    if (token !== 0xcb || this.offset + 8 > this.bytes.length) return this.requestFallback();
     const value = this.bytes.readDoubleBE(this.offset);
     this.offset += 8;
     // Normalizes -0 to 0, as `uintAt` does.
-    return Number.isSafeInteger(value) ? value + 0 : this.fallBack();
+    return Number.isSafeInteger(value) ? value + 0 : this.requestFallback();
   }
 
-  private binaryLength(max: number, min: number): number {
+  private readBinaryLength(max: number, min: number): number {
     const token = this.bytes[this.offset++];
     let length = 0;
     if (token === 0xc4) length = this.readNumber(1);
     else if (token === 0xc5) length = this.readNumber(2);
     else if (token === 0xc6) length = this.readNumber(4);
-    else return this.fallBack();
-    return length >= min && length <= max && this.offset + length <= this.bytes.length ? length : this.fallBack();
+    else return this.requestFallback();
+    return length >= min && length <= max && this.offset + length <= this.bytes.length
+      ? length
+      : this.requestFallback();
   }
 
   private readNumber(size: 1 | 2 | 4): number {
     const { bytes, offset } = this;
-    if (offset + size > bytes.length) return this.fallBack();
+    if (offset + size > bytes.length) return this.requestFallback();
     this.offset += size;
     if (size === 1) return bytes[offset] as number;
     const high = ((bytes[offset] as number) << 8) | (bytes[offset + 1] as number);

@@ -1,17 +1,17 @@
 // The fast-path msgpack writer, which encodes hot frames directly into a message's bytes. Its output is
 // identical to msgpackr's for the same values. It never returns bytes that a later message overwrites.
 
-import { pooledBytes, pooledCopy, writeByteString, type ByteString } from '../base/bytes.js';
+import { allocatePooled, copyToPooled, writeByteString, type ByteString } from '../base/bytes.js';
 
 /** The longest header of an array. */
 const headerBytesMax = 5;
 const initialBytes = 65_536;
 /** A buffer that has grown beyond this size is released before the next message. */
-const keptBytesMax = 3 * 1_048_576;
+const retainedBufferBytesMax = 3 * 1_048_576;
 /** A longer binary bypasses the scratch buffer and is copied only once, into its message. */
 const inlineBytesMax = 8_192;
 /** Up to this length a loop is faster than a call into Node's native code. */
-const shortBytesMax = 32;
+const loopCopyBytesMax = 32;
 
 /** Writes the bytes of `source` into a buffer that the caller has sized. */
 type WriteBytes<Source> = (into: Buffer, at: number, source: Source) => void;
@@ -33,7 +33,7 @@ export class MessageWriter {
   private externalBytes = 0;
 
   begin(): void {
-    if (this.buffer.length > keptBytesMax) this.buffer = Buffer.allocUnsafeSlow(initialBytes);
+    if (this.buffer.length > retainedBufferBytesMax) this.buffer = Buffer.allocUnsafeSlow(initialBytes);
     this.start = headerBytesMax;
     this.end = headerBytesMax;
     if (this.externalBinaries.length > 0) this.externalBinaries = [];
@@ -69,7 +69,7 @@ export class MessageWriter {
       buffer.writeUInt32BE(count, start + 1);
     }
     this.start = at;
-    return this.externalBinaries.length === 0 ? pooledCopy(buffer.subarray(start, at)) : this.joinRange(start, at);
+    return this.externalBinaries.length === 0 ? copyToPooled(buffer.subarray(start, at)) : this.joinRange(start, at);
   }
 
   /** Writes an array header. The values follow. */
@@ -155,7 +155,7 @@ export class MessageWriter {
     );
     const withinBytes = within.reduce((bytes, { length }) => bytes + length, 0);
     this.externalBytes -= withinBytes;
-    const message = pooledBytes(end - start + withinBytes);
+    const message = allocatePooled(end - start + withinBytes);
     let from = start;
     let to = 0;
     for (const { offset, length, source, write } of within) {
@@ -172,7 +172,7 @@ export class MessageWriter {
   private copy(message: Buffer, to: number, start: number, end: number): number {
     const { buffer } = this;
     const length = end - start;
-    if (length > shortBytesMax) return buffer.copy(message, to, start, end);
+    if (length > loopCopyBytesMax) return buffer.copy(message, to, start, end);
     for (let i = 0; i < length; i++) message[to + i] = buffer[start + i] as number;
     return length;
   }

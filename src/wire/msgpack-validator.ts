@@ -8,7 +8,7 @@ import { KvorumError } from '../base/errors.js';
 import { wireLimits } from './limits.js';
 
 /** The remaining elements of each open array, outermost first. Scratch space for `validateMsgpack`. */
-const openArrays = new Float64Array(wireLimits.depthMax + 1);
+const remainingItemsByDepth = new Float64Array(wireLimits.depthMax + 1);
 
 /**
  * Throws `PROTOCOL`, saying what is wrong and at which offset, unless the bytes are exactly one msgpack
@@ -24,15 +24,15 @@ export function validateMsgpack(bytes: Uint8Array): void {
   for (;;) {
     while (left === 0) {
       if (depth === 0) {
-        if (offset !== end) reject(`${end - offset} unexpected trailing bytes`, offset);
+        if (offset !== end) throwMalformed(`${end - offset} unexpected trailing bytes`, offset);
         return;
       }
       depth--;
-      left = openArrays[depth] as number;
+      left = remainingItemsByDepth[depth] as number;
     }
     left--;
-    if (offset >= end) reject('unexpected end of input before a value', offset);
-    if (++elements > wireLimits.elementsMax) reject(`more than ${wireLimits.elementsMax} values`, offset);
+    if (offset >= end) throwMalformed('unexpected end of input before a value', offset);
+    if (++elements > wireLimits.elementsMax) throwMalformed(`more than ${wireLimits.elementsMax} values`, offset);
     const token = bytes[offset] as number;
     if (token < 0x80 || token >= 0xe0) {
       offset++;
@@ -41,7 +41,7 @@ export function validateMsgpack(bytes: Uint8Array): void {
     const children = token < 0xc0 ? shortArrayLength(token, offset) : longArrayLength(bytes, token, offset, end);
     if (children < 0) {
       const next = offset + (token < 0xc0 ? 1 + (token & 0x1f) : scalarBytes(bytes, token, offset, end));
-      if (next > end) reject(`a value extends ${next - end} bytes beyond the end of the input`, offset);
+      if (next > end) throwMalformed(`a value extends ${next - end} bytes beyond the end of the input`, offset);
       offset = next;
       continue;
     }
@@ -49,16 +49,16 @@ export function validateMsgpack(bytes: Uint8Array): void {
     offset += token < 0xc0 ? 1 : token === 0xdc ? 3 : 5;
     // Every element takes at least a byte, so a longer array cannot be in the rest of the input.
     if (children > end - offset)
-      reject(`an array declares ${children} elements, but only ${end - offset} bytes remain`, header);
-    openArrays[depth++] = left;
-    if (depth > wireLimits.depthMax) reject(`arrays nested deeper than ${wireLimits.depthMax}`, header);
+      throwMalformed(`an array declares ${children} elements, but only ${end - offset} bytes remain`, header);
+    remainingItemsByDepth[depth++] = left;
+    if (depth > wireLimits.depthMax) throwMalformed(`arrays nested deeper than ${wireLimits.depthMax}`, header);
     left = children;
   }
 }
 
 /** For a token 0x80 .. 0xBF: the length of a short array, -1 for a short string. */
 function shortArrayLength(token: number, offset: number): number {
-  if (token < 0x90) reject('a map', offset);
+  if (token < 0x90) throwMalformed('a map', offset);
   return token < 0xa0 ? token - 0x90 : -1;
 }
 
@@ -100,30 +100,30 @@ function scalarBytes(bytes: Uint8Array, token: number, offset: number, end: numb
     case 0xd3:
       return 9;
     case 0xc1:
-      return reject('the reserved byte 0xC1', offset);
+      return throwMalformed('the reserved byte 0xC1', offset);
     case 0xde:
     case 0xdf:
-      return reject('a map', offset);
+      return throwMalformed('a map', offset);
     default:
-      return reject('an unsupported MessagePack extension type', offset);
+      return throwMalformed('an unsupported MessagePack extension type', offset);
   }
 }
 
 function uint8(bytes: Uint8Array, offset: number, end: number): number {
-  if (offset >= end) reject('unexpected end of input inside a length', offset);
+  if (offset >= end) throwMalformed('unexpected end of input inside a length', offset);
   return bytes[offset] as number;
 }
 
 function uint16(bytes: Uint8Array, offset: number, end: number): number {
-  if (offset + 2 > end) reject('unexpected end of input inside a length', offset);
+  if (offset + 2 > end) throwMalformed('unexpected end of input inside a length', offset);
   return ((bytes[offset] as number) << 8) | (bytes[offset + 1] as number);
 }
 
 function uint32(bytes: Uint8Array, offset: number, end: number): number {
-  if (offset + 4 > end) reject('unexpected end of input inside a length', offset);
+  if (offset + 4 > end) throwMalformed('unexpected end of input inside a length', offset);
   return uint16(bytes, offset, end) * 0x1_0000 + uint16(bytes, offset + 2, end);
 }
 
-function reject(what: string, offset: number): never {
+function throwMalformed(what: string, offset: number): never {
   throw new KvorumError('PROTOCOL', `malformed message: ${what} at byte ${offset}`, { details: { offset } });
 }

@@ -10,7 +10,7 @@ export type WireFrame = readonly WireValue[];
 export type WireArray = readonly unknown[];
 
 /** Describes a value for an error message, omitting content that could be long. */
-export function describe(value: unknown): string {
+export function describeValue(value: unknown): string {
   if (value === null || value === undefined) return 'nil';
   if (typeof value === 'number' || typeof value === 'boolean') return String(value);
   if (typeof value === 'string') return `text of ${value.length} characters`;

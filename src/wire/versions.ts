@@ -13,7 +13,7 @@ export interface ProtocolRange {
 }
 
 /** What every hello begins with. */
-export interface Versions extends ProtocolRange {
+export interface SupportedVersions extends ProtocolRange {
   /** The highest format level that the sender's software reads and writes. */
   readonly formatLevelMax: number;
 }
@@ -22,13 +22,13 @@ export interface Versions extends ProtocolRange {
 export const largeValuesProtocol = 4;
 
 /** The versions that this software supports. */
-export const localVersions: Versions = { protocolMin: 3, protocolMax: 4, formatLevelMax: formatLevels.max };
+export const localVersions: SupportedVersions = { protocolMin: 3, protocolMax: 4, formatLevelMax: formatLevels.max };
 
 /**
  * The highest version that both sides support. If there is none, throws `PROTOCOL` with both ranges and the
  * side to upgrade. The names are used in that message.
  */
-export function agreedProtocol(
+export function negotiateProtocol(
   own: ProtocolRange,
   theirs: ProtocolRange,
   ownName = 'this one',
@@ -36,11 +36,11 @@ export function agreedProtocol(
 ): number {
   const highest = Math.min(own.protocolMax, theirs.protocolMax);
   if (highest >= own.protocolMin && highest >= theirs.protocolMin) return highest;
-  throw protocolMismatch(own, theirs, ownName, remoteName);
+  throw protocolMismatchError(own, theirs, ownName, remoteName);
 }
 
 /** The error for two sides that have no version in common. */
-export function protocolMismatch(
+export function protocolMismatchError(
   own: ProtocolRange,
   theirs: ProtocolRange,
   ownName: string,
@@ -61,11 +61,11 @@ export function isProtocolMismatch(error: KvorumError): boolean {
  * A node rejects a client's version by closing the connection, and names its own versions only in the close
  * reason: `this node 3 .. 4`, or `this one 2` in protocol 2. That wording is therefore part of the protocol.
  */
-export function mismatchInCloseReason(reason: string): KvorumError | undefined {
+export function parseMismatchCloseReason(reason: string): KvorumError | undefined {
   const [, min, max = min] =
     /^PROTOCOL: .*speaks protocol .*, this (?:node|one) (\d+)(?: \.\. (\d+))?/.exec(reason) ?? [];
   if (min === undefined) return undefined;
-  return protocolMismatch(
+  return protocolMismatchError(
     localVersions,
     { protocolMin: Number(min), protocolMax: Number(max) },
     'this client',
@@ -81,7 +81,7 @@ function toVersionPair({ protocolMin, protocolMax }: ProtocolRange): readonly [n
  * Reads a hello of at least `length` positions. If the rest is malformed and the sender's protocol version is
  * unsupported, it reports the version mismatch instead.
  */
-export function readHello<T>(frame: WireArray, length: number, read: (versions: Versions) => T): T {
+export function readHello<T>(frame: WireArray, length: number, read: (versions: SupportedVersions) => T): T {
   const versions = readVersions(frame);
   try {
     if (frame.length < length) {
@@ -90,15 +90,15 @@ export function readHello<T>(frame: WireArray, length: number, read: (versions: 
     }
     return read(versions);
   } catch (error) {
-    agreedProtocol(localVersions, versions);
+    negotiateProtocol(localVersions, versions);
     throw error;
   }
 }
 
-function readVersions(frame: WireArray): Versions {
+function readVersions(frame: WireArray): SupportedVersions {
   const protocolMin = uintAt(frame, 1, 'protocolMin');
   // Protocol 2 and earlier had one version number, followed by the sender's name.
-  if (typeof frame[2] !== 'number') agreedProtocol(localVersions, { protocolMin, protocolMax: protocolMin });
+  if (typeof frame[2] !== 'number') negotiateProtocol(localVersions, { protocolMin, protocolMax: protocolMin });
   return {
     protocolMin,
     protocolMax: uintAt(frame, 2, 'protocolMax', Number.MAX_SAFE_INTEGER, protocolMin),

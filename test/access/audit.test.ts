@@ -52,12 +52,12 @@ test.each([
   ['all', ['changeAccess', 'login', 'range', 'put', 'keepLeases', 'get']],
 ] as const)('the level %s records %j', (level, operations) => {
   const { log, drain } = auditLog(level);
-  log.observe(change);
-  log.observe(decision('login', 'applied'));
-  log.observe(decision('range', 'denied'));
-  log.observe(decision('put', 'applied'));
-  log.observe(decision('keepLeases', 'applied'));
-  log.observe(decision('get', 'allowed'));
+  log.observer(change);
+  log.observer(decision('login', 'applied'));
+  log.observer(decision('range', 'denied'));
+  log.observer(decision('put', 'applied'));
+  log.observer(decision('keepLeases', 'applied'));
+  log.observer(decision('get', 'allowed'));
   expect(drain().map(({ operation }) => operation)).toEqual(operations);
 });
 
@@ -66,11 +66,11 @@ test("the refusal to use another user's lease is recorded at every level", () =>
   const bench = new AccessBench();
   bench.change(userWith('ada'), { kind: 'enable' });
   bench.as('admin', { kind: 'grantLease', leaseId: 1, ttlMs: 10_000 });
-  const options = { table: bench.machine.access, clock: { nowMs: () => 0 }, observer: log.observe };
+  const options = { table: bench.machine.access, clock: { nowMs: () => 0 }, observer: log.observer };
   const gate = new AccessGate(options as unknown as AccessGateOptions);
   for (const user of ['ada', 'admin']) {
     const command = bench.commandOf(user, { kind: 'revokeLease', leaseId: 1 }) as ClientCommand;
-    gate.writeApplied(new FakeCaller(), command, bench.one(command));
+    gate.onWriteApplied(new FakeCaller(), command, bench.one(command));
   }
   expect(drain()).toMatchObject([{ operation: 'revokeLease', code: 'DENIED' }]);
 });
@@ -85,7 +85,7 @@ test('a record names keys as data on one line, and takes nothing else from the r
     { right: 'read', start: long, end: `${long}\0` },
   ];
   const rights = { operation: 'transaction', privilege: 'user', keys };
-  log.observe(decision('', 'applied', { rights, result: { code: 'OK', revision: 7, value: 'secret' } }));
+  log.observer(decision('', 'applied', { rights, result: { code: 'OK', revision: 7, value: 'secret' } }));
   expect(drain()).toEqual([
     {
       level: 30,
@@ -114,12 +114,12 @@ test('a record names keys as data on one line, and takes nothing else from the r
 test('a stalled output loses refusals before access changes, and the loss is counted', () => {
   const { log, drain } = auditLog('denied');
   const sent = 2_000;
-  for (let count = 0; count < sent; count++) log.observe(decision('x'.repeat(500), 'denied'));
+  for (let count = 0; count < sent; count++) log.observer(decision('x'.repeat(500), 'denied'));
   const changes = Array.from({ length: 200 }, (_, at) => ({ kind: 'putUser', name: `u${at}` }));
-  log.observe({ ...change, changes });
+  log.observer({ ...change, changes });
   const records = drain();
-  expect(log.lostRecords).toBeGreaterThan(0);
-  expect(records.filter(({ outcome }) => outcome === 'denied')).toHaveLength(sent - log.lostRecords);
+  expect(log.lostRecordCount).toBeGreaterThan(0);
+  expect(records.filter(({ outcome }) => outcome === 'denied')).toHaveLength(sent - log.lostRecordCount);
   expect(records.flatMap((record) => record['changes'] ?? [])).toEqual(changes);
-  expect(records.at(-1)).toMatchObject({ event: 'auditRecordsLost', records: log.lostRecords });
+  expect(records.at(-1)).toMatchObject({ event: 'auditRecordsLost', records: log.lostRecordCount });
 });

@@ -53,7 +53,7 @@ test('only an etcd login is extended by use, and it ends an hour after its last 
   for (const minutes of [30, 29]) await pass(cluster, minutes);
   // A call would extend it again.
   const principal = { name: 'kvorum://*/user/ada', tokenId: parseTokenId(busy) };
-  expect(node.backend.classify(principal)).toBe('user');
+  expect(node.backend.classifyClient(principal)).toBe('user');
   await pass(cluster, 2);
   expect(await read(busy)).toBe(invalidToken);
 });

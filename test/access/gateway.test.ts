@@ -70,7 +70,7 @@ test('a write-only user counts no keys by reusing a sequence number', async () =
     let response: ResponseFrame | undefined;
     caller.responseHandlers.set(1, (found) => (response = found));
     const command = encodeCommand({ kind: 'client', session, operation });
-    node.request(caller, { kind: 'write', requestId: 1, timeoutMs: 1_000, command });
+    node.handleRequest(caller, { kind: 'write', requestId: 1, timeoutMs: 1_000, command });
     const found = await cluster.waitFor(() => response);
     return found.kind === 'transacted' ? found.results.map(({ count }) => count) : found;
   };

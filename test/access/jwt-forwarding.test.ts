@@ -14,7 +14,7 @@ test('a follower forwards the requests of a JWT only while it is valid', async (
     const caller = new PrincipalCaller({ name: 'kvorum://*/user/admin', tokenId: '0'.repeat(16), jwt });
     let response: ResponseFrame | undefined;
     caller.responseHandlers.set(1, (frame) => (response = frame));
-    follower.request(caller, { kind: 'members', requestId: 1, timeoutMs: 5_000 });
+    follower.handleRequest(caller, { kind: 'members', requestId: 1, timeoutMs: 5_000 });
     return cluster.waitFor(() => response);
   };
   expect(await listMembers(Number.MAX_SAFE_INTEGER)).not.toMatchObject({ kind: 'error' });

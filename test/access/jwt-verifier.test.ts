@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import { createJwtVerifier } from '../../src/server/access/jwt-verifier.js';
-import { hasJwtEnded, type Principal } from '../../src/server/api/caller.js';
+import { isJwtNoLongerValid, type Principal } from '../../src/server/api/caller.js';
 import type { JwtConfig } from '../../src/server/config/jwt.js';
 import { encodePart, JwtIssuer, jwtSettings, replaceFile, writeJwks } from './jwt-issuer.js';
 
@@ -90,10 +90,10 @@ test('a new key works at once, and removing a key ends its logins', async () => 
   const principal = (await verify(first.issue())) as Principal;
   writeJwks(jwks, first, second);
   expect(await outcome(second.issue())).toBe(orders);
-  expect(hasJwtEnded(principal, time.wallMs)).toBe(false);
+  expect(isJwtNoLongerValid(principal, time.wallMs)).toBe(false);
   writeJwks(jwks, second);
   expect(await outcome(first.issue())).toContain('no key in the JWKS file');
-  expect(hasJwtEnded(principal, time.wallMs)).toBe(true);
+  expect(isJwtNoLongerValid(principal, time.wallMs)).toBe(true);
 });
 
 test.each([

@@ -10,7 +10,7 @@ import { isolate } from '../gateway/http/caller.js';
 import { accessWorld, codeOf, nodeOf, restartBeforeEnable, type Cluster } from './world.js';
 
 async function metricsStatus(cluster: Cluster, node: ServerNode): Promise<number> {
-  const metrics = { contentType: 'text/plain', text: () => Promise.resolve('') } as Metrics;
+  const metrics = { contentType: 'text/plain', scrape: () => Promise.resolve('') } as Metrics;
   const remote = { address: '192.0.2.1', isLocal: false };
   const request = { path: '/metrics', query: '', headers: {}, body: new Uint8Array(), identity: undefined };
   const handle = createRoutes(node, metrics)['/metrics']?.GET ?? expect.fail();

@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connectError } from '../../src/client/call-errors.js';
 import type { AccessUserLimits, KvorumError } from '../../src/client/index.js';
 import { ConnectionSlots } from '../../src/gateway/etcd/auth/connection-slots.js';
-import { changesAfter } from '../../src/gateway/http/watch-queue.js';
+import { watchRequestAfter } from '../../src/gateway/http/watch-queue.js';
 import { backendOf } from '../gateway/backends.js';
 import { EtcdNode, statusOf } from '../gateway/etcd/harness.js';
 import { HttpCaller } from '../gateway/http/caller.js';
@@ -66,10 +66,10 @@ test('a stream over the limit is refused until another one closes', async () => 
   const principal = await backend.authenticate(token, '');
   const watch = async () => {
     let result: KvorumError | 'begun' | undefined;
-    const request = changesAfter([{ start: 'a/', end: 'a0' }], 0);
+    const request = watchRequestAfter([{ start: 'a/', end: 'a0' }], 0);
     const handle = backend.watch(request, principal, 1_024, {
-      events: () => (result = 'begun'),
-      end: (error) => (result = error),
+      onEvents: () => (result = 'begun'),
+      onEnd: (error) => (result = error),
     });
     await cluster.waitFor(() => result !== undefined);
     return { handle, result };
@@ -86,13 +86,13 @@ test('an etcd connection counts once for its user until it closes, and a JSON ca
   await kv.close();
   await cluster.advance(100);
   const node = new EtcdNode(cluster, 'n1');
-  const range = (connection?: ConnectionSlots) =>
-    statusOf(node.call('KV.Range', { key: 'a/1' }, { token, connection }));
+  const range = (connectionSlots?: ConnectionSlots) =>
+    statusOf(node.call('KV.Range', { key: 'a/1' }, { token, connectionSlots }));
   const [first, second] = [new ConnectionSlots(), new ConnectionSlots()];
   const refused = '8 etcdserver: too many requests';
   expect([await range(), await range(first), await range(first)]).toEqual(['OK', 'OK', 'OK']);
   expect([await range(second), await range()]).toEqual([refused, refused]);
-  await node.open('Lease.LeaseKeepAlive', { token, connection: second }).send({ ID: 1n }).take(1);
+  await node.open('Lease.LeaseKeepAlive', { token, connectionSlots: second }).send({ ID: 1n }).take(1);
   first.close();
   expect(await range(second)).toBe('OK');
 });

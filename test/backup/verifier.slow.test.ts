@@ -10,8 +10,8 @@ import { hashSavedVersion } from '../../src/kv/backup/integrity.js';
 import type { SavedPart, SavedVersion } from '../../src/kv/backup/types.js';
 import { RestoreWriter } from '../../src/kv/backup/writer.js';
 import type { ClientOperation } from '../../src/kv/commands.js';
-import { etcdLevel, currentFormatSupport } from '../../src/kv/format-level.js';
-import { ContentHash, hashHex } from '../../src/kv/state-hash.js';
+import { etcdApiLevel, currentFormatSupport } from '../../src/kv/format-level.js';
+import { ContentHash, formatHashHex } from '../../src/kv/state-hash.js';
 import { iterations } from '../iterations.js';
 import { leasedBench, save, type Saved } from '../kv/backup-source.js';
 import { FakeStore } from '../kv/fake-store.js';
@@ -59,7 +59,7 @@ function manyKeys(keys: number): Saved {
   });
   const content = new ContentHash();
   for (const version of versions.slice(keys)) content.add(...hashSavedVersion(version));
-  const contentHash = hashHex(content.high, content.low);
+  const contentHash = formatHashHex(content.high, content.low);
   const state = { ...header, revision: 2 * keys, compactedRevision: 2 * keys, contentHash };
   return { state, parts: [{ kind: 'versions', versions }] };
 }
@@ -107,7 +107,7 @@ test('backups verify after any mix of leases, skipped revisions, compactions and
   const rounds = fc.array(fc.tuple(steps, fc.nat(2), fc.boolean()), { minLength: 1, maxLength: 3 });
   const property = fc.asyncProperty(rounds, async (clusters) => {
     const bench = new Bench();
-    bench.entry({ kind: 'raiseFormat', level: etcdLevel });
+    bench.entry({ kind: 'raiseFormat', level: etcdApiLevel });
     for (const [round, [writes, collections, currentOnly]] of clusters.entries()) {
       const { store, machine } = bench;
       const session = { session: `round ${round}`, created: machine.clusterTimeMs };
@@ -116,7 +116,7 @@ test('backups verify after any mix of leases, skipped revisions, compactions and
         bench.one(command(operation(name, machine.revision), at + 1, session));
       }
       bench.write();
-      for (let left = collections; left > 0 && machine.gc.isDue; left--) {
+      for (let left = collections; left > 0 && machine.gc.isCollectionDue; left--) {
         machine.gc.readSlice((error) => expect(error).toBeUndefined());
         store.drain();
         writeTo(store, [...machine.gc.takeDeletions()]);

@@ -17,7 +17,7 @@ function setUp() {
       const timer = systemTimers.set(delayMs, callback);
       return () => systemTimers.clear(timer);
     },
-    threads: () => 2,
+    threadCount: () => 2,
   });
   const results: unknown[] = [];
   return {

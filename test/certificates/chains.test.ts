@@ -6,7 +6,7 @@ import { connect, createServer, type TLSSocket } from 'node:tls';
 import { describe, expect, test } from 'vitest';
 import type { Credentials, TlsMaterial } from '../../src/certificates/credentials.js';
 import { encodeSequence } from '../../src/certificates/der.js';
-import { extensionIds } from '../../src/certificates/x509.js';
+import { extensionOids } from '../../src/certificates/x509.js';
 import { early, expired } from './helpers.js';
 import * as pki from './pki.js';
 
@@ -153,7 +153,7 @@ describe('constraints on the certificate of a node', () => {
 
   test.each([
     ['no extended key usage', ofLeaf()],
-    ['digitalSignature and keyEncipherment', ofLeaf(bits(extensionIds.keyUsage, 0xa0))],
+    ['digitalSignature and keyEncipherment', ofLeaf(bits(extensionOids.keyUsage, 0xa0))],
     ['nsCertType for both sides', ofLeaf(bits('2.16.840.1.113730.1.1', 0xc0))],
     ['an unknown extension that is not critical', ofLeaf(unknown(false))],
     ['a path length that is just enough', below(1)],
@@ -171,7 +171,7 @@ describe('constraints on the certificate of a node', () => {
   test.each([
     ['the certificate lacks the extended key usage clientAuth', ofLeaf(usage('server'))],
     ['the certificate lacks the extended key usage serverAuth', ofLeaf(usage('client'))],
-    ['lacks the key usage digitalSignature', ofLeaf(bits(extensionIds.keyUsage, 0x20))],
+    ['lacks the key usage digitalSignature', ofLeaf(bits(extensionOids.keyUsage, 0x20))],
     ['nsCertType without "client"', ofLeaf(bits('2.16.840.1.113730.1.1', 0x40))],
     ['the certificate has a critical extension', ofLeaf(unknown(true))],
     ['its CA (CN=issuing) has a critical extension', ofCa(unknown(true))],

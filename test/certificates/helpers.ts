@@ -17,7 +17,7 @@ import {
   type SigningCa,
   type Validity,
 } from '../../src/certificates/issue.js';
-import { extensionIds, fieldTags, nameTags, rawSubject } from '../../src/certificates/x509.js';
+import { extensionOids, fieldTags, nameTags, rawSubject } from '../../src/certificates/x509.js';
 
 const dayMs = 86_400_000;
 const nowMs = Date.now();
@@ -68,8 +68,8 @@ export function foreign(commonName: string, by?: TestCa, uri?: string): TestCa {
   const subject = encodeSequence(encodeElement(derTags.set, encodeSequence(encodeObjectId('2.5.4.3'), text)));
   const [id, value] =
     uri === undefined
-      ? [extensionIds.basicConstraints, encodeElement(derTags.boolean, Buffer.of(0xff))]
-      : [extensionIds.subjectNames, encodeElement(nameTags.uri, Buffer.from(uri))];
+      ? [extensionOids.basicConstraints, encodeElement(derTags.boolean, Buffer.of(0xff))]
+      : [extensionOids.subjectNames, encodeElement(nameTags.uri, Buffer.from(uri))];
   const extension = encodeSequence(encodeObjectId(id), encodeElement(derTags.octetString, encodeSequence(value)));
   // Version, serial number, algorithm, issuer, validity, subject, key, extensions.
   const fields = inside(inside(model.raw)[0]);

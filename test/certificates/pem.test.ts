@@ -4,14 +4,14 @@ import { generateKeyPairSync } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { checkDenyList, parseDenyList } from '../../src/certificates/deny-list.js';
 import { certificateFingerprint } from '../../src/certificates/verify.js';
-import { decodeText, encodePem, readCertificates, readKey } from '../../src/certificates/pem.js';
+import { decodePemText, encodePem, readCertificates, readKey } from '../../src/certificates/pem.js';
 import { makeCa } from './pki.js';
 
 const [first, second] = [makeCa('first'), makeCa('second')];
 const bundle = first.pem + second.pem;
 const fileOf = (content: string | Uint8Array): { source: string; text: string } => ({
   source: 'file',
-  text: decodeText(Buffer.from(content)),
+  text: decodePemText(Buffer.from(content)),
 });
 const subjectsIn = (content: string | Uint8Array): string[] =>
   readCertificates(fileOf(content)).map(({ subject }) => subject);

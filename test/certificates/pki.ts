@@ -5,7 +5,7 @@ import { Credentials } from '../../src/certificates/credentials.js';
 import { encodeBitString, encodeElement, encodeObjectId, encodeSequence, derTags } from '../../src/certificates/der.js';
 import { parseIpAddress } from '../../src/certificates/hosts.js';
 import { generateKey, type Validity } from '../../src/certificates/issue.js';
-import { extensionIds, fieldTags, nameTags, purposeOids, rawSubject } from '../../src/certificates/x509.js';
+import { extensionOids, fieldTags, nameTags, purposeOids, rawSubject } from '../../src/certificates/x509.js';
 import { validity, type TestCa } from './helpers.js';
 
 export interface Issued extends TestCa {
@@ -28,14 +28,14 @@ export function extension(id: string, value: Uint8Array, isCritical = false): Ui
 }
 
 export const usage = (...names: (keyof typeof purposeOids)[]): Uint8Array =>
-  extension(extensionIds.extendedKeyUsage, encodeSequence(...names.map((name) => encodeObjectId(purposeOids[name]))));
+  extension(extensionOids.extendedKeyUsage, encodeSequence(...names.map((name) => encodeObjectId(purposeOids[name]))));
 export const bits = (id: string, byte: number): Uint8Array => extension(id, encodeBitString(Buffer.of(byte)));
 export const dns = (name: string): Uint8Array => encodeElement(nameTags.dns, Buffer.from(name));
 export const uri = (name: string): Uint8Array => encodeElement(nameTags.uri, Buffer.from(name));
 /** An address, or in a name constraint an address and its mask. */
 export const ip = (...parts: string[]): Uint8Array => encodeElement(nameTags.address, ...parts.map(parseIpAddress));
 export const altNames = (...names: Uint8Array[]): Uint8Array =>
-  extension(extensionIds.subjectNames, encodeSequence(...names));
+  extension(extensionOids.subjectNames, encodeSequence(...names));
 
 export function nameConstraints(kind: 'permitted' | 'excluded', ...bases: Uint8Array[]): Uint8Array {
   const subtrees = encodeElement(kind === 'permitted' ? 0xa0 : 0xa1, ...bases.map((base) => encodeSequence(base)));
@@ -68,7 +68,7 @@ export function certify(commonName: string, profile: Profile = {}): Issued {
 
 export function makeCa(name: string, profile: Profile & { readonly pathLength?: number } = {}): Issued {
   const limit = profile.pathLength === undefined ? [] : [encodeElement(derTags.integer, Buffer.of(profile.pathLength))];
-  const isCa = extension(extensionIds.basicConstraints, encodeSequence(yes, ...limit), true);
+  const isCa = extension(extensionOids.basicConstraints, encodeSequence(yes, ...limit), true);
   return certify(name, { ...profile, extensions: [isCa, ...(profile.extensions ?? [])] });
 }
 

@@ -22,9 +22,9 @@ function phase(node: string, state: string, from: number, to: number): NodeState
 function changed(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
   return evidence({
     faults: [],
-    phases: ['n1', 'n2', 'n3'].map((node) => phase(node, 'follower', -1, 9)),
-    leaderships: [
-      { term: 2, node: 'n1', fromNs: at(-1), toNs: at(4), lostNs: at(4.1) },
+    statePeriods: ['n1', 'n2', 'n3'].map((node) => phase(node, 'follower', -1, 9)),
+    leadershipPeriods: [
+      { term: 2, node: 'n1', fromNs: at(-1), toNs: at(4), lostAtNs: at(4.1) },
       { term: 3, node: 'n2', fromNs: at(4.5), toNs: at(9) },
     ],
     ...part,
@@ -71,16 +71,16 @@ describe('a leader change', () => {
       ...during,
     });
     // The killed node takes seconds to recover.
-    const phases = [
+    const statePeriods = [
       phase('n1', 'leader', -1, 4.1),
       phase('n1', 'follower', 4.1, 9),
       phase('n2', 'down', 0.6, 4.3),
       phase('n2', 'follower', 4.3, 9),
       phase('n3', 'follower', -1, 9),
     ];
-    expect(explainedBy({ faults: [killed, cut], phases })).toEqual([1, 2]);
+    expect(explainedBy({ faults: [killed, cut], statePeriods })).toEqual([1, 2]);
     expect(explainedBy({ faults: [killed, cut] })).toEqual([]);
-    expect(explainedBy({ faults: [killed], phases })).toEqual([]);
+    expect(explainedBy({ faults: [killed], statePeriods })).toEqual([]);
   });
 
   test("without an explaining fault shows the old leader's warning, or that it did not respond", () => {
@@ -91,23 +91,23 @@ describe('a leader change', () => {
       { node: 'n1', message, fromNs: at(2), toNs: at(4) },
     ];
     expect(reason({ warnings })).toBe(`no fault was active on n1; n1 reported: ${message}`);
-    const phases = [phase('n1', 'leader', -1, 2.9), phase('n1', 'down', 2.9, 4), phase('n2', 'follower', -1, 9)];
-    expect(reason({ phases })).toMatch(/it did not respond for 1\.1 s, which suggests an overloaded machine$/);
+    const statePeriods = [phase('n1', 'leader', -1, 2.9), phase('n1', 'down', 2.9, 4), phase('n2', 'follower', -1, 9)];
+    expect(reason({ statePeriods })).toMatch(/it did not respond for 1\.1 s, which suggests an overloaded machine$/);
     expect(reason({})).toMatch(/it reported no warning$/);
   });
 });
 
 test('a leadership between two polls is recorded with its end', () => {
   const observer = new ClusterObserver([], undefined, new RunClock());
-  observer.leaderChanged('n1', 'n1', 2);
-  observer.leaderChanged('n2', 'n1', 2);
-  expect(observer.leaderships).toMatchObject([{ node: 'n1', term: 2 }]);
-  expect(observer.leaderships[0]?.lostNs).toBeUndefined();
-  observer.leaderChanged('n1', undefined, 3);
-  observer.leaderChanged('n2', 'n2', 3);
-  expect(observer.leaderships).toMatchObject([{ node: 'n1' }, { node: 'n2', term: 3 }]);
-  expect(observer.leaderships[0]?.lostNs).toBeGreaterThan(0);
-  observer.leaderChanged('n3', 'n3', 3);
+  observer.onLeaderChanged('n1', 'n1', 2);
+  observer.onLeaderChanged('n2', 'n1', 2);
+  expect(observer.leadershipPeriods).toMatchObject([{ node: 'n1', term: 2 }]);
+  expect(observer.leadershipPeriods[0]?.lostAtNs).toBeUndefined();
+  observer.onLeaderChanged('n1', undefined, 3);
+  observer.onLeaderChanged('n2', 'n2', 3);
+  expect(observer.leadershipPeriods).toMatchObject([{ node: 'n1' }, { node: 'n2', term: 3 }]);
+  expect(observer.leadershipPeriods[0]?.lostAtNs).toBeGreaterThan(0);
+  observer.onLeaderChanged('n3', 'n3', 3);
   expect(observer.problems).toEqual(['n2 and n3 both lead in term 3']);
 });
 
@@ -119,7 +119,7 @@ describe('a period without a leader', () => {
 
   test('is explained by the faults that prevented a quorum', () => {
     const down = fault({ kind: 'pause', nodes: ['n1', 'n2'], fromNs: at(1), toNs: at(5.5) });
-    const { gaps, ledShare } = analyzeLeadership(changed({ leaderships: lateLeader, faults: [down] }));
+    const { gaps, ledShare } = analyzeLeadership(changed({ leadershipPeriods: lateLeader, faults: [down] }));
     expect(ledShare).toBeCloseTo(3 / 8);
     expect(gaps).toHaveLength(1);
     expect(gaps[0]?.reason).toBe('no quorum was possible: fault 1 (pause: n1, n2)');
@@ -132,7 +132,7 @@ describe('a period without a leader', () => {
       { node: 'n3', message: 'the disk is slow', fromNs: at(1), toNs: at(1.2) },
       { node: 'n2', message, fromNs: at(1.2), toNs: at(6) },
     ];
-    const part = { leaderships: lateLeader, faults: [killed], warnings };
+    const part = { leadershipPeriods: lateLeader, faults: [killed], warnings };
     expect(analyzeLeadership(changed(part)).gaps.map(({ reason }) => reason)).toEqual([
       `the leader was lost: fault 1 (kill: n1); n2 reported: ${message}`,
     ]);
@@ -159,9 +159,9 @@ describe('coverage', () => {
   });
 
   test('names nodes that no fault hit, and nodes that were unresponsive without a fault', () => {
-    const phases = [phase('n1', 'leader', -1, 9), phase('n2', 'follower', -1, 9), phase('n3', 'down', 2, 5)];
+    const statePeriods = [phase('n1', 'leader', -1, 9), phase('n2', 'follower', -1, 9), phase('n3', 'down', 2, 5)];
     const faults = [fault({ kind: 'kill', nodes: ['n2'] })];
-    const message = computeCoverage(evidence({ phases, faults })).nodes.map((node) => node.words);
+    const message = computeCoverage(evidence({ statePeriods, faults })).nodes.map((node) => node.words);
     expect(message).toEqual([
       'none of 1 fault hit this node (targets are chosen at random)',
       '',
@@ -176,7 +176,7 @@ test('counts writes that succeeded across a leader change', () => {
   // The next leader starts at 4.5 s.
   const operations = [put(100, 50), put(4_000, 400), put(4_400, 300), put(4_499, 2), put(4_600, 900)];
   expect(computeStats(changed({ operations })).carriedOver).toBe(2);
-  expect(computeStats(changed({ operations, leaderships: [] })).carriedOver).toBe(0);
+  expect(computeStats(changed({ operations, leadershipPeriods: [] })).carriedOver).toBe(0);
 });
 
 test('node labels are short and distinct', () => {

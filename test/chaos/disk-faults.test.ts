@@ -9,13 +9,13 @@ import { afterEach, describe, expect, test } from 'vitest';
 import type { Disk, DiskFile } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
-import { heldSyncsMarker, syncOffsetsName, withSyncTracking } from '../../src/storage/disk/sync-tracking.js';
+import { blockSyncsMarker, syncOffsetsName, withSyncTracking } from '../../src/storage/disk/sync-tracking.js';
 import {
   corruptLog,
   setSyncsBlocked,
   corruptTable,
   setDiskFull,
-  tearTail,
+  tearWalTail,
 } from '../../src/chaos/faults/disk-faults.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { aWhile } from '../waiting.js';
@@ -139,7 +139,7 @@ describe('sync notes', () => {
     setSyncsBlocked(world, false);
     await synced;
     expect(noteOf(world, 'wal/a.wal')).toEqual([10, 10]);
-    expect(existsSync(join(world.syncLogDirectory, heldSyncsMarker))).toBe(false);
+    expect(existsSync(join(world.syncLogDirectory, blockSyncsMarker))).toBe(false);
     file.closeSync();
   });
 });
@@ -189,7 +189,7 @@ describe('disk faults', () => {
     fc.assert(
       fc.property(seeds, fc.nat(60_000), fc.nat(60_000), (seed, synced, unsynced) => {
         const { world, path, before } = prepare(4_097 + synced, 4_097 + synced + unsynced);
-        const message = tearTail(world, new Prng(seed));
+        const message = tearWalTail(world, new Prng(seed));
         const after = readFileSync(path);
         expect(after.length).toBe(before.length);
         expect(after.subarray(0, 4_097 + synced).equals(before.subarray(0, 4_097 + synced))).toBe(true);
@@ -224,13 +224,13 @@ describe('disk faults', () => {
     const { world, path, before } = prepare(50_000, 50_100);
     const current = { formatVersion: 1, store: 'db', log: 'wal-2', catchingUp: false };
     writeFileSync(join(world.dataDirectory, 'current.json'), JSON.stringify(current));
-    expect(tearTail(world, new Prng(1))).toBeUndefined();
+    expect(tearWalTail(world, new Prng(1))).toBeUndefined();
     expect(corruptLog(world, new Prng(1))).toBeUndefined();
     expect(readFileSync(path).equals(before)).toBe(true);
     const small = prepare(5_000, 5_000);
     expect(corruptLog(small.world, new Prng(1))).toBeUndefined();
     truncateSync(small.path, 0);
-    expect(tearTail(small.world, new Prng(1))).toBeUndefined();
+    expect(tearWalTail(small.world, new Prng(1))).toBeUndefined();
   });
 
   test('rot flips one bit of one table', () => {

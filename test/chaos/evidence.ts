@@ -107,15 +107,15 @@ export function evidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
   const at = (seconds: number): number => loadFromNs + seconds * second;
   return {
     plan: makePlan({ seed: 7, nodes: 3, durationMs: 8_000, faults: ['kill', 'split'] }),
-    clients: 2,
-    keys: 1,
+    clientCount: 2,
+    keyCount: 1,
     repeatCommand: 'kvorum chaos --seed 7 --nodes 3 --seconds 8 --clients 2 --keys 1',
     operations: validOperations(),
     orders: soundOrders,
     watcherRecords: soundWatched,
     lockRecords: validLockRecords,
     leaseRecords: validLeaseRecords,
-    leasedKeysLeft: [],
+    unexpiredLeaseKeys: [],
     finalInventory: { ...fullShelves, ids: [] },
     faults: [
       fault(),
@@ -140,7 +140,7 @@ export function evidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
         toNs: at(5),
       }),
     ],
-    phases: [
+    statePeriods: [
       { node: 'n1', state: 'leader', term: 2, fromNs: at(-1), toNs: at(1) },
       { node: 'n1', state: 'down', term: 0, fromNs: at(1), toNs: at(3) },
       { node: 'n1', state: 'recovering', term: 3, fromNs: at(3), toNs: at(4) },
@@ -149,18 +149,18 @@ export function evidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
       { node: 'n2', state: 'leader', term: 3, fromNs: at(1.5), toNs: at(9) },
       { node: 'n3', state: 'follower', term: 2, fromNs: at(-1), toNs: at(9) },
     ],
-    leaderships: [
+    leadershipPeriods: [
       { term: 2, node: 'n1', fromNs: at(-1), toNs: at(1) },
       { term: 3, node: 'n2', fromNs: at(1.5), toNs: at(9) },
     ],
     warnings: [],
-    problems: [],
-    exits: [],
+    observerProblems: [],
+    unexpectedExits: [],
     detectedCorruptions: [],
     convergence: { kind: 'converged', afterMs: 320 },
     finalRevision: 8,
-    unreadKeys: [],
-    interrupted: false,
+    unreadableKeys: [],
+    isInterrupted: false,
     loadFromNs,
     loadToNs: at(8),
     endNs: at(9.1),

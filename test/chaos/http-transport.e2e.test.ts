@@ -8,9 +8,9 @@ import type { AddressInfo } from 'node:net';
 import { dirname } from 'node:path';
 import type { TLSSocket } from 'node:tls';
 import { afterEach, expect, test } from 'vitest';
-import { identityFiles } from '../../src/certificates/file-names.js';
+import { identityFilePaths } from '../../src/certificates/file-names.js';
 import { HttpTransport } from '../../src/chaos/load/http-transport.js';
-import { localCertificates } from '../../src/cli/certificates/local.js';
+import { ensureLocalCertificates } from '../../src/cli/certificates/local.js';
 import { renewCertificates } from '../../src/cli/certificates/renewal.js';
 import { cleanUpAll, onCleanup, temporaryDirectory } from '../e2e/processes.js';
 import { waitTimeoutMs } from '../waiting.js';
@@ -18,9 +18,9 @@ import { waitTimeoutMs } from '../waiting.js';
 afterEach(cleanUpAll);
 
 test('a refused certificate is read again, and a lasting refusal is returned', async () => {
-  const { client } = localCertificates(temporaryDirectory(), ['n1']);
+  const { client } = ensureLocalCertificates(temporaryDirectory(), ['n1']);
   const directory = dirname(client.ca);
-  const node = identityFiles(directory, { kind: 'node', name: 'n1' });
+  const node = identityFilePaths(directory, { kind: 'node', name: 'n1' });
   const [ca, cert, key] = [client.ca, node.certificate, node.key].map((path) => readFileSync(path));
   let refusesAll = false;
   const server = createServer({ ca, cert, key, requestCert: true }, ({ socket }, response) => {
@@ -37,7 +37,7 @@ test('a refused certificate is read again, and a lasting refusal is returned', a
     transport.send(0, { method: 'GET', query: '', headers: {}, body: undefined, timeoutMs: waitTimeoutMs });
 
   expect(await send()).toMatchObject({ status: 200 });
-  renewCertificates(directory, { names: [], isAll: true }, Date.now());
+  renewCertificates(directory, { names: [], renewsAll: true }, Date.now());
   expect(await send()).toMatchObject({ status: 200 });
   refusesAll = true;
   expect(await send()).toMatchObject({ status: 403 });

@@ -32,10 +32,10 @@ describe('the lock check', () => {
   it('accepts holders that do not overlap and write only while they hold the lock', () => {
     expect(checkLockRecords(sound)).toEqual({
       problems: [],
-      acquisitions: 2,
-      elections: 0,
-      writes: 2,
-      rejectedWrites: 1,
+      acquisitionCount: 2,
+      electionCount: 0,
+      writeCount: 2,
+      rejectedWriteCount: 1,
     });
     expect(lockRevisionBounds(sound)).toEqual({ min: 5, max: 11 });
   });
@@ -43,7 +43,7 @@ describe('the lock check', () => {
   it('checks elected leaders together with lock holders', () => {
     const term = { ...held('c', 15, 250, 400), isElected: true };
     expect(checkLockRecords([...sound, term])).toMatchObject({
-      elections: 1,
+      electionCount: 1,
       problems: [expect.stringMatching(/^c acquired/)],
     });
   });

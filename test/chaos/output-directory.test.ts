@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { exitCodeFor } from '../../src/cli/commands/chaos.js';
+import { verdictToExitCode } from '../../src/cli/commands/chaos.js';
 import { ChaosOutput } from '../../src/cli/commands/chaos-output.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { evaluateRun } from '../../src/chaos/verdict.js';
@@ -37,10 +37,10 @@ describe('the output directory of a run', () => {
       .trimEnd()
       .split('\n');
     expect(lines).toHaveLength(validOperations().length);
-    expect(exitCodeFor(verdict, true, false)).toBe(exitCodes.ok);
+    expect(verdictToExitCode(verdict, true, false)).toBe(exitCodes.ok);
     // Nine operations are too few for eight seconds.
-    expect(exitCodeFor(verdict, true, true)).toBe(exitCodes.failure);
-    expect(exitCodeFor(evaluateRun(busyEvidence()), true, true)).toBe(exitCodes.ok);
+    expect(verdictToExitCode(verdict, true, true)).toBe(exitCodes.failure);
+    expect(verdictToExitCode(evaluateRun(busyEvidence()), true, true)).toBe(exitCodes.ok);
   });
 
   test('is rejected if its path is a file or it is not empty', () => {
@@ -56,7 +56,7 @@ describe('the output directory of a run', () => {
     );
     const seen = evidence({ operations: many });
     const directory = new ChaosOutput(join(root, 'out'), plan, () => undefined);
-    const lines = directory.summary(seen, evaluateRun(seen)).join('\n');
+    const lines = directory.summaryLines(seen, evaluateRun(seen)).join('\n');
     expect(lines).toContain('3,282 operations through');
     expect(lines).toContain('acknowledged: 3,282 get; 0 conflicts, 0 of unknown outcome');
   });
@@ -64,7 +64,7 @@ describe('the output directory of a run', () => {
   test('reports coverage and names each leader change that no fault explains', () => {
     const directory = new ChaosOutput(join(root, 'out'), plan, () => undefined);
     const linesOf = (seen: ReturnType<typeof evidence>): string =>
-      directory.summary(seen, evaluateRun(seen)).join('\n');
+      directory.summaryLines(seen, evaluateRun(seen)).join('\n');
     const lines = linesOf(busyEvidence());
     expect(lines).toMatch(
       /^Every guarantee held: .*\nCoverage is sufficient: 44 writes and 42 reads acknowledged, 1 leader/,
@@ -88,16 +88,16 @@ describe.runIf(existsSync('/dev/full'))('on a full disk', () => {
       symlinkSync('/dev/full', join(path, name));
     directory.addOperations(validOperations());
     await until(() => onIncomplete.mock.calls.length > 0, 'the first word about it');
-    expect(directory.incomplete).toMatch(/^ENOSPC/);
+    expect(directory.incompleteMessage).toMatch(/^ENOSPC/);
     directory.addOperations(validOperations());
-    const cutShort = evidence({ interrupted: true });
+    const cutShort = evidence({ isInterrupted: true });
     const verdict = evaluateRun(cutShort);
     const file = await directory.finish(cutShort, verdict);
-    expect(file).toMatchObject({ verdict: 'interrupted', incomplete: directory.incomplete });
-    expect(directory.summary(cutShort, verdict).join('\n')).toMatch(/the files in .* are not complete: ENOSPC/);
+    expect(file).toMatchObject({ verdict: 'interrupted', incomplete: directory.incompleteMessage });
+    expect(directory.summaryLines(cutShort, verdict).join('\n')).toMatch(/the files in .* are not complete: ENOSPC/);
     expect(onIncomplete).toHaveBeenCalledTimes(1);
-    expect(exitCodeFor(verdict, false, false)).toBe(exitCodes.failure);
+    expect(verdictToExitCode(verdict, false, false)).toBe(exitCodes.failure);
     const violated = evaluateRun(evidence({ operations: staleOperations() }));
-    expect(exitCodeFor(violated, false, false)).toBe(exitCodes.safety);
+    expect(verdictToExitCode(violated, false, false)).toBe(exitCodes.safety);
   });
 });

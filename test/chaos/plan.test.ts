@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { planNetworkFault, type NetworkFault } from '../../src/chaos/faults/network-faults.js';
-import { defaultFaults, faultKinds, faultNames, clusterLossFaults, makePlan } from '../../src/chaos/plan.js';
+import { defaultFaults, faultSpecByName, faultNames, clusterLossFaults, makePlan } from '../../src/chaos/plan.js';
 
 const seeds = fc.integer({ min: 0, max: 2 ** 32 - 1 });
 const someFaults = fc.subarray([...faultNames], { minLength: 1 });
@@ -38,7 +38,7 @@ describe('a plan', () => {
           expect(fault.atMs).toBeGreaterThanOrEqual(before);
           expect(fault.durationMs).toBeGreaterThanOrEqual(0);
           expect(fault.atMs + fault.durationMs).toBeLessThanOrEqual(durationMs - 1_000);
-          expect(faultKinds[fault.kind].scopes as readonly string[]).toContain(fault.scope);
+          expect(faultSpecByName[fault.kind].scopes as readonly string[]).toContain(fault.scope);
           before = fault.atMs;
         });
       }),
@@ -68,8 +68,8 @@ describe('a network fault', () => {
         const nodes = Array.from({ length: size }, (_, index) => `n${index + 1}`);
         const victim = nodes[pick % size] ?? 'n1';
         const prng = new Prng(seed);
-        const { rule, description: message } = planNetworkFault(kind, { nodes, clients, victims: [victim], prng });
-        const cut = (from: string, to: string): boolean => rule.flow?.(from, to)?.mode === 'hold';
+        const { rule, description: message } = planNetworkFault(kind, { nodes, clients, targetNodes: [victim], prng });
+        const cut = (from: string, to: string): boolean => rule.trafficShape?.(from, to)?.mode === 'hold';
         const pairs = nodes.flatMap((from) => nodes.filter((to) => to !== from).map((to) => [from, to] as const));
         expect(message.length).toBeGreaterThan(5);
         for (const [from, to] of pairs) {
@@ -77,8 +77,8 @@ describe('a network fault', () => {
           if (kind === 'isolate' || kind === 'flapping') expect(cut(from, to)).toBe(touched);
           if (kind === 'one-way' && cut(from, to)) expect(touched && !cut(to, from)).toBe(true);
           if (kind === 'split') expect(cut(from, to)).toBe(cut(to, from));
-          if (kind === 'clients') expect(rule.flow?.(from, to)).toBeUndefined();
-          if (kind === 'drop' && from !== victim) expect(rule.flow?.(from, to)).toBeUndefined();
+          if (kind === 'clients') expect(rule.trafficShape?.(from, to)).toBeUndefined();
+          if (kind === 'drop' && from !== victim) expect(rule.trafficShape?.(from, to)).toBeUndefined();
         }
         const cuts = pairs.filter(([from, to]) => cut(from, to)).length;
         if (kind === 'one-way') expect(cuts).toBe(size - 1);
@@ -87,7 +87,7 @@ describe('a network fault', () => {
         if (kind === 'split') expect(cuts).toBeGreaterThanOrEqual(2 * (size - 1));
         const all = [...nodes, ...clients];
         const touches = all.some((from) =>
-          all.some((to) => rule.flow?.(from, to) !== undefined || rule.refuses?.(from, to) === true),
+          all.some((to) => rule.trafficShape?.(from, to) !== undefined || rule.refusesConnection?.(from, to) === true),
         );
         expect(touches).toBe(true);
       }),

@@ -10,7 +10,7 @@ import type { ProgramProcess, ProgramRecord } from '../../src/chaos/programs.js'
 import { renderReport } from '../../src/chaos/report/report.js';
 import { evaluateRun } from '../../src/chaos/verdict.js';
 import { formatRepeatCommand } from '../../src/cli/commands/chaos-settings.js';
-import { exitCodeFor } from '../../src/cli/commands/chaos.js';
+import { verdictToExitCode } from '../../src/cli/commands/chaos.js';
 import { ClusterView } from '../../src/server/cluster/cluster-view.js';
 import { busyEvidence, evidence, loadFromNs, staleOperations } from './evidence.js';
 
@@ -18,7 +18,7 @@ function program(role: ProgramRecord['role'], outcomes: ProgramProcess['outcome'
   const span = { fromNs: loadFromNs, toNs: loadFromNs + 5e9 };
   const processes = outcomes.map((outcome) => ({ ...span, outcome, description: `has ${outcome}` }));
   const lines = [{ atNs: loadFromNs + 1.5e9, text }];
-  return { id: role, role, commandLine: `run-${role} ${text}`, processes, lines, omittedLines: 0 };
+  return { id: role, role, commandLine: `run-${role} ${text}`, processes, lines, omittedLineCount: 0 };
 }
 
 describe('the verdict on programs', () => {
@@ -30,20 +30,20 @@ describe('the verdict on programs', () => {
     [[program('command', ['stopped']), program('check', [])], 1, 'Inconclusive'],
   ])('case %# has its exit code and summary', (programs, code, words) => {
     const verdict = evaluateRun(busyEvidence({ programs }));
-    expect(verdict.words).toContain(words);
-    expect(exitCodeFor(verdict, true, false)).toBe(code);
+    expect(verdict.summary).toContain(words);
+    expect(verdictToExitCode(verdict, true, false)).toBe(code);
   });
 
   test('a violation by kvorum takes precedence over a failed program', () => {
     const verdict = evaluateRun(evidence({ operations: staleOperations(), programs: [program('check', ['failed'])] }));
-    expect(exitCodeFor(verdict, true, false)).toBe(10);
+    expect(verdictToExitCode(verdict, true, false)).toBe(10);
   });
 
   test('a command that exits before the first fault has too little coverage', () => {
     const early = { faults: [], loadToNs: loadFromNs + 1e8, programs: [program('command', ['succeeded'])] };
-    const { tested } = evaluateRun(busyEvidence(early));
-    expect(tested.isEnough).toBe(false);
-    expect(tested.words).toContain('The faults end when the command exits');
+    const { coverage } = evaluateRun(busyEvidence(early));
+    expect(coverage.isEnough).toBe(false);
+    expect(coverage.words).toContain('The faults end when the command exits');
   });
 });
 
@@ -87,7 +87,7 @@ test('the repeat command has everything that determines the plan, quoted for a s
   const settings = { seed: 7, seconds: 20, nodes: 5, clients: 2, keys: 1 };
   const start = 'kvorum chaos --seed 7 --nodes 5 --seconds 20 --clients 2 --keys 1';
   expect(formatRepeatCommand({ ...settings, faults: defaultFaults })).toBe(start);
-  const programs = { command: ['echo', "it's", ''], apps: ['a $B'], check: 'c', timeoutMs: 5_000 };
+  const programs = { command: ['echo', "it's", ''], appCommands: ['a $B'], checkCommand: 'c', timeoutMs: 5_000 };
   expect(formatRepeatCommand({ ...settings, faults: ['app-kill', 'kill'], tls: true, programs })).toBe(
     `${start} --faults app-kill,kill --tls --app 'a $B' --check c --command-timeout 5000ms -- echo 'it'\\''s' ''`,
   );
@@ -97,7 +97,7 @@ test('a node advertises only proxies, also for a replacement member', () => {
   const members = ['n1', 'n2.1f0c77ab'].map((nodeId, index) => ({ nodeId, address: `node:${index + 1}` }));
   const view = new ClusterView('n1', members, 'n1', new Map(Object.entries({ n1: 'proxy:1', n2: 'proxy:2' })));
   expect(view.servingMembers.map(({ address }) => address)).toEqual(['proxy:1', 'proxy:2']);
-  expect(view.others.map(({ address }) => address)).toEqual(['node:2']);
+  expect(view.otherMembers.map(({ address }) => address)).toEqual(['node:2']);
 });
 
 test("a failure quotes the error line of Node's crash, not its version", () => {

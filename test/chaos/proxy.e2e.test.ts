@@ -182,7 +182,7 @@ describe('a proxy', () => {
     proxy.resetAll();
     await until(() => old.closed, 'the reset');
     expect(old.error).toBe('ECONNRESET');
-    expect(proxy.openConnections).toBe(0);
+    expect(proxy.openConnectionCount).toBe(0);
   });
 
   test('resets the connection when the node is unreachable', async () => {
@@ -204,18 +204,18 @@ describe('links', () => {
     cleanups.push(() => links.close());
     const portOf = (from: string): number => Number(links.addressSeenBy(from, 'n1').split(':')[1]);
     const [first, second] = [new Dialer(portOf('c1')), new Dialer(portOf('c2'))];
-    const cut = { flow: (from: string) => (from === 'c1' ? ({ mode: 'hold' } as const) : undefined) };
-    const slow = { flow: () => ({ delayMs: 1 }) };
-    links.add(cut);
-    links.add(slow);
+    const cut = { trafficShape: (from: string) => (from === 'c1' ? ({ mode: 'hold' } as const) : undefined) };
+    const slow = { trafficShape: () => ({ delayMs: 1 }) };
+    links.addRule(cut);
+    links.addRule(slow);
     first.socket.write('x');
     second.socket.write('y');
     await until(() => second.text === 'y', 'the free link');
     expect(first.text).toBe('');
-    links.remove(slow);
+    links.removeRule(slow);
     await aWhile();
     expect(first.text).toBe('');
-    links.remove(cut);
+    links.removeRule(cut);
     await until(() => first.text === 'x', 'the link that was cut');
     expect(() => links.addressSeenBy('c1', 'n2')).toThrow('no proxy from c1 to n2');
   });
@@ -232,14 +232,14 @@ test('an advertised proxy has the faults of every program', async () => {
     dialer.socket.write('x');
     return dialer;
   };
-  links.add({ flow: (_from, to) => (to === 'app2' ? { mode: 'hold' } : undefined) });
+  links.addRule({ trafficShape: (_from, to) => (to === 'app2' ? { mode: 'hold' } : undefined) });
   const [advertised, unaffected] = [send(sharedProgramDialerId), send('app1')];
   await until(() => unaffected.received.length === 1, 'the echo for app1');
   await aWhile();
   expect(advertised.received).toHaveLength(0);
   links.heal();
   await until(() => advertised.received.length === 1, 'the held echo');
-  links.add({ refuses: (from) => from === 'app2' });
+  links.addRule({ refusesConnection: (from) => from === 'app2' });
   const refused = send(sharedProgramDialerId);
   await until(() => refused.closed, 'a reset');
 });

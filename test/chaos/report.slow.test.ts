@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { escapeHtml, toScriptSafeJson } from '../../src/chaos/report/html.js';
 import { formatDuration, formatNumber } from '../../src/chaos/format.js';
 import { renderReport } from '../../src/chaos/report/report.js';
-import { samplingNote, timelineData } from '../../src/chaos/report/data.js';
+import { describeSampling, buildTimelineData } from '../../src/chaos/report/data.js';
 import type { TimelineData } from '../../src/chaos/report/timeline-format.js';
 import type { ChaosEvidence } from '../../src/chaos/run.js';
 import { evaluateRun } from '../../src/chaos/verdict.js';
@@ -99,16 +99,16 @@ describe('the report', () => {
       lockRecords: [],
       leaseRecords: [],
       faults: [],
-      phases: [],
-      leaderships: [],
+      statePeriods: [],
+      leadershipPeriods: [],
       finalRevision: 0,
     };
-    expect(report({ ...empty, interrupted: true, convergence: { kind: 'skipped' } })).toContain('Cut short');
+    expect(report({ ...empty, isInterrupted: true, convergence: { kind: 'skipped' } })).toContain('Cut short');
     expect(report({ convergence: { kind: 'not', reason: 'no leader' } })).toContain('did not converge');
   });
 
   test('encodes every operation with its time in the timeline', () => {
-    const data = timelineData(evidence(), new Set());
+    const data = buildTimelineData(evidence(), new Set());
     expect(data.clients).toEqual(['c1.1', 'c1.2', 'final']);
     expect(data.keys).toEqual(['1']);
     expect([data.oneIn, data.othersOneIn]).toEqual([1, 1]);
@@ -137,11 +137,11 @@ describe('a timeline with too many operations', () => {
     );
     operations.sort((a, b) => a.call - b.call);
     const proof = new Set([3, 7, 11].map((place) => operations[place] as (typeof operations)[0]));
-    const data = timelineData(evidence({ operations }), proof);
+    const data = buildTimelineData(evidence({ operations }), proof);
     const lane = decode(data).flat();
     const shown = [0, 1, 2].map((status) => lane.filter(([, , flags = 0]) => ((flags >> 3) & 7) === status));
     const proven = lane.filter(([, , flags = 0]) => (flags & 64) !== 0);
-    return { data, note: samplingNote(data), shown: shown.map(({ length }) => length), proven, lane };
+    return { data, note: describeSampling(data), shown: shown.map(({ length }) => length), proven, lane };
   };
 
   test('samples successful operations first', () => {

@@ -16,17 +16,17 @@ export const hostile = `"><img src=x onerror="${script}"></script><script>${scri
 /** A run that uses `text` for every untrusted string. Node names get distinct suffixes. */
 export function runWithText(text: string): Partial<ChaosEvidence> {
   const node = (id: string): string => `${text}${id}`;
-  const { phases, leaderships, faults } = evidence();
+  const { statePeriods, leadershipPeriods, faults } = evidence();
   const put = operation('c1.1', { op: 'put', k: text, v: text }, 7_100, 5, { st: 'ok', rev: 5 });
   const get = operation('c1.2', { op: 'get', k: text }, 7_200, 5, { st: 'ok', v: null, ver: 0 });
   return {
     operations: [...staleOperations(), put, get],
-    phases: phases.map((phase) => ({ ...phase, node: node(phase.node), state: text })),
-    leaderships: leaderships.map((led) => ({ ...led, node: node(led.node) })),
+    statePeriods: statePeriods.map((phase) => ({ ...phase, node: node(phase.node), state: text })),
+    leadershipPeriods: leadershipPeriods.map((led) => ({ ...led, node: node(led.node) })),
     faults: faults.map((one) => ({ ...one, nodes: one.nodes.map(node), pairs: [], words: text })),
     warnings: [{ node: node('n1'), message: text, fromNs: loadFromNs, toNs: loadFromNs + 2e9 }],
-    problems: [text],
-    exits: [{ nodeId: node('n1'), exitDescription: text, lastLine: text }],
+    observerProblems: [text],
+    unexpectedExits: [{ nodeId: node('n1'), exitDescription: text, lastLogLine: text }],
     convergence: { kind: 'not', reason: text },
     loadFailure: text,
   };

@@ -9,7 +9,7 @@ import type { HistoryOperation } from '../../src/sim/history/file.js';
 import { evidence, key, loadFromNs, operation } from './evidence.js';
 
 const raised = 2 ** 32 + 1_900_000_000 * 2 ** 20;
-const loss = { revision: 2, lostNs: loadFromNs + 4_000 * 1e6 };
+const loss = { backupRevision: 2, lostAtNs: loadFromNs + 4_000 * 1e6 };
 
 /** The backup ends at revision 2, and the cluster is lost at 4,000 ms. */
 const beforeLoss: readonly HistoryOperation[] = [
@@ -39,7 +39,7 @@ const secondLife: readonly HistoryOperation[] = [
 /** The result of the `restored` check for these operations after the restore. */
 function restored(second: readonly HistoryOperation[], part: object = {}): readonly [string, string] {
   const operations = [...beforeLoss, ...second];
-  const given = { operations, loss, finalRevision: undefined, watcherRecords: [], ...part };
+  const given = { operations, clusterLoss: loss, finalRevision: undefined, watcherRecords: [], ...part };
   const { checks } = evaluateRun(evidence(given));
   const found = checks.find(({ name }) => name === 'restored');
   const others = checks.filter(({ name, result }) => name !== 'restored' && result === 'violated');
@@ -95,7 +95,7 @@ describe('the restore check', () => {
   test('still checks the history before the loss', () => {
     const stale = operation('b', { op: 'get', k: key }, 650, 10, { st: 'ok', v: '1', mod: 1, ver: 1 });
     const operations = [...beforeLoss, stale, ...secondLife];
-    const { checks } = evaluateRun(evidence({ operations, loss, watcherRecords: [] }));
+    const { checks } = evaluateRun(evidence({ operations, clusterLoss: loss, watcherRecords: [] }));
     const broken = checks.filter(({ result }) => result === 'violated').map(({ name }) => name);
     expect(broken).toContain('linearizable');
   });
@@ -105,7 +105,7 @@ describe('the restore check', () => {
     const orders = [
       { ...order, id: 'early', call: 100, ret: 200 },
       { ...order, id: 'late', call: 300, ret: 500 },
-      { ...order, id: 'later', call: loss.lostNs + 1, ret: loss.lostNs + 2 },
+      { ...order, id: 'later', call: loss.lostAtNs + 1, ret: loss.lostAtNs + 2 },
     ];
     expect(markUncertainOrders(orders, loss, 400).map(({ out }) => out)).toEqual(['done', 'unknown', 'done']);
   });

@@ -1,7 +1,7 @@
 // The transaction with which the shop workload of a chaos run orders an item.
 
 import { expect, test } from 'vitest';
-import { orderInScope } from '../../src/chaos/load/shop.js';
+import { placeOrderInTransaction } from '../../src/chaos/load/shop.js';
 import type { TransactionScope } from '../../src/client/index.js';
 
 type Transaction = (scope: TransactionScope) => Promise<unknown>;
@@ -25,6 +25,7 @@ test.each([
   [1, ['get stock/book', 'put stock/book 0', 'put orders/7 book']],
   [20, ['get stock/book', 'put stock/book 19', 'put orders/7 book']],
 ])('with %i books left, an order writes only if the book is in stock', async (left, steps) => {
-  const ofShop: Transaction = (scope) => orderInScope(scope, { stock: 'stock/book', order: 'orders/7' }, 'book');
+  const ofShop: Transaction = (scope) =>
+    placeOrderInTransaction(scope, { stock: 'stock/book', order: 'orders/7' }, 'book');
   expect(await stepsOf(ofShop, left)).toEqual(steps);
 });

@@ -17,9 +17,9 @@ const family = 'sleep 600 & echo $!; (setsid sleep 600 & echo $!); setsid env -i
 function start(settings: Partial<ProgramSettings>) {
   const lines: string[] = [];
   const programs = new UserPrograms({
-    settings: { command: [], apps: [], check: undefined, timeoutMs: waitTimeoutMs, ...settings },
+    settings: { command: [], appCommands: [], checkCommand: undefined, timeoutMs: waitTimeoutMs, ...settings },
     logDirectory: join(temporaryDirectory(), 'logs'),
-    environmentFor: () => process.env,
+    buildEnvironment: () => process.env,
     onOutput: (_id, line) => lines.push(line),
     onFailure: () => undefined,
     onLogError: () => undefined,
@@ -44,7 +44,7 @@ function start(settings: Partial<ProgramSettings>) {
 const isPaused = (pid: number): boolean => /\) T /.test(readProcFile(pid, 'stat') ?? '');
 
 test('a fault on a service reaches all its processes, and the end of the run leaves none, even if paused', async () => {
-  const { programs, untilFamily, finish } = start({ apps: [family] });
+  const { programs, untilFamily, finish } = start({ appCommands: [family] });
   const first = await untilFamily();
   await programs.stopApp('app1', 'SIGKILL');
   expect(first.filter(processRuns)).toEqual([]);
@@ -58,7 +58,7 @@ test('a fault on a service reaches all its processes, and the end of the run lea
 });
 
 test('a command that hangs fails with all its processes ended, and the check is not run', async () => {
-  const { untilFamily, finish } = start({ command: ['sh', '-c', family], check: 'true', timeoutMs: 1 });
+  const { untilFamily, finish } = start({ command: ['sh', '-c', family], checkCommand: 'true', timeoutMs: 1 });
   const pids = await untilFamily();
   const [command, check] = await finish();
   expect(pids.filter(processRuns)).toEqual([]);
@@ -67,14 +67,14 @@ test('a command that hangs fails with all its processes ended, and the check is 
 });
 
 test('a check that hangs fails', async () => {
-  const [check] = await start({ check: 'sleep 600', timeoutMs: 1 }).finish();
+  const [check] = await start({ checkCommand: 'sleep 600', timeoutMs: 1 }).finish();
   expect(check?.processes).toMatchObject([{ outcome: 'failed', description: expect.stringContaining('hung') }]);
 });
 
 test.each([
   [{ command: ['/no/such/program'] }, ['could not be started (spawn /no/such/program ENOENT)']],
-  [{ apps: ['A=1 no-such-program'] }, ['exited with code 127 (command not found)']],
-  [{ apps: ['true'] }, Array.from({ length: 5 }, () => 'exited with code 0')],
+  [{ appCommands: ['A=1 no-such-program'] }, ['exited with code 127 (command not found)']],
+  [{ appCommands: ['true'] }, Array.from({ length: 5 }, () => 'exited with code 0')],
 ])('%j fails and ends the run', async (settings, descriptions) => {
   const { onDone, finish } = start(settings);
   await until(() => onDone.mock.calls.length > 0, 'the end of the faults');
@@ -86,6 +86,6 @@ test('of long output, the first and last lines are kept, shortened and without c
   const script = String.raw`printf '\033[31mred\033[0m\r\n'; seq 100000; head -c 300000 /dev/zero | tr '\0' x`;
   const [command] = await start({ command: ['sh', '-c', script] }).finish();
   const texts = command?.lines.map(({ text }) => text) ?? [];
-  expect([texts.length, command?.omittedLines]).toEqual([1_000, 99_002]);
+  expect([texts.length, command?.omittedLineCount]).toEqual([1_000, 99_002]);
   expect([texts[0], ...texts.slice(-2)]).toEqual(['red', '100000', `${'x'.repeat(1_000)}…`]);
 });

@@ -29,15 +29,15 @@ describe('a verdict', () => {
     const verdict = evaluateRun(evidence());
     expect(verdict.result).toBe('holds');
     expect(named(verdict, 'holds')).toHaveLength(verdict.checks.length);
-    expect(verdict.words).toBe('No violation was found, but coverage is low: 9 operations through 2 faults.');
-    expect(evaluateRun(busyEvidence()).words).toMatch(/^Every guarantee held: 129 operations through 2 faults/);
+    expect(verdict.summary).toBe('No violation was found, but coverage is low: 9 operations through 2 faults.');
+    expect(evaluateRun(busyEvidence()).summary).toMatch(/^Every guarantee held: 129 operations through 2 faults/);
   });
 
   test('a run in which nothing succeeded is undecided', () => {
     const none = { operations: [], orders: [], lockRecords: [], leaseRecords: [], finalRevision: 0 };
     expect(verdictOf(none).result).toBe('undecided');
-    expect(verdictOf(none).words).toMatch(/no operation succeeded \(0 operations through/);
-    expect(verdictOf({ ...none, interrupted: true }).result).toBe('interrupted');
+    expect(verdictOf(none).summary).toMatch(/no operation succeeded \(0 operations through/);
+    expect(verdictOf({ ...none, isInterrupted: true }).result).toBe('interrupted');
     const ofHistory = [
       'linearizable',
       'revisions',
@@ -49,19 +49,21 @@ describe('a verdict', () => {
       'leases',
     ];
     expect(named(verdictOf(none), 'skipped')).toEqual(ofHistory);
-    expect(named(verdictOf({ leaderships: [] }), 'skipped')).toEqual(['replicas agree']);
+    expect(named(verdictOf({ leadershipPeriods: [] }), 'skipped')).toEqual(['replicas agree']);
   });
 
   test('counts use the right plural and digit grouping', () => {
     const message = (part: Partial<ChaosEvidence>, name: string): string | undefined =>
       verdictOf(part).checks.find((check) => check.name === name)?.words;
-    const one = evidence().leaderships.slice(0, 1);
+    const one = evidence().leadershipPeriods.slice(0, 1);
     expect(one).toHaveLength(1);
-    expect(message({ leaderships: one }, 'replicas agree')).toMatch(/; one leader, in one term$/);
-    expect(message({ leaderships: [...one, ...one] }, 'replicas agree')).toMatch(/; one leader in each of 2 terms$/);
+    expect(message({ leadershipPeriods: one }, 'replicas agree')).toMatch(/; one leader, in one term$/);
+    expect(message({ leadershipPeriods: [...one, ...one] }, 'replicas agree')).toMatch(
+      /; one leader in each of 2 terms$/,
+    );
     expect(message({ finalRevision: 12_345 }, 'exactly once')).toMatch(/the final revision implies 12,345 writes/);
-    expect(message({ leaderships: [] }, 'replicas agree')).toBe('no leader was seen');
-    expect(message({ unreadKeys: [key] }, 'recovers')).toMatch(/^1 key could not/);
+    expect(message({ leadershipPeriods: [] }, 'replicas agree')).toBe('no leader was seen');
+    expect(message({ unreadableKeys: [key] }, 'recovers')).toMatch(/^1 key could not/);
     const stale = message({ operations: staleOperations() }, 'revisions');
     expect(stale).toMatch(
       /stale read: this operation had returned a newer version before the read started: c1\.1: put/,
@@ -91,11 +93,11 @@ describe('a verdict', () => {
   });
 
   test('a mirror with different keys is found', () => {
-    const mirrored = { keys: 20, differingKeys: [], fullCopyCount: 0 };
-    expect(named(verdictOf({ mirrored }), 'holds')).toContain('mirrored');
-    const verdict = verdictOf({ mirrored: { ...mirrored, differingKeys: ['a', 'b'] } });
+    const mirrorResult = { keyCount: 20, differingKeys: [], fullCopyCount: 0 };
+    expect(named(verdictOf({ mirrorResult }), 'holds')).toContain('mirrored');
+    const verdict = verdictOf({ mirrorResult: { ...mirrorResult, differingKeys: ['a', 'b'] } });
     expect(named(verdict, 'violated')).toEqual(['mirrored']);
-    const late = verdictOf({ mirrored: { ...mirrored, failure: 'it did not end in time' } });
+    const late = verdictOf({ mirrorResult: { ...mirrorResult, failure: 'it did not end in time' } });
     expect(late.checks.find(({ name }) => name === 'mirrored')).toMatchObject({
       about: 'liveness',
       result: 'violated',
@@ -117,8 +119,8 @@ describe('a verdict', () => {
   test('a lease that ended early or never ended is found', () => {
     const leaseRecords = evidence().leaseRecords.map((record) => ({ ...record, reads: [{ found: 0, isAlive: true }] }));
     expect(named(verdictOf({ leaseRecords }), 'violated')).toEqual(['leases']);
-    expect(named(verdictOf({ leasedKeysLeft: ['c1.leaseholder/1/0'] }), 'violated')).toEqual(['leases']);
-    const unread = verdictOf({ leasedKeysLeft: undefined }).checks.find(({ name }) => name === 'leases');
+    expect(named(verdictOf({ unexpiredLeaseKeys: ['c1.leaseholder/1/0'] }), 'violated')).toEqual(['leases']);
+    const unread = verdictOf({ unexpiredLeaseKeys: undefined }).checks.find(({ name }) => name === 'leases');
     expect(unread?.words).toMatch(/^1 lease with attached keys; .* the final read failed$/);
   });
 
@@ -139,24 +141,26 @@ describe('a verdict', () => {
   });
 
   test('diverging replicas, failure to converge and an unexpected exit are found', () => {
-    expect(named(verdictOf({ problems: ['n1 and n2 both lead in term 3'] }), 'violated')).toEqual(['replicas agree']);
+    expect(named(verdictOf({ observerProblems: ['n1 and n2 both lead in term 3'] }), 'violated')).toEqual([
+      'replicas agree',
+    ]);
     const apart = verdictOf({ convergence: { kind: 'not', reason: 'no leader' }, finalRevision: undefined });
     expect(named(apart, 'violated')).toEqual(['recovers']);
     // The keys that could be read are still compared.
     expect(named(apart, 'skipped')).toEqual([]);
-    const unread = { convergence: { kind: 'not', reason: 'no leader' }, unreadKeys: [key] } as const;
+    const unread = { convergence: { kind: 'not', reason: 'no leader' }, unreadableKeys: [key] } as const;
     const operations = validOperations().slice(0, -1);
     expect(named(verdictOf({ ...unread, operations, finalRevision: undefined }), 'skipped')).toEqual(['durable']);
-    expect(named(verdictOf({ unreadKeys: [key] }), 'violated')).toEqual(['recovers']);
-    const exit = { nodeId: 'n1', exitDescription: 'code 1', lastLine: 'INTERNAL: a bug' };
-    expect(named(verdictOf({ exits: [exit] }), 'violated')).toEqual(['nodes stay up']);
+    expect(named(verdictOf({ unreadableKeys: [key] }), 'violated')).toEqual(['recovers']);
+    const exit = { nodeId: 'n1', exitDescription: 'code 1', lastLogLine: 'INTERNAL: a bug' };
+    expect(named(verdictOf({ unexpectedExits: [exit] }), 'violated')).toEqual(['nodes stay up']);
     const failed = (code: string, isOutOfSpace: boolean, faults: readonly FaultRecord[] = []): unknown =>
-      verdictOf({ exits: [{ ...exit, failure: { code, isOutOfSpace } }], faults }).result;
+      verdictOf({ unexpectedExits: [{ ...exit, failure: { code, isOutOfSpace } }], faults }).result;
     expect(failed('INTERNAL', false)).toBe('violated');
     expect(failed('DISK', true)).toBe('holds');
     // Log text is only for display and does not affect the verdict.
-    const message = { ...exit, lastLine: 'cannot create x: ENOSPC' };
-    expect(named(verdictOf({ exits: [message] }), 'violated')).toEqual(['nodes stay up']);
+    const message = { ...exit, lastLogLine: 'cannot create x: ENOSPC' };
+    expect(named(verdictOf({ unexpectedExits: [message] }), 'violated')).toEqual(['nodes stay up']);
     expect(failed('CORRUPT', false)).toBe('violated');
     expect(failed('CORRUPT', false, [fault({ kind: 'rot', nodes: ['n1'] })])).toBe('holds');
     expect(failed('CORRUPT', false, [fault({ kind: 'rot', nodes: ['n2'] })])).toBe('violated');
@@ -176,7 +180,7 @@ describe('a verdict', () => {
   });
 
   test('a violation that missing operations could explain is undecided', () => {
-    const part = { interrupted: true, convergence: { kind: 'skipped' }, finalRevision: undefined } as const;
+    const part = { isInterrupted: true, convergence: { kind: 'skipped' }, finalRevision: undefined } as const;
     const loadFailure = 'load process c3 ended with SIGTERM';
     expect(verdictOf({ ...part, loadFailure }).result).toBe('interrupted');
     const verdict = verdictOf({ ...part, loadFailure, operations: staleOperations() });
@@ -184,11 +188,11 @@ describe('a verdict', () => {
     const found = verdict.checks.find(({ name }) => name === 'linearizable');
     expect(found?.words).toMatch(/^load process c3 ended with SIGTERM, so its last operations are missing/);
     // Violations in the nodes' own status do not depend on the history.
-    expect(verdictOf({ ...part, loadFailure, problems: ['n1 and n2 both lead'] }).result).toBe('violated');
+    expect(verdictOf({ ...part, loadFailure, observerProblems: ['n1 and n2 both lead'] }).result).toBe('violated');
   });
 
   test('an interrupted run does not pass', () => {
-    const part = { interrupted: true, convergence: { kind: 'skipped' }, finalRevision: undefined } as const;
+    const part = { isInterrupted: true, convergence: { kind: 'skipped' }, finalRevision: undefined } as const;
     expect(verdictOf(part).result).toBe('interrupted');
     expect(verdictOf({ ...part, operations: staleOperations() }).result).toBe('violated');
   });

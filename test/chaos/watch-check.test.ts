@@ -15,8 +15,14 @@ function problemsOf(records: readonly WatcherRecord[]): string {
 describe('the watch check', () => {
   it('accepts a watcher that received every acknowledged write, and measures the delays', () => {
     const facts = checkWatcherRecords(watcherRecords, writes);
-    expect(facts).toMatchObject({ problems: [], watchers: 1, changes: 4, expectedChanges: 4, resyncCount: 0 });
-    expect(facts.delaysMs.map(Math.round)).toEqual([988, 1_785, 6_820, 6_880]);
+    expect(facts).toMatchObject({
+      problems: [],
+      watcherCount: 1,
+      changeCount: 4,
+      expectedChangeCount: 4,
+      resyncCount: 0,
+    });
+    expect(facts.deliveryDelaysMs.map(Math.round)).toEqual([988, 1_785, 6_820, 6_880]);
   });
 
   it('reports a missing, duplicate, reordered or altered event', () => {

@@ -14,7 +14,7 @@ test('a file is replaced only when the new one is complete', async () => {
   const file = await AtomicFile.create(path);
   await file.write(Buffer.from('new'));
   expect(readFileSync(path, 'utf8')).toBe('old');
-  await file.finish();
+  await file.commit();
   expect(readFileSync(path, 'utf8')).toBe('new');
 });
 

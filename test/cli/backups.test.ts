@@ -10,13 +10,13 @@ import type { BackupHeader } from '../../src/client/index.js';
 import { rankingLines } from '../../src/cli/backups/ranking.js';
 import { rankBackups } from '../../src/backup/ranking.js';
 import { metadataLines, type InspectedBackup } from '../../src/cli/backups/description.js';
-import { verify } from '../../src/cli/backups/inspection.js';
-import { save } from '../../src/cli/backups/save.js';
+import { runVerify } from '../../src/cli/backups/inspection.js';
+import { saveBackup } from '../../src/cli/backups/save.js';
 import { backupOf, emptyHeader, header } from '../backup/samples.js';
 
 const of = (file: string, facts: Partial<BackupHeader>): InspectedBackup => ({
   file,
-  bytes: 1_000,
+  sizeBytes: 1_000,
   header: { ...header, ...facts },
   totals: undefined,
 });
@@ -72,7 +72,7 @@ test.each(['writeFile', 'sync'] as const)('a full disk at %s keeps the previous 
   onTestFinished(() => failing.mockRestore());
   const source = Object.assign(Readable.from([backupOf([], emptyHeader)]), { header });
   const { signal } = new AbortController();
-  await expect(save(source, { file, rateLimit: undefined, json: true, signal })).rejects.toMatchObject({
+  await expect(saveBackup(source, { file, bytesPerSecondMax: undefined, json: true, signal })).rejects.toMatchObject({
     code: 'DISK',
     message: `cannot write ${file}: no space left on device; free some disk space, or write it elsewhere`,
   });
@@ -87,11 +87,11 @@ test('Ctrl-C stops a backup whose source ignores the signal, and leaves no file'
   const source = Object.assign(Readable.from([backupOf([], emptyHeader)]), { header });
   const options = {
     file: join(directory, 'a'),
-    rateLimit: undefined,
+    bytesPerSecondMax: undefined,
     json: true,
     signal: AbortSignal.abort(),
   };
-  await expect(save(source, options)).rejects.toMatchObject({ name: 'AbortError' });
+  await expect(saveBackup(source, options)).rejects.toMatchObject({ name: 'AbortError' });
   expect(readdirSync(directory)).toEqual([]);
 });
 
@@ -104,8 +104,10 @@ test('a backup that cannot be restored keeps the previous backup, and does not v
   const source = Object.assign(Readable.from([withoutKeys]), { header });
   const { signal } = new AbortController();
   const rejected = { code: 'CORRUPT', message: expect.stringContaining('content hash') as string };
-  await expect(save(source, { file, rateLimit: undefined, json: true, signal })).rejects.toMatchObject(rejected);
+  await expect(saveBackup(source, { file, bytesPerSecondMax: undefined, json: true, signal })).rejects.toMatchObject(
+    rejected,
+  );
   expect([readdirSync(directory), readFileSync(file, 'utf8')]).toEqual([['daily.backup'], 'of yesterday']);
   writeFileSync(file, withoutKeys);
-  await expect(verify([file], { json: true })).rejects.toMatchObject(rejected);
+  await expect(runVerify([file], { json: true })).rejects.toMatchObject(rejected);
 });

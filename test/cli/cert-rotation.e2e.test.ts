@@ -6,13 +6,13 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { Credentials, type CredentialTexts } from '../../src/certificates/credentials.js';
+import { Credentials, type CredentialPems } from '../../src/certificates/credentials.js';
 import { initCa } from '../../src/cli/certificates/ca.js';
 import { createFile, replaceFile } from '../../src/cli/certificates/files.js';
-import { localCertificates } from '../../src/cli/certificates/local.js';
+import { ensureLocalCertificates } from '../../src/cli/certificates/local.js';
 import { issueCertificates, signRequests } from '../../src/cli/certificates/issue.js';
 import { renewCertificates } from '../../src/cli/certificates/renewal.js';
-import { nextStep, runRotationStep } from '../../src/cli/certificates/rotation.js';
+import { findNextRotationStep, runRotationStep } from '../../src/cli/certificates/rotation.js';
 import { createProgram } from '../../src/cli/main.js';
 import { exitCodeForError, exitCodes } from '../../src/cli/terminal/exit-codes.js';
 
@@ -42,7 +42,7 @@ vi.mock('node:fs', async (importActual) => {
 /** The user's response to prompts. */
 const typed = vi.hoisted(() => ({ response: '' }));
 
-vi.mock('../../src/cli/terminal/prompt.js', () => ({ ask: () => Promise.resolve(typed.response) }));
+vi.mock('../../src/cli/terminal/prompt.js', () => ({ promptLine: () => Promise.resolve(typed.response) }));
 
 const nowMs = Date.now();
 let root: string;
@@ -85,7 +85,7 @@ function cutAtEachCall(work: () => unknown, afterCut: () => void): number {
 const make = (kind: 'node' | 'user', ...names: string[]): unknown =>
   issueCertificates(directory, { kind, names, hosts: [], cluster: undefined, days: 365 }, nowMs);
 
-type Shown = Pick<CredentialTexts, 'certificate' | 'key'>;
+type Shown = Pick<CredentialPems, 'certificate' | 'key'>;
 
 const textOf = (name: string): { source: string; text: string } => ({
   source: name,
@@ -130,13 +130,13 @@ describe('after a crash at any write', () => {
       },
     );
     cutAtEachCall(
-      () => renewCertificates(directory, { names: [], isAll: true }, nowMs),
+      () => renewCertificates(directory, { names: [], renewsAll: true }, nowMs),
       () => expectTrust([textOf('ca.crt')], shownBy()),
     );
   });
 
   test('a local cluster gets the certificates that it lacks', () => {
-    const makeAll = (): unknown => localCertificates(root, ['n1']);
+    const makeAll = (): unknown => ensureLocalCertificates(root, ['n1']);
     cutAtEachCall(makeAll, () => {
       makeAll();
       expect(shownBy()).toHaveLength(2);
@@ -149,7 +149,7 @@ describe('after a crash at any write', () => {
     const far = join(root, 'far');
     const request = join(far, 'user-ann.request');
     const sendRequest = (): unknown => {
-      const cluster = { path: 'cluster.json', name: 'shop', hosts: new Map() };
+      const cluster = { path: 'cluster.json', name: 'shop', hostByNodeId: new Map() };
       return issueCertificates(far, { kind: 'user', names: ['ann'], hosts: [], cluster, days: 1 }, nowMs);
     };
     const sign = (): unknown => signRequests(directory, [request], 1, nowMs);
@@ -174,17 +174,17 @@ describe('during a CA rotation', () => {
       // All parties have completed the previous step, and receive this one at different times.
       const [before, shown] = [textOf('ca.crt'), shownBy()];
       const expectAllTrust = (): void => expectTrust([before, textOf('ca.crt')], [...shown, ...shownBy()]);
-      expect(nextStep(directory, nowMs)).toBe(step);
+      expect(findNextRotationStep(directory, nowMs)).toBe(step);
       const calls = cutAtEachCall(
         () => runRotationStep(directory, step, nowMs),
         () => {
           expectAllTrust();
           make('user', 'new');
           expectAllTrust();
-          const next = nextStep(directory, nowMs);
+          const next = findNextRotationStep(directory, nowMs);
           expect([step, (step % 3) + 1]).toContain(next);
           if (next === step) runRotationStep(directory, step, nowMs);
-          expect(nextStep(directory, nowMs)).toBe((step % 3) + 1);
+          expect(findNextRotationStep(directory, nowMs)).toBe((step % 3) + 1);
           expectAllTrust();
         },
       );
@@ -198,7 +198,7 @@ describe('during a CA rotation', () => {
   test('a certificate renewed after step 1 is trusted by parties that only know the old CA', () => {
     const before = textOf('ca.crt');
     runRotationStep(directory, 1, nowMs);
-    renewCertificates(directory, { names: [], isAll: true }, nowMs);
+    renewCertificates(directory, { names: [], renewsAll: true }, nowMs);
     expectTrust([before, textOf('ca.crt')], shownBy());
   });
 
@@ -209,12 +209,12 @@ describe('during a CA rotation', () => {
     replaceFile(join(directory, 'ca.crt'), `${textOf('ca.crt').text}${company}`, 'open');
     createFile(join(directory, 'denied'), 'kvorum://shop/user/ann\n', 'open');
     for (const step of [1, 2, 3] as const) {
-      expect(nextStep(directory, nowMs)).toBe(step);
+      expect(findNextRotationStep(directory, nowMs)).toBe(step);
       runRotationStep(directory, step, nowMs);
     }
     expect(textOf('ca.crt').text).toContain(company);
     expect(textOf('ca.crt').text.match(/BEGIN/g)).toHaveLength(2);
-    expect(nextStep(directory, nowMs)).toBe(1);
+    expect(findNextRotationStep(directory, nowMs)).toBe(1);
   });
 
   test('the old CA is never mistaken for the new one when the new key is missing', () => {
@@ -224,19 +224,19 @@ describe('during a CA rotation', () => {
     // Only ca.crt and ca.key were kept.
     const newKey = textOf('ca-next.key').text;
     rmSync(nextKey);
-    expect(() => nextStep(directory, laterMs)).toThrow(`restore it as ${nextKey}`);
+    expect(() => findNextRotationStep(directory, laterMs)).toThrow(`restore it as ${nextKey}`);
     createFile(nextKey, newKey, 'secret');
-    runRotationStep(directory, nextStep(directory, laterMs), laterMs);
-    expect(nextStep(directory, laterMs)).toBe(3);
+    runRotationStep(directory, findNextRotationStep(directory, laterMs), laterMs);
+    expect(findNextRotationStep(directory, laterMs)).toBe(3);
     // The restored backup is the old CA's key.
     replaceFile(join(directory, 'ca.key'), oldKey, 'secret');
-    expect(() => nextStep(directory, laterMs)).toThrow(`restore it as ${nextKey}`);
+    expect(() => findNextRotationStep(directory, laterMs)).toThrow(`restore it as ${nextKey}`);
   });
 
   test('the old CA may expire before the new one signs', () => {
     runRotationStep(directory, 1, nowMs);
     const laterMs = nowMs + 3_651 * 86_400_000;
-    expect(nextStep(directory, laterMs)).toBe(2);
+    expect(findNextRotationStep(directory, laterMs)).toBe(2);
   });
 });
 

@@ -19,7 +19,7 @@ import { createServer } from 'node:tls';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { Credentials } from '../../src/certificates/credentials.js';
 import { certificateFingerprint, verifyCertificate, computeKeyFingerprint } from '../../src/certificates/verify.js';
-import { createRequest } from '../../src/certificates/request.js';
+import { createSigningRequest } from '../../src/certificates/request.js';
 import { createProgram } from '../../src/cli/main.js';
 import { exitCodeForError, exitCodes } from '../../src/cli/terminal/exit-codes.js';
 
@@ -274,7 +274,7 @@ describe('when the CA is on another machine', () => {
     };
     const asks = (identity: { cluster?: string; kind?: 'node' | 'user'; name?: string }, hosts: string[] = []) => {
       const key = createPrivateKey(readFileSync('far/certs/node-n1.key'));
-      return createRequest({ identity: { cluster: 'shop', kind: 'node', name: 'n1', ...identity }, hosts }, key);
+      return createSigningRequest({ identity: { cluster: 'shop', kind: 'node', name: 'n1', ...identity }, hosts }, key);
     };
     const changed = 'has an invalid signature';
     await refuse(request.replace('node/n1', 'node/n2'), changed, 'far/certs/node-n2.request');
@@ -322,10 +322,10 @@ describe('when the CA is on another machine', () => {
   test('a weak key is not signed', async () => {
     const { privateKey: key } = generateKeyPairSync('rsa', { modulusLength: 1_024 });
     const identity = { cluster: 'shop', kind: 'user', name: 'ann' } as const;
-    writeFileSync('user-ann.request', createRequest({ identity, hosts: [] }, key));
+    writeFileSync('user-ann.request', createSigningRequest({ identity, hosts: [] }, key));
     await expectRejection('a key of 1024 bits is below the minimum of 2048', 'sign', 'user-ann.request');
     const { privateKey } = generateKeyPairSync('ed25519');
-    writeFileSync('user-ann.request', createRequest({ identity, hosts: [] }, privateKey));
+    writeFileSync('user-ann.request', createSigningRequest({ identity, hosts: [] }, privateKey));
     await cert('sign', 'user-ann.request');
     expect(verifyCertificate(certificateAt('user-ann.crt'), rules)).toEqual(identity);
   });

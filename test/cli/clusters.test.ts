@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { createProgram } from '../../src/cli/main.js';
 import { UsageError } from '../../src/cli/terminal/exit-codes.js';
-import { connectionVariables, type ClientFlags } from '../../src/cli/terminal/options.js';
+import { connectionEnvVariables, type ClientFlags } from '../../src/cli/terminal/options.js';
 import { caOf, issued } from '../certificates/helpers.js';
 
 const variables = ['ENDPOINTS', 'CA', 'CERT', 'CERT_KEY', 'CLUSTER_NAME'].map((name) => `KVORUM_${name}`);
@@ -137,7 +137,7 @@ test('a child command connects to the same cluster in the same way', async () =>
   save({ shop });
   process.env['KVORUM_CLUSTER_NAME'] = 'shop';
   const flags = (await flagsOf('--ca', 'ca.crt')) as ClientFlags;
-  expect(connectionVariables(flags)).toEqual({
+  expect(connectionEnvVariables(flags)).toEqual({
     KVORUM_ENDPOINTS: 'db1:7401,wss://db2:7401',
     KVORUM_CA: join(process.cwd(), 'ca.crt'),
     KVORUM_CERT: '/me.crt',

@@ -49,8 +49,8 @@ function observationWith({ metrics, node, all, status, rest }: Changes): Cluster
     formatLevelMax: 9,
     diskFreeBytes: 5e9,
     dbBytes: 1e9,
-    clock: { minMs: -50, maxMs: 50 },
-    earlierMetrics: samplesOf(syncs(1e6, 1_000)),
+    clockOffset: { minMs: -50, maxMs: 50 },
+    initialMetrics: samplesOf(syncs(1e6, 1_000)),
     metrics: samplesOf({
       ...syncs(1e6 + 20, 1_000.02),
       process_open_fds: 50,
@@ -64,10 +64,10 @@ function observationWith({ metrics, node, all, status, rest }: Changes): Cluster
   }));
   const health = { voters, unavailable: [], hasQuorum: true, failuresTolerated: 1 };
   const whole = { clusterId: 'c', leader: 'n1', term: 1, nodes, ...health, ...status };
-  return { status: whole, nodes, voters, probe: { writes: 20 }, ...rest };
+  return { status: whole, nodes, voters, writeProbe: { writeCount: 20 }, ...rest };
 }
 
-const down = { reachable: false, reason: 'refused', metrics: undefined as never, clock: undefined };
+const down = { reachable: false, reason: 'refused', metrics: undefined as never, clockOffset: undefined };
 const ofOldNodes = {
   unavailable: undefined as never,
   failuresTolerated: undefined as never,
@@ -77,7 +77,7 @@ const roundTrip = { 'kvorum_raft_follower_round_trip_seconds{peer="n2"}': 0.4 };
 const quotaWith = (dataBytes: number) => ({ quota: { dataBytes, quotaBytes: 100, warningBytes: 80 } });
 const delay = (seconds: number): Values => ({ nodejs_eventloop_lag_p99_seconds: seconds });
 const hourly = { kvorum_backup_interval_seconds: 3_600 };
-const minuteAhead = { clock: { minMs: 59_950, maxMs: 60_050 } };
+const minuteAhead = { clockOffset: { minMs: 59_950, maxMs: 60_050 } };
 
 test.each<[string, Changes, RegExp[]]>([
   ['a healthy cluster', {}, []],
@@ -111,8 +111,8 @@ test.each<[string, Changes, RegExp[]]>([
     'slow fsyncs since the start, and a recent event-loop delay',
     {
       metrics: { ...syncs(10, 2, 10), ...delay(0.18) },
-      node: { earlierMetrics: samplesOf(syncs(10, 2, 10)) },
-      rest: { probe: { writes: 0 } },
+      node: { initialMetrics: samplesOf(syncs(10, 2, 10)) },
+      rest: { writeProbe: { writeCount: 0 } },
     },
     [/^warning fsync n1 the disk is slow: .* since its start/],
   ],
@@ -120,9 +120,9 @@ test.each<[string, Changes, RegExp[]]>([
   ['one slow fsync', { metrics: syncs(1e6 + 20, 1_000.2, 1) }, []],
   ['repeated slow fsyncs', { metrics: syncs(1e6 + 20, 1_000.4, 2) }, [/^warning fsync n1/]],
   ['a stalled disk', { metrics: syncs(1e6, 1_000) }, [/^critical fsync n1 completed no fsync/]],
-  ['an idle cluster without a probe', { metrics: syncs(1e6, 1_000), rest: { probe: { writes: 0 } } }, []],
+  ['an idle cluster without a probe', { metrics: syncs(1e6, 1_000), rest: { writeProbe: { writeCount: 0 } } }, []],
   ['a store below its warning', { node: quotaWith(79) }, []],
-  ['one sync without a probe', { metrics: syncs(1e6 + 1, 1_000.2, 1), rest: { probe: { writes: 0 } } }, []],
+  ['one sync without a probe', { metrics: syncs(1e6 + 1, 1_000.2, 1), rest: { writeProbe: { writeCount: 0 } } }, []],
   ['a log that was replaced', { metrics: syncs(5, 1, 5) }, [/^warning fsync n1 .* 200 ms/]],
   ['no space for a snapshot', { node: { diskFreeBytes: 2e9 } }, [/^warning disk-space n1 the disk is nearly full/]],
   ['a full disk', { node: { diskFreeBytes: 1e8, spaceShortage: 'full' } }, [/^critical disk-space n1 .*Free space/]],
@@ -140,7 +140,7 @@ test.each<[string, Changes, RegExp[]]>([
   ['descriptor shortages', { metrics: { kvorum_descriptor_shortages_total: 1 } }, [/^warning file-limits n1/]],
   ['one wrong clock', { node: minuteAhead }, [/^warning clocks n1 its clock is 60\.0 s ahead/]],
   ['a wrong local clock', { all: minuteAhead }, [/^warning clocks null the clock of this machine is 60\.0 s behind/]],
-  ['an imprecise clock', { node: { clock: { minMs: 0, maxMs: 5_000 } } }, []],
+  ['an imprecise clock', { node: { clockOffset: { minMs: 0, maxMs: 5_000 } } }, []],
   ['a long round trip', { metrics: roundTrip }, [/^warning round-trips n2 .*electionTimeoutMsMin to 4000/]],
   ['a round trip that the timeout allows', { metrics: { ...roundTrip, kvorum_raft_election_timeout_seconds: 4 } }, []],
   ['mixed versions', { node: { formatLevelMax: 6 } }, [/^warning versions null the nodes run different/]],
@@ -194,7 +194,7 @@ test.each<[string, Changes, RegExp[]]>([
   ],
   [
     'a failed probe',
-    { rest: { probe: { writes: 0, error: new KvorumError('TIMEOUT', 'late') } } },
+    { rest: { writeProbe: { writeCount: 0, error: new KvorumError('TIMEOUT', 'late') } } },
     [/^critical .*TIMEOUT/],
   ],
   [
@@ -231,12 +231,12 @@ test("a node's text cannot add lines or terminal codes", () => {
 
 test('Date headers bound the clock offset, even if one is stale', () => {
   const samples = Array.from({ length: 20 }, (_, index) => {
-    const sentMs = 100 * index;
-    const nodeMs = sentMs + 1 + 7_450 - (index === 9 ? 3_000 : 0);
-    return { sentMs, dateMs: nodeMs - (nodeMs % 1_000), receivedMs: sentMs + 2 };
+    const sentAtMs = 100 * index;
+    const nodeMs = sentAtMs + 1 + 7_450 - (index === 9 ? 3_000 : 0);
+    return { sentAtMs, dateHeaderMs: nodeMs - (nodeMs % 1_000), receivedAtMs: sentAtMs + 2 };
   });
   expect(estimateClockOffset(samples)).toEqual({ minMs: 7_398, maxMs: 7_500 });
-  expect(estimateClockOffset([{ sentMs: 0, dateMs: NaN, receivedMs: 1 }])).toBeUndefined();
+  expect(estimateClockOffset([{ sentAtMs: 0, dateHeaderMs: NaN, receivedAtMs: 1 }])).toBeUndefined();
 });
 
 test('a cluster without scheduled backups gets a warning that leaves the status ok', () => {

@@ -90,7 +90,7 @@ test('an import that waits for its next line ends when it is interrupted', async
   const spy = vi.spyOn(process, 'stdin', 'get').mockReturnValue(stdin as unknown as typeof process.stdin);
   onTestFinished(() => spy.mockRestore());
   const controller = new AbortController();
-  const options = { file: '-', only: 'all', json: true, timeoutMs: 1, signal: controller.signal } as const;
+  const options = { file: '-', writeCondition: 'all', json: true, timeoutMs: 1, signal: controller.signal } as const;
   // The client is never called, because no line arrives.
   const importing = importEntries({} as KvorumClient, options);
   controller.abort();

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { asksForJson, checkArguments } from '../../src/cli/terminal/arguments.js';
+import { hasJsonFlag, checkArguments } from '../../src/cli/terminal/arguments.js';
 import { normalizeEnvironment } from '../../src/cli/terminal/environment.js';
 import {
   escapeBytes,
@@ -73,7 +73,7 @@ test('--json counts as an option, but not as a key after --', () => {
       ['get', 'a', '--json'],
       ['get', '--', '--json'],
       ['get', 'a'],
-    ].map(asksForJson),
+    ].map(hasJsonFlag),
   ).toEqual([true, false, false]);
 });
 

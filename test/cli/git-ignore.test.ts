@@ -23,7 +23,7 @@ function makeProject(): string {
 test('a new directory is ignored as a whole, also where only a request is made', () => {
   const project = makeProject();
   initCa(join(project, 'certs'), 'shop', 1, Date.now());
-  const cluster = { path: 'cluster.json', name: 'shop', hosts: new Map<string, string>() };
+  const cluster = { path: 'cluster.json', name: 'shop', hostByNodeId: new Map<string, string>() };
   const wanted = { kind: 'user', names: ['orders'], hosts: [], cluster, days: 1 } as const;
   issueCertificates(join(project, 'far'), wanted, Date.now());
   expect(untrackedIn(project)).toEqual(['app.js']);

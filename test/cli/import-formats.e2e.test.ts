@@ -27,7 +27,7 @@ function save(
   const file = join(directory, name);
   writeFileSync(file, content);
   const keyColumn = name.endsWith('.csv') ? 'id' : undefined;
-  return { file, keyColumn, only: 'all', signal: new AbortController().signal, ...more };
+  return { file, keyColumn, writeCondition: 'all', signal: new AbortController().signal, ...more };
 }
 
 async function read(...parameters: Parameters<typeof save>): Promise<Record<string, string>> {

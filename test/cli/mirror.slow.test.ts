@@ -114,7 +114,7 @@ interface Running {
 function envOf(cluster: TestCluster): MirrorEnv {
   return {
     nowMs: () => cluster.now,
-    pause: (delayMs) => cluster.advance(delayMs),
+    sleep: (delayMs) => cluster.advance(delayMs),
     setInterval: (intervalMs, poll) => {
       let isOver = false;
       const goOn = async (): Promise<void> => {
@@ -556,7 +556,7 @@ test.each(Object.keys(writers))('a switch-over fails and can be repeated if a cl
   const { source, target } = pair;
   const running = pair.mirror({ switchOver: true });
   await pair.reached(running, (await source.put('k/old', '1')).revision);
-  await envOf(pair.from).pause(3_000);
+  await envOf(pair.from).sleep(3_000);
   await writers[name]?.(source);
   expect(await running.ended).toMatchObject({
     code: 'CONFLICT',
@@ -577,7 +577,7 @@ test('locks and keys outside the range do not prevent a switch-over', async () =
     await source.put('other', '1');
     await source.put('k/leased', '1', { ttlMs: 60_000 });
     await source.delete('k/leased');
-    await envOf(pair.from).pause(100);
+    await envOf(pair.from).sleep(100);
   }
   expect(await ended).toBeUndefined();
   expect(await stateOf(pair.target)).toEqual([['k/a', '1']]);

@@ -216,14 +216,14 @@ describe('cluster health', () => {
   const status = (...nodes: NodeReport[]): ClusterStatus => ({ nodes, term: 1 }) as unknown as ClusterStatus;
 
   test('serving needs a majority and a leader', () => {
-    expect(assessHealth(status(node(true, 'leader'), node(true, 'follower'), node(false))).serving).toBe(true);
+    expect(assessHealth(status(node(true, 'leader'), node(true, 'follower'), node(false))).isServing).toBe(true);
     expect(assessHealth(status(node(true, 'leader'), node(false), node(false)))).toMatchObject({
-      serving: false,
+      isServing: false,
     });
     expect(assessHealth(status(node(true, 'follower'), node(true, 'follower'), node(false))).summary).toContain(
       'no leader',
     );
-    expect(assessHealth(status(node(true, 'leader'))).serving).toBe(true);
+    expect(assessHealth(status(node(true, 'leader'))).isServing).toBe(true);
   });
 });
 

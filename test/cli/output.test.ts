@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { readableLogLine } from '../../src/local/log-lines.js';
+import { formatLogLine } from '../../src/local/log-lines.js';
 import { alignColumns, entryToJson, fitColumns, formatBytes } from '../../src/cli/terminal/output.js';
 import { progressBar, Progress } from '../../src/cli/terminal/progress.js';
 
@@ -99,14 +99,14 @@ describe('tables and numbers', () => {
 describe('readableLogLine', () => {
   test('formats JSON lines as text, and leaves other lines unchanged', () => {
     const line = JSON.stringify({ level: 40, time: 1, pid: 2, hostname: 'h', msg: 'slow disk', ms: 80 });
-    expect(readableLogLine(line)).toBe('warning: slow disk (ms 80)');
-    expect(readableLogLine('{"broken')).toBe('{"broken');
-    expect(readableLogLine('plain words')).toBe('plain words');
+    expect(formatLogLine(line)).toBe('warning: slow disk (ms 80)');
+    expect(formatLogLine('{"broken')).toBe('{"broken');
+    expect(formatLogLine('plain words')).toBe('plain words');
   });
 
   test('returns one line for any message', () => {
     const line = JSON.stringify({ level: 50, msg: 'a\nn2: b', peer: '\u001b[2J' });
-    expect(readableLogLine(line)).toBe('error: a\\nn2: b (peer \\x1b[2J)');
+    expect(formatLogLine(line)).toBe('error: a\\nn2: b (peer \\x1b[2J)');
   });
 });
 

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { isRestoreDue } from '../../src/cli/commands/restore-once.js';
+import { shouldRestore } from '../../src/cli/commands/restore-once.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
 import { cleanUpAll, onCleanup, temporaryDirectory } from '../e2e/processes.js';
 import { freePorts } from '../ports.js';
@@ -35,7 +35,7 @@ async function decide(responses: (string | undefined)[], { node = 'n1', isRecord
   const record = join(directory, 'restored');
   if (isRecorded) writeFileSync(record, '');
   const flags = { node, dataDir: join(directory, 'data') };
-  return isRestoreDue(record, parseClusterConfig({ members }, 'test'), flags, new AbortController().signal);
+  return shouldRestore(record, parseClusterConfig({ members }, 'test'), flags, new AbortController().signal);
 }
 
 test('only the first node restores, once all others are empty', async () => {

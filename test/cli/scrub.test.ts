@@ -39,7 +39,7 @@ test('a node that does not support scrubbing is reported with advice', async () 
     nowMs: () => 0,
     createTimer: () => ({ set: () => undefined, clear: () => undefined }),
     openStream: (_request: unknown, reader: StreamReader) => {
-      queueMicrotask(() => reader.end(new KvorumError('UNSUPPORTED', 'this node has no such streams')));
+      queueMicrotask(() => reader.onEnd(new KvorumError('UNSUPPORTED', 'this node has no such streams')));
       return { close: () => undefined };
     },
   };

@@ -8,7 +8,7 @@ import { classifyFailure, type RunReport } from '../../src/cli/sim/jobs.js';
 import { keptFailuresMax, SimReport } from '../../src/cli/sim/report.js';
 import { coverageLines } from '../../src/cli/sim/coverage.js';
 import { planOf } from '../../src/sim/plan/generate.js';
-import { coveragePoints, groupCounts, seedsForAllMinimums } from '../../src/sim/run/coverage.js';
+import { coveragePoints, groupCounterNames, fullCoverageSeedsMin } from '../../src/sim/run/coverage.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 import type { InvariantId, Violation } from '../../src/sim/checkers/violations.js';
 
@@ -59,12 +59,12 @@ describe('the report', () => {
     const report = new SimReport(1);
     report.enforcesMinCoverage = true;
     const coverage = Object.fromEntries(coveragePoints.map(({ name }) => [name, 1]));
-    for (let seed = 1; seed < seedsForAllMinimums; seed++) report.add({ ...run(seed), coverage }, false);
+    for (let seed = 1; seed < fullCoverageSeedsMin; seed++) report.add({ ...run(seed), coverage }, false);
     expect(report.exitCode).toBe(exitCodes.ok);
-    report.add({ ...run(seedsForAllMinimums), coverage: {} }, false);
+    report.add({ ...run(fullCoverageSeedsMin), coverage: {} }, false);
     expect(report.exitCode).toBe(exitCodes.ok);
     const poor = new SimReport(1);
-    for (let seed = 1; seed <= seedsForAllMinimums; seed++) poor.add({ ...run(seed), coverage: {} }, false);
+    for (let seed = 1; seed <= fullCoverageSeedsMin; seed++) poor.add({ ...run(seed), coverage: {} }, false);
     expect(poor.exitCode).toBe(exitCodes.ok);
     poor.enforcesMinCoverage = true;
     expect(poor.exitCode).toBe(exitCodes.failure);
@@ -80,7 +80,7 @@ describe('the report', () => {
     report.addError(3, 'fell over');
     expect(report.exitCode).toBe(exitCodes.exception);
     report.add(run(4, 'logMatching', 'stateMachineSafety'), true);
-    report.interrupted = true;
+    report.isInterrupted = true;
     expect(report.exitCode).toBe(exitCodes.safety);
     const json = report.toJson();
     expect(json).toMatchObject({ firstSeed: 1, seeds: 4, passed: 1, failed: 3, interrupted: true });
@@ -93,7 +93,7 @@ describe('the report', () => {
 
   test('says that it was interrupted when nothing failed', () => {
     const report = new SimReport(1);
-    report.interrupted = true;
+    report.isInterrupted = true;
     expect(report.exitCode).toBe(exitCodes.interrupted);
     expect(report.lines()[0]).toBe('no seed finished, interrupted');
     report.add(run(1), false);
@@ -102,7 +102,7 @@ describe('the report', () => {
 
   test('fails if requested output could not be written', () => {
     const report = new SimReport(1);
-    report.isIncomplete = true;
+    report.isOutputIncomplete = true;
     expect(report.exitCode).toBe(exitCodes.failure);
     report.add(run(1, 'convergence'), true);
     expect(report.exitCode).toBe(exitCodes.liveness);
@@ -112,7 +112,7 @@ describe('the report', () => {
     const report = new SimReport(1);
     for (let seed = 1; seed <= 2 * keptFailuresMax; seed++) report.add(run(seed, 'logMatching'), true);
     expect(report.failures).toHaveLength(keptFailuresMax);
-    expect(report.failedSeeds).toBe(2 * keptFailuresMax);
+    expect(report.failedSeedCount).toBe(2 * keptFailuresMax);
     expect(report.lines().join('\n')).toContain(`${keptFailuresMax} more failures`);
   });
 });
@@ -155,7 +155,7 @@ describe('the coverage table', () => {
 
   test('has a row for errors of each outcome', () => {
     const names = ['none', 'unknown', 'applied'].map((outcome) => `failed with TIMEOUT, ${outcome}`);
-    const shown = groupCounts(new Set(names)).flatMap(({ marks }) => marks.map(({ name }) => name));
+    const shown = groupCounterNames(new Set(names)).flatMap(({ points }) => points.map(({ name }) => name));
     expect(shown.sort()).toEqual(names.sort());
   });
 
@@ -165,7 +165,7 @@ describe('the coverage table', () => {
       const { coverage } = runSimulation(planOf(seed, { safetyMs: 3_000 }));
       for (const name of Object.keys(coverage)) counted.add(name);
     }
-    const shown = groupCounts(counted).flatMap(({ marks }) => marks.map(({ name }) => name));
+    const shown = groupCounterNames(counted).flatMap(({ points }) => points.map(({ name }) => name));
     expect(shown.sort()).toEqual([...counted].sort());
     expect(counted.size).toBeGreaterThan(20);
   });

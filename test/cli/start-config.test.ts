@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import {
   correctMemberAddress,
-  ignoredJoinFlags,
+  ignoredJoinFlagsWarning,
   type AddressCorrectionContext,
 } from '../../src/cli/commands/join-retry.js';
 import { resolveStartConfig, type StartConfigFlags } from '../../src/cli/commands/start-config.js';
@@ -79,9 +79,9 @@ describe('a join that is retried with another address', () => {
 
 test('a join that is retried with another --replace or --learner warns that they are ignored', async () => {
   const directory = { nodeId: 'n4', role: 'newcomer', replaces: 'n3.0123abcd' } as LocalMember;
-  expect(await ignoredJoinFlags(directory, { replace: 'n3' })).toBeUndefined();
+  expect(await ignoredJoinFlagsWarning(directory, { replace: 'n3' })).toBeUndefined();
   for (const flags of [{}, { replace: 'n2' }, { learner: true }]) {
-    expect(await ignoredJoinFlags(directory, flags)).toContain(
+    expect(await ignoredJoinFlagsWarning(directory, flags)).toContain(
       'with --replace n3.0123abcd, and the new options were ignored',
     );
   }

@@ -19,7 +19,7 @@ import { decodeClientCommand } from '../../src/wire/commands/command-codec.js';
 import type { ClientFrame, WriteRequest } from '../../src/wire/clients/requests.js';
 import type { NodeStatus } from '../../src/wire/clients/status.js';
 import type { ServerFrame } from '../../src/wire/clients/responses.js';
-import { localVersions, type Versions } from '../../src/wire/versions.js';
+import { localVersions, type SupportedVersions } from '../../src/wire/versions.js';
 import type { FakeLink } from './fake-world.js';
 import { type FakeNode, type FakeWorld } from './fake-world.js';
 
@@ -230,7 +230,7 @@ export class ClusterNode implements FakeNode {
   /** The duration of a get on this node, such as for consulting the leader. */
   getMs = 0;
   /** What its hello says of the protocol. */
-  versions: Partial<Versions> = {};
+  versions: Partial<SupportedVersions> = {};
   /** Serves streams. */
   streams: (link: FakeLink, frame: StreamRequestFrame) => void = (_link, { kind }) => {
     throw new Error(`this node has no streams, and got ${kind}`);

@@ -16,13 +16,13 @@ class Nodes {
   readonly engine = {
     createTimer: () => ({ set: () => undefined, clear: () => undefined }),
     nowMs: () => 0,
-    pause: (_min: number, _max: number, done: () => void) => done(),
+    sleepRandom: (_min: number, _max: number, done: () => void) => done(),
     observeRevision: () => undefined,
     nodes: () => [],
     openStream: ({ argument }: StreamRequest, reader: StreamReader) => {
       this.requested.push(decodeWatchRequest(argument).from);
       this.readers.push(reader);
-      return { nodeId: `n${this.readers.length}`, consumed: () => undefined, close: () => undefined };
+      return { nodeId: `n${this.readers.length}`, markConsumed: () => undefined, close: () => undefined };
     },
   } as unknown as ClientEngine;
 
@@ -32,7 +32,7 @@ class Nodes {
 
   /** The client goes to the next one. */
   end(): void {
-    this.readers.at(-1)?.end(new KvorumError('UNAVAILABLE', 'the node is stopping'));
+    this.readers.at(-1)?.onEnd(new KvorumError('UNAVAILABLE', 'the node is stopping'));
   }
 }
 

@@ -129,9 +129,9 @@ describe('a lock', () => {
       const line = new WaitQueue(kv, 'jobs', lease);
       const enter = (): Promise<number> => line.wait(atOnce, new WaitScope());
       const first = await enter();
-      await line.leave(first);
+      await line.dequeue(first);
       const second = await enter();
-      await line.leave(first);
+      await line.dequeue(first);
       expect(await kv.range().all()).toMatchObject([{ createRevision: second }]);
     }));
 

@@ -62,7 +62,7 @@ type Action = (bench: Bench) => void;
 const actions = {
   stamp: ({ request, session }) => request.setSessionStamp(session, session.takeSequence()),
   unstamp: ({ request }) => request.clearSessionStamp(),
-  send: ({ request }) => request.send(carrier, 7),
+  send: ({ request }) => request.markSent(carrier, 7),
   left: ({ request }) => request.markTransmitted(5),
   unsent: ({ request }) => request.requeueUnsent(),
   lost: ({ request }) => request.requeueAfterDisconnect(lostCause),
@@ -72,7 +72,7 @@ const actions = {
   'refused, expired': ({ request }) => request.recordRejection(carrier, response('SESSION_EXPIRED', 'unknown')),
   'refused, stale': ({ request }) => request.recordRejection(carrier, response('STALE', 'unknown')),
   retry: ({ request }) => request.retry(),
-  delay: ({ request, alarms }) => request.delay(alarms, 1_100),
+  delay: ({ request, alarms }) => request.delayUntil(alarms, 1_100),
   wake: ({ request }) => request.requeueAfterDelay(),
   finish: ({ request }) => request.finish(),
 } as const satisfies Record<string, Action>;
@@ -276,12 +276,12 @@ test('a delayed request notifies its engine when the back-off ends, but not afte
 test('the frame of each attempt carries the remaining time and the same stamp', () => {
   const bench = prepared(table['sent, a copy lost'] as Row);
   const { request } = bench;
-  expect(request.frame(9, bench.world.nowMs + 400)).toMatchObject({
+  expect(request.buildFrame(9, bench.world.nowMs + 400)).toMatchObject({
     kind: 'write',
     requestId: 9,
     timeoutMs: 600,
   });
-  expect(request.frame(9, bench.world.nowMs + 5_000)).toMatchObject({ timeoutMs: 1 });
+  expect(request.buildFrame(9, bench.world.nowMs + 5_000)).toMatchObject({ timeoutMs: 1 });
   expect(request.sequence).toBe(1);
   request.cancel('why');
   request.onDue(0);

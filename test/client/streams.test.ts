@@ -101,13 +101,13 @@ class Reader implements StreamReader {
     this.onData(payload);
   }
 
-  end(error: KvorumError | undefined): void {
+  onEnd(error: KvorumError | undefined): void {
     this.ends.push(error);
   }
 
   consume(bytes: number): void {
     this.heldBytes -= bytes;
-    this.handle?.consumed(bytes);
+    this.handle?.markConsumed(bytes);
   }
 }
 
@@ -145,7 +145,7 @@ test('frames arrive in order and the end after them; nothing is sent beyond the 
   reader.consume(130);
   harness.world.run(20);
   expect(reader.ends).toEqual([undefined]);
-  reader.handle?.consumed(1_000);
+  reader.handle?.markConsumed(1_000);
   reader.handle?.close();
   harness.world.run(20);
   expect(reader.ends).toHaveLength(1);
@@ -286,8 +286,8 @@ describe('a protocol violation closes only its connection', () => {
     serve(harness, [10]);
     const reader = open(harness, 5);
     harness.world.run(20);
-    expect(() => reader.handle?.consumed(11)).toThrow(AssertionError);
-    expect(() => reader.handle?.consumed(-1)).toThrow(AssertionError);
+    expect(() => reader.handle?.markConsumed(11)).toThrow(AssertionError);
+    expect(() => reader.handle?.markConsumed(-1)).toThrow(AssertionError);
   });
 });
 
@@ -301,10 +301,10 @@ describe('streams that cannot be opened or are lost', () => {
     // An end callback uses the connection's other streams; none of that may reach the next link.
     second.onData = () => undefined;
     const ended = reader.ends;
-    const { end } = reader;
-    reader.end = (error) => {
-      end.call(reader, error);
-      second.handle?.consumed(10);
+    const { onEnd } = reader;
+    reader.onEnd = (error) => {
+      onEnd.call(reader, error);
+      second.handle?.markConsumed(10);
       second.handle?.close();
     };
     harness.cluster.leader?.breakLinks();

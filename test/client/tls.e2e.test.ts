@@ -343,7 +343,7 @@ describe('a function that gives credentials', () => {
   });
 
   /** Named by their cluster. */
-  const named = (cluster: string): TlsCredentials => ({ cluster }) as TlsCredentials;
+  const named = (clusterName: string): TlsCredentials => ({ clusterName }) as TlsCredentials;
 
   test('is called at most once a minute, or a second after a failure or lost connection', async () => {
     let nowMs = 0;
@@ -352,8 +352,8 @@ describe('a function that gives credentials', () => {
     const source = new CredentialSource(named('0'), request, () => nowMs);
     const clusterAt = async (atMs: number): Promise<string | undefined> => {
       nowMs = atMs;
-      const [{ cluster }] = await Promise.all([source.current(), source.current()]);
-      return cluster;
+      const [{ clusterName }] = await Promise.all([source.current(), source.current()]);
+      return clusterName;
     };
     expect(await clusterAt(59_999)).toBe('0');
     expect(await clusterAt(60_000)).toBe('1');
@@ -379,7 +379,7 @@ describe('a function that gives credentials', () => {
     const responses: ((response: TlsCredentials | Promise<TlsCredentials>) => void)[] = [];
     const request = (): Promise<TlsCredentials> => new Promise((resolve) => responses.push(resolve));
     const source = new CredentialSource(named('old'), request, () => nowMs);
-    const current = async (): Promise<string | undefined> => (await source.current()).cluster;
+    const current = async (): Promise<string | undefined> => (await source.current()).clusterName;
     nowMs = 60_000;
     // Waits briefly, then continues with the current credentials.
     expect(await current()).toBe('old');

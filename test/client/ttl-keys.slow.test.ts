@@ -26,7 +26,7 @@ function model() {
   });
   const write = async (ttlMs: number) => {
     const reservation = shared.reserve([ttlMs], world.nowMs + 1_000);
-    await reservation.leases[0]?.ready;
+    await reservation.leases[0]?.whenReady;
     reservation.release();
     const lease = leases[(reservation.leases[0]?.id ?? 0) - 1] ?? expect.unreachable();
     return { lease, ttlMs, dueMs: world.nowMs + ttlMs, endMsAtWrite: lease.endMs };
@@ -117,7 +117,7 @@ describe('shared leases', () => {
       countKeys: () => Promise.resolve(undefined),
     });
     const timed = { ttlsMs: [dayMs], isTransaction: true, timeoutMs: 1_000, signal: undefined };
-    const used = await timedKeys.write({ ...timed, describe: (error) => error }, (leaseOf) =>
+    const used = await timedKeys.write({ ...timed, addErrorContext: (error) => error }, (leaseOf) =>
       leaseOf(dayMs) === 1
         ? Promise.reject(new KvorumError('LEASE_NOT_FOUND', 'any text'))
         : Promise.resolve(leaseOf(dayMs)),

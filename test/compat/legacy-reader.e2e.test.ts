@@ -42,15 +42,16 @@ async function replay(batches: readonly (readonly [atMs: number, ...unknown[][]]
     });
     return { index: at + 1, term: 1, kind: 'command', payload: Buffer.concat([header, ...framed]) };
   });
-  const copy = join(directory, 'db');
-  const empty = new Level(copy);
+  const copyPath = join(directory, 'db');
+  const empty = new Level(copyPath);
   await empty.open();
   await empty.close();
-  const state = await LegacyState.open({ originalStore: copy, copy, scratch: join(directory, 'keys') });
+  const state = await LegacyState.open({ originalStorePath: copyPath, copyPath, scratchPath: join(directory, 'keys') });
   const versions: SavedVersion[] = [];
   try {
     await state.replay({ lastIndex: entries.length, entriesFrom: (index) => entries.slice(index - 1) });
-    for await (const part of state.parts(false)) if (part.kind === 'versions') versions.push(...part.versions);
+    for await (const part of state.readBackupParts(false))
+      if (part.kind === 'versions') versions.push(...part.versions);
   } finally {
     await state.close();
   }
@@ -132,11 +133,11 @@ test.each([
   ['one in between', 'history lacks a record before'],
 ])('a store that lacks a history record is refused: %s', async (which, message) => {
   unpackFixture('data-format-1', directory);
-  const copy = join(directory, 'n1/db');
-  const store = new Level<Buffer, Buffer>(copy, { keyEncoding: 'buffer' });
+  const copyPath = join(directory, 'n1/db');
+  const store = new Level<Buffer, Buffer>(copyPath, { keyEncoding: 'buffer' });
   const keys = await store.keys({ gt: Buffer.from('V/'), lt: Buffer.from('V0') }).all();
   await store.del(keys.at(which === 'the last one' ? -1 : 500) as Buffer);
   await store.close();
-  const opening = LegacyState.open({ originalStore: copy, copy, scratch: join(directory, 'keys') });
+  const opening = LegacyState.open({ originalStorePath: copyPath, copyPath, scratchPath: join(directory, 'keys') });
   await expect(opening).rejects.toThrow(message);
 });

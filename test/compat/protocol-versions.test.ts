@@ -9,7 +9,7 @@ import { isProtocol2Hello, rejectProtocol2 } from '../../src/wire/clients/protoc
 import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import { packMessage, unpackArray } from '../../src/wire/codec.js';
 import type { WireFrame } from '../../src/wire/values.js';
-import { mismatchInCloseReason } from '../../src/wire/versions.js';
+import { parseMismatchCloseReason } from '../../src/wire/versions.js';
 import { clientHello, ClientsWorld } from '../server/websocket-world.js';
 import { waitTimeoutMs } from '../waiting.js';
 
@@ -51,8 +51,8 @@ describe('this client', () => {
       1,
       encodeClientFrames([{ ...clientHello, protocolMin: 8, protocolMax: 9 } as typeof clientHello]),
     );
-    expect(mismatchInCloseReason(world.closed.get(1) ?? '')?.details['theirs']).toEqual([3, 4]);
-    expect(mismatchInCloseReason('PROTOCOL: a second hello on one connection')).toBeUndefined();
+    expect(parseMismatchCloseReason(world.closed.get(1) ?? '')?.details['theirs']).toEqual([3, 4]);
+    expect(parseMismatchCloseReason('PROTOCOL: a second hello on one connection')).toBeUndefined();
   });
 });
 

@@ -1,6 +1,6 @@
 // The HTTP API's part of the public surface: routes, parameters, statuses, headers and JSON fields.
 
-import { openApiDocument } from '../../src/gateway/http/openapi.js';
+import { buildOpenApiDocument } from '../../src/gateway/http/openapi.js';
 import { routes } from '../../src/gateway/http/routes/index.js';
 
 interface Schema {
@@ -24,7 +24,7 @@ interface Operation {
   readonly responses: Record<string, Message>;
 }
 
-const { paths, components } = openApiDocument(routes) as unknown as {
+const { paths, components } = buildOpenApiDocument(routes) as unknown as {
   paths: Record<string, Record<string, Operation>>;
   components: { schemas: Record<string, Schema> };
 };

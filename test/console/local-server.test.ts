@@ -74,7 +74,7 @@ test('credentials are lent only to a session, and a secret opens one session', a
   const server = await start({
     addresses: () => [address],
     token: 'lent',
-    onNextUrl: (url) => urls.push(url),
+    onNewLoginUrl: (url) => urls.push(url),
   });
   const [, secret = ''] = server.url().split('#secret=');
   const exchange = (given: string) => send(server, 'POST /console/session', json, JSON.stringify({ secret: given }));

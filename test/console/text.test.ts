@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import * as bytes from '../../src/console/text/bytes.js';
 import { diffLines } from '../../src/console/text/diff.js';
 import { indentJson } from '../../src/console/text/format.js';
-import { readablePart, spanOfPrefix } from '../../src/console/text/spans.js';
+import { findReadableSpan, prefixToSpan } from '../../src/console/text/spans.js';
 
 const pieces = ['\\', 'x', '41', '%', '+', ' ', '\r', '\n', '\0', '\xff', '\xc3\xa9', '\xe2\x80\xae', '\xef\xbb\xbf'];
 const anyBytes = fc.array(fc.constantFrom(...pieces)).map((parts) => parts.join(''));
@@ -13,8 +13,8 @@ const anyBytes = fc.array(fc.constantFrom(...pieces)).map((parts) => parts.join(
 test('keys, hex, URLs and JSON fields carry any bytes', () => {
   fc.assert(
     fc.property(anyBytes, (given) => {
-      expect(bytes.showKey(given)).not.toMatch(/[\0-\x1f\u202e\ufeff]/);
-      expect(bytes.parseKey(bytes.showKey(given))).toBe(given);
+      expect(bytes.formatKey(given)).not.toMatch(/[\0-\x1f\u202e\ufeff]/);
+      expect(bytes.parseKey(bytes.formatKey(given))).toBe(given);
       expect(bytes.parseHex(bytes.toHex(given))).toBe(given);
       expect(bytes.percentDecode(bytes.percentEncode(given))).toBe(given);
       expect(bytes.readBytesField(bytes.toBytesField('key', given), 'key')).toBe(given);
@@ -23,8 +23,8 @@ test('keys, hex, URLs and JSON fields carry any bytes', () => {
 });
 
 test('a value that a text field would change is not edited as text', () => {
-  expect(['a\r\n', '\0', '\xff', '\xef\xbb\xbfa'].map(bytes.editableText)).toEqual(Array(4).fill(undefined));
-  expect(bytes.editableText('\xc3\xa9\t\n')).toBe('é\t\n');
+  expect(['a\r\n', '\0', '\xff', '\xef\xbb\xbfa'].map(bytes.toEditableText)).toEqual(Array(4).fill(undefined));
+  expect(bytes.toEditableText('\xc3\xa9\t\n')).toBe('é\t\n');
   expect(['0', '0 0', 'zz', '0x00'].map(bytes.parseHex)).toEqual(Array(4).fill(undefined));
 });
 
@@ -61,8 +61,8 @@ test('indented JSON keeps large numbers, repeated names and strings', () => {
 });
 
 test("a prefix is narrowed to the user's grants", () => {
-  const readable = [spanOfPrefix('a/x/'), spanOfPrefix('b\xff')];
-  expect(readablePart('', readable)).toEqual({ start: 'a/x/', end: 'a/x0' });
-  expect(readablePart('', readable, 'b\xff1')).toEqual({ start: 'b\xff', end: 'c' });
-  expect(readablePart('a/x/1', readable)).toEqual({ start: 'a/x/1', end: 'a/x/2' });
+  const readable = [prefixToSpan('a/x/'), prefixToSpan('b\xff')];
+  expect(findReadableSpan('', readable)).toEqual({ start: 'a/x/', end: 'a/x0' });
+  expect(findReadableSpan('', readable, 'b\xff1')).toEqual({ start: 'b\xff', end: 'c' });
+  expect(findReadableSpan('a/x/1', readable)).toEqual({ start: 'a/x/1', end: 'a/x/2' });
 });

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { localCertificates } from '../../src/cli/certificates/local.js';
+import { ensureLocalCertificates } from '../../src/cli/certificates/local.js';
 import { connect, type ConnectOptions, type KvorumClient } from '../../src/client/index.js';
 import { parseClusterConfig, startServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
@@ -14,7 +14,7 @@ async function startNode(isSecure: boolean): Promise<ConnectOptions> {
   const directory = temporaryDirectory();
   const [port] = await freePorts(1);
   const address = `127.0.0.1:${port}`;
-  const { config, client } = localCertificates(directory, ['n1']);
+  const { config, client } = ensureLocalCertificates(directory, ['n1']);
   const security = isSecure ? { ...config, tls: { folder: join(directory, 'certs') } } : {};
   const cluster = parseClusterConfig({ members: [{ id: 'n1', address }], ...security }, 'the test');
   const server = await startServer({

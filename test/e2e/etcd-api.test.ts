@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { Etcd3, type IOptions } from 'etcd3';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { localCertificates } from '../../src/cli/certificates/local.js';
+import { ensureLocalCertificates } from '../../src/cli/certificates/local.js';
 import { connect } from '../../src/client/index.js';
 import { parseClusterConfig, startServer, type RunningServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
@@ -87,7 +87,7 @@ describe('gRPC', () => {
 
   test('with TLS it needs a client certificate, and a client that offers both protocols gets HTTP/1.1', async () => {
     const directory = temporaryDirectory();
-    const { config, client } = localCertificates(directory, ['n1']);
+    const { config, client } = ensureLocalCertificates(directory, ['n1']);
     const { address } = await startOne({ ...config, tls: { folder: join(directory, 'certs') } });
     const [ca, cert, key] = [readFileSync(client.ca), readFileSync(client.cert), readFileSync(client.key)];
     const hosts = `https://${address.replace('127.0.0.1', 'localhost')}`;

@@ -48,8 +48,8 @@ interface Script {
 async function serve({ unary = () => Promise.resolve({}), stream, limits = {}, transport = {} }: Script = {}) {
   const calls: EtcdCall[] = [];
   const server = {
-    unary: (_name: string, _request: unknown, call: EtcdCall) => (calls.push(call), unary(call)),
-    stream: (_name: string, _requests: unknown, call: EtcdCall, out: ResponseStream<unknown>) => (
+    serveUnary: (_name: string, _request: unknown, call: EtcdCall) => (calls.push(call), unary(call)),
+    serveStream: (_name: string, _requests: unknown, call: EtcdCall, out: ResponseStream<unknown>) => (
       calls.push(call),
       stream?.(call, out)
     ),
@@ -184,7 +184,7 @@ test('a stream that is not read stops its handler, and continues when it is read
     stream: async (_call, out) => {
       for (; sent < 100; sent++) {
         out.send({ cancel_reason: 'x'.repeat(50_000) });
-        await out.drained();
+        await out.waitForDrain();
       }
       throw etcdErrors.stopped;
     },

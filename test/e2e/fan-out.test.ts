@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:tls';
 import { afterAll, expect, test } from 'vitest';
-import { defined } from '../../src/base/assert.js';
-import { localCertificates } from '../../src/cli/certificates/local.js';
+import { assertDefined } from '../../src/base/assert.js';
+import { ensureLocalCertificates } from '../../src/cli/certificates/local.js';
 import { LocalCluster } from '../../src/local/local-cluster.js';
 import { parseEvents } from '../gateway/http/formats.js';
 import { freePorts } from '../ports.js';
@@ -33,11 +33,11 @@ test('over TLS, native, event-stream, long-poll and etcd JSON watchers get large
     directory,
     ports: [port],
     logLevel: 'error',
-    certificates: localCertificates,
+    certificates: ensureLocalCertificates,
   });
   onCleanup(() => cluster.stopAll());
   cluster.startAll();
-  const files = defined(cluster.tls, 'the certificates');
+  const files = assertDefined(cluster.tls, 'the certificates');
   const client = await connectTo(cluster.endpoints, files);
   const { revision } = await client.put('first', '');
   const tls = { ca: readFileSync(files.ca), cert: readFileSync(files.cert), key: readFileSync(files.key) };

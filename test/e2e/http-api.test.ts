@@ -9,7 +9,7 @@ import { json } from 'node:stream/consumers';
 import SwaggerParser from '@apidevtools/swagger-parser';
 import { EventSource } from 'eventsource';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { localCertificates } from '../../src/cli/certificates/local.js';
+import { ensureLocalCertificates } from '../../src/cli/certificates/local.js';
 import { parseClusterConfig, startServer, type RunningServer } from '../../src/embedded/index.js';
 import type { Json } from '../gateway/http/formats.js';
 import { freePorts } from '../ports.js';
@@ -102,7 +102,7 @@ test('the OpenAPI document is valid, and a client generated from it compiles and
 
 test('with TLS the certificate is the identity, and a caller without one is refused', async () => {
   const directory = temporaryDirectory();
-  const { config, client } = localCertificates(directory, ['n1']);
+  const { config, client } = ensureLocalCertificates(directory, ['n1']);
   const [server] = await startNodes(1, { ...config, tls: { folder: join(directory, 'certs') } });
   const whoami = (options: RequestOptions): Promise<IncomingMessage> =>
     new Promise((resolve, reject) => {

@@ -60,9 +60,9 @@ describe.runIf(process.platform === 'linux')('with /proc', () => {
     const built = (name: string) => new URL(`../../dist/local/children/${name}.js`, import.meta.url).href;
     // The lists of 150 jobs overflow the pipe. The watchdog drains it before the kill only if `ready` waits.
     const program = `import { Supervisor } from '${built('supervisor')}';
-      import { processTable } from '${built('process-table')}';
+      import { readProcessTable } from '${built('process-table')}';
       const supervisor = new Supervisor();
-      const watchdog = processTable().find(({ parentPid }) => parentPid === process.pid).pid;
+      const watchdog = readProcessTable().find(({ parentPid }) => parentPid === process.pid).pid;
       process.on('exit', () => process.kill(watchdog, 'SIGCONT'));
       process.kill(watchdog, 'SIGSTOP');
       for (let i = 0; i < 150; i++) supervisor.spawn('true', [], { stdio: 'ignore' });

@@ -17,7 +17,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { waitUntilHealthy } from '../../dist/cli/bench/failover.js';
-import { freePorts, LocalCluster } from '../../dist/local/local-cluster.js';
+import { findFreePorts, LocalCluster } from '../../dist/local/local-cluster.js';
 import { connect, KvorumError } from '../../dist/client/index.js';
 
 const { values } = parseArgs({
@@ -172,7 +172,7 @@ async function writeThroughKills(cluster, clients, observer, ledger) {
 
 async function main() {
   const directory = mkdtempSync(join(tmpdir(), 'kvorum-kill-each-'));
-  const cluster = new LocalCluster({ directory, ports: await freePorts(3), logLevel: 'error' });
+  const cluster = new LocalCluster({ directory, ports: await findFreePorts(3), logLevel: 'error' });
   const clients = [];
   try {
     cluster.startAll();

@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { caFilePaths, identityFiles } from '../../src/certificates/file-names.js';
+import { caFilePaths, identityFilePaths } from '../../src/certificates/file-names.js';
 import { connect } from '../../src/client/index.js';
 import { isFullRun, iterations } from '../iterations.js';
 import { waitTimeoutMs } from '../waiting.js';
@@ -61,7 +61,7 @@ test.runIf(isFullRun)(
     await untilPrints(shop, opened);
     const [, endpoints = ''] = opened.exec(shop.stderr()) ?? [];
     const certs = join(shop.out, 'data', 'certs');
-    const { certificate: cert, key } = identityFiles(certs, { kind: 'user', name: 'me' });
+    const { certificate: cert, key } = identityFilePaths(certs, { kind: 'user', name: 'me' });
     const connectWith = async (token: string | undefined) => {
       const kv = await connect({
         endpoints: endpoints.split(','),

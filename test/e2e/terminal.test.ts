@@ -144,8 +144,8 @@ describe.runIf(hasTerminals)('Ctrl-C on a terminal', () => {
     const module = new URL('../../dist/cli/terminal/prompt.js', import.meta.url).href;
     const program = join(temporaryDirectory(), 'ask.mjs');
     const lines = [
-      `import { ask } from ${JSON.stringify(module)};`,
-      `console.log('answer', JSON.stringify(await ask('Sure? ')));`,
+      `import { promptLine } from ${JSON.stringify(module)};`,
+      `console.log('answer', JSON.stringify(await promptLine('Sure? ')));`,
     ];
     writeFileSync(program, lines.join('\n'));
     const question = startLineOnTerminal([process.execPath, program], 80, { keepsInput: true });

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import WebSocket from 'ws';
 import { LocalCluster, type LocalNode } from '../../src/local/local-cluster.js';
-import { localCertificates } from '../../src/cli/certificates/local.js';
-import { forge, forgeries } from '../../src/sim/world/attacker/forgeries.js';
+import { ensureLocalCertificates } from '../../src/cli/certificates/local.js';
+import { forgeOpeningMessages, forgeryKinds } from '../../src/sim/world/attacker/forgeries.js';
 import { encodePeerFrames } from '../../src/wire/peers/codec.js';
 import type { PeerFrame } from '../../src/wire/peers/frames.js';
 import { freePorts } from '../ports.js';
@@ -83,7 +83,7 @@ test.each([
     ports: await freePorts(3),
     logLevel: 'debug',
     config: steadyLeader,
-    certificates: tls ? localCertificates : undefined,
+    certificates: tls ? ensureLocalCertificates : undefined,
     onLine,
   });
   onCleanup(() => cluster.stopAll());
@@ -104,16 +104,16 @@ test.each([
   for (let round = 0; round < 10; round++) {
     for (const to of ids) {
       const member = to === 'n1' ? 'n2' : 'n1';
-      const poses = [...forgeries.map((forgery) => [forgery, member] as const), ['emptyNode', 'n9'] as const];
+      const poses = [...forgeryKinds.map((forgery) => [forgery, member] as const), ['emptyNode', 'n9'] as const];
       for (const [forgery, from] of poses) {
-        const messages = forge(forgery, { from, to, term: term + 1, firstFrameIndex: iteration++ });
+        const messages = forgeOpeningMessages(forgery, { from, to, term: term + 1, firstFrameIndex: iteration++ });
         visits.push(probePeerPort(nodeOf(to).address, messages, cluster.tls).then((args) => void received.push(args)));
       }
     }
     await client.put('key', String(round));
   }
   await Promise.all(visits);
-  expect(received).toHaveLength(10 * ids.length * (forgeries.length + 1));
+  expect(received).toHaveLength(10 * ids.length * (forgeryKinds.length + 1));
   // The node sent no frame and no close reason.
   if (tls) expect(new Set(received)).toEqual(new Set([' ']));
   for (const args of received) for (const known of secrets) expect(args).not.toContain(known);

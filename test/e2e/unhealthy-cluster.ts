@@ -4,7 +4,7 @@
 import { join } from 'node:path';
 import type { Disk } from '../../src/base/env.js';
 import { issueCertificates } from '../../src/cli/certificates/issue.js';
-import { localCertificates } from '../../src/cli/certificates/local.js';
+import { ensureLocalCertificates } from '../../src/cli/certificates/local.js';
 import type { LocalCertificates } from '../../src/local/local-cluster.js';
 import { NodeHttpClient } from '../../src/cli/doctor/node-http.js';
 import { checkTls } from '../../src/client/arguments.js';
@@ -59,7 +59,7 @@ export async function startUnhealthyCluster(settings: Record<string, unknown> = 
     id: `n${index + 1}`,
     address: `127.0.0.1:${port}`,
   }));
-  const { config, client: tls, environment } = localCertificates(directory, ['n2', 'n3']);
+  const { config, client: tls, environment } = ensureLocalCertificates(directory, ['n2', 'n3']);
   issueCertificates(folder, { kind: 'node', names: ['n1'], hosts: [], cluster: undefined, days: 10 }, Date.now());
   const small = { wal: { segmentBytes: 1_048_576 }, limits: { slowRequestMs: 100 } };
   const file = { ...config, tls: { folder, clients: 'none' }, members, ...small, ...settings };

@@ -2,9 +2,9 @@
 
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { localCertificates } from '../../src/cli/certificates/local.js';
+import { ensureLocalCertificates } from '../../src/cli/certificates/local.js';
 import { connect } from '../../src/client/index.js';
-import { freePorts, LocalCluster } from '../../src/local/local-cluster.js';
+import { findFreePorts, LocalCluster } from '../../src/local/local-cluster.js';
 import { catalogPrefix, slotCount } from './loads/catalog.js';
 import { tickKey } from './loads/feed.js';
 import type { Requirements } from './requirements.js';
@@ -58,14 +58,14 @@ export class Backups {
   private async restore(file: string, commandPath: string, written: WrittenData): Promise<boolean> {
     const cluster = new LocalCluster({
       directory: this.restoreDirectory,
-      ports: await freePorts(1),
-      certificates: localCertificates,
+      ports: await findFreePorts(1),
+      certificates: ensureLocalCertificates,
       extraFlags: () => ['--restore', join(this.directory, file)],
       adjustLaunch: (_, launch) => ({ ...launch, commandPath }),
     });
     cluster.startAll();
     const exited = cluster.waitForExit('n1').then((exit) => {
-      throw new Error(`the restored node exited: ${exit?.lastLines.join('\n')}`);
+      throw new Error(`the restored node exited: ${exit?.lastLogLines.join('\n')}`);
     });
     const kv = await connect({ endpoints: cluster.endpoints, tls: cluster.tls, lazy: true, timeoutMs: 2 * waitMsMax });
     try {

@@ -3,7 +3,7 @@
 
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { formatRunTime } from '../../src/chaos/format.js';
+import { formatElapsedTime } from '../../src/chaos/format.js';
 import type { Invoices } from './loads/invoices.js';
 import type { Rig } from './rig.js';
 
@@ -33,7 +33,7 @@ export class Deployments {
     await this.restartServices(this.release + 1);
     const { code, release } = await invoices.finish(id);
     if (code !== release - 1) throw new Error(`release ${code} began ${id}, and release ${release} finished it`);
-    rig.confirm('deployments', `release ${release} at ${formatRunTime(rig.elapsedMs)}`);
+    rig.confirm('deployments', `release ${release} at ${formatElapsedTime(rig.elapsedMs)}`);
     await this.checkRollback?.();
     this.checkRollback = undefined;
   }
@@ -43,7 +43,7 @@ export class Deployments {
     const { rig, invoices } = this;
     const id = await invoices.startAndCharge();
     await this.restartServices(this.release - 1);
-    const description = `to release ${this.release} at ${formatRunTime(rig.elapsedMs)}`;
+    const description = `to release ${this.release} at ${formatElapsedTime(rig.elapsedMs)}`;
     let finishedIn: number | undefined;
     void rig.guard('rollbacks', async () => (finishedIn = (await invoices.finish(id)).deployment));
     this.checkRollback = async () => {

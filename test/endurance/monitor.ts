@@ -121,7 +121,7 @@ export class Monitor {
       const { memory, descriptors } = this.readProcess(id);
       return memory === undefined ? `${id} down` : `${id} ${memory} MiB and ${descriptors} descriptors`;
     });
-    const revision = rig.chaos.observer.report(longLivedNodeId)?.revision;
+    const revision = rig.chaos.observer.latestReport(longLivedNodeId)?.revision;
     rig.log(`of ${rig.form.durationMs / 60_000} minutes: revision ${revision}; ${nodes.join(', ')}`);
   }
 }

@@ -5,7 +5,7 @@ import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { Prng } from '../../src/base/prng.js';
 import type { UnexpectedExit } from '../../src/chaos/control.js';
-import { formatRunTime } from '../../src/chaos/format.js';
+import { formatElapsedTime } from '../../src/chaos/format.js';
 import type { FaultName, PlannedFault } from '../../src/chaos/plan.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import type { KvorumClient } from '../../src/client/index.js';
@@ -74,7 +74,7 @@ export class Nodes {
     const describe = async (): Promise<string> => {
       let described = new Set<string>();
       await rig.until('all nodes to report one version and format level', () => {
-        const reports = nodeIds.map((id) => rig.chaos.observer.report(id));
+        const reports = nodeIds.map((id) => rig.chaos.observer.latestReport(id));
         described = new Set(reports.map((report) => `${report?.version} at format level ${report?.formatLevel}`));
         return described.size === 1 && reports.every((report) => report?.reachable);
       });
@@ -88,20 +88,23 @@ export class Nodes {
     }
     let level = 0;
     await rig.until('the format level to rise', async () => {
-      level = rig.chaos.observer.report(longLivedNodeId)?.formatLevelMax ?? 0;
+      level = rig.chaos.observer.latestReport(longLivedNodeId)?.formatLevelMax ?? 0;
       return (await kv.raiseFormat(level).catch(() => 0)) === level && level > 0;
     });
     await rig.untilHealthy();
     const after = await describe();
     if (!after.endsWith(` ${level}`)) throw new Error(`the upgrade to format level ${level} ended with ${after}`);
-    rig.confirm('rolling upgrade', `from ${before} to ${after} under load, done at ${formatRunTime(rig.elapsedMs)}`);
+    rig.confirm(
+      'rolling upgrade',
+      `from ${before} to ${after} under load, done at ${formatElapsedTime(rig.elapsedMs)}`,
+    );
   }
 
   /** Injects a fault of a chaos run. It hits the leader, unless that would restart the long-lived node. */
   async injectFault(rig: Rig, requirement: Requirement, kind: FaultName): Promise<void> {
     const nodeId = requirement === 'partitions' ? undefined : this.pickVictim(rig);
     const description = await this.inject(rig, kind, nodeId, faultDurationMs);
-    rig.confirm(requirement, `${description} at ${formatRunTime(rig.elapsedMs)}`);
+    rig.confirm(requirement, `${description} at ${formatElapsedTime(rig.elapsedMs)}`);
   }
 
   async rotateCa(rig: Rig): Promise<void> {
@@ -110,7 +113,7 @@ export class Nodes {
     await rig.control.renewCertificates(true, rotationPauseMs, rig.signal);
     rig.signal.throwIfAborted();
     if (fingerprint() === before) throw new Error('the CA is unchanged after its rotation');
-    rig.confirm('CA rotations', `from ${before} to ${fingerprint()} at ${formatRunTime(rig.elapsedMs)}`);
+    rig.confirm('CA rotations', `from ${before} to ${fingerprint()} at ${formatElapsedTime(rig.elapsedMs)}`);
   }
 
   /** Fails one call on a node's files. `provoke` makes LevelDB write and open a table. */
@@ -132,7 +135,7 @@ export class Nodes {
     await rig.sleep(1_000);
     await rig.untilHealthy();
     const outcome = rig.control.pid(nodeId) === pid ? 'went on' : 'stopped and recovered';
-    const description = `${fault} on ${injector.failedPath} at ${formatRunTime(rig.elapsedMs)}: ${nodeId} ${outcome}`;
+    const description = `${fault} on ${injector.failedPath} at ${formatElapsedTime(rig.elapsedMs)}: ${nodeId} ${outcome}`;
     rig.confirm('failed system calls', description);
   }
 

@@ -28,10 +28,10 @@ export function renderResources(evidence: ChaosEvidence, samples: readonly Sampl
     return renderFigure({
       title,
       legend: lines.map(({ id, style }) => [style, id]),
-      label: `${title}, up to ${formatNumber(Math.round(peak))}`,
+      ariaLabel: `${title}, up to ${formatNumber(Math.round(peak))}`,
       evidence,
       totalMs,
-      shapes: lines.map(({ style, path }) => `<path class="s-${style}" d="${path}"/>`).join(''),
+      svgShapes: lines.map(({ style, path }) => `<path class="s-${style}" d="${path}"/>`).join(''),
       yAxisLabels: [0, top / 2, top].map((value) => [1 - value / top, formatNumber(value)]),
     });
   });

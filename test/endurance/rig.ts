@@ -5,9 +5,9 @@ import { readFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { text } from 'node:stream/consumers';
-import { pause } from '../../src/chaos/clock.js';
+import { abortableSleep } from '../../src/chaos/clock.js';
 import type { NodeControl } from '../../src/chaos/control.js';
-import { formatRunTime } from '../../src/chaos/format.js';
+import { formatElapsedTime } from '../../src/chaos/format.js';
 import type { ProgramControl } from '../../src/chaos/programs.js';
 import type { ScenarioContext } from '../../src/chaos/scenario.js';
 import { connect, KvorumError, type ConnectOptions, type KvorumClient } from '../../src/client/index.js';
@@ -72,7 +72,7 @@ export class Rig {
   }
 
   log(message: string): void {
-    console.log(`${formatRunTime(this.elapsedMs)} ${message}`);
+    console.log(`${formatElapsedTime(this.elapsedMs)} ${message}`);
   }
 
   confirm(name: Requirement, evidence: string): void {
@@ -83,7 +83,7 @@ export class Rig {
 
   violate(name: Requirement, message: string): void {
     this.log(`FAILED ${name}: ${message}`);
-    this.options.requirements.violate(name, `at ${formatRunTime(this.elapsedMs)}: ${message}`);
+    this.options.requirements.violate(name, `at ${formatElapsedTime(this.elapsedMs)}: ${message}`);
   }
 
   /** Records a violation and ends the run. Errors after its end are consequences, and are ignored. */
@@ -105,7 +105,7 @@ export class Rig {
 
   /** Rejects when the run ends, as all waits do. */
   async sleep(delayMs: number): Promise<void> {
-    await pause(delayMs, this.signal);
+    await abortableSleep(delayMs, this.signal);
     this.signal.throwIfAborted();
   }
 
@@ -113,7 +113,7 @@ export class Rig {
   async repeat(intervalMs: number, stop: AbortSignal, step: (round: number) => Promise<unknown>): Promise<void> {
     for (let round = 0; !stop.aborted; round++) {
       await step(round);
-      await pause(intervalMs, stop);
+      await abortableSleep(intervalMs, stop);
     }
   }
 

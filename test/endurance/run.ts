@@ -63,8 +63,8 @@ async function run({ isShort, seed, out, mutant }: ReturnType<typeof parseOption
   ];
   const programs = {
     command: node('test/endurance/programs/customers.js'),
-    apps: apps.map(formatCommand),
-    check: formatCommand(node('examples/shop/test/check.js')),
+    appCommands: apps.map(formatCommand),
+    checkCommand: formatCommand(node('examples/shop/test/check.js')),
     timeoutMs: waitMsMax,
   };
   // The session starts the nodes and load processes of the package that it is loaded from.
@@ -73,10 +73,10 @@ async function run({ isShort, seed, out, mutant }: ReturnType<typeof parseOption
   // One of the four clients uses the HTTP API.
   const sizes = { seconds: form.durationMs / 1_000, nodes: nodeIds.length, clients: 4, keys: 4 };
   const settings = { ...sizes, seed, faults: [], tls: true, out, programs, scenario };
-  const { verdict, summary } = await runChaosSession(settings, controller.signal);
-  console.log(summary.join('\n'));
+  const { verdict, summaryLines } = await runChaosSession(settings, controller.signal);
+  console.log(summaryLines.join('\n'));
   return (
-    verdict.result === 'holds' && verdict.tested.isEnough && verdict.checks.every(({ result }) => result === 'holds')
+    verdict.result === 'holds' && verdict.coverage.isEnough && verdict.checks.every(({ result }) => result === 'holds')
   );
 }
 

@@ -2,7 +2,7 @@
 
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { pause } from '../../src/chaos/clock.js';
+import { abortableSleep } from '../../src/chaos/clock.js';
 import type { UnexpectedExit } from '../../src/chaos/control.js';
 import type { ChaosPlan } from '../../src/chaos/plan.js';
 import type { ChaosEvidence } from '../../src/chaos/run.js';
@@ -65,12 +65,12 @@ export class EnduranceScenario implements CheckedScenario {
   }
 
   handleExit(exit: UnexpectedExit): boolean {
-    const { nodeId, exitDescription, lastLine } = exit;
+    const { nodeId, exitDescription, lastLogLine } = exit;
     if (!this.nodes.isExitAllowed(exit)) {
-      this.rig?.fail('chaos checks', `${nodeId} exited with ${exitDescription}: ${lastLine}`);
+      this.rig?.fail('chaos checks', `${nodeId} exited with ${exitDescription}: ${lastLogLine}`);
       return false;
     }
-    void pause(500).then(() => this.rig?.control.start(nodeId));
+    void abortableSleep(500).then(() => this.rig?.control.start(nodeId));
     return true;
   }
 
@@ -85,7 +85,7 @@ export class EnduranceScenario implements CheckedScenario {
 
   async evaluate(evidence: ChaosEvidence): ReturnType<CheckedScenario['evaluate']> {
     const { requirements, timeline } = this;
-    const hasEndedEarly = evidence.interrupted || timeline === undefined;
+    const hasEndedEarly = evidence.isInterrupted || timeline === undefined;
     if (!hasEndedEarly) {
       this.confirmShop(evidence);
       await this.backups.evaluate(requirements, join(this.options.build, 'bin/kvorum.js'), timeline.written);

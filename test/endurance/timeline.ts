@@ -4,8 +4,8 @@
 import { once, setMaxListeners } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { pause } from '../../src/chaos/clock.js';
-import { formatDuration, formatRunTime } from '../../src/chaos/format.js';
+import { abortableSleep } from '../../src/chaos/clock.js';
+import { formatDuration, formatElapsedTime } from '../../src/chaos/format.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import type { WrittenData } from './backups.js';
 import { Deployments } from './deployments.js';
@@ -159,7 +159,7 @@ export class Timeline {
       await rig.guard(name, async () => {
         await rig.sleep(fromMs + (index + 0.5) * intervalMs - rig.elapsedMs);
         const done = new AbortController();
-        void pause(eventMsMax, done.signal).then((): void => {
+        void abortableSleep(eventMsMax, done.signal).then((): void => {
           if (!done.signal.aborted) rig.fail(name, `the event did not end within ${formatDuration(eventMsMax)}`);
         });
         await Promise.race([perform(), ended]).finally(() => done.abort());
@@ -185,7 +185,7 @@ export class Timeline {
   private async checkSchedule(): Promise<void> {
     const { rig, kv } = this;
     const reports = await rig.retry(() => kv.count({ prefix: 'payment/reports/' }));
-    const description = `${reports} reports in ${formatRunTime(rig.elapsedMs)}, scheduled every ${scheduleIntervalMs} ms`;
+    const description = `${reports} reports in ${formatElapsedTime(rig.elapsedMs)}, scheduled every ${scheduleIntervalMs} ms`;
     // Times that are missed in an outage become one run.
     if (reports < rig.elapsedMs / scheduleIntervalMs / 3) throw new Error(`only ${description}`);
     rig.confirm('schedules', description);

@@ -217,19 +217,19 @@ describe('watches', () => {
     let [heldBytes, isReading] = [0, false];
     let end: KvorumError | undefined;
     const watch = backend.watch(everything, anonymousPrincipal, 1, {
-      events: (next, size) => {
+      onEvents: (next, size) => {
         events.push(...next);
-        if (isReading) watch.consumed(size);
+        if (isReading) watch.returnCredit(size);
         else heldBytes += size;
       },
-      end: (error) => (end = error),
+      onEnd: (error) => (end = error),
     });
     await cluster.waitFor(() => heldBytes > 0);
     for (const key of ['a', 'b', 'c']) await backend.execute(put(key), call);
     await backend.readIndex(call);
     expect(keysOf(events)).toEqual([]);
     isReading = true;
-    watch.consumed(heldBytes);
+    watch.returnCredit(heldBytes);
     await cluster.waitFor(() => keysOf(events).length === 3);
     expect(keysOf(events)).toEqual(['a', 'b', 'c']);
     backend.close();

@@ -26,7 +26,7 @@ export function backendOf(cluster: TestCluster, name: string | undefined): Gatew
     clear: (handle) => process.timers.clear(handle),
     defer: (callback) => process.timers.defer(driver.thenYield(callback)),
   };
-  const gateway: Gateway = new Gateway({ node, env: { clock, timers, entropy }, activity: driver });
+  const gateway: Gateway = new Gateway({ node, env: { clock, timers, entropy }, waitTracker: driver });
   gateways.set(node, gateway);
   if (isDead()) gateway.close();
   return gateway;

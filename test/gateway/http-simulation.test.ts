@@ -57,10 +57,10 @@ class Run {
     const { cluster, prng } = this;
     const caller = new HttpCaller(name, prng, {
       nodeCount: cluster.nodes.length,
-      timeoutsMs: [150, 600, 3_000],
-      idempotent: 'all',
+      timeoutChoicesMs: [150, 600, 3_000],
+      idempotencyKeyScope: 'all',
       send: (node, request) => this.send(cluster.nodes[node] ?? '', request),
-      key: () => prng.pick(keys),
+      pickKey: () => prng.pick(keys),
       nowNs: () => Math.round(cluster.now * 1e6),
       backOff: () => cluster.advance(50).then(() => true),
       record: (operation) => this.operations.push(operation),
@@ -102,7 +102,7 @@ class Run {
       remote: { address: '127.0.0.1', isLocal: true },
       signal: new AbortController().signal,
       admit: () => undefined,
-      body: () => Promise.resolve(Buffer.from(body)),
+      readBodyBytes: () => Promise.resolve(Buffer.from(body)),
     });
     const after = cluster.status(node);
     if (after.state === 'down' || after.starts !== starts || this.prng.chance(0.05)) return 'lost';

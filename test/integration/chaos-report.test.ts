@@ -91,12 +91,12 @@ describeWithProgram('chromium', 'the chaos report in a browser', (browserPath) =
 
   test('names a fault and a term on the timeline only where the name fits', async () => {
     const fromNs = loadFromNs + 2e9;
-    const [phase, ...phases] = evidence().phases;
+    const [phase, ...phases] = evidence().statePeriods;
     if (phase === undefined) throw new Error('there is a phase');
     // About 50 pixels: enough for "term 2", but not for a nine-digit number.
     const short = { ...phase, term: 123_456_789, fromNs, toNs: fromNs + 4e8 };
     const narrow = fault({ kind: 'flapping', words: 'n1', fromNs, toNs: fromNs + 3e8 });
-    const run = { faults: [narrow, fault()], phases: [short, ...phases] };
+    const run = { faults: [narrow, fault()], statePeriods: [short, ...phases] };
     const view = await browser.open(page(report(run)), 1_280, 900, 'light');
     const drawnAfter = (action: string): string => `(() => {
       const texts = [], draw = CanvasRenderingContext2D.prototype.fillText;

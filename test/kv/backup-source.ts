@@ -1,6 +1,6 @@
 // Test stores to back up, and a helper that reads their backup contents.
 
-import { defined } from '../../src/base/assert.js';
+import { assertDefined } from '../../src/base/assert.js';
 import { BackupStateReader } from '../../src/kv/backup/reader.js';
 import type { SavedState } from '../../src/kv/backup/state.js';
 import type { SavedPart } from '../../src/kv/backup/types.js';
@@ -30,7 +30,7 @@ export function save(store: FakeStore, currentOnly = false): Saved {
     store.drain();
   }
   reader.close();
-  return { state: defined(state, 'the state'), parts };
+  return { state: assertDefined(state, 'the state'), parts };
 }
 
 /** A store with keys on two leases, keys without a lease, and keys that once had one. */

@@ -3,7 +3,7 @@
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { defined } from '../../src/base/assert.js';
+import { assertDefined } from '../../src/base/assert.js';
 import type { KeyRecord } from '../../src/kv/commands.js';
 import { currentFormatSupport } from '../../src/kv/format-level.js';
 import type { SavedPart, SavedVersion } from '../../src/kv/backup/types.js';
@@ -43,7 +43,7 @@ function stateAt(machine: StateMachine, store: FakeStore, revision: number, rais
     ({ records } = page);
   });
   store.drain();
-  return defined(records, 'the page').map((record) => ({
+  return assertDefined(records, 'the page').map((record) => ({
     ...record,
     value: Buffer.from(record.value),
     createRevision: record.createRevision - raised,
@@ -154,7 +154,7 @@ describe('a restored store', () => {
     bench.one(command(put('x', 'again'), 2, stamp));
     bench.write();
     const { gc } = bench.machine;
-    while (gc.isDue) {
+    while (gc.isCollectionDue) {
       gc.readSlice((error) => expect(error).toBeUndefined());
       store.drain();
       store.writeBatch(gc.takeDeletions(), () => gc.onBatchWritten());

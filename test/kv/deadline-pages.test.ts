@@ -25,7 +25,7 @@ class Stored {
 
   write(): readonly StoreOperation[] {
     const operations: StoreOperation[] = [];
-    this.table.takeOperations(operations);
+    this.table.drainFlushOperations(operations);
     for (const operation of operations) {
       if (operation.type === 'put') this.records.set(operation.key, Buffer.from(operation.value));
       else this.records.delete(operation.key);
@@ -36,7 +36,7 @@ class Stored {
   restart(): void {
     this.write();
     this.table = new LeaseTable();
-    for (const [key, record] of this.sorted) this.table.restore(key, record);
+    for (const [key, record] of this.sorted) this.table.loadRecord(key, record);
   }
 
   get sorted(): readonly [ByteString, Uint8Array][] {
@@ -133,5 +133,5 @@ it('a page that is truncated, modified or holds the wrong lease is corrupt', () 
   ];
   for (const record of damaged) expect(() => leaseRecord.decode(key, record)).toThrow(/^store record /);
   expect(() => leaseRecord.decode(`${key}x`, page)).toThrow(/invalid key for a deadline page/);
-  expect(() => new LeaseTable().restore(key, page)).toThrow(/lease 7, which does not exist/);
+  expect(() => new LeaseTable().loadRecord(key, page)).toThrow(/lease 7, which does not exist/);
 });

@@ -6,7 +6,7 @@ import { BackupDecoder } from '../../src/backup/decoder.js';
 import { BackupEncoder } from '../../src/backup/encoder.js';
 import { RestoreWriter } from '../../src/kv/backup/writer.js';
 import { kvLimits, type ClientOperation, type TransactionStep } from '../../src/kv/commands.js';
-import { etcdLevel, findNewestFeature, commandLevels, currentFormatSupport } from '../../src/kv/format-level.js';
+import { etcdApiLevel, findNewestFeature, commandLevels, currentFormatSupport } from '../../src/kv/format-level.js';
 import { subRevisionMax } from '../../src/kv/records/schema.js';
 import { copyVerified } from '../../src/kv/snapshot/copy.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
@@ -29,7 +29,7 @@ function transaction(...success: TransactionStep[]): Extract<ClientOperation, { 
 }
 
 function collectGarbage(store: FakeStore, { gc }: StateMachine): void {
-  while (gc.isDue) {
+  while (gc.isCollectionDue) {
     gc.readSlice((error) => expect(error).toBeUndefined());
     store.drain();
     store.writeBatch(gc.takeDeletions(), () => gc.onBatchWritten());
@@ -47,7 +47,7 @@ function snapshotOf(source: FakeStore): FakeStore {
 function rebuildOf(source: FakeStore): FakeStore {
   const target = new FakeStore();
   const outcomes: unknown[] = [];
-  const plan = { source, target, software: currentFormatSupport, tableKinds, dropsCompacted: true };
+  const plan = { source, target, formatSupport: currentFormatSupport, tableKinds, dropsCompacted: true };
   copyVerified(plan, (error) => outcomes.push(error));
   for (let round = 0; round < 100 && outcomes.length === 0; round++) {
     source.drain();
@@ -89,7 +89,7 @@ describe.each<[string, ClientOperation]>([
 });
 
 test('automatic compaction keeps the changes of its revision from format level 9 on', () => {
-  const pruned = [etcdLevel - 1, etcdLevel].map((formatLevel) => {
+  const pruned = [etcdApiLevel - 1, etcdApiLevel].map((formatLevel) => {
     const store = new FakeStore();
     const machine = machineOf(store);
     machine.load(() => undefined);
@@ -134,7 +134,7 @@ test.each([0, 2])('an empty first revision and %i writes survive a restart, a sn
   const bench = new Bench();
   bench.runAll([{ kind: 'beginRevisions' }, ...Array.from({ length: writes }, () => put('a', '1'))]);
   expect(bench.run({ kind: 'beginRevisions' }).revision).toBe(1 + writes);
-  bench.entry({ kind: 'raiseFormat', level: etcdLevel });
+  bench.entry({ kind: 'raiseFormat', level: etcdApiLevel });
   bench.write();
   expect(openMachine(bench.store).getAt('a', 1)).toBeUndefined();
   expect(openMachine(snapshotOf(bench.store)).revision).toBe(1 + writes);

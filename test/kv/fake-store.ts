@@ -2,7 +2,7 @@
 // completes later. A batch becomes visible in one step and completes in another. Reads thus meet every
 // ordering that LevelDB's thread pool can produce.
 
-import type { Done } from '../../src/base/env.js';
+import type { DoneCallback } from '../../src/base/env.js';
 import {
   truncatePage,
   type OrderedStore,
@@ -56,7 +56,7 @@ export class FakeStore implements OrderedStore {
     this.tasks.push(() => done(undefined, values));
   }
 
-  writeBatch(operations: Iterable<StoreOperation>, done: Done): void {
+  writeBatch(operations: Iterable<StoreOperation>, done: DoneCallback): void {
     if (this.batch !== undefined) throw new Error('two batches are under way');
     this.operations = operations;
     this.batch = () => {

@@ -1,7 +1,7 @@
 // Flushes, restarts, hashes, store records, and the memtables that serve reads until a flush is durable.
 
 import { describe, expect, it } from 'vitest';
-import { defined } from '../../src/base/assert.js';
+import { assertDefined } from '../../src/base/assert.js';
 import { asBuffer } from '../../src/base/bytes.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { Memtables } from '../../src/kv/memtables.js';
@@ -15,7 +15,13 @@ import {
   versionKey,
 } from '../../src/kv/records/schema.js';
 import { hashTableRecord } from '../../src/kv/tables/table.js';
-import { ContentHash, hashHex, hashRecord, StateHashes, stateHashesKept } from '../../src/kv/state-hash.js';
+import {
+  ContentHash,
+  formatHashHex,
+  hashRecord,
+  StateHashHistory,
+  retainedStateHashCount,
+} from '../../src/kv/state-hash.js';
 import { decodeVersion } from '../../src/kv/records/version-record.js';
 import { FakeStore } from './fake-store.js';
 import {
@@ -34,7 +40,7 @@ import {
 
 /** Rewrites the applied record so that its table hash is the sum of these hashes. */
 function setTablesHash(store: FakeStore, hashes: readonly (readonly [number, number])[]): void {
-  const applied = decodeApplied(defined(store.records.get(appliedKey), 'the applied record'));
+  const applied = decodeApplied(assertDefined(store.records.get(appliedKey), 'the applied record'));
   const sum = new ContentHash();
   for (const hash of hashes) sum.add(...hash);
   const tables = { tablesHashHigh: sum.high, tablesHashLow: sum.low };
@@ -80,9 +86,9 @@ describe('flushes', () => {
     bench.machine.freeze();
     bench.run(put('a', '2'));
     expect(() => bench.machine.freeze()).toThrow(/while a flush is in progress/);
-    bench.machine.flushCompleted();
+    bench.machine.onFlushCompleted();
     expect(bench.machine.durableAppliedIndex).toBe(1);
-    expect(() => bench.machine.flushCompleted()).toThrow(/no memtable was frozen/);
+    expect(() => bench.machine.onFlushCompleted()).toThrow(/no memtable was frozen/);
   });
 
   it('advance the applied index for entries without effects', () => {
@@ -240,7 +246,7 @@ describe('hashes', () => {
       bench.one(command(del('a'), 1));
       bench.write();
       // Simulate a fault that gives the other replica a different deadline.
-      const [key, record] = defined(
+      const [key, record] = assertDefined(
         [...bench.store.records].find(([name]) => name.startsWith('S/')),
         'the session',
       );
@@ -263,21 +269,21 @@ describe('hashes', () => {
     one.runAll([put('x', ''), put('a', '1'), del('x')]);
     const content = new ContentHash();
     content.add(...hashRecord('a', bytes('1'), 2, 2, 1, 0));
-    expect(one.machine.contentHash).toBe(hashHex(content.high, content.low));
+    expect(one.machine.contentHash).toBe(formatHashHex(content.high, content.low));
     one.run(del('a'));
     expect(one.machine.contentHash).toBe('0'.repeat(16));
   });
 
   it('keep the newest 1,024 by index', () => {
-    const hashes = new StateHashes();
+    const hashes = new StateHashHistory();
     for (let index = 0; index <= 3_000; index++) hashes.push(index, index, 7);
     expect(hashes.at(3_000)).toBe('00000bb800000007');
-    expect(hashes.at(3_001 - stateHashesKept)).toBeDefined();
-    expect(hashes.at(3_000 - stateHashesKept)).toBeUndefined();
+    expect(hashes.at(3_001 - retainedStateHashCount)).toBeDefined();
+    expect(hashes.at(3_000 - retainedStateHashCount)).toBeUndefined();
     expect(hashes.at(3_001)).toBeUndefined();
     expect(hashes.at(-1)).toBeUndefined();
-    expect(hashes.newestPairs(3).map(([index]) => index)).toEqual([2_998, 2_999, 3_000]);
-    expect(hashes.newestPairs(5_000).length).toBe(stateHashesKept);
+    expect(hashes.newestHashes(3).map(([index]) => index)).toEqual([2_998, 2_999, 3_000]);
+    expect(hashes.newestHashes(5_000).length).toBe(retainedStateHashCount);
   });
 
   it('of the content wrap around at 2^64 both ways', () => {
@@ -295,25 +301,25 @@ describe('hashes', () => {
 describe('memtables', () => {
   it('stay while a fetch that predates their flush is open, and are dropped in order', () => {
     const layers = new Memtables(new FakeStore(), 0);
-    const before = layers.openHold();
+    const before = layers.acquirePin();
     layers.freeze();
     layers.markFlushed();
-    const between = layers.openHold();
+    const between = layers.acquirePin();
     layers.freeze();
     layers.markFlushed();
-    const after = layers.openHold();
+    const after = layers.acquirePin();
     expect(layers.pinnedCount).toBe(2);
-    layers.closeHold(between);
+    layers.releasePin(between);
     expect(layers.pinnedCount).toBe(2);
-    layers.closeHold(before);
+    layers.releasePin(before);
     expect(layers.pinnedCount).toBe(0);
-    layers.closeHold(after);
-    expect(() => layers.closeHold(after)).toThrow(/already released/);
+    layers.releasePin(after);
+    expect(() => layers.releasePin(after)).toThrow(/already released/);
   });
 
   it('return the latest version when several are pinned', () => {
     const layers = new Memtables(new FakeStore(), 0);
-    const hold = layers.openHold();
+    const hold = layers.acquirePin();
     for (let revision = 1; revision <= 3; revision++) {
       layers.add({
         key: 'a',
@@ -339,7 +345,7 @@ describe('memtables', () => {
       expect(layers.versionInMemory('a')?.modRevision).toBe(revision);
     }
     expect(layers.versionAtInMemory(1, 0)?.version).toBe(1);
-    layers.closeHold(hold);
+    layers.releasePin(hold);
     expect(layers.versionInMemory('a')).toBeUndefined();
   });
 
@@ -349,7 +355,7 @@ describe('memtables', () => {
     bench.write();
     bench.run(deleteRange('k1', 'k2'));
     bench.write();
-    expect(bench.machine.pinnedMemtables).toBe(0);
+    expect(bench.machine.pinnedMemtableCount).toBe(0);
     const page = bench.startRange({ pageRecordsMax: 1 });
     const count = bench.startCount();
     // The count begins its first fetch.
@@ -360,12 +366,12 @@ describe('memtables', () => {
     let keptBeforeCountEnds = 0;
     while (count.count === undefined) {
       bench.store.step();
-      mostKept = Math.max(mostKept, bench.machine.pinnedMemtables);
-      if (count.count === undefined) keptBeforeCountEnds = bench.machine.pinnedMemtables;
+      mostKept = Math.max(mostKept, bench.machine.pinnedMemtableCount);
+      if (count.count === undefined) keptBeforeCountEnds = bench.machine.pinnedMemtableCount;
     }
     expect(page.page?.records.length).toBe(1);
     // A count pins the flushed memtable only until its current slice of keys has been read.
-    expect([mostKept, keptBeforeCountEnds, bench.machine.pinnedMemtables]).toEqual([1, 0, 0]);
+    expect([mostKept, keptBeforeCountEnds, bench.machine.pinnedMemtableCount]).toEqual([1, 0, 0]);
   });
 
   it('find keys among thousands of unsorted ones', () => {

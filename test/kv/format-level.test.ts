@@ -4,7 +4,7 @@
 import { describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import { kvLimits, type ClientOperation, type Command, type CommandResult } from '../../src/kv/commands.js';
-import { checkKnownLevel, currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
+import { checkSupportedLevel, currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
 import { appliedKey, decodeApplied, encodeApplied } from '../../src/kv/records/schema.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
 import { FakeStore } from './fake-store.js';
@@ -46,7 +46,7 @@ class Node {
 
   write(): void {
     const operations = this.machine.freeze();
-    if (operations !== undefined) this.store.writeBatch(operations, () => this.machine.flushCompleted());
+    if (operations !== undefined) this.store.writeBatch(operations, () => this.machine.onFlushCompleted());
     this.store.drain();
   }
 }
@@ -215,6 +215,6 @@ describe('older software', () => {
   });
 
   it('accepts the levels that it supports', () => {
-    expect(() => checkKnownLevel(1, first, 'x')).not.toThrow();
+    expect(() => checkSupportedLevel(1, first, 'x')).not.toThrow();
   });
 });

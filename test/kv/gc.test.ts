@@ -39,9 +39,9 @@ it('a slice never lowers the revision through which history may be missing', () 
   // As a restore leaves it: any record through the compacted revision may be missing already.
   gc.beginPass({ startedThroughRevision: 8_302, doneThroughRevision: 0 });
   const begun: number[] = [];
-  while (gc.isDue && begun.length < 10) {
+  while (gc.isCollectionDue && begun.length < 10) {
     remove(bench);
-    begun.push(gc.startedThrough);
+    begun.push(gc.startedThroughRevision);
   }
   expect(begun).toEqual([8_302, 8_302, 8_302]);
 });

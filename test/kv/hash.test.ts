@@ -17,9 +17,9 @@ test.each(known)('%i bytes have their known hash at any offset', (length, expect
   for (const offset of [0, 1, 2]) {
     const all = Uint8Array.from({ length: length + offset }, (_, i) => ((i + 1 - offset) * 31) & 0xff);
     const hash = new Hash64()
-      .text('key')
-      .bytes(all.subarray(offset))
-      .number(2 ** 40);
-    expect(hash.hex()).toBe(expected);
+      .addText('key')
+      .addBytes(all.subarray(offset))
+      .addNumber(2 ** 40);
+    expect(hash.toHex()).toBe(expected);
   }
 });

@@ -1,7 +1,7 @@
 // Helpers that build commands and entries, and run a state machine synchronously over a `FakeStore`.
 
 import { toByteString, toBytes } from '../../src/base/bytes.js';
-import { defined } from '../../src/base/assert.js';
+import { assertDefined } from '../../src/base/assert.js';
 import type { ClientOperation, Command, CommandResult, Condition, KeyRecord } from '../../src/kv/commands.js';
 import { commandLevels, currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
 import type { RangePage, RangeQuery } from '../../src/kv/state-machine.js';
@@ -122,7 +122,7 @@ export class Bench {
   }
 
   one(single: Command): CommandResult {
-    return defined(this.entry(single)[0], 'the result');
+    return assertDefined(this.entry(single)[0], 'the result');
   }
 
   /** Runs one operation as the next sequence of the default session. */
@@ -152,7 +152,7 @@ export class Bench {
     this.isFlushing = true;
     this.store.writeBatch(operations, () => {
       this.isFlushing = false;
-      this.machine.flushCompleted();
+      this.machine.onFlushCompleted();
     });
   }
 
@@ -177,7 +177,7 @@ export class Bench {
     const holder = this.startRange(query);
     this.store.drain();
     if (holder.error !== undefined) throw holder.error;
-    return defined(holder.page, 'the page');
+    return assertDefined(holder.page, 'the page');
   }
 
   startCount(revision = 0, start = '', end?: string): { count?: number; revision?: number; error?: Error } {
@@ -193,7 +193,7 @@ export class Bench {
     const holder = this.startCount(revision, start, end);
     this.store.drain();
     if (holder.error !== undefined) throw holder.error;
-    return defined(holder.count, 'the count');
+    return assertDefined(holder.count, 'the count');
   }
 }
 

@@ -6,7 +6,7 @@ import { Bench, deleteRange, put } from './helpers.js';
 
 function removeAll(bench: Bench): void {
   const { gc } = bench.machine;
-  while (gc.isDue) {
+  while (gc.isCollectionDue) {
     gc.readSlice((error) => expect(error).toBeUndefined());
     bench.store.drain();
     bench.store.writeBatch(gc.takeDeletions(), () => gc.onBatchWritten());

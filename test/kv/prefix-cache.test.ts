@@ -12,6 +12,6 @@ test('a prefix’s keys are cached once it is read, unless it is too deep', () =
     known.set(span, [`${prefix}1`]);
     known.onWrite(`${prefix}1`, false);
     known.onWrite(`${prefix}2`, true);
-    expect(known.keysOf(span)).toEqual(depth > 16 ? undefined : [`${prefix}2`]);
+    expect(known.getKeys(span)).toEqual(depth > 16 ? undefined : [`${prefix}2`]);
   }
 });

@@ -118,7 +118,7 @@ describe('a session', () => {
     const owner = 'u'.repeat(kvLimits.principalBytesMax);
     const enter = (sessionId: string, nowMs: number, principal?: string): Session | undefined => {
       const stamp = { sessionId, createdClusterTimeMs: nowMs, sequence: 1, acknowledgedThrough: 0 };
-      const verdict = table.check(stamp, nowMs, false, principal);
+      const verdict = table.checkCommand(stamp, nowMs, false, principal);
       return verdict === 'execute' ? table.recordCommandArrival(stamp, nowMs, verdict, principal) : undefined;
     };
     const capacityBytes = 100_000;
@@ -336,7 +336,7 @@ describe('a state below the level of principals', () => {
       const step = machine.applyEntry({ index: 2, term: 1, times, commands: entries(principals) });
       const codes = step.kind === 'done' ? step.results.map(({ code }) => code) : [];
       expect(codes).toEqual(['OK', 'OK', 'OK', 'OK']);
-      store.writeBatch(machine.freeze() ?? [], () => machine.flushCompleted());
+      store.writeBatch(machine.freeze() ?? [], () => machine.onFlushCompleted());
       store.drain();
       return { hash: machine.stateHash, records: store.records };
     });

@@ -73,7 +73,7 @@ function perform(bench: Bench, model: Model, action: Action): void {
     bench.write();
     if (action.kind === 'restart') bench.restart();
     const { gc } = bench.machine;
-    while (action.kind === 'remove' && gc.isDue) {
+    while (action.kind === 'remove' && gc.isCollectionDue) {
       gc.readSlice((error) => expect(error).toBeUndefined());
       bench.store.drain();
       bench.store.writeBatch(gc.takeDeletions(), () => gc.onBatchWritten());

@@ -52,7 +52,7 @@ describe('revision timestamps', () => {
     const revisionTimes = new RevisionTimeTable();
     const write = (): void => {
       const operations: StoreOperation[] = [];
-      revisionTimes.takeOperations(operations);
+      revisionTimes.drainFlushOperations(operations);
       for (const operation of operations) {
         if (operation.type === 'put') store.set(operation.key, operation.value);
         else expect(store.delete(operation.key)).toBe(true);
@@ -65,10 +65,10 @@ describe('revision timestamps', () => {
     }
     write();
     const again = new RevisionTimeTable();
-    for (const [key, value] of [...store].sort(([a], [b]) => (a < b ? -1 : 1))) again.restore(key, value);
+    for (const [key, value] of [...store].sort(([a], [b]) => (a < b ? -1 : 1))) again.loadRecord(key, value);
     expect(again.size).toBe(revisionTimes.size);
     expect(again.hash).toEqual(revisionTimes.hash);
     expect(again.latestAtOrBefore(Infinity, 4_000)).toEqual(revisionTimes.latestAtOrBefore(Infinity, 4_000));
-    expect(() => again.restore('R/x', new Uint8Array(28))).toThrow(/invalid revision in its key/);
+    expect(() => again.loadRecord('R/x', new Uint8Array(28))).toThrow(/invalid revision in its key/);
   });
 });

@@ -4,7 +4,7 @@
 import { describe, expect, it } from 'vitest';
 import type { ClientOperation } from '../../src/kv/commands.js';
 import { commandLevels, formatLevels, currentFormatSupport } from '../../src/kv/format-level.js';
-import { leaderCommandRules, operationRules, findSoleKey, visitTouchedKeys } from '../../src/kv/operations/index.js';
+import { leaderCommandRules, operationRules, findSingleKey, visitTouchedKeys } from '../../src/kv/operations/index.js';
 import { findRecordKind, recordKinds } from '../../src/kv/record-kinds.js';
 import { liveKey, sessionKey, tombstoneKey, versionKey } from '../../src/kv/records/schema.js';
 import { orderedKinds, tableKinds } from '../../src/kv/tables/index.js';
@@ -13,8 +13,8 @@ import { Bench, closeSession, command, del, deleteRange, ifRevision, put } from 
 function touchesOf(operation: ClientOperation): string[] {
   const touches: string[] = [];
   visitTouchedKeys(operation, {
-    key: (access, key) => touches.push(`${access} ${key}`),
-    range: (access, start, end) => touches.push(`${access} ${start}..${end ?? ''}`),
+    visitKey: (access, key) => touches.push(`${access} ${key}`),
+    visitRange: (access, start, end) => touches.push(`${access} ${start}..${end ?? ''}`),
   });
   return touches;
 }
@@ -29,7 +29,7 @@ describe('operations', () => {
     [closeSession, [], undefined],
   ])('%j touch what they write', (operation, touches, soleKey) => {
     expect(touchesOf(operation)).toEqual(touches);
-    expect(findSoleKey(operation)).toBe(soleKey);
+    expect(findSingleKey(operation)).toBe(soleKey);
   });
 
   it('write no key that they do not touch', () => {
@@ -41,8 +41,8 @@ describe('operations', () => {
       const touched = new Set<string>();
       const names = ['a', 'b', 'c', 'd'];
       visitTouchedKeys(operation, {
-        key: (_access, key) => touched.add(key),
-        range: (_access, start, end) => {
+        visitKey: (_access, key) => touched.add(key),
+        visitRange: (_access, start, end) => {
           for (const name of names) if (name >= start && (end === undefined || name < end)) touched.add(name);
         },
       });
@@ -144,7 +144,7 @@ describe('records', () => {
 
   it('of every table are among the kinds, and go into snapshots as tables', () => {
     const kinds: unknown[] = Object.values(recordKinds).filter(({ snapshotRole }) => snapshotRole === 'table');
-    const records: unknown[] = orderedKinds(tableKinds).map(({ record }) => record);
+    const records: unknown[] = orderedKinds(tableKinds).map(({ recordKind }) => recordKind);
     expect(new Set(records)).toEqual(new Set(kinds));
   });
 });

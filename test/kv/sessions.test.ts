@@ -186,7 +186,7 @@ describe('opening', () => {
     const fill = (nowMs: number): number => {
       for (let kept = 0; ; kept++) {
         const next = { ...stamp(name, sequence), createdClusterTimeMs: nowMs };
-        const verdict = table.check(next, nowMs, false);
+        const verdict = table.checkCommand(next, nowMs, false);
         if (verdict !== 'execute') return kept;
         const session = table.recordCommandArrival(next, nowMs, verdict);
         if (session !== undefined) table.cacheResult(session, sequence, result);
@@ -201,14 +201,14 @@ describe('opening', () => {
     };
     openSmall(0);
     const kept = fill(0);
-    expect(table.check(stamp(5_000, 2), 0, false)).toBe('execute');
+    expect(table.checkCommand(stamp(5_000, 2), 0, false)).toBe('execute');
     expect(kept * 96).toBeGreaterThan(kvLimits.sessionTableBytesMax * 0.99);
     expect(kept * 96).toBeLessThanOrEqual(kvLimits.sessionTableBytesMax);
-    expect(table.check(stamp(9_999, 1), 0, false)).toBe('SESSION_LIMIT');
-    expect(table.check(stamp(name, sequence), 0, false)).toBe('SESSION_LIMIT');
-    expect(table.check(stamp(name, sequence), 0, true)).toBe('execute');
+    expect(table.checkCommand(stamp(9_999, 1), 0, false)).toBe('SESSION_LIMIT');
+    expect(table.checkCommand(stamp(name, sequence), 0, false)).toBe('SESSION_LIMIT');
+    expect(table.checkCommand(stamp(name, sequence), 0, true)).toBe('execute');
     table.recordCommandArrival(stamp(name, sequence, sequence - 1), 0, 'SESSION_LIMIT');
-    expect(table.check(stamp(name, sequence), 0, false)).toBe('execute');
+    expect(table.checkCommand(stamp(name, sequence), 0, false)).toBe('execute');
     table.expire(sessionTtlMs, new Hash64());
     expect(table.size).toBe(0);
     [name, sequence] = [0, 1];

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { defined } from '../../src/base/assert.js';
+import { assertDefined } from '../../src/base/assert.js';
 import { Hash64 } from '../../src/base/hash.js';
 import {
   createSlotClaim,
@@ -24,7 +24,7 @@ const write = put('k', 'v');
 
 /** The claim that a client sends once it knows its session's slot. */
 function claimIn({ machine }: Bench, session: string): SlotClaim {
-  const reported = defined(machine.findSessionSlot(sessionId(session)), `the slot of ${session}`);
+  const reported = assertDefined(machine.findSessionSlot(sessionId(session)), `the slot of ${session}`);
   return createSlotClaim(sessionId(session), reported.slot, reported);
 }
 
@@ -152,7 +152,7 @@ describe('a slot', () => {
     const slots = new SessionSlots<string>();
     const takeAll = (count: number): number[] =>
       Array.from({ length: count }, () => {
-        const slot = slots.lowestFree;
+        const slot = slots.lowestFreeSlot;
         slots.take(slot, 'somebody');
         return slot;
       });
@@ -164,7 +164,7 @@ describe('a slot', () => {
         expect(takeAll(freed.length)).toEqual([...freed].sort((a, b) => a - b));
       }),
     );
-    expect(() => slots.lowestFree).toThrow('all session slots are in use');
+    expect(() => slots.lowestFreeSlot).toThrow('all session slots are in use');
   });
 });
 
@@ -184,7 +184,7 @@ describe('the format level of slots', () => {
     const bench = bootstrappedBelow();
     bench.write();
     expect(bench.machine.stateHash).toBe('e6b0cb292209499f');
-    const record = defined(bench.store.records.get(sessionKey(sessionId('old'))), 'the record');
+    const record = assertDefined(bench.store.records.get(sessionKey(sessionId('old'))), 'the record');
     expect(Buffer.from(record).toString('hex')).toBe(
       '0000000000000000000000000000ea600000000000000000000000000100010000000000000000010000000056cbbfa2',
     );
@@ -211,16 +211,16 @@ describe('a session with a slot', () => {
     };
     const table = new SessionTable();
     const epoch = { epochIndex: 2 ** 40, epochPosition: 3 };
-    const session = defined(table.recordCommandArrival(stamp, 0, 'execute', 'ada', epoch), 'the session');
+    const session = assertDefined(table.recordCommandArrival(stamp, 0, 'execute', 'ada', epoch), 'the session');
     table.cacheResult(session, 1, { code: 'OK', revision: 1, count: 0 });
-    return { ...session, claim: { ...defined(session.claim, 'its slot'), ...changes } };
+    return { ...session, slotClaim: { ...assertDefined(session.slotClaim, 'its slot'), ...changes } };
   }
 
   it('has slot and epoch in the state hash', () => {
     const hashes = [{}, { slot: 1 }, { epochIndex: 1 }, { epochPosition: 1 }].map((changes) => {
       const effects = new Hash64();
       new SessionTable().hashState(sessionOf('one', changes), 1, effects);
-      return effects.words().join();
+      return effects.toWords().join();
     });
     expect(new Set(hashes).size).toBe(4);
   });
@@ -237,13 +237,13 @@ describe('a session with a slot', () => {
     }
     const beyond = sessionOf('one', { slot: kvLimits.sessionsMax });
     expect(() => decode(sessionRecord.encode(beyond))).toThrow('which is out of range');
-    expect(() => decode(sessionRecord.encode({ ...session, closed: true }))).toThrow('closed session');
+    expect(() => decode(sessionRecord.encode({ ...session, isClosed: true }))).toThrow('closed session');
   });
 
   it('is corrupt if another session has the same slot', () => {
     const table = new SessionTable();
     const restore = (name: string): void =>
-      table.restore(sessionKey(sessionId(name)), sessionRecord.encode(sessionOf(name)));
+      table.loadRecord(sessionKey(sessionId(name)), sessionRecord.encode(sessionOf(name)));
     restore('one');
     expect(() => restore('two')).toThrow(expect.objectContaining({ code: 'CORRUPT' }));
   });

@@ -3,7 +3,7 @@
 
 import fc from 'fast-check';
 import { expect } from 'vitest';
-import { defined } from '../../src/base/assert.js';
+import { assertDefined } from '../../src/base/assert.js';
 import { KvorumError } from '../../src/base/errors.js';
 import type { ClientOperation, Command } from '../../src/kv/commands.js';
 import {
@@ -109,7 +109,7 @@ export function storeOf(
   const write = (): void => {
     writeGroup();
     const { gc } = machine;
-    for (let left = removals(machine.appliedIndex); left > 0 && gc.isDue; left--) {
+    for (let left = removals(machine.appliedIndex); left > 0 && gc.isCollectionDue; left--) {
       gc.readSlice((error) => expect(error).toBeUndefined());
       store.drain();
       store.writeBatch(gc.takeDeletions(), () => gc.onBatchWritten());
@@ -119,7 +119,7 @@ export function storeOf(
   const writeGroup = (): void => {
     const operations = machine.freeze();
     if (operations === undefined) return;
-    store.writeBatch(operations, () => machine.flushCompleted());
+    store.writeBatch(operations, () => machine.onFlushCompleted());
     store.drain();
   };
   for (const entry of entries) {
@@ -156,7 +156,7 @@ export function dump(store: FakeStore): string[] {
 export function prepared(store: FakeStore, gcProgress: GcProgress = noGcProgress): SnapshotWriter {
   let failure: Error | undefined;
   let writer: SnapshotWriter | undefined;
-  prepareStaging(store, { gcProgress, software: currentFormatSupport, kinds: tableKinds }, (error, found) => {
+  prepareStaging(store, { gcProgress, formatSupport: currentFormatSupport, tableKinds }, (error, found) => {
     failure = error;
     writer = found;
   });
@@ -218,7 +218,7 @@ export function runTransfer(staging: FakeStore, { source, chunksMax, limits }: T
     found = state;
   });
   source.drain();
-  const { applied, record, gcProgress } = defined(found, 'the applied record');
+  const { applied, appliedStoreRecord, gcProgress } = assertDefined(found, 'the applied record');
   const writer = prepared(staging, gcProgress);
   // A sender whose store is behind the receiver's waits until it has caught up.
   if (writer.position.revision > applied.revision) return false;
@@ -239,7 +239,7 @@ export function runTransfer(staging: FakeStore, { source, chunksMax, limits }: T
   reader.beginTables();
   if (!eachChunk(source, reader, (records) => write(writer.addTables(records)))) return false;
   try {
-    if (!write(writer.addEnd([record]).operations)) return false;
+    if (!write(writer.addEnd([appliedStoreRecord]).operations)) return false;
   } catch (error) {
     // This source has compacted less than an earlier sender, so it also waits.
     if (KvorumError.is(error, 'PROTOCOL') && error.message.includes('but the history already received is compacted'))

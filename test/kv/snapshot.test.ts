@@ -3,7 +3,7 @@
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { defined } from '../../src/base/assert.js';
+import { assertDefined } from '../../src/base/assert.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { writeChecksum } from '../../src/kv/records/checksum.js';
 import {
@@ -368,7 +368,7 @@ describe('the writer rejects', () => {
     const writer = prepared(new FakeStore());
     writer.addHistory(history);
     const [first, ...others] = tablesOf(source);
-    writer.addTables([defined(first, 'a record of a table')]);
+    writer.addTables([assertDefined(first, 'a record of a table')]);
     // One table record is still missing.
     const missing = errorOf(() => writer.addEnd([applied]));
     expect(missing.code).toBe('CORRUPT');
@@ -492,7 +492,7 @@ describe('the reader', () => {
     eachChunk(bench.store, reader, (chunk) => {
       chunks++;
       const size = chunk.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
-      most = Math.max(most, reader.bytesHeld + size);
+      most = Math.max(most, reader.retainedBytes + size);
       expect(size <= 20_000 || chunk.length === 1).toBe(true);
       expect(chunk.length).toBeLessThanOrEqual(50);
       records += chunk.length;

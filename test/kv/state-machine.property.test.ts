@@ -3,13 +3,13 @@
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { defined } from '../../src/base/assert.js';
+import { assertDefined } from '../../src/base/assert.js';
 import { KvorumError } from '../../src/base/errors.js';
 import type { ChangeRecord, Command, CommandResult } from '../../src/kv/commands.js';
 import type { EntryToApply } from '../../src/kv/state-machine.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
 import { parseHistoryKey, subRevisionMax } from '../../src/kv/records/schema.js';
-import { ContentHash, hashRecord, hashHex } from '../../src/kv/state-hash.js';
+import { ContentHash, hashRecord, formatHashHex } from '../../src/kv/state-hash.js';
 import { iterations } from '../iterations.js';
 import { FakeStore, type SlowDatabases } from './fake-store.js';
 import { actionOf, commandOf, keys, type Action } from './actions.js';
@@ -76,7 +76,7 @@ class World {
     this.freeze();
     this.settle();
     this.checkWhole();
-    while (this.machine.gc.isDue || this.isGathered) {
+    while (this.machine.gc.isCollectionDue || this.isGathered) {
       this.remove();
       this.store.drain();
     }
@@ -110,7 +110,7 @@ class World {
         this.writing = false;
         gc.onBatchWritten();
       });
-    } else if (gc.isDue) {
+    } else if (gc.isCollectionDue) {
       gc.readSlice((error) => {
         if (generation !== this.generation) return;
         expect(error).toBeUndefined();
@@ -141,7 +141,7 @@ class World {
   private applyMore(): void {
     while (!this.waiting && this.machine.appliedIndex < this.log.length) {
       const { machine, store, generation } = this;
-      const entry = defined(this.log[machine.appliedIndex], 'the entry');
+      const entry = assertDefined(this.log[machine.appliedIndex], 'the entry');
       const before = this.visible();
       const step = machine.applyEntry(entry);
       if (step.kind === 'done') {
@@ -195,7 +195,7 @@ class World {
     const index = machine.appliedIndex;
     this.store.writeBatch(operations, () => {
       if (generation !== this.generation) return;
-      machine.flushCompleted();
+      machine.onFlushCompleted();
       expect(machine.durableAppliedIndex).toBe(index);
       this.writing = false;
     });
@@ -364,13 +364,13 @@ class World {
     this.store.drain();
     expect(this.readsOpen).toBe(0);
     const content = new ContentHash();
-    for (const { key, value, createRevision, modRevision, version, leaseId } of defined(
+    for (const { key, value, createRevision, modRevision, version, leaseId } of assertDefined(
       model.history[model.revision],
       'the newest records',
     ).values()) {
       content.add(...hashRecord(key, value, createRevision, modRevision, version, leaseId));
     }
-    expect(machine.contentHash).toBe(hashHex(content.high, content.low));
+    expect(machine.contentHash).toBe(formatHashHex(content.high, content.low));
     const open = [...model.sessions.values()].filter((session) => !session.closed);
     expect(machine.tableSize('sessions')).toBe(open.length);
     this.checkLeases();
@@ -388,7 +388,7 @@ class World {
       const keys = records.filter(({ leaseId }) => leaseId === id).map(({ key }) => key);
       return { id, ttlMs, deadlineMs, owner, keys: keys.sort() };
     });
-    const found = defined(machine.leasesAfter(0, Infinity), 'the leases').map(
+    const found = assertDefined(machine.leasesAfter(0, Infinity), 'the leases').map(
       ({ id, ttlMs, deadlineMs, owner, keys }) => ({
         id,
         ttlMs,
@@ -484,7 +484,7 @@ class Replica {
 
   write(): void {
     const operations = this.machine.freeze();
-    if (operations !== undefined) this.store.writeBatch(operations, () => this.machine.flushCompleted());
+    if (operations !== undefined) this.store.writeBatch(operations, () => this.machine.onFlushCompleted());
     this.store.drain();
   }
 }

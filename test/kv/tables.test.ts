@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { asBuffer, type ByteString } from '../../src/base/bytes.js';
-import { defined } from '../../src/base/assert.js';
+import { assertDefined } from '../../src/base/assert.js';
 import type { Hash64 } from '../../src/base/hash.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { kvLimits } from '../../src/kv/commands.js';
@@ -13,7 +13,7 @@ import type { RecordKind } from '../../src/kv/records/record-kind.js';
 import { appliedKey, corruptRecordError, decodeApplied, noGcProgress } from '../../src/kv/records/schema.js';
 import { prepareStaging } from '../../src/kv/snapshot/staging.js';
 import type { SnapshotWriter } from '../../src/kv/snapshot/writer.js';
-import { ContentHash, hashHex } from '../../src/kv/state-hash.js';
+import { ContentHash, formatHashHex } from '../../src/kv/state-hash.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
 import type { StoreOperation } from '../../src/kv/store.js';
 import { orderedKinds, tableKinds, type TableKinds } from '../../src/kv/tables/index.js';
@@ -56,7 +56,7 @@ class TickTable implements ReplicatedTable {
     return 1_000 * this.touched.size;
   }
 
-  restore(storeKey: ByteString, record: Uint8Array): void {
+  loadRecord(storeKey: ByteString, record: Uint8Array): void {
     const count = tickRecord.decode(storeKey, record);
     this.ticks.set(storeKey, count);
     this.next = Math.max(this.next, count + 1);
@@ -65,13 +65,13 @@ class TickTable implements ReplicatedTable {
 
   expire(clusterTimeMs: number, effects: Hash64): void {
     if (clusterTimeMs < this.nextDeadlineMs) return;
-    effects.number(this.next);
+    effects.addNumber(this.next);
     const count = this.next++;
     this.set(keyOf(count), count);
     if (count > 3) this.set(keyOf(count - 3), undefined);
   }
 
-  takeOperations(operations: StoreOperation[]): void {
+  drainFlushOperations(operations: StoreOperation[]): void {
     for (const key of this.touched) {
       const count = this.ticks.get(key);
       this.hash.subtract(...(this.stored.get(key) ?? [0, 0]));
@@ -111,8 +111,8 @@ interface Ticks {
 /** The table kinds plus the test table. `table` is the latest instance. */
 function withTicks(): Ticks {
   let made: TickTable | undefined;
-  const kind: TableKind<TickTable> = { record: tickRecord, create: () => (made = new TickTable()) };
-  return { kind, kinds: { ...tableKinds, ticks: kind }, table: () => defined(made, 'the table') };
+  const kind: TableKind<TickTable> = { recordKind: tickRecord, create: () => (made = new TickTable()) };
+  return { kind, kinds: { ...tableKinds, ticks: kind }, table: () => assertDefined(made, 'the table') };
 }
 
 function open(store: FakeStore, kinds: TableKinds): StateMachine {
@@ -148,17 +148,17 @@ function tick(machine: StateMachine, count: number, between: () => void = () => 
 function write(store: FakeStore, machine: StateMachine): void {
   const operations = machine.freeze();
   if (operations === undefined) return;
-  store.writeBatch(operations, () => machine.flushCompleted());
+  store.writeBatch(operations, () => machine.onFlushCompleted());
   store.drain();
 }
 
 const tablesHash = (store: FakeStore): string => {
   const { tablesHashHigh, tablesHashLow } = decodeApplied(appliedOf(store).value);
-  return hashHex(tablesHashHigh, tablesHashLow);
+  return formatHashHex(tablesHashHigh, tablesHashLow);
 };
 
 /** A snapshot without garbage-collected history. */
-const whole = { gcProgress: noGcProgress, software: currentFormatSupport };
+const whole = { gcProgress: noGcProgress, formatSupport: currentFormatSupport };
 
 describe('a table of the registry', () => {
   it('is flushed, counts towards the flush size, and is loaded page by page at startup', () => {
@@ -214,8 +214,8 @@ describe('a table of the registry', () => {
     for (const [key, value] of lazyStore.records) {
       if (/^[QS]\//.test(key)) sum.add(...hashTableRecord(key, value));
     }
-    expect(tablesHash(lazyStore)).toBe(hashHex(sum.high, sum.low));
-    expect(kind.record.keyOrPrefix).toBe('Q/');
+    expect(tablesHash(lazyStore)).toBe(formatHashHex(sum.high, sum.low));
+    expect(kind.recordKind.keyOrPrefix).toBe('Q/');
   });
 
   it.each([keyOf(3), 'S/'])('detects a missing record of %s', (prefix) => {
@@ -226,7 +226,7 @@ describe('a table of the registry', () => {
     write(store, machine);
     const damaged = store.crash(false);
     const lost = [...damaged.records.keys()].find((key) => key.startsWith(prefix));
-    damaged.records.delete(defined(lost, 'the record'));
+    damaged.records.delete(assertDefined(lost, 'the record'));
     const error = errorOf(() => open(damaged, kinds));
     expect(error.code).toBe('CORRUPT');
     expect(error.message).toMatch(/the table hash [0-9a-f]{16}, but the table records hash to/);
@@ -243,9 +243,9 @@ describe('a table of the registry', () => {
     // Records left by an earlier snapshot are removed.
     staging.records.set(keyOf(77), tickRecord.encode(77));
     let writer: SnapshotWriter | undefined;
-    prepareStaging(staging, { ...whole, kinds }, (_error, made) => (writer = made));
+    prepareStaging(staging, { ...whole, tableKinds: kinds }, (_error, made) => (writer = made));
     staging.drain();
-    const taken = defined(writer, 'the writer');
+    const taken = assertDefined(writer, 'the writer');
     expect(staging.records.has(keyOf(77))).toBe(false);
     writeTo(staging, taken.addHistory(historyOf(source)));
     const reader = readerOf(source, { bytesMax: 60, recordsMax: 2 }, kinds);
@@ -277,9 +277,9 @@ describe('a table of the registry', () => {
     const writerFor = (kinds: TableKinds): SnapshotWriter => {
       const store = new FakeStore();
       let writer: SnapshotWriter | undefined;
-      prepareStaging(store, { ...whole, kinds }, (_error, made) => (writer = made));
+      prepareStaging(store, { ...whole, tableKinds: kinds }, (_error, made) => (writer = made));
       store.drain();
-      return defined(writer, 'the writer');
+      return assertDefined(writer, 'the writer');
     };
     const rejection = errorOf(() => writerFor(tableKinds).addTables([record]));
     expect(rejection.code).toBe('PROTOCOL');
@@ -291,7 +291,14 @@ describe('a table of the registry', () => {
 
   it('is ordered by key prefix, regardless of registry order', () => {
     const { kinds } = withTicks();
-    expect(orderedKinds(kinds).map(({ record }) => record.keyOrPrefix)).toEqual(['A/', 'C/', 'E/', 'Q/', 'R/', 'S/']);
+    expect(orderedKinds(kinds).map(({ recordKind }) => recordKind.keyOrPrefix)).toEqual([
+      'A/',
+      'C/',
+      'E/',
+      'Q/',
+      'R/',
+      'S/',
+    ]);
   });
 });
 

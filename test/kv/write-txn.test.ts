@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { Hash64 } from '../../src/base/hash.js';
 import { WriteTxn } from '../../src/kv/write-txn.js';
 import { Memtables } from '../../src/kv/memtables.js';
-import { hashHex } from '../../src/kv/state-hash.js';
+import { formatHashHex } from '../../src/kv/state-hash.js';
 import { LeaseTable } from '../../src/kv/tables/leases.js';
 import { RevisionTimeTable } from '../../src/kv/tables/revision-times.js';
 import { FakeStore } from './fake-store.js';
@@ -36,7 +36,7 @@ describe('a write transaction', () => {
 
   it('allocates its revision on the first write and numbers writes from 0', () => {
     const { layers, change, run } = begun();
-    expect(change.result('OK', 0)).toEqual({ code: 'OK', revision: 0, count: 0 });
+    expect(change.buildResult('OK', 0)).toEqual({ code: 'OK', revision: 0, count: 0 });
     change.put('a', bytes('1'), undefined, 0);
     change.put('b', bytes('2'), undefined, 0);
     const a = layers.versionAtInMemory(1, 0);
@@ -72,15 +72,15 @@ describe('a write transaction', () => {
   it('adds every write to the state hash and updates the content hash', () => {
     const hashes = new Set<string>();
     const { layers, change, effects } = begun();
-    const empty = hashHex(change.contentHash.high, change.contentHash.low);
-    hashes.add(effects.hex());
+    const empty = formatHashHex(change.contentHash.high, change.contentHash.low);
+    hashes.add(effects.toHex());
     change.put('a', bytes('1'), undefined, 0);
-    hashes.add(effects.hex());
+    hashes.add(effects.toHex());
     change.put('b', bytes('1'), undefined, 0);
-    hashes.add(effects.hex());
+    hashes.add(effects.toHex());
     for (const key of ['a', 'b']) change.delete(key, layers.head(key) ?? expect.fail(key));
-    hashes.add(effects.hex());
+    hashes.add(effects.toHex());
     expect(hashes.size).toBe(4);
-    expect(hashHex(change.contentHash.high, change.contentHash.low)).toBe(empty);
+    expect(formatHashHex(change.contentHash.high, change.contentHash.low)).toBe(empty);
   });
 });

@@ -24,7 +24,7 @@ const rows: readonly Row[] = [
     'a bad bearer token falls back to the certificate',
     'token',
     'gateway/http/authenticate.ts',
-    'backend.authenticate(token, address).catch(asUnauthenticated)',
+    'backend.authenticate(token, address).catch(rethrowAsUnauthenticated)',
     'backend.authenticate(token, address).catch(() => toPrincipal(request.identity))',
   ],
   [
@@ -47,7 +47,7 @@ const rows: readonly Row[] = [
     'refusals displace access changes from the audit log',
     'stalled',
     'server/observability/audit-log.ts',
-    'usesReserve ? levels.error : level',
+    'usesReserve ? pinoLevels.error : level',
     'level',
   ],
   [

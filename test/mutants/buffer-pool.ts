@@ -8,7 +8,7 @@ export const bufferPoolMutants: readonly Mutant[] = [
   {
     id: 'PL1',
     name: 'the keys that a client returns come from the pool',
-    edits: [{ file: 'base/bytes.ts', find: 'Buffer.alloc(text.length)', replace: 'pooledBytes(text.length)' }],
+    edits: [{ file: 'base/bytes.ts', find: 'Buffer.alloc(text.length)', replace: 'allocatePooled(text.length)' }],
     test: { file, name: 'the keys that a client returns have memory of their own' },
   },
   {

@@ -18,7 +18,7 @@ export const clientCallMutants: readonly Mutant[] = [
     edits: [
       {
         file: verdict,
-        find: ' && (cachedErrorCodes.includes(code) || finalRejections.includes(code))',
+        find: ' && (sessionCachedErrorCodes.includes(code) || finalRejectionCodes.includes(code))',
         replace: '',
       },
     ],
@@ -30,8 +30,8 @@ export const clientCallMutants: readonly Mutant[] = [
     edits: [
       {
         file: verdict,
-        find: "outcome === 'none' && (cachedErrorCodes.includes(code) || finalRejections",
-        replace: '(cachedErrorCodes.includes(code) || finalRejections',
+        find: "outcome === 'none' && (sessionCachedErrorCodes.includes(code) || finalRejectionCodes",
+        replace: '(sessionCachedErrorCodes.includes(code) || finalRejectionCodes',
       },
     ],
   },

@@ -54,8 +54,8 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: gc,
-        find: '  if (deleted) slice.deletions.push({ revision, sub });',
-        replace: '  slice.deletions.push({ revision, sub });',
+        find: '  if (deleted) slice.tombstonePositions.push({ revision, sub });',
+        replace: '  slice.tombstonePositions.push({ revision, sub });',
       },
     ],
   },
@@ -126,8 +126,8 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: gc,
-        find: 'const startedThroughRevision = Math.max(this.storedProgress.startedThroughRevision, slice.throughRevision);',
-        replace: 'const startedThroughRevision = slice.throughRevision;',
+        find: 'const startedThroughRevision = Math.max(this.storedProgress.startedThroughRevision, pendingDeletions.throughRevision);',
+        replace: 'const startedThroughRevision = pendingDeletions.throughRevision;',
       },
     ],
   },
@@ -135,7 +135,7 @@ export const compactionMutants: readonly Mutant[] = [
     id: 'K10',
     name: 'removal keeps pausing although it falls behind the writes',
     test: paceTest,
-    edits: [{ file: 'server/replica/store-writer.ts', find: ' || stateMachine.gc.isBehind', replace: '' }],
+    edits: [{ file: 'server/replica/store-writer.ts', find: ' || stateMachine.gc.hasBacklog', replace: '' }],
   },
   {
     id: 'K11',

@@ -12,13 +12,13 @@ export const consoleMutants: readonly Mutant[] = [
     id: 'CON1',
     name: 'the fault controls accept any Host',
     test: rules,
-    edits: [{ file: server, find: 'this.rules.checkHost(request);', replace: '' }],
+    edits: [{ file: server, find: 'this.browserRules.checkHost(request);', replace: '' }],
   },
   {
     id: 'CON2',
     name: 'the fault controls accept any Origin',
     test: rules,
-    edits: [{ file: server, find: 'cors = this.rules.checkOrigin(request);', replace: 'cors = {};' }],
+    edits: [{ file: server, find: 'cors = this.browserRules.checkOrigin(request);', replace: 'cors = {};' }],
   },
   {
     id: 'CON3',
@@ -36,7 +36,7 @@ export const consoleMutants: readonly Mutant[] = [
     id: 'CON4',
     name: 'the secret in the URL works twice',
     test: sessions,
-    edits: [{ file: 'gateway/console/sessions.ts', find: 'this.secret = randomText();', replace: '' }],
+    edits: [{ file: 'gateway/console/sessions.ts', find: 'this.secret = randomToken();', replace: '' }],
   },
   {
     id: 'CON5',

@@ -96,8 +96,8 @@ export const credentialMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/relay/relay.ts',
-        find: 'hasJwtEnded(caller.principal, this.options.clock.wallMs())',
-        replace: 'hasJwtEnded(caller.principal, 0)',
+        find: 'isJwtNoLongerValid(caller.principal, this.options.clock.wallMs())',
+        replace: 'isJwtNoLongerValid(caller.principal, 0)',
       },
     ],
   },

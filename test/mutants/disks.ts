@@ -17,7 +17,7 @@ export const diskMutants: readonly Mutant[] = [
       {
         file: writer,
         find: '        if (syncError !== undefined) {\n',
-        replace: '        if (syncError !== undefined && this.stopped) {\n',
+        replace: '        if (syncError !== undefined && this.isStopped) {\n',
       },
     ],
   },
@@ -97,8 +97,8 @@ export const diskMutants: readonly Mutant[] = [
       },
       {
         file: recovery,
-        find: '    if (index.lastIndex < appliedIndexFloor) {\n',
-        replace: '    if (index.lastIndex < appliedIndexFloor && activeSegment.capacityBytes < 0) {\n',
+        find: '    if (walIndex.lastIndex < appliedIndexFloor) {\n',
+        replace: '    if (walIndex.lastIndex < appliedIndexFloor && activeSegment.capacityBytes < 0) {\n',
       },
     ],
   },
@@ -141,7 +141,7 @@ export const diskMutants: readonly Mutant[] = [
     edits: [
       {
         file: writer,
-        find: '      encoder.truncateSuffix(write.truncateSuffix);\n',
+        find: '      encoder.addTruncateSuffix(write.truncateSuffix);\n',
         replace: '',
       },
     ],
@@ -153,7 +153,7 @@ export const diskMutants: readonly Mutant[] = [
       file: 'test/storage/wal-crash.slow.test.ts',
       name: 'does not trust what a failed sync left in the page cache',
     },
-    edits: [{ file: recovery, find: '    resyncBatch(last.segment, last.batch);\n', replace: '' }],
+    edits: [{ file: recovery, find: '    rewriteAndSyncBatch(last.segment, last.batch);\n', replace: '' }],
   },
   {
     id: 'D4',
@@ -185,7 +185,7 @@ export const diskMutants: readonly Mutant[] = [
     edits: [
       {
         file: segments,
-        find: "      (next) => defined(created, 'new segment').sync(next),\n",
+        find: "      (next) => assertDefined(created, 'new segment').sync(next),\n",
         replace: '',
       },
     ],
@@ -221,7 +221,7 @@ export const diskMutants: readonly Mutant[] = [
           '      if (error !== undefined) {\n        this.context.fail(error);\n        return;\n      }\n' +
           '      this.context',
         replace:
-          '      if (error !== undefined && this.halted) {\n        this.context.fail(error);\n' +
+          '      if (error !== undefined && this.isHalted) {\n        this.context.fail(error);\n' +
           '        return;\n      }\n      this.context',
       },
     ],
@@ -243,9 +243,10 @@ export const diskMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'sim/world/disk/store.ts',
-        find: '    else if (batch.undo === undefined) this.apply(batch);\n',
+        find: '    else if (batch.undoLog === undefined) this.applyBatch(batch);\n',
         replace:
-          '    else if (batch.undo === undefined) this.apply(batch);\n' + '    if (!fails) this.unsynced = batch;\n',
+          '    else if (batch.undoLog === undefined) this.applyBatch(batch);\n' +
+          '    if (!fails) this.unsynced = batch;\n',
       },
       {
         file: 'sim/world/disk/store.ts',
@@ -254,8 +255,8 @@ export const diskMutants: readonly Mutant[] = [
           '    const last = this.unsynced;\n' +
           '    this.unsynced = undefined;\n' +
           '    if (last !== undefined && this.rng.chance(0.5)) {\n' +
-          '      if (batch !== undefined) this.revert(batch);\n' +
-          '      this.revert(last);\n' +
+          '      if (batch !== undefined) this.revertBatch(batch);\n' +
+          '      this.revertBatch(last);\n' +
           '    } else if (batch !== undefined) this.decideBatchAfterCrash(batch);\n',
       },
     ],
@@ -305,13 +306,13 @@ export const diskMutants: readonly Mutant[] = [
     id: 'D9d',
     name: 'a read continues in a segment that has been reused',
     edits: [
-      { file: reader, find: ' || wanted <= this.index.baseIndex', replace: '' },
+      { file: reader, find: ' || wanted <= this.walIndex.baseIndex', replace: '' },
       {
         file: reader,
         find: 'if (mark === undefined) return false;',
         replace: 'if (mark === undefined) return this.indexPoint !== undefined;',
       },
-      { file: reader, find: 'this.request.firstIndex <= this.index.baseIndex;', replace: 'false;' },
+      { file: reader, find: 'this.request.firstIndex <= this.walIndex.baseIndex;', replace: 'false;' },
     ],
     test: { file: spares, name: 'give a read in progress no entries and no error' },
   },
@@ -324,7 +325,9 @@ export const diskMutants: readonly Mutant[] = [
   {
     id: 'D9f',
     name: 'a log that lacks spare segments on a full disk deletes the segments it truncates',
-    edits: [{ file: segments, find: ', readySegmentsTarget - this.readySegments.length)', replace: ', 0)' }],
+    edits: [
+      { file: segments, find: ', preallocatedSegmentCount - this.preallocatedSegments.length)', replace: ', 0)' },
+    ],
     test: { file: spares, name: 'let the log continue at once when no new file fits' },
   },
 ];

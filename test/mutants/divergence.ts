@@ -37,7 +37,7 @@ export const divergenceMutants: readonly Mutant[] = [
   {
     id: 'H3',
     name: "a member whose state differs from the majority's keeps running",
-    edits: [{ file: comparison, find: '    host.diverged(difference);\n', replace: '' }],
+    edits: [{ file: comparison, find: '    host.onDiverged(difference);\n', replace: '' }],
   },
   {
     id: 'H4',

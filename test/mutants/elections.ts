@@ -162,7 +162,7 @@ export const electionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/replica/loop.ts',
-        find: 'if (this.clock.nowMs() - dueMs > this.lateTimerMs) {',
+        find: 'if (this.clock.nowMs() - dueMs > this.timerLateThresholdMs) {',
         replace: 'if (this.clock.nowMs() - dueMs > 1e9) {',
       },
     ],
@@ -173,7 +173,7 @@ export const electionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/raft.ts',
-        find: '        state.persistQueue.noteInternalWrite(state.now);\n',
+        find: '        state.persistQueue.recordInternalWrite(state.nowMs);\n',
         replace: '',
       },
     ],
@@ -186,7 +186,7 @@ export const electionMutants: readonly Mutant[] = [
         file: 'raft/heartbeat.ts',
         find: '  leader.heartbeatRound++;\n',
         replace:
-          '  leader.heartbeatRound++;\n  leader.nextHeartbeatMs = state.now + state.config.heartbeatIntervalMs;\n',
+          '  leader.heartbeatRound++;\n  leader.nextHeartbeatAtMs = state.nowMs + state.config.heartbeatIntervalMs;\n',
       },
     ],
   },

@@ -21,8 +21,8 @@ export const etcdApiMutants: readonly Mutant[] = [
     [
       'the header of a range names the applied revision instead of the one that was read',
       'kv/service.ts',
-      'context.header(latest.revision)',
-      'context.header()',
+      'context.buildHeader(latest.revision)',
+      'context.buildHeader()',
       'the header, the keys and the count are of the revision that was read',
     ],
     [

@@ -11,7 +11,7 @@ export const etcdStateMutants: readonly Mutant[] = [
     id: 'ES1',
     name: 'the options of the etcd API are applied at an older format level',
     test: level('needs format level 9'),
-    edits: [{ file: 'kv/format-level.ts', find: 'etcdOption: etcdLevel,', replace: 'etcdOption: 7,' }],
+    edits: [{ file: 'kv/format-level.ts', find: 'etcdOption: etcdApiLevel,', replace: 'etcdOption: 7,' }],
   },
   {
     id: 'ES2',
@@ -32,8 +32,8 @@ export const etcdStateMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/operations/cluster/compact.ts',
-        find: 'software.commandLevels.etcdOption <= context.formatLevel',
-        replace: 'software.commandLevels.compact <= context.formatLevel',
+        find: 'formatSupport.commandLevels.etcdOption <= context.formatLevel',
+        replace: 'formatSupport.commandLevels.compact <= context.formatLevel',
       },
     ],
   },

@@ -62,7 +62,7 @@ export const eventLogMutants: readonly Mutant[] = [
     id: 'KL6',
     name: 'a repeated append reports a conflict with its own first copy',
     test: { file: logs, name: 'finds its own events after a lost response, and only its own' },
-    edits: [{ file: 'kit/log/writes.ts', find: 'isRepeat && (await', replace: '!isRepeat && (await' }],
+    edits: [{ file: 'kit/log/writes.ts', find: 'wasRetried && (await', replace: '!wasRetried && (await' }],
   },
   {
     id: 'KL7',
@@ -72,7 +72,7 @@ export const eventLogMutants: readonly Mutant[] = [
       {
         file: 'kit/log/writes.ts',
         find: 'const id = sent.ids.at(-1);',
-        replace: "const id = parseEvent(defined(await kv.get(sent.nextKey), 'it')).header.id;",
+        replace: "const id = parseEvent(assertDefined(await kv.get(sent.nextKey), 'it')).header.id;",
       },
     ],
   },
@@ -129,7 +129,7 @@ export const eventLogMutants: readonly Mutant[] = [
       {
         file: 'client/transactions/attempt.ts',
         find: 'const compare: Compare[] = [...extra.compare];',
-        replace: 'const compare: Compare[] = [...extra.compare];\nif (this.isDetached) this.keysRead.clear();',
+        replace: 'const compare: Compare[] = [...extra.compare];\nif (this.isDetached) this.readRevisionByKey.clear();',
       },
     ],
   },
@@ -160,7 +160,7 @@ export const eventLogMutants: readonly Mutant[] = [
       file: follow,
       name: 'blocks the follower until it is skipped, if its handler does not await a write',
     },
-    edits: [{ file: 'kit/log/batch.ts', find: '([, scope]) => scope.isUsedLate', replace: '() => false' }],
+    edits: [{ file: 'kit/log/batch.ts', find: '([, scope]) => scope.wasUsedAfterReturn', replace: '() => false' }],
   },
   {
     id: 'KL17',

@@ -56,7 +56,7 @@ const rows: readonly (readonly [
   [
     'a gRPC call ends before its queued responses',
     'gateway/etcd/grpc/exchange.ts',
-    'if (this.queue?.isEmpty !== false) stream.end();',
+    'if (this.sendQueue?.isEmpty !== false) stream.end();',
     'stream.end();',
     'test/e2e/etcd-grpc.test.ts',
     'shared responses arrive whole and in order, before the status',

@@ -90,7 +90,7 @@ export const gatewayMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/relay/relay.ts',
-        find: 'if (leaderId !== undefined) this.forwarder.leaderChanged(leaderId);',
+        find: 'if (leaderId !== undefined) this.forwarder.onLeaderChanged(leaderId);',
         replace: '',
       },
     ],

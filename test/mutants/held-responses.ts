@@ -14,7 +14,7 @@ export const heldResponseMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'transport/api-exchange.ts',
-        find: 'this.bodyBytes = heldBytes;',
+        find: 'this.bodyBytes = retainedBytes;',
         replace: 'this.bodyBytes = 0;',
       },
     ],

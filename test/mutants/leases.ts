@@ -66,7 +66,7 @@ export const leaseMutants: readonly Mutant[] = [
     edits: [
       {
         file: clusterClock,
-        find: 'if (!this.isLeading) this.countedUntilMs = this.clock.nowMs();',
+        find: 'if (!this.isLeading) this.lastAdvancedMs = this.clock.nowMs();',
         replace: '',
       },
     ],
@@ -91,7 +91,7 @@ export const leaseMutants: readonly Mutant[] = [
       {
         file: openLease,
         find: 'return this.remainingMs > 0;',
-        replace: 'return this.#end === undefined;',
+        replace: 'return this.#endError === undefined;',
       },
     ],
   },
@@ -137,7 +137,7 @@ export const leaseMutants: readonly Mutant[] = [
       file: 'test/kv/deadline-pages.test.ts',
       name: 'records and their hash do not depend on when flushes and restarts happen',
     },
-    edits: [{ file: table, find: 'this.pages.remove(lease);', replace: '' }],
+    edits: [{ file: table, find: 'this.deadlinePages.remove(lease);', replace: '' }],
   },
   {
     id: 'QP3',
@@ -158,7 +158,13 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'QP4',
     name: 'pages are written at a level that older software reads',
     test: { file: 'test/kv/deadline-pages.test.ts', name: 'an earlier format level writes no pages' },
-    edits: [{ file: table, find: 'hasPages && this.pages.update(lease)', replace: 'this.pages.update(lease)' }],
+    edits: [
+      {
+        file: table,
+        find: 'hasPages && this.deadlinePages.update(lease)',
+        replace: 'this.deadlinePages.update(lease)',
+      },
+    ],
   },
   {
     id: 'G6',

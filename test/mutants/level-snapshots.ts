@@ -122,7 +122,7 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     ofRebuild('a rebuild survives a power cut at every step'),
     rebuild,
     "  env.report({ kind: 'storeRebuildStarted'",
-    "  writeCurrent(env.disk, next);\n  env.report({ kind: 'storeRebuildStarted'",
+    "  writeCurrentFile(env.disk, next);\n  env.report({ kind: 'storeRebuildStarted'",
   ),
   mutant(
     'LS15',

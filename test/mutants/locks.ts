@@ -32,7 +32,7 @@ export const lockMutants: readonly Mutant[] = [
     id: 'LK3',
     name: 'a waiter forgets the blockers that it does not follow',
     test: keepsWaiting,
-    edits: [{ file: waiter, find: 'all.length > this.#permits ?', replace: 'all.length < 0 ?' }],
+    edits: [{ file: waiter, find: 'all.length > this.#permitCount ?', replace: 'all.length < 0 ?' }],
   },
   {
     id: 'LK4',

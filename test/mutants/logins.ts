@@ -55,7 +55,7 @@ const rows: readonly Row[] = [
     'stored',
     checks,
     '?.passwordHash; const digest',
-    '?.passwordHash ?? this.verifiedByUser.get(user)?.stored; const digest',
+    '?.passwordHash ?? this.verifiedByUser.get(user)?.storedHash; const digest',
   ],
   [
     'a guess counts only once it is hashed',
@@ -68,7 +68,7 @@ const rows: readonly Row[] = [
     'a shared engine writes without the token',
     'tokens',
     'gateway/engine.ts',
-    'this.network.requesters.set(pending, requester);',
+    'this.network.requesterByRequest.set(pending, requester);',
     '',
   ],
   ['a reader may store records', 'records', records, ' && write.size > 0', ''],

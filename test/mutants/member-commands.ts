@@ -55,7 +55,7 @@ export const memberCommandMutants: readonly Mutant[] = [
       {
         file: transfers,
         find: 'catchUpRound: this.beginCatchUpRound(nodeId) });',
-        replace: 'catchUpRound: this.beginCatchUpRound(nodeId) });\n    this.peerApplied(nodeId, raft.lastIndex);',
+        replace: 'catchUpRound: this.beginCatchUpRound(nodeId) });\n    this.onPeerApplied(nodeId, raft.lastIndex);',
       },
     ],
   },

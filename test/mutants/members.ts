@@ -30,8 +30,8 @@ export const memberMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/configurations.ts',
-        find: 'return this.last.configuration;',
-        replace: 'return (this.history[0] as ConfigurationAt).configuration;',
+        find: 'return this.latestEntry.configuration;',
+        replace: 'return (this.history[0] as IndexedConfiguration).configuration;',
       },
     ],
   },
@@ -101,8 +101,8 @@ export const memberMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/lifecycle/recovery-wait.ts',
-        find: 'voters: () => view.voters',
-        replace: 'voters: () => [(view as ClusterView).memberIds]',
+        find: 'voterSets: () => view.voterSets',
+        replace: 'voterSets: () => [(view as ClusterView).memberIds]',
       },
     ],
   },
@@ -112,7 +112,7 @@ export const memberMutants: readonly Mutant[] = [
     edits: [
       {
         file: clusterView,
-        find: 'return this.appliedMembers?.removed.includes(nodeId) ?? false;',
+        find: 'return this.appliedMembers?.removedIds.includes(nodeId) ?? false;',
         replace: 'return this.effectiveMembers?.members.every((member) => member.nodeId !== nodeId) ?? false;',
       },
     ],
@@ -131,7 +131,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     id: 'MB5',
     name: 'the id of a removed node is reused',
-    edits: [{ file: nextMembers, find: ' && !removed.includes(name);', replace: ';' }],
+    edits: [{ file: nextMembers, find: ' && !removedIds.includes(name);', replace: ';' }],
   },
   {
     id: 'MB6',
@@ -164,8 +164,9 @@ export const memberMutants: readonly Mutant[] = [
       // Repeating the change finds that the node is already a member, and only records its token.
       {
         file: 'server/members/member-changes.ts',
-        find: 'this.submit(change, { caller, requestId, respond });',
-        replace: 'this.submit(change, { caller, requestId, respond: () => (this.propose(change), respond()) });',
+        find: 'this.submit(change, { caller, requestId, buildResponse });',
+        replace:
+          'this.submit(change, { caller, requestId, buildResponse: () => (this.propose(change), buildResponse()) });',
       },
     ],
   },
@@ -175,7 +176,7 @@ export const memberMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/members/auto-promotion.ts',
-        find: 'learners.filter(({ nodeId }) => this.catchUpRounds.isReady(nodeId));',
+        find: 'learners.filter(({ nodeId }) => this.catchUpRounds.hasCaughtUp(nodeId));',
         replace: 'learners;',
       },
     ],

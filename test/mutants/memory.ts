@@ -14,8 +14,8 @@ export const memoryMutants: readonly Mutant[] = [
     edits: [
       {
         file: knownKeys,
-        find: 'ring.records[at + hasValueOffset] = value === undefined ? 0 : 1;',
-        replace: 'if (value !== undefined) ring.records[at + hasValueOffset] = 1;',
+        find: 'ring.records[at + valueFlagOffset] = value === undefined ? 0 : 1;',
+        replace: 'if (value !== undefined) ring.records[at + valueFlagOffset] = 1;',
       },
     ],
   },
@@ -35,8 +35,8 @@ export const memoryMutants: readonly Mutant[] = [
     edits: [
       {
         file: layer,
-        find: '    this.heads.set(key, stored);\n',
-        replace: '    if (!this.heads.has(key)) this.heads.set(key, stored);\n',
+        find: '    this.headsByKey.set(key, stored);\n',
+        replace: '    if (!this.headsByKey.has(key)) this.headsByKey.set(key, stored);\n',
       },
     ],
   },
@@ -97,7 +97,7 @@ export const memoryMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/records/version-record.ts',
-        find: 'pooledCopy(source.subarray(valueAt, valueAt + valueBytes))',
+        find: 'copyToPooled(source.subarray(valueAt, valueAt + valueBytes))',
         replace: 'source.subarray(valueAt, valueAt + valueBytes)',
       },
     ],

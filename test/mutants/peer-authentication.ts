@@ -11,7 +11,7 @@ export const peerAuthenticationMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/peers/secret.ts',
-        find: 'return proof.length === proofBytes && timingSafeEqual(proof, this.prove(input));',
+        find: 'return proof.length === proofBytes && timingSafeEqual(proof, this.computeProof(input));',
         replace: 'return proof.length === proofBytes && input.length > 0;',
       },
     ],
@@ -93,7 +93,7 @@ export const peerAuthenticationMutants: readonly Mutant[] = [
     edits: [
       {
         file: peers,
-        find: '    if (term <= inbound.termMax) return;\n',
+        find: '    if (term <= inbound.termCheckThreshold) return;\n',
         replace: '    if (term > 0) return;\n',
       },
     ],

@@ -11,7 +11,7 @@ export const principalMutants: readonly Mutant[] = [
     edits: [
       {
         file: sessions,
-        find: "    if (!mayUse(session.owner, principal)) return 'DENIED';\n",
+        find: "    if (!mayUseOwned(session.owner, principal)) return 'DENIED';\n",
         replace: '',
       },
     ],

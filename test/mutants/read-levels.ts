@@ -12,8 +12,8 @@ export const readLevelMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/heartbeat.ts',
-        find: 'progress.leaseAcks.recordPromise(message.round);',
-        replace: 'progress.leaseAcks.promiseStartMs = state.now;',
+        find: 'progress.leasePromises.recordPromise(message.round);',
+        replace: 'progress.leasePromises.promiseStartMs = state.nowMs;',
       },
     ],
   },
@@ -27,7 +27,7 @@ export const readLevelMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/api/reads.ts',
-        find: '      if (!this.options.holdsLease()) {\n',
+        find: '      if (!this.options.holdsLeaderLease()) {\n',
         replace: '      if (false as boolean) {\n',
       },
     ],
@@ -43,7 +43,7 @@ export const readLevelMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/raft.ts',
-        find: 'options.leaderLease === true ? now + config.electionTimeoutMsMin : -Infinity',
+        find: 'options.usesLeaderLease === true ? nowMs + config.electionTimeoutMsMin : -Infinity',
         replace: '-Infinity',
       },
     ],
@@ -52,8 +52,8 @@ export const readLevelMutants: readonly Mutant[] = [
     id: 'V4',
     name: 'a closed link to a leader that holds a lease starts an election',
     edits: [
-      { file: election, find: '  if (state.leaderLease) return;\n', replace: '' },
-      { file: lease, find: 'return state.now < state.leasePromisedUntilMs;', replace: 'return false;' },
+      { file: election, find: '  if (state.usesLeaderLease) return;\n', replace: '' },
+      { file: lease, find: 'return state.nowMs < state.leasePromisedUntilMs;', replace: 'return false;' },
     ],
   },
   {

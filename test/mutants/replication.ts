@@ -133,12 +133,12 @@ export const replicationMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/raft.ts',
-        find: 'role.progress.get(peer)?.becomeProbe();',
-        replace: 'role.progress.get(peer)?.resumeProbe();',
+        find: 'role.progressByPeer.get(peer)?.becomeProbe();',
+        replace: 'role.progressByPeer.get(peer)?.resumeProbe();',
       },
       {
         file: 'raft/raft.ts',
-        find: "if (state.role.name === 'leader') state.role.progress.get(peer)?.pause();",
+        find: "if (state.role.name === 'leader') state.role.progressByPeer.get(peer)?.pause();",
         replace: "if (state.role.name === 'leader') return;",
       },
       {
@@ -161,11 +161,11 @@ export const replicationMutants: readonly Mutant[] = [
       {
         file: 'raft/log.ts',
         find: 'this.lastDurableIndex = Math.max(this.lastDurableIndex, index);',
-        replace: 'this.lastDurableIndex = Math.max(this.lastDurableIndex, Math.min(index, this.last));',
+        replace: 'this.lastDurableIndex = Math.max(this.lastDurableIndex, Math.min(index, this.lastEntryIndex));',
       },
       {
         file: 'raft/log.ts',
-        find: 'assert(index <= this.last, () => `index ${index} cannot be durable',
+        find: 'assert(index <= this.lastEntryIndex, () => `index ${index} cannot be durable',
         replace: 'assert(index >= 0, `index ${index} cannot be durable',
       },
     ],

@@ -23,7 +23,7 @@ export const restoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: writer,
-        find: 'revisionMarginAfterLoss(saved.revision, wallTimeMs);',
+        find: 'revisionMarginAfterLoss(savedState.revision, wallTimeMs);',
         replace: '0;',
       },
     ],
@@ -41,8 +41,8 @@ export const restoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: writer,
-        find: 'this.clusterTimeMs = saved.clusterTimeMs + clusterTimeJumpMs;',
-        replace: 'this.clusterTimeMs = saved.clusterTimeMs;',
+        find: 'this.clusterTimeMs = savedState.clusterTimeMs + clusterTimeJumpMs;',
+        replace: 'this.clusterTimeMs = savedState.clusterTimeMs;',
       },
     ],
   },
@@ -59,8 +59,8 @@ export const restoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: writer,
-        find: 'this.compactedRevision = saved.compactedRevision + this.revisionOffset;',
-        replace: 'this.compactedRevision = saved.compactedRevision;',
+        find: 'this.compactedRevision = savedState.compactedRevision + this.revisionOffset;',
+        replace: 'this.compactedRevision = savedState.compactedRevision;',
       },
     ],
   },

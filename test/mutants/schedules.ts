@@ -40,7 +40,7 @@ export const scheduleMutants: readonly Mutant[] = [
   mutant(
     ['SD5', 'runs of a schedule overlap'],
     'but not for a dead letter',
-    'parseRecord(previous).header.outcome === undefined',
-    "parseRecord(previous).header.hash === ''",
+    'parseTaskRecord(previous).header.outcome === undefined',
+    "parseTaskRecord(previous).header.hash === ''",
   ),
 ];

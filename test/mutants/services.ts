@@ -45,7 +45,7 @@ export const serviceMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/replica/loop.ts',
-        find: 'if (this.clock.nowMs() - dueMs > this.lateTimerMs) {',
+        find: 'if (this.clock.nowMs() - dueMs > this.timerLateThresholdMs) {',
         replace: 'if (this.clock.nowMs() - dueMs > Infinity) {',
       },
     ],
@@ -132,7 +132,7 @@ export const serviceMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/operations/keys/put.ts',
-        find: "if (!conditionHolds(condition, liveHead(previous))) return txn.result('CONFLICT', 0);",
+        find: "if (!conditionHolds(condition, liveHead(previous))) return txn.buildResult('CONFLICT', 0);",
         replace: 'void [condition, conditionHolds, liveHead];',
       },
     ],

@@ -37,7 +37,7 @@ export const slotMutants: readonly Mutant[] = [
     id: 'SL4',
     name: 'a closed session frees its slot again when purged, so the slot is assigned twice',
     test: freeAgain,
-    edits: [{ file: sessions, find: '    session.claim = undefined;\n', replace: '' }],
+    edits: [{ file: sessions, find: '    session.slotClaim = undefined;\n', replace: '' }],
   },
   {
     id: 'SL5',
@@ -45,8 +45,9 @@ export const slotMutants: readonly Mutant[] = [
     edits: [
       {
         file: sessions,
-        find: '    this.bytes += outcomesSizeBytes(session);',
-        replace: 'if (slot !== undefined) this.slots.mark(slot, false);\nthis.bytes += outcomesSizeBytes(session);',
+        find: '    this.memoryBytes += cachedResultsBytes(session);',
+        replace:
+          'if (slot !== undefined) this.slots.mark(slot, false);\nthis.memoryBytes += cachedResultsBytes(session);',
       },
     ],
   },
@@ -57,8 +58,8 @@ export const slotMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'client/engine/sessions.ts',
-        find: '    this.current = session;\n',
-        replace: '    session.claim = this.last?.claim;\n    this.current = this.last = session;\n',
+        find: '    this.currentSession = session;\n',
+        replace: '    session.claim = this.last?.claim;\n    this.currentSession = this.last = session;\n',
       },
     ],
   },

@@ -11,8 +11,8 @@ export const slowDiskMutants: readonly Mutant[] = [
     name: 'a prefetch does not hold the memtables',
     test: onSlowStore('a fetched head does not hide a write that was flushed during the fetch'),
     edits: [
-      { file: 'kv/memtables.ts', find: 'const hold = this.openHold();', replace: '' },
-      { file: 'kv/memtables.ts', find: 'this.closeHold(hold);', replace: '' },
+      { file: 'kv/memtables.ts', find: 'const hold = this.acquirePin();', replace: '' },
+      { file: 'kv/memtables.ts', find: 'this.releasePin(hold);', replace: '' },
     ],
   },
   {

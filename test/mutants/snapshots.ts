@@ -37,14 +37,15 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: install,
-        find: 'log: nextLogName(current), catchingUp',
-        replace: 'log: replaced.lastIndex() > index ? current.log : nextLogName(current), catchingUp',
+        find: 'log: nextLogName(currentFile), catchingUp',
+        replace: 'log: replaced.lastIndex() > index ? currentFile.log : nextLogName(currentFile), catchingUp',
       },
       {
         file: install,
-        find: '      bootstrap,\n      current,\n',
+        find: '      bootstrap,\n      currentFile,\n',
         replace:
-          '      bootstrap,\n      current,\n' + '      lastIndex: ((last) => () => last)(replica.raft.lastIndex),\n',
+          '      bootstrap,\n      currentFile,\n' +
+          '      lastIndex: ((last) => () => last)(replica.raft.lastIndex),\n',
       },
     ],
   },
@@ -113,7 +114,7 @@ export const snapshotMutants: readonly Mutant[] = [
       },
       {
         file: 'server/node.ts',
-        find: "    if (running?.isInstalling === true && message.kind === 'appendEntries') return;\n",
+        find: "    if (stateIfRunning?.isInstalling === true && message.kind === 'appendEntries') return;\n",
         replace: '',
       },
     ],
@@ -124,10 +125,10 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: install,
-        find: '    makeLog(before);\n    prepareCurrent(disk, next);\n',
+        find: '    makeLog(before);\n    prepareCurrentFile(disk, next);\n',
         replace:
-          '    prepareCurrent(disk, next);\n    commitCurrent(disk);\n' +
-          '    makeLog(before);\n    prepareCurrent(disk, next);\n',
+          '    prepareCurrentFile(disk, next);\n    commitCurrentFile(disk);\n' +
+          '    makeLog(before);\n    prepareCurrentFile(disk, next);\n',
       },
     ],
   },
@@ -167,8 +168,8 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: receiver,
-        find: 'queue.slice(incoming.ackedSequence - written, batchChunksMax)',
-        replace: 'queue.slice(incoming.ackedSequence - written)',
+        find: 'queuedChunks.slice(incoming.ackedSequence - written, batchChunksMax)',
+        replace: 'queuedChunks.slice(incoming.ackedSequence - written)',
       },
     ],
   },
@@ -218,7 +219,7 @@ export const snapshotMutants: readonly Mutant[] = [
       },
       {
         file: 'kv/records/version-record.ts',
-        find: 'int32At(bytes, versionChecksumOffset) !== checksumOfVersion(found) || (deleted && !isEmpty)',
+        find: 'int32At(bytes, versionChecksumOffset) !== computeVersionChecksum(found) || (deleted && !isEmpty)',
         replace: 'false',
       },
     ],
@@ -356,7 +357,7 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/lifecycle/lifecycle.ts',
-        find: "        if (state.kind === 'running') state.replica.peerReset(peer.nodeId);\n",
+        find: "        if (state.kind === 'running') state.replica.onPeerReset(peer.nodeId);\n",
         replace: '',
       },
     ],
@@ -367,7 +368,7 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/peers/incarnations.ts',
-        find: "    if (challengedAt < processes.authenticatedAt) return 'late';\n",
+        find: "    if (challengedAt < processes.authenticatedLogicalTime) return 'late';\n",
         replace: '',
       },
       {

@@ -27,7 +27,7 @@ export const taskDeploymentMutants: readonly Mutant[] = [
   mutant(
     ['TD3', 'a handler that does not fit a saga undoes it'],
     'waits for its code, and undoes nothing, after a handler that throws',
-    ['task/execution', 'if (!steps.hasReachedRequiredSteps) throw mismatchUnlessRetry(error);', ''],
+    ['task/execution', 'if (!steps.hasReachedRequiredSteps) throw toMismatchUnlessRetry(error);', ''],
   ),
   mutant(['TD4', 'a kept step can move to another index'], 'waits if an undone step before a kept one was removed', [
     'task/journal',
@@ -62,7 +62,7 @@ export const taskDeploymentMutants: readonly Mutant[] = [
   mutant(
     ['TD10', 'a closing client revokes the lease before the tasks are back'],
     'a client gives the tasks of its workers back without counting an attempt',
-    ['task/session', 'revokeAfter(lease, untilAborted(this.#endedController.signal));', ''],
+    ['task/session', 'deferRevokeUntil(lease, waitForAbort(this.#endedController.signal));', ''],
   ),
   mutant(
     ['TD11', 'a process goes by its own wrong clock'],

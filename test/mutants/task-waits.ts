@@ -26,7 +26,7 @@ export const taskWaitMutants: readonly Mutant[] = [
   ]),
   mutant(['WT3', 'a send does not compare the record'], 'that is overtaken by the suspension wakes the task', [
     'send',
-    '{ key: record.keyText, modRevision: record.modRevision },',
+    '{ key: recordEntry.keyText, modRevision: recordEntry.modRevision },',
     '',
   ]),
   mutant(
@@ -42,7 +42,7 @@ export const taskWaitMutants: readonly Mutant[] = [
   mutant(
     ['WT6', 'concurrent sends overfill a mailbox'],
     'is refused by a full mailbox, also among concurrent senders',
-    ['send', '(sent?.version ?? 0) + freeMessageCount', '1_000_000'],
+    ['send', '(sentCountEntry?.version ?? 0) + freeMessageSlots', '1_000_000'],
   ),
   mutant(
     ['WT7', 'a suspension ignores a request to cancel'],
@@ -80,7 +80,7 @@ export const taskWaitMutants: readonly Mutant[] = [
   ),
   mutant(['WT13', 'an early wake-up begins a sleep anew'], 'keeps its deadline when it is woken early', [
     'waits',
-    'untilMs = deadline(sinceMs) } = claim.journal.unfinishedWaitAt(index) ?? {};',
+    'untilMs = deadline(sinceMs) } = claim.journal.unfinishedWaitAt(stepIndex) ?? {};',
     'untilMs = deadline(sinceMs) } = {} as Partial<TaskWait>;',
   ]),
   mutant(
@@ -92,7 +92,7 @@ export const taskWaitMutants: readonly Mutant[] = [
   mutant(
     ['WT15', 'a limited claim does not compare the gate'],
     'a claim fails if another worker has taken the last place since its count',
-    ['gate', '[limits, { key: layout.gate, modRevision: permit.gateRevision }]', '[limits]'],
+    ['gate', '[limits, { key: layout.claimGateKey, modRevision: permit.gateRevision }]', '[limits]'],
     'limits.slow',
   ),
   mutant(

@@ -61,19 +61,19 @@ export const taskMutants: readonly Mutant[] = [
     'KT8',
     'a finish ignores a request to cancel',
     ['races', 'that the worker has not heard of prevents the finish'],
-    ['claim', "const unlessCancelled = outcome === 'succeeded';", 'const unlessCancelled = false;'],
+    ['claim', "const failsIfCancelled = outcome === 'succeeded';", 'const failsIfCancelled = false;'],
   ),
   mutant(
     'KT9',
     'a cancelled task can become a dead letter',
     ['races', 'that the worker has not heard of prevents the dead letter'],
-    ['claim', 'success, unlessCancelled: true }, report', 'success, unlessCancelled: false }, report'],
+    ['claim', 'success, failsIfCancelled: true }, report', 'success, failsIfCancelled: false }, report'],
   ),
   mutant(
     'KT10',
     'a step commits although the task is cancelled',
     ['races', 'that the worker has not heard of prevents the step'],
-    ['claim', 'unlessCancelled = this.record.decision === undefined', 'unlessCancelled = false'],
+    ['claim', 'failsIfCancelled = this.record.decision === undefined', 'failsIfCancelled = false'],
   ),
   mutant(
     'KT11',

@@ -50,8 +50,8 @@ export const transactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/tables/sessions.ts',
-        find: 'session.outcomesBySequence.set(sequence, { ...outcome, path });',
-        replace: "session.outcomesBySequence.set(sequence, { ...outcome, path: path.replaceAll('\\x01', '\\x00') });",
+        find: 'session.resultsBySequence.set(sequence, { ...outcome, path });',
+        replace: "session.resultsBySequence.set(sequence, { ...outcome, path: path.replaceAll('\\x01', '\\x00') });",
       },
     ],
   },
@@ -65,8 +65,8 @@ export const transactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/execute.ts',
-        find: 'if (rule.cachesResult) scope',
-        replace: "if (rule.cachesResult && (command.operation as any).success?.[0]?.how !== 'increment') scope",
+        find: 'if (rule.cachesResult) state',
+        replace: "if (rule.cachesResult && (command.operation as any).success?.[0]?.how !== 'increment') state",
       },
     ],
   },
@@ -92,9 +92,9 @@ export const transactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/api/transaction-responses.ts',
-        find: 'const reading = readTransaction(operation, revision, this.options.readNow);',
+        find: 'const reading = readTransaction(operation, revision, this.options.tryReadSync);',
         replace: `const isKept = revision > this.options.stateMachine.compactedRevision;
-          const reading = readTransaction(operation, revision - Number(isKept), this.options.readNow);`,
+          const reading = readTransaction(operation, revision - Number(isKept), this.options.tryReadSync);`,
       },
     ],
   },

@@ -38,7 +38,7 @@ export const twoEventMutants: readonly Mutant[] = [
   mutant(
     'CP1',
     'a copy advertises a member of the original',
-    ['server/cluster/cluster-view.ts', 'isCurrent && !this.mayBeInOtherCopy(nodeId)', 'isCurrent'],
+    ['server/cluster/cluster-view.ts', 'isCurrent && !this.mayBeInClusterClone(nodeId)', 'isCurrent'],
     [addresses, 'withholds that address until its member connects'],
   ),
   mutant(
@@ -84,7 +84,7 @@ export const twoEventMutants: readonly Mutant[] = [
   mutant(
     'MB108',
     'a node serves from a store that a scrub has found corrupt',
-    ['server/scrub/pending-repair.ts', "    if (corruptPart === 'store') this.options.withdraw();\n", ''],
+    ['server/scrub/pending-repair.ts', "    if (corruptPart === 'store') this.options.stopServingClients();\n", ''],
     [repairs, 'a node with a corrupt store serves nothing, and stops when the member is back'],
   ),
 ];

@@ -26,7 +26,7 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       {
         file: hub,
-        find: 'else if (watcher.isBlocked) this.markUnsynced(watcher, progress);',
+        find: 'else if (watcher.isBlocked) this.markUnsynced(watcher, deliveryState);',
         replace: 'else watcher.isBlocked = false;',
       },
     ],
@@ -38,7 +38,7 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       {
         file: hub,
-        find: 'const revision = isLive ? this.syncedRevision : deliveredThrough(watcher.progress);',
+        find: 'const revision = isLive ? this.syncedRevision : deliveredThrough(watcher.deliveryState);',
         replace: 'const revision = this.syncedRevision;',
       },
     ],
@@ -69,7 +69,7 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'W3',
     name: 'a history page read for one watcher is delivered to others from its start',
-    edits: [{ file: hub, find: 'let at = batch.indexAfter(progress.position);', replace: 'let at = 0;' }],
+    edits: [{ file: hub, find: 'let at = batch.indexAfter(deliveryState.position);', replace: 'let at = 0;' }],
   },
   {
     id: 'W4',
@@ -159,7 +159,7 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       {
         file: hub,
-        find: 'watcher.cancelStart = this.options.awaitReadBarrier(() => {',
+        find: 'watcher.cancelReadBarrier = this.options.awaitReadBarrier(() => {',
         replace: '((beginWatch: () => void) => beginWatch())(() => {',
       },
     ],

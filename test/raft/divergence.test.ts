@@ -92,7 +92,7 @@ describe('a member with entries that a later majority never had', () => {
     const response = { ...envelope, kind: 'readIndexResult', requestId: 7, readIndex: 4 } as const;
     const output = cluster.step('n1', { kind: 'message', message: response });
     expect(output.divergence).toMatchObject({ index: 4, memberTerm: 2, leaderTerm: 3 });
-    expect(output.reads).toEqual([]);
+    expect(output.confirmedReads).toEqual([]);
   });
 });
 

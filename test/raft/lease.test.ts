@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest';
 import type { Message } from '../../src/raft/messages.js';
-import { LeaseAcks } from '../../src/raft/lease-acks.js';
+import { LeasePromiseTracker } from '../../src/raft/lease-acks.js';
 import { VirtualCluster } from './virtual-cluster.js';
 
 const voters = ['n1', 'n2', 'n3'];
@@ -31,9 +31,9 @@ let lastRequestId = 0;
 /** Whether n1 confirms a read immediately by its lease. */
 function readsAtOnce(cluster: VirtualCluster, nodeId = 'n1'): boolean {
   const requestId = ++lastRequestId;
-  const { reads } = cluster.step(nodeId, { kind: 'readIndex', requestId, mayUseLease: true });
-  expect(reads.every(({ isByLease }) => isByLease === true)).toBe(true);
-  return reads.length > 0;
+  const { confirmedReads } = cluster.step(nodeId, { kind: 'readIndex', requestId, mayUseLease: true });
+  expect(confirmedReads.every(({ isByLease }) => isByLease === true)).toBe(true);
+  return confirmedReads.length > 0;
 }
 
 function requestVote(to: string, term: number, leadershipTransfer = false): Message {
@@ -58,7 +58,7 @@ describe('a leader', () => {
 
   test('uses no lease unless both the cluster and the read enable it', () => {
     expect(readsAtOnce(led({ leaderLease: false }))).toBe(false);
-    expect(led().step('n1', { kind: 'readIndex', requestId: 1 }).reads).toEqual([]);
+    expect(led().step('n1', { kind: 'readIndex', requestId: 1 }).confirmedReads).toEqual([]);
   });
 
   test('counts its lease from when a round was sent, however late it is acknowledged', () => {
@@ -125,7 +125,9 @@ describe('a leader', () => {
     cluster.stabilize();
     expect([cluster.raft('n1').role, cluster.raft('n2').role]).toEqual(['leader', 'leader']);
     expect(readsAtOnce(cluster)).toBe(false);
-    const answered = late.splice(0).flatMap((message) => cluster.step('n1', { kind: 'message', message }).reads);
+    const answered = late
+      .splice(0)
+      .flatMap((message) => cluster.step('n1', { kind: 'message', message }).confirmedReads);
     expect(answered.map(({ requestId }) => requestId)).toEqual([early]);
   });
 
@@ -182,7 +184,7 @@ describe('a member that has heard from a leader', () => {
 });
 
 test('a promise in response to a resent heartbeat counts from the first copy', () => {
-  const times = new LeaseAcks();
+  const times = new LeasePromiseTracker();
   times.onHeartbeatSent(1, 100);
   times.recordPromise(1);
   times.onHeartbeatSent(1, 150);

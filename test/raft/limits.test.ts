@@ -51,12 +51,12 @@ describe('limits', () => {
   it('uncommitted proposals; an oversized one is accepted when nothing else is pending', () => {
     const cluster = led({ uncommittedBytesMax: 100 });
     cluster.passes = () => false;
-    expect(cluster.propose('n1', 'x'.repeat(500)).proposal?.accepted).toBe(true);
-    expect(cluster.propose('n1', 'x').proposal).toEqual({ accepted: false, reason: 'uncommittedLimit' });
+    expect(cluster.propose('n1', 'x'.repeat(500)).proposalResult?.accepted).toBe(true);
+    expect(cluster.propose('n1', 'x').proposalResult).toEqual({ accepted: false, reason: 'uncommittedLimit' });
     expect(cluster.raft('n1').lastIndex).toBe(2);
     cluster.passes = () => true;
     cluster.pass(100);
-    expect(cluster.propose('n1', 'x').proposal).toEqual({ accepted: true, term: 1, firstIndex: 3 });
+    expect(cluster.propose('n1', 'x').proposalResult).toEqual({ accepted: true, term: 1, firstIndex: 3 });
   });
 
   it('bytes handed to the state machine', () => {
@@ -84,7 +84,7 @@ describe('limits', () => {
     cluster.onStep = (_member, input, output) => {
       expect(cluster.raft('n1').cacheBytes).toBeLessThanOrEqual(200);
       if (input.kind === 'entriesRead') fromDisk++;
-      expect(output.readEntries.length).toBeLessThanOrEqual(1);
+      expect(output.entryReadRequests.length).toBeLessThanOrEqual(1);
     };
     cluster.restart('n3');
     cluster.pass(200);
@@ -141,7 +141,7 @@ describe('entries read from disk', () => {
     const reader = { for: 'peer', peer: 'n3' } as const;
     toRead.length = 0;
     const output = cluster.step('n1', { kind: 'entriesRead', reader, entries: [] });
-    expect(output.readEntries).toEqual([]);
+    expect(output.entryReadRequests).toEqual([]);
     cluster.pass(100);
     expect(cluster.raft('n3').commitIndex).toBe(21);
   });
@@ -153,9 +153,9 @@ describe('entries read from disk', () => {
     cluster.member('n1').toRead.length = 0;
     const elsewhere = cluster.step('n1', { kind: 'entriesRead', reader, entries: entries.slice(7, 9) });
     expect(elsewhere.messages).toEqual([]);
-    expect(elsewhere.readEntries.length).toBe(1);
+    expect(elsewhere.entryReadRequests.length).toBe(1);
     cluster.member('n1').toRead.length = 0;
-    const first = elsewhere.readEntries[0]?.firstIndex ?? 0;
+    const first = elsewhere.entryReadRequests[0]?.firstIndex ?? 0;
     const old = entries.slice(first - 1, first).map((entry) => ({ ...entry, term: 0 }));
     expect(cluster.step('n1', { kind: 'entriesRead', reader, entries: old }).messages).toEqual([]);
     cluster.pass(100);
@@ -183,7 +183,7 @@ describe('entries read from disk', () => {
     expect(cluster.member('n1').toRead).toMatchObject([{ reader: { for: 'apply' }, firstIndex: 2 }]);
     cluster.member('n1').toRead.length = 0;
     const refused = cluster.step('n1', { kind: 'entriesRead', reader: { for: 'apply' }, entries: [] });
-    expect(refused.readEntries, 'not again at once').toEqual([]);
+    expect(refused.entryReadRequests, 'not again at once').toEqual([]);
     cluster.pass(2_000);
     expect(cluster.member('n1').applied.length).toBe(22);
   });

@@ -50,14 +50,14 @@ describe.each([
     const { commitIndex } = cluster.raft('n1');
     // None of the other three voters receives the first change.
     cut(cluster, 'n1', 'n5');
-    expect(cluster.change('n1', to(first)).proposal).toMatchObject({ accepted: true });
+    expect(cluster.change('n1', to(first)).proposalResult).toMatchObject({ accepted: true });
     cluster.stabilize();
     cluster.crash('n1');
     // n4 votes for the second leader, but receives none of its entries.
     restart(cluster, ['n2', 'n3', 'n4']);
     cluster.passes = (message) => message.kind !== 'appendEntries' || withSecond.includes(message.to);
     expect(cluster.elect('n2').role).toBe('leader');
-    const { proposal } = cluster.change('n2', to(second));
+    const { proposalResult } = cluster.change('n2', to(second));
     cluster.stabilize();
     const committed = cluster.raft('n2').commitIndex;
     // The first leader rejoins nodes that lack the second leader's entries, and would overwrite them if
@@ -67,7 +67,7 @@ describe.each([
     cluster.pass(5_000);
     cluster.passes = () => true;
     cluster.pass(5_000);
-    expect([proposal, committed]).toEqual([{ accepted: false, reason: 'changeInProgress' }, commitIndex]);
+    expect([proposalResult, committed]).toEqual([{ accepted: false, reason: 'changeInProgress' }, commitIndex]);
     const voters = cluster.leader?.configuration.voters ?? [];
     expect([four, first]).toContainEqual(voters);
     expectAgreement(cluster, voters);
@@ -188,7 +188,7 @@ describe('a removed member', () => {
     cluster.passes = ({ kind }) => kind !== 'timeoutNow';
     cluster.pass(200);
     expect(cluster.raft('n1')).toMatchObject({ role: 'leader', commitIndex: jointIndex + 1 });
-    expect(cluster.propose('n1', 'a').proposal).toMatchObject({ accepted: false });
+    expect(cluster.propose('n1', 'a').proposalResult).toMatchObject({ accepted: false });
     expectAgreement(cluster, ['n2', 'n3']);
   });
 });

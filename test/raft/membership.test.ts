@@ -9,7 +9,7 @@ describe('learners', () => {
     const cluster = led();
     cluster.propose('n1', 'a');
     cluster.start('n4');
-    expect(cluster.change('n1', { voters: three, learners: ['n4'] }).proposal).toMatchObject({
+    expect(cluster.change('n1', { voters: three, learners: ['n4'] }).proposalResult).toMatchObject({
       accepted: true,
     });
     cluster.pass(200);
@@ -87,7 +87,7 @@ describe('a change', () => {
     cluster.passes = () => false;
     cluster.change('n1', { voters: three, learners: ['n4'] });
     const second = cluster.change('n1', { voters: three, learners: ['n5'] });
-    expect(second.proposal).toEqual({ accepted: false, reason: 'changeInProgress' });
+    expect(second.proposalResult).toEqual({ accepted: false, reason: 'changeInProgress' });
   });
 
   it('waits until the leader has committed an entry in its term (raft-dev, July 2015)', () => {
@@ -96,7 +96,7 @@ describe('a change', () => {
     cluster.elect('n1');
     expect(cluster.raft('n1').role).toBe('leader');
     const early = cluster.change('n1', joint(three, ['n1', 'n2']));
-    expect(early.proposal).toEqual({ accepted: false, reason: 'changeInProgress' });
+    expect(early.proposalResult).toEqual({ accepted: false, reason: 'changeInProgress' });
   });
 
   // As cowsql's RollbackConfiguration tests have it.

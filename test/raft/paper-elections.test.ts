@@ -286,9 +286,9 @@ describe('pre-vote and check-quorum', () => {
     const cluster = new VirtualCluster({ voters: three });
     const before = cluster.raft('n2').deadlineMs;
     const output = cluster.timeout('n1');
-    expect(output.persist).toBeUndefined();
+    expect(output.walWriteId).toBeUndefined();
     cluster.deliver();
-    expect(cluster.member('n2').lastOutput?.persist).toBeUndefined();
+    expect(cluster.member('n2').lastOutput?.walWriteId).toBeUndefined();
     expect(cluster.raft('n2').deadlineMs).toBe(before);
     expect(cluster.raft('n1').currentTerm).toBe(0);
   });

@@ -163,7 +163,7 @@ describe('replication by the leader', () => {
   it('§10.2.1: the leader sends entries while its own disk is still writing them', () => {
     const cluster = led({ slowDisks: true });
     const output = cluster.propose('n1', 'a');
-    expect(output.persist).toBeDefined();
+    expect(output.walWriteId).toBeDefined();
     expect(output.messages.map(({ kind }) => kind)).toEqual(['appendEntries', 'appendEntries']);
   });
 
@@ -229,11 +229,11 @@ describe('leadership transfer', () => {
     cluster.passes = () => true;
     cluster.step('n1', { kind: 'transferLeadership' });
     expect(cluster.raft('n1').isTransferring).toBe(true);
-    expect(cluster.propose('n1', 'b').proposal).toEqual({ accepted: false, reason: 'transferring' });
+    expect(cluster.propose('n1', 'b').proposalResult).toEqual({ accepted: false, reason: 'transferring' });
     cluster.stabilize();
     expect(cluster.leader?.nodeId).toBe('n3');
     expect(cluster.leader?.currentTerm).toBe(2);
-    expect(cluster.propose('n1', 'c').proposal).toEqual({ accepted: false, reason: 'notLeader' });
+    expect(cluster.propose('n1', 'c').proposalResult).toEqual({ accepted: false, reason: 'notLeader' });
   });
 
   it('§3.10: is aborted after an election timeout, and a lost TimeoutNow is resent', () => {
@@ -248,9 +248,9 @@ describe('leadership transfer', () => {
     cluster.crash('n2');
     cluster.step('n3', { kind: 'transferLeadership', to: 'n2' });
     cluster.pass(590);
-    expect(cluster.propose('n3', 'a').proposal).toMatchObject({ reason: 'transferring' });
+    expect(cluster.propose('n3', 'a').proposalResult).toMatchObject({ reason: 'transferring' });
     cluster.pass(20);
-    expect(cluster.propose('n3', 'a').proposal).toMatchObject({ accepted: true });
+    expect(cluster.propose('n3', 'a').proposalResult).toMatchObject({ accepted: true });
   });
 
   it.each(['n1', 'stranger', 'l1'])('§3.10: has no effect for %s, which cannot lead next', (to) => {

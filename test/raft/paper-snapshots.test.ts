@@ -191,7 +191,7 @@ describe('a follower that needs truncated entries', () => {
   it('§5.3: is listed for a snapshot once, after its own rejection, and then gets only heartbeats', () => {
     const cluster = withLaggard();
     let requested = 0;
-    cluster.onStep = (_member, _input, output) => (requested += output.sendSnapshots.length);
+    cluster.onStep = (_member, _input, output) => (requested += output.peersNeedingSnapshot.length);
     cluster.pass(200);
     expect(cluster.sendings.map(({ to }) => to)).toEqual(['n3']);
     expect(progressOf(cluster, 'n3')).toMatchObject({ mode: 'snapshot', matchIndex: 2, nextIndex: 3 });
@@ -464,7 +464,7 @@ describe('a member that has lost its log', () => {
     cluster.step('n1', { kind: 'transferLeadership', to: 'n3' });
     expect(cluster.raft('n1').isTransferring).toBe(true);
     cluster.hello('n3', 'n1');
-    expect(cluster.propose('n1', 'd').proposal).toMatchObject({ accepted: true });
+    expect(cluster.propose('n1', 'd').proposalResult).toMatchObject({ accepted: true });
   });
 
   it('no longer counts for what it acknowledged and lost', () => {

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { PersistQueue } from '../../src/raft/persist-queue.js';
-import { SlowestSync } from '../../src/raft/slowest-sync.js';
+import { SyncLatencyTracker } from '../../src/raft/slowest-sync.js';
 
 describe('the disk', () => {
   test('is not busy with a write that is queued after another', () => {
@@ -15,20 +15,20 @@ describe('the disk', () => {
     expect(writes.busySinceMs).toBe(4_000);
     writes.complete(second, 4_500);
     expect(writes.busySinceMs).toBe(Infinity);
-    expect(writes.slowestSync.recentMaxMs(4_500)).toBe(3_000);
+    expect(writes.syncLatency.recentMaxMs(4_500)).toBe(3_000);
   });
 
   test('is not busy with a write that is queued after an internal WAL write', () => {
     const writes = new PersistQueue(1);
     const write = writes.addWrite(1, 1, 1_000);
-    writes.noteInternalWrite(3_500);
+    writes.recordInternalWrite(3_500);
     expect(writes.busySinceMs).toBe(3_500);
     writes.complete(write, 6_100);
-    expect(writes.slowestSync.recentMaxMs(6_100)).toBe(2_600);
+    expect(writes.syncLatency.recentMaxMs(6_100)).toBe(2_600);
   });
 
   test('counts a disk as slow only after two slow writes in a row', () => {
-    const syncs = new SlowestSync();
+    const syncs = new SyncLatencyTracker();
     const sustained = [3_000, 10, 2_400, 2_500, 10].map((tookMs) => {
       syncs.record(0, tookMs);
       return syncs.shorterOfLastTwoMs;
@@ -39,10 +39,10 @@ describe('the disk', () => {
   test('reports its slowest write of the last few seconds, and then forgets it', () => {
     const writes = new PersistQueue(1);
     writes.complete(writes.addWrite(1, 1, 10_000), 12_000);
-    expect(writes.slowestSync.recentMaxMs(16_000)).toBe(2_000);
+    expect(writes.syncLatency.recentMaxMs(16_000)).toBe(2_000);
     for (const nowMs of [17_000, 18_000, 19_000]) writes.complete(writes.addWrite(1, 1, nowMs), nowMs + 10);
-    expect(writes.slowestSync.recentMaxMs(21_000)).toBe(2_000);
-    expect(writes.slowestSync.recentMaxMs(23_000)).toBe(10);
-    expect(writes.slowestSync.recentMaxMs(60_000)).toBe(0);
+    expect(writes.syncLatency.recentMaxMs(21_000)).toBe(2_000);
+    expect(writes.syncLatency.recentMaxMs(23_000)).toBe(10);
+    expect(writes.syncLatency.recentMaxMs(60_000)).toBe(0);
   });
 });

@@ -104,8 +104,8 @@ class RandomRun {
     this.cluster.onStep = (member, input, output) => {
       if (output.truncateSuffix !== undefined) coverage.truncations++;
       coverage.commits += output.committed.length;
-      coverage.readsCompleted += output.reads.length;
-      if (output.reads[0]?.isByLease === true) coverage.readsByLease++;
+      coverage.readsCompleted += output.confirmedReads.length;
+      if (output.confirmedReads[0]?.isByLease === true) coverage.readsByLease++;
       if (input.kind === 'entriesRead') coverage.readsFromDisk++;
       const isNoop = output.entries[0]?.kind === 'noop';
       if (isNoop && member.raft?.role === 'leader') coverage.elections++;
@@ -240,8 +240,8 @@ class RandomRun {
     this.snapshots.heal();
     const { leader } = cluster;
     if (leader === undefined) expect.fail('no leader 5 s after everything healed');
-    const { proposal } = cluster.propose(leader.nodeId, 'last');
-    expect(proposal?.accepted, 'a write after everything healed').toBe(true);
+    const { proposalResult } = cluster.propose(leader.nodeId, 'last');
+    expect(proposalResult?.accepted, 'a write after everything healed').toBe(true);
     const readers = this.nodeIds.map((nodeId) => {
       this.input(nodeId, { kind: 'readIndex', requestId: ++this.requestId });
       return { nodeId, requestId: this.requestId };

@@ -84,8 +84,8 @@ class ChangingRun {
     const next = this.drawNext(voters, learners);
     if (next === undefined) return;
     coverage.changes++;
-    const { proposal } = cluster.change(leader.nodeId, next);
-    if (proposal?.accepted !== true) return;
+    const { proposalResult } = cluster.change(leader.nodeId, next);
+    if (proposalResult?.accepted !== true) return;
     if (!next.voters.includes(leader.nodeId)) coverage.removedLeaders++;
   }
 
@@ -122,7 +122,7 @@ class ChangingRun {
     cluster.pass(8_000);
     const { leader } = cluster;
     if (leader === undefined) expect.fail('no leader 8 s after everything healed');
-    expect(cluster.propose(leader.nodeId, 'last').proposal?.accepted, 'a write').toBe(true);
+    expect(cluster.propose(leader.nodeId, 'last').proposalResult?.accepted, 'a write').toBe(true);
     cluster.pass(300);
     const { voters, learners, outgoingVoters } = leader.configuration;
     expect(outgoingVoters, 'the change has come to its end').toBeUndefined();

@@ -96,17 +96,17 @@ export function inputText(input: VirtualInput): string {
 /** What came of a step, one line each. */
 export function outputLines(output: Output): string[] {
   const lines: string[] = [];
-  if (output.proposal?.accepted === false) lines.push(`refuses: ${output.proposal.reason}`);
-  if (output.persist !== undefined) lines.push(writeText(output, output.persist.sequence));
+  if (output.proposalResult?.accepted === false) lines.push(`refuses: ${output.proposalResult.reason}`);
+  if (output.walWriteId !== undefined) lines.push(writeText(output, output.walWriteId.sequence));
   for (const message of output.messages) lines.push(`sends ${messageText(message)}`);
   for (const message of output.messagesAfterPersist) lines.push(`sends when durable ${messageText(message)}`);
   if (output.committed.length > 0) lines.push(`applies ${entriesText(output.committed)}`);
-  for (const { reader, firstIndex, lastIndex } of output.readEntries) {
+  for (const { reader, firstIndex, lastIndex } of output.entryReadRequests) {
     lines.push(`reads ${firstIndex} to ${lastIndex} from disk, ${reader.for === 'apply' ? 'to apply' : reader.peer}`);
   }
-  for (const peer of output.sendSnapshots) lines.push(`needs a snapshot sent to ${peer}`);
-  for (const { requestId, readIndex } of output.reads) lines.push(`read ${requestId} at ${readIndex}`);
-  for (const requestId of output.readsFailed) lines.push(`read ${requestId} fails`);
+  for (const peer of output.peersNeedingSnapshot) lines.push(`needs a snapshot sent to ${peer}`);
+  for (const { requestId, readIndex } of output.confirmedReads) lines.push(`read ${requestId} at ${readIndex}`);
+  for (const requestId of output.failedReadIds) lines.push(`read ${requestId} fails`);
   return lines;
 }
 

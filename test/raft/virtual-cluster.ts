@@ -12,7 +12,7 @@ import type { Configuration, LogEntry, LogIndex, NodeId, Term } from '../../src/
 import { SafetyChecker } from './safety-checker.js';
 import { VirtualDisk } from './virtual-disk.js';
 
-type Untimed<T> = T extends unknown ? Omit<T, 'now'> : never;
+type Untimed<T> = T extends unknown ? Omit<T, 'nowMs'> : never;
 export type VirtualInput = Untimed<Input>;
 
 /** A view of a member's state machine, to be sent to another one. */
@@ -153,7 +153,7 @@ export class VirtualCluster {
     const raft = this.raft(nodeId);
     const before = captureState(raft);
     if (input.kind === 'readIndex') this.checker.noteReadRequested(nodeId, input.requestId);
-    const output = raft.step({ ...input, now: this.now } as Input);
+    const output = raft.step({ ...input, nowMs: this.now } as Input);
     checkInvariants(before, captureState(raft));
     if (output.divergence !== undefined && !this.mayContradict) {
       throw new Error(`a contradiction that is none: ${JSON.stringify(output.divergence)}`);
@@ -267,13 +267,13 @@ export class VirtualCluster {
       nodeId,
       config: this.config,
       configuration: configurationIn(member.applied) ?? this.configuration,
-      readConfiguration: decodeConfiguration,
-      recovered: member.disk.recovered(this.options.recentMax ?? Infinity),
+      decodeConfiguration,
+      recoveredState: member.disk.recovered(this.options.recentMax ?? Infinity),
       appliedIndex: member.applied.length,
       isCatchingUp: member.isCatchingUp,
-      leaderLease: this.options.leaderLease ?? false,
+      usesLeaderLease: this.options.leaderLease ?? false,
       seed: (this.options.seed ?? 1) * 1_000 + this.starts,
-      now: this.now,
+      nowMs: this.now,
     });
     member.raft = raft;
     this.checker.noteAppended(raft, member.disk.entries);
@@ -409,17 +409,17 @@ export class VirtualCluster {
     for (const message of output.messages) this.send(member, message);
     for (const message of member.disk.put(output)) this.send(member, message);
     member.toApply.push(...output.committed);
-    member.toRead.push(...output.readEntries);
-    for (const to of output.sendSnapshots) this.sendings.push({ from: raft, to, view: undefined });
+    member.toRead.push(...output.entryReadRequests);
+    for (const to of output.peersNeedingSnapshot) this.sendings.push({ from: raft, to, view: undefined });
     checker.noteMatches(raft, (nodeId) => {
       const { disk, recovering } = this.member(nodeId);
       return recovering === undefined ? disk : undefined;
     });
-    for (const { requestId, readIndex } of output.reads) {
+    for (const { requestId, readIndex } of output.confirmedReads) {
       checker.noteReadCompleted(member.nodeId, requestId, readIndex);
       member.reads.set(requestId, readIndex);
     }
-    for (const requestId of output.readsFailed) {
+    for (const requestId of output.failedReadIds) {
       checker.noteReadFailed(member.nodeId, requestId);
       member.reads.set(requestId, 'failed');
     }
@@ -436,7 +436,7 @@ function decodeConfiguration(payload: Uint8Array): Configuration {
   const configuration = JSON.parse(Buffer.from(payload).toString()) as Configuration;
   const { voters, outgoingVoters, learners } = configuration;
   if (outgoingVoters === undefined) return configuration;
-  return { ...configuration, successor: encodeConfiguration({ voters, learners }) };
+  return { ...configuration, nextConfigurationPayload: encodeConfiguration({ voters, learners }) };
 }
 
 function encodeConfiguration({ voters, outgoingVoters, learners }: Configuration): Uint8Array {

@@ -37,10 +37,16 @@ export class VirtualDisk {
 
   /** Takes what an output wants durable. Returns the messages that need not wait. */
   put(output: Output): readonly Message[] {
-    const { persist, messagesAfterPersist } = output;
-    if (persist !== undefined) {
+    const { walWriteId, messagesAfterPersist } = output;
+    if (walWriteId !== undefined) {
       const { hardState, truncateSuffix, entries } = output;
-      this.writes.push({ persist, hardState, truncateSuffix, entries, messages: [...messagesAfterPersist] });
+      this.writes.push({
+        persist: walWriteId,
+        hardState,
+        truncateSuffix,
+        entries,
+        messages: [...messagesAfterPersist],
+      });
       return [];
     }
     const last = this.writes.at(-1);

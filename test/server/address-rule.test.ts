@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import {
   applyClusterFile,
-  applyMembers,
+  applyLoggedMembers,
   noAddressState,
   resolveAddress,
   type AddressChoice,
@@ -28,7 +28,7 @@ const elsewhere = 'n1=x n2=y n3=z';
 
 /** `earlier` is the file of the last start; `undefined` for data of 0.2.0. */
 function adopt(log: string, earlier: string | undefined, file: string, choice?: AddressChoice): AddressState {
-  const logged = { index: 5, members: parse(log), founders: parse(log === restored ? 'n1=a' : founded) };
+  const logged = { index: 5, members: parse(log), bootstrapMembers: parse(log === restored ? 'n1=a' : founded) };
   return applyClusterFile({ ...noAddressState, listed: parse(earlier ?? '') }, parse(file), logged, choice);
 }
 
@@ -75,7 +75,7 @@ describe('the addresses at a start', () => {
     const state = adopt(log, earlier, file, choice);
     expect(resolve(state, log)).toBe(expected);
     // The next start needs no flag, and may have no file.
-    const logged = { index: 5, members: parse(log), founders: parse(founded) };
+    const logged = { index: 5, members: parse(log), bootstrapMembers: parse(founded) };
     for (const next of [file, ''])
       expect(resolve(applyClusterFile(state, parse(next), logged, undefined), log)).toBe(expected);
   });
@@ -97,7 +97,7 @@ describe('the addresses at a start', () => {
   ])('of 0.2.0 stay undecided until a flag or an edit decides: %s', (log, address) => {
     const file = 'n1=a n2=y n3=c';
     const start = (state: AddressState, next: string, choice?: AddressChoice): AddressState =>
-      applyClusterFile(state, parse(next), { index: 5, members: parse(log), founders: [] }, choice);
+      applyClusterFile(state, parse(next), { index: 5, members: parse(log), bootstrapMembers: [] }, choice);
     const state = start(adopt(log, undefined, file), file);
     expect(state.undecided).toMatchObject([{ nodeId: 'n2', address: 'y' }]);
     const decided = [start(state, file, 'file'), start(state, file, 'logged'), start(state, 'n1=a n2=z n3=c')];
@@ -108,31 +108,31 @@ describe('the addresses at a start', () => {
 
 describe('memberships after an edit', () => {
   test('a copy ignores the addresses in entries of the original that it had missed', () => {
-    const state = applyMembers(adopt(founded, founded, elsewhere), 6, parse(moved));
+    const state = applyLoggedMembers(adopt(founded, founded, elsewhere), 6, parse(moved));
     expect([resolve(state, moved), resolve(state, renamed)]).toEqual(['x y z', 'x y -']);
   });
 
   test('a move wins again once the edit is logged, even to the old address', () => {
     const state = adopt(restored, founded, elsewhere);
     expect(resolve(state, 'n1=x n2=m! n3=z!')).toBe('x m z');
-    expect(resolve(applyMembers(state, 6, parse('n1=x n2=y! n3=z!')), restored)).toBe('a b c');
+    expect(resolve(applyLoggedMembers(state, 6, parse('n1=x n2=y! n3=z!')), restored)).toBe('a b c');
   });
 
   test('an entry that is replayed at a start does not undo an edit', () => {
     const state = adopt(moved, founded, 'n1=a n2=y n3=c');
-    expect(resolve(applyMembers(state, 4, parse('n1=a n2=k! n3=c')), moved)).toBe('a y c');
+    expect(resolve(applyLoggedMembers(state, 4, parse('n1=a n2=k! n3=c')), moved)).toBe('a y c');
   });
 
   test('the view dials, advertises and logs the edited addresses, and saves what it forgets', () => {
     const saved: AddressState[] = [];
     const edits = { state: adopt(replaced, founded, elsewhere), save: (state: AddressState) => void saved.push(state) };
     const view = new ClusterView('n1', parse(elsewhere), 'n1', undefined, edits);
-    const payload = encodeMembers({ members: parse(replaced), usedTokens: [], removed: ['n3'] });
+    const payload = encodeMembers({ members: parse(replaced), usedTokens: [], removedIds: ['n3'] });
     view.setConfiguration(view.readConfiguration(payload), 5);
-    const addresses = [view.others, view.servingMembers, view.membersWithAddressEdits.members];
+    const addresses = [view.otherMembers, view.servingMembers, view.membersWithAddressEdits.members];
     expect(addresses.map((list) => list.map(({ address }) => address).join(' '))).toEqual(['y z', 'x y z', 'x y z']);
     expect(view.idsWithAddressEdits).toHaveLength(3);
-    view.apply({ index: 6, payload: encodeMembers(view.membersWithAddressEdits) });
+    view.applyMembers({ index: 6, payload: encodeMembers(view.membersWithAddressEdits) });
     expect(saved).toMatchObject([{ retired: [], isRelocated: false }]);
   });
 
@@ -140,7 +140,7 @@ describe('memberships after an edit', () => {
     const half = 'n1=x n2=y n3=c';
     const ids = (members: readonly { nodeId: string }[]): string => members.map(({ nodeId }) => nodeId).join(' ');
     function edit(before: AddressState, file: string, ownId = 'n1'): AddressState {
-      const logged = { index: 5, members: parse(founded), founders: parse(founded), ownId };
+      const logged = { index: 5, members: parse(founded), bootstrapMembers: parse(founded), ownId };
       return applyClusterFile(before, parse(file), logged, undefined);
     }
     const original = { ...noAddressState, listed: parse(founded) };
@@ -151,9 +151,9 @@ describe('memberships after an edit', () => {
     test('withholds that address until its member connects', () => {
       const view = start(edit(edit(original, half), half));
       expect([ids(view.servingMembers), ids(view.dialedMembers)]).toEqual(['n1 n2', 'n2 n3']);
-      expect(view.otherCopyWarning).toContain('n3 at c is not advertised');
+      expect(view.clusterCloneWarning).toContain('n3 at c is not advertised');
       expect(view.confirmMember('n3')).toBe(true);
-      expect([ids(view.servingMembers), view.otherCopyWarning]).toEqual(['n1 n2 n3', '']);
+      expect([ids(view.servingMembers), view.clusterCloneWarning]).toEqual(['n1 n2 n3', '']);
     });
 
     test('stops dialing a member of another copy until it connects or its address is edited', () => {
@@ -162,7 +162,7 @@ describe('memberships after an edit', () => {
       const [state = noAddressState] = saved;
       const restarted = start(edit(state, half));
       expect(ids(restarted.dialedMembers)).toBe('n2');
-      expect(restarted.otherCopyWarning).toContain('another running copy');
+      expect(restarted.clusterCloneWarning).toContain('another running copy');
       restarted.confirmMember('n3');
       for (const view of [restarted, start(edit(state, elsewhere))]) {
         expect([ids(view.servingMembers), ids(view.dialedMembers)]).toEqual(['n1 n2 n3', 'n2 n3']);
@@ -179,12 +179,12 @@ describe('memberships after an edit', () => {
 
   test('a node that replays the log does not dial a member that was removed before it joined', () => {
     const view = new ClusterView('n4', parse('n4=d'));
-    const members = encodeMembers({ members: parse(renamed), usedTokens: [], removed: ['n3'] });
+    const members = encodeMembers({ members: parse(renamed), usedTokens: [], removedIds: ['n3'] });
     view.recordReportedMembers('n4', { members, membersIndex: 9, areMembersDecided: true });
     view.setConfiguration(
       view.firstConfiguration({ clusterId: 'c', formatLevel: 1, members: parse(founded) }, undefined),
       0,
     );
-    expect(view.others.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2']);
+    expect(view.otherMembers.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2']);
   });
 });

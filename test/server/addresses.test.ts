@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
-import { addressProblem, splitAddress } from '../../src/server/config/address.js';
+import { findAddressProblem, splitAddress } from '../../src/server/config/address.js';
 import { ClusterView } from '../../src/server/cluster/cluster-view.js';
 import { listenWhenResolvable } from '../../src/server/listen-address.js';
 import type { NodeEvent } from '../../src/server/events.js';
@@ -23,17 +23,17 @@ describe('an address', () => {
     ['10.0.0.1:1', '10.0.0.1', 1],
     ['[::1]:65535', '::1', 65535],
   ])('accepts %s', (text, host, port) => {
-    expect(addressProblem(text)).toBeUndefined();
+    expect(findAddressProblem(text)).toBeUndefined();
     expect(splitAddress(text)).toEqual({ host, port });
   });
 
   test.each(['', 'localhost', ':1', 'a b:1', 'http://a:1', '::1:7', '[::1]', 'a:1:2', '[x]:1', 'a:123456'])(
     'rejects %j',
-    (text) => expect(addressProblem(text)).toBe('must be host:port'),
+    (text) => expect(findAddressProblem(text)).toBe('must be host:port'),
   );
 
   test.each(['a:0', 'a:65536'])('rejects %j for its port', (text) => {
-    expect(addressProblem(text)).toMatch(/^must have a port of 1 to 65535, not \d+$/);
+    expect(findAddressProblem(text)).toMatch(/^must have a port of 1 to 65535, not \d+$/);
   });
 });
 
@@ -44,7 +44,7 @@ describe('member addresses', () => {
   test('each address change is reported once', () => {
     const view = new ClusterView('n1', at(1));
     expect(view.memberIds).toEqual(['n1', 'n2']);
-    expect(view.others).toEqual([{ nodeId: 'n2', address: 'n2:1' }]);
+    expect(view.otherMembers).toEqual([{ nodeId: 'n2', address: 'n2:1' }]);
     expect(view.updateAddresses(at(2))).toEqual([
       { nodeId: 'n2', from: 'n2:1', to: 'n2:2' },
       { nodeId: 'n1', from: 'n1:1', to: 'n1:2' },
@@ -74,12 +74,12 @@ describe('member addresses', () => {
     const began = initialMembers(bootstrap);
     const view = new ClusterView('n4', [{ nodeId: 'n4', address: 'n4:1' }]);
     view.setConfiguration(view.firstConfiguration(bootstrap, undefined), 0);
-    expect(view.others.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2']);
+    expect(view.otherMembers.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2']);
     const members = began.members.map((member) =>
       member.nodeId === 'n2' ? { ...member, nodeId: 'n2.0a1b2c3d', instanceId: '0a1b2c3d'.repeat(4) } : member,
     );
-    view.recordReportedMembers('n1', claimOf({ ...began, members, removed: ['n2'] }, 7));
-    expect(view.others.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2.0a1b2c3d']);
+    view.recordReportedMembers('n1', claimOf({ ...began, members, removedIds: ['n2'] }, 7));
+    expect(view.otherMembers.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2.0a1b2c3d']);
   });
 });
 
@@ -107,9 +107,9 @@ describe('membership', () => {
   test('comes from the log, with addresses from the file until an entry sets them', () => {
     const view = formed();
     expect(view.membersClaim).toBeUndefined();
-    expect(view.others).toEqual([{ nodeId: 'n2', address: 'n2:2' }]);
+    expect(view.otherMembers).toEqual([{ nodeId: 'n2', address: 'n2:2' }]);
     follow(view, { ...first, members: [...first.members, joined] }, 7);
-    expect(view.others).toEqual([
+    expect(view.otherMembers).toEqual([
       { nodeId: 'n2', address: 'n2:2' },
       { nodeId: 'n3', address: 'n3:1' },
     ]);
@@ -120,28 +120,28 @@ describe('membership', () => {
       isMoved: true,
     }));
     follow(view, { ...first, members: moved }, 8);
-    expect(view.others).toEqual([{ nodeId: 'n2', address: 'n2:9' }]);
+    expect(view.otherMembers).toEqual([{ nodeId: 'n2', address: 'n2:9' }]);
   });
 
   test('a member that may still request votes is dialed until its removal is applied', () => {
     const view = formed();
-    const without = { ...first, members: first.members.slice(0, 1), removed: ['n2'] };
-    view.apply({ index: 5, payload: encodeMembers(first) });
+    const without = { ...first, members: first.members.slice(0, 1), removedIds: ['n2'] };
+    view.applyMembers({ index: 5, payload: encodeMembers(first) });
     follow(view, without, 7);
-    expect([view.others.length, view.isRemoved('n2')]).toEqual([1, false]);
-    view.apply({ index: 7, payload: encodeMembers(without) });
-    expect([view.others.length, view.isRemoved('n2')]).toEqual([0, true]);
+    expect([view.otherMembers.length, view.isRemoved('n2')]).toEqual([1, false]);
+    view.applyMembers({ index: 7, payload: encodeMembers(without) });
+    expect([view.otherMembers.length, view.isRemoved('n2')]).toEqual([0, true]);
   });
 
   test('a newer membership reported by a peer is adopted, and decides which members a repair waits for', () => {
     const view = formed();
     const more = { ...first, members: [...first.members, joined] };
-    expect(view.voters).toEqual([['n1', 'n2']]);
+    expect(view.voterSets).toEqual([['n1', 'n2']]);
     expect([
       view.recordReportedMembers('n2', claimOf(more, 9)),
       view.recordReportedMembers('n3', claimOf(first, 8)),
     ]).toEqual([true, false]);
-    expect(view.voters).toEqual([['n1', 'n2', 'n3']]);
+    expect(view.voterSets).toEqual([['n1', 'n2', 'n3']]);
     expect(view.addressOf('n3')).toBe('n3:1');
   });
 
@@ -149,12 +149,12 @@ describe('membership', () => {
     const view = formed();
     const replacement = { ...joined, address: 'n2:2', role: 'newcomer' as const, replaces: 'n2' };
     view.recordReportedMembers('n4', claimOf({ ...first, members: [...first.members, replacement] }, 100, false));
-    expect(view.others).toEqual([{ nodeId: 'n3', address: 'n2:2' }]);
+    expect(view.otherMembers).toEqual([{ nodeId: 'n3', address: 'n2:2' }]);
     // Another leader overwrote its entry, and it has repeated the handshake.
     expect(view.recordReportedMembers('n4', claimOf(first, 8, false))).toBe(true);
-    expect(view.others).toEqual([{ nodeId: 'n2', address: 'n2:2' }]);
+    expect(view.otherMembers).toEqual([{ nodeId: 'n2', address: 'n2:2' }]);
     expect(view.recordReportedMembers('n4', undefined)).toBe(true);
-    expect(view.others).toEqual([{ nodeId: 'n2', address: 'n2:2' }]);
+    expect(view.otherMembers).toEqual([{ nodeId: 'n2', address: 'n2:2' }]);
     expect(view.recordReportedMembers('n4', undefined)).toBe(false);
   });
 
@@ -187,7 +187,7 @@ describe('membership', () => {
     expect([view.markUnreachable('n2'), view.addressOf('n2')]).toEqual([true, 'n2:2']);
     expect([view.markUnreachable('n2'), view.addressOf('n2')]).toEqual([true, 'n2:9']);
     view.markUnreachable('n2');
-    view.apply({ index: 7, payload: encodeMembers({ ...first, members: elsewhere }) });
+    view.applyMembers({ index: 7, payload: encodeMembers({ ...first, members: elsewhere }) });
     expect([view.addressOf('n2'), view.markUnreachable('n2')]).toEqual(['n2:9', false]);
   });
 
@@ -198,10 +198,10 @@ describe('membership', () => {
     view.recordReportedMembers('n1', claimOf(joining, 100, false));
     const fourth = { ...joined, nodeId: 'n4', address: 'n4:1' };
     view.recordReportedMembers('n2', claimOf({ ...first, members: [...first.members, fourth] }, 96));
-    expect(new Set(view.voters.flat())).toEqual(new Set(['n1', 'n2', 'n3', 'n4']));
+    expect(new Set(view.voterSets.flat())).toEqual(new Set(['n1', 'n2', 'n3', 'n4']));
     // A member whose removal is committed does not count, nor does a report that relies on it.
-    view.recordReportedMembers('n2', claimOf({ ...first, members: [fourth], removed: ['n1', 'n2'] }, 98));
-    expect(view.voters).toEqual([['n4']]);
+    view.recordReportedMembers('n2', claimOf({ ...first, members: [fourth], removedIds: ['n1', 'n2'] }, 98));
+    expect(view.voterSets).toEqual([['n4']]);
   });
 });
 

@@ -86,8 +86,8 @@ function bench(directory: string, allowsAnonymous: boolean, facts: { level?: num
     node: {
       raft: { leaderId: 'n1', role, currentTerm: 3 },
       stateMachine: { ...stateMachine, leasesAfter: (id: number, limit: number) => table.leasesAfter(id, limit) },
-      local: {
-        request: (_caller: unknown, { command }: { command: Uint8Array }) => {
+      localRequests: {
+        handleRequest: (_caller: unknown, { command }: { command: Uint8Array }) => {
           const { operation } = decodeClientCommand(command);
           requested.push(operation.kind);
           if (operation.kind === 'revokeLease') table.remove(operation.leaseId);

@@ -81,7 +81,7 @@ function watched(meanwhile = (_certs: string): void => undefined): {
   const own = new CertificateReloader(options as never, proofs, version);
   expect(own.warnings).toBe('');
   const leave = (days: number): void => {
-    wallMs += own.leftMs - days * dayMs;
+    wallMs += own.remainingValidityMs - days * dayMs;
     poll();
   };
   return { leave, certs, reported, used: () => used, denied, poll: () => poll(), own };
@@ -179,7 +179,7 @@ test('the log warns once at 30, 7 and 1 days before expiry, and the status durin
     expect([days, reported.splice(0), own.warnings]).toEqual([days, isWarned ? ['certificateEnds'] : [], warning]);
   }
   // The warnings restart after a reload.
-  own.read();
+  own.reloadAndReport();
   leave(30);
   expect(reported).toEqual(['certificatesRead', 'certificateEnds']);
 });

@@ -107,7 +107,7 @@ describe('a renewal', () => {
 
   test('that is seconds early does not keep a node or a client from starting', async () => {
     const tls = secretOf([root], renewed);
-    const options = { nodeId: 'n1', listen: '127.0.0.1:1', health: undefined, passphrase: undefined };
+    const options = { nodeId: 'n1', listenAddress: '127.0.0.1:1', healthAddress: undefined, passphrase: undefined };
     expect(loadTls({ ...options, tls, isInsecure: false })?.policy.credentials.certificate?.toString()).toBe(
       renewed.pem,
     );

@@ -2,8 +2,8 @@
 
 import { describe, expect, test } from 'vitest';
 import { mebibyte } from '../../src/base/settings.js';
-import { cgroupMemoryLimit } from '../../src/server/config/cgroup.js';
-import { divideMemory } from '../../src/server/config/memory-budget.js';
+import { readCgroupMemoryLimit } from '../../src/server/config/cgroup.js';
+import { splitMemoryBudget } from '../../src/server/config/memory-budget.js';
 
 const v2 = '30 24 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n';
 const v1 = (root: string): string =>
@@ -16,7 +16,7 @@ const v1Unlimited = '9223372036854771712';
 function limitOf(cgroup: string, mountinfo: string, limits: Record<string, string>): number {
   const files = new Map(Object.entries(limits).map(([path, text]) => [`/sys/fs/cgroup/${path}`, `${text}\n`]));
   files.set('/proc/self/cgroup', cgroup).set('/proc/self/mountinfo', mountinfo);
-  return cgroupMemoryLimit((path) => files.get(path) ?? '');
+  return readCgroupMemoryLimit((path) => files.get(path) ?? '');
 }
 
 describe('cgroup v2', () => {
@@ -75,13 +75,13 @@ describe('the memory budget under a limit', () => {
     [224, 56],
     [32, 16],
   ])('a limit of %d MiB gives a default of %d MiB', (limit, budget) => {
-    expect(divideMemory({}, limit * mebibyte).budgetBytes / mebibyte).toBeCloseTo(budget);
+    expect(splitMemoryBudget({}, limit * mebibyte).budgetBytes / mebibyte).toBeCloseTo(budget);
   });
 
   test('an explicit budget or part is kept', () => {
     const bytes = 200 * mebibyte;
-    expect(divideMemory({ budgetBytes: bytes }, bytes)).toEqual(divideMemory({ budgetBytes: bytes }));
-    expect(divideMemory({ cacheBytesMax: bytes }, 224 * mebibyte)).toMatchObject({
+    expect(splitMemoryBudget({ budgetBytes: bytes }, bytes)).toEqual(splitMemoryBudget({ budgetBytes: bytes }));
+    expect(splitMemoryBudget({ cacheBytesMax: bytes }, 224 * mebibyte)).toMatchObject({
       cacheBytesMax: bytes,
       groupBytesMax: 4 * mebibyte,
       entryCacheBytesMax: 16 * mebibyte,

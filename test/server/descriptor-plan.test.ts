@@ -26,10 +26,10 @@ describe('descriptors', () => {
             expect(plan(least, openNow, otherMembers, clientsMax).clientsMax).toBeGreaterThan(0);
             return;
           }
-          expect(made.reserved + made.unauthenticatedMax + made.clientsMax).toBeLessThanOrEqual(limit);
+          expect(made.reservedCount + made.unauthenticatedMax + made.clientsMax).toBeLessThanOrEqual(limit);
           expect(made.clientsMax).toBeLessThanOrEqual(clientsMax);
-          expect(made.reserved).toBeGreaterThan(openNow + 2 * otherMembers);
-          expect(made.membersMax).toBeGreaterThanOrEqual(2 * otherMembers);
+          expect(made.reservedCount).toBeGreaterThan(openNow + 2 * otherMembers);
+          expect(made.memberLinksMax).toBeGreaterThanOrEqual(2 * otherMembers);
         },
       ),
     );
@@ -43,7 +43,7 @@ describe('descriptors', () => {
   });
 
   it('are reserved for the tables that two stores keep open without a memory map', () => {
-    const forTables = (limit: number): number => plan(limit).reserved - plan(1_024).reserved;
+    const forTables = (limit: number): number => plan(limit).reservedCount - plan(1_024).reservedCount;
     expect([forTables(8_191), forTables(10_000), forTables(100_000)]).toEqual([0, 2_000, 3_000]);
   });
 

@@ -37,14 +37,14 @@ class Bench {
   isFull = false;
   private requestId = 0;
 
-  constructor(software: FormatSupport = newer) {
+  constructor(formatSupport: FormatSupport = newer) {
     const ids = ['n1', 'n2', 'n3'];
     const members = ids.map((nodeId) => ({ nodeId, address: `${nodeId}:1` }));
     const step = (input: LoopInput): unknown => {
       if (input.kind !== 'propose') return expect.unreachable(input.kind);
-      if (this.isFull) return { proposal: { accepted: false, reason: 'uncommittedLimit' } };
+      if (this.isFull) return { proposalResult: { accepted: false, reason: 'uncommittedLimit' } };
       this.proposed.push(...input.proposals.map(({ payload }) => payload));
-      return { proposal: { accepted: true, term: 7, firstIndex: 40 } };
+      return { proposalResult: { accepted: true, term: 7, firstIndex: 40 } };
     };
     const { state } = this;
     const context = {
@@ -54,7 +54,7 @@ class Bench {
       },
       nodeId: 'n1',
       view: { members },
-      software,
+      formatSupport,
       raft: this.raft,
       loop: { step: step as never },
       peers: { peerFormatLevelMax: (peer: string) => this.known.get(peer) },
@@ -64,7 +64,7 @@ class Bench {
 
   request(level: number): void {
     const requestId = ++this.requestId;
-    this.raise.request(this.caller, { kind: 'raiseFormat', requestId, timeoutMs: 1_000, level });
+    this.raise.handleRequest(this.caller, { kind: 'raiseFormat', requestId, timeoutMs: 1_000, level });
   }
 
   /** The responses so far: the level, or an error's code and message. */
@@ -83,15 +83,15 @@ describe('a format upgrade', () => {
     const [payload] = bench.proposed;
     if (payload === undefined) return expect.unreachable();
     expect(decodeEntryPayload(payload, newer)).toEqual({
-      level: 3,
+      formatLevel: 3,
       times,
       commands: [{ kind: 'raiseFormat', level: 3 }],
     });
-    bench.raise.applied(39, 7);
+    bench.raise.onEntryApplied(39, 7);
     expect(bench.take()).toEqual([]);
     bench.state.formatLevel = 3;
-    bench.raise.applied(40, 7);
-    bench.raise.applied(41, 7);
+    bench.raise.onEntryApplied(40, 7);
+    bench.raise.onEntryApplied(41, 7);
     expect(bench.take()).toEqual(['1 at 3']);
   });
 
@@ -103,7 +103,7 @@ describe('a format upgrade', () => {
       expect.stringMatching(/^UNAVAILABLE none: another format upgrade .* wait for it to finish$/),
     ]);
     expect(bench.proposed).toHaveLength(1);
-    bench.raise.applied(40, 7);
+    bench.raise.onEntryApplied(40, 7);
     bench.request(3);
     expect(bench.proposed).toHaveLength(2);
   });
@@ -111,12 +111,12 @@ describe('a format upgrade', () => {
   test('fails when its entry is overwritten or leadership is lost', () => {
     const bench = new Bench();
     bench.request(2);
-    bench.raise.applied(40, 8);
+    bench.raise.onEntryApplied(40, 8);
     expect(bench.take()).toEqual([expect.stringMatching(/^NOT_LEADER none: .*the leader changed/)]);
     bench.request(2);
-    bench.raise.leadershipEnded();
-    bench.raise.leadershipEnded();
-    bench.raise.applied(40, 7);
+    bench.raise.onLeadershipEnded();
+    bench.raise.onLeadershipEnded();
+    bench.raise.onEntryApplied(40, 7);
     expect(bench.take()).toEqual([expect.stringMatching(/^NOT_LEADER unknown: .*kvorum status/)]);
   });
 
@@ -131,11 +131,11 @@ describe('a format upgrade', () => {
   test('is reported once on every member when its level changes', () => {
     const bench = new Bench();
     bench.raft.role = 'follower';
-    bench.raise.applied(39, 7);
+    bench.raise.onEntryApplied(39, 7);
     expect(bench.events).toEqual([]);
     bench.state.formatLevel = 3;
-    bench.raise.applied(40, 7);
-    bench.raise.applied(41, 7);
+    bench.raise.onEntryApplied(40, 7);
+    bench.raise.onEntryApplied(41, 7);
     expect(bench.events).toEqual([{ kind: 'formatRaised', from: 1, to: 3, index: 40 }]);
   });
 
@@ -177,7 +177,7 @@ describe('a format upgrade', () => {
     const code = message.source.match(/^\^([A-Z_]+)/)?.[1] ?? 'UNSUPPORTED';
     expect(bench.events).toEqual([{ kind: 'formatRaiseRefused', level, code, reason: expect.stringMatching(/./) }]);
     // Nothing is left pending.
-    bench.raise.applied(40, 7);
+    bench.raise.onEntryApplied(40, 7);
     expect(bench.take()).toEqual([]);
   });
 });
@@ -231,7 +231,7 @@ describe('a command of a higher level', () => {
   });
 
   test('is not proposed by the leader itself', () => {
-    const software: FormatSupport = {
+    const formatSupport: FormatSupport = {
       formatLevelMax: 2,
       commandLevels: { ...currentFormatSupport.commandLevels, expireTables: 2 },
     };
@@ -240,19 +240,19 @@ describe('a command of a higher level', () => {
     const step = (input: LoopInput): unknown => {
       if (input.kind !== 'propose') return expect.unreachable(input.kind);
       levels.push(...input.proposals.map(({ payload }) => payload[0]));
-      return { proposal: { accepted: true, term: 7, firstIndex: 40 } };
+      return { proposalResult: { accepted: true, term: 7, firstIndex: 40 } };
     };
     const context = {
       env: { timers: new VirtualTime().timers },
       config: { ...defaultNodeConfig, raft: { ...defaultNodeConfig.raft, heartbeatIntervalMs: 10 } },
-      software,
+      formatSupport,
       stateMachine: {
         appliedIndex: 3,
         nextDeadlineMs: 1,
         revision: 0,
         compactedRevision: 0,
         supersededBytes: 0,
-        revisionTimeThrough: () => undefined,
+        latestRevisionTime: () => undefined,
         nextLeaseDeadlineMs: () => undefined,
       },
       status: () => ({ dbBytes: 0 }),

@@ -32,7 +32,7 @@ test.each([
   const space = new FreeSpaceGuard(env as unknown as ServerEnv, wal, defaultNodeConfig.wal);
   space.check();
   expect(reported).toEqual([isScarce]);
-  expect(space.claimLeaderTransfer()).toBe(isLow);
+  expect(space.tryBeginLeaderTransfer()).toBe(isLow);
 });
 
 test('the log keeps as many spares as a truncation frees, plus one', () => {

@@ -47,7 +47,7 @@ class Fixture {
 
   apply(nodeId: string, index: number): void {
     this.member(nodeId).applied = index;
-    this.member(nodeId).comparison.applied(index);
+    this.member(nodeId).comparison.onIndexApplied(index);
   }
 
   deliver(): void {
@@ -64,7 +64,7 @@ class Fixture {
   private createMember(nodeId: string, voters: string[]): Member {
     const host: HashComparisonHost = {
       nodeId,
-      voters: () => voters,
+      voterIds: () => voters,
       nowMs: () => this.nowMs,
       isLeader: () => this.leaderId === nodeId,
       appliedIndex: () => member.applied,
@@ -77,7 +77,7 @@ class Fixture {
       send: (to, frame) => this.sent.push({ from: nodeId, to, frame }),
       onDifference: ({ index }) => member.alarms.push(index),
       onAgreement: (index) => member.agreed.push(index),
-      diverged: (difference) => {
+      onDiverged: (difference) => {
         member.stopped = difference;
       },
     };
@@ -152,7 +152,7 @@ describe('a member that differs from a majority', () => {
     fixture.round(30, ['n1', 'n2']);
     expect(fixture.member('n1').comparison.difference?.index).toBe(25);
     for (const nodeId of ['n1', 'n2']) {
-      fixture.member(nodeId).comparison.peerUp('n3');
+      fixture.member(nodeId).comparison.onPeerUp('n3');
       // Its next process, with the same state as the others.
       const report = { index: 30, term: 1, formatLevel: 1, hash: 'hash30' };
       fixture.member(nodeId).comparison.receive('n3', { kind: 'stateHash', ...report, asks: false });
@@ -165,7 +165,7 @@ describe('a member that differs from a majority', () => {
     const fixture = new Fixture();
     fixture.round(10);
     fixture.member('n3').wrongFrom = 5;
-    fixture.member('n1').comparison.peerUp('n3');
+    fixture.member('n1').comparison.onPeerUp('n3');
     fixture.round(10);
     expect(fixture.sent).toEqual([]);
     expect(fixture.member('n1').alarms).toEqual([]);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { RoundTrip } from '../../src/raft/round-trip.js';
+import { RttEstimator } from '../../src/raft/round-trip.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { HealthMonitor, type HealthMonitorContext } from '../../src/server/replica/health-monitor.js';
 
@@ -152,7 +152,7 @@ describe('the health monitor', () => {
 });
 
 test('a round trip is the time from a heartbeat to its own response', () => {
-  const roundTrip = new RoundTrip();
+  const roundTrip = new RttEstimator();
   roundTrip.onHeartbeatSent(1, 100);
   roundTrip.onHeartbeatSent(2, 200);
   roundTrip.onResponse(1, 600);

@@ -27,7 +27,7 @@ function bigPut(sequence: number, key: string, valueBytes: number): Command {
 
 function conflictingWrite(caller: FakeCaller, requestId: number) {
   const decoded = command(put('big', 'v', ifRevision(9_999)), requestId) as ClientCommand;
-  return { caller, requestId, bytes: new Uint8Array(0), command: decoded };
+  return { caller, requestId, encodedCommand: new Uint8Array(0), command: decoded };
 }
 
 describe('conflicts on a large value', () => {
@@ -47,7 +47,7 @@ describe('conflicts on a large value', () => {
     expect(world.store.bytesRead).toBeLessThan(32_000 * 100);
     expect(caller.responses.length).toBe(32_000);
     expect(caller.responses[0]).toMatchObject({ kind: 'error', code: 'OVERLOADED', outcome: 'none' });
-    expect(world.machine.pinnedMemtables).toBe(0);
+    expect(world.machine.pinnedMemtableCount).toBe(0);
   });
 
   test('are rejected together without creating an error for each', () => {
@@ -119,7 +119,7 @@ describe('reads of large values', () => {
     expect(quick.responses.map(({ requestId }) => requestId)).toEqual([1, 2]);
     expect(world.store.bytesRead).toBeLessThan(2 * mebibyte);
     slow.writableBytes = 1;
-    world.reads.drained();
+    world.reads.onDrained();
     world.ticks(5);
     expect(slow.responses.length).toBeGreaterThan(0);
   });
@@ -206,7 +206,7 @@ describe('a read at an old revision', () => {
       world.tick();
       // Applied meanwhile: its memtable is freed once flushed, despite reads in progress.
       world.apply(command(put('other', 'v'), 1_000 + rounds));
-      expect(world.machine.pinnedMemtables).toBe(0);
+      expect(world.machine.pinnedMemtableCount).toBe(0);
     }
     expect(rounds).toBeGreaterThan(10);
     expect(world.store.bytesAtOnceMax).toBeLessThanOrEqual(mebibyte + valueBytes);
@@ -250,7 +250,7 @@ describe('a read at an old revision', () => {
       world.ticks(20);
       expect(world.store.fetches - fetches).toBeLessThanOrEqual(1);
       expect(caller.responses).toMatchObject([{ kind: 'error', requestId: 1 }]);
-      expect([world.reads.pendingReads, world.machine.pinnedMemtables]).toEqual([0, 0]);
+      expect([world.reads.pendingReadCount, world.machine.pinnedMemtableCount]).toEqual([0, 0]);
     }
   });
 

@@ -13,7 +13,7 @@ import type { NodeStatus } from '../../src/wire/clients/status.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { openMachine } from '../kv/helpers.js';
 import { VirtualTime } from './snapshot-world.js';
-import { accessResponse } from '../../src/server/access/queries.js';
+import { buildAccessResponse } from '../../src/server/access/queries.js';
 import { errorResponse } from '../../src/server/api/caller.js';
 import { openAccess } from './open-access.js';
 
@@ -54,11 +54,11 @@ export class HeavyWorld {
 
   constructor(cacheBytesMax?: number) {
     this.machine = openMachine(this.store, cacheBytesMax);
-    const wake = (): void => void (this.isWoken = true);
+    const scheduleFlush = (): void => void (this.isWoken = true);
     this.reads = new Reads({
       access: {
         ...openAccess,
-        query: (frame, principal) => accessResponse(this.machine.access, frame, principal, 0, () => []),
+        query: (frame, principal) => buildAccessResponse(this.machine.access, frame, principal, 0, () => []),
       },
       stateMachine: this.machine,
       clock: this.time.clock,
@@ -67,15 +67,15 @@ export class HeavyWorld {
       sliceMs: 2,
       firstRequestId: 0,
       requestReadIndex: (requestId) => {
-        this.time.timers.defer(() => this.reads.confirm([{ requestId, readIndex: 0 }]));
+        this.time.timers.defer(() => this.reads.confirmReads([{ requestId, readIndex: 0 }]));
       },
-      holdsLease: () => false,
-      wake,
+      holdsLeaderLease: () => false,
+      scheduleFlush,
     });
     this.statuses = new StatusRequests({
       health: () => ({}) as never,
       status: () => this.makeStatus(),
-      wake,
+      scheduleFlush,
     });
     const limits = { pendingCommandsMax: 65_536, pendingCommandBytesMax: 64 * 1_048_576 };
     this.requests = new Requests({
@@ -83,9 +83,9 @@ export class HeavyWorld {
       login: (caller, { requestId }) => caller.respond(errorResponse(requestId, 'DENIED', 'unknown user')),
       proposals: new Proposals(limits, commandLevels.principal),
       reads: this.reads,
-      statuses: this.statuses,
+      statusRequests: this.statuses,
       clock: this.time.clock,
-      sessionLimiter: new SessionLimiter({ clock: this.time.clock, addressPercent: 25 }),
+      sessionLimiter: new SessionLimiter({ clock: this.time.clock, addressSharePercent: 25 }),
       checkWrite: () => undefined,
       findSessionSlot: () => undefined,
       upgradeFormat: (caller, { requestId }) => {
@@ -96,7 +96,7 @@ export class HeavyWorld {
       onCorruption: (error) => {
         throw error;
       },
-      wake,
+      scheduleFlush,
     });
   }
 
@@ -110,7 +110,7 @@ export class HeavyWorld {
   settleStore(): void {
     const operations = this.machine.freeze();
     if (operations === undefined) return;
-    this.store.writeBatch(operations, () => this.machine.flushCompleted());
+    this.store.writeBatch(operations, () => this.machine.onFlushCompleted());
     this.store.drain();
     this.store.bytesRead = 0;
   }

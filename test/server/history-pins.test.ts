@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import type { ClientOperation } from '../../src/kv/commands.js';
 import { tablePrefixes } from '../../src/kv/pinned-view.js';
 import { prefixRange } from '../../src/kv/records/schema.js';
-import { BackupStateReader, backupTables } from '../../src/kv/backup/reader.js';
+import { BackupStateReader, backupTablePrefixes } from '../../src/kv/backup/reader.js';
 import type { SavedVersion } from '../../src/kv/backup/types.js';
 import type { StoreRecord, StoreView } from '../../src/kv/store.js';
 import { tableKinds } from '../../src/kv/tables/index.js';
@@ -94,7 +94,7 @@ class World {
   /** Opens a view, and makes two of its three records of history removable. */
   pinBeforeCompaction(): StoreView {
     this.apply(put('a', '1'), put('a', '2'), put('a', '3'));
-    const view = this.writer.openView(backupTables);
+    const view = this.writer.openView(backupTablePrefixes);
     this.settle();
     this.apply('compact');
     this.heartbeat();
@@ -131,7 +131,7 @@ describe('a view', () => {
   test('keeps a key current that is deleted, compacted and created again after it', () => {
     const world = new World();
     world.apply(put('a', 'old'), put('a', 'pinned'), put('b', 'gone'), del('b'));
-    const view = world.writer.openView(backupTables);
+    const view = world.writer.openView(backupTablePrefixes);
     world.settle();
     world.apply(put('a', 'later'), del('a'), 'compact', put('a', 'again'), put('b', 'again'));
     world.heartbeat();
@@ -157,7 +157,7 @@ describe('a view', () => {
         const run = (group: (ClientOperation | 'compact')[]): void => (world.apply(...group), world.heartbeat());
         [[put('a', 'v')], ...before].forEach(run);
         const copy = world.bench.store.openView();
-        const view = world.writer.openView(backupTables);
+        const view = world.writer.openView(backupTablePrefixes);
         world.settle();
         after.forEach(run);
         for (const currentOnly of [true, false]) {

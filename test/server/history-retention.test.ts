@@ -16,7 +16,7 @@ function stateOf(revision: number, bytes: number, compactedRevision = 0) {
     revision,
     compactedRevision,
     supersededBytes: revision * bytes,
-    revisionTimeThrough: (timeMs: number, through: number) => revisionTimes.latestAtOrBefore(timeMs, through),
+    latestRevisionTime: (timeMs: number, through: number) => revisionTimes.latestAtOrBefore(timeMs, through),
   };
 }
 

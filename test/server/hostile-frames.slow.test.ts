@@ -154,7 +154,7 @@ describe('thousands of frames in one message', () => {
       expect(node.store.bytesAtOnceMax).toBeLessThan(2 * mebibyte);
       expect(node.statusesMade).toBeLessThanOrEqual(rounds + 100);
       expect(node.raises).toBeLessThanOrEqual(4);
-      expect(node.machine.pinnedMemtables).toBe(0);
+      expect(node.machine.pinnedMemtableCount).toBe(0);
     });
   }
 });

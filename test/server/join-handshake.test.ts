@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { joinCluster, readLocalMember } from '../../src/server/lifecycle/join.js';
 import { JoinHandshake, hasValidProof, encryptMembershipFor } from '../../src/server/members/join-handshake.js';
-import { makeToken, readToken, tokenKey } from '../../src/server/members/token.js';
+import { createJoinToken, parseJoinToken, deriveTokenKey } from '../../src/server/members/token.js';
 import { ClusterSecret } from '../../src/server/peers/secret.js';
 import { encodeMembers, initialMembers } from '../../src/wire/commands/members.js';
 import { StorageBench } from './storage-world.js';
@@ -31,11 +31,11 @@ const newcomer = {
 };
 
 function introduced(): { introduction: JoinHandshake; key: Uint8Array } {
-  const token = readToken(makeToken(secret, clock, entropy, 60_000));
+  const token = parseJoinToken(createJoinToken(secret, clock, entropy, 60_000));
   expect(token.expiresMs).toBe(1_700_000_060_000);
   return {
     introduction: new JoinHandshake(newcomer, token, entropy),
-    key: tokenKey(secret, token.tokenId, token.expiresMs),
+    key: deriveTokenKey(secret, token.tokenId, token.expiresMs),
   };
 }
 
@@ -56,7 +56,7 @@ test('a modified message or a different secret fails authentication', () => {
   for (const change of [{ name: 'n3' }, { address: 'x:1' }, { isLearner: true }, { replaces: 'n1' }]) {
     expect(hasValidProof({ ...request, ...change }, key)).toBe(false);
   }
-  const other = tokenKey(new ClusterSecret(new Uint8Array(32).fill(8)), request.tokenId, request.expiresMs);
+  const other = deriveTokenKey(new ClusterSecret(new Uint8Array(32).fill(8)), request.tokenId, request.expiresMs);
   expect(hasValidProof(request, other)).toBe(false);
   const forged = encryptMembershipFor(request, other, entropy)(membership);
   expect(() => introduction.decryptMembership(forged)).toThrow(
@@ -70,17 +70,17 @@ test('a modified message or a different secret fails authentication', () => {
 });
 
 test('a truncated token is distinguished from an unknown one', () => {
-  const token = makeToken(secret, clock, entropy, 1);
+  const token = createJoinToken(secret, clock, entropy, 1);
   for (const text of ['', token.slice(0, -1), `${token}x`, token.replace('kvorum', 'quorum')]) {
-    expect(() => readToken(text)).toThrow(/the token is malformed or incomplete/);
+    expect(() => parseJoinToken(text)).toThrow(/the token is malformed or incomplete/);
   }
-  expect(readToken(` ${token}\n`).key).toHaveLength(32);
+  expect(parseJoinToken(` ${token}\n`).key).toHaveLength(32);
 });
 
 test('a joined node learns its assigned id, which may differ from its name', async () => {
   const { disk } = new World(1).options();
-  const token = readToken(makeToken(secret, clock, entropy, 60_000));
-  const key = tokenKey(secret, token.tokenId, token.expiresMs);
+  const token = parseJoinToken(createJoinToken(secret, clock, entropy, 60_000));
+  const key = deriveTokenKey(secret, token.tokenId, token.expiresMs);
   const ids: string[] = [];
   const own = { address: 'n2:1', formatLevelMax: 5 };
   await joinCluster({ disk, entropy, name: 'n2' }, own, {
@@ -97,7 +97,7 @@ test('a joined node learns its assigned id, which may differ from its name', asy
 test('a node does not join with a log from an earlier membership', async () => {
   const { disk } = StorageBench.fresh(1).world;
   disk.removeSync('cluster.json');
-  const token = readToken(makeToken(secret, clock, entropy, 60_000));
+  const token = parseJoinToken(createJoinToken(secret, clock, entropy, 60_000));
   const joins = joinCluster(
     { disk, entropy, name: 'n1' },
     { address: 'n1:1', formatLevelMax: 5 },

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { LeaseGuard } from '../../src/server/replica/lease-guard.js';
+import { LeaderLeaseGuard } from '../../src/server/replica/lease-guard.js';
 
 const windowMs = 1_000;
 
 /** A leader whose lease never expires by its monotonic clock. */
 function world(leaderLease = true) {
   const time = { monotonicMs: 50, wallMs: 1_700_000_000_000 };
-  const guard = new LeaseGuard({
+  const guard = new LeaderLeaseGuard({
     env: { clock: { nowMs: () => time.monotonicMs, wallMs: () => time.wallMs } },
     config: { leaderLease, raft: { electionTimeoutMsMin: windowMs } },
     raft: { holdsLease: () => true },
@@ -55,7 +55,7 @@ describe('a lease', () => {
     const { guard, pass } = world();
     for (let beats = 0; beats < 1_000; beats++) {
       pass(100, 101);
-      guard.check();
+      guard.checkClocks();
       expect(guard.isHeld()).toBe(true);
     }
   });

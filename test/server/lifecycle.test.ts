@@ -2,7 +2,7 @@
 // delays it.
 
 import { describe, expect, it } from 'vitest';
-import type { Done } from '../../src/base/env.js';
+import type { DoneCallback } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { termMax } from '../../src/base/term-limit.js';
 import { currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
@@ -84,7 +84,7 @@ class Bench {
       nodeId: 'n1',
       view,
       config,
-      software: this.pair.options.software,
+      formatSupport: this.pair.options.formatSupport,
       version: '0.0.0',
       pid: 1,
       warnings: () => '',
@@ -92,10 +92,10 @@ class Bench {
       peers: peers as unknown as Peers,
       createServices: (replica) =>
         (this.services = new Services(replica, {}, new AccessControlMarker(replica.context.env.disk))),
-      expectMember: nothing,
+      queueExpectedNode: nothing,
       fail: (error) => this.failures.push(error),
-      wake: nothing,
-      membersChanged: () => (this.dialed = view.others),
+      scheduleFlush: nothing,
+      onMembersChanged: () => (this.dialed = view.otherMembers),
       runGuarded: (run) => {
         try {
           run();
@@ -119,7 +119,7 @@ class Bench {
   respond(nodeId: string): void {
     const peer = this.peer(nodeId);
     expect(this.lifecycle.checkPeer(peer)).toBeUndefined();
-    this.lifecycle.peerAuthenticated(peer, false);
+    this.lifecycle.onPeerAuthenticated(peer, false);
     this.run();
   }
 
@@ -136,7 +136,7 @@ class Bench {
     beforeEnd = (): void => undefined,
     members?: AppliedConfiguration,
   ): void {
-    const receiver = this.lifecycle.running?.installer.receiver;
+    const receiver = this.lifecycle.stateIfRunning?.installer.receiver;
     const sendingId = 1;
     const offer = { sendingId, appliedIndex, appliedTerm, revision: 0, formatLevel: 1 };
     receiver?.receive('n2', { kind: 'snapshotOffer', ...offer });
@@ -161,7 +161,7 @@ class Bench {
   }
 
   close(): void {
-    let closed: Parameters<Done>[0] | 'no' = 'no';
+    let closed: Parameters<DoneCallback>[0] | 'no' = 'no';
     this.lifecycle.close((error) => (closed = error));
     this.run();
     expect(closed).toBeUndefined();
@@ -199,7 +199,7 @@ describe('a node that stops during a snapshot install and the cleanup after a re
     expect(bench.settled).toBe(0);
     release(bench.stores.lists);
     bench.run();
-    expect(bench.lifecycle.state.current.store).toBe('db-2');
+    expect(bench.lifecycle.state.currentFile.store).toBe('db-2');
     expect(bench.settled).toBe(1);
     bench.close();
   });
@@ -207,7 +207,7 @@ describe('a node that stops during a snapshot install and the cleanup after a re
   it('waits for the cleanup if the install finishes first', () => {
     const bench = repaired();
     bench.sendSnapshot(90, 8);
-    expect(bench.lifecycle.state.current.store).toBe('db-2');
+    expect(bench.lifecycle.state.currentFile.store).toBe('db-2');
     const [ofRepair, ofInstall] = bench.stores.lists.splice(0);
     ofInstall?.();
     bench.run();
@@ -227,7 +227,7 @@ it('a member dials the members of a snapshot at their current addresses', () => 
   const moved = members.map((member) => ({ ...member, address: `${member.nodeId}:9`, isMoved: true }));
   const payload = new Uint8Array(encodeMembers({ ...others, members: moved }));
   bench.sendSnapshot(90, 8, undefined, { index: 80, payload });
-  expect(bench.lifecycle.state.current.store).toBe('db-2');
+  expect(bench.lifecycle.state.currentFile.store).toBe('db-2');
   expect(bench.dialed.map(({ address }) => address)).toEqual(['n2:9', 'n3:9']);
   bench.close();
 });
@@ -235,7 +235,7 @@ it('a member dials the members of a snapshot at their current addresses', () => 
 it('a membership change closes no link before the output of the Raft core is processed', () => {
   const bench = new Bench();
   bench.open();
-  const { replica } = bench.lifecycle.running ?? expect.unreachable();
+  const { replica } = bench.lifecycle.stateIfRunning ?? expect.unreachable();
   const payload = encodeMembers(initialMembers(bench.pair.bootstrap));
   replica.receive({
     kind: 'appendEntries',
@@ -261,21 +261,21 @@ describe('a member whose log has a term that no peer accepts', () => {
     bench.respond('n2');
     bench.respond('n3');
     expect(bench.lifecycle.state.kind).toBe('running');
-    expect(bench.lifecycle.running?.replica.raft.currentTerm).toBe(7);
+    expect(bench.lifecycle.stateIfRunning?.replica.raft.currentTerm).toBe(7);
     bench.close();
   });
 
   it('needs no repair up to the term limit', () => {
     const bench = new Bench(currentFormatSupport, StorageBench.fresh(1, undefined, termMax));
     bench.open();
-    expect(bench.lifecycle.running?.replica.raft.currentTerm).toBe(termMax);
+    expect(bench.lifecycle.stateIfRunning?.replica.raft.currentTerm).toBe(termMax);
   });
 });
 
 describe('the data directory', () => {
   /** Commits a membership change as entry 9. */
   function change(bench: Bench): void {
-    const { replica } = bench.lifecycle.running ?? expect.unreachable();
+    const { replica } = bench.lifecycle.stateIfRunning ?? expect.unreachable();
     const payload = encodeMembers(initialMembers(bench.pair.bootstrap));
     replica.receive({
       kind: 'appendEntries',
@@ -338,7 +338,7 @@ describe('a full disk', () => {
     world.disk.capacityBytes = Number.POSITIVE_INFINITY;
     world.advance(10_000);
     expect(bench.lifecycle.state.kind).toBe('running');
-    expect(bench.lifecycle.state.current).toEqual({ store: 'db', log: 'wal-2', catchingUp: true });
+    expect(bench.lifecycle.state.currentFile).toEqual({ store: 'db', log: 'wal-2', catchingUp: true });
     bench.settle();
     expect(bench.settled).toBe(1);
     bench.close();
@@ -348,13 +348,13 @@ describe('a full disk', () => {
     const bench = new Bench();
     bench.open();
     const { world } = bench.pair;
-    const replica = bench.lifecycle.running?.replica;
+    const replica = bench.lifecycle.stateIfRunning?.replica;
     bench.sendSnapshot(90, 8, () => (world.disk.capacityBytes = 0));
-    expect(bench.lifecycle.state.current.store).toBe('db');
+    expect(bench.lifecycle.state.currentFile.store).toBe('db');
     expect(replica?.isHalted).toBe(false);
-    expect(bench.lifecycle.running?.replica).toBe(replica);
+    expect(bench.lifecycle.stateIfRunning?.replica).toBe(replica);
     world.disk.capacityBytes = Number.POSITIVE_INFINITY;
-    const { receiver } = bench.lifecycle.running?.installer ?? expect.unreachable();
+    const { receiver } = bench.lifecycle.stateIfRunning?.installer ?? expect.unreachable();
     receiver.receive('n2', {
       kind: 'snapshotOffer',
       sendingId: 2,
@@ -366,7 +366,7 @@ describe('a full disk', () => {
     expect(bench.sent.at(-1)).toMatchObject({ kind: 'snapshotResult', state: 'refused' });
     world.advance(10_000);
     bench.sendSnapshot(90, 8);
-    expect(bench.lifecycle.state.current.store).toBe('db-2');
+    expect(bench.lifecycle.state.currentFile.store).toBe('db-2');
     bench.settle();
     expect(bench.settled).toBe(1);
     bench.close();
@@ -439,7 +439,7 @@ describe('a node whose software is below the level of the cluster', () => {
     const ahead: FormatSupport = { ...newer, commandLevels: { ...currentFormatSupport.commandLevels, put: 2 } };
     const bench = new Bench(ahead, StorageBench.fresh(1, raise));
     bench.open();
-    const { replica } = bench.lifecycle.running ?? expect.unreachable();
+    const { replica } = bench.lifecycle.stateIfRunning ?? expect.unreachable();
     const caller = new FakeCaller();
     const request = (requestId: number): void => {
       const bytes = encodeCommand(command(put('k', 'v'), requestId));
@@ -475,7 +475,7 @@ describe('a node whose software is below the level of the cluster', () => {
     const bootstrap = { ...bench.pair.bootstrap, formatLevel: 2 };
     writeClusterRecord(bench.pair.world.disk, { ...bench.pair.record, bootstrap, hasCurrentFile: true });
     bench.open();
-    const { replica } = bench.lifecycle.running ?? expect.unreachable();
+    const { replica } = bench.lifecycle.stateIfRunning ?? expect.unreachable();
     // The test store represents one that has not applied it.
     expect(findOpenStore(bench.lifecycle.state)?.stateMachine.formatLevel).toBe(1);
     replica.receive({ kind: 'timeoutNow', from: 'n2', to: 'n1', term: 4 });
@@ -505,7 +505,7 @@ describe('a node whose software is below the level of the cluster', () => {
   it('rejects an entry of a higher level, and changes nothing', () => {
     const bench = new Bench(older);
     bench.open();
-    const { replica } = bench.lifecycle.running ?? expect.unreachable();
+    const { replica } = bench.lifecycle.stateIfRunning ?? expect.unreachable();
     const { lastIndex, currentTerm } = replica.raft;
     const entries = [{ index: lastIndex + 1, term: 9, kind: 'command', payload: raise } as const];
     const place = { prevLogIndex: lastIndex, prevLogTerm: 3, leaderCommit: 5 };

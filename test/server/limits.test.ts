@@ -7,8 +7,8 @@ import { watchWindowBytes } from '../../src/client/watch/subscription.js';
 import { kvLimits } from '../../src/kv/commands.js';
 import { nodeSettings } from '../../src/server/config/node-config.js';
 import { queuedHeavyReadsPerCallerMax, queuedHeavyReadsMax } from '../../src/server/api/heavy-reads.js';
-import { tickFramesMax } from '../../src/server/api/request-scheduler.js';
-import { connectionSessionsMax } from '../../src/server/api/session-limiter.js';
+import { framesPerTickMax } from '../../src/server/api/request-scheduler.js';
+import { sessionsPerConnectionMax } from '../../src/server/api/session-limiter.js';
 import { startupFileLimitMin } from '../../src/server/resources/open-files.js';
 import { defaultTransportLimits } from '../../src/transport/limits.js';
 import { wireLimits } from '../../src/wire/limits.js';
@@ -37,14 +37,14 @@ test.each([
   ['unread responses', defaultTransportLimits.clientBufferedBytesMax],
   ['one message', wireLimits.messageBytesMax],
   ['one message', wireLimits.elementsMax],
-  ['requests handled per', tickFramesMax],
+  ['requests handled per', framesPerTickMax],
   ['… waiting', queuedHeavyReadsMax],
   ['… waiting', queuedHeavyReadsPerCallerMax],
   ['… ranges per watch', wireLimits.watchRangesMax],
   ['… ranges per watch', wireLimits.streamArgumentBytesMax],
   ['… data sent ahead', watchWindowBytes],
   ['open sessions', kvLimits.sessionsMax],
-  ['sessions opened per connection', connectionSessionsMax],
+  ['sessions opened per connection', sessionsPerConnectionMax],
   ['writes in flight per session', kvLimits.sessionWindow],
   ['key size', kvLimits.keyBytesMax],
   ['value size', kvLimits.valueBytesMax],

@@ -65,9 +65,9 @@ function open(requestId: number, topic: string = backupTopic, creditBytes = 1): 
 
 function expectUnavailable(node: ServerNode): void {
   const caller = new Reader();
-  node.local.request(caller, write(7, node));
-  node.local.openStream(caller, open(1, watchTopic));
-  node.local.openStream(caller, open(2, backupTopic));
+  node.localRequests.handleRequest(caller, write(7, node));
+  node.localRequests.openStream(caller, open(1, watchTopic));
+  node.localRequests.openStream(caller, open(2, backupTopic));
   expect(caller.responses).toMatchObject([{ requestId: 7, code: 'UNAVAILABLE', outcome: 'none' }]);
   expect(caller.ends).toEqual(['UNAVAILABLE', 'UNAVAILABLE']);
 }
@@ -77,8 +77,8 @@ describe('a local caller', () => {
     const { until, find } = cluster();
     const node = find(leads);
     const caller = new Reader();
-    node.local.request(caller, status(7));
-    node.local.request(caller, write(7, node));
+    node.localRequests.handleRequest(caller, status(7));
+    node.localRequests.handleRequest(caller, write(7, node));
     until(() => caller.responses.length === 2);
     expect(caller.responses).toMatchObject([
       { kind: 'status', requestId: 7 },
@@ -90,10 +90,10 @@ describe('a local caller', () => {
     const { until, find } = cluster();
     const node = find(leads);
     const caller = new Reader();
-    node.local.openStream(caller, open(1));
+    node.localRequests.openStream(caller, open(1));
     until(() => caller.frames.length > 0);
     expect(caller.ends).toEqual([]);
-    node.local.credit(caller, { kind: 'streamCredit', requestId: 1, bytes: 65_536 });
+    node.localRequests.credit(caller, { kind: 'streamCredit', requestId: 1, bytes: 65_536 });
     until(() => caller.ends.length > 0);
     node.abort(new Error('aborted'));
     expect(caller.ends).toEqual(['OK']);
@@ -111,8 +111,8 @@ describe('a local caller', () => {
   it('gets UNAVAILABLE for what is pending when the node fails, with an unknown outcome for a write', () => {
     const node = cluster().find(leads);
     const caller = new Reader();
-    node.local.request(caller, write(1, node));
-    node.local.request(caller, status(2));
+    node.localRequests.handleRequest(caller, write(1, node));
+    node.localRequests.handleRequest(caller, status(2));
     node.abort(new Error('aborted'));
     expect(caller.responses).toMatchObject([
       { requestId: 1, code: 'UNAVAILABLE', outcome: 'unknown' },
@@ -124,9 +124,9 @@ describe('a local caller', () => {
     const { until, find } = cluster();
     const node = find(leads);
     const caller = new Reader();
-    node.local.openStream(caller, open(1));
-    node.local.openStream(caller, open(2));
-    node.local.closeStream(caller, { kind: 'closeStream', requestId: 1 });
+    node.localRequests.openStream(caller, open(1));
+    node.localRequests.openStream(caller, open(2));
+    node.localRequests.closeStream(caller, { kind: 'closeStream', requestId: 1 });
     let isStopped = false;
     node.stop(() => (isStopped = true));
     until(() => isStopped);
@@ -138,10 +138,10 @@ describe('a local caller', () => {
     const node = cluster().find(leads);
     const caller = new Reader();
     caller.limits.requestsMax = 1;
-    node.local.request(caller, status(1));
-    node.local.request(caller, status(2));
-    node.local.openStream(caller, open(1));
-    node.local.openStream(caller, open(1));
+    node.localRequests.handleRequest(caller, status(1));
+    node.localRequests.handleRequest(caller, status(2));
+    node.localRequests.openStream(caller, open(1));
+    node.localRequests.openStream(caller, open(1));
     expect(caller.responses).toMatchObject([{ requestId: 2, code: 'OVERLOADED' }]);
     expect(caller.ends).toEqual(['PROTOCOL']);
     expect(node.isReady).toBe(true);
@@ -157,7 +157,7 @@ describe('the dispatcher', () => {
     report: nothing,
     streamsMax: 10,
     sliceMs: 2,
-    wake: nothing,
+    scheduleFlush: nothing,
     defer: nothing,
   };
 
@@ -176,7 +176,7 @@ describe('the dispatcher', () => {
     const services = { access, watches: topic, backups: topic };
     const dispatcher = new RequestDispatcher({ ...options, services: () => services });
     const caller = new Reader();
-    dispatcher.request(caller, status(1));
+    dispatcher.handleRequest(caller, status(1));
     dispatcher.openStream(caller, open(1, watchTopic));
     dispatcher.openStream(caller, open(2, backupTopic));
     expect(seen.map((each) => each === caller)).toEqual([true, true, true]);
@@ -185,7 +185,7 @@ describe('the dispatcher', () => {
   it('responds with UNAVAILABLE when there is no replica', () => {
     const dispatcher = new RequestDispatcher({ ...options, services: () => undefined });
     const caller = new Reader();
-    dispatcher.request(caller, status(1));
+    dispatcher.handleRequest(caller, status(1));
     dispatcher.openStream(caller, open(1, watchTopic));
     dispatcher.streams.flush();
     expect(caller.responses).toMatchObject([{ code: 'UNAVAILABLE', outcome: 'none' }]);

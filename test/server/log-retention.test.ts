@@ -64,7 +64,7 @@ function cut(change: Partial<Facts>): { index: number | undefined; kept: number 
     },
     wal: {
       logBytes: facts.bytes,
-      sealedThrough: (bytes) => {
+      truncatableIndex: (bytes) => {
         kept = bytes;
         return facts.sealed;
       },

@@ -80,7 +80,7 @@ describe('the log sink', () => {
     expect(pipe.text).toBe(lines.join(''));
     // The first line alone, then as many as a pipe accepts atomically.
     expect(pipe.writes).toBe(1 + Math.ceil(99 / Math.floor(4_096 / lineOf(10).length)));
-    expect([sink.bufferedBytes, sink.lostLines]).toEqual([0, 0]);
+    expect([sink.bufferedBytes, sink.lostLineCount]).toEqual([0, 0]);
   });
 
   test('writes no terminal control characters', () => {
@@ -113,7 +113,7 @@ describe('the log sink', () => {
     const writes = pipe.writes;
     time.run(1_000);
     expect(pipe.writes - writes).toBeLessThanOrEqual(20);
-    const lost = sink.lostLines;
+    const lost = sink.lostLineCount;
     expect(reported).toEqual([]);
     pipe.capacity = Infinity;
     time.run(50);
@@ -125,7 +125,7 @@ describe('the log sink', () => {
     for (let i = 0; i < count; i++) sink.write(lineOf(i));
     pipe.capacity = Infinity;
     time.run(50);
-    expect(reported).toEqual([lost, sink.lostLines - lost]);
+    expect(reported).toEqual([lost, sink.lostLineCount - lost]);
   });
 
   test('reserves extra buffer space for errors', () => {
@@ -133,10 +133,10 @@ describe('the log sink', () => {
     pipe.capacity = 0;
     sink.lastLevel = 30;
     for (let i = 0; i < 20_000; i++) sink.write(lineOf(i));
-    const lost = sink.lostLines;
+    const lost = sink.lostLineCount;
     sink.lastLevel = 50;
     sink.write('why it ended\n');
-    expect(sink.lostLines).toBe(lost);
+    expect(sink.lostLineCount).toBe(lost);
     for (let i = 0; i < 20_000; i++) sink.write(lineOf(i));
     expect(sink.bufferedBytes).toBeLessThanOrEqual(logBufferBytesMax + 65_536);
     pipe.capacity = Infinity;
@@ -149,7 +149,7 @@ describe('the log sink', () => {
     pipe.failure = 'ENOSPC';
     sink.write(lineOf(1));
     sink.write(lineOf(2));
-    expect(sink.lostLines).toBe(1);
+    expect(sink.lostLineCount).toBe(1);
     pipe.failure = undefined;
     time.run(50);
     expect(pipe.text).toBe(lineOf(2));

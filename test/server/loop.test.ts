@@ -1,7 +1,7 @@
 // The Raft loop: which messages are delayed or dropped, and how late timers are handled.
 
 import { expect, test } from 'vitest';
-import type { Done } from '../../src/base/env.js';
+import type { DoneCallback } from '../../src/base/env.js';
 import { defaultRaftConfig } from '../../src/raft/config.js';
 import type { Message } from '../../src/raft/messages.js';
 import { Raft } from '../../src/raft/raft.js';
@@ -24,23 +24,23 @@ class Follower {
       nodeId: 'n2',
       config: defaultRaftConfig,
       configuration: { voters: ['n1', 'n2', 'n3'], learners: [] },
-      recovered: { hardState, log },
+      recoveredState: { hardState, log },
       appliedIndex: 0,
       seed: 1,
-      now: 0,
+      nowMs: 0,
     });
     const ignore = (): void => undefined;
     const wal = {
-      noteCommitIndex: ignore,
-      append: (_unit: unknown, done: Done) => void this.units.push(() => done(undefined)),
+      recordCommitIndex: ignore,
+      append: (_unit: unknown, done: DoneCallback) => void this.units.push(() => done(undefined)),
     };
     this.loop = new RaftLoop({
       raft: this.raft,
       wal: wal as unknown as Wal,
       ...this.time,
-      sink: new Proxy({}, { get: () => ignore }) as RaftOutputHandler,
+      outputHandler: new Proxy({}, { get: () => ignore }) as RaftOutputHandler,
       peers: { send: (message) => void this.sent.push(message) },
-      lateTimerMs: 50,
+      timerLateThresholdMs: 50,
     });
   }
 

@@ -9,7 +9,7 @@ import { ClusterView } from '../../src/server/cluster/cluster-view.js';
 import { JoinHandshake } from '../../src/server/members/join-handshake.js';
 import type { MemberChangesContext } from '../../src/server/members/context.js';
 import { MemberChanges, type MemberRequest } from '../../src/server/members/member-changes.js';
-import { makeToken, readToken, tokenKey } from '../../src/server/members/token.js';
+import { createJoinToken, parseJoinToken, deriveTokenKey } from '../../src/server/members/token.js';
 import { ClusterSecret } from '../../src/server/peers/secret.js';
 import type { JoinRequest } from '../../src/wire/clients/requests.js';
 import { packValue } from '../../src/wire/codec.js';
@@ -41,7 +41,7 @@ class World {
     lastIndex: 2,
     termAt: () => 2,
     progress: (): Partial<PeerProgress>[] =>
-      this.view.others.map(({ nodeId: peer }) => ({
+      this.view.otherMembers.map(({ nodeId: peer }) => ({
         peer,
         matchIndex: this.raft.lastIndex,
         appliedIndex: this.raft.appliedIndex,
@@ -87,7 +87,7 @@ class World {
 
   /** The join request of a node that has its own token. */
   introduce(name: string, more: Partial<JoinRequest> = {}): JoinRequest {
-    const token = readToken(makeToken(secret, this.clock, this.entropy, 60_000));
+    const token = parseJoinToken(createJoinToken(secret, this.clock, this.entropy, 60_000));
     const newcomer = {
       name,
       instanceId: Buffer.from(this.entropy.bytes(16)).toString('hex'),
@@ -105,14 +105,14 @@ class World {
       respond: (response: ResponseFrame) => this.responses.push(response),
       isCancelled: () => false,
     };
-    this.changes.request(caller as unknown as Caller, frame);
+    this.changes.handleRequest(caller as unknown as Caller, frame);
   }
 
   /** Changes the leader. */
   lead(leaderId: string | undefined): void {
     const role = leaderId === 'a' ? 'leader' : 'follower';
     Object.assign(this.raft, { role, isTransferring: false, leaderId });
-    if (role === 'follower') this.changes.leadershipEnded();
+    if (role === 'follower') this.changes.onLeadershipEnded();
     this.changes.check();
   }
 
@@ -149,10 +149,10 @@ class World {
       raft.configuration = view.readConfiguration(payload);
       raft.configurationIndex = ++raft.lastIndex;
       view.setConfiguration(raft.configuration, raft.configurationIndex);
-      const { successor } = raft.configuration;
-      if (successor !== undefined) this.propose({ proposals: [{ payload: successor }] });
+      const { nextConfigurationPayload } = raft.configuration;
+      if (nextConfigurationPayload !== undefined) this.propose({ proposals: [{ payload: nextConfigurationPayload }] });
     }
-    return { proposal: { accepted: true, term: 2, firstIndex: raft.lastIndex } };
+    return { proposalResult: { accepted: true, term: 2, firstIndex: raft.lastIndex } };
   }
 }
 
@@ -166,7 +166,7 @@ function reauthenticated(request: JoinRequest, change: Partial<JoinRequest>): Jo
   const { name, instanceId, address, isLearner, replaces, formatLevelMax } = fullRequest;
   const { tokenId, expiresMs, publicKey } = fullRequest;
   const of = [name, instanceId, address, isLearner, replaces, formatLevelMax, tokenId, expiresMs, publicKey];
-  const hmac = createHmac('sha256', tokenKey(secret, tokenId, expiresMs));
+  const hmac = createHmac('sha256', deriveTokenKey(secret, tokenId, expiresMs));
   return { ...fullRequest, proof: new Uint8Array(hmac.update(packValue(['kvorum join', ...of])).digest()) };
 }
 
@@ -177,7 +177,7 @@ test('an invalid public key is rejected, and does not stop the leader', () => {
   world.request(reauthenticated(request, { publicKey: new Uint8Array(32) }));
   world.apply();
   expect(world.responses).toMatchObject([{ kind: 'error', code: 'IDENTITY' }]);
-  expect(world.view.current.members).toHaveLength(3);
+  expect(world.view.currentMembership.members).toHaveLength(3);
 });
 
 test('a leadership transfer reports when a different node is elected', () => {
@@ -185,7 +185,7 @@ test('a leadership transfer reports when a different node is elected', () => {
     const world = new World();
     const requested = { kind: 'changeMember', change: 'transfer', nodeId: 'b', by: undefined } as const;
     world.request({ ...requested, requestId: 1, timeoutMs: 1_000, address: undefined });
-    world.changes.peerApplied('b', 2);
+    world.changes.onPeerApplied('b', 2);
     world.lead(undefined);
     expect(world.responses).toEqual([]);
     world.lead(leaderId);
@@ -254,7 +254,7 @@ test('a node that is too old for the cluster is rejected, and can join later wit
   world.request(request);
   const message = 'node d supports format levels up to 4, but the cluster is at 5: upgrade its software first';
   expect(world.responses).toMatchObject([{ kind: 'error', code: 'FORMAT', message }]);
-  expect(world.view.current.members).toHaveLength(3);
+  expect(world.view.currentMembership.members).toHaveLength(3);
   // Newer than the cluster is fine.
   world.request(reauthenticated(request, { formatLevelMax: 6 }));
   world.apply();
@@ -267,7 +267,7 @@ test('one of many concurrent changes is made, and the rejected ones have no effe
   expect(world.responses).toMatchObject(Array.from({ length: 39 }, () => ({ code: 'OVERLOADED' })));
   world.apply();
   expect(world.responses.slice(39)).toMatchObject([{ kind: 'joined' }]);
-  expect(world.view.current.members.map(({ nodeId }) => nodeId)).toEqual(['a', 'b', 'c', 'd0']);
+  expect(world.view.currentMembership.members.map(({ nodeId }) => nodeId)).toEqual(['a', 'b', 'c', 'd0']);
 });
 
 test('a change that is rejected because too many are pending has no effect', () => {
@@ -290,7 +290,7 @@ test('etcd#21736: a learner that moves stays a learner', () => {
     world.nowMs += 100;
     world.apply();
   }
-  expect(world.view.current.members.at(-1)).toMatchObject({ nodeId: 'd', address: 'far:1', role: 'learner' });
+  expect(world.view.currentMembership.members.at(-1)).toMatchObject({ nodeId: 'd', address: 'far:1', role: 'learner' });
   expect(world.voters).toEqual(['a', 'b']);
 });
 
@@ -308,7 +308,7 @@ describe('an empty node of a restored cluster', () => {
     world.nowMs += 3_600_000;
     world.lead('a');
     world.apply();
-    expect(world.view.current.members.map(({ nodeId }) => nodeId)).toEqual(['a', 'b', 'c', 'd']);
+    expect(world.view.currentMembership.members.map(({ nodeId }) => nodeId)).toEqual(['a', 'b', 'c', 'd']);
   });
 
   test('keeps its new address if it has joined and moved since', () => {
@@ -395,5 +395,5 @@ test('two replacements for the same member do not produce an even number of vote
     world.apply();
   }
   expect(world.voters).toHaveLength(3);
-  expect(world.view.current.removed).toEqual(['c']);
+  expect(world.view.currentMembership.removedIds).toEqual(['c']);
 });

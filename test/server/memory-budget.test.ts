@@ -9,7 +9,7 @@ import { gibibyte, mebibyte } from '../../src/base/settings.js';
 import { resolveStartConfig } from '../../src/cli/commands/start-config.js';
 import { parseSize } from '../../src/cli/terminal/options.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
-import { partBytesMax } from '../../src/server/config/memory-budget.js';
+import { bytesMaxByPart } from '../../src/server/config/memory-budget.js';
 import { defaultNodeConfig, type NodeConfig } from '../../src/server/config/node-config.js';
 
 const members = [{ id: 'n1', address: '127.0.0.1:7401' }];
@@ -68,7 +68,7 @@ describe('the memory budget', () => {
           expect(() => configOf(given)).toThrow('but its parts take');
           return;
         }
-        const { keys, groups, entries } = partBytesMax(configOf(given));
+        const { keys, groups, entries } = bytesMaxByPart(configOf(given));
         expect(keys + groups + entries).toBeLessThanOrEqual(given.budget * mebibyte);
       }),
       { numRuns: 500, examples: [[{ budget: 16, cache: 11, group: undefined, entries: undefined }]] },

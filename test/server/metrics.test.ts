@@ -48,7 +48,7 @@ function metricsOf(parts: object, time = new VirtualTime(), lost = 0, listeners?
     clock,
     timers,
     version: '1.2.3',
-    lostLogLines: () => lost,
+    lostLogLineCount: () => lost,
   });
 }
 
@@ -56,11 +56,11 @@ const linesOf = (text: string): string[] => text.split('\n').filter((line) => /^
 
 describe('the metrics', () => {
   it('include garbage collection before the first one has run', async () => {
-    expect(await metricsOf({}).text()).toContain('nodejs_gc_duration_seconds_count{kind="minor"}');
+    expect(await metricsOf({}).scrape()).toContain('nodejs_gc_duration_seconds_count{kind="minor"}');
   });
 
   it('show the memory budget, and the limit and usage of each part', async () => {
-    const lines = (await metricsOf({}).text()).split('\n');
+    const lines = (await metricsOf({}).scrape()).split('\n');
     expect(lines.filter((line) => line.startsWith('kvorum_memory_'))).toEqual([
       'kvorum_memory_budget_bytes 9',
       'kvorum_memory_part_max_bytes{part="keys"} 5',
@@ -90,14 +90,14 @@ describe('the metrics', () => {
       'kvorum_snapshots_bytes_total{direction="sent"} 300',
       'kvorum_snapshots_bytes_total{direction="received"} 40',
     ];
-    expect(linesOf(await stats.text())).toEqual(expected);
+    expect(linesOf(await stats.scrape())).toEqual(expected);
     // The values are sampled, not accumulated, so a scrape a second later gives the same.
     state = 'catchingUp';
     snapshotStats.bytesSent = 900;
-    expect(linesOf(await stats.text())).toEqual(expected);
+    expect(linesOf(await stats.scrape())).toEqual(expected);
     time.run(1_000);
     const later = ['kvorum_is_catching_up 1', 'kvorum_snapshots_bytes_total{direction="sent"} 900'];
-    expect(linesOf(await stats.text())).toEqual(expect.arrayContaining(later));
+    expect(linesOf(await stats.scrape())).toEqual(expect.arrayContaining(later));
   });
 });
 
@@ -110,7 +110,7 @@ describe('the version metrics', () => {
       formatLevel: 2,
       formatLevelMax: 3,
     });
-    const text = await metricsOf({ status }).text();
+    const text = await metricsOf({ status }).scrape();
     const levels = text.split('\n').filter((line) => line.startsWith('kvorum_format_'));
     expect(levels).toEqual(['kvorum_format_level 2', 'kvorum_format_level_max 3']);
   });
@@ -140,7 +140,7 @@ describe('the metrics for alerts', () => {
       raft.commitIndex = second * 10;
       time.run(1_000);
     }
-    const text = await stats.text();
+    const text = await stats.scrape();
     const of = (name: string): string[] => samplesOf(text, `kvorum_${name}`).map((line) => line.slice(7));
     expect(of('raft_follower_lag_entries')).toEqual([
       'raft_follower_lag_entries{peer="n2"} 0',
@@ -157,7 +157,7 @@ describe('the metrics for alerts', () => {
     expect(of('raft_follower_round_trip_seconds')).toEqual(['raft_follower_round_trip_seconds{peer="n2"} 0.012']);
     raft.progress = () => [];
     time.run(1_000);
-    expect(samplesOf(await stats.text(), 'kvorum_raft_follower_lag_entries')).toEqual([]);
+    expect(samplesOf(await stats.scrape(), 'kvorum_raft_follower_lag_entries')).toEqual([]);
   });
 
   it('count elections, leaders, lost lines and syncs, and name the version', async () => {
@@ -168,7 +168,7 @@ describe('the metrics for alerts', () => {
     }
     const syncTimes = new DurationHistogram();
     for (const ms of [0.2, 1, 1.1, 99, 7_000]) syncTimes.add(ms);
-    const text = await metricsOf({ events, syncTimes }, new VirtualTime(), 17).text();
+    const text = await metricsOf({ events, walSyncDurations: syncTimes }, new VirtualTime(), 17).scrape();
     for (const line of [
       'kvorum_raft_elections_total 1',
       'kvorum_raft_leader_changes_total 2',
@@ -197,24 +197,24 @@ describe('the metrics for alerts', () => {
       return { state: 'running', logBytes: 0, dbBytes: 0, formatLevel: 1, formatLevelMax: 1 };
     };
     const stats = metricsOf({ status }, time);
-    await stats.text();
+    await stats.scrape();
     const once = requested;
-    for (let i = 0; i < 100; i++) await stats.text();
+    for (let i = 0; i < 100; i++) await stats.scrape();
     expect(requested).toBe(once);
     time.run(1_000);
-    await stats.text();
+    await stats.scrape();
     expect(requested).toBeGreaterThan(once);
   });
 
   it('keep a bounded history of log samples, without truncated entries', () => {
     const ages = new FollowerLag();
     for (let second = 1; second <= 2_000; second++) ages.sample(second * 1_000, second);
-    expect(ages.oldestAgeAbove(2_000, 2_000_000)).toBe(0);
-    expect(ages.oldestAgeAbove(1_990, 2_000_000)).toBe(9_000);
-    expect(ages.oldestAgeAbove(0, 2_000_000)).toBe(599_000);
+    expect(ages.lagMsForIndex(2_000, 2_000_000)).toBe(0);
+    expect(ages.lagMsForIndex(1_990, 2_000_000)).toBe(9_000);
+    expect(ages.lagMsForIndex(0, 2_000_000)).toBe(599_000);
     ages.sample(2_001_000, 1_995);
-    expect(ages.oldestAgeAbove(1_995, 2_001_000)).toBe(0);
-    expect(ages.oldestAgeAbove(1_994, 2_001_000)).toBe(6_000);
+    expect(ages.lagMsForIndex(1_995, 2_001_000)).toBe(0);
+    expect(ages.lagMsForIndex(1_994, 2_001_000)).toBe(6_000);
   });
 });
 
@@ -224,8 +224,8 @@ describe('the Prometheus output', () => {
     const text = await metricsOf({
       raft,
       stateMachine: { tableSize: () => 1 },
-      syncTimes: new DurationHistogram(),
-    }).text();
+      walSyncDurations: new DurationHistogram(),
+    }).scrape();
     // prom-client names these three, and dashboards for Node rely on the names.
     const misnamed = ['resources', 'handles', 'requests'];
     expect(lintMetrics(text)).toEqual(misnamed.map((name) => `nodejs_active_${name}_total: _total of a gauge`));
@@ -252,7 +252,7 @@ describe('the metrics page', () => {
   const page = readFileSync(new URL('../../docs/reference/metrics.md', import.meta.url), 'utf8');
 
   it('names only process metrics that exist', async () => {
-    const text = await metricsOf({}).text();
+    const text = await metricsOf({}).scrape();
     const named = [...page.matchAll(/`((?:process|nodejs)_\w+)`/g)].map(([, name]) => name ?? '');
     expect(named.length).toBeGreaterThan(3);
     expect(named.filter((name) => !text.includes(`# TYPE ${name} `))).toEqual([]);
@@ -293,7 +293,7 @@ describe('the authentication metrics', () => {
   const own = issued(ca, 'node/n1', { during: { ...validity, toMs: Date.now() + 10 * dayMs } });
 
   /** Never listens. `clients` is `undefined` without TLS. */
-  function listenersAt(listen: string, clients: 'required' | 'none' | undefined): Listeners {
+  function listenersAt(listenAddress: string, clients: 'required' | 'none' | undefined): Listeners {
     const named = (text: string): { source: string; text: string } => ({ source: 'test', text });
     const texts = { ca: named(own.ca), certificate: named(own.cert), key: named(own.key) };
     const credentials = new Credentials(texts, Date.now());
@@ -301,7 +301,7 @@ describe('the authentication metrics', () => {
     const rules = { cluster: 'shop', identityByDnsName: names, denyList: new Set<string>() };
     const tls = clients && { cluster: rules.cluster, names, folder: '/nowhere', clients };
     const listeners = new Listeners(
-      { nodeId: 'n1', listen, health: undefined, tls, passphrase: undefined, isInsecure: true },
+      { nodeId: 'n1', listenAddress, healthAddress: undefined, tls, passphrase: undefined, isInsecure: true },
       tls && { policy: { credentials, rules, clients: tls.clients }, filesVersion: tlsFilesVersion(tls, 'n1') },
       { limits: {}, report: () => undefined, routes: () => ({}) },
     );
@@ -309,7 +309,7 @@ describe('the authentication metrics', () => {
     return listeners;
   }
 
-  const textOf = (listeners: Listeners): Promise<string> => metricsOf({}, undefined, 0, listeners).text();
+  const textOf = (listeners: Listeners): Promise<string> => metricsOf({}, undefined, 0, listeners).scrape();
 
   it.each([
     ['0.0.0.0:7401', undefined, 1],

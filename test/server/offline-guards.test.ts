@@ -6,13 +6,13 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { openBackupToRestore } from '../../src/server/backup/file.js';
-import { guardForReading } from '../../src/server/backup/read-guard.js';
+import { acquireReadGuard } from '../../src/server/backup/read-guard.js';
 import { checkNoUnfinishedRestore } from '../../src/server/backup/restore-marker.js';
 import { restoreNode } from '../../src/server/backup/restore-node.js';
 import { systemEntropy } from '../../src/server/platform.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { lockDataDirectory } from '../../src/storage/data-dir/lock.js';
-import { LevelStores } from '../../src/storage/leveldb/stores.js';
+import { LevelStoreManager } from '../../src/storage/leveldb/stores.js';
 
 let directory: string;
 beforeEach(() => {
@@ -21,9 +21,9 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 test('a restore whose input ends early leaves a directory that does not start', async () => {
-  const [disk, stores] = [new NodeDisk(directory), new LevelStores(directory)];
+  const [disk, stores] = [new NodeDisk(directory), new LevelStoreManager(directory)];
   checkNoUnfinishedRestore(disk);
-  const node = { nodeId: 'n1', address: '127.0.0.1:1', others: [], entropy: systemEntropy };
+  const node = { nodeId: 'n1', address: '127.0.0.1:1', otherMemberIds: [], entropy: systemEntropy };
   await expect(restoreNode({ ...node, disk, stores, backup: Readable.from([]) })).rejects.toMatchObject({
     code: 'CORRUPT',
   });
@@ -46,9 +46,9 @@ test('an interruption while the backup is verified counts as an unfinished resto
 
 test('an offline backup and a node exclude each other', async () => {
   const lock = await lockDataDirectory(directory);
-  await expect(guardForReading(directory)).rejects.toMatchObject({ code: 'IDENTITY' });
+  await expect(acquireReadGuard(directory)).rejects.toMatchObject({ code: 'IDENTITY' });
   await lock.release();
-  const guard = await guardForReading(directory);
+  const guard = await acquireReadGuard(directory);
   await expect(lockDataDirectory(directory)).rejects.toMatchObject({ code: 'IDENTITY' });
   await guard.release();
   await (await lockDataDirectory(directory)).release();
@@ -56,7 +56,7 @@ test('an offline backup and a node exclude each other', async () => {
 
 test('a directory that cannot be locked must not change while it is read', async () => {
   writeFileSync(join(directory, 'current.json'), '1');
-  const guard = await guardForReading(directory);
+  const guard = await acquireReadGuard(directory);
   expect(readdirSync(directory)).toEqual(['current.json']);
   writeFileSync(join(directory, 'beside.backup'), '1');
   await guard.verify();

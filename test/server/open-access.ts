@@ -1,7 +1,7 @@
 // Access checks for tests of single services, as in a cluster that has never used access control.
 
 import type { AccessChecks } from '../../src/server/api/access-checks.js';
-import { mayUse } from '../../src/kv/tables/owner.js';
+import { mayUseOwned } from '../../src/kv/tables/owner.js';
 import { anonymousPrincipal } from '../../src/server/api/caller.js';
 
 export function unexpected(): never {
@@ -10,9 +10,10 @@ export function unexpected(): never {
 
 export const openAccess: AccessChecks = {
   accessRevision: 0,
-  allows: () => true,
+  isAllowed: () => true,
   request: unexpected,
-  writeApplied: () => undefined,
-  maySee: (principal, { owner }) => mayUse(owner, principal === anonymousPrincipal ? undefined : principal.name),
+  onWriteApplied: () => undefined,
+  maySeeLease: (principal, { owner }) =>
+    mayUseOwned(owner, principal === anonymousPrincipal ? undefined : principal.name),
   query: unexpected,
 };

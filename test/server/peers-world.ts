@@ -4,7 +4,7 @@ import { expect } from 'vitest';
 import type { LinkId, Network } from '../../src/base/env.js';
 import {
   checkAcceptorProof,
-  acceptorProof,
+  buildAcceptorProof,
   buildHandshakeContext,
   buildHello,
   buildProof,
@@ -82,8 +82,8 @@ export class Bench {
         return true;
       },
       admit: () => undefined,
-      identityOf: () => undefined,
-      originOf: (link) => ({ address: `10.0.0.${link}`, isLocal: false }),
+      getIdentity: () => undefined,
+      getOrigin: (link) => ({ address: `10.0.0.${link}`, isLocal: false }),
       bufferedBytes: () => 0,
       pause: nothing,
       resume: nothing,
@@ -103,10 +103,10 @@ export class Bench {
       checkPeer: () => this.verdict,
       onAuthenticated: ({ nodeId }, hasLost) => void this.authentications.push({ peer: nodeId, hasLost }),
       onEmptyPeer: ({ nodeId }) => void this.empties.push(nodeId),
-      emptyPeerDisconnected: (peer) => void this.empties.splice(this.empties.indexOf(peer), 1),
+      onEmptyPeerDisconnected: (peer) => void this.empties.splice(this.empties.indexOf(peer), 1),
       onRemoved: () => void this.removals++,
       onRejected: ({ code }) => void this.rejectedPeers.push(code),
-      bootstrapReceived: (_peer, frame) => void this.reported.push(frame),
+      onBootstrapFrame: (_peer, frame) => void this.reported.push(frame),
       bootstrapFrameFor: (_peer, _instanceId, echoes) => ({
         kind: 'bootstrap',
         bootstrap: encodeBootstrap(bootstrap),
@@ -118,8 +118,8 @@ export class Bench {
       onPeerDown: nothing,
       onRejectedAsDuplicate: nothing,
       onForwardedFrame: nothing,
-      linkLost: nothing,
-      unreachable: (peer) => void this.unreached.push(peer),
+      onLinkLost: nothing,
+      onPeerUnreachable: (peer) => void this.unreached.push(peer),
       currentTerm: () => this.currentTerm,
       onRaftMessage: (message) => void this.messages.push(message.kind),
       onSnapshotFrame: (peer, frame) => {
@@ -127,7 +127,7 @@ export class Bench {
         this.onSnapshot();
       },
       onStateHash: nothing,
-      wake: nothing,
+      scheduleFlush: nothing,
     });
   }
 
@@ -157,17 +157,17 @@ export class Bench {
   }
 
   accept(link: LinkId, side = memberSide('n2')): void {
-    this.peers.accepted(link);
+    this.peers.onLinkAccepted(link);
     this.proveOn(link, side);
   }
 
   /** Runs a member's handshake on an outbound link. */
   dial(link: LinkId, side = memberSide('n2')): void {
-    this.peers.dialed(link, side.nodeId);
+    this.peers.onLinkDialed(link, side.nodeId);
     const dialer = this.hello(link);
     const acceptor = buildHello(side, 'n1', nonceOf(100 + link));
     const hello = buildHandshakeContext(side, dialer, acceptor);
-    this.receive(link, { ...acceptor, proof: acceptorProof(side, hello) });
+    this.receive(link, { ...acceptor, proof: buildAcceptorProof(side, hello) });
     const proof = this.take(link).at(-1);
     expect(proof?.kind).toBe('proof');
     this.receive(link, buildProof(side, 'acceptor', hello));

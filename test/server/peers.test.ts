@@ -6,7 +6,7 @@ import { createHmac } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import {
-  acceptorProof,
+  buildAcceptorProof,
   buildHandshakeContext,
   buildHello,
   buildProof,
@@ -55,7 +55,7 @@ describe('two members authenticate', () => {
     const hello = buildHandshakeContext(side, buildHello(side, 'n1', nonceOf(1)), buildHello(side, 'n2', nonceOf(2)));
     const input = authTranscript('acceptor', hello, undefined);
     const expected = createHmac('sha256', secret.toWireBytes()).update(input).digest();
-    expect(Buffer.from(acceptorProof(side, hello))).toEqual(expected);
+    expect(Buffer.from(buildAcceptorProof(side, hello))).toEqual(expected);
   });
 
   test('and a proof depends on the side, both hellos, both identities and the claim', () => {
@@ -88,10 +88,10 @@ describe('two members authenticate', () => {
     const bench = new Bench();
     const nonces: string[] = [];
     for (let link = 1; link <= 3; link++) {
-      bench.peers.accepted(link);
+      bench.peers.onLinkAccepted(link);
       bench.receive(link, buildHello(memberSide('n2'), 'n1', nonceOf(100)));
       nonces.push(Buffer.from(bench.hello(link).nonce).toString('hex'));
-      bench.peers.dialed(10 + link, 'n3');
+      bench.peers.onLinkDialed(10 + link, 'n3');
       nonces.push(Buffer.from(bench.hello(10 + link).nonce).toString('hex'));
     }
     expect(new Set(nonces).size).toBe(6);
@@ -103,7 +103,7 @@ describe('an unauthenticated peer', () => {
 
   test('that dials learns only a node id and nonces, and its messages are ignored', () => {
     const bench = new Bench();
-    bench.peers.accepted(1);
+    bench.peers.onLinkAccepted(1);
     const hello = buildHello(outsider, 'n1', nonceOf(100));
     bench.receive(1, hello);
     const frames = bench.take(1);
@@ -117,11 +117,11 @@ describe('an unauthenticated peer', () => {
 
   test('that listens at the address of a member learns no more', () => {
     const bench = new Bench();
-    bench.peers.dialed(1, 'n2');
+    bench.peers.onLinkDialed(1, 'n2');
     const dialer = bench.hello(1);
     const acceptor = buildHello(outsider, 'n1', nonceOf(100));
     const hello = buildHandshakeContext(outsider, dialer, acceptor);
-    bench.receive(1, { ...acceptor, proof: acceptorProof(outsider, hello) });
+    bench.receive(1, { ...acceptor, proof: buildAcceptorProof(outsider, hello) });
     expect(bench.sent).toEqual([]);
     expect(bench.closed).toEqual([1]);
     expect(leakedSecrets([dialer, bench.reasons])).toEqual([]);
@@ -130,7 +130,7 @@ describe('an unauthenticated peer', () => {
 
   test('that responds without a proof is rejected', () => {
     const bench = new Bench();
-    bench.peers.dialed(1, 'n2');
+    bench.peers.onLinkDialed(1, 'n2');
     bench.receive(1, buildHello(memberSide('n2'), 'n1', nonceOf(100)));
     expect(bench.sent.map(({ frame }) => frame.kind)).toEqual(['hello']);
     expect(bench.closed).toEqual([1]);
@@ -138,16 +138,16 @@ describe('an unauthenticated peer', () => {
 
   test('cannot reflect the proof of the member that it talks to', () => {
     const bench = new Bench();
-    bench.peers.accepted(1);
+    bench.peers.onLinkAccepted(1);
     const hello = buildHello(memberSide('n2'), 'n1', nonceOf(100));
     bench.receive(1, hello);
     const { proof } = bench.hello(1);
     bench.receive(1, { kind: 'proof', ...memberSide('n2').claim, proof: proof ?? expect.unreachable() });
     expect(bench.closed).toEqual([1]);
     // The nonce that this node generated for an outbound link, reflected on another link.
-    bench.peers.dialed(2, 'n2');
+    bench.peers.onLinkDialed(2, 'n2');
     const own = bench.hello(2);
-    bench.peers.accepted(3);
+    bench.peers.onLinkAccepted(3);
     bench.receive(3, buildHello(memberSide('n2'), 'n1', own.nonce));
     const reflected = bench.hello(3);
     bench.receive(2, { ...buildHello(memberSide('n2'), 'n1', reflected.nonce), proof: reflected.proof });
@@ -158,13 +158,13 @@ describe('an unauthenticated peer', () => {
   test('cannot replay a handshake from an earlier link', () => {
     const bench = new Bench();
     const side = memberSide('n2');
-    bench.peers.accepted(1);
+    bench.peers.onLinkAccepted(1);
     const hello = buildHello(side, 'n1', nonceOf(100));
     bench.receive(1, hello);
     const recorded = buildProof(side, 'dialer', buildHandshakeContext(side, hello, bench.hello(1)));
     bench.receive(1, recorded);
     expect(bench.authentications).toHaveLength(1);
-    bench.peers.accepted(2);
+    bench.peers.onLinkAccepted(2);
     bench.receive(2, hello);
     bench.receive(2, recorded);
     expect(bench.closed).toEqual([2]);
@@ -176,16 +176,16 @@ describe('an unauthenticated peer', () => {
     bench.accept(1);
     const vote = { kind: 'requestVote', from: 'n2', to: 'n1', term: 9 } as const;
     const last = { lastLogIndex: 0, lastLogTerm: 0, leadershipTransfer: true };
-    bench.peers.accepted(2);
+    bench.peers.onLinkAccepted(2);
     bench.receive(2, { kind: 'raft', message: { ...vote, ...last } });
-    bench.peers.accepted(3);
+    bench.peers.onLinkAccepted(3);
     bench.receive(3, buildHello(outsider, 'n1', nonceOf(100)));
     bench.receive(3, { kind: 'raft', message: { ...vote, ...last } });
-    bench.peers.accepted(4);
+    bench.peers.onLinkAccepted(4);
     bench.receive(4, buildHello(outsider, 'n1', nonceOf(100)), cursor);
-    bench.peers.accepted(5);
+    bench.peers.onLinkAccepted(5);
     bench.peers.receive(5, new Uint8Array(200_000));
-    bench.peers.accepted(6);
+    bench.peers.onLinkAccepted(6);
     bench.receive(6, buildHello(outsider, 'n1', nonceOf(100)));
     expect(bench.messages).toEqual([]);
     expect(bench.closed).toEqual([2, 3, 4, 5]);
@@ -197,10 +197,10 @@ describe('an unauthenticated peer', () => {
 
   test('that dials the wrong node or is not a member is rejected without learning about the cluster', () => {
     const bench = new Bench();
-    bench.peers.accepted(1);
+    bench.peers.onLinkAccepted(1);
     bench.receive(1, buildHello(memberSide('n2'), 'n3', nonceOf(100)));
     bench.helloVerdict = { kind: 'refusal', code: 'noMember', message: 'no' };
-    bench.peers.accepted(2);
+    bench.peers.onLinkAccepted(2);
     bench.receive(2, buildHello(memberSide('n9'), 'n1', nonceOf(100)));
     expect(bench.sent.map(({ frame }) => frame.kind)).toEqual(['refusal', 'refusal']);
     expect(leakedSecrets([bench.sent, bench.reasons])).toEqual([]);
@@ -222,7 +222,7 @@ describe('a member', () => {
 
   test('whose older link authenticates late keeps its newer one', () => {
     const bench = new Bench();
-    bench.peers.accepted(1);
+    bench.peers.onLinkAccepted(1);
     bench.accept(2);
     bench.proveOn(1);
     expect(bench.closed).toEqual([1]);
@@ -249,7 +249,7 @@ describe('a member', () => {
 
   test('has late messages from its earlier processes ignored', () => {
     const bench = new Bench();
-    bench.peers.accepted(1);
+    bench.peers.onLinkAccepted(1);
     bench.accept(2, claims('b'));
     bench.accept(3, claims('d', true));
     bench.proveOn(1, claims('b'));
@@ -299,7 +299,7 @@ describe('a member', () => {
     bench.dial(3);
     bench.time.run(60_000);
     expect(bench.closed).toEqual([1]);
-    bench.peers.closed(3);
+    bench.peers.onLinkClosed(3);
     bench.time.run(11_000);
     expect(bench.closed).toEqual([1, 2]);
     expect(bench.unreached).toEqual(['n2', 'n2']);
@@ -375,30 +375,30 @@ describe('a node without a cluster', () => {
   test('is known through the outbound link to its address, until that closes', () => {
     const bench = new Bench();
     bench.side = emptySide('n1');
-    bench.peers.accepted(1);
+    bench.peers.onLinkAccepted(1);
     bench.receive(1, buildHello(empty, 'n1', nonceOf(100)));
     expect(bench.empties).toEqual([]);
-    bench.peers.dialed(2, 'n2');
+    bench.peers.onLinkDialed(2, 'n2');
     bench.receive(2, buildHello(empty, 'n1', nonceOf(101)));
     expect(bench.empties).toEqual(['n2']);
     bench.time.run(60_000);
     expect(bench.closed).toEqual([]);
     // After a certificate change, the network opens a second link before it closes the first.
-    bench.peers.dialed(3, 'n2');
-    bench.peers.closed(2);
+    bench.peers.onLinkDialed(3, 'n2');
+    bench.peers.onLinkClosed(2);
     expect(bench.empties).toEqual([]);
     bench.receive(3, buildHello(empty, 'n1', nonceOf(102)));
     expect(bench.empties).toEqual(['n2']);
-    bench.peers.closed(3);
+    bench.peers.onLinkClosed(3);
     expect(bench.empties).toEqual([]);
   });
 
   test('gets the bootstrap record only at its address, with its nonces echoed', () => {
     const bench = new Bench();
-    bench.peers.accepted(1);
+    bench.peers.onLinkAccepted(1);
     bench.receive(1, buildHello(empty, 'n1', nonceOf(100)));
     expect(leakedSecrets([bench.take(1), bench.reasons])).toEqual([]);
-    bench.peers.dialed(2, 'n2');
+    bench.peers.onLinkDialed(2, 'n2');
     bench.receive(2, buildHello(empty, 'n1', nonceOf(101)));
     const reported = bench.take(2).at(-1);
     expect(reported).toMatchObject({ kind: 'bootstrap' });
@@ -412,18 +412,18 @@ describe('a node without a cluster', () => {
       const bytes = encodeBootstrap(bootstrap);
       return { kind: 'bootstrap', bootstrap: bytes, secret: secret.toWireBytes(), formatLevel: 1, echoes };
     };
-    bench.peers.dialed(1, 'n2');
+    bench.peers.onLinkDialed(1, 'n2');
     const { nonce } = bench.hello(1);
-    bench.peers.accepted(2);
+    bench.peers.onLinkAccepted(2);
     bench.receive(2, buildHello(memberSide('n2'), 'n1', nonceOf(100)));
     bench.receive(2, frame([nonceOf(100), nonceOf(50)]));
     expect(bench.closed).toEqual([2]);
     // The nonce sent to n2 proves nothing about n3.
-    bench.peers.accepted(3);
+    bench.peers.onLinkAccepted(3);
     bench.receive(3, buildHello(memberSide('n3'), 'n1', nonceOf(100)));
     bench.receive(3, frame([nonce]));
     expect(bench.reported).toEqual([]);
-    bench.peers.accepted(4);
+    bench.peers.onLinkAccepted(4);
     bench.receive(4, buildHello(memberSide('n2'), 'n1', nonceOf(100)));
     bench.receive(4, frame([nonceOf(50), nonce]));
     expect(bench.reported).toHaveLength(1);
@@ -432,7 +432,7 @@ describe('a node without a cluster', () => {
   test('is notified when a peer rejects it', () => {
     const bench = new Bench();
     bench.side = emptySide('n1');
-    bench.peers.dialed(1, 'n2');
+    bench.peers.onLinkDialed(1, 'n2');
     bench.receive(1, { kind: 'refusal', code: 'otherData', message: 'other data' });
     expect(bench.rejectedPeers).toEqual(['otherData']);
     expect(bench.closed).toEqual([1]);
@@ -440,10 +440,10 @@ describe('a node without a cluster', () => {
 
   test('can neither receive nor send snapshot frames', () => {
     const bench = new Bench();
-    bench.peers.dialed(1, 'n2');
+    bench.peers.onLinkDialed(1, 'n2');
     bench.receive(1, buildHello(empty, 'n1', nonceOf(100)));
     expect(bench.peers.sendSnapshot('n2', cursor)).toBe(false);
-    bench.peers.accepted(2);
+    bench.peers.onLinkAccepted(2);
     bench.receive(2, buildHello(empty, 'n1', nonceOf(100)));
     bench.receive(2, cursor);
     expect(bench.received).toEqual([]);
@@ -463,7 +463,7 @@ describe('a snapshot frame', () => {
     bench.takesMore = false;
     expect(bench.peers.sendSnapshot('n2', cursor)).toBe(false);
     bench.takesMore = true;
-    bench.peers.closed(1);
+    bench.peers.onLinkClosed(1);
     expect(bench.peers.sendSnapshot('n2', cursor)).toBe(false);
   });
 

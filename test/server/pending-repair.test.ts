@@ -47,7 +47,7 @@ function corruptNode(nodeId: string, down: Set<string>, what: 'log' | 'store') {
     generation: () => state.generation,
     members: () => ['n1', 'n2', 'n3'].map((id) => ({ nodeId: id, role: 'voter', isAvailable: true })),
     isReady: (id) => Promise.resolve(!down.has(id)),
-    withdraw: () => void calls.push('withdraw'),
+    stopServingClients: () => void calls.push('withdraw'),
     stepDown: () => !calls.includes('stepDown') && calls.push('stepDown') > 0,
     // The others notice the stop only after a while.
     fail: () => void (calls.push('fail'), systemTimers.set(1_500, () => down.add(nodeId))),

@@ -7,9 +7,9 @@ import type { ClientOperation, CommandResult } from '../../src/kv/commands.js';
 import { commandLevels, currentFormatSupport } from '../../src/kv/format-level.js';
 import { LeaseTable } from '../../src/kv/tables/leases.js';
 import { anonymousPrincipal, toPrincipal, type Principal } from '../../src/server/api/caller.js';
-import { leaseKeysResponse, leasesResponse, type LeaseSource } from '../../src/server/api/lease-responses.js';
+import { buildLeaseKeysResponse, buildLeasesResponse, type LeaseSource } from '../../src/server/api/lease-responses.js';
 import { checkPrincipalLevel } from '../../src/server/api/level-check.js';
-import { Proposals, type Batch, type PendingWrite } from '../../src/server/api/proposals.js';
+import { Proposals, type ProposalBatch, type PendingWrite } from '../../src/server/api/proposals.js';
 import { Requests, type RequestsOptions } from '../../src/server/api/requests.js';
 import type { LeaseKeysRequest, LeasesRequest } from '../../src/wire/clients/requests.js';
 import { decodeClientCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
@@ -27,16 +27,16 @@ function writeOf(principal: Principal, operation: ClientOperation = put('a', '1'
   const caller = new FakeCaller();
   caller.principal = principal;
   const encoded = encodeCommand(command(operation, 1));
-  return { caller, requestId: 1, bytes: encoded, command: decodeClientCommand(encoded) };
+  return { caller, requestId: 1, encodedCommand: encoded, command: decodeClientCommand(encoded) };
 }
 
-function batchesOf(formatLevel: number, writes: readonly PendingWrite[]): Batch[] {
+function batchesOf(formatLevel: number, writes: readonly PendingWrite[]): ProposalBatch[] {
   const proposals = new Proposals({ pendingCommandsMax: 10_000, pendingCommandBytesMax: 1e9 }, level);
   for (const write of writes) expect(proposals.add(write)).toBe(true);
-  const batches: Batch[] = [];
-  while (proposals.hasQueued) batches.push(...proposals.takeBatches(formatLevel, () => times));
+  const batches: ProposalBatch[] = [];
+  while (proposals.hasQueuedWrites) batches.push(...proposals.takeBatches(formatLevel, () => times));
   proposals.drop(batches, () => undefined);
-  expect([proposals.pendingCommands, proposals.pendingBytes]).toEqual([0, 0]);
+  expect([proposals.pendingCommandCount, proposals.pendingBytes]).toEqual([0, 0]);
   return batches;
 }
 
@@ -52,7 +52,7 @@ describe('proposed writes', () => {
   test('carry no principal below the format level that supports it', () => {
     const write = writeOf(ada);
     const [batch] = batchesOf(level - 1, [write]);
-    expect(batch?.payload).toEqual(encodeEntryPayload(times, level - 1, [write.bytes]));
+    expect(batch?.payload).toEqual(encodeEntryPayload(times, level - 1, [write.encodedCommand]));
     expect(batch?.writes[0]?.command.principal).toBeUndefined();
   });
 
@@ -60,7 +60,7 @@ describe('proposed writes', () => {
     const write = writeOf(anonymousPrincipal);
     const [batch] = batchesOf(level, [write]);
     expect(batch?.writes[0]).toBe(write);
-    expect(batch?.payload).toEqual(encodeEntryPayload(times, level, [write.bytes]));
+    expect(batch?.payload).toEqual(encodeEntryPayload(times, level, [write.encodedCommand]));
   });
 
   test('are packed into entries with space for their principals', () => {
@@ -143,7 +143,7 @@ describe('leases', () => {
     const ids: number[] = [];
     for (;;) {
       const frame = { kind: 'leases', after: ids.at(-1) ?? 0, limit } as LeasesRequest;
-      const response = leasesResponse(state, frame, principal);
+      const response = buildLeasesResponse(state, frame, principal);
       ids.push(...(response?.leases ?? []).map(({ leaseId }) => leaseId));
       if (response?.more !== true) return ids;
     }
@@ -159,7 +159,7 @@ describe('leases', () => {
 
   test('of other principals do not reveal their keys', () => {
     const keysOf = (leaseId: number, principal: Principal): unknown =>
-      leaseKeysResponse(state, { leaseId, after: '', limit: 9 } as LeaseKeysRequest, principal)?.keys;
+      buildLeaseKeysResponse(state, { leaseId, after: '', limit: 9 } as LeaseKeysRequest, principal)?.keys;
     expect(keysOf(1_500, ada)).toEqual([{ key: 'k' }]);
     expect(keysOf(1_000, bob)).toEqual([{ key: 'k' }]);
     for (const principal of [bob, anonymousPrincipal]) {

@@ -4,8 +4,8 @@ import { expect, test } from 'vitest';
 import { createProbeRoutes, type ProbedNode } from '../../src/server/observability/probes.js';
 import type { HttpRequest } from '../../src/transport/http.js';
 
-const ready = { readiness: (done: (reason?: string) => void) => done(), stateMachine: {}, health: {} };
-const leaderless = { ...ready, readiness: (done: (reason?: string) => void) => done('no leader is known') };
+const ready = { checkReadiness: (done: (reason?: string) => void) => done(), stateMachine: {}, health: {} };
+const leaderless = { ...ready, checkReadiness: (done: (reason?: string) => void) => done('no leader is known') };
 const joining = { ...leaderless, stateMachine: undefined, health: undefined };
 const full = { ...ready, health: { spaceShortage: 'the disk is full' } };
 

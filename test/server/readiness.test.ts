@@ -39,7 +39,7 @@ function world() {
     readBarrier,
     reported,
     request: () => readiness.check((reason) => reported.push(reason)),
-    confirm: (readIndex: number) => readBarrier.confirm([{ requestId: requested.at(-1) ?? 0, readIndex }]),
+    confirm: (readIndex: number) => readBarrier.confirmReads([{ requestId: requested.at(-1) ?? 0, readIndex }]),
     pass: (ms: number) => {
       state.now += ms;
       for (const timer of [...timers]) if (timer.dueMs <= state.now && timers.delete(timer)) timer.run();
@@ -132,7 +132,7 @@ describe('a node is not ready', () => {
   test('while leadership changes during its rounds, or when it stops', () => {
     const { request, requested, reported, confirm, readiness, readBarrier } = world();
     request();
-    readBarrier.fail(requested);
+    readBarrier.failReads(requested);
     expect(reported).toEqual([]);
     readBarrier.check();
     expect(requested.length).toBe(2);

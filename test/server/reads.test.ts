@@ -45,10 +45,10 @@ function world() {
       requested.push(requestId);
       if (!mayUseLease) return;
       leaseRequests.push(requestId);
-      reads.confirm([{ requestId, readIndex: lease.readIndex, isByLease: true }]);
+      reads.confirmReads([{ requestId, readIndex: lease.readIndex, isByLease: true }]);
     },
-    holdsLease: () => lease.isHeld,
-    wake: () => undefined,
+    holdsLeaderLease: () => lease.isHeld,
+    scheduleFlush: () => undefined,
   });
   const settle = (): void => {
     for (let run = deferred.shift(); run !== undefined; run = deferred.shift()) run();
@@ -106,7 +106,7 @@ describe('reads', () => {
     }
     expect(answered.filter(({ requestId }) => requestId >= 1_000).length).toBe(5);
     expect(answered.length).toBe(205);
-    expect(reads.pendingReads).toBe(0);
+    expect(reads.pendingReadCount).toBe(0);
   });
 
   test('the reads of one connection that wait for a revision leave slots for others', () => {
@@ -127,7 +127,7 @@ describe('reads', () => {
     const read = (id: number): void => {
       reads.submit(newCaller(), linearizable(id, 60_000));
       reads.flush();
-      reads.confirm([{ requestId: requested.at(-1) ?? 0, readIndex: 50 + id }]);
+      reads.confirmReads([{ requestId: requested.at(-1) ?? 0, readIndex: 50 + id }]);
     };
     read(1);
     pass(2_000);
@@ -141,7 +141,7 @@ describe('reads', () => {
     pass(200);
     settle();
     expect(answered.length).toBe(2);
-    expect(reads.pendingReads).toBe(0);
+    expect(reads.pendingReadCount).toBe(0);
   });
 
   test('are rejected for another node when no leader confirms them', () => {
@@ -156,7 +156,7 @@ describe('reads', () => {
     pass(2_050);
     expect(answered).toEqual([{ requestId: 1, kind: 'error' }]);
     // Too late for the first, which was rejected. The other can still be confirmed and applied in time.
-    reads.confirm([
+    reads.confirmReads([
       { requestId: requested[0] ?? 0, readIndex: 50 },
       { requestId: requested[1] ?? 0, readIndex: 50 },
     ]);
@@ -165,7 +165,7 @@ describe('reads', () => {
     pass(200);
     settle();
     expect(answered.map(({ requestId }) => requestId)).toEqual([1, 2]);
-    expect(reads.pendingReads).toBe(0);
+    expect(reads.pendingReadCount).toBe(0);
   });
 
   test('are rejected early enough to retry on another node', () => {
@@ -177,7 +177,7 @@ describe('reads', () => {
     expect(answered).toEqual([]);
     pass(100);
     expect(answered).toEqual([{ requestId: 1, kind: 'error' }]);
-    reads.confirm([{ requestId: requested[0] ?? 0, readIndex: 50 }]);
+    reads.confirmReads([{ requestId: requested[0] ?? 0, readIndex: 50 }]);
     pass(2_000);
     expect(answered.length).toBe(1);
     pass(500);
@@ -196,7 +196,7 @@ describe('reads', () => {
     reads.onIndexApplied(1);
     settle();
     expect(answered.length).toBe(1_100);
-    expect(reads.pendingReads).toBe(0);
+    expect(reads.pendingReadCount).toBe(0);
   });
 
   describe('under a leader lease', () => {
@@ -212,14 +212,14 @@ describe('reads', () => {
       lease.isHeld = true;
       read(1);
       open.shift()?.(undefined, counted);
-      expect([answered, reads.leaseReads]).toEqual([[{ requestId: 1, kind: 'counted' }], 1]);
+      expect([answered, reads.leaderLeaseReadCount]).toEqual([[{ requestId: 1, kind: 'counted' }], 1]);
       lease.isHeld = false;
       read(2);
       expect([requested.length, leaseRequests.length, open.length]).toEqual([2, 1, 0]);
-      reads.confirm([{ requestId: requested.at(-1) ?? 0, readIndex: 1 }]);
+      reads.confirmReads([{ requestId: requested.at(-1) ?? 0, readIndex: 1 }]);
       settle();
       open.shift()?.(undefined, counted);
-      expect([answered.length, reads.leaseReads]).toEqual([2, 1]);
+      expect([answered.length, reads.leaderLeaseReadCount]).toEqual([2, 1]);
     });
 
     test('are repeated with a quorum round if the lease expires before the response', () => {
@@ -233,11 +233,11 @@ describe('reads', () => {
       expect(answered).toEqual([]);
       reads.flush();
       expect(requested.length).toBe(2);
-      reads.confirm([{ requestId: requested.at(-1) ?? 0, readIndex: 1 }]);
+      reads.confirmReads([{ requestId: requested.at(-1) ?? 0, readIndex: 1 }]);
       settle();
       open.shift()?.(undefined, counted);
       expect(answered).toEqual([{ requestId: 1, kind: 'counted' }]);
-      expect([reads.leaseReads, reads.pendingReads]).toEqual([0, 0]);
+      expect([reads.leaderLeaseReadCount, reads.pendingReadCount]).toEqual([0, 0]);
     });
 
     test('wait until everything committed at their arrival is applied', () => {

@@ -14,73 +14,73 @@ const five = ['n1', 'n2', 'n3', 'n4', 'n5'];
 
 describe('a member that recovers', () => {
   test('waits for every other member, and starts in the highest reported term', () => {
-    const recovering = new RecoveryRule({ nodeId: 'n2', voters: () => [three] });
+    const recovering = new RecoveryRule({ nodeId: 'n2', voterSets: () => [three] });
     expect(recovering.missingMembers).toEqual(['n1', 'n3']);
-    expect(recovering.record({ nodeId: 'n1', currentTerm: 9 })).toEqual({ kind: 'wait', missing: ['n3'] });
-    expect(recovering.record({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'rebuild', termFloor: 9 });
+    expect(recovering.recordReport({ nodeId: 'n1', currentTerm: 9 })).toEqual({ kind: 'wait', missing: ['n3'] });
+    expect(recovering.recordReport({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'rebuild', termFloor: 9 });
   });
 
   test('as a learner waits for a majority, of which one knows who was elected', () => {
-    const recovering = new RecoveryRule({ nodeId: 'n4', voters: () => [three] });
+    const recovering = new RecoveryRule({ nodeId: 'n4', voterSets: () => [three] });
     // It is meant to replace n2, which is lost.
-    expect(recovering.record({ nodeId: 'n1', currentTerm: 5 })).toEqual({
+    expect(recovering.recordReport({ nodeId: 'n1', currentTerm: 5 })).toEqual({
       kind: 'wait',
       missing: ['n2', 'n3'],
     });
-    expect(recovering.record({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'rebuild', termFloor: 5 });
-    const late = new RecoveryRule({ nodeId: 'n4', voters: () => [three] });
-    late.record({ nodeId: 'n1', currentTerm: 5 });
-    expect(late.record({ nodeId: 'n3', currentTerm: 4, catchingUp: true }).kind).toBe('wait');
-    const joining = new RecoveryRule({ nodeId: 'n4', voters: () => [three, ['n1', 'n3', 'n4', 'n5']] });
-    joining.record({ nodeId: 'n1', currentTerm: 5 });
-    expect(joining.record({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'wait', missing: ['n5'] });
-    expect(joining.record({ nodeId: 'n5', currentTerm: 6 })).toEqual({ kind: 'rebuild', termFloor: 6 });
+    expect(recovering.recordReport({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'rebuild', termFloor: 5 });
+    const late = new RecoveryRule({ nodeId: 'n4', voterSets: () => [three] });
+    late.recordReport({ nodeId: 'n1', currentTerm: 5 });
+    expect(late.recordReport({ nodeId: 'n3', currentTerm: 4, catchingUp: true }).kind).toBe('wait');
+    const joining = new RecoveryRule({ nodeId: 'n4', voterSets: () => [three, ['n1', 'n3', 'n4', 'n5']] });
+    joining.recordReport({ nodeId: 'n1', currentTerm: 5 });
+    expect(joining.recordReport({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'wait', missing: ['n5'] });
+    expect(joining.recordReport({ nodeId: 'n5', currentTerm: 6 })).toEqual({ kind: 'rebuild', termFloor: 6 });
   });
 
   test('counts no member twice, and ignores itself and non-members', () => {
-    const recovering = new RecoveryRule({ nodeId: 'n1', voters: () => [five] });
+    const recovering = new RecoveryRule({ nodeId: 'n1', voterSets: () => [five] });
     for (const nodeId of ['n2', 'n2', 'n1', 'stranger', 'n3', 'n4']) {
-      expect(recovering.record({ nodeId, currentTerm: 3 }).kind).toBe('wait');
+      expect(recovering.recordReport({ nodeId, currentTerm: 3 }).kind).toBe('wait');
     }
-    expect(recovering.record({ nodeId: 'n5', currentTerm: 3 }).kind).toBe('rebuild');
+    expect(recovering.recordReport({ nodeId: 'n5', currentTerm: 3 }).kind).toBe('rebuild');
   });
 
   test('proceeds alongside other recovering members, as long as a majority knows its terms', () => {
-    const recovering = new RecoveryRule({ nodeId: 'n1', voters: () => [five] });
-    recovering.record({ nodeId: 'n2', currentTerm: undefined });
-    recovering.record({ nodeId: 'n3', currentTerm: 5 });
-    recovering.record({ nodeId: 'n4', currentTerm: 6 });
-    expect(recovering.record({ nodeId: 'n5', currentTerm: 2 })).toEqual({ kind: 'rebuild', termFloor: 6 });
+    const recovering = new RecoveryRule({ nodeId: 'n1', voterSets: () => [five] });
+    recovering.recordReport({ nodeId: 'n2', currentTerm: undefined });
+    recovering.recordReport({ nodeId: 'n3', currentTerm: 5 });
+    recovering.recordReport({ nodeId: 'n4', currentTerm: 6 });
+    expect(recovering.recordReport({ nodeId: 'n5', currentTerm: 2 })).toEqual({ kind: 'rebuild', termFloor: 6 });
     expect(recovering.corruptMembers).toEqual(['n2']);
   });
 
   test('needs half of an even number of members, since one of two knows whom they elected', () => {
-    const two = new RecoveryRule({ nodeId: 'n1', voters: () => [three, ['n1', 'n3']] });
-    two.record({ nodeId: 'n2', currentTerm: 7 });
-    expect(two.record({ nodeId: 'n3', currentTerm: 6 })).toEqual({ kind: 'rebuild', termFloor: 7 });
-    const four = new RecoveryRule({ nodeId: 'n1', voters: () => [['n1', 'n2', 'n3', 'n4']] });
-    four.record({ nodeId: 'n2', currentTerm: undefined });
-    four.record({ nodeId: 'n3', currentTerm: undefined });
-    expect(four.record({ nodeId: 'n4', currentTerm: 6 })).toEqual({ kind: 'wait', missing: [] });
-    expect(four.record({ nodeId: 'n3', currentTerm: 3 })).toEqual({ kind: 'rebuild', termFloor: 6 });
+    const two = new RecoveryRule({ nodeId: 'n1', voterSets: () => [three, ['n1', 'n3']] });
+    two.recordReport({ nodeId: 'n2', currentTerm: 7 });
+    expect(two.recordReport({ nodeId: 'n3', currentTerm: 6 })).toEqual({ kind: 'rebuild', termFloor: 7 });
+    const four = new RecoveryRule({ nodeId: 'n1', voterSets: () => [['n1', 'n2', 'n3', 'n4']] });
+    four.recordReport({ nodeId: 'n2', currentTerm: undefined });
+    four.recordReport({ nodeId: 'n3', currentTerm: undefined });
+    expect(four.recordReport({ nodeId: 'n4', currentTerm: 6 })).toEqual({ kind: 'wait', missing: [] });
+    expect(four.recordReport({ nodeId: 'n3', currentTerm: 3 })).toEqual({ kind: 'rebuild', termFloor: 6 });
   });
 
   test('waits until a majority knows its terms', () => {
-    const recovering = new RecoveryRule({ nodeId: 'n1', voters: () => [three] });
-    recovering.record({ nodeId: 'n2', currentTerm: 7 });
-    expect(recovering.record({ nodeId: 'n3', currentTerm: undefined })).toEqual({
+    const recovering = new RecoveryRule({ nodeId: 'n1', voterSets: () => [three] });
+    recovering.recordReport({ nodeId: 'n2', currentTerm: 7 });
+    expect(recovering.recordReport({ nodeId: 'n3', currentTerm: undefined })).toEqual({
       kind: 'wait',
       missing: [],
     });
-    expect(recovering.record({ nodeId: 'n3', currentTerm: 6 })).toEqual({ kind: 'rebuild', termFloor: 7 });
+    expect(recovering.recordReport({ nodeId: 'n3', currentTerm: 6 })).toEqual({ kind: 'rebuild', termFloor: 7 });
   });
 
   test('never forgets a reported term, whatever the member reports later', () => {
-    const recovering = new RecoveryRule({ nodeId: 'n1', voters: () => [three] });
-    recovering.record({ nodeId: 'n2', currentTerm: 8 });
-    recovering.record({ nodeId: 'n2', currentTerm: undefined });
-    recovering.record({ nodeId: 'n2', currentTerm: 3 });
-    expect(recovering.record({ nodeId: 'n3', currentTerm: 1 })).toEqual({ kind: 'rebuild', termFloor: 8 });
+    const recovering = new RecoveryRule({ nodeId: 'n1', voterSets: () => [three] });
+    recovering.recordReport({ nodeId: 'n2', currentTerm: 8 });
+    recovering.recordReport({ nodeId: 'n2', currentTerm: undefined });
+    recovering.recordReport({ nodeId: 'n2', currentTerm: 3 });
+    expect(recovering.recordReport({ nodeId: 'n3', currentTerm: 1 })).toEqual({ kind: 'rebuild', termFloor: 8 });
   });
 
   test('never starts below a term in which its vote may have elected a leader', () => {
@@ -99,12 +99,12 @@ describe('a member that recovers', () => {
         const votersNeeded = Math.floor(members / 2);
         const byOrder = others.map((_, i) => i).sort((a, b) => (order[a] ?? 0) - (order[b] ?? 0));
         const voters = new Set(byOrder.slice(0, votersNeeded));
-        const recovering = new RecoveryRule({ nodeId: 'n1', voters: () => [memberIds] });
+        const recovering = new RecoveryRule({ nodeId: 'n1', voterSets: () => [memberIds] });
         let floor: number | undefined;
         others.forEach((nodeId, i) => {
           // Each voter has that term or a later one on disk, unless it lost its data.
           const own = Math.max(terms[i] ?? 1, voters.has(i) ? term : 0);
-          const step = recovering.record({ nodeId, currentTerm: damaged[i] === true ? undefined : own });
+          const step = recovering.recordReport({ nodeId, currentTerm: damaged[i] === true ? undefined : own });
           if (step.kind === 'rebuild') floor = step.termFloor;
         });
         if (floor !== undefined) expect(floor).toBeGreaterThanOrEqual(term);
@@ -118,7 +118,7 @@ describe('the current process of a peer', () => {
   const proved = (
     received: Incarnations,
     letter: string,
-    challengedAt = received.nextChallengeTime(),
+    challengedAt = received.nextLogicalTime(),
     isDialed = false,
   ) => received.onAuthenticated('n2', letter, challengedAt, isDialed);
 
@@ -128,12 +128,12 @@ describe('the current process of a peer', () => {
     expect(proved(received, 'a')).toBe('known');
     expect(proved(received, 'b')).toBe('newer');
     expect(proved(received, 'b')).toBe('known');
-    expect(received.onAuthenticated('n3', 'b', received.nextChallengeTime(), false)).toBe('newer');
+    expect(received.onAuthenticated('n3', 'b', received.nextLogicalTime(), false)).toBe('newer');
   });
 
   test('is not one whose challenge predates the proof of another', () => {
     const received = new Incarnations();
-    const early = received.nextChallengeTime();
+    const early = received.nextLogicalTime();
     proved(received, 'a');
     proved(received, 'b');
     for (const isDialed of [false, true]) {
@@ -149,7 +149,7 @@ describe('the current process of a peer', () => {
     expect(proved(received, 'copy')).toBe('newer');
     expect(proved(received, 'original')).toBe('duplicate');
     expect(proved(received, 'copy')).toBe('known');
-    expect(proved(received, 'original', received.nextChallengeTime(), true)).toBe('newer');
+    expect(proved(received, 'original', received.nextLogicalTime(), true)).toBe('newer');
     expect(proved(received, 'original')).toBe('known');
     expect(proved(received, 'copy')).toBe('duplicate');
     expect(proved(received, 'restarted')).toBe('newer');
@@ -157,14 +157,14 @@ describe('the current process of a peer', () => {
 
   test('retracts lost acknowledgements once', () => {
     const received = new Incarnations();
-    expect(received.claimProgressReset('n2', true)).toBe(false);
+    expect(received.shouldResetProgressOnce('n2', true)).toBe(false);
     proved(received, 'a');
-    expect(received.claimProgressReset('n2', false)).toBe(false);
+    expect(received.shouldResetProgressOnce('n2', false)).toBe(false);
     proved(received, 'b');
-    expect(received.claimProgressReset('n2', true)).toBe(true);
-    expect(received.claimProgressReset('n2', true)).toBe(false);
+    expect(received.shouldResetProgressOnce('n2', true)).toBe(true);
+    expect(received.shouldResetProgressOnce('n2', true)).toBe(false);
     proved(received, 'c');
-    expect(received.claimProgressReset('n2', true)).toBe(true);
+    expect(received.shouldResetProgressOnce('n2', true)).toBe(true);
   });
 });
 
@@ -198,7 +198,7 @@ describe('catching up', () => {
     catchUp.check();
     catchUp.check();
     expect(requested).toEqual([firstRepairRequestId + 101]);
-    catchUp.confirm([{ requestId: firstRepairRequestId + 101, readIndex: 50 }]);
+    catchUp.confirmReads([{ requestId: firstRepairRequestId + 101, readIndex: 50 }]);
     catchUp.check();
     expect(isOver()).toBe(false);
     view.appliedIndex = 50;
@@ -215,16 +215,16 @@ describe('catching up', () => {
     const { view, requested, catchUp, isOver } = bench();
     view.leaderId = 'n1';
     catchUp.check();
-    catchUp.fail([7]);
+    catchUp.failReads([7]);
     catchUp.check();
     expect(requested).toHaveLength(1);
-    catchUp.fail(requested);
+    catchUp.failReads(requested);
     catchUp.check();
     expect(requested).toHaveLength(2);
-    catchUp.confirm([{ requestId: requested[0] ?? 0, readIndex: 0 }]);
+    catchUp.confirmReads([{ requestId: requested[0] ?? 0, readIndex: 0 }]);
     catchUp.check();
     expect(isOver()).toBe(false);
-    catchUp.confirm([{ requestId: requested[1] ?? 0, readIndex: 0 }]);
+    catchUp.confirmReads([{ requestId: requested[1] ?? 0, readIndex: 0 }]);
     catchUp.check();
     expect(isOver()).toBe(true);
   });

@@ -54,11 +54,11 @@ class Pair {
       limits,
       entropy: { bytes: (length) => random.bytes(length) },
       links: { forwardingStateFor: () => this.state, sendRelay },
-      callers: { request: (caller, frame) => this.served.push({ caller, frame }), release: () => undefined },
+      callers: { handleRequest: (caller, frame) => this.served.push({ caller, frame }), release: () => undefined },
       leaderId: () => 'l',
       leaderTimeMs: () => undefined,
-      drained: () => undefined,
-      wake: () => timers.defer(() => relay.flush()),
+      onDrained: () => undefined,
+      scheduleFlush: () => timers.defer(() => relay.flush()),
     });
     return relay;
   }
@@ -77,7 +77,7 @@ class Pair {
   }
 
   forward(frame: RequestFrame, caller = this.caller()): void {
-    this.follower.forward(caller, frame);
+    this.follower.tryForward(caller, frame);
     this.world.run(5);
   }
 
@@ -91,7 +91,7 @@ class Pair {
 test("a forwarded request carries its caller's principal, token and address", () => {
   const pair = new Pair();
   const [ada, bob] = [pair.caller({ name: 'ada', tokenId: 't1' }, '192.0.2.1'), pair.caller({ name: 'bob' })];
-  for (const caller of [ada, bob, ada]) pair.follower.forward(caller, write(7));
+  for (const caller of [ada, bob, ada]) pair.follower.tryForward(caller, write(7));
   pair.forward(write(8), bob);
   expect(pair.served.map(({ caller }) => [caller.principal, caller.address])).toEqual([
     [ada.principal, '192.0.2.1'],
@@ -122,8 +122,8 @@ test.each([
 
 test('a forwarded write without a response fails once, with the outcome unknown', () => {
   const ends: ((pair: Pair) => void)[] = [
-    ({ follower }) => follower.linkLost('l'),
-    ({ follower }) => follower.leaderChanged('other'),
+    ({ follower }) => follower.onLinkLost('l'),
+    ({ follower }) => follower.onLeaderChanged('other'),
     ({ follower }) => follower.closeAll('stopping'),
     ({ world }) => world.run(2_000),
   ];
@@ -156,9 +156,9 @@ test('requests wait in order while the link is full, up to a limit', () => {
   const large = write(0, 2 * 1_048_576);
   const count = forwarderLimits.bytesMax / (2 * 1_048_576);
   const caller = pair.caller();
-  for (let i = 0; i <= count; i++) pair.follower.forward(caller, { ...large, requestId: i });
+  for (let i = 0; i <= count; i++) pair.follower.tryForward(caller, { ...large, requestId: i });
   expect(pair.responses).toMatchObject([{ requestId: count, code: 'OVERLOADED', outcome: 'none' }]);
-  pair.follower.linkLost('l');
+  pair.follower.onLinkLost('l');
   for (const bytes of [1, 2, 3]) pair.forward(write(bytes, bytes));
   expect(pair.served).toEqual([]);
   pair.isLinkFull = false;

@@ -36,12 +36,17 @@ test.each([1, 3])('the applier rejects entry %i after entry 1', (index) => {
     {
       env: new VirtualTime(),
       config: { sliceMs: 2 },
-      software: currentFormatSupport,
+      formatSupport: currentFormatSupport,
       stateMachine,
       store,
       fail: ignore,
     },
-    { proposedEntries: { findBatch: ignore }, isStoreBehind: () => false, applied: ignore, onSliceApplied: ignore },
+    {
+      proposedEntries: { findBatch: ignore },
+      isStoreBehind: () => false,
+      onEntryApplied: ignore,
+      onSliceApplied: ignore,
+    },
   );
   const entry = { index: 1, term: 1, kind: 'noop', payload: new Uint8Array() } as const;
   applier.enqueue([entry]);

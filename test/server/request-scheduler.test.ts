@@ -2,7 +2,7 @@
 // others, keeps its order, and gets backpressure.
 
 import { describe, expect, test } from 'vitest';
-import { tickFramesMax } from '../../src/server/api/request-scheduler.js';
+import { framesPerTickMax } from '../../src/server/api/request-scheduler.js';
 import type { ClientFrame } from '../../src/wire/clients/requests.js';
 import { ClientsWorld } from './websocket-world.js';
 
@@ -40,7 +40,7 @@ describe('a message of very many requests', () => {
     const world = new SlicedWorld();
     for (const link of [1, 2]) world.connect(link);
     world.send(1, ...statuses(bombFrames));
-    expect(world.requests.length).toBeLessThanOrEqual(tickFramesMax);
+    expect(world.requests.length).toBeLessThanOrEqual(framesPerTickMax);
     world.send(2, { kind: 'ping', requestId: 7 });
     world.step();
     expect(world.take(2)).toEqual([{ kind: 'pong', requestId: 7 }]);
@@ -48,7 +48,7 @@ describe('a message of very many requests', () => {
     for (; world.requests.length < bombFrames; steps++) {
       const handled = world.step();
       expect(handled).toBeGreaterThan(0);
-      expect(handled).toBeLessThanOrEqual(tickFramesMax);
+      expect(handled).toBeLessThanOrEqual(framesPerTickMax);
     }
     expect(steps).toBeGreaterThan(10);
     expect(world.requests.map(({ frame }) => frame.requestId)).toEqual([...Array(bombFrames).keys()]);
@@ -70,7 +70,7 @@ describe('a message of very many requests', () => {
 
   test('is dropped when its connection closes, from either side', () => {
     for (const close of [
-      (world: SlicedWorld): void => world.clients.closed(1),
+      (world: SlicedWorld): void => world.clients.onLinkClosed(1),
       // A second hello violates the protocol, and is read after the other frames.
       (): void => undefined,
     ]) {
@@ -113,7 +113,7 @@ describe('a message of very many requests', () => {
     // Decoding takes a few ticks.
     for (let steps = 0; world.requests.length < 40 * 2_000 + 1; steps++) {
       expect(steps).toBeLessThan(200);
-      expect(world.step()).toBeLessThanOrEqual(tickFramesMax);
+      expect(world.step()).toBeLessThanOrEqual(framesPerTickMax);
     }
     for (const link of links) {
       const ids = world.requestsOf(link * 10_000, link * 10_000 + 9_999);

@@ -29,25 +29,25 @@ function world(getAt: (key: string) => undefined) {
     access: openAccess,
     login: unexpected,
     proposals,
-    reads: { readNow: getAt } as unknown as Reads,
+    reads: { tryReadSync: getAt } as unknown as Reads,
     clock: new VirtualTime().clock,
-    sessionLimiter: new SessionLimiter({ clock: new VirtualTime().clock, addressPercent: 25 }),
+    sessionLimiter: new SessionLimiter({ clock: new VirtualTime().clock, addressSharePercent: 25 }),
     checkWrite: () => undefined,
     findSessionSlot: () => sessionSlot,
-    statuses: {} as StatusRequests,
+    statusRequests: {} as StatusRequests,
     upgradeFormat: () => undefined,
     handleMemberRequest: () => undefined,
     onCorruption: (error) => damaged.push(error),
-    wake: () => undefined,
+    scheduleFlush: () => undefined,
   });
   return { requests, proposals, damaged };
 }
 
 function writeOf(caller: FakeCaller, requestId: number, key: string): PendingWrite {
-  const bytes = encodeCommand(command(put(key, 'v', ifRevision(1)), requestId));
-  const decoded = decodeCommand(bytes);
+  const encodedCommand = encodeCommand(command(put(key, 'v', ifRevision(1)), requestId));
+  const decoded = decodeCommand(encodedCommand);
   if (decoded.kind !== 'client') throw new Error('not a command of a client');
-  return { caller, requestId, bytes, command: decoded };
+  return { caller, requestId, encodedCommand, command: decoded };
 }
 
 test('a conflict at revision 0 returns no entry, whatever was written since', () => {
@@ -89,14 +89,14 @@ test('a write whose entry another leader overwrote fails, whatever the result of
   const { proposals } = world(() => undefined);
   const write = writeOf(new FakeCaller(), 1, 'a');
   proposals.add(write);
-  proposals.appended(
+  proposals.onAppended(
     proposals.takeBatches(1, () => ({ clusterTimeMs: 1, wallTimeMs: 1 })),
     3,
     7,
   );
   expect(proposals.findBatch(7, 4)).toBeUndefined();
   const responses: unknown[] = [];
-  proposals.applied(7, 4, [{ code: 'OK', revision: 1, count: 0 }], (...response) => responses.push(response));
+  proposals.onEntryApplied(7, 4, [{ code: 'OK', revision: 1, count: 0 }], (...response) => responses.push(response));
   expect(responses).toEqual([[write, undefined]]);
 });
 
@@ -147,14 +147,14 @@ describe('a response that cannot be built', () => {
     const caller = new FakeCaller();
     const failures: Error[] = [];
     const fail = (error: Error): void => void failures.push(error);
-    const software = currentFormatSupport;
-    const context = { env: time, config: { sliceMs: 2 }, software, stateMachine, store, fail };
+    const formatSupport = currentFormatSupport;
+    const context = { env: time, config: { sliceMs: 2 }, formatSupport, stateMachine, store, fail };
     const applier = new Applier(context, {
       proposedEntries: proposals,
       isStoreBehind: () => false,
       // Pretend that there was an earlier write, since nothing is read for a response at revision 0.
-      applied: (index, term, results) =>
-        proposals.applied(index, term, results, (write, result) =>
+      onEntryApplied: (index, term, results) =>
+        proposals.onEntryApplied(index, term, results, (write, result) =>
           requests.respondToWrite(write, result && { ...result, revision: 1 }),
         ),
       onSliceApplied: () => undefined,
@@ -163,7 +163,7 @@ describe('a response that cannot be built', () => {
     for (const round of [0, 1]) {
       keys.forEach((key, i) => proposals.add(writeOf(caller, 1 + i + 3 * round, key)));
       const batches = proposals.takeBatches(1, () => ({ clusterTimeMs: 1, wallTimeMs: 1 }));
-      proposals.appended(batches, 1, 1 + round);
+      proposals.onAppended(batches, 1, 1 + round);
       const payload = batches[0]?.payload ?? new Uint8Array();
       applier.enqueue([{ index: 1 + round, term: 1, kind: 'command', payload }]);
       for (let i = 0; i < 10; i++) {
@@ -176,7 +176,7 @@ describe('a response that cannot be built', () => {
     expect(caller.responses.map(({ requestId }) => requestId)).toEqual([1, 2, 3, 4, 5, 6]);
     const kinds = caller.responses.map(({ kind }) => kind);
     expect(kinds).toEqual(['written', 'error', 'written', 'written', 'error', 'written']);
-    expect(proposals.pendingCommands).toBe(0);
+    expect(proposals.pendingCommandCount).toBe(0);
   });
 });
 

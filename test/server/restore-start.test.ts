@@ -10,7 +10,7 @@ import { openBackupFile } from '../../src/server/backup/file.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
 import { startServer } from '../../src/embedded/index.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
-import { initialCurrentFile, writeCurrent } from '../../src/storage/data-dir/current.js';
+import { initialCurrentFile, writeCurrentFile } from '../../src/storage/data-dir/current.js';
 import { backupOf, header } from '../backup/samples.js';
 
 const directory = mkdtempSync(join(tmpdir(), 'kvorum-restore-'));
@@ -44,7 +44,7 @@ test.each(['wal', 'wal-2'])('a directory that has lost its cluster.json keeps it
     mkdirSync(dirname(join(dataDirectory, name)), { recursive: true });
     writeFileSync(join(dataDirectory, name), 'the only copy');
   }
-  if (log !== initialCurrentFile.log) writeCurrent(new NodeDisk(dataDirectory), { ...initialCurrentFile, log });
+  if (log !== initialCurrentFile.log) writeCurrentFile(new NodeDisk(dataDirectory), { ...initialCurrentFile, log });
   const cluster = parseClusterConfig({ members }, 'cluster.json');
   const own = { nodeId: 'n10', dataDirectory, restore: Readable.from([]) };
   await expect(startServer({ ...own, cluster, logLevel: 'silent' })).rejects.toMatchObject({

@@ -30,7 +30,7 @@ class World {
       {
         stores: this.stores,
         storeName: 'db',
-        software: currentFormatSupport,
+        formatSupport: currentFormatSupport,
         wallTimeMs: 5,
         batchBytesMax: 100,
         read: (done) => {

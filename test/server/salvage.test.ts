@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { requiredFormatVersion } from '../../src/backup/header.js';
 import { rankBackups } from '../../src/backup/ranking.js';
 import { checkDataLossAccepted } from '../../src/server/backup/restore.js';
-import { contiguousLogAfter, reportUnapplied } from '../../src/server/backup/salvage-log.js';
+import { contiguousLogAfter, reportUnappliedEntries } from '../../src/server/backup/salvage-log.js';
 import { SalvageReport } from '../../src/server/backup/salvage-report.js';
 import type { SalvagedLog } from '../../src/storage/wal/salvage.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
@@ -29,7 +29,7 @@ test('entries after a gap in the log are not applied, and their keys are listed'
       .map(({ index }) => index),
   ).toEqual([5, 6]);
   const report = new SalvageReport();
-  reportUnapplied(log, 6, report);
+  reportUnappliedEntries(log, 6, report);
   expect(report.findings).toMatchObject([
     { kind: 'lost', text: expect.stringContaining('7 to 8, of which 1 are unreadable') as string },
     { kind: 'uncertain', key: 'k8' },
@@ -39,7 +39,7 @@ test('entries after a gap in the log are not applied, and their keys are listed'
 test('a backup is complete only if the end of the log is readable', () => {
   const isComplete = [true, false].map((hasEnd) => {
     const report = new SalvageReport();
-    reportUnapplied(logOf([4, 5], hasEnd), 5, report);
+    reportUnappliedEntries(logOf([4, 5], hasEnd), 5, report);
     return report.summary === undefined;
   });
   expect(isComplete).toEqual([true, false]);

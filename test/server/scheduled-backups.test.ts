@@ -60,11 +60,11 @@ describe('encrypted backups', async () => {
     const path = mkdtempSync(join(root, 'd'));
     const { backups, save } = directoryAt(path, { recipients });
     const plain = await directoryAt(path).save(1_000);
-    expect(await backups.newest(9_000, step)).toBeUndefined();
+    expect(await backups.findNewest(9_000, step)).toBeUndefined();
     await directoryAt(path, { recipients, clusterId: `${header.clusterId.slice(0, -1)}0` }).save(1_500);
     const [oldest, good, bad] = [await save(2_000), await save(3_000), await save(4_000)];
     truncateSync(bad.file, readFileSync(bad.file).length - 1);
-    expect(await backups.newest(9_000, step)).toMatchObject({ file: good.file, header: { savedMs: 3_000 } });
+    expect(await backups.findNewest(9_000, step)).toMatchObject({ file: good.file, header: { savedMs: 3_000 } });
     const newest = await save(5_000);
     const before = readdirSync(path).map((name) => join(path, name));
     await backups.prune(newest, 2, step);
@@ -100,7 +100,7 @@ describe('the directory', () => {
     await expect(backups.save(withoutKeys, step)).rejects.toThrow('content hash');
     expect(readdirSync(path)).toEqual([basename(good.file), basename(bad.file)]);
     writeFileSync(bad.file, readFileSync(bad.file).subarray(0, -1));
-    expect((await backups.newest(5_000, step))?.file).toBe(good.file);
+    expect((await backups.findNewest(5_000, step))?.file).toBe(good.file);
   });
 
   test('retention does not count a backup that cannot be restored', async () => {
@@ -143,11 +143,11 @@ describe('the scheduler', () => {
       report: ({ kind }) => void calls.push(kind),
       schedule: { directory: '/backups', intervalMs: 100_000, keep: 2 },
       directory: () => ({
-        newest: () => Promise.resolve(foundMs === undefined ? undefined : storedAt(foundMs)),
+        findNewest: () => Promise.resolve(foundMs === undefined ? undefined : storedAt(foundMs)),
         save: () => disk.save(),
         prune: () => disk.prune(),
       }),
-      source: (signal) => {
+      openBackupStream: (signal) => {
         signals.push(signal);
         return Readable.from([]);
       },

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { kvLimits } from '../../src/kv/commands.js';
-import { connectionSessionsMax, SessionLimiter } from '../../src/server/api/session-limiter.js';
+import { sessionsPerConnectionMax, SessionLimiter } from '../../src/server/api/session-limiter.js';
 import type { ClientCommand } from '../../src/kv/commands.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { command, put } from '../kv/helpers.js';
@@ -12,7 +12,7 @@ import { VirtualTime } from './snapshot-world.js';
 
 function world() {
   const time = new VirtualTime();
-  const openings = new SessionLimiter({ clock: time.clock, addressPercent: 25 });
+  const openings = new SessionLimiter({ clock: time.clock, addressSharePercent: 25 });
   let drawn = 0;
   const open = (tries: number, caller: FakeCaller): number => {
     let opened = 0;
@@ -34,10 +34,10 @@ describe('sessions', () => {
   test('are limited per connection, and the limit resets after the session TTL', () => {
     const { time, open, callerOf } = world();
     const caller = callerOf('');
-    expect(open(9_999, caller)).toBe(connectionSessionsMax);
+    expect(open(9_999, caller)).toBe(sessionsPerConnectionMax);
     expect(open(1, callerOf(''))).toBe(1);
     time.run(kvLimits.sessionTtlMs);
-    expect(open(9_999, caller)).toBe(connectionSessionsMax);
+    expect(open(9_999, caller)).toBe(sessionsPerConnectionMax);
   });
 
   test('are limited per address, without affecting other addresses', () => {
@@ -69,7 +69,7 @@ describe('sessions', () => {
     // Retries are not counted either.
     for (let count = 0; count < 1_000; count++) write(1);
     expect(caller.responses).toEqual([]);
-    for (let session = 1; session <= connectionSessionsMax; session++) write(1, session);
+    for (let session = 1; session <= sessionsPerConnectionMax; session++) write(1, session);
     expect(caller.responses).toMatchObject([{ kind: 'error', requestId, code: 'OVERLOADED', outcome: 'none' }]);
   });
 });

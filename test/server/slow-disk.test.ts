@@ -2,12 +2,12 @@
 // on a fast store. The store counts the reads that would have blocked the event loop.
 
 import { describe, expect, test, vi } from 'vitest';
-import { defined } from '../../src/base/assert.js';
+import { assertDefined } from '../../src/base/assert.js';
 import type { ClientCommand, ClientOperation, Command, CommandResult, TransactionStep } from '../../src/kv/commands.js';
 import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { PinnedView } from '../../src/kv/pinned-view.js';
 import { subRevisionMax } from '../../src/kv/records/schema.js';
-import { CurrentVersions } from '../../src/kv/snapshot/current-versions.js';
+import { CurrentVersionFilter } from '../../src/kv/snapshot/current-versions.js';
 import { queuedDiskGetsMax, queuedDiskGetsPerCallerMax } from '../../src/server/api/disk-gets.js';
 import { Applier } from '../../src/server/replica/applier.js';
 import type { GetRequest } from '../../src/wire/clients/requests.js';
@@ -51,7 +51,7 @@ describe('reads on a slow store', () => {
       world.reads.submit(caller, { kind: 'range', requestId: 32, ...request, ...span, revision: 3 });
       const conflicting = command(put('a', 'v', ifRevision(99)), 22) as ClientCommand;
       world.requests.respondToWrite(
-        { caller, requestId: 33, bytes: new Uint8Array(0), command: conflicting },
+        { caller, requestId: 33, encodedCommand: new Uint8Array(0), command: conflicting },
         { code: 'CONFLICT', revision: 12, count: 0 },
       );
       world.ticks(30);
@@ -82,13 +82,13 @@ describe('reads on a slow store', () => {
     world.time.run(0);
     const times = { clusterTimeMs: 0, wallTimeMs: 0 };
     machine.applyEntry({ index: 22, term: 1, times, commands: [command(put('a', 'new'), 22)] });
-    store.writeBatch(machine.freeze() ?? [], () => machine.flushCompleted());
+    store.writeBatch(machine.freeze() ?? [], () => machine.onFlushCompleted());
     // The batch completes before the fetch, which has read the old head.
     while (store.waiting > 1) store.step(1);
     expect(machine.durableAppliedIndex).toBe(22);
     world.tick();
     expect(valuesOf(caller)).toEqual(['new']);
-    expect(machine.pinnedMemtables).toBe(0);
+    expect(machine.pinnedMemtableCount).toBe(0);
     expect(text(machine.get('a'))).toBe('new');
   });
 
@@ -107,7 +107,7 @@ describe('reads on a slow store', () => {
     for (let id = 0; id < 1_000; id++) world.reads.submit(caller, get(id, `key ${id}`));
     world.time.run(600);
     expect(world.store.waiting).toBeLessThanOrEqual(16);
-    expect(world.reads.pendingReads).toBe(0);
+    expect(world.reads.pendingReadCount).toBe(0);
     expect(new Set(valuesOf(caller))).toEqual(new Set(['UNAVAILABLE']));
     world.ticks(5);
     expect(caller.responses).toHaveLength(1_000);
@@ -135,7 +135,7 @@ describe('reads on a slow store', () => {
     while (other.responses.length === 0 && world.store.waiting > 0) world.store.step();
     expect(valuesOf(other)).toEqual(['20']);
     expect(busy.responses.length).toBeLessThan(queuedDiskGetsPerCallerMax / 2);
-    for (let tick = 0; tick < count && world.reads.pendingReads > 0; tick++) world.tick();
+    for (let tick = 0; tick < count && world.reads.pendingReadCount > 0; tick++) world.tick();
     expect(valuesOf(busy)).toEqual(new Array(count).fill(undefined));
   });
 
@@ -189,7 +189,7 @@ describe('applying on a slow store', () => {
       {
         env: time,
         config: { sliceMs: 2 },
-        software: currentFormatSupport,
+        formatSupport: currentFormatSupport,
         stateMachine: machine,
         store,
         fail: (error) => expect.unreachable(error.message),
@@ -203,7 +203,7 @@ describe('applying on a slow store', () => {
           },
         },
         isStoreBehind: isFlushDue,
-        applied: (_index, _term, each) => results.push(...each),
+        onEntryApplied: (_index, _term, each) => results.push(...each),
         onSliceApplied: () => void (stats.slicesBetweenEntries += applier.isMidEntry ? 0 : 1),
       },
     );
@@ -216,15 +216,15 @@ describe('applying on a slow store', () => {
       if (store.waiting > 0) stats.fetchRounds++;
       for (let left = store.waiting; left > 0; left--) store.step();
       if (!isFlushDue()) continue;
-      store.writeBatch(machine.freeze() ?? [], () => machine.flushCompleted());
+      store.writeBatch(machine.freeze() ?? [], () => machine.onFlushCompleted());
       store.drain();
-      stats.pinnedMax = Math.max(stats.pinnedMax, machine.pinnedMemtables);
+      stats.pinnedMax = Math.max(stats.pinnedMax, machine.pinnedMemtableCount);
       applier.resume();
     }
     const blockedReads = store.blockedReadCount;
-    store.writeBatch(machine.freeze() ?? [], () => machine.flushCompleted());
+    store.writeBatch(machine.freeze() ?? [], () => machine.onFlushCompleted());
     store.drain();
-    expect(machine.pinnedMemtables).toBe(0);
+    expect(machine.pinnedMemtableCount).toBe(0);
     const fetchedRecords = fetchMany.mock.calls.flatMap(([storeKeys]) => storeKeys).length;
     return { outcome: { results, stateHash: machine.stateHash }, blockedReads, fetchedRecords, ...stats };
   }
@@ -307,7 +307,7 @@ describe('previous values for watchers on a slow store', () => {
     const [version] = bench.machine.recentRevisions(2)?.versions ?? [];
     bench.write();
     bench.store.slowDatabases = 'history';
-    bench.machine.previousRecord(defined(version, 'the change'));
+    bench.machine.previousRecord(assertDefined(version, 'the change'));
     bench.store.blockedReadCount = 0;
     return bench;
   }
@@ -345,7 +345,7 @@ test('a backup of the current versions fetches the heads that it then reads sync
   const { store } = bench;
   store.slowDatabases = 'main';
   const [fetchMany, done] = [vi.spyOn(store, 'fetchMany'), vi.fn()];
-  new CurrentVersions(new PinnedView(store, []), 1).select(versions, done);
+  new CurrentVersionFilter(new PinnedView(store, []), 1).select(versions, done);
   expect(fetchMany.mock.calls.flatMap(([keys]) => keys)).toEqual(['L/a']);
   expect(done).not.toHaveBeenCalled();
   store.drain();

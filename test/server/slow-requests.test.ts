@@ -2,15 +2,15 @@
 
 import { expect, test } from 'vitest';
 import { anonymousPrincipal } from '../../src/server/api/caller.js';
-import type { Batch } from '../../src/server/api/proposals.js';
+import type { ProposalBatch } from '../../src/server/api/proposals.js';
 import { SlowRequests, type ReadIndexTimes, type TimedRead } from '../../src/server/api/slow-requests.js';
 import type { NodeEvent } from '../../src/server/events.js';
 
 const caller = { principal: anonymousPrincipal };
 
-function batchOf(count: number): Batch {
+function batchOf(count: number): ProposalBatch {
   const write = { caller, command: { operation: { kind: 'put', key: 'a-key', value: 'a-value' } } };
-  return { payload: new Uint8Array(40), writes: new Array(count).fill(write) } as unknown as Batch;
+  return { payload: new Uint8Array(40), writes: new Array(count).fill(write) } as unknown as ProposalBatch;
 }
 
 /** `at(time)` sets the clock and returns the log. */
@@ -27,22 +27,22 @@ test.each([
   [100, 1],
 ])('a write of %i ms is reported %i times', (totalMs, count) => {
   const { at, events } = setUp();
-  at(0).writeQueued(20);
-  at(0).proposed([batchOf(1)], 7);
-  at(totalMs).applied(7);
+  at(0).onWriteQueued(20);
+  at(0).onProposed([batchOf(1)], 7);
+  at(totalMs).onEntryApplied(7);
   expect(events).toHaveLength(count);
 });
 
 test('the oldest write of an entry is split into phases, without its key or value', () => {
   const { at, events } = setUp();
-  at(1_000).writeQueued(20);
-  at(1_005).writeQueued(20);
-  at(1_010).proposed([batchOf(2)], 7);
-  at(1_030).synced();
-  at(1_040).committed(6);
-  at(1_041).applied(6);
-  at(1_070).committed(7);
-  at(1_150).applied(7);
+  at(1_000).onWriteQueued(20);
+  at(1_005).onWriteQueued(20);
+  at(1_010).onProposed([batchOf(2)], 7);
+  at(1_030).onLogSynced();
+  at(1_040).onCommitted(6);
+  at(1_041).onEntryApplied(6);
+  at(1_070).onCommitted(7);
+  at(1_150).onEntryApplied(7);
   const phases = { totalMs: 150, queueMs: 10, fsyncMs: 20, replicationMs: 40, applyMs: 80, lastSyncMs: 20 };
   const what = { operation: 'put', principal: 'anonymous', outcome: 'applied', writes: 2, bytes: 40 };
   expect(events).toEqual([{ kind: 'slowWrite', ...what, ...phases }]);
@@ -50,27 +50,27 @@ test('the oldest write of an entry is split into phases, without its key or valu
 
 test('a slow leader disk that followers overtake shows in the queue time and the last sync', () => {
   const { at, events } = setUp();
-  at(0).writeQueued(20);
-  at(0).proposed([batchOf(1)], 1);
-  at(2).committed(1);
-  at(3).applied(1);
-  at(4).writeQueued(20);
-  at(300).synced();
-  at(300).proposed([batchOf(1)], 2);
-  at(302).committed(2);
-  at(303).applied(2);
+  at(0).onWriteQueued(20);
+  at(0).onProposed([batchOf(1)], 1);
+  at(2).onCommitted(1);
+  at(3).onEntryApplied(1);
+  at(4).onWriteQueued(20);
+  at(300).onLogSynced();
+  at(300).onProposed([batchOf(1)], 2);
+  at(302).onCommitted(2);
+  at(303).onEntryApplied(2);
   expect(events).toMatchObject([{ queueMs: 296, fsyncMs: 2, replicationMs: 0, applyMs: 1, lastSyncMs: 300 }]);
 });
 
 test('each part of a backlog has its own arrival time, also after a rejected proposal', () => {
   const { at, events } = setUp();
-  for (const timeMs of [0, 50, 120]) at(timeMs).writeQueued(1_000_000);
-  at(200).proposed([batchOf(1)], undefined);
-  at(400).proposed([batchOf(1), batchOf(1)], 1);
-  at(410).committed(1);
-  at(430).committed(2);
-  at(430).applied(1);
-  at(430).applied(2);
+  for (const timeMs of [0, 50, 120]) at(timeMs).onWriteQueued(1_000_000);
+  at(200).onProposed([batchOf(1)], undefined);
+  at(400).onProposed([batchOf(1), batchOf(1)], 1);
+  at(410).onCommitted(1);
+  at(430).onCommitted(2);
+  at(430).onEntryApplied(1);
+  at(430).onEntryApplied(2);
   expect(events).toMatchObject([
     { queueMs: 350, applyMs: 20 },
     { queueMs: 280, applyMs: 0 },
@@ -79,19 +79,19 @@ test('each part of a backlog has its own arrival time, also after a rejected pro
 
 test('writes that fail with the leadership are reported once, and do not affect later ones', () => {
   const { at, events } = setUp();
-  at(0).writeQueued(20);
-  at(0).proposed([batchOf(1)], 1);
-  at(5).synced();
-  at(6).writeQueued(20);
-  at(2_000).writesDropped();
-  at(9_000).writeQueued(20);
-  at(9_000).proposed([batchOf(1)], 1);
-  at(9_001).applied(1);
+  at(0).onWriteQueued(20);
+  at(0).onProposed([batchOf(1)], 1);
+  at(5).onLogSynced();
+  at(6).onWriteQueued(20);
+  at(2_000).onWritesDropped();
+  at(9_000).onWriteQueued(20);
+  at(9_000).onProposed([batchOf(1)], 1);
+  at(9_001).onEntryApplied(1);
   expect(events).toMatchObject([{ outcome: 'unknown', fsyncMs: 5, replicationMs: 1_995, applyMs: 0 }]);
 });
 
-function readOf(kind: string, times?: ReadIndexTimes): TimedRead {
-  return { caller, frame: { kind, timeoutMs: 5_000 }, deadlineMs: 5_000, times };
+function readOf(kind: string, readIndexTimes?: ReadIndexTimes): TimedRead {
+  return { caller, frame: { kind, timeoutMs: 5_000 }, deadlineMs: 5_000, readIndexTimes };
 }
 
 test.each([
@@ -101,8 +101,8 @@ test.each([
   ['serializable', undefined, [0, 0, 0, 200]],
 ])('a read that was %s is split into phases', (_name, times, [queueMs, replicationMs, applyMs, executeMs]) => {
   const { at, events } = setUp();
-  at(99).readFinished(readOf('range', times), false);
-  at(200).readFinished(readOf('range', times), false);
+  at(99).onReadFinished(readOf('range', times), false);
+  at(200).onReadFinished(readOf('range', times), false);
   const phases = { totalMs: 200, queueMs, replicationMs, applyMs, executeMs };
   expect(events).toEqual([{ kind: 'slowRead', operation: 'range', principal: 'anonymous', ...phases }]);
 });
@@ -110,13 +110,13 @@ test.each([
 test('the clock is read per entry and per round, not per request', () => {
   const { at, clockReads } = setUp();
   const log = at(0);
-  for (let count = 0; count < 60; count++) log.writeQueued(300);
-  log.proposed([batchOf(60)], 1);
-  log.synced();
-  log.committed(1);
-  log.applied(1);
+  for (let count = 0; count < 60; count++) log.onWriteQueued(300);
+  log.onProposed([batchOf(60)], 1);
+  log.onLogSynced();
+  log.onCommitted(1);
+  log.onEntryApplied(1);
   expect(clockReads()).toBe(5);
   const read = readOf('get', { startedMs: 0, confirmedMs: 0, appliedMs: 0 });
-  for (let count = 0; count < 60; count++) log.readFinished(read, true);
+  for (let count = 0; count < 60; count++) log.onReadFinished(read, true);
   expect(clockReads()).toBe(6);
 });

@@ -118,7 +118,7 @@ test('a transfer goes through offer, cursor, chunks and staged', () => {
   fixture.sendAll();
   expect(fixture.take()).toEqual(['written 1', 'written 2', 'staged 3']);
   fixture.expectStaged();
-  expect(fixture.target.receiver.bytesHeld).toBe(0);
+  expect(fixture.target.receiver.bufferedBytes).toBe(0);
 });
 
 test('a bounded number of chunks is acknowledged on arrival, and the last one once all are durable', () => {
@@ -131,7 +131,7 @@ test('a bounded number of chunks is acknowledged on arrival, and the last one on
   const sequences = (first: number, last: number): string[] =>
     Array.from({ length: last - first + 1 }, (_, i) => `written ${first + i}`);
   expect(fixture.take()).toEqual(sequences(1, 8));
-  expect(fixture.target.receiver.bytesHeld).toBeGreaterThan(1_000);
+  expect(fixture.target.receiver.bufferedBytes).toBeGreaterThan(1_000);
   expect(fixture.target.stores.batches).toBe(batches);
   fixture.run(20);
   // The first chunk was being written when the others arrived.
@@ -453,7 +453,7 @@ describe('an unused staging store is removed', () => {
     fixture.begin();
     fixture.chunk('history', fixture.history().slice(0, 5));
     fixture.run(20);
-    fixture.target.receiver.linkDown('n1');
+    fixture.target.receiver.onLinkDown('n1');
     fixture.run(minuteMs);
     expect(fixture.target.stores.removed).toEqual([]);
     fixture.target.isNeeded = false;

@@ -75,7 +75,7 @@ describe('the window', () => {
     fixture.respond('n2', 1, 'written');
     fixture.run(100);
     expect(fixture.chunks()).toEqual([1, 2, 3]);
-    expect(fixture.source.sender.bytesHeld).toBeLessThan(20_000);
+    expect(fixture.source.sender.bufferedBytes).toBeLessThan(20_000);
   });
 
   test('nearly half of the time is left to concurrent writes', () => {
@@ -146,7 +146,7 @@ describe('a transfer fails', () => {
       expect(fixture.source.ended).toEqual([{ peer: 'n2', installed: false }]);
       expect(fixture.source.lines.join()).toMatch(/no progress for 10000 ms/);
       expect(fixture.source.sender.pinnedIndex).toBeUndefined();
-      expect(fixture.source.sender.bytesHeld).toBe(0);
+      expect(fixture.source.sender.bufferedBytes).toBe(0);
     }
   });
 
@@ -166,9 +166,9 @@ describe('a transfer fails', () => {
     const fixture = new Fixture();
     fixture.source.sender.start('n2');
     fixture.run(10);
-    fixture.source.sender.linkDown('n3');
+    fixture.source.sender.onLinkDown('n3');
     expect(fixture.source.ended).toEqual([]);
-    fixture.source.sender.linkDown('n2');
+    fixture.source.sender.onLinkDown('n2');
     expect(fixture.source.ended).toEqual([{ peer: 'n2', installed: false }]);
     fixture.run(20_000);
     expect(fixture.source.ended).toHaveLength(1);
@@ -193,7 +193,7 @@ describe('a transfer fails', () => {
     expect(fixture.source.lines.filter((line) => line.includes('sending a snapshot to node n2'))).toHaveLength(1);
     // The link goes down during the backoff, so there is nothing to wait for.
     fixture.respond('n2', 0, 'refused');
-    fixture.source.sender.linkDown('n2');
+    fixture.source.sender.onLinkDown('n2');
     expect(fixture.source.ended).toHaveLength(2);
     fixture.run(5_000);
     expect(fixture.source.ended).toHaveLength(2);
@@ -307,7 +307,7 @@ describe('scheduling', () => {
     for (const peer of peers) fixture.source.sender.start(peer);
     fixture.run(10);
     expect(peers.map((peer) => fixture.offersTo(peer))).toEqual([1, 1, 0, 0]);
-    fixture.source.sender.linkDown('n3');
+    fixture.source.sender.onLinkDown('n3');
     fixture.run(10);
     expect(peers.map((peer) => fixture.offersTo(peer))).toEqual([1, 1, 1, 0]);
     fixture.finish('n2');
@@ -345,7 +345,7 @@ describe('the log is pinned', () => {
     expect(fixture.source.sender.pinnedIndex).toBe(30);
     fixture.finish('n2');
     expect(fixture.source.sender.pinnedIndex).toBe(30);
-    fixture.source.sender.linkDown('n3');
+    fixture.source.sender.onLinkDown('n3');
     fixture.source.matchIndex = 29;
     expect(fixture.source.sender.pinnedIndex).toBe(30);
     fixture.source.matchIndex = 30;
@@ -357,9 +357,9 @@ describe('the log is pinned', () => {
     fixture.source.sender.start('n2');
     fixture.run(10);
     fixture.finish('n2');
-    fixture.source.sender.linkDown('n2');
+    fixture.source.sender.onLinkDown('n2');
     expect(fixture.source.sender.pinnedIndex).toBe(30);
-    fixture.source.sender.peerReset('n2');
+    fixture.source.sender.onPeerReset('n2');
     expect(fixture.source.sender.pinnedIndex).toBeUndefined();
   });
 
@@ -431,7 +431,7 @@ describe('invalid responses end the transfer with PROTOCOL', () => {
     fixture.run(50);
     expect(() => act(fixture)).toThrow(/node n2 sent an invalid snapshot response/);
     expect(fixture.source.ended).toEqual([{ peer: 'n2', installed: false }]);
-    expect(fixture.source.sender.bytesHeld).toBe(0);
+    expect(fixture.source.sender.bufferedBytes).toBe(0);
   });
 
   test('a cursor before the offer belongs to no transfer', () => {

@@ -4,7 +4,7 @@
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { defined } from '../../src/base/assert.js';
+import { assertDefined } from '../../src/base/assert.js';
 import { appliedKey, decodeApplied, encodeApplied, parseHistoryKey } from '../../src/kv/records/schema.js';
 import { hashRecord } from '../../src/kv/state-hash.js';
 import { decodeVersion, encodeVersion } from '../../src/kv/records/version-record.js';
@@ -40,7 +40,7 @@ function keepSending(world: World, from: () => Machine, to: Machine): void {
 
 function expectStaged(world: World, receiver: Machine): void {
   expect(world.time.run(runLimitMs, () => receiver.staged.length > 0)).toBe(true);
-  const { storeName, index, term } = defined(receiver.staged[0], 'the staged snapshot');
+  const { storeName, index, term } = assertDefined(receiver.staged[0], 'the staged snapshot');
   expect(term).toBe(3);
   expect(receiver.stores.dump(storeName)).toEqual(dump(world.states.get(index) ?? []));
   expect(receiver.lines.filter((line) => line.startsWith('error'))).toEqual([]);
@@ -77,8 +77,8 @@ test('neither side holds more than its window', () => {
   let sending = 0;
   let receiving = 0;
   const isStaged = world.time.run(runLimitMs, () => {
-    sending = Math.max(sending, source.sender.bytesHeld);
-    receiving = Math.max(receiving, target.receiver.bytesHeld);
+    sending = Math.max(sending, source.sender.bufferedBytes);
+    receiving = Math.max(receiving, target.receiver.bufferedBytes);
     return target.staged.length > 0;
   });
   expect(isStaged).toBe(true);
@@ -280,7 +280,7 @@ test('a transfer finishes even if writes outpace it', () => {
 /** Flips one bit of a chunk: in a value, a key or the hash. */
 function flipped(chunk: SnapshotChunk, where: number): SnapshotChunk {
   const [first, ...rest] = chunk.records;
-  const { key, value } = defined(first, 'a record');
+  const { key, value } = assertDefined(first, 'a record');
   if (where === 0) {
     const changed = Uint8Array.from(value);
     changed[value.length >> 1] = (changed[value.length >> 1] ?? 0) ^ 1;
@@ -340,7 +340,7 @@ describe('a corrupt chunk', () => {
     const before = source.sender.bytesSent;
     source.sender.start('n2');
     expect(world.time.run(runLimitMs, () => receiver.staged.length > 0)).toBe(true);
-    const { storeName, index } = defined(receiver.staged[0], 'the staged snapshot');
+    const { storeName, index } = assertDefined(receiver.staged[0], 'the staged snapshot');
     expect(receiver.stores.dump(storeName)).toEqual(dump(world.states.get(index) ?? []));
     expect(source.sender.bytesSent - before).toBeGreaterThan(11_000);
     return receiver;

@@ -3,11 +3,11 @@
 // only when the test applies entries.
 
 import { KvorumError } from '../../src/base/errors.js';
-import type { Clock, Done, Report, NodeTimers, Timers } from '../../src/base/env.js';
+import type { Clock, DoneCallback, EventReporter, NodeTimers, Timers } from '../../src/base/env.js';
 import type { ClientOperation } from '../../src/kv/commands.js';
 import { currentFormatSupport } from '../../src/kv/format-level.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
-import type { ClosableStore, Stores } from '../../src/kv/store.js';
+import type { ClosableStore, StoreManager } from '../../src/kv/store.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { EventLog } from '../../src/server/observability/event-log.js';
 import { SnapshotReceiver, type StagedSnapshot } from '../../src/server/snapshots/receiver.js';
@@ -65,7 +65,7 @@ export class VirtualTime {
 }
 
 /** The stores of one machine. A crash loses everything that is not durable. */
-export class MemoryStores implements Stores {
+export class MemoryStores implements StoreManager {
   readonly stores = new Map<string, MemoryStore>();
   readonly removed: string[] = [];
   /** The number of durable batches over all stores. */
@@ -98,7 +98,7 @@ export class MemoryStores implements Stores {
     this.later(() => done(undefined, [...this.stores.keys()].sort()));
   }
 
-  remove(name: string, done: Done): void {
+  remove(name: string, done: DoneCallback): void {
     if (this.opened.has(name)) throw new Error(`the store ${name} is open`);
     if (this.stores.delete(name)) this.removed.push(name);
     this.later(() => done(undefined));
@@ -164,7 +164,7 @@ export function dump(snapshot: StoreSnapshot): string[] {
 /** A member's log lines: level and text. */
 export type Lines = string[];
 
-function reportInto(lines: Lines, { clock, timers }: VirtualTime): Report<NodeEvent> {
+function reportInto(lines: Lines, { clock, timers }: VirtualTime): EventReporter<NodeEvent> {
   const write =
     (level: string) =>
     (_fields: unknown, message: string): void =>
@@ -270,14 +270,14 @@ export class Machine {
   }
 
   linkDown(peer: string): void {
-    this.sender.linkDown(peer);
-    this.receiver.linkDown(peer);
+    this.sender.onLinkDown(peer);
+    this.receiver.onLinkDown(peer);
   }
 
   private makeDurable(): void {
     const operations = this.stateMachine.freeze();
     if (operations === undefined) return;
-    this.store.writeBatch(operations, () => this.stateMachine.flushCompleted());
+    this.store.writeBatch(operations, () => this.stateMachine.onFlushCompleted());
   }
 
   private loaded(): StateMachine {
@@ -323,8 +323,8 @@ export class Machine {
       appliedIndex: () => this.stateMachine.appliedIndex,
       matchIndexFor: () => this.matchIndex,
       send,
-      corrupted: (error) => this.damage.push(error),
-      ended: (peer, installed) => this.ended.push({ peer, installed }),
+      onCorruption: (error) => this.damage.push(error),
+      onEnded: (peer, installed) => this.ended.push({ peer, installed }),
     });
   }
 
@@ -333,7 +333,7 @@ export class Machine {
     const { timers, send } = this.process();
     return new SnapshotReceiver({
       stores: this.stores,
-      software: currentFormatSupport,
+      formatSupport: currentFormatSupport,
       clock,
       timers,
       report: reportInto(this.lines, this.world.time),

@@ -11,7 +11,7 @@ function world() {
   const statuses = new StatusRequests({
     status: () => ({ pid: ++made }) as NodeStatus,
     health: () => ({ failuresTolerated: 1 }) as NodeHealth,
-    wake: () => woken++,
+    scheduleFlush: () => woken++,
   });
   return { statuses, made: () => made, woken: () => woken };
 }

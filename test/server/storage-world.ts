@@ -1,7 +1,7 @@
 // A member's data directory in memory, with stores whose operations are durable once they complete.
 
 import { expect } from 'vitest';
-import type { Done } from '../../src/base/env.js';
+import type { DoneCallback } from '../../src/base/env.js';
 import type { ServerEnv } from '../../src/server/events.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
@@ -9,13 +9,13 @@ import { appliedKey, configurationPrefix, encodeApplied } from '../../src/kv/rec
 import { configurationRecord, type AppliedConfiguration } from '../../src/kv/tables/configuration.js';
 import { hashTableRecord } from '../../src/kv/tables/table.js';
 import { currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
-import type { ClosableStore, Stores } from '../../src/kv/store.js';
+import type { ClosableStore, StoreManager } from '../../src/kv/store.js';
 import { openDataDir, type BootOptions } from '../../src/server/lifecycle/data-dir.js';
 import { writeClusterRecord, type ClusterRecord } from '../../src/server/cluster/cluster-record.js';
 import { ClusterSecret } from '../../src/server/peers/secret.js';
 import { defaultNodeConfig } from '../../src/server/config/node-config.js';
 import { openStorage, removeUnusedStores, type OpenedStorage } from '../../src/server/lifecycle/storage.js';
-import { initialCurrentFile, writeCurrent, type CurrentFile } from '../../src/storage/data-dir/current.js';
+import { initialCurrentFile, writeCurrentFile, type CurrentFile } from '../../src/storage/data-dir/current.js';
 import { openDataDirectory } from '../../src/storage/data-dir/identity.js';
 import { createWal } from '../../src/storage/wal/wal.js';
 import type { BootstrapRecord } from '../../src/wire/commands/entry-codec.js';
@@ -23,7 +23,7 @@ import { MemoryStore, type StoreSnapshot } from '../storage/memory-store.js';
 import { World } from '../storage/wal-world.js';
 
 /** In-memory stores whose batches, creations and removals are durable once they complete. */
-export class MemoryStores implements Stores {
+export class MemoryStores implements StoreManager {
   readonly contents = new Map<string, StoreSnapshot>();
   readonly damaged = new Set<string>();
   /** Fails the next open, or the next removal. */
@@ -60,7 +60,7 @@ export class MemoryStores implements Stores {
     this.defer(() => done(undefined, [...this.contents.keys()].sort()));
   }
 
-  remove(name: string, done: Done): void {
+  remove(name: string, done: DoneCallback): void {
     const refused = this.removeError;
     this.removeError = undefined;
     if (refused !== undefined) return this.defer(() => done(refused));
@@ -122,7 +122,7 @@ export class StorageBench {
   static fresh(seed: number, last?: Uint8Array, currentTerm = 4): StorageBench {
     const bench = new StorageBench(new World(seed));
     const { clusterId } = bench.bootstrap;
-    writeCurrent(bench.world.disk, initialCurrentFile);
+    writeCurrentFile(bench.world.disk, initialCurrentFile);
     writeClusterRecord(bench.world.disk, { ...bench.record, hasCurrentFile: true });
     const entries = Array.from({ length: 8 }, (_, i) => {
       const term = i < 5 ? 2 : 3;
@@ -135,13 +135,13 @@ export class StorageBench {
     return bench;
   }
 
-  get options(): BootOptions & { stores: Stores } {
+  get options(): BootOptions & { stores: StoreManager } {
     const { clock, timers, entropy, report, disk } = this.world.options();
     const env = { clock, timers, entropy, report, disk } as unknown as ServerEnv;
     const wal = { segmentBytes: 65_536, quotaBytes: 1e9 };
     const onFailure = (error: Error): void => expect.unreachable(error.message);
     const { software, stores } = this;
-    return { env, nodeId: 'n1', config: { ...defaultNodeConfig, wal }, software, onFailure, stores };
+    return { env, nodeId: 'n1', config: { ...defaultNodeConfig, wal }, formatSupport: software, onFailure, stores };
   }
 
   /** The state that a power cut would leave now. */
@@ -158,7 +158,7 @@ export class StorageBench {
   restart(): { current: CurrentFile; found: OpenedStorage } {
     const directory = openDataDir(this.options);
     let found: OpenedStorage | undefined;
-    removeUnusedStores(this.options.env, this.stores, directory.current, () => {
+    removeUnusedStores(this.options.env, this.stores, directory.currentFile, () => {
       openStorage(this.options, directory, (error, opened) => {
         expect(error).toBeUndefined();
         found = opened;
@@ -166,7 +166,7 @@ export class StorageBench {
     });
     this.world.run();
     if (found === undefined) throw new Error('nothing was opened');
-    return { current: directory.current, found };
+    return { current: directory.currentFile, found };
   }
 
   /** Describes the current store and log, the log's range, and the hard state. */
@@ -174,12 +174,12 @@ export class StorageBench {
     const { current, found } = this.restart();
     const inUse = `${current.store} ${current.log}${current.catchingUp ? ' catching up' : ''}`;
     if (found.kind === 'corrupt') return `${inUse}: damaged ${found.corruption.what}`;
-    const { opened, log } = found;
+    const { openedStore, log } = found;
     if (log === undefined) return `${inUse}: no log`;
-    const { hardState, log: recovered } = log.recovered;
+    const { hardState, log: recovered } = log.recoveredState;
     const { currentTerm, votedFor } = hardState;
     const range = `${recovered.baseIndex}/${recovered.baseTerm}..${recovered.lastIndex}`;
     const promises = `term ${currentTerm} vote ${votedFor}`;
-    return `${inUse}: applied ${opened.stateMachine.appliedIndex}, log ${range}, ${promises}`;
+    return `${inUse}: applied ${openedStore.stateMachine.appliedIndex}, log ${range}, ${promises}`;
   }
 }

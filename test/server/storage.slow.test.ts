@@ -14,7 +14,7 @@ import {
 import { openStore } from '../../src/server/lifecycle/storage.js';
 import { repairStorage } from '../../src/server/lifecycle/repair.js';
 import { writeClusterRecord } from '../../src/server/cluster/cluster-record.js';
-import { initialCurrentFile, readCurrent } from '../../src/storage/data-dir/current.js';
+import { initialCurrentFile, readCurrentFile } from '../../src/storage/data-dir/current.js';
 import { writeCorruptionMarker, type Corruption } from '../../src/storage/data-dir/corruption-marker.js';
 import { isNoSpace } from '../../src/storage/disk/errno.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
@@ -53,7 +53,7 @@ describe('a snapshot install', () => {
   function install(
     bench: StorageBench,
     currentTerm: number,
-    isNeeded: () => boolean,
+    isSnapshotNeeded: () => boolean,
     lastTerm: number | 'never asked' = currentTerm,
     ending = (): void => undefined,
   ): InstallOutcome['kind'] | undefined {
@@ -61,8 +61,8 @@ describe('a snapshot install', () => {
     const promised = { currentTerm, votedFor: 'n3', commitIndex: 5 };
     const host: ReplacedReplica = {
       bootstrap: bench.bootstrap,
-      current: readCurrent(bench.world.disk) ?? initialCurrentFile,
-      isNeeded,
+      currentFile: readCurrentFile(bench.world.disk) ?? initialCurrentFile,
+      isSnapshotNeeded,
       hardState: () => promised,
       end: (done) => {
         if (lastTerm === 'never asked') expect.unreachable('the member was ended');
@@ -137,7 +137,7 @@ describe('a snapshot install', () => {
     // Committed through 5, with entries of term 3 after that.
     const raft = { commitIndex: 5, termAt: (index: number) => (index <= 8 ? 3 : undefined) };
     const { receiver } = new SnapshotInstaller(bench.options, {
-      installTarget: () => ({ current: initialCurrentFile, replica: { raft } }),
+      installTarget: () => ({ currentFile: initialCurrentFile, replica: { raft } }),
       send: (_peer: string, frame: SnapshotFrame) => refused.push(frame),
     } as unknown as InstallHost);
     const offer = { kind: 'snapshotOffer', revision: 30, formatLevel: 1 } as const;
@@ -151,7 +151,7 @@ describe('a snapshot install', () => {
     const responses: SnapshotFrame[] = [];
     const raft = { commitIndex: 20, termAt: () => undefined };
     const { receiver } = new SnapshotInstaller(StorageBench.fresh(1).options, {
-      installTarget: () => ({ current: initialCurrentFile, replica: { raft } }),
+      installTarget: () => ({ currentFile: initialCurrentFile, replica: { raft } }),
       send: (_peer: string, frame: SnapshotFrame) => responses.push(frame),
     } as unknown as InstallHost);
     const offer = { kind: 'snapshotOffer', revision: 30, formatLevel: 1, appliedTerm: 3 } as const;
@@ -199,15 +199,15 @@ it('spare segments left by a crash are removed before the store, which needs spa
 
 /** Returns whether the disk had space for the repair. */
 function rebuild(bench: StorageBench, corruption: Corruption, hasStore: boolean): boolean {
-  const { current } = openDataDir(bench.options);
+  const { currentFile } = openDataDir(bench.options);
   const { bootstrap } = bench;
   let outcome: Error | 'rebuilt' | undefined;
-  const begin = (opened: Parameters<typeof repairStorage>[1]['opened']): void => {
-    repairStorage(bench.options, { bootstrap, current, corruption, opened, termFloor: 7 }, (error) => {
+  const begin = (openedStore: Parameters<typeof repairStorage>[1]['openedStore']): void => {
+    repairStorage(bench.options, { bootstrap, currentFile, corruption, openedStore, termFloor: 7 }, (error) => {
       outcome = error ?? 'rebuilt';
     });
   };
-  if (hasStore) openStore(bench.options, current.store, (_error, opened) => begin(opened));
+  if (hasStore) openStore(bench.options, currentFile.store, (_error, opened) => begin(opened));
   else begin(undefined);
   bench.world.run();
   if (outcome !== 'rebuilt') expect(isNoSpace(outcome)).toBe(true);

@@ -34,9 +34,9 @@ function leaderOf(bench: Bench, quotaBytes = 1_000) {
     config,
     raft,
     stateMachine: bench.machine,
-    software: currentFormatSupport,
+    formatSupport: currentFormatSupport,
     formatLevel: currentFormatSupport.formatLevelMax,
-    wake: () => undefined,
+    scheduleFlush: () => undefined,
     fail: () => undefined,
   };
   const quota = new StoreQuota(context, () => bench.write());
@@ -116,7 +116,7 @@ test('the measured size equals the live data, across restarts and with writes du
     bench.runAll(stored);
     restartAfterOlderRelease(bench);
     bench.runAll(early);
-    bench.machine.measureData(
+    bench.machine.measureDataSize(
       (proceed) => bench.store.fetchMany([], (error) => proceed(error)),
       (error) => expect(error).toBeUndefined(),
     );
@@ -150,7 +150,11 @@ test('the quota warns, then rejects writes that add data, and a delete clears it
   expect([send(del('a')), send(deleteRange('a', undefined))]).toEqual(['proposed', 'proposed']);
   bench.run(del('a'));
   quota.check();
-  expect([events.at(-1), send(put('b', '')), quota.shortage]).toEqual(['storeQuotaCleared', 'proposed', undefined]);
+  expect([events.at(-1), send(put('b', '')), quota.shortageMessage]).toEqual([
+    'storeQuotaCleared',
+    'proposed',
+    undefined,
+  ]);
 });
 
 test('a retry of the applied write that reached the quota is not rejected', () => {

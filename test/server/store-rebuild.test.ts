@@ -6,7 +6,7 @@ import { KvorumError } from '../../src/base/errors.js';
 import { versionKey } from '../../src/kv/records/schema.js';
 import { openDataDir } from '../../src/server/lifecycle/data-dir.js';
 import { openStorage } from '../../src/server/lifecycle/storage.js';
-import { readCurrent } from '../../src/storage/data-dir/current.js';
+import { readCurrentFile } from '../../src/storage/data-dir/current.js';
 import { Bench, del, put } from '../kv/helpers.js';
 import type { MemoryStore, StoreSnapshot } from '../storage/memory-store.js';
 import { StorageBench } from './storage-world.js';
@@ -24,7 +24,7 @@ function history(compacts: boolean): { early: Records; final: Records } {
   bench.runAll([put('c', '2'), put('d', '1'), del('d')]);
   bench.write();
   const { gc } = bench.machine;
-  while (gc.isDue) {
+  while (gc.isCollectionDue) {
     gc.readSlice(() => bench.store.writeBatch(gc.takeDeletions(), () => gc.onBatchWritten()));
     bench.store.drain();
   }
@@ -67,13 +67,13 @@ function benchWith(records: Records): StorageBench {
 
 function expectRebuilt(bench: StorageBench, expected: Records): void {
   expect(bench.restart().found.kind).toBe('open');
-  expect(readCurrent(bench.world.disk)?.store).toBe('db-2');
+  expect(readCurrentFile(bench.world.disk)?.store).toBe('db-2');
   expect([...bench.stores.contents.keys()]).toEqual(['db-2']);
   expect(dump(bench.stores.contents.get('db-2'))).toEqual(dump(sorted(expected)));
 }
 
 function expectUntouched(bench: StorageBench, records: Records): void {
-  expect(readCurrent(bench.world.disk)?.store).toBe('db');
+  expect(readCurrentFile(bench.world.disk)?.store).toBe('db');
   expect([...bench.stores.contents]).toEqual([['db', sorted(records)]]);
 }
 
@@ -124,7 +124,7 @@ test('a rebuild survives a power cut at every step', () => {
   let cuts = 0;
   const cut = (): undefined => {
     const left = upgraded(bench.afterPowerCut(++cuts));
-    inUse.add(readCurrent(left.world.disk)?.store);
+    inUse.add(readCurrentFile(left.world.disk)?.store);
     expectRebuilt(left, states.final);
   };
   bench.world.disk.onChange = cut;

@@ -1,7 +1,7 @@
 // The store writer, which flushes the applied state in batches.
 
 import { describe, expect, it } from 'vitest';
-import type { Done } from '../../src/base/env.js';
+import type { DoneCallback } from '../../src/base/env.js';
 import type { ClientOperation } from '../../src/kv/commands.js';
 import type { OrderedStore } from '../../src/kv/store.js';
 import { StoreWriter, type StoreWriterContext } from '../../src/server/replica/store-writer.js';
@@ -23,13 +23,13 @@ function envOf(timers: (() => void)[]): StoreWriterContext['env'] {
 
 /** A writer whose batches the test completes. */
 function heldWriter(): {
-  batches: Done[];
+  batches: DoneCallback[];
   timers: (() => void)[];
   stateMachine: ReturnType<typeof machineOf>;
   writer: StoreWriter;
   applyNoop: (index: number) => void;
 } {
-  const batches: Done[] = [];
+  const batches: DoneCallback[] = [];
   const timers: (() => void)[] = [];
   const store: OrderedStore = {
     getSync: () => undefined,
@@ -48,7 +48,7 @@ function heldWriter(): {
   );
   const applyNoop = (index: number): void => {
     stateMachine.applyEntry({ index, term: 1, times: undefined, commands: [] });
-    writer.noteApplied();
+    writer.onEntriesApplied();
   };
   return { batches, timers, stateMachine, writer, applyNoop };
 }
@@ -91,7 +91,7 @@ it('stops the node when a batch fails, and treats none of it as durable', () => 
     { mayFreezeMemtable: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
   );
   stateMachine.applyEntry({ index: 1, term: 1, times: undefined, commands: [] });
-  writer.noteApplied();
+  writer.onEntriesApplied();
   timers.shift()?.();
   expect(failures).toEqual([rejection]);
   expect(stateMachine.durableAppliedIndex).toBe(0);
@@ -116,7 +116,7 @@ describe('compacted history', () => {
       const times = { clusterTimeMs: 0, wallTimeMs: 0 };
       stateMachine.applyEntry({ index, term: 1, times, commands: [command(operation, index)] });
     }
-    writer.noteApplied();
+    writer.onEntriesApplied();
   };
   const settle = (): void => {
     while (timers.length > 0 || store.waiting > 0) {
@@ -137,7 +137,7 @@ describe('compacted history', () => {
     writer.runMaintenance();
     settle();
     expect(versions()).toBe(2);
-    expect(stateMachine.gc.isDue).toBe(false);
+    expect(stateMachine.gc.isCollectionDue).toBe(false);
   });
 
   it('waits for the flush in progress, and a drain waits for the removal', () => {

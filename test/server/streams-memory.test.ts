@@ -24,7 +24,7 @@ test('streams opened and closed by a client that does not read do not accumulate
   expect(await survivorsOf(closed)).toBeLessThanOrEqual(40);
   // The open stream has kept its position in the queue.
   world.buffered.set(1, 0);
-  world.clients.drained(1);
+  world.clients.onLinkDrained(1);
   world.ticks();
   expect(world.take(1).filter(({ kind }) => kind === 'streamData')).toMatchObject([{ requestId: 1 }]);
 });

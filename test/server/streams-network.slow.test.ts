@@ -9,7 +9,7 @@ import type { ClientEngine } from '../../src/client/engine/engine.js';
 import type { ClientEnv, ClientNetworkHandler } from '../../src/client/engine/env.js';
 import { World } from '../../src/sim/run/world.js';
 import { faultFreePlan } from '../../src/sim/testing/plan.js';
-import { clientProcess, createClient } from '../../src/sim/world/client.js';
+import { createClientProcess, createClient } from '../../src/sim/world/client.js';
 import { decodeServerFrames } from '../../src/wire/clients/response-codec.js';
 import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import type { ServerFrame, StreamData } from '../../src/wire/clients/responses.js';
@@ -55,8 +55,8 @@ class StreamWorld {
 
   /** A client with the production engine. */
   engine(name: string): ClientEngine {
-    const { scheduler, network, members } = this.world;
-    const endpoints = members.map(({ address }) => address);
+    const { scheduler, network, initialMembers } = this.world;
+    const endpoints = initialMembers.map(({ address }) => address);
     return createClient(scheduler, network, 7, name, 100 + this.clients++, endpoints).engine;
   }
 }
@@ -88,8 +88,8 @@ class RawClient {
       },
       onClosed: () => (this.isClosed = true),
     };
-    this.env = clientProcess(world.scheduler, world.network, 7, name, ordinal, () => handler).env;
-    this.link = this.env.network.open(world.members[0]?.address ?? '');
+    this.env = createClientProcess(world.scheduler, world.network, 7, name, ordinal, () => handler).env;
+    this.link = this.env.network.open(world.initialMembers[0]?.address ?? '');
   }
 
   send(...frames: readonly ClientFrame[]): void {
@@ -239,9 +239,9 @@ describe('the client engine', () => {
       {
         data: (payload) => {
           found.numbers.push(numberOf(payload));
-          handle.consumed(payload.length);
+          handle.markConsumed(payload.length);
         },
-        end: (error) => (found.end = error ?? 'OK'),
+        onEnd: (error) => (found.end = error ?? 'OK'),
       },
     );
     return found;

@@ -110,7 +110,7 @@ describe('a stream', () => {
     const [source] = world.held.sources;
     expect([source?.argument, source?.caller.principal.name]).toEqual(['what', 'anonymous']);
     expect(source?.caller.isGone).toBe(false);
-    world.clients.closed(1);
+    world.clients.onLinkClosed(1);
     expect(source?.caller.isGone).toBe(true);
   });
 
@@ -378,7 +378,7 @@ describe('closing a connection or a stream from the client', () => {
     const [a, b, c, d] = [held(world, 1, 1), held(world, 1, 2), held(world, 2, 1), held(world, 2, 2)];
     for (const source of [a, b, c, d]) source.put(5, 5);
     world.send(2, close(1));
-    world.clients.closed(1);
+    world.clients.onLinkClosed(1);
     expect([a, b, c, d].map(({ closed }) => closed)).toEqual([1, 1, 1, 0]);
     expect(world.streams.count).toBe(1);
     world.ticks();

@@ -145,7 +145,7 @@ describe('ranges', () => {
         }
         for (const key of [...keys, '', 'e']) {
           const found: number[] = [];
-          index.visitAt(key, (who) => found.push(who));
+          index.visitContaining(key, (who) => found.push(who));
           const expected = [...all.values()].filter(
             ({ span: { start, end } }) => key >= start && (end === undefined || key < end),
           );

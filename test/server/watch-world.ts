@@ -43,7 +43,7 @@ export class WatchWorld {
       sliceMs: 2,
       readBarrierIntervalMs: 1_000,
       waitingBytesMax,
-      reserve: () => this.hasMemory,
+      reserveBytes: () => this.hasMemory,
       seed: 1,
       awaitReadBarrier: (reached) => {
         let isWanted = true;
@@ -55,7 +55,7 @@ export class WatchWorld {
         };
       },
       report: () => undefined,
-      corrupted: (error) => {
+      onCorruption: (error) => {
         throw error;
       },
     });
@@ -86,7 +86,7 @@ export class WatchWorld {
   flush(): void {
     this.bench.write();
     const { gc } = this.bench.machine;
-    while (gc.isDue) {
+    while (gc.isCollectionDue) {
       gc.readSlice((error) => {
         if (error !== undefined) throw error;
       });

@@ -85,7 +85,7 @@ export class ClientsWorld {
   isWoken = false;
   private readonly nextTick: (() => void)[] = [];
 
-  constructor(limits: Partial<WorldLimits> = {}, request?: ClientConnectionsOptions['request']) {
+  constructor(limits: Partial<WorldLimits> = {}, request?: ClientConnectionsOptions['handleRequest']) {
     const { requestsMax, streamsMax, nodeStreamsMax } = { ...defaultLimits, ...limits };
     this.streams = new Streams({
       topics: { numbers: this.numbers, held: this.held },
@@ -93,7 +93,7 @@ export class ClientsWorld {
       report: (event) => this.events.push(event),
       streamsMax: nodeStreamsMax,
       sliceMs: 2,
-      wake: () => (this.isWoken = true),
+      scheduleFlush: () => (this.isWoken = true),
       defer: (callback) => this.nextTick.push(callback),
     });
     this.clients = new ClientConnections({
@@ -104,12 +104,12 @@ export class ClientsWorld {
       limits: { requestsMax, streamsMax },
       openStream: (caller, frame) => this.streams.open(caller, frame),
       streams: this.streams,
-      drained: () => undefined,
-      forward: () => false,
-      clusterTime: (_caller, done) => done(undefined),
-      hello: () => this.hello ?? 'this node is not part of a formed cluster yet',
-      request: request ?? ((caller, frame) => this.requests.push({ caller, frame })),
-      wake: () => (this.isWoken = true),
+      onDrained: () => undefined,
+      tryForward: () => false,
+      fetchClusterTime: (_caller, done) => done(undefined),
+      serverHello: () => this.hello ?? 'this node is not part of a formed cluster yet',
+      handleRequest: request ?? ((caller, frame) => this.requests.push({ caller, frame })),
+      scheduleFlush: () => (this.isWoken = true),
     });
   }
 
@@ -151,7 +151,7 @@ export class ClientsWorld {
   /** Empties the link's send buffer. */
   drain(link: LinkId): void {
     this.buffered.delete(link);
-    this.clients.drained(link);
+    this.clients.onLinkDrained(link);
   }
 
   /** The frames sent over a link since the last call, without the hello. */
@@ -173,8 +173,8 @@ export class ClientsWorld {
         return true;
       },
       admit: (link) => this.admit(link),
-      identityOf: (link) => this.identities.get(link),
-      originOf: () => ({ address: 'a', isLocal: false }),
+      getIdentity: (link) => this.identities.get(link),
+      getOrigin: () => ({ address: 'a', isLocal: false }),
       bufferedBytes: (link) => this.buffered.get(link) ?? 0,
       pause: (link) => void this.paused.add(link),
       resume: (link) => void this.paused.delete(link),

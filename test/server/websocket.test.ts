@@ -105,7 +105,7 @@ describe('a caller', () => {
     world.send(1, status(1));
     const caller = world.requests[0]?.caller;
     expect(caller?.isGone).toBe(false);
-    world.clients.closed(1);
+    world.clients.onLinkClosed(1);
     expect(caller?.isGone).toBe(true);
     caller?.respond(counted(1));
     expect(world.isWoken).toBe(false);

@@ -6,7 +6,7 @@ import { AttackerChecker } from '../../src/sim/checkers/raft/attacker.js';
 import { Violations } from '../../src/sim/checkers/violations.js';
 import type { Fault } from '../../src/sim/plan/faults.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
-import { forge, forgeries } from '../../src/sim/world/attacker/forgeries.js';
+import { forgeOpeningMessages, forgeryKinds } from '../../src/sim/world/attacker/forgeries.js';
 import { encodeBootstrap } from '../../src/wire/commands/entry-codec.js';
 import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.js';
 import { planWith } from './regressions.js';
@@ -34,17 +34,17 @@ function checkerAfter(talk: (checker: AttackerChecker) => void): string[] {
 }
 
 describe('a node contacted by an attacker', () => {
-  const down: Input = { kind: 'peerDown', now: 0, peer: 'n2' };
+  const down: Input = { kind: 'peerDown', nowMs: 0, peer: 'n2' };
 
   it('may reject it, and handle its own links normally', () => {
     const found = checkerAfter((checker) => {
       checker.onReceived('stranger', 'n1');
-      checker.sentToAttacker('n1', { kind: 'refusal', code: 'noMember', message: 'n9 is not a member' });
-      checker.closed('n1', 'stranger', 'no proof');
-      checker.onRaftStep('n1', { kind: 'timeout', now: 0 });
+      checker.onSentToAttacker('n1', { kind: 'refusal', code: 'noMember', message: 'n9 is not a member' });
+      checker.onLinkClosed('n1', 'stranger', 'no proof');
+      checker.onRaftStep('n1', { kind: 'timeout', nowMs: 0 });
       checker.onRaftStep('n2', down);
       checker.onEventStart();
-      checker.closed('n1', 'n2', 'a link that broke');
+      checker.onLinkClosed('n1', 'n2', 'a link that broke');
       checker.onRaftStep('n1', down);
     });
     expect(found).toEqual([]);
@@ -53,7 +53,7 @@ describe('a node contacted by an attacker', () => {
   it('may accept its rejection while it has no data', () => {
     const found = checkerAfter((checker) => {
       checker.onReceived('stranger', 'empty');
-      checker.closed('empty', 'n2', 'the node has stopped');
+      checker.onLinkClosed('empty', 'n2', 'the node has stopped');
     });
     expect(found).toEqual([]);
   });
@@ -61,7 +61,7 @@ describe('a node contacted by an attacker', () => {
   it('must not let it affect another link or Raft', () => {
     const found = checkerAfter((checker) => {
       checker.onReceived('stranger', 'n1');
-      checker.closed('n1', 'n2', 'replaced');
+      checker.onLinkClosed('n1', 'n2', 'replaced');
       checker.onRaftStep('n1', down);
     });
     expect(found).toEqual([
@@ -73,9 +73,9 @@ describe('a node contacted by an attacker', () => {
   it('must not reveal what only members know', () => {
     const proof = { incarnation: 'a'.repeat(32), formatLevel: 1, currentTerm: 3, catchingUp: false };
     const found = checkerAfter((checker) => {
-      checker.sentToAttacker('n1', { kind: 'refusal', code: 'IDENTITY', message: `this is ${clusterId}` });
-      checker.closed('n1', 'stranger', `no ${'1'.repeat(32)} in term 7`);
-      checker.sentToAttacker('n1', { kind: 'proof', ...proof, proof: new Uint8Array(32) });
+      checker.onSentToAttacker('n1', { kind: 'refusal', code: 'IDENTITY', message: `this is ${clusterId}` });
+      checker.onLinkClosed('n1', 'stranger', `no ${'1'.repeat(32)} in term 7`);
+      checker.onSentToAttacker('n1', { kind: 'proof', ...proof, proof: new Uint8Array(32) });
     });
     expect(found).toEqual([
       expect.stringContaining("the cluster's id"),
@@ -87,9 +87,9 @@ describe('a node contacted by an attacker', () => {
 });
 
 it('every forged frame is a valid peer frame', () => {
-  for (const forgery of forgeries) {
+  for (const forgery of forgeryKinds) {
     for (let firstFrameIndex = 0; firstFrameIndex < 25; firstFrameIndex++) {
-      for (const frames of forge(forgery, { from: 'n1', to: 'n2', term: 9, firstFrameIndex })) {
+      for (const frames of forgeOpeningMessages(forgery, { from: 'n1', to: 'n2', term: 9, firstFrameIndex })) {
         const read = decodePeerFrames(encodePeerFrames(frames));
         expect(read.map(({ kind }) => kind)).toEqual(frames.map(({ kind }) => kind));
       }
@@ -99,7 +99,7 @@ it('every forged frame is a valid peer frame', () => {
 
 it('a cluster is unaffected by an attacker that constantly dials and impersonates its members', () => {
   const visits = Array.from({ length: 400 }, (_, i): Fault => {
-    const says = forgeries[i % forgeries.length] ?? 'refusal';
+    const says = forgeryKinds[i % forgeryKinds.length] ?? 'refusal';
     return { kind: 'visit', atMs: 20 * i, node: i % 3, name: `n${(i % 4) + 1}`, says };
   });
   const fates = { machine: 'kill', unsynced: 'all', entries: 'all', afterEffects: 0 } as const;

@@ -15,7 +15,7 @@ describe('the votes of a new leader', () => {
   const result = (kind: 'requestVoteResult' | 'preVoteResult', term: number, voteGranted: boolean): Input => {
     return {
       kind: 'message',
-      now,
+      nowMs: now,
       message: { kind, from: 'b', to: 'a', term, voteGranted, refusal: undefined },
     };
   };
@@ -46,8 +46,8 @@ describe('the durable index', () => {
     new CheckerFixture()
       .start('a', { term: 2, terms: [1], durable: 1 })
       .start('a', { term: 2, terms: [1, 2], durable })
-      .step('a', { kind: 'timeout', now }, { persist: unit(1), entries: [entry(2, 1)], truncateSuffix: 2 })
-      .step('a', { kind: 'timeout', now }, { persist: unit(2), entries: [entry(2, 2)], truncateSuffix: 2 });
+      .step('a', { kind: 'timeout', nowMs: now }, { walWriteId: unit(1), entries: [entry(2, 1)], truncateSuffix: 2 })
+      .step('a', { kind: 'timeout', nowMs: now }, { walWriteId: unit(2), entries: [entry(2, 2)], truncateSuffix: 2 });
 
   it('covers only completed disk writes', () => {
     expect(replacing(1).persisted('a', 1).ids).toEqual([]);
@@ -64,9 +64,9 @@ describe('the index of a read', () => {
     new CheckerFixture()
       .see('b', { ...committed(commit), role: 'follower' })
       .start('a', committed(1))
-      .step('a', { kind: 'readIndex', requestId: 7, now })
+      .step('a', { kind: 'readIndex', requestId: 7, nowMs: now })
       .see('b', { ...committed(3), role: 'follower' })
-      .step('a', { kind: 'timeout', now }, { reads: [{ requestId: 7, readIndex }] }).ids;
+      .step('a', { kind: 'timeout', nowMs: now }, { confirmedReads: [{ requestId: 7, readIndex }] }).ids;
 
   it('covers everything committed anywhere when the read was requested', () => {
     expect(answered(2, 2)).toEqual([]);
@@ -76,10 +76,10 @@ describe('the index of a read', () => {
 
   it('is discarded when the member restarts or the read fails', () => {
     const bench = new CheckerFixture().see('b', committed(3)).start('a', committed(1));
-    bench.step('a', { kind: 'readIndex', requestId: 7, now }, { readsFailed: [7] });
-    bench.step('a', { kind: 'readIndex', requestId: 8, now }).start('a', committed(1));
+    bench.step('a', { kind: 'readIndex', requestId: 7, nowMs: now }, { failedReadIds: [7] });
+    bench.step('a', { kind: 'readIndex', requestId: 8, nowMs: now }).start('a', committed(1));
     for (const requestId of [7, 8]) {
-      bench.step('a', { kind: 'timeout', now }, { reads: [{ requestId, readIndex: 1 }] });
+      bench.step('a', { kind: 'timeout', nowMs: now }, { confirmedReads: [{ requestId, readIndex: 1 }] });
     }
     expect(bench.ids).toEqual([]);
   });
@@ -87,7 +87,7 @@ describe('the index of a read', () => {
 
 describe('a leader', () => {
   const leader: Fake = { role: 'leader', term: 3, votedFor: 'a' };
-  const timer = (timeMs: number): Input => ({ kind: 'timeout', now: timeMs });
+  const timer = (timeMs: number): Input => ({ kind: 'timeout', nowMs: timeMs });
   const received = (timeMs: number): Input => {
     const result = {
       kind: 'heartbeatResult',
@@ -98,7 +98,7 @@ describe('a leader', () => {
       commitIndex: 0,
       commitTerm: 0,
     } as const;
-    return { kind: 'message', now: timeMs, message: result };
+    return { kind: 'message', nowMs: timeMs, message: result };
   };
   const led = (...inputs: readonly Input[]): string[] => {
     const bench = new CheckerFixture().start('a', leader);
@@ -130,7 +130,7 @@ describe('a leader', () => {
       const bench = new CheckerFixture().start('a', { ...leader, deadlineMs: 20 }).step('a', timer(0));
       for (let i = 1; i <= count; i++) {
         bench.is('a', { ...leader, deadlineMs: 60 * i + 20 });
-        bench.step('a', { kind: 'timeout', isLate: true, now: 60 * i });
+        bench.step('a', { kind: 'timeout', isLate: true, nowMs: 60 * i });
       }
       return bench.ids;
     };
@@ -140,7 +140,7 @@ describe('a leader', () => {
 
   it('cannot count vote requests or responses from earlier terms as contact', () => {
     const requested = { kind: 'requestVote', from: 'b', to: 'a', term: 4, preVote: true } as unknown as Message;
-    expect(led(timer(0), { kind: 'message', now: 200, message: requested }, timer(400))).toHaveLength(1);
+    expect(led(timer(0), { kind: 'message', nowMs: 200, message: requested }, timer(400))).toHaveLength(1);
     const late: Message = {
       kind: 'heartbeatResult',
       from: 'b',
@@ -150,7 +150,7 @@ describe('a leader', () => {
       commitIndex: 0,
       commitTerm: 0,
     };
-    expect(led(timer(0), { kind: 'message', now: 200, message: late }, timer(400))).toHaveLength(1);
+    expect(led(timer(0), { kind: 'message', nowMs: 200, message: late }, timer(400))).toHaveLength(1);
   });
 
   it('gets a new timeout when it is elected again', () => {

@@ -54,25 +54,25 @@ export class CheckerFixture {
 
   /** Observes the node after it has repaired its corrupt disk. */
   seeRepaired(nodeId: string, fake: Fake, incarnation: number): this {
-    this.checkers.repairBegins(nodeId);
+    this.checkers.onRepairStarted(nodeId);
     return this.see(nodeId, fake, incarnation);
   }
 
   send(message: Partial<Message> & { kind: Message['kind']; from: string; to: string; term: number }): this {
-    this.checkers.sent(message as Message);
+    this.checkers.onMessageSent(message as Message);
     return this;
   }
 
   /** Starts a process that supports format levels up to `formatLevelMax`. */
   runs(nodeId: string, formatLevelMax: number): this {
-    this.checkers.formatLevels.processStarted(nodeId, formatLevelMax);
+    this.checkers.formatLevelChecker.onProcessStarted(nodeId, formatLevelMax);
     return this;
   }
 
   /** Starts a replica in this state. Its steps are checked from now on. */
   start(nodeId: string, fake: Fake): this {
     this.views.set(nodeId, viewOf(fake));
-    this.checkers.replicaStarted(nodeId, viewOf(fake));
+    this.checkers.onReplicaStarted(nodeId, viewOf(fake));
     return this;
   }
 
@@ -85,8 +85,8 @@ export class CheckerFixture {
   /** Simulates a step that starts a WAL write with a vote. */
   vote(nodeId: string, sequence: number, currentTerm: number, votedFor: string): this {
     const hardState = { currentTerm, votedFor, commitIndex: 0 };
-    const persist = { term: currentTerm, index: 0, sequence };
-    return this.step(nodeId, { kind: 'timeout', now: 0 }, { hardState, persist });
+    const walWriteId = { term: currentTerm, index: 0, sequence };
+    return this.step(nodeId, { kind: 'timeout', nowMs: 0 }, { hardState, walWriteId });
   }
 
   /** Reports a Raft step. */
@@ -97,7 +97,7 @@ export class CheckerFixture {
   }
 
   persisted(nodeId: string, sequence: number): this {
-    const input = { kind: 'persisted', term: 1, index: 0, sequence, now: 0 } as const;
+    const input = { kind: 'persisted', term: 1, index: 0, sequence, nowMs: 0 } as const;
     return this.step(nodeId, input);
   }
 
@@ -172,9 +172,9 @@ const noOutput: Output = {
   messages: [],
   messagesAfterPersist: [],
   committed: [],
-  readEntries: [],
-  reads: [],
-  readsFailed: [],
-  sendSnapshots: [],
+  entryReadRequests: [],
+  confirmedReads: [],
+  failedReadIds: [],
+  peersNeedingSnapshot: [],
   deadlineMs: 0,
 };

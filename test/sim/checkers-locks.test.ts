@@ -1,11 +1,11 @@
 // The lock rules that the simulator and chaos runs share.
 
 import { expect, test } from 'vitest';
-import { findEarlyLosses, findStaleWrites } from '../../src/sim/checkers/clients/locks.js';
+import { findPrematureLockLosses, findStaleWrites } from '../../src/sim/checkers/clients/locks.js';
 
 test('a lock that is lost before its holder stops relying on it is reported', () => {
   const tenures = [4_500_000, 6e6, Infinity].map((lostAtNs) => ({ validUntilNs: 6e6, lostAtNs }));
-  expect(findEarlyLosses(tenures)).toEqual([{ ...tenures[0], earlyMs: 2 }]);
+  expect(findPrematureLockLosses(tenures)).toEqual([{ ...tenures[0], earlyMs: 2 }]);
 });
 
 test('every write that follows one with a higher token is stale', () => {
@@ -16,8 +16,8 @@ test('every write that follows one with a higher token is stale', () => {
     { revision: 8, token: 2 },
   ];
   expect(findStaleWrites(writes)).toEqual([
-    { revision: 8, token: 2, holder: 5 },
-    { revision: 9, token: 2, holder: 5 },
+    { revision: 8, token: 2, holderToken: 5 },
+    { revision: 9, token: 2, holderToken: 5 },
   ]);
 });
 
@@ -29,7 +29,7 @@ test('with the history of the lock, a write is stale even if no later holder has
   ]);
   expect(findStaleWrites(writes)).toEqual([]);
   expect(findStaleWrites(writes, (revision) => holders.get(revision))).toEqual([
-    { revision: 4, token: 2, holder: undefined },
-    { revision: 6, token: 2, holder: 5 },
+    { revision: 4, token: 2, holderToken: undefined },
+    { revision: 6, token: 2, holderToken: 5 },
   ]);
 });

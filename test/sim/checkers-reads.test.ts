@@ -1,8 +1,8 @@
 // Tests the stale read and leader lease checkers, each with a violation and its valid counterpart.
 
 import { describe, expect, it } from 'vitest';
-import { checkReadLevels } from '../../src/sim/checkers/clients/read-levels.js';
-import { LeaseChecker } from '../../src/sim/checkers/raft/leases.js';
+import { checkReadConsistency } from '../../src/sim/checkers/clients/read-levels.js';
+import { LeaderLeaseChecker } from '../../src/sim/checkers/raft/leases.js';
 import { Violations } from '../../src/sim/checkers/violations.js';
 import type { OperationRecord } from '../../src/sim/history/history.js';
 import type { Consistency } from '../../src/wire/clients/consistency.js';
@@ -29,7 +29,7 @@ function read(
 
 function verify(operations: readonly OperationRecord[], clockStoodMs = 0): string[] {
   const violations = new Violations(() => 0);
-  checkReadLevels(operations, clockStoodMs, violations);
+  checkReadConsistency(operations, clockStoodMs, violations);
   return violations.list.map(({ id }) => id);
 }
 
@@ -56,7 +56,7 @@ describe('a lease read', () => {
   const led = (name: string, currentTerm: number, role = 'leader') => ({ name, raft: { role, currentTerm } });
   const checkLease = (others: readonly ReturnType<typeof led>[], leaseReads: number): string[] => {
     const violations = new Violations(() => 0);
-    new LeaseChecker(violations, () => [led('n1', 3), ...others]).observe(led('n1', 3), leaseReads);
+    new LeaderLeaseChecker(violations, () => [led('n1', 3), ...others]).observe(led('n1', 3), leaseReads);
     return violations.list.map(({ id }) => id);
   };
 

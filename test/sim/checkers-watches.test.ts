@@ -1,24 +1,24 @@
 // Tests the watch checker with correct deliveries, and with one error at a time.
 
 import { describe, expect, it } from 'vitest';
-import type { VersionFact } from '../../src/sim/checkers/clients/timeline.js';
+import type { StoredVersion } from '../../src/sim/checkers/clients/timeline.js';
 import { checkWatches } from '../../src/sim/checkers/clients/watches.js';
 import { Violations } from '../../src/sim/checkers/violations.js';
-import type { OperationRecord, RecordSeen } from '../../src/sim/history/history.js';
+import type { OperationRecord, ObservedRecord } from '../../src/sim/history/history.js';
 import type {
-  BatchSeen,
-  EventSeen,
+  ObservedBatch,
+  ObservedEvent,
   WatchSession,
   WatchObservation,
   WatchRecord,
 } from '../../src/sim/history/watches.js';
 
-function put(revision: number, key: string, version = 1, createRevision = revision): VersionFact {
+function put(revision: number, key: string, version = 1, createRevision = revision): StoredVersion {
   return { revision, key, deleted: false, value: `${key}@${revision}`, createRevision, version };
 }
 
 /** Revision 3 is a transaction. */
-const facts: readonly VersionFact[] = [
+const facts: readonly StoredVersion[] = [
   put(1, 'a'),
   put(2, 'b'),
   put(3, 'a', 2, 1),
@@ -27,11 +27,11 @@ const facts: readonly VersionFact[] = [
   put(5, 'a'),
 ];
 
-function seen({ key, value, revision, createRevision, version }: VersionFact): RecordSeen {
+function seen({ key, value, revision, createRevision, version }: StoredVersion): ObservedRecord {
   return { key, value, modRevision: revision, createRevision, version };
 }
 
-function eventOf(fact: VersionFact): EventSeen {
+function eventOf(fact: StoredVersion): ObservedEvent {
   const { key, revision, deleted } = fact;
   const before = facts.filter((other) => other.key === key && other.revision < revision).at(-1);
   return {
@@ -43,7 +43,7 @@ function eventOf(fact: VersionFact): EventSeen {
 }
 
 /** The changes of one revision, optionally only those at the given positions. */
-function changes(revision: number, subs?: readonly number[]): BatchSeen {
+function changes(revision: number, subs?: readonly number[]): ObservedBatch {
   const events = facts.filter((fact) => fact.revision === revision).map(eventOf);
   const reported = subs === undefined ? events : events.filter((_, sub) => subs.includes(sub));
   const more = subs !== undefined && !subs.includes(events.length - 1);
@@ -51,12 +51,12 @@ function changes(revision: number, subs?: readonly number[]): BatchSeen {
   return { kind: 'changes', revision, events: reported, more, isFirst, reason: undefined };
 }
 
-function entries(revision: number, keys: readonly VersionFact[], fields?: Partial<BatchSeen>): BatchSeen {
+function entries(revision: number, keys: readonly StoredVersion[], fields?: Partial<ObservedBatch>): ObservedBatch {
   const events = keys.map((fact) => ({ ...eventOf(fact), previous: undefined }));
   return { kind: 'resync', revision, events, more: false, isFirst: true, reason: 'compacted', ...fields };
 }
 
-function given(batch: BatchSeen, compactedRevision = 0): WatchObservation {
+function given(batch: ObservedBatch, compactedRevision = 0): WatchObservation {
   return { kind: 'batch', batch, compactedRevision };
 }
 
@@ -64,7 +64,7 @@ const mark = (revision: number): WatchObservation => ({ kind: 'mark', revision }
 const all = [1, 2, 3, 4, 5].map((revision) => given(changes(revision)));
 
 function incarnation(notes: readonly WatchObservation[], fields: Partial<WatchSession> = {}): WatchSession {
-  return { openedUs: 0, position: { revision: 0 }, observations: [...notes], readCount: 0, ...fields };
+  return { openedAtUs: 0, position: { revision: 0 }, observations: [...notes], readBatchCount: 0, ...fields };
 }
 
 function foundIn(sessions: readonly WatchSession[], fields: Partial<WatchRecord> = {}): string[] {
@@ -111,9 +111,9 @@ describe('the checker accepts a correct watch', () => {
   });
 
   it('that resumes in another process from its read position', () => {
-    const first = incarnation(all.slice(0, 3), { readCount: 2 });
+    const first = incarnation(all.slice(0, 3), { readBatchCount: 2 });
     expect(foundIn([first, incarnation(all.slice(2), { position: { revision: 2 } })])).toEqual([]);
-    const inPart = incarnation([...all.slice(0, 2), given(changes(3, [0]))], { readCount: 3 });
+    const inPart = incarnation([...all.slice(0, 2), given(changes(3, [0]))], { readBatchCount: 3 });
     const rest = [given(changes(3, [1])), ...all.slice(3)];
     expect(foundIn([inPart, incarnation(rest, { position: { revision: 3, sub: 0 } })])).toEqual([]);
   });
@@ -133,8 +133,8 @@ describe('the checker reports a watch that', () => {
 
   it('delivers an event that never happened', () => {
     const { events, ...batch } = changes(1);
-    const [first] = events as [EventSeen];
-    const with_ = (event: Partial<EventSeen>): string =>
+    const [first] = events as [ObservedEvent];
+    const with_ = (event: Partial<ObservedEvent>): string =>
       foundAfter([given({ ...batch, events: [{ ...first, ...event }] })]);
     expect(with_({ key: 'z' })).toMatch(/received revision 1, key z, which was never written/);
     expect(with_({ entry: undefined })).toMatch(/as nothing, not a = a@1/);
@@ -173,15 +173,15 @@ describe('the checker reports a watch that', () => {
   });
 
   it('starts before a revision that was known when it was opened', () => {
-    const late = incarnation([{ kind: 'began', revision: 3 }], { position: undefined, openedUs: 3 });
+    const late = incarnation([{ kind: 'began', revision: 3 }], { position: undefined, openedAtUs: 3 });
     expect(foundIn([late], { from: 'now' }).join()).toMatch(
       /starts after revision 3, although revision 4 was acknowledged/,
     );
-    expect(foundIn([{ ...late, openedUs: 1 }], { from: 'now' })).toEqual([]);
+    expect(foundIn([{ ...late, openedAtUs: 1 }], { from: 'now' })).toEqual([]);
   });
 
   it('resumes in another process at the wrong position', () => {
-    const first = incarnation(all.slice(0, 3), { readCount: 2 });
+    const first = incarnation(all.slice(0, 3), { readBatchCount: 2 });
     const found = foundIn([first, incarnation(all.slice(3), { position: { revision: 3 } })]).join();
     expect(found).toMatch(/process 2\).*resumes after revision 3.*next unread event is revision 3, key a/);
   });

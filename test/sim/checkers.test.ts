@@ -4,8 +4,8 @@
 import { describe, expect, it } from 'vitest';
 import type { Message } from '../../src/raft/messages.js';
 import { Violations } from '../../src/sim/checkers/violations.js';
-import { checkBlackBox } from '../../src/sim/checkers/clients/black-box.js';
-import type { VersionFact } from '../../src/sim/checkers/clients/timeline.js';
+import { checkRunLinearizability } from '../../src/sim/checkers/clients/black-box.js';
+import type { StoredVersion } from '../../src/sim/checkers/clients/timeline.js';
 import { checkHistory } from '../../src/sim/checkers/clients/replay.js';
 import type { OperationCall, OperationRecord, OperationResult } from '../../src/sim/history/history.js';
 import { CheckerFixture, type Fake } from './checkers-fixture.js';
@@ -20,7 +20,7 @@ describe('the Raft checkers', () => {
       .see('b', { role: 'leader', term: 2, votedFor: 'b', terms: [1, 1, 2], committed: 3, applied: 3 })
       .see('a', { term: 2, terms: [1, 1, 2], committed: 3 });
     expect(bench.ids).toEqual([]);
-    expect(bench.checkers.elections.electionCount).toBe(2);
+    expect(bench.checkers.electionChecker.electionCount).toBe(2);
   });
 
   it('report two leaders in one term, including the same node after a restart', () => {
@@ -98,7 +98,7 @@ describe('the Raft checkers', () => {
         matchIndex: 2,
       };
       // It crashed in the very event that sent it.
-      if (acknowledged) bench.checkers.sent(stored as Message, true);
+      if (acknowledged) bench.checkers.onMessageSent(stored as Message, true);
       return bench.see('a', { ...leader, durable: ownDurable, committed: 2 }).ids;
     };
     expect(commit(2, follower)).toEqual([]);
@@ -168,7 +168,7 @@ const fact = (
   value: string | undefined,
   created = revision,
   version = 1,
-): VersionFact => ({
+): StoredVersion => ({
   revision,
   key,
   deleted: value === undefined,
@@ -227,7 +227,7 @@ const read = (revision: number, ...records: [key: string, value: string, modRevi
 const get = (key: string): OperationCall => ({ kind: 'get', key });
 const remove = (key: string, condition?: number): OperationCall => ({ kind: 'delete', key, condition });
 
-function verify(facts: readonly VersionFact[], ...operations: OperationRecord[]): string[] {
+function verify(facts: readonly StoredVersion[], ...operations: OperationRecord[]): string[] {
   const violations = new Violations(() => 0);
   checkHistory(operations, facts, violations);
   return violations.list.map(({ id }) => id);
@@ -312,7 +312,7 @@ describe('the black-box checker', () => {
   const range: OperationCall = { kind: 'range', start: '', limit: 10 };
   const opinion = (...operations: OperationRecord[]): string[] => {
     const violations = new Violations(() => 0);
-    checkBlackBox(operations, [fact(1, 'x', 'v1'), fact(2, 'y', 'v2'), fact(3, 'x', undefined)], violations);
+    checkRunLinearizability(operations, [fact(1, 'x', 'v1'), fact(2, 'y', 'v2'), fact(3, 'x', undefined)], violations);
     return violations.list.map(({ id, message }) => `${id} ${message}`);
   };
   const writes = [

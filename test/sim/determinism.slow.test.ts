@@ -61,10 +61,10 @@ describe('checkpoints', () => {
     fakeRun(300_000, 0, 1)(plan, { observer: checkpoints });
     expect(checkpoints.hashes.length).toBeGreaterThanOrEqual(500);
     expect(checkpoints.hashes.length).toBeLessThan(1_024);
-    const { interval, hashes } = checkpoints;
-    expect(Math.floor(300_000 / interval)).toBe(hashes.length);
+    const { eventsPerCheckpoint, hashes } = checkpoints;
+    expect(Math.floor(300_000 / eventsPerCheckpoint)).toBe(hashes.length);
     const again = new RunHashCheckpoints();
-    fakeRun(interval * 2, 0, 1)(plan, { observer: again });
+    fakeRun(eventsPerCheckpoint * 2, 0, 1)(plan, { observer: again });
     expect(hashes[1]).toBe(again.hashes.at(-1));
   });
 });

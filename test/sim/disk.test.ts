@@ -8,14 +8,14 @@ import { KvorumError } from '../../src/base/errors.js';
 import { Scheduler } from '../../src/sim/world/scheduler.js';
 import { VirtualDisk, type DiskCrash } from '../../src/sim/world/disk/disk.js';
 import { sectorBytes, type SurvivingWrites } from '../../src/sim/world/disk/file.js';
-import type { SurvivingEntries } from '../../src/sim/world/disk/directories.js';
+import type { SurvivingDirEntries } from '../../src/sim/world/disk/directories.js';
 import { VirtualStore } from '../../src/sim/world/disk/store.js';
 import type { VirtualProcess } from '../../src/sim/world/machine/process.js';
 import { processOn, runFor } from './world.js';
 
 const times = { writeUsMin: 5, writeUsMean: 50, syncUsMin: 20, syncUsMean: 200 };
 const unsyncedFates: readonly SurvivingWrites[] = ['none', 'prefix', 'subset', 'all'];
-const entryFates: readonly SurvivingEntries[] = ['none', 'prefix', 'subset', 'all'];
+const entryFates: readonly SurvivingDirEntries[] = ['none', 'prefix', 'subset', 'all'];
 
 class DiskFixture {
   readonly scheduler = new Scheduler();
@@ -55,7 +55,7 @@ class DiskFixture {
   }
 }
 
-const power = (unsynced: SurvivingWrites, entries: SurvivingEntries = 'all'): DiskCrash => ({
+const power = (unsynced: SurvivingWrites, entries: SurvivingDirEntries = 'all'): DiskCrash => ({
   kind: 'power',
   unsynced,
   entries,

@@ -128,7 +128,7 @@ describe('the membership checker', () => {
         return { nodeId, instanceId: instance.repeat(32), role, ...where };
       }),
       usedTokens: [{ tokenId: '0'.repeat(16), nodeId: usedBy, expiresMs: 1 }],
-      removed: [],
+      removedIds: [],
     });
   };
   const first = members({ a: 'voter', b: 'voter' });
@@ -191,7 +191,7 @@ it('a wiped machine forgets the configuration of its previous node', () => {
   while (scheduler.nowUs < 2_000_000) scheduler.step(2_000_000);
   machine?.destroy();
   expect(machine?.lastMembership?.configuration.voters).toHaveLength(3);
-  machine?.resetAsFounder({ members: [] });
+  machine?.resetAsInitialMember({ members: [] });
   expect(machine?.lastMembership).toBeUndefined();
 });
 

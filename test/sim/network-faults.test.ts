@@ -7,8 +7,8 @@ import { Prng } from '../../src/base/prng.js';
 import type { NetworkFault, Route } from '../../src/sim/plan/faults.js';
 import { NetworkFaults } from '../../src/sim/run/network-faults.js';
 import {
-  isolate,
-  leaderWithoutClients,
+  isolateNode,
+  isolateLeaderFromClients,
   topologyRoutes,
   uniformSizePartition,
   routesBetween,
@@ -83,7 +83,7 @@ function build() {
   /** Starts a fault that lasts `forMs`. */
   const begin = (forMs: number, fault: (atMs: number, untilMs: number) => NetworkFault): void => {
     const atMs = scheduler.nowUs / 1000;
-    faults.begin(fault(atMs, atMs + forMs));
+    faults.inject(fault(atMs, atMs + forMs));
   };
   return { scheduler, network, a, b, faults, begin };
 }
@@ -142,7 +142,7 @@ describe('routes', () => {
 
   it('that are reset lose messages in flight and are redialed', () => {
     const { scheduler, a, faults } = build();
-    faults.begin({ kind: 'reset', atMs: 0, ways: [back] });
+    faults.inject({ kind: 'reset', atMs: 0, ways: [back] });
     runFor(scheduler, 3_000_000);
     expect(a.messages).toEqual(['dialed', 'closed', 'dialed']);
   });
@@ -213,14 +213,14 @@ describe('topologies', () => {
       expect(degrees(topologyRoutes(random, 'ring', nodes))).toEqual([2, 2, 2, 2, 2]);
       expect(degrees(topologyRoutes(random, 'chain', nodes))).toEqual([1, 1, 2, 2, 2]);
       expect(degrees(topologyRoutes(random, 'bridge', nodes))).toEqual([2, 2, 2, 2, 4]);
-      expect(degrees(isolate('n2', nodes))).toEqual([0, 3, 3, 3, 3]);
+      expect(degrees(isolateNode('n2', nodes))).toEqual([0, 3, 3, 3, 3]);
       const [smallest, ...others] = degrees(uniformSizePartition(random, nodes));
       expect(smallest === 0 ? others : [smallest, ...others]).toEqual(smallest === 0 ? [3, 3, 3, 3] : [1, 1, 2, 2, 2]);
     }
   });
 
   it('leave the leader its followers when only clients are cut off', () => {
-    const ways = leaderWithoutClients(new Prng(3), { nodes, clients: ['c1', 'c2', 'c3', 'c4'] });
+    const ways = isolateLeaderFromClients(new Prng(3), { nodes, clients: ['c1', 'c2', 'c3', 'c4'] });
     expect(ways.length).toBeGreaterThan(0);
     for (const way of ways) expect(way.filter((host) => host === 'leader' || host.startsWith('c'))).toEqual(way);
   });

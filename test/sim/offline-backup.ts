@@ -5,14 +5,14 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { defined } from '../../src/base/assert.js';
+import { assertDefined } from '../../src/base/assert.js';
 import type { BackupHeader } from '../../src/backup/header.js';
 import type { StoreRecord } from '../../src/kv/store.js';
 import { openOfflineBackup } from '../../src/server/backup/offline.js';
 import type { TestCluster } from '../../src/sim/index.js';
 import type { Machine } from '../../src/sim/world/machine/machine.js';
 import type { VirtualDirectories } from '../../src/sim/world/disk/directories.js';
-import { LevelStores } from '../../src/storage/leveldb/stores.js';
+import { LevelStoreManager } from '../../src/storage/leveldb/stores.js';
 
 export interface SavedDirectory {
   readonly file: string;
@@ -24,7 +24,7 @@ export interface SavedDirectory {
 export function saveDirectoryOf(c: TestCluster, node: string): Promise<SavedDirectory> {
   return c.standStill(
     save(
-      defined(
+      assertDefined(
         c.machines.find(({ name }) => name === node),
         node,
       ),
@@ -61,7 +61,7 @@ function layOut(directories: VirtualDirectories, path: string, target: string): 
 }
 
 async function layOutStores(stores: ReadonlyMap<string, readonly StoreRecord[]>, dataDirectory: string): Promise<void> {
-  const made = new LevelStores(dataDirectory);
+  const made = new LevelStoreManager(dataDirectory);
   for (const [name, records] of stores) {
     await new Promise<void>((resolve, reject) => {
       const done = (error: Error | undefined): void => (error === undefined ? resolve() : reject(error));

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import fc from 'fast-check';
 import { Scheduler } from '../../src/sim/world/scheduler.js';
-import { hashFraction, hashUint32, streamIdFor } from '../../src/sim/world/hash-rng.js';
+import { hashFraction, hashUint32, deriveStreamId } from '../../src/sim/world/hash-rng.js';
 import { VirtualProcess } from '../../src/sim/world/machine/process.js';
 import { processOn, runFor } from './world.js';
 
@@ -136,7 +136,7 @@ describe('hash-based random numbers', () => {
       (i: number) => hashFraction(i, 7, 7),
       (i: number) => hashFraction(7, i, 7),
       (i: number) => hashFraction(7, 7, i),
-      (i: number) => hashFraction(7, streamIdFor(`link ${i}`), 0),
+      (i: number) => hashFraction(7, deriveStreamId(`link ${i}`), 0),
     ]) {
       const buckets = new Array<number>(10).fill(0);
       for (let i = 0; i < samples; i++) {

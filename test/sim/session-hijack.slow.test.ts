@@ -81,10 +81,10 @@ describe('a leader whose cluster may not support principals', () => {
     const request = (): unknown => {
       const { services } = leader() as unknown as {
         services: {
-          api: { checkWrite(command: object, caller: object): { readonly code: string } | undefined };
+          requestService: { checkWrite(command: object, caller: object): { readonly code: string } | undefined };
         };
       };
-      return services.api.checkWrite({ session, operation }, caller)?.code;
+      return services.requestService.checkWrite({ session, operation }, caller)?.code;
     };
     while (leader() === undefined) world.step(Infinity);
     expect(isNewest()).toBe(false);

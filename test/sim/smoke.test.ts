@@ -2,7 +2,7 @@
 // Each test has few seeds, because they are slow on a busy machine.
 
 import { describe, expect, it } from 'vitest';
-import { frequentSeedShareMin, missedCoverage } from '../../src/sim/run/coverage.js';
+import { frequentSeedShareMin, findMissedCoverage } from '../../src/sim/run/coverage.js';
 import { planOf } from '../../src/sim/plan/generate.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 import { isFullRun, iterations } from '../iterations.js';
@@ -24,7 +24,7 @@ describe('simulated clusters', () => {
     const sum = (field: 'coverage' | 'seedsWith', mark: string): number =>
       results.reduce((total, result) => total + (result[field][mark] ?? 0), 0);
     // A simulator that stops reaching rare situations proves nothing. The release run checks the rest.
-    expect(missedCoverage(seeds, (mark) => sum('seedsWith', mark), frequentSeedShareMin)).toEqual([]);
+    expect(findMissedCoverage(seeds, (mark) => sum('seedsWith', mark), frequentSeedShareMin)).toEqual([]);
     expect(sum('coverage', 'elections')).toBeGreaterThan(3 * seeds);
     expect(sum('coverage', 'operations')).toBeGreaterThan(200 * seeds);
     expect(sum('coverage', 'failedOperations')).toBeLessThan(0.2 * sum('coverage', 'operations'));

@@ -15,11 +15,11 @@ class Fixture {
 
   constructor() {
     // One for all machines.
-    const context = this.world.machines[0]?.['context'] as { event(from: Machine, event: NodeEvent): void };
-    const { event } = context;
-    context.event = (from, reported) => {
+    const context = this.world.machines[0]?.['context'] as { onNodeEvent(from: Machine, event: NodeEvent): void };
+    const { onNodeEvent } = context;
+    context.onNodeEvent = (from, reported) => {
       this.seen.push({ who: from.name, event: reported });
-      event(from, reported);
+      onNodeEvent(from, reported);
     };
   }
 
@@ -76,7 +76,7 @@ describe('a member with a diverged state', () => {
     expect(fixture.reported('nodeFailed')).toEqual([]);
     expect(wrong.node?.raft?.role).toBe(isLeader ? 'leader' : 'follower');
     let reason: string | undefined;
-    wrong.node?.readiness((description) => (reason = description));
+    wrong.node?.checkReadiness((description) => (reason = description));
     expect(reason).toMatch(/^the node is stopping/);
     expect(fixture.until(() => fixture.reported('nodeFailed').length > 0)).toBe(true);
     expect(fixture.reported('nodeFailed')).toMatchObject([{ who: wrong.name, event: { code: 'DIVERGED' } }]);
@@ -98,14 +98,14 @@ describe('a member with a diverged state', () => {
     fixture.corrupt(wrong);
     expect(fixture.until(() => fixture.reported('damageNoted').length > 0)).toBe(true);
     const { replica, services } = wrong.node as unknown as {
-      services: { api: { checkWrite(command: object): unknown } };
+      services: { requestService: { checkWrite(command: object): unknown } };
       replica: { raft: { state: { role: { transfer: unknown } } } };
     };
     // Raft does this when the transfer target does not respond in time.
     replica.raft.state.role.transfer = undefined;
     expect(wrong.node?.raft?.role).toBe('leader');
     const operation = { kind: 'put', key: 'k', value: new Uint8Array() };
-    expect(services.api.checkWrite({ operation })).toMatchObject({ code: 'NOT_LEADER' });
+    expect(services.requestService.checkWrite({ operation })).toMatchObject({ code: 'NOT_LEADER' });
   });
 });
 

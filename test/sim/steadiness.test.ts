@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { planOf } from '../../src/sim/plan/generate.js';
-import { countQuorumGaps } from '../../src/sim/plan/scenarios/quorum-gaps.js';
+import { countQuorumTimeouts } from '../../src/sim/plan/scenarios/quorum-gaps.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 
 const pauses = (...spans: [number, number][]) => spans.map(([atMs, endMs]) => ({ atMs, forMs: endMs - atMs }));
@@ -24,7 +24,7 @@ test.each([
   ],
   ['the leader is the only voter', [leader], 0],
 ])('pauses justify an election only without a quorum: %s', (_name, pausesByNode, gaps) => {
-  expect(countQuorumGaps(pausesByNode, 1_000)).toBe(gaps);
+  expect(countQuorumTimeouts(pausesByNode, 1_000)).toBe(gaps);
 });
 
 test('a starved run may elect a leader after its pauses denied the old one a quorum', () => {

@@ -4,7 +4,7 @@
 import { KvorumError } from '../../src/client/index.js';
 import type { StoreRecord } from '../../src/kv/store.js';
 import type { TestCluster } from '../../src/sim/index.js';
-import { readVersionFacts } from '../../src/sim/run/store-history.js';
+import { readStoredVersions } from '../../src/sim/run/store-history.js';
 
 export const raisedByMin = 2 ** 32;
 
@@ -116,7 +116,7 @@ function historyOf(c: TestCluster): Version[] {
   for (const machine of c.machines) {
     for (const record of [...machine.removedHistory(), ...machine.records()]) records.set(record.key, record);
   }
-  return readVersionFacts([...records.values()])
+  return readStoredVersions([...records.values()])
     .filter(({ revision, key }) => revision > raisedByMin && key.startsWith('data/'))
     .map(({ revision, key, value, deleted }) => ({ revision, key, value: deleted ? undefined : value }));
 }

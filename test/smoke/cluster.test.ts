@@ -70,7 +70,7 @@ test('acknowledged writes survive a killed leader, and the cluster keeps serving
 
 test('the majority serves during a partition, and the isolated leader catches up afterwards', async () => {
   const isolated = await currentLeader(client);
-  links.add({ flow: (from, to) => (from === isolated || to === isolated ? { mode: 'drop' } : undefined) });
+  links.addRule({ trafficShape: (from, to) => (from === isolated || to === isolated ? { mode: 'drop' } : undefined) });
   await until(async () => (await metric(isolated, 'kvorum_raft_is_leader')) === 0, 'the isolated leader to step down');
   const { revision } = await client.put('partition', 'majority');
   await untilMetricsExpire();

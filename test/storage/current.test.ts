@@ -6,9 +6,9 @@ import { Prng } from '../../src/base/prng.js';
 import {
   clearLog,
   nextLogName,
-  readCurrent,
+  readCurrentFile,
   stagingStoreName,
-  writeCurrent,
+  writeCurrentFile,
   type CurrentFile,
 } from '../../src/storage/data-dir/current.js';
 import {
@@ -29,25 +29,25 @@ const second: CurrentFile = { store: 'db-2', log: 'wal-2', catchingUp: true };
 
 describe('current.json', () => {
   it('is undefined in an empty directory', () => {
-    expect(readCurrent(new FaultDisk(none))).toBeUndefined();
+    expect(readCurrentFile(new FaultDisk(none))).toBeUndefined();
   });
 
   it('returns what was written last', () => {
     const disk = new FaultDisk(none);
-    writeCurrent(disk, second);
-    writeCurrent(disk, { ...second, store: 'db-3' });
-    expect(readCurrent(disk)).toEqual({ ...second, store: 'db-3' });
+    writeCurrentFile(disk, second);
+    writeCurrentFile(disk, { ...second, store: 'db-3' });
+    expect(readCurrentFile(disk)).toEqual({ ...second, store: 'db-3' });
   });
 
   it('has the old or the new contents after a power cut at any step', () => {
     const seen = new Set<string>();
     for (let seed = 1; seed <= 30; seed++) {
       const disk = new FaultDisk(none);
-      writeCurrent(disk, first);
+      writeCurrentFile(disk, first);
       const random = new Prng(seed);
-      disk.onChange = () => seen.add(readCurrent(disk.afterPowerCut(random, none))?.store ?? '');
-      writeCurrent(disk, second);
-      expect(readCurrent(disk.afterPowerCut(random, none))).toEqual(second);
+      disk.onChange = () => seen.add(readCurrentFile(disk.afterPowerCut(random, none))?.store ?? '');
+      writeCurrentFile(disk, second);
+      expect(readCurrentFile(disk.afterPowerCut(random, none))).toEqual(second);
     }
     expect([...seen].sort()).toEqual(['db', 'db-2']);
   });
@@ -58,11 +58,11 @@ describe('current.json', () => {
     disk.onChange = () => {
       if (disk.existsSync('current.json')) throw killed;
     };
-    expect(() => writeCurrent(disk, second)).toThrow(killed);
+    expect(() => writeCurrentFile(disk, second)).toThrow(killed);
     disk.onChange = none;
-    expect(readCurrent(disk)).toEqual(second);
+    expect(readCurrentFile(disk)).toEqual(second);
     for (let seed = 1; seed <= 20; seed++) {
-      expect(readCurrent(disk.afterPowerCut(new Prng(seed), none))).toEqual(second);
+      expect(readCurrentFile(disk.afterPowerCut(new Prng(seed), none))).toEqual(second);
     }
   });
 
@@ -74,13 +74,13 @@ describe('current.json', () => {
   ])('is rejected with %s', (_name, fields, message) => {
     const disk = new FaultDisk(none);
     writeJsonFile(disk, 'current.json', 1, fields);
-    expect(() => readCurrent(disk)).toThrow(message);
-    expect(() => readCurrent(disk)).toThrow(expect.toSatisfy(isCorrupt) as unknown as Error);
+    expect(() => readCurrentFile(disk)).toThrow(message);
+    expect(() => readCurrentFile(disk)).toThrow(expect.toSatisfy(isCorrupt) as unknown as Error);
   });
 
   it('is rejected after any bit flip that changes its contents', () => {
     for (const write of [
-      (disk: FaultDisk) => writeCurrent(disk, second),
+      (disk: FaultDisk) => writeCurrentFile(disk, second),
       (disk: FaultDisk) => writeCorruptionMarker(disk, { what: 'store', name: 'db-2', message: 'a bad block' }),
     ]) {
       const disk = new FaultDisk(none);
@@ -93,8 +93,8 @@ describe('current.json', () => {
         const bytes = flipped.bytesOf(path);
         bytes.writeUInt8(bytes.readUInt8(bit >> 3) ^ (1 << (bit & 7)), bit >> 3);
         try {
-          expect([readCurrent(flipped), readCorruptionMarker(flipped, second)]).toEqual([
-            readCurrent(disk),
+          expect([readCurrentFile(flipped), readCorruptionMarker(flipped, second)]).toEqual([
+            readCurrentFile(disk),
             readCorruptionMarker(disk, second),
           ]);
         } catch (error) {
@@ -113,7 +113,7 @@ describe('current.json', () => {
   it('is rejected in a newer format', () => {
     const disk = new FaultDisk(none);
     writeJsonFile(disk, 'current.json', 2, { ...first });
-    expect(() => readCurrent(disk)).toThrow(/newer kvorum/);
+    expect(() => readCurrentFile(disk)).toThrow(/newer kvorum/);
   });
 
   it('names the next store and the next log', () => {

@@ -2,13 +2,13 @@
 
 import { describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
-import { DescriptorReserve, isOutOfDescriptors, type DescriptorCalls } from '../../src/storage/disk/descriptors.js';
+import { DescriptorReserve, isOutOfDescriptors, type DescriptorSyscalls } from '../../src/storage/disk/descriptors.js';
 import type { StorageEvent } from '../../src/storage/events.js';
 
 const missing = (code: string): Error => Object.assign(new Error(`${code}: open`), { code });
 
 /** A fake system with a limited number of descriptors. */
-class System implements DescriptorCalls {
+class System implements DescriptorSyscalls {
   free: number;
   pauses = 0;
   shed = 0;
@@ -26,7 +26,7 @@ class System implements DescriptorCalls {
   close(): void {
     this.free++;
   }
-  pause(): void {
+  sleepSync(): void {
     this.pauses++;
     this.onPause();
   }
@@ -34,7 +34,7 @@ class System implements DescriptorCalls {
   descriptors(spareCount = 2): DescriptorReserve {
     return new DescriptorReserve({
       spareCount,
-      calls: this,
+      syscalls: this,
       report: (event) => this.events.push(event),
       freeDescriptors: () => this.shed++,
     });

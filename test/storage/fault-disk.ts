@@ -2,7 +2,7 @@
 // can produce any image that a power cut could leave: any subset of unsynced 512-byte sectors and of unsynced
 // directory changes. Callbacks run when the test drains the queue.
 
-import type { Disk, DiskFile, Done } from '../../src/base/env.js';
+import type { Disk, DiskFile, DoneCallback } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 
@@ -131,7 +131,7 @@ export class FaultDisk implements Disk {
     bytes: number,
     done: (error: Error | undefined, file: DiskFile | undefined) => void,
   ): void {
-    this.async(done as Done, () => {
+    this.async(done as DoneCallback, () => {
       this.check('createZeroed', path);
       const file = this.openSync(path, { create: true });
       this.take(bytes, path);
@@ -178,7 +178,7 @@ export class FaultDisk implements Disk {
     this.onChange();
   }
 
-  syncDirectory(directory: string, done: Done): void {
+  syncDirectory(directory: string, done: DoneCallback): void {
     this.async(done, () => {
       this.syncDirectorySync(directory);
       done(undefined);
@@ -190,7 +190,7 @@ export class FaultDisk implements Disk {
   }
 
   /** Runs `operation` later; a DISK error that it throws goes to `done`. */
-  async(done: Done, operation: () => void): void {
+  async(done: DoneCallback, operation: () => void): void {
     this.later(() => {
       try {
         operation();
@@ -247,14 +247,14 @@ class FaultFile implements DiskFile {
   }
 
   read(offset: number, length: number, done: (error: Error | undefined, bytes: Uint8Array) => void): void {
-    const fail: Done = (error) => done(error, new Uint8Array(0));
+    const fail: DoneCallback = (error) => done(error, new Uint8Array(0));
     this.disk.async(fail, () => {
       const bytes = this.readSync(offset, length);
       done(undefined, bytes);
     });
   }
 
-  write(offset: number, parts: readonly Uint8Array[], done: Done): void {
+  write(offset: number, parts: readonly Uint8Array[], done: DoneCallback): void {
     this.disk.async(done, () => {
       this.writeSync(offset, Buffer.concat(parts));
       done(undefined);
@@ -268,7 +268,7 @@ class FaultFile implements DiskFile {
     this.disk.onChange();
   }
 
-  sync(done: Done): void {
+  sync(done: DoneCallback): void {
     this.disk.async(done, () => {
       this.syncSync();
       done(undefined);

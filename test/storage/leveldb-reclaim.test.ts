@@ -46,7 +46,7 @@ async function restart(): Promise<void> {
 const remove = (keys: string[]): Promise<void> => write(keys.map((key) => ({ type: 'delete', key })));
 
 async function settledMiB(): Promise<number> {
-  await store.reclaimer.idle();
+  await store.reclaimer.waitForIdle();
   await store.measureBytesOnDisk();
   return Math.round(store.bytesOnDisk() / mebibyte);
 }

@@ -32,7 +32,7 @@ async function writeTable(...keys: string[]): Promise<void> {
 /** Merges the tables of both databases into new files. */
 async function compact(): Promise<void> {
   store.reclaimSpace(Infinity);
-  await store.reclaimer.idle();
+  await store.reclaimer.waitForIdle();
 }
 
 function filesIn(parent: string, pattern: RegExp): string[] {

@@ -4,7 +4,7 @@
 
 import { assert } from '../../src/base/assert.js';
 import type { ByteString } from '../../src/base/bytes.js';
-import type { Done } from '../../src/base/env.js';
+import type { DoneCallback } from '../../src/base/env.js';
 import {
   truncatePage,
   type ClosableStore,
@@ -52,7 +52,7 @@ export class MemoryStore implements ClosableStore {
     this.defer(() => done(undefined, values));
   }
 
-  writeBatch(operations: Iterable<StoreOperation>, done: Done): void {
+  writeBatch(operations: Iterable<StoreOperation>, done: DoneCallback): void {
     assert(!this.writing, 'a batch is already in progress');
     this.writing = true;
     const copies = [...operations].map((operation) =>
@@ -89,7 +89,7 @@ export class MemoryStore implements ClosableStore {
     return this.keys.length * 64;
   }
 
-  close(done: Done): void {
+  close(done: DoneCallback): void {
     this.closed = true;
     this.defer(() => done(undefined));
   }

@@ -26,7 +26,7 @@ import { KvorumError } from '../../src/base/errors.js';
 import { openDataDirectory } from '../../src/storage/data-dir/identity.js';
 import { writeJsonFile } from '../../src/storage/data-dir/json-file.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
-import type { WriteCalls } from '../../src/storage/disk/node-file.js';
+import type { WriteSyscalls } from '../../src/storage/disk/node-file.js';
 import { createWal, openWal, type Wal } from '../../src/storage/wal/wal.js';
 import { World } from './wal-world.js';
 
@@ -50,7 +50,7 @@ const shortCalls = {
     const bytes = Buffer.concat(parts);
     return writeSync(descriptor, bytes, 0, Math.min(bytes.length, system.bytesMax), at);
   },
-} as unknown as WriteCalls;
+} as unknown as WriteSyscalls;
 
 let root: string;
 let disk: NodeDisk;
@@ -248,10 +248,10 @@ describe('NodeDisk', () => {
       await promised((done) => wal.append({ entries }, () => done(undefined)));
     }
     await close(wal);
-    const { wal: reopened, recovered, repairedTail } = openWal(options);
+    const { wal: reopened, recoveredState, repairedTail } = openWal(options);
     expect(repairedTail).toBeUndefined();
-    expect(recovered.log.recentEntries.map(({ payload }) => payload.length).slice(0, 3)).toEqual([20, 9_000, 300]);
-    expect(recovered.log.lastIndex).toBe(180);
+    expect(recoveredState.log.recentEntries.map(({ payload }) => payload.length).slice(0, 3)).toEqual([20, 9_000, 300]);
+    expect(recoveredState.log.lastIndex).toBe(180);
     await close(reopened);
   });
 });

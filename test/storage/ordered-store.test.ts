@@ -20,7 +20,7 @@ import type { ClosableStore } from '../../src/kv/store.js';
 import { lockDataDirectory } from '../../src/storage/data-dir/lock.js';
 import { readThreads } from '../../src/storage/leveldb/read-threads.js';
 import { LevelStore, openLevelStore } from '../../src/storage/leveldb/store.js';
-import { LevelStores } from '../../src/storage/leveldb/stores.js';
+import { LevelStoreManager } from '../../src/storage/leveldb/stores.js';
 import { MemoryStore } from './memory-store.js';
 import { close, describeOrderedStore, write } from './ordered-store.contract.js';
 
@@ -133,15 +133,15 @@ describe('LevelStore', () => {
 });
 
 describe('LevelStores', () => {
-  const openIn = (stores: LevelStores, name: string): Promise<ClosableStore> =>
+  const openIn = (stores: LevelStoreManager, name: string): Promise<ClosableStore> =>
     new Promise((resolve, reject) => {
       stores.open(name, (error, store) => (store === undefined ? reject(error as Error) : resolve(store)));
     });
-  const namesIn = (stores: LevelStores): Promise<readonly string[]> =>
+  const namesIn = (stores: LevelStoreManager): Promise<readonly string[]> =>
     new Promise((resolve, reject) => {
       stores.list((error, names) => (error === undefined ? resolve(names) : reject(error)));
     });
-  const removeIn = (stores: LevelStores, name: string): Promise<void> =>
+  const removeIn = (stores: LevelStoreManager, name: string): Promise<void> =>
     new Promise((resolve, reject) => {
       stores.remove(name, (error) => (error === undefined ? resolve() : reject(error)));
     });
@@ -149,7 +149,7 @@ describe('LevelStores', () => {
 
   it('keep stores apart by name, list them, and close what was left open', async () => {
     const directory = dataDirectory();
-    const stores = new LevelStores(directory);
+    const stores = new LevelStoreManager(directory);
     const first = await openIn(stores, 'db');
     const second = await openIn(stores, 'db-2');
     await write(first, [{ type: 'put', key: 'a', value: Buffer.from('1') }]);
@@ -158,13 +158,13 @@ describe('LevelStores', () => {
     expect(await namesIn(stores)).toEqual(['db', 'db-2']);
     await close(second);
     await stores.closeAll();
-    const again = await openIn(new LevelStores(directory), 'db');
+    const again = await openIn(new LevelStoreManager(directory), 'db');
     expect(again.getSync('a')).toBeDefined();
     await close(again);
   });
 
   it('report slow reads for each database, and limit the threads of asynchronous ones', async () => {
-    const store = await openIn(new LevelStores(dataDirectory()), 'db');
+    const store = await openIn(new LevelStoreManager(dataDirectory()), 'db');
     await write(store, [{ type: 'put', key: 'V/1', value: Buffer.from('1') }]);
     let nowMs = 0;
     const [clock, threads] = [vi.spyOn(performance, 'now'), vi.spyOn(readThreads, 'run')];
@@ -187,7 +187,7 @@ describe('LevelStores', () => {
 
   it('remove a store atomically, and finish an interrupted removal', async () => {
     const directory = dataDirectory();
-    const stores = new LevelStores(directory);
+    const stores = new LevelStoreManager(directory);
     for (const name of ['db', 'db-2', 'db-3']) await close(await openIn(stores, name));
     await removeIn(stores, 'db-2');
     await removeIn(stores, 'db-2');
@@ -206,7 +206,7 @@ describe('LevelStores', () => {
       setTimeout(() => original.call(this, done), 300);
     });
     const directory = dataDirectory();
-    const stores = new LevelStores(directory);
+    const stores = new LevelStoreManager(directory);
     const first = await openIn(stores, 'db');
     await write(first, [{ type: 'put', key: 'a', value: Buffer.from('1') }]);
     const closed = close(first);
@@ -215,14 +215,14 @@ describe('LevelStores', () => {
     await closed;
     second.close(() => undefined);
     await stores.closeAll();
-    const again = await openIn(new LevelStores(directory), 'db');
+    const again = await openIn(new LevelStoreManager(directory), 'db');
     slowly.mockRestore();
     await close(again);
   });
 
   it('report CORRUPT after three consecutive crashes on open, and then try again', async () => {
     const directory = dataDirectory();
-    const stores = new LevelStores(directory);
+    const stores = new LevelStoreManager(directory);
     const note = join(directory, 'db.opening');
     const opening = openIn(stores, 'db');
     let isOpen = false;
@@ -247,16 +247,16 @@ describe('LevelStores', () => {
   it('leave nothing open when the name of a new store cannot be made durable', async () => {
     const directory = dataDirectory();
     const failed = new KvorumError('DISK', 'EIO');
-    const stores = new LevelStores(directory, {
-      sync: (_full, _path, done) => void setImmediate(done, failed),
+    const stores = new LevelStoreManager(directory, {
+      syncDirectory: (_full, _path, done) => void setImmediate(done, failed),
     });
     await expect(openIn(stores, 'db')).rejects.toBe(failed);
-    await close(await openIn(new LevelStores(directory), 'db'));
+    await close(await openIn(new LevelStoreManager(directory), 'db'));
   });
 
   it('report a corrupt store as CORRUPT', async () => {
     const directory = dataDirectory();
-    const stores = new LevelStores(directory);
+    const stores = new LevelStoreManager(directory);
     await close(await openIn(stores, 'db'));
     writeFileSync(join(directory, 'db', 'CURRENT'), 'nonsense');
     await expect(openIn(stores, 'db')).rejects.toSatisfy((error) => KvorumError.is(error, 'CORRUPT'));

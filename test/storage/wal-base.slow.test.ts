@@ -28,9 +28,9 @@ describe('a log created with a base', () => {
   it('starts after it with its initial hard state, and accepts appends', () => {
     const world = new World(1);
     createWal(world.options(), { hardState, entries: [] }, base);
-    const { wal, recovered } = world.open({ appliedIndexFloor: 40 });
-    expect(recovered.hardState).toEqual(hardState);
-    expect(recovered.log).toEqual({
+    const { wal, recoveredState } = world.open({ appliedIndexFloor: 40 });
+    expect(recoveredState.hardState).toEqual(hardState);
+    expect(recoveredState.log).toEqual({
       baseIndex: 40,
       baseTerm: 6,
       lastIndex: 40,
@@ -40,8 +40,8 @@ describe('a log created with a base', () => {
     appended(world, wal, 41, 300, 100);
     expect(listSegments(world.disk, 'wal').length).toBeGreaterThan(3);
     const again = world.open({ appliedIndexFloor: 40 });
-    expect(again.recovered.log).toMatchObject({ baseIndex: 40, baseTerm: 6, lastIndex: 300 });
-    expect(again.recovered.log.termRuns).toEqual([{ firstIndex: 41, term: 9 }]);
+    expect(again.recoveredState.log).toMatchObject({ baseIndex: 40, baseTerm: 6, lastIndex: 300 });
+    expect(again.recoveredState.log.termRuns).toEqual([{ firstIndex: 41, term: 9 }]);
     expect(readAll(world, again.wal, 41, 300)).toHaveLength(260);
   });
 
@@ -70,8 +70,8 @@ describe('a log created with a base', () => {
           return;
         }
         found.whole++;
-        const { recovered } = left.open({ appliedIndexFloor: 40 });
-        expect([recovered.hardState, recovered.log.baseIndex]).toEqual([hardState, 40]);
+        const { recoveredState } = left.open({ appliedIndexFloor: 40 });
+        expect([recoveredState.hardState, recoveredState.log.baseIndex]).toEqual([hardState, 40]);
       };
       createWal(world.options(), { hardState, entries: [] }, base);
       world.disk.onChange = () => undefined;
@@ -88,23 +88,23 @@ describe('a log truncated while running', () => {
     createWal(world.options(), { hardState: { ...hardState, commitIndex: 0 }, entries: [] });
     const { wal } = world.open();
     appended(world, wal, 1, 200, 100);
-    wal.noteCommitIndex(200);
+    wal.recordCommitIndex(200);
     return { world, wal };
   }
 
   it('returns the index that frees whole segments and retains the requested bytes', () => {
     const { world, wal } = filled();
     const before = wal.logBytes;
-    expect(wal.sealedThrough(before)).toBeUndefined();
-    const index = wal.sealedThrough(before / 2) ?? 0;
+    expect(wal.truncatableIndex(before)).toBeUndefined();
+    const index = wal.truncatableIndex(before / 2) ?? 0;
     expect(index).toBeGreaterThan(50);
     wal.truncatePrefix(index);
     world.run();
     expect(wal.logBytes).toBeGreaterThanOrEqual(before / 2);
     expect(wal.logBytes).toBeLessThan(before / 2 + 2 * 8_192);
     // Freeing the next segment would retain too little.
-    expect(wal.sealedThrough(wal.logBytes - 1)).toBeUndefined();
-    expect(wal.sealedThrough(0)).toBeGreaterThan(index);
+    expect(wal.truncatableIndex(wal.logBytes - 1)).toBeUndefined();
+    expect(wal.truncatableIndex(0)).toBeGreaterThan(index);
   });
 
   it('gives a read in progress all requested entries or none, never a gap', () => {
@@ -132,7 +132,7 @@ describe('a log truncated while running', () => {
     // The first segments are still being removed, and no further truncation follows.
     wal.truncatePrefix(190);
     world.run();
-    const { log } = world.open({ appliedIndexFloor: 190 }).recovered;
+    const { log } = world.open({ appliedIndexFloor: 190 }).recoveredState;
     expect(log).toMatchObject({ baseIndex: 190, lastIndex: 200 });
     expect(wal.logBytes).toBeLessThan(3 * 8_192);
   });
@@ -145,11 +145,11 @@ describe('a log truncated while running', () => {
       world.disk.onChange = () => {
         const left = world.afterPowerCut(new Prng(seed * 1_000 + images));
         images++;
-        const { log } = left.open({ appliedIndexFloor: 200 }).recovered;
+        const { log } = left.open({ appliedIndexFloor: 200 }).recoveredState;
         expect(bases).toContain(log.baseIndex);
         expect(log.lastIndex).toBe(200);
         // A second crash in the repair and the next start are no worse.
-        const again = left.afterPowerCut(new Prng(seed)).open({ appliedIndexFloor: 200 }).recovered.log;
+        const again = left.afterPowerCut(new Prng(seed)).open({ appliedIndexFloor: 200 }).recoveredState.log;
         expect(again.baseIndex).toBe(log.baseIndex);
       };
       for (const index of [30, 31, 90, 180]) {
@@ -158,7 +158,9 @@ describe('a log truncated while running', () => {
         world.run();
       }
       world.disk.onChange = () => undefined;
-      expect(world.afterPowerCut(new Prng(seed)).open({ appliedIndexFloor: 200 }).recovered.log.baseIndex).toBe(180);
+      expect(world.afterPowerCut(new Prng(seed)).open({ appliedIndexFloor: 200 }).recoveredState.log.baseIndex).toBe(
+        180,
+      );
     }
     expect(images).toBeGreaterThan(50);
   });

@@ -6,7 +6,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import { createWal, type WalOptions } from '../../src/storage/wal/wal.js';
-import { decodeSegmentHeader, segmentHeaderBytes, segmentSeed } from '../../src/storage/wal/format.js';
+import { decodeSegmentHeader, segmentHeaderBytes, segmentChecksumSeed } from '../../src/storage/wal/format.js';
 import { SegmentBatchReader } from '../../src/storage/wal/batches.js';
 import { listSegments, segmentPath } from '../../src/storage/wal/segments.js';
 import { Contents } from './fault-disk.js';
@@ -49,7 +49,7 @@ beforeAll(() => {
         : {}),
       entries: [{ index, term, kind: 'command' as const, payload }],
     };
-    wal.noteCommitIndex(Math.max(1, model.lastIndex - 3));
+    wal.recordCommitIndex(Math.max(1, model.lastIndex - 3));
     wal.append(unit, () => undefined);
     model.apply(unit);
     states.push(model.describe());
@@ -69,9 +69,9 @@ function listBatches(world: World): BatchLocation[] {
     const file = world.disk.openSync(path, { create: false });
     const header = decodeSegmentHeader(file.readSync(0, segmentHeaderBytes));
     if (typeof header === 'string') throw new Error(header);
-    const reader = new SegmentBatchReader(file, segmentSeed(header), segmentHeaderBytes, previous);
+    const reader = new SegmentBatchReader(file, segmentChecksumSeed(header), segmentHeaderBytes, previous);
     for (let batch = reader.next(); batch !== undefined; batch = reader.next()) {
-      found.push({ path, from: batch.offset, to: batch.end });
+      found.push({ path, from: batch.offset, to: batch.endOffset });
       previous = batch;
     }
   }
@@ -135,7 +135,7 @@ describe('a corrupt log', () => {
 
   it('does not lose even that when the store has applied it', () => {
     const { path, from } = batches.at(-1) as BatchLocation;
-    const { lastIndex } = original.copy().open().recovered.log;
+    const { lastIndex } = original.copy().open().recoveredState.log;
     expect(outcome(path, flip(from + 40, 3), { appliedIndexFloor: lastIndex })).toBe('CORRUPT');
     expect(outcome(path, zeroFrom(from), { appliedIndexFloor: lastIndex })).toBe('CORRUPT');
   });

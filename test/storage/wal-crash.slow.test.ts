@@ -52,11 +52,11 @@ class ProcessRun {
       model.truncatePrefix(index);
       this.twins.push(model);
       this.commitIndexes.push(this.commitIndex);
-      wal.noteCommitIndex(this.commitIndex);
+      wal.recordCommitIndex(this.commitIndex);
       wal.truncatePrefix(index);
     } else {
       if (random.chance(0.5)) this.commitIndex = random.integer(this.commitIndex, model.lastIndex);
-      wal.noteCommitIndex(this.commitIndex);
+      wal.recordCommitIndex(this.commitIndex);
       const unit = randomWrite(random, model, this.commitIndex);
       this.twins.push(model);
       this.commitIndexes.push(this.commitIndex);
@@ -184,9 +184,9 @@ describe('a log after a crash', () => {
     // The process starts again on the same machine: the entry is readable there, but not on the disk.
     world.disk.failure = () => undefined;
     const opened = world.open();
-    expect(opened.recovered.log.lastIndex).toBe(2);
+    expect(opened.recoveredState.log.lastIndex).toBe(2);
     for (let seed = 0; seed < 20; seed++) {
-      expect(world.afterPowerCut(new Prng(seed)).open().recovered.log.lastIndex).toBe(2);
+      expect(world.afterPowerCut(new Prng(seed)).open().recoveredState.log.lastIndex).toBe(2);
     }
   });
 });

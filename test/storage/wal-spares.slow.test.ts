@@ -54,7 +54,7 @@ class Bench {
   /** Truncates all but the last durable entry. */
   cut(): void {
     this.baseIndex = this.acknowledgedIndex - 1;
-    this.wal.noteCommitIndex(this.baseIndex);
+    this.wal.recordCommitIndex(this.baseIndex);
     this.wal.truncatePrefix(this.baseIndex);
     this.world.run();
   }
@@ -124,7 +124,7 @@ describe('recycled segments', () => {
     for (let steps = 0; steps < 30; steps++) {
       const { world, wal, lastIndex } = withSpares();
       for (let i = 1; i <= 8; i++) wal.append({ entries: [entry(lastIndex + i)] }, () => undefined);
-      wal.noteCommitIndex(lastIndex);
+      wal.recordCommitIndex(lastIndex);
       wal.truncatePrefix(lastIndex);
       for (let i = 0; i < steps; i++) world.step();
       const ends: unknown[] = [];
@@ -154,8 +154,8 @@ describe('recycled segments', () => {
     let withSpare = 0;
     const check = (left: World): void => {
       if (sparesIn(left).length > 0) withSpare++;
-      const { wal, recovered, repairedTail } = left.open({ appliedIndexFloor: bench.baseIndex });
-      const { baseIndex, lastIndex } = recovered.log;
+      const { wal, recoveredState, repairedTail } = left.open({ appliedIndexFloor: bench.baseIndex });
+      const { baseIndex, lastIndex } = recoveredState.log;
       expect(lastIndex).toBeGreaterThanOrEqual(bench.acknowledgedIndex);
       expect(readAll(left, wal, baseIndex + 1, lastIndex)).toHaveLength(lastIndex - baseIndex);
       // Only the write in progress may be torn. Any other garbage would be left from the segment's earlier

@@ -162,11 +162,11 @@ export function describeState(
  * Reads back all contents of an opened log through `readEntries`, and checks the recovered metadata against
  * them.
  */
-export function readState(world: World, { wal, recovered }: OpenedWal): string {
-  const { hardState, log } = recovered;
+export function readState(world: World, { wal, recoveredState }: OpenedWal): string {
+  const { hardState, log } = recoveredState;
   const entries = readAll(world, wal, log.baseIndex + 1, log.lastIndex);
   expect(entries.length).toBe(log.lastIndex - log.baseIndex);
-  expectConsistent(recovered, entries);
+  expectConsistent(recoveredState, entries);
   return describeState(hardState.currentTerm, hardState.votedFor, log.baseIndex, entries);
 }
 

@@ -77,7 +77,7 @@ describe('group commit', () => {
     append(5);
     world.run();
     expect(reported.splice(0)).toEqual(['4 done', '5 done']);
-    wal.noteCommitIndex(2);
+    wal.recordCommitIndex(2);
     wal.truncatePrefix(2);
     world.step();
     append(6);
@@ -95,7 +95,7 @@ describe('group commit', () => {
     next();
     world.run();
     expect(last).toBe(10);
-    expect(world.open().recovered.log.lastIndex).toBe(9);
+    expect(world.open().recoveredState.log.lastIndex).toBe(9);
   });
 
   it('rejects a gap and the removal of committed entries', () => {
@@ -105,7 +105,7 @@ describe('group commit', () => {
     );
     const world = newWorld();
     const other = ready(world);
-    other.noteCommitIndex(2);
+    other.recordCommitIndex(2);
     other.append({ entries: [entry(2)] }, nothing);
     world.run();
     expect(() => other.append({ truncateSuffix: 2, entries: [] }, nothing)).toThrow('from entry 2: it is committed');
@@ -118,7 +118,7 @@ describe('the state after a restart', () => {
     const wal = ready(world);
     wal.append({ hardState: { currentTerm: 7, votedFor: 'n3', commitIndex: 2 }, entries: [entry(2, 5, 3)] }, nothing);
     world.run();
-    const { hardState, log } = world.open().recovered;
+    const { hardState, log } = world.open().recoveredState;
     expect(hardState).toEqual({ currentTerm: 7, votedFor: 'n3', commitIndex: 2 });
     expect(log.termRuns).toEqual([
       { firstIndex: 1, term: 1 },
@@ -138,7 +138,7 @@ describe('the state after a restart', () => {
     wal.append({ entries: [entry(2), members(3, 'a'), entry(4), members(5, 'b')] }, nothing);
     wal.append({ truncateSuffix: 5, entries: [entry(5), members(6, 'c')] }, nothing);
     world.run();
-    const { configurations = [] } = world.open({ recentEntriesBytesMax: 0 }).recovered.log;
+    const { configurations = [] } = world.open({ recentEntriesBytesMax: 0 }).recoveredState.log;
     expect(configurations.map(({ index, payload }) => `${index}${Buffer.from(payload).toString()}`)).toEqual([
       '3a',
       '6c',
@@ -148,13 +148,13 @@ describe('the state after a restart', () => {
   it('never has a commit index above the last entry', () => {
     const world = newWorld();
     const wal = ready(world);
-    wal.noteCommitIndex(50);
+    wal.recordCommitIndex(50);
     wal.append({ entries: [entry(2)] }, nothing);
     world.run();
-    expect(world.open().recovered.hardState.commitIndex).toBe(2);
+    expect(world.open().recoveredState.hardState.commitIndex).toBe(2);
     wal.append({ entries: Array.from({ length: 100 }, (_, i) => entry(i + 3)) }, nothing);
     world.run();
-    expect(world.open().recovered.hardState.commitIndex).toBe(50);
+    expect(world.open().recoveredState.hardState.commitIndex).toBe(50);
   });
 
   it('has recent entries within their limit', () => {
@@ -163,7 +163,7 @@ describe('the state after a restart', () => {
     for (let i = 2; i < 200; i++) wal.append({ entries: [entry(i, 100)] }, nothing);
     world.run();
     for (const recentEntriesBytesMax of [0, 5_000, 10_000, 1e9]) {
-      const { recentEntries } = world.open({ recentEntriesBytesMax }).recovered.log;
+      const { recentEntries } = world.open({ recentEntriesBytesMax }).recoveredState.log;
       const bytes = recentEntries.reduce((sum, { payload }) => sum + payload.length + 64, 0);
       expect(bytes).toBeLessThanOrEqual(recentEntriesBytesMax);
       if (recentEntriesBytesMax >= 10_000) expect(recentEntries.at(-1)?.index).toBe(199);
@@ -181,7 +181,7 @@ describe('the state after a restart', () => {
         expect(readState(world, opened)).toBe(model.describe());
         for (let i = 0; i < 15; i++) {
           commitIndex = world.random.integer(commitIndex, model.lastIndex);
-          opened.wal.noteCommitIndex(commitIndex);
+          opened.wal.recordCommitIndex(commitIndex);
           opened.wal.append(randomWrite(world.random, model, commitIndex), nothing);
           if (world.random.chance(0.5)) world.run();
         }
@@ -226,14 +226,14 @@ describe('the idle frame', () => {
     expect(wal.stats.syncs).toBe(1);
     wal.append({ entries: [entry(2)] }, nothing);
     world.advance(90);
-    wal.noteCommitIndex(2);
+    wal.recordCommitIndex(2);
     wal.append({ entries: [entry(3)] }, nothing);
     world.advance(90);
     expect(wal.stats.syncs).toBe(3);
-    wal.noteCommitIndex(3);
+    wal.recordCommitIndex(3);
     world.advance(20);
     expect(wal.stats.syncs).toBe(4);
-    expect(world.open().recovered.hardState.commitIndex).toBe(3);
+    expect(world.open().recoveredState.hardState.commitIndex).toBe(3);
     world.advance(10_000);
     expect(wal.stats.syncs).toBe(4);
   });
@@ -253,7 +253,7 @@ describe('the idle frame', () => {
     expect(wal.stats.syncs).toBe(2);
     wal.append({ entries: [entry(3)] }, () => expect.unreachable());
     world.advance(1_000);
-    expect(world.open().recovered.log.lastIndex).toBe(2);
+    expect(world.open().recoveredState.log.lastIndex).toBe(2);
   });
 });
 
@@ -371,7 +371,7 @@ describe('a failing disk', () => {
     expect(wal.isOverQuota).toBe(true);
     expect(done).toBe(5);
     // A node starts on the full disk, too.
-    expect(world.copy().open().recovered.log.lastIndex).toBe(index);
+    expect(world.copy().open().recoveredState.log.lastIndex).toBe(index);
     fill(20);
     expect(done).toBeLessThan(25);
     expect(world.failures).toEqual([]);
@@ -379,7 +379,7 @@ describe('a failing disk', () => {
     world.advance(5_000);
     expect(done).toBe(25);
     expect(wal.isOverQuota).toBe(false);
-    expect(world.open().recovered.log.lastIndex).toBe(26);
+    expect(world.open().recoveredState.log.lastIndex).toBe(26);
   });
 
   it('can be closed while it waits for disk space', () => {
@@ -404,14 +404,14 @@ describe('size', () => {
     expect(wal.logBytes).toBeGreaterThan(36_000);
     expect(wal.isOverQuota).toBe(true);
     const segments = listSegments(world.disk, 'wal').length;
-    wal.noteCommitIndex(40);
+    wal.recordCommitIndex(40);
     wal.truncatePrefix(35);
     world.run();
     expect(listSegments(world.disk, 'wal').length).toBeLessThan(segments - 5);
     expect(wal.isOverQuota).toBe(false);
     expect(readAll(world, wal, 30, 34)).toEqual([]);
     expect(readAll(world, wal, 36, 40)).toHaveLength(5);
-    const { log } = world.open({ appliedIndexFloor: 35 }).recovered;
+    const { log } = world.open({ appliedIndexFloor: 35 }).recoveredState;
     expect([log.baseIndex, log.baseTerm, log.lastIndex]).toEqual([35, 1, 40]);
     expect(log.termRuns).toEqual([{ firstIndex: 36, term: 1 }]);
     expect(() => world.open({ appliedIndexFloor: 34 })).toThrow(/begins after entry 35/);
@@ -427,7 +427,7 @@ describe('size', () => {
     world.run();
     expect(done).toBe(2);
     const opened = world.open();
-    expect(opened.recovered.log.recentEntries[1]).toEqual(plain(entry(2, 30_000)));
+    expect(opened.recoveredState.log.recentEntries[1]).toEqual(plain(entry(2, 30_000)));
     expect(readAll(world, opened.wal, 1, 4)).toHaveLength(4);
   });
 });

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
-import type { Origin, SlotUsage } from '../../src/base/env.js';
+import type { RemoteOrigin, SlotUsage } from '../../src/base/env.js';
 import { Admission, toOrigin, type AdmissionLimits } from '../../src/transport/admission.js';
 import { waitTimeoutMs, until } from '../waiting.js';
 import { openClient, openSocket, startNode, stopAll, type RawSocket } from './harness.js';
@@ -10,7 +10,7 @@ import { openClient, openSocket, startNode, stopAll, type RawSocket } from './ha
 afterEach(stopAll);
 
 const limits: AdmissionLimits = { unauthenticatedMax: 3, clientsMax: 4, addressClientsMax: 2, membersMax: 2 };
-const from = (address: string, isLocal = false): Origin => ({ address, isLocal });
+const from = (address: string, isLocal = false): RemoteOrigin => ({ address, isLocal });
 const here = from('127.0.0.1', true);
 
 describe('a client at the limit', () => {
@@ -22,7 +22,7 @@ describe('a client at the limit', () => {
     { client: 'none', activity: 'quiet' },
     { client: 'anonymous', activity: 'idle' },
   ];
-  const fill = (addressOf: (at: number) => Origin): Admission<number> => {
+  const fill = (addressOf: (at: number) => RemoteOrigin): Admission<number> => {
     const admission = new Admission<number>({ ...limits, clientsMax: 6, addressClientsMax: 3 });
     for (const [at, usage] of usages.entries()) {
       admission.accept(at, addressOf(at));
@@ -45,7 +45,7 @@ describe('an unauthenticated connection', () => {
   it('is evicted for a new one if it has been idle longest', () => {
     const admission = new Admission<string>(limits);
     for (const name of ['a', 'b', 'c']) expect(admission.accept(name, here)).toBeUndefined();
-    admission.touch('a');
+    admission.markActive('a');
     expect(admission.accept('d', here)).toBe('b');
     expect(admission.accept('e', here)).toBe('c');
     expect(admission.accept('f', here)).toBe('a');
@@ -81,7 +81,7 @@ describe('an unauthenticated connection', () => {
 
   it('is not admitted above the per-address client limit, except from loopback', () => {
     const admission = new Admission<string>(limits);
-    const admit = (name: string, origin: Origin): unknown => {
+    const admit = (name: string, origin: RemoteOrigin): unknown => {
       admission.accept(name, origin);
       return admission.admit(name, 'client');
     };
@@ -130,7 +130,7 @@ describe('under random arrivals and departures', () => {
           if (what === 'arrive' && known === undefined) {
             kinds.set(id, { kind: 'unauthenticated', address });
             gone(admission.accept(id, toOrigin(address)));
-          } else if (what === 'touch') admission.touch(id);
+          } else if (what === 'touch') admission.markActive(id);
           else if (what === 'client' || what === 'member') {
             const before = admission.count(what);
             admission.admit(id, what);
@@ -142,7 +142,7 @@ describe('under random arrivals and departures', () => {
           } else if (what === 'leave') {
             admission.remove(id);
             kinds.delete(id);
-          } else if (what === 'shed') gone(admission.evict());
+          } else if (what === 'shed') gone(admission.evictUnauthenticated());
           const count = (kind: string, of?: string): number =>
             [...kinds.values()].filter((each) => each.kind === kind && (of ?? each.address) === each.address).length;
           expect(admission.unauthenticatedCount).toBe(count('unauthenticated'));

@@ -17,7 +17,7 @@ const mebibyte = 1_048_576;
 const echo: ApiHandler = async (request) => {
   try {
     request.admit();
-    return { status: 200, headers: {}, body: await request.body(4 * mebibyte) };
+    return { status: 200, headers: {}, body: await request.readBodyBytes(4 * mebibyte) };
   } catch (error) {
     return { status: 400, headers: {}, body: (error as KvorumError).code };
   }
@@ -144,7 +144,7 @@ describe('the response of an API', () => {
       await once(signal, 'abort');
     }
     const handler: ApiHandler = (request) =>
-      Promise.resolve({ status: 200, headers: {}, stream: waiting(request), heldBytes: 2 * mebibyte });
+      Promise.resolve({ status: 200, headers: {}, stream: waiting(request), retainedBytes: 2 * mebibyte });
     const { send } = await start(handler, { bufferedBytesMax: mebibyte });
     await until((await send('GET /api HTTP/1.1')).isClosed, 'the eviction');
   });

@@ -19,7 +19,7 @@ describe('the shared buffer budget', () => {
 
   it('closes the largest consumers and leaves headroom', () => {
     const all = holders(10, 60, 0, 40);
-    expect(selectEvictions(all, 100)).toEqual({ heldBytes: 110, holders: [all[1]] });
+    expect(selectEvictions(all, 100)).toEqual({ totalBytes: 110, holders: [all[1]] });
     expect(selectEvictions(holders(30, 30, 30, 30), 100)?.holders).toHaveLength(2);
   });
 });

@@ -11,8 +11,8 @@ function flood(): { begun: Socket[]; handshakes: HandshakeQueue; from: (address:
   vi.useFakeTimers();
   const begun: Socket[] = [];
   const handshakes = new HandshakeQueue({
-    begin: (socket) => void begun.push(socket),
-    runningMax: 32,
+    startHandshake: (socket) => void begun.push(socket),
+    concurrentHandshakesMax: 32,
     isFromMember: ({ remoteAddress }) => remoteAddress === '10.0.0.9',
   });
   return { begun, handshakes, from: (remoteAddress) => ({ remoteAddress }) as Socket };
@@ -41,7 +41,7 @@ test('a flood from one address does not starve other addresses', () => {
   expect(begun.indexOf(guest)).toBe(2);
   // Within one address, the newest goes first.
   expect(silent.indexOf(begun[3] as Socket)).toBeGreaterThan(100);
-  for (const socket of silent) handshakes.end(socket);
+  for (const socket of silent) handshakes.onHandshakeEnded(socket);
   const [early, late] = [from('10.0.0.1'), from('10.0.0.1')];
   for (const socket of [early, late]) handshakes.accept(socket);
   vi.advanceTimersByTime(200);
@@ -66,7 +66,7 @@ test('new connections are accepted before the next handshake, but cannot delay i
   while (begun.length < 2 && all.length < 100) {
     const socket = from('10.0.0.1');
     all.push(socket);
-    handshakes.noteAccepted();
+    handshakes.onConnectionAccepted();
     handshakes.accept(socket);
     for (const run of due.splice(0)) run();
     vi.advanceTimersByTime(3);

@@ -29,12 +29,12 @@ function queueOverSink() {
 describe('a send queue', () => {
   test('writes a shared part uncopied, a slice at a time, and later messages after it', () => {
     const { queue, written, chunks, finish } = queueOverSink();
-    expect([written, queue.waitingBytes, queue.heldBytes(10_000)]).toEqual([['2', '10000'], 15_003, 3]);
-    expect(queue.sharedParts[0]?.bytes).toBe(large);
+    expect([written, queue.queuedBytes, queue.retainedBytes(10_000)]).toEqual([['2', '10000'], 15_003, 3]);
+    expect(queue.sharedBuffers[0]?.bytes).toBe(large);
     expect(chunks[1]?.buffer).toBe(large.buffer);
     for (let slice = 0; slice < 3; slice++) finish();
     expect(written).toEqual(['2', '10000', '10000', '5000.', '3.', 'empty']);
-    expect([queue.waitingBytes, queue.heldBytes(0), queue.sharedParts]).toEqual([0, 0, []]);
+    expect([queue.queuedBytes, queue.retainedBytes(0), queue.sharedBuffers]).toEqual([0, 0, []]);
   });
 
   test('hands over the rest when it is flushed', () => {
@@ -53,15 +53,15 @@ describe('a send queue', () => {
 });
 
 describe('the budget', () => {
-  const holding = (bytes: Uint8Array, sinceMs: number): BufferHolder => ({
+  const holding = (bytes: Uint8Array, queuedAtMs: number): BufferHolder => ({
     heldBytes: 0,
-    sharedParts: [{ bytes, sinceMs }],
+    sharedParts: [{ bytes, queuedAtMs }],
   });
 
   test('counts a buffer once, however many connections hold it', () => {
     const all = Array.from({ length: 1_000 }, () => holding(large, 0));
     expect(selectEvictions(all, large.length, 60_000)).toBeUndefined();
-    expect(selectEvictions(all, large.length - 1, 60_000)?.heldBytes).toBe(large.length);
+    expect(selectEvictions(all, large.length - 1, 60_000)?.totalBytes).toBe(large.length);
   });
 
   test('closes a stalled reader before a larger one that keeps reading', () => {

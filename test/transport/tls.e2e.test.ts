@@ -67,7 +67,7 @@ async function come(node: TestNode, { at, ...options }: ConnectionOptions & { at
 
 async function identityAt(node: TestNode, how: 'peer' | 'client'): Promise<Identity | undefined> {
   await until(() => node.handler.links(how).length > 0, 'a link');
-  return node.network.identityOf(node.handler.links(how).at(-1) ?? 0);
+  return node.network.getIdentity(node.handler.links(how).at(-1) ?? 0);
 }
 
 describe('nodes with certificates', () => {
@@ -77,7 +77,7 @@ describe('nodes with certificates', () => {
     expect(await identityAt(b, 'peer')).toEqual({ cluster: 'shop', kind: 'node', name: 'n1' });
     await until(() => a.handler.links('dialed').length > 0, 'the link of the other side');
     const [dialed = 0] = a.handler.links('dialed');
-    expect(a.network.identityOf(dialed)).toEqual({ cluster: 'shop', kind: 'node', name: 'n2' });
+    expect(a.network.getIdentity(dialed)).toEqual({ cluster: 'shop', kind: 'node', name: 'n2' });
     const lengths: number[] = [];
     b.handler.onEach = (_link, message) => lengths.push(message.length);
     for (const length of [1, 70_000, 4_000_000, 3]) expect(a.network.send(dialed, Buffer.alloc(length, 7))).toBe(true);
@@ -512,7 +512,7 @@ describe('a peer that is no longer trusted', () => {
     const guests: Raw[] = [];
     for (let count = 0; count < 40; count++) guests.push(await come(node, { ...client, ...orders }));
     const links = node.handler.links('client');
-    const linked = (): number => links.filter((link) => node.network.identityOf(link) !== undefined).length;
+    const linked = (): number => links.filter((link) => node.network.getIdentity(link) !== undefined).length;
     node.network.applyTlsPolicy(policyOf(n1, denied));
     await new Promise((resolve) => setImmediate(resolve));
     expect(linked()).toBeGreaterThan(0);

@@ -4,7 +4,7 @@ import { nodeIds } from './node-ids.js';
 import { describe, expect, it } from 'vitest';
 import { arrayAt, asciiAt, booleanAt, bytesAt, hexAt, keyAt, listAt } from '../../src/wire/checks.js';
 import { nodeIdAt, textAt, uintAt } from '../../src/wire/checks.js';
-import { ascii, optional, rangeBound, enumField, type Field } from '../../src/wire/fields.js';
+import { ascii, optional, rangeBound, enumField, type FieldCodec } from '../../src/wire/fields.js';
 import { errorOf } from './arbitraries.js';
 
 const of = (length: number) => new Uint8Array(length).fill(0xff);
@@ -15,7 +15,7 @@ const at =
   <T>(check: (frame: readonly unknown[], position: number, name: string) => T): Check =>
   (value) =>
     check(['before', value, 'after'], 1, 'field');
-const by = <T>(field: Field<T>): Check => at((frame, position, name) => field.read(frame, position, name));
+const by = <T>(field: FieldCodec<T>): Check => at((frame, position, name) => field.read(frame, position, name));
 
 const cases: { name: string; check: Check; good: unknown[]; bad: unknown[] }[] = [
   {

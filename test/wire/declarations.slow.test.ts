@@ -5,12 +5,19 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeServerFrames, encodeServerFrames } from '../../src/wire/clients/response-codec.js';
 import { serverFrames, type ServerFrame } from '../../src/wire/clients/responses.js';
-import { keyRecordRow, keyRecord } from '../../src/wire/clients/key-record.js';
+import { keyRecordRow, fastKeyRecordRow } from '../../src/wire/clients/key-record.js';
 import { clientFrames } from '../../src/wire/clients/requests.js';
 import { watchFrames } from '../../src/wire/clients/watches.js';
 import { packValue, unpackArray } from '../../src/wire/codec.js';
-import { frame, frameCodec, extendFrame, type Frame, type FrameCodec, type HasKind } from '../../src/wire/frame.js';
-import { count, type Row } from '../../src/wire/fields.js';
+import {
+  defineFrame,
+  frameCodec,
+  extendFrame,
+  type FrameDefinition,
+  type FrameCodec,
+  type HasKind,
+} from '../../src/wire/frame.js';
+import { count, type RowCodec } from '../../src/wire/fields.js';
 import { MessageReader } from '../../src/wire/message-reader.js';
 import { encodeMessage } from '../../src/wire/messages.js';
 import { peerFrames } from '../../src/wire/peers/frames.js';
@@ -31,13 +38,13 @@ import {
 
 interface Case {
   readonly name: string;
-  readonly declared: Frame<HasKind>;
+  readonly declared: FrameDefinition<HasKind>;
   readonly arbitrary: fc.Arbitrary<HasKind>;
 }
 
 function casesOf(union: string, table: object, arbitraries: object): Case[] {
   const byKind = arbitraries as Readonly<Record<string, fc.Arbitrary<HasKind>>>;
-  return Object.entries(table as Readonly<Record<string, Frame<HasKind>>>).map(([kind, declared]) => {
+  return Object.entries(table as Readonly<Record<string, FrameDefinition<HasKind>>>).map(([kind, declared]) => {
     const arbitrary = byKind[kind];
     if (arbitrary === undefined) throw new Error(`${union} frame ${kind} has no arbitrary`);
     return { name: `${union} ${kind}`, declared, arbitrary };
@@ -82,7 +89,7 @@ describe('a declared frame', () => {
 
   it('sends its optional trailing fields only if they are set', () => {
     const first = { kind: 'sum' as const, count: 1 };
-    const declared = extendFrame(frame(1, 'sum', { count }), { from: count, to: count });
+    const declared = extendFrame(defineFrame(1, 'sum', { count }), { from: count, to: count });
     expect(declared.encode(first)).toEqual([1, 1]);
     expect(declared.decode([1, 1])).toEqual(first);
     for (const later of [{ from: 2, to: 3 }, { from: 0, to: 0 }, { from: 2 }]) {
@@ -107,7 +114,7 @@ describe('a declared frame', () => {
   });
 
   it.each(['written', 'transacted'] as const)('%s is longer only if it carries a slot', (kind) => {
-    const declared = serverFrames[kind] as unknown as Frame<HasKind>;
+    const declared = serverFrames[kind] as unknown as FrameDefinition<HasKind>;
     const sessionSlot = { slot: 9_999, epochIndex: 2 ** 40, epochPosition: 3 };
     fc.assert(
       fc.property<[ServerFrame]>(serverFrameOf[kind], (given) => {
@@ -124,7 +131,7 @@ describe('a declared frame', () => {
   });
 
   it('with a duplicate number is rejected by the frame table', () => {
-    const table = { a: frame(1, 'a', { count }), b: frame(1, 'b', {}) };
+    const table = { a: defineFrame(1, 'a', { count }), b: defineFrame(1, 'b', {}) };
     expect(() => frameCodec<{ kind: 'a'; count: number } | { kind: 'b' }>(table)).toThrow(
       'b and a have the same frame number',
     );
@@ -176,7 +183,7 @@ describe('hand-written codecs', () => {
 
   it('encode a key record like its declaration', () => {
     const pushed = (
-      row: Row<Parameters<typeof keyRecord.push>[1]>,
+      row: RowCodec<Parameters<typeof fastKeyRecordRow.push>[1]>,
       given: typeof record extends fc.Arbitrary<infer R> ? R : never,
     ) => {
       const into: WireValue[] = [];
@@ -185,11 +192,13 @@ describe('hand-written codecs', () => {
     };
     fc.assert(
       fc.property(record, fc.nat(), fc.constantFrom(...oddValues), (given, at, odd) => {
-        const positions = pushed(keyRecord, given);
+        const positions = pushed(fastKeyRecordRow, given);
         expect(plain(positions)).toEqual(plain(pushed(keyRecordRow, given)));
-        expect(plain(keyRecord.read(positions, 0))).toEqual(plain(keyRecordRow.read(positions, 0)));
+        expect(plain(fastKeyRecordRow.read(positions, 0))).toEqual(plain(keyRecordRow.read(positions, 0)));
         positions[at % positions.length] = odd;
-        const [hand, declaration] = [keyRecord, keyRecordRow].map((row) => errorOf(() => row.read(positions, 0)));
+        const [hand, declaration] = [fastKeyRecordRow, keyRecordRow].map((row) =>
+          errorOf(() => row.read(positions, 0)),
+        );
         expect(hand?.message).toBe(declaration?.message);
       }),
       { numRuns: iterations(300) },
@@ -202,10 +211,11 @@ describe('fast paths', () => {
     .filter((each) => each.declared.fastPath !== undefined)
     .map((each) => ({
       ...each,
-      arbitrary: each.arbitrary.filter(each.declared.fastPath?.supports ?? (() => true)),
+      arbitrary: each.arbitrary.filter(each.declared.fastPath?.canEncode ?? (() => true)),
     }));
-  const codecOf = (declared: Frame<HasKind>): FrameCodec<HasKind> => frameCodec({ [declared.kind]: declared });
-  const read = (declared: Frame<HasKind>, bytes: Uint8Array): HasKind | undefined => {
+  const codecOf = (declared: FrameDefinition<HasKind>): FrameCodec<HasKind> =>
+    frameCodec({ [declared.kind]: declared });
+  const read = (declared: FrameDefinition<HasKind>, bytes: Uint8Array): HasKind | undefined => {
     const reader = new MessageReader();
     reader.begin(bytes);
     const found = codecOf(declared).readFast(reader);

@@ -38,7 +38,7 @@ describe('entry payloads', () => {
       fc.property(entry, ([tag, commands]) => {
         fc.pre(commands.every((item) => encodeCommand(item).length < 50_000));
         const payload = encodeEntryPayload(tag, 1, commands.map(encodeCommand));
-        expect(plain(decode(payload))).toEqual(plain({ level: 1, times: tag, commands }));
+        expect(plain(decode(payload))).toEqual(plain({ formatLevel: 1, times: tag, commands }));
         expect(decodeEntryTimes(payload)).toEqual(tag);
       }),
       runs,
@@ -59,7 +59,7 @@ describe('entry payloads', () => {
         fc.pre(encoded.every((bytes) => bytes.length < 50_000));
         const principals = commands.map((one) => (one.kind === 'client' ? one.principal : undefined));
         const payload = encodeEntryPayload(times, max, encoded, principals);
-        expect(plain(decode(payload))).toEqual(plain({ level: max, times, commands }));
+        expect(plain(decode(payload))).toEqual(plain({ formatLevel: max, times, commands }));
         if (principals.some((name) => name !== undefined)) tagged++;
         else expect(payload).toEqual(encodeEntryPayload(times, max, encoded));
       }),
@@ -154,23 +154,24 @@ describe('entry payloads', () => {
   });
 
   it('of a higher format level are rejected with advice, not as corruption', () => {
-    for (const level of [formatLevels.max + 1, 255]) {
-      const payload = encodeEntryPayload(times, level, [expire]);
+    for (const formatLevel of [formatLevels.max + 1, 255]) {
+      const payload = encodeEntryPayload(times, formatLevel, [expire]);
       const error = errorOf(() => decode(payload));
       expect(error).toMatchObject({
         code: 'FORMAT',
-        details: { formatLevel: level, formatLevelMax: formatLevels.max },
+        details: { formatLevel, formatLevelMax: formatLevels.max },
       });
       expect(error?.message).toContain('upgrade this node');
       // The header of all levels is the same, and newer software reads the rest.
       expect(decodeEntryTimes(payload)).toEqual(times);
-      expect(decodeEntryPayload(payload, { ...currentFormatSupport, formatLevelMax: level })).toMatchObject({
-        level,
+      expect(decodeEntryPayload(payload, { ...currentFormatSupport, formatLevelMax: formatLevel })).toMatchObject({
+        formatLevel,
         times,
       });
-      if (level > 2)
+      if (formatLevel > 2)
         expect(
-          errorOf(() => decodeEntryPayload(payload, { ...currentFormatSupport, formatLevelMax: level - 1 }))?.code,
+          errorOf(() => decodeEntryPayload(payload, { ...currentFormatSupport, formatLevelMax: formatLevel - 1 }))
+            ?.code,
         ).toBe('FORMAT');
     }
   });

@@ -11,7 +11,7 @@ import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.j
 import { wireLimits } from '../../src/wire/limits.js';
 import { decodeServerFrames, encodeServerFrames } from '../../src/wire/clients/response-codec.js';
 import { cpuTimeMs } from '../waiting.js';
-import { agreedProtocol, localVersions, type ProtocolRange } from '../../src/wire/versions.js';
+import { negotiateProtocol, localVersions, type ProtocolRange } from '../../src/wire/versions.js';
 import { iterations } from '../iterations.js';
 import { clientFrame, errorOf, oddValues, peerFrame, plain, serverFrame } from './arbitraries.js';
 
@@ -229,11 +229,11 @@ describe('a hello', () => {
 
   it('negotiates the highest common version', () => {
     const range = (protocolMin: number, protocolMax: number): ProtocolRange => ({ protocolMin, protocolMax });
-    expect(agreedProtocol(range(3, 3), range(3, 3))).toBe(3);
-    expect(agreedProtocol(range(3, 5), range(1, 4))).toBe(4);
-    expect(agreedProtocol(range(3, 5), range(5, 9))).toBe(5);
-    expect(agreedProtocol(range(1, 9), range(2, 4))).toBe(4);
-    const apart = errorOf(() => agreedProtocol(range(3, 5), range(6, 9), 'node n1', 'the client'));
+    expect(negotiateProtocol(range(3, 3), range(3, 3))).toBe(3);
+    expect(negotiateProtocol(range(3, 5), range(1, 4))).toBe(4);
+    expect(negotiateProtocol(range(3, 5), range(5, 9))).toBe(5);
+    expect(negotiateProtocol(range(1, 9), range(2, 4))).toBe(4);
+    const apart = errorOf(() => negotiateProtocol(range(3, 5), range(6, 9), 'node n1', 'the client'));
     expect(apart).toMatchObject({
       code: 'PROTOCOL',
       message: 'the client speaks protocol versions 6 .. 9, node n1 3 .. 5; upgrade node n1',

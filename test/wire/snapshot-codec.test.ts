@@ -9,7 +9,7 @@ import type { WireValue } from '../../src/wire/values.js';
 import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.js';
 import { wireLimits } from '../../src/wire/limits.js';
 import type { SnapshotChunk } from '../../src/wire/snapshots/frames.js';
-import { beginsWithSnapshot, hashChunk } from '../../src/wire/snapshots/codec.js';
+import { startsWithSnapshotFrame, hashChunk } from '../../src/wire/snapshots/codec.js';
 import { errorOf, plain } from './arbitraries.js';
 
 const value = Uint8Array.of(1, 2, 3);
@@ -59,12 +59,12 @@ it('a snapshot message is recognized by its first bytes', () => {
     state: 'written',
     message: '',
   } as const;
-  expect(beginsWithSnapshot(encodePeerFrames([chunkOf([record('a')])]))).toBe(true);
-  expect(beginsWithSnapshot(encodePeerFrames([result]))).toBe(true);
+  expect(startsWithSnapshotFrame(encodePeerFrames([chunkOf([record('a')])]))).toBe(true);
+  expect(startsWithSnapshotFrame(encodePeerFrames([result]))).toBe(true);
   const timeoutNow = { kind: 'timeoutNow', from: 'n1', to: 'n2', term: 31 } as const;
-  expect(beginsWithSnapshot(encodePeerFrames([{ kind: 'raft', message: timeoutNow }]))).toBe(false);
+  expect(startsWithSnapshotFrame(encodePeerFrames([{ kind: 'raft', message: timeoutNow }]))).toBe(false);
   for (const bytes of [[], [0x91], [0x91, 0x92], [30, 30, 30]]) {
-    expect(beginsWithSnapshot(Uint8Array.from(bytes))).toBe(false);
+    expect(startsWithSnapshotFrame(Uint8Array.from(bytes))).toBe(false);
   }
 });
 

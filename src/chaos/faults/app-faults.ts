@@ -22,10 +22,10 @@ export class AppFaults {
   private readonly apps: AppControl;
   private readonly links: Pick<ProxiedLinks, 'dialCount'>;
   private readonly clock: Pick<RunClock, 'nowNs'>;
-  private readonly idsUnderFault = new Set<string>();
+  private readonly faultedAppIds = new Set<string>();
   private readonly startupById = new Map<string, AppStartup>();
   /** The services that have had no fault in this round. */
-  private idsLeftInRound: string[] = [];
+  private appIdsLeftInRound: string[] = [];
 
   constructor(apps: AppControl, links: Pick<ProxiedLinks, 'dialCount'>, clock: Pick<RunClock, 'nowNs'>) {
     this.apps = apps;
@@ -36,13 +36,13 @@ export class AppFaults {
   /** Resolves with a description when the fault has ended, or with `undefined` if no service is available. */
   async inject(kind: keyof typeof signalByFault, prng: Prng, wait: () => Promise<void>): Promise<string | undefined> {
     const signal = signalByFault[kind];
-    if (this.idsLeftInRound.length === 0) this.idsLeftInRound = prng.shuffle(this.apps.appIds);
-    const id = this.idsLeftInRound.find(
-      (one) => !this.idsUnderFault.has(one) && (signal === 'SIGSTOP' || this.hasStarted(one)),
+    if (this.appIdsLeftInRound.length === 0) this.appIdsLeftInRound = prng.shuffle(this.apps.appIds);
+    const id = this.appIdsLeftInRound.find(
+      (one) => !this.faultedAppIds.has(one) && (signal === 'SIGSTOP' || this.hasStarted(one)),
     );
     if (id === undefined) return undefined;
-    this.idsLeftInRound = this.idsLeftInRound.filter((other) => other !== id);
-    this.idsUnderFault.add(id);
+    this.appIdsLeftInRound = this.appIdsLeftInRound.filter((other) => other !== id);
+    this.faultedAppIds.add(id);
     if (signal === 'SIGSTOP') {
       this.apps.signalApp(id, signal);
       await wait();
@@ -50,7 +50,7 @@ export class AppFaults {
     } else {
       await this.restart(id, signal, wait);
     }
-    this.idsUnderFault.delete(id);
+    this.faultedAppIds.delete(id);
     return `${signal} to ${id}`;
   }
 

@@ -5,16 +5,16 @@
 // The restored cluster must not start until every lease of the old cluster has expired, because a lock holder
 // relies on its lock until its lease expires or it reaches the new cluster.
 
-import { pause, type RunClock } from '../clock.js';
+import { abortableSleep, type RunClock } from '../clock.js';
 import type { NodeControl } from '../control.js';
 import { leaseTtlMsMax } from '../load/lock-holder.js';
 import { formatCount } from '../format.js';
 
 export interface ClusterLoss {
   /** The last revision of the backup that was restored. */
-  readonly revision: number;
+  readonly backupRevision: number;
   /** When the last node was destroyed, in nanoseconds since the run began. */
-  readonly lostNs: number;
+  readonly lostAtNs: number;
 }
 
 export interface ClusterLossContext {
@@ -29,13 +29,13 @@ export interface ClusterLossContext {
  * How long the fault waits for the restore. The nodes keep trying afterwards, and the end of the run checks
  * that they succeeded.
  */
-const restoreMsMax = 60_000;
+const restoreTimeoutMs = 60_000;
 
 /** Returns a description, or `undefined` if the run ended before a backup was saved. */
 export async function loseAllNodes(context: ClusterLossContext, afterMs: number): Promise<string | undefined> {
   const { control, signal } = context;
   const revision = await control.saveBackup(signal);
-  await pause(afterMs, signal);
+  await abortableSleep(afterMs, signal);
   if (revision === undefined || signal.aborted) return undefined;
   await restoreCluster(context, revision);
   const nodes = formatCount(control.nodes.length, 'node');
@@ -55,9 +55,12 @@ export async function loseMajority(context: ClusterLossContext, survivors: reado
   return `${lost.join(', ')} lost permanently; cluster restored from the data of ${nodeId} at revision ${revision}`;
 }
 
-async function restoreCluster({ control, clock, signal, onLoss }: ClusterLossContext, revision: number): Promise<void> {
+async function restoreCluster(
+  { control, clock, signal, onLoss }: ClusterLossContext,
+  backupRevision: number,
+): Promise<void> {
   await control.destroyAll();
-  onLoss({ revision, lostNs: clock.nowNs() });
-  await pause(leaseTtlMsMax, signal);
-  await Promise.race([control.restore(), pause(restoreMsMax, signal)]);
+  onLoss({ backupRevision, lostAtNs: clock.nowNs() });
+  await abortableSleep(leaseTtlMsMax, signal);
+  await Promise.race([control.restore(), abortableSleep(restoreTimeoutMs, signal)]);
 }

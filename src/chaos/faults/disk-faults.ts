@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import type { Prng } from '../../base/prng.js';
 import {
   fullDiskMarker,
-  heldSyncsMarker,
+  blockSyncsMarker,
   syncOffsetsBytes,
   syncOffsetsName,
 } from '../../storage/disk/sync-tracking.js';
@@ -22,7 +22,7 @@ export interface NodeDirectories {
 /** A non-empty WAL segment. */
 interface SyncedSegment {
   /** Relative to the data directory. */
-  readonly path: string;
+  readonly relativePath: string;
   readonly fullPath: string;
   /** Every byte below this offset is durable. */
   readonly syncedBytes: number;
@@ -32,7 +32,7 @@ interface SyncedSegment {
 }
 
 /** The size of a segment header. A segment of this size is empty. */
-const headerBytes = 4_096;
+const segmentHeaderBytes = 4_096;
 const sectorBytes = 512;
 /** A write in flight at the crash may have reached this far beyond the recorded offset. */
 const inFlightWriteBytes = 16_384;
@@ -41,8 +41,8 @@ const inFlightWriteBytes = 16_384;
  * Zeroes or garbles all or part of the data that the killed node had not synced. Returns a description, or
  * `undefined` if the node has no log yet.
  */
-export function tearTail(directories: NodeDirectories, prng: Prng): string | undefined {
-  const newest = syncedSegments(directories)[0];
+export function tearWalTail(directories: NodeDirectories, prng: Prng): string | undefined {
+  const newest = listSyncedSegments(directories)[0];
   if (newest === undefined) return undefined;
   const file = openSync(newest.fullPath, 'r+');
   try {
@@ -65,7 +65,7 @@ export function tearTail(directories: NodeDirectories, prng: Prng): string | und
     }
     writeSync(file, bytes, 0, bytes.length, from);
     const unsynced = newest.writtenBytes - from;
-    return `${newest.path}: bytes ${from} to ${to} ${mode}, of which ${unsynced} were written but not yet synced`;
+    return `${newest.relativePath}: bytes ${from} to ${to} ${mode}, of which ${unsynced} were written but not yet synced`;
   } finally {
     closeSync(file);
   }
@@ -76,18 +76,21 @@ export function tearTail(directories: NodeDirectories, prng: Prng): string | und
  * description, or `undefined` if the log is too short for detectable corruption.
  */
 export function corruptLog(directories: NodeDirectories, prng: Prng): string | undefined {
-  const segments = syncedSegments(directories).filter(({ syncedBytes }) => syncedBytes > 4 * headerBytes);
+  const segments = listSyncedSegments(directories).filter(({ syncedBytes }) => syncedBytes > 4 * segmentHeaderBytes);
   if (segments.length === 0) return undefined;
   const segment = prng.pick(segments);
   // Stay in the first half: recovery distinguishes corruption from the end of the log by a valid batch after
   // it.
-  const at = prng.integer(headerBytes, headerBytes + Math.floor((segment.syncedBytes - headerBytes) / 2));
+  const at = prng.integer(
+    segmentHeaderBytes,
+    segmentHeaderBytes + Math.floor((segment.syncedBytes - segmentHeaderBytes) / 2),
+  );
   const synced = `synced up to ${segment.syncedBytes}`;
   if (prng.chance(0.3)) {
     truncateSync(segment.fullPath, at);
-    return `${segment.path}: truncated at ${at}, ${synced}`;
+    return `${segment.relativePath}: truncated at ${at}, ${synced}`;
   }
-  return `${segment.path}: ${flipBit(segment.fullPath, at, prng)}, ${synced}`;
+  return `${segment.relativePath}: ${flipBit(segment.fullPath, at, prng)}, ${synced}`;
 }
 
 /**
@@ -95,7 +98,7 @@ export function corruptLog(directories: NodeDirectories, prng: Prng): string | u
  * detects it only if it reads that block.
  */
 export function corruptTable({ dataDirectory }: NodeDirectories, prng: Prng): string | undefined {
-  const store = currentDirectories(dataDirectory).store;
+  const store = readCurrentDirectories(dataDirectory).store;
   const directory = join(dataDirectory, store);
   const names = existsSync(directory) ? readdirSync(directory, { encoding: 'utf8', recursive: true }) : [];
   const tables = names.filter((name) => /\.(ldb|sst)$/.test(name)).map((name) => `${store}/${name}`);
@@ -127,7 +130,7 @@ export function setDiskFull({ syncLogDirectory: chaosDirectory }: NodeDirectorie
 
 /** Blocks or unblocks the node's WAL syncs, so that a kill finds unsynced writes. */
 export function setSyncsBlocked({ syncLogDirectory: chaosDirectory }: NodeDirectories, hold: boolean): void {
-  setMarkerFile(join(chaosDirectory, heldSyncsMarker), hold);
+  setMarkerFile(join(chaosDirectory, blockSyncsMarker), hold);
 }
 
 function setMarkerFile(path: string, present: boolean): void {
@@ -136,21 +139,21 @@ function setMarkerFile(path: string, present: boolean): void {
 }
 
 /** The non-empty segments, most recently written first. */
-function syncedSegments({ dataDirectory, syncLogDirectory: chaosDirectory }: NodeDirectories): SyncedSegment[] {
+function listSyncedSegments({ dataDirectory, syncLogDirectory: chaosDirectory }: NodeDirectories): SyncedSegment[] {
   const found: SyncedSegment[] = [];
-  const { log } = currentDirectories(dataDirectory);
+  const { log } = readCurrentDirectories(dataDirectory);
   if (!existsSync(join(dataDirectory, log))) return found;
   for (const name of readdirSync(join(dataDirectory, log))) {
-    const path = `${log}/${name}`;
-    const notePath = join(chaosDirectory, syncOffsetsName(path));
+    const relativePath = `${log}/${name}`;
+    const notePath = join(chaosDirectory, syncOffsetsName(relativePath));
     if (!name.endsWith('.wal') || !existsSync(notePath)) continue;
     const note = readFileSync(notePath);
     if (note.length !== syncOffsetsBytes) continue;
     const syncedBytes = Number(note.readBigUInt64LE(0));
     const writtenBytes = Number(note.readBigUInt64LE(8));
-    if (syncedBytes <= headerBytes) continue;
-    const fullPath = join(dataDirectory, path);
-    found.push({ path, fullPath, syncedBytes, writtenBytes, changedAtMs: statSync(notePath).mtimeMs });
+    if (syncedBytes <= segmentHeaderBytes) continue;
+    const fullPath = join(dataDirectory, relativePath);
+    found.push({ relativePath, fullPath, syncedBytes, writtenBytes, changedAtMs: statSync(notePath).mtimeMs });
   }
   return found.sort((a, b) => b.changedAtMs - a.changedAtMs);
 }
@@ -159,7 +162,7 @@ function syncedSegments({ dataDirectory, syncLogDirectory: chaosDirectory }: Nod
  * The log and store directories in use, as `storage/data-dir/current.ts` records them. Any others await
  * deletion and are never read.
  */
-function currentDirectories(dataDirectory: string): { readonly log: string; readonly store: string } {
+function readCurrentDirectories(dataDirectory: string): { readonly log: string; readonly store: string } {
   const path = join(dataDirectory, 'current.json');
   if (!existsSync(path)) return { log: 'wal', store: 'db' };
   const { log, store } = JSON.parse(readFileSync(path, 'utf8')) as { log?: unknown; store?: unknown };

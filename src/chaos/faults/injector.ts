@@ -6,9 +6,9 @@
 import { setMaxListeners } from 'node:events';
 import { assertNever } from '../../base/assert.js';
 import { Prng } from '../../base/prng.js';
-import { pause, type RunClock } from '../clock.js';
+import { abortableSleep, type RunClock } from '../clock.js';
 import type { ChaosNode, NodeControl } from '../control.js';
-import { corruptLog, setSyncsBlocked, corruptTable, setDiskFull, tearTail } from './disk-faults.js';
+import { corruptLog, setSyncsBlocked, corruptTable, setDiskFull, tearWalTail } from './disk-faults.js';
 import type { LinkRule, ProxiedLinks } from '../links.js';
 import { loseAllNodes, loseMajority, type ClusterLoss, type ClusterLossContext } from './cluster-loss.js';
 import { planNetworkFault, type NetworkFault } from './network-faults.js';
@@ -16,7 +16,7 @@ import type { AppControl } from '../programs.js';
 import { AppFaults } from './app-faults.js';
 import {
   appFaults,
-  faultKinds,
+  faultSpecByName,
   clusterLossFaults,
   type FaultName,
   type PlannedFault,
@@ -77,15 +77,15 @@ const leaderWaitMsMax = 60_000;
  * How long the fault waits for a new member to become a voter. Other faults may delay the join, so the member
  * keeps trying afterwards.
  */
-const joinMsMax = 60_000;
+const joinTimeoutMs = 60_000;
 
 export class FaultInjector {
   private readonly options: InjectorOptions;
   private readonly stopController = new AbortController();
   /** Nodes whose process is controlled by an active fault. */
-  private readonly busyNodes = new Set<string>();
+  private readonly nodesUnderFault = new Set<string>();
   /** Nodes that lost synced data and have not been seen healthy since, with the time of the loss. */
-  private readonly dataLossTimeByNode = new Map<string, number>();
+  private readonly dataLossAtNsByNode = new Map<string, number>();
 
   private readonly appFaults: AppFaults | undefined;
 
@@ -102,7 +102,7 @@ export class FaultInjector {
     const running: Promise<void>[] = [];
     const startNs = this.options.clock.nowNs();
     for (const fault of faults) {
-      await pause(fault.atMs - (this.options.clock.nowNs() - startNs) / 1e6, signal);
+      await abortableSleep(fault.atMs - (this.options.clock.nowNs() - startNs) / 1e6, signal);
       if (signal.aborted) break;
       // A fatal fault affects every node, so no other fault may overlap it.
       const isAlone = clusterLossFaults.includes(fault.kind);
@@ -136,7 +136,7 @@ export class FaultInjector {
     const { id, kind, nodeId } = fault;
     const fromNs = clock.nowNs();
     const prng = new Prng(fault.dice);
-    const usesProcess = faultKinds[kind].holds === 'process';
+    const usesProcess = faultSpecByName[kind].exclusiveResource === 'process';
     const isOnApp = appFaults.includes(kind);
     const nodes = isOnApp ? [] : nodeId === undefined ? this.chooseNodes(kind, fault.scope, prng).sort() : [nodeId];
     const record = (done: FaultRecord['done'], { words: description, pairs = [] }: FaultEffect): void =>
@@ -145,13 +145,13 @@ export class FaultInjector {
       record('skipped', { words: 'no target node was available because of other faults' });
       return;
     }
-    if (usesProcess) for (const node of nodes) this.busyNodes.add(node);
+    if (usesProcess) for (const node of nodes) this.nodesUnderFault.add(node);
     try {
       const effect = await this.applyFault(fault, nodes, prng);
       if (effect !== undefined) record('done', effect);
       else record('skipped', { words: 'the fault could not be applied at that time' });
     } finally {
-      if (usesProcess) for (const node of nodes) this.busyNodes.delete(node);
+      if (usesProcess) for (const node of nodes) this.nodesUnderFault.delete(node);
     }
   }
 
@@ -160,7 +160,7 @@ export class FaultInjector {
     nodes: readonly string[],
     prng: Prng,
   ): Promise<FaultEffect | undefined> {
-    const wait = (): Promise<void> => pause(durationMs, this.stopController.signal);
+    const wait = (): Promise<void> => abortableSleep(durationMs, this.stopController.signal);
     const { signal } = this.stopController;
     const names = nodes.join(', ');
     switch (kind) {
@@ -197,11 +197,11 @@ export class FaultInjector {
         await this.forEachNode(nodes, (node) => setDiskFull(node, false));
         return { words: `disk full on ${names}` };
       case 'certificates':
-        return toEffect(await this.options.control?.renewCertificates(prng.chance(0.5), durationMs, signal));
+        return toFaultEffect(await this.options.control?.renewCertificates(prng.chance(0.5), durationMs, signal));
       case 'app-kill':
       case 'app-restart':
       case 'app-pause':
-        return toEffect(await this.appFaults?.inject(kind, prng, wait));
+        return toFaultEffect(await this.appFaults?.inject(kind, prng, wait));
       case 'reset': {
         const isTheirs = (from: string, to: string): boolean => nodes.includes(from) || nodes.includes(to);
         const count = this.options.links.resetConnections(isTheirs);
@@ -227,15 +227,15 @@ export class FaultInjector {
     const departure = prng.chance(0.5) ? 'lost' : 'removed';
     // Until the replacements are voters, the quorum depends on the other nodes, so the replaced nodes count
     // as recovering.
-    for (const node of nodes) this.dataLossTimeByNode.set(node, Infinity);
+    for (const node of nodes) this.dataLossAtNsByNode.set(node, Infinity);
     await this.forEachNode(nodes, (node, control) => control.removeNode(node.id, departure));
     await wait();
     let votes = false;
     const joined = this.forEachNode(nodes, (node, control) => control.join(node.id)).then(() => {
-      for (const node of nodes) this.dataLossTimeByNode.set(node, this.options.clock.nowNs());
+      for (const node of nodes) this.dataLossAtNsByNode.set(node, this.options.clock.nowNs());
       votes = true;
     });
-    await Promise.race([joined, pause(joinMsMax, this.stopController.signal)]);
+    await Promise.race([joined, abortableSleep(joinTimeoutMs, this.stopController.signal)]);
     const names = nodes.join(', ');
     const how =
       departure === 'lost' ? `${names} lost with its data and replaced` : `${names} removed and a new member added`;
@@ -259,7 +259,7 @@ export class FaultInjector {
     const { signal } = this.stopController;
     const endNs = clock.nowNs() + leaderWaitMsMax * 1e6;
     for (let nowNs = clock.nowNs(); nowNs < endNs; nowNs = clock.nowNs()) {
-      await pause(healthPollMs, signal);
+      await abortableSleep(healthPollMs, signal);
       if (signal.aborted) break;
       const healthy = nodeIds.filter((node) => isHealthy(node, nowNs));
       if (healthy.length > 0 && leader() !== undefined) return healthy;
@@ -275,15 +275,15 @@ export class FaultInjector {
     if (control === undefined) return undefined;
     const { signal } = this.stopController;
     const onLoss = (loss: ClusterLoss): void => {
-      this.dataLossTimeByNode.clear();
+      this.dataLossAtNsByNode.clear();
       this.options.onLoss(loss);
     };
-    return toEffect(await destroy({ control, clock, signal, onLoss }));
+    return toFaultEffect(await destroy({ control, clock, signal, onLoss }));
   }
 
   /** Kills the nodes, modifies their files while they are down, and restarts them. */
   private async injectDiskFault(
-    kind: keyof typeof diskFaults,
+    kind: keyof typeof diskFaultByName,
     nodes: readonly string[],
     prng: Prng,
     wait: () => Promise<void>,
@@ -292,14 +292,17 @@ export class FaultInjector {
     if (kind === 'torn-tail') {
       // Make sure that some data is written but not synced.
       await this.forEachNode(nodes, (node) => setSyncsBlocked(node, true));
-      await pause(prng.integer(killAfterSyncBlockRangeMs[0], killAfterSyncBlockRangeMs[1]), this.stopController.signal);
+      await abortableSleep(
+        prng.integer(killAfterSyncBlockRangeMs[0], killAfterSyncBlockRangeMs[1]),
+        this.stopController.signal,
+      );
     }
     await this.forEachNode(nodes, (node, control) => control.kill(node.id));
     await this.forEachNode(nodes, (node) => setSyncsBlocked(node, false));
     await this.forEachNode(nodes, (node) => {
-      const done = diskFaults[kind](node, prng);
+      const done = diskFaultByName[kind](node, prng);
       if (done === undefined) return;
-      if (faultKinds[kind].destroysData) this.dataLossTimeByNode.set(node.id, this.options.clock.nowNs());
+      if (faultSpecByName[kind].destroysData) this.dataLossAtNsByNode.set(node.id, this.options.clock.nowNs());
       actions.push(`${node.id} ${done}`);
     });
     await wait();
@@ -309,24 +312,24 @@ export class FaultInjector {
 
   private async injectNetworkFault(
     kind: NetworkFault,
-    victims: readonly string[],
+    targetNodes: readonly string[],
     prng: Prng,
     durationMs: number,
   ): Promise<FaultEffect> {
     const { nodeIds: nodes, clientIds: clients, links, clock } = this.options;
-    const { rule, description } = planNetworkFault(kind, { nodes, clients, victims, prng });
-    const pairs = this.affectedPairs((from, to) => rule.flow?.(from, to) !== undefined);
+    const { rule, description } = planNetworkFault(kind, { nodes, clients, targetNodes, prng });
+    const pairs = this.affectedPairs((from, to) => rule.trafficShape?.(from, to) !== undefined);
     const { signal } = this.stopController;
     if (kind !== 'flapping') {
-      await this.applyRuleFor(rule, durationMs);
+      await this.applyRuleTemporarily(rule, durationMs);
       return { words: description, pairs };
     }
     const endNs = clock.nowNs() + durationMs * 1e6;
     while (clock.nowNs() < endNs && !signal.aborted) {
-      await this.applyRuleFor(rule, prng.integer(flapPhaseRangeMs[0], flapPhaseRangeMs[1]));
-      await pause(prng.integer(flapPhaseRangeMs[0], flapPhaseRangeMs[1]), signal);
+      await this.applyRuleTemporarily(rule, prng.integer(flapPhaseRangeMs[0], flapPhaseRangeMs[1]));
+      await abortableSleep(prng.integer(flapPhaseRangeMs[0], flapPhaseRangeMs[1]), signal);
     }
-    links.remove(rule);
+    links.removeRule(rule);
     return { words: description, pairs };
   }
 
@@ -342,10 +345,10 @@ export class FaultInjector {
     );
   }
 
-  private async applyRuleFor(rule: LinkRule, durationMs: number): Promise<void> {
-    this.options.links.add(rule);
-    await pause(durationMs, this.stopController.signal);
-    this.options.links.remove(rule);
+  private async applyRuleTemporarily(rule: LinkRule, durationMs: number): Promise<void> {
+    this.options.links.addRule(rule);
+    await abortableSleep(durationMs, this.stopController.signal);
+    this.options.links.removeRule(rule);
   }
 
   /** Runs an action on the nodes concurrently. Does nothing for an external cluster. */
@@ -364,16 +367,16 @@ export class FaultInjector {
   private chooseNodes(kind: FaultName, scope: FaultScope, prng: Prng): string[] {
     const { nodeIds } = this.options;
     const minority = Math.floor((nodeIds.length - 1) / 2);
-    for (const [node, atNs] of [...this.dataLossTimeByNode]) {
-      if (this.options.isHealthy(node, atNs)) this.dataLossTimeByNode.delete(node);
+    for (const [node, atNs] of [...this.dataLossAtNsByNode]) {
+      if (this.options.isHealthy(node, atNs)) this.dataLossAtNsByNode.delete(node);
     }
-    const { destroysData, victims } = faultKinds[kind];
+    const { destroysData, targets } = faultSpecByName[kind];
     if (destroysData) {
       const isHealthy = (node: string): boolean => this.options.isHealthy(node, 0);
-      const free = this.availableNodes(kind).filter((node) => isHealthy(node) && !this.dataLossTimeByNode.has(node));
-      return this.dataLossTimeByNode.size < minority ? this.pickNode(scope, free, prng) : [];
+      const free = this.availableNodes(kind).filter((node) => isHealthy(node) && !this.dataLossAtNsByNode.has(node));
+      return this.dataLossAtNsByNode.size < minority ? this.pickNode(scope, free, prng) : [];
     }
-    if (victims === 'all') return [...nodeIds];
+    if (targets === 'all') return [...nodeIds];
     const free = this.availableNodes(kind);
     if (scope !== 'all' && scope !== 'majority') return this.pickNode(scope, free, prng);
     const count = scope === 'all' ? nodeIds.length : nodeIds.length - minority;
@@ -386,7 +389,8 @@ export class FaultInjector {
 
   private availableNodes(kind: FaultName): string[] {
     const { nodeIds } = this.options;
-    const isFree = (node: string): boolean => faultKinds[kind].holds === 'nothing' || !this.busyNodes.has(node);
+    const isFree = (node: string): boolean =>
+      faultSpecByName[kind].exclusiveResource === 'nothing' || !this.nodesUnderFault.has(node);
     return nodeIds.filter(isFree);
   }
 
@@ -400,8 +404,8 @@ export class FaultInjector {
   }
 }
 
-function toEffect(description: string | undefined): FaultEffect | undefined {
+function toFaultEffect(description: string | undefined): FaultEffect | undefined {
   return description === undefined ? undefined : { words: description };
 }
 
-const diskFaults = { 'torn-tail': tearTail, damage: corruptLog, rot: corruptTable } as const;
+const diskFaultByName = { 'torn-tail': tearWalTail, damage: corruptLog, rot: corruptTable } as const;

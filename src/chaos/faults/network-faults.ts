@@ -17,7 +17,7 @@ export interface NetworkFaultContext {
   /** All load processes and programs. */
   readonly clients: readonly string[];
   /** The target nodes. Never empty. */
-  readonly victims: readonly string[];
+  readonly targetNodes: readonly string[];
   readonly prng: Prng;
 }
 
@@ -27,20 +27,20 @@ export interface NetworkFaultEffect {
   readonly description: string;
 }
 
-const heldTraffic = { mode: 'hold' } as const;
+const blockedTrafficShape = { mode: 'hold' } as const;
 
 export function planNetworkFault(kind: NetworkFault, situation: NetworkFaultContext): NetworkFaultEffect {
-  const { nodes, victims, prng } = situation;
+  const { nodes, targetNodes, prng } = situation;
   const isNode = (id: string): boolean => nodes.includes(id);
-  const isVictim = (id: string): boolean => victims.includes(id);
-  const names = victims.join(', ');
+  const isVictim = (id: string): boolean => targetNodes.includes(id);
+  const names = targetNodes.join(', ');
   switch (kind) {
     case 'one-way': {
       const isInboundCut = prng.chance(0.5);
       return {
         rule: {
-          flow: (from, to) =>
-            isNode(from) && isNode(to) && isVictim(isInboundCut ? to : from) ? heldTraffic : undefined,
+          trafficShape: (from, to) =>
+            isNode(from) && isNode(to) && isVictim(isInboundCut ? to : from) ? blockedTrafficShape : undefined,
         },
         description: isInboundCut
           ? `${names} can send to the other nodes but not receive from them`
@@ -51,7 +51,8 @@ export function planNetworkFault(kind: NetworkFault, situation: NetworkFaultCont
     case 'flapping':
       return {
         rule: {
-          flow: (from, to) => (isNode(from) && isNode(to) && isVictim(from) !== isVictim(to) ? heldTraffic : undefined),
+          trafficShape: (from, to) =>
+            isNode(from) && isNode(to) && isVictim(from) !== isVictim(to) ? blockedTrafficShape : undefined,
         },
         description: `${names} cut off from the other nodes${kind === 'flapping' ? ', intermittently' : ''}`,
       };
@@ -77,7 +78,7 @@ function splitNetwork({ nodes, clients, prng }: NetworkFaultContext): NetworkFau
   for (const client of clients) if (prng.chance(0.5)) inFirst.add(client);
   const side = (first: boolean): string => [...nodes, ...clients].filter((id) => inFirst.has(id) === first).join(', ');
   return {
-    rule: { flow: (from, to) => (inFirst.has(from) === inFirst.has(to) ? undefined : heldTraffic) },
+    rule: { trafficShape: (from, to) => (inFirst.has(from) === inFirst.has(to) ? undefined : blockedTrafficShape) },
     description: `${side(true)} | ${side(false)}`,
   };
 }
@@ -91,7 +92,8 @@ function partitionAsRing({ nodes, prng }: NetworkFaultContext): NetworkFaultEffe
   const reaches = (steps: number): boolean => steps === 1 || (order.length > 3 && steps === order.length - 1);
   return {
     rule: {
-      flow: (from, to) => (isNode(from) && isNode(to) && !reaches(distance(from, to)) ? heldTraffic : undefined),
+      trafficShape: (from, to) =>
+        isNode(from) && isNode(to) && !reaches(distance(from, to)) ? blockedTrafficShape : undefined,
     },
     description: `${[...order, order[0]].join(order.length > 3 ? ' – ' : ' → ')}, all other links cut`,
   };
@@ -99,58 +101,61 @@ function partitionAsRing({ nodes, prng }: NetworkFaultContext): NetworkFaultEffe
 
 function impairNetwork(
   kind: 'slow' | 'lossy' | 'drop',
-  { nodes, victims, prng }: NetworkFaultContext,
+  { nodes, targetNodes, prng }: NetworkFaultContext,
 ): NetworkFaultEffect {
   const withClients = nodes.length < 2 || prng.chance(0.4);
   const touches = (from: string, to: string): boolean =>
-    (withClients || (nodes.includes(from) && nodes.includes(to))) && (victims.includes(from) || victims.includes(to));
-  const where = `links of ${victims.join(', ')}${withClients ? ', including client links' : ''}`;
+    (withClients || (nodes.includes(from) && nodes.includes(to))) &&
+    (targetNodes.includes(from) || targetNodes.includes(to));
+  const where = `links of ${targetNodes.join(', ')}${withClients ? ', including client links' : ''}`;
   if (kind === 'drop') {
     return {
       rule: {
-        flow: (from, to) => (touches(from, to) && victims.includes(from) ? { mode: 'drop' } : undefined),
+        trafficShape: (from, to) => (touches(from, to) && targetNodes.includes(from) ? { mode: 'drop' } : undefined),
       },
-      description: `traffic from ${victims.join(', ')} dropped${withClients ? ', including to clients' : ''}`,
+      description: `traffic from ${targetNodes.join(', ')} dropped${withClients ? ', including to clients' : ''}`,
     };
   }
   if (kind === 'lossy') {
     const lossProbability = prng.integer(2, 20) / 100;
     return {
-      rule: { flow: (from, to) => (touches(from, to) ? { lossProbability } : undefined) },
+      rule: { trafficShape: (from, to) => (touches(from, to) ? { lossProbability } : undefined) },
       description: `${where}: ${Math.round(lossProbability * 100)} % packet loss, with retransmission`,
     };
   }
   if (prng.chance(0.5)) {
     const delayMs = prng.integer(5, 150);
     return {
-      rule: { flow: (from, to) => (touches(from, to) ? { delayMs } : undefined) },
+      rule: { trafficShape: (from, to) => (touches(from, to) ? { delayMs } : undefined) },
       description: `${where}: ${delayMs} to ${2 * delayMs} ms delay`,
     };
   }
   const bytesPerSecond = prng.integer(10_000, 200_000);
   return {
-    rule: { flow: (from, to) => (touches(from, to) ? { bytesPerSecond } : undefined) },
+    rule: { trafficShape: (from, to) => (touches(from, to) ? { bytesPerSecond } : undefined) },
     description: `${where}: ${Math.round(bytesPerSecond / 1_000)} kB per second`,
   };
 }
 
-function partitionClients({ clients, victims, prng }: NetworkFaultContext): NetworkFaultEffect {
-  const names = victims.join(', ');
-  const between = (client: string, node: string): boolean => clients.includes(client) && victims.includes(node);
+function partitionClients({ clients, targetNodes, prng }: NetworkFaultContext): NetworkFaultEffect {
+  const names = targetNodes.join(', ');
+  const between = (client: string, node: string): boolean => clients.includes(client) && targetNodes.includes(node);
   switch (prng.integer(0, 2)) {
     case 0:
       return {
-        rule: { flow: (from, to) => (between(from, to) || between(to, from) ? heldTraffic : undefined) },
+        rule: {
+          trafficShape: (from, to) => (between(from, to) || between(to, from) ? blockedTrafficShape : undefined),
+        },
         description: `clients cut off from ${names}`,
       };
     case 1:
       return {
-        rule: { flow: (from, to) => (between(to, from) ? heldTraffic : undefined) },
+        rule: { trafficShape: (from, to) => (between(to, from) ? blockedTrafficShape : undefined) },
         description: `requests reach ${names}, but its responses are blocked`,
       };
     default:
       return {
-        rule: { refuses: (from, to) => between(from, to) },
+        rule: { refusesConnection: (from, to) => between(from, to) },
         description: `${names} refuses new client connections`,
       };
   }

@@ -71,7 +71,7 @@ export class Proxy {
     });
   }
 
-  get openConnections(): number {
+  get openConnectionCount(): number {
     return this.connections.size;
   }
 
@@ -124,7 +124,7 @@ class ProxiedConnection {
     this.forwardPipe = new Pipe(dialer, node, prng, reset);
     this.backwardPipe = new Pipe(node, dialer, prng, reset);
     const closed = (): void => {
-      if (dialer.destroyed && node.destroyed) this.end();
+      if (dialer.destroyed && node.destroyed) this.markClosed();
     };
     dialer.once('close', closed);
     node.once('close', closed);
@@ -138,10 +138,10 @@ class ProxiedConnection {
   reset(): void {
     this.forwardPipe.destroy();
     this.backwardPipe.destroy();
-    this.end();
+    this.markClosed();
   }
 
-  private end(): void {
+  private markClosed(): void {
     if (this.isClosed) return;
     this.isClosed = true;
     this.onClosed();
@@ -151,7 +151,7 @@ class ProxiedConnection {
 interface Chunk {
   /** `end`: the source half-closed the connection. `reset`: the source failed. */
   readonly content: Buffer | 'end' | 'reset';
-  dueMs: number;
+  deliverAtMs: number;
 }
 
 /**
@@ -167,11 +167,11 @@ class Pipe {
   private readonly chunks: Chunk[] = [];
   private bufferedBytes = 0;
   /** The due time of the last queued chunk. No later chunk is due earlier, which preserves the order. */
-  private lastDueMs = 0;
+  private lastDeliverAtMs = 0;
   private timer: NodeJS.Timeout | undefined;
-  private waitsForDrain = false;
+  private isWaitingForDrain = false;
   /** True once this connection has dropped bytes. */
-  private hasDropped = false;
+  private hasDroppedBytes = false;
 
   constructor(source: Socket, sink: Socket, prng: Prng, onBroken: () => void) {
     this.source = source;
@@ -183,33 +183,33 @@ class Pipe {
     // A socket always closes after an error, so forward a reset in place of the error.
     source.on('error', () => this.push('reset'));
     sink.on('drain', () => {
-      this.waitsForDrain = false;
-      this.pump();
+      this.isWaitingForDrain = false;
+      this.writeDueChunks();
     });
-    sink.once('close', () => this.stop());
+    sink.once('close', () => this.discardChunks());
   }
 
   setTrafficShape(flow: TrafficShape): void {
-    if (this.trafficShape.mode === 'drop' && flow.mode !== 'drop' && this.hasDropped) {
+    if (this.trafficShape.mode === 'drop' && flow.mode !== 'drop' && this.hasDroppedBytes) {
       this.onBroken();
       return;
     }
     if (isSameTrafficShape(flow, this.trafficShape)) return;
     this.trafficShape = flow;
     // The delays of queued chunks came from the previous flow and no longer apply.
-    this.lastDueMs = 0;
-    for (const chunk of this.chunks) chunk.dueMs = 0;
+    this.lastDeliverAtMs = 0;
+    for (const chunk of this.chunks) chunk.deliverAtMs = 0;
     clearTimeout(this.timer);
     this.timer = undefined;
-    this.pump();
+    this.writeDueChunks();
   }
 
   destroy(): void {
-    this.stop();
+    this.discardChunks();
     resetSocket(this.source);
   }
 
-  private stop(): void {
+  private discardChunks(): void {
     clearTimeout(this.timer);
     this.timer = undefined;
     this.chunks.length = 0;
@@ -227,7 +227,7 @@ class Pipe {
   private push(content: Chunk['content']): void {
     if (this.sink.destroyed) return;
     if (this.trafficShape.mode === 'drop') {
-      this.hasDropped = true;
+      this.hasDroppedBytes = true;
       return;
     }
     const { delayMs, lossProbability, bytesPerSecond } = this.trafficShape;
@@ -235,18 +235,18 @@ class Pipe {
     const nowMs = performance.now();
     const lost = lossProbability > 0 && this.prng.chance(lossProbability) ? retransmitMs : 0;
     const randomMs = delayMs === 0 ? 0 : delayMs * this.prng.fraction();
-    const earliestMs = Math.max(nowMs + delayMs + randomMs + lost, this.lastDueMs);
-    this.lastDueMs = earliestMs + (length / bytesPerSecond) * 1_000;
-    this.chunks.push({ content, dueMs: this.lastDueMs });
-    this.pump();
+    const earliestMs = Math.max(nowMs + delayMs + randomMs + lost, this.lastDeliverAtMs);
+    this.lastDeliverAtMs = earliestMs + (length / bytesPerSecond) * 1_000;
+    this.chunks.push({ content, deliverAtMs: this.lastDeliverAtMs });
+    this.writeDueChunks();
   }
 
-  private pump(): void {
-    if (this.trafficShape.mode === 'hold' || this.waitsForDrain) return;
+  private writeDueChunks(): void {
+    if (this.trafficShape.mode === 'hold' || this.isWaitingForDrain) return;
     for (let chunk = this.chunks[0]; chunk !== undefined; chunk = this.chunks[0]) {
-      const waitMs = chunk.dueMs - performance.now();
+      const waitMs = chunk.deliverAtMs - performance.now();
       if (waitMs > 0) {
-        this.schedulePump(waitMs);
+        this.scheduleWrite(waitMs);
         return;
       }
       this.chunks.shift();
@@ -258,18 +258,18 @@ class Pipe {
         this.bufferedBytes -= chunk.content.length;
         if (this.bufferedBytes < bufferedBytesMax / 2) this.source.resume();
         if (!this.sink.write(chunk.content)) {
-          this.waitsForDrain = true;
+          this.isWaitingForDrain = true;
           return;
         }
       }
     }
   }
 
-  private schedulePump(delayMs: number): void {
+  private scheduleWrite(delayMs: number): void {
     if (this.timer !== undefined) return;
     this.timer = setTimeout(() => {
       this.timer = undefined;
-      this.pump();
+      this.writeDueChunks();
     }, delayMs);
   }
 }

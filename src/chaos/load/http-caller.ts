@@ -27,23 +27,23 @@ export type HttpResult = HttpResponse | 'unsent' | 'lost';
 
 export interface HttpCallerContext {
   readonly nodeCount: number;
-  readonly timeoutsMs: readonly number[];
+  readonly timeoutChoicesMs: readonly number[];
   /**
    * The writes that may carry an `Idempotency-Key`. Half of these writes carry one, and are retried on other
    * nodes until their outcome is known. `puts`: only puts without a condition, which always create one
    * revision.
    */
-  readonly idempotent: 'none' | 'puts' | 'all';
+  readonly idempotencyKeyScope: 'none' | 'puts' | 'all';
   /** `node` is below `nodeCount`. Never rejects. */
   send(node: number, request: HttpRequest): Promise<HttpResult>;
-  key(): string;
+  pickKey(): string;
   nowNs(): number;
   /** Waits before a repeated request. Resolves with false if the caller should give up instead. */
   backOff(): Promise<boolean>;
   record(operation: HistoryOperation): void;
 }
 
-type Write = Pick<HistoryOperation, 'op' | 'k' | 'v' | 'exp'>;
+type WriteOperation = Pick<HistoryOperation, 'op' | 'k' | 'v' | 'exp'>;
 
 const attemptsMax = 8;
 /** The statuses of requests that failed because of a fault, and had no effect. */
@@ -69,7 +69,7 @@ export class HttpCaller {
   async step(): Promise<void> {
     const { prng, lastRead } = this;
     if (prng.chance(0.1)) this.switchNode();
-    const [k, roll, v] = [this.context.key(), prng.fraction(), `${this.name}/${++this.writeCount}`];
+    const [k, roll, v] = [this.context.pickKey(), prng.fraction(), `${this.name}/${++this.writeCount}`];
     if (!this.isNodeHealthy) return this.get(k);
     if (lastRead !== undefined && prng.chance(0.5)) {
       this.lastRead = undefined;
@@ -97,9 +97,10 @@ export class HttpCaller {
     this.context.record({ c: this.name, op: 'get', k, call, ret: this.context.nowNs(), out });
   }
 
-  private async write(write: Write, condition: Readonly<Record<string, string>>): Promise<void> {
+  private async write(write: WriteOperation, condition: Readonly<Record<string, string>>): Promise<void> {
     const { context } = this;
-    const mayRepeat = context.idempotent === 'all' || (context.idempotent === 'puts' && write.op === 'put');
+    const mayRepeat =
+      context.idempotencyKeyScope === 'all' || (context.idempotencyKeyScope === 'puts' && write.op === 'put');
     const repeats = mayRepeat && this.prng.chance(0.5);
     const headers = repeats ? { ...condition, 'idempotency-key': `${this.name}-${this.writeCount}` } : condition;
     const body = write.v ?? undefined;
@@ -126,7 +127,7 @@ export class HttpCaller {
     body: string | undefined,
     expected: readonly number[],
   ): Promise<HttpResult> {
-    const timeoutMs = this.prng.pick(this.context.timeoutsMs);
+    const timeoutMs = this.prng.pick(this.context.timeoutChoicesMs);
     const query = `key=${encodeURIComponent(key)}&timeoutMs=${timeoutMs}`;
     const result = await this.context.send(this.nodeIndex, { method, query, headers, body, timeoutMs });
     this.isNodeHealthy = typeof result === 'object' && expected.includes(result.status);
@@ -144,7 +145,7 @@ export class HttpCaller {
 }
 
 /** A 412 does not carry the value that was found, so it only shows that nothing was written. */
-function toHistoryOutcome({ op }: Write, { status, body }: HttpResponse): HistoryOutcome {
+function toHistoryOutcome({ op }: WriteOperation, { status, body }: HttpResponse): HistoryOutcome {
   if (status === 412) return { st: 'fail' };
   const { revision, deleted = 0 } = JSON.parse(body) as { revision: number; deleted?: number };
   return op === 'delete' ? { st: 'ok', rev: revision, n: deleted } : { st: 'ok', rev: revision };

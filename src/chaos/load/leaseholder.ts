@@ -4,9 +4,9 @@
 
 import { KvorumError, type CallOptions, type KvorumClient } from '../../client/index.js';
 import type { Prng } from '../../base/prng.js';
-import { pause, type RunClock } from '../clock.js';
+import { abortableSleep, type RunClock } from '../clock.js';
 import { keysPerLease, type LeaseRecord } from '../lease-check.js';
-import { leaseTtlsMs } from './lock-holder.js';
+import { leaseTtlChoicesMs } from './lock-holder.js';
 
 export interface LeaseholderSettings {
   readonly name: string;
@@ -19,7 +19,7 @@ export interface LeaseholderSettings {
 export interface LeaseholderContext {
   readonly clock: RunClock;
   readonly stopSignal: AbortSignal;
-  options(): CallOptions;
+  callOptions(): CallOptions;
   report(record: LeaseRecord): void;
 }
 
@@ -39,7 +39,7 @@ const readIntervalMs = 250;
  * in the client library).
  */
 const renewalSpanInTtlsMax = 1.5;
-const trustedTtlFraction = 0.9;
+const safeTtlFraction = 0.9;
 
 export class Leaseholder {
   private readonly client: KvorumClient;
@@ -59,7 +59,7 @@ export class Leaseholder {
   async run(): Promise<void> {
     const { clock, stopSignal } = this.context;
     while (!stopSignal.aborted) {
-      const ttlMs = this.prng.pick(leaseTtlsMs);
+      const ttlMs = this.prng.pick(leaseTtlChoicesMs);
       const renewUntilNs = clock.nowNs() + this.prng.fraction() * renewalSpanInTtlsMax * ttlMs * 1e6;
       const lease = await undefinedOnError(
         this.prng.chance(0.5)
@@ -67,20 +67,20 @@ export class Leaseholder {
           : this.grantManuallyRenewedLease(ttlMs, renewUntilNs),
       );
       if (lease !== undefined) this.context.report(await this.exerciseLease(lease));
-      await pause(readIntervalMs * this.settings.pauseScale, stopSignal);
+      await abortableSleep(readIntervalMs * this.settings.pauseScale, stopSignal);
     }
   }
 
   /** Grants a lease that the client library renews. */
   private async grantAutoRenewedLease(ttlMs: number, renewUntilNs: number): Promise<GrantedLease> {
     const { context } = this;
-    const lease = await this.client.lease({ ttlMs, ...context.options() });
+    const lease = await this.client.lease({ ttlMs, ...context.callOptions() });
     return {
       id: lease.id,
       isAlive: () => lease.isAlive,
       shouldContinue: () => Promise.resolve(context.clock.nowNs() < renewUntilNs),
       // A lost lease is left to expire, as if its process were partitioned.
-      release: async () => lease.isAlive && (await didSucceed(lease.revoke(context.options()))),
+      release: async () => lease.isAlive && (await didSucceed(lease.revoke(context.callOptions()))),
     };
   }
 
@@ -92,17 +92,17 @@ export class Leaseholder {
     const { client, context } = this;
     const { clock, stopSignal } = context;
     let sentNs = clock.nowNs();
-    const id = await client.grantLease({ ttlMs, ...context.options() });
+    const id = await client.grantLease({ ttlMs, ...context.callOptions() });
     return {
       id,
-      isAlive: () => clock.nowNs() < sentNs + trustedTtlFraction * ttlMs * 1e6,
+      isAlive: () => clock.nowNs() < sentNs + safeTtlFraction * ttlMs * 1e6,
       shouldContinue: async () => {
         const nowNs = clock.nowNs();
-        if (nowNs < renewUntilNs && (await didSucceed(client.keepLease(id, context.options())))) sentNs = nowNs;
+        if (nowNs < renewUntilNs && (await didSucceed(client.keepLease(id, context.callOptions())))) sentNs = nowNs;
         return true;
       },
       // Revoke the last lease, so that the run need not wait for it to expire.
-      release: async () => stopSignal.aborted && (await didSucceed(client.revokeLease(id, context.options()))),
+      release: async () => stopSignal.aborted && (await didSucceed(client.revokeLease(id, context.callOptions()))),
     };
   }
 
@@ -110,26 +110,26 @@ export class Leaseholder {
     const { stopSignal } = this.context;
     const name = `${this.settings.name}/${++this.leaseCount}`;
     const prefix = `${this.settings.keyPrefix}${name}/`;
-    const written = await this.write(prefix, lease.id);
+    const written = await this.writeLeasedKeys(prefix, lease.id);
     const reads = [];
     while (written === 'ok' && !stopSignal.aborted && lease.isAlive() && (await lease.shouldContinue())) {
       const found = await this.countKeys(prefix);
       if (found !== undefined) reads.push({ found, isAlive: lease.isAlive() });
-      await pause(readIntervalMs, stopSignal);
+      await abortableSleep(readIntervalMs, stopSignal);
     }
     const record = { name, written, reads, revoked: await lease.release() };
     if (written !== 'ok' || !record.revoked) return record;
     return { ...record, keyCountAfterRevoke: await this.countKeys(prefix), deletion: await this.findDeletion(prefix) };
   }
 
-  private async write(prefix: string, lease: number): Promise<LeaseRecord['written']> {
+  private async writeLeasedKeys(prefix: string, lease: number): Promise<LeaseRecord['written']> {
     const steps = Array.from({ length: keysPerLease }, (_, at) => ({
       put: `${prefix}${at}`,
       value: '',
       lease,
     }));
     try {
-      await this.client.batch(steps, this.context.options());
+      await this.client.batch(steps, this.context.callOptions());
       return 'ok';
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
@@ -144,7 +144,7 @@ export class Leaseholder {
    * revisions.
    */
   private async findDeletion(prefix: string): Promise<LeaseRecord['deletion']> {
-    const [last] = (await undefinedOnError(this.client.history(`${prefix}0`, this.context.options()))) ?? [];
+    const [last] = (await undefinedOnError(this.client.history(`${prefix}0`, this.context.callOptions()))) ?? [];
     if (last === undefined || last.entry !== undefined) return undefined;
     const { revision } = last;
     const before = await this.countKeys(prefix, revision - 1);
@@ -153,7 +153,7 @@ export class Leaseholder {
   }
 
   private countKeys(prefix: string, revision?: number): Promise<number | undefined> {
-    return undefinedOnError(this.client.count({ prefix, revision, ...this.context.options() }));
+    return undefinedOnError(this.client.count({ prefix, revision, ...this.context.callOptions() }));
   }
 }
 
@@ -172,7 +172,7 @@ export async function waitForExpiry(
     const isLast = performance.now() >= endMs;
     const left = await undefinedOnError(client.range({ prefix, keysOnly: true, signal }).all());
     if (isLast || left?.length === 0) return left?.map(({ keyText }) => keyText);
-    await pause(readIntervalMs, signal);
+    await abortableSleep(readIntervalMs, signal);
   }
   return undefined;
 }

@@ -6,8 +6,8 @@ import { setMaxListeners } from 'node:events';
 import { connect, ConflictError, KvorumError, type Entry, type KvorumClient } from '../../client/index.js';
 import { Prng } from '../../base/prng.js';
 import type { HistoryOperation, HistoryOutcome } from '../../sim/history/file.js';
-import { reloadingTls } from '../control.js';
-import { pause, RunClock } from '../clock.js';
+import { toTlsProvider } from '../control.js';
+import { abortableSleep, RunClock } from '../clock.js';
 import type { LockRecord } from '../lock-check.js';
 import type { LeaseRecord } from '../lease-check.js';
 import type { OrderRecord } from '../order-check.js';
@@ -24,12 +24,12 @@ import { RecordingWatcher } from './watcher.js';
  * Each operation picks one of these timeouts. Short timeouts produce unknown outcomes, and long timeouts
  * exercise retries.
  */
-const timeoutsMs = [400, 1_500, 4_000, 8_000];
-const longTimeoutsMs = [30_000];
+const timeoutChoicesMs = [400, 1_500, 4_000, 8_000];
+const longTimeoutChoicesMs = [30_000];
 /** Operations are reported this often. */
 const reportIntervalMs = 100;
 /** The average pause between two operations of the process's transaction workload (shop.ts). */
-const shopPauseMs = 60;
+const shopThinkTimeMs = 60;
 /** The pause before an HTTP caller repeats a request. */
 const httpBackOffMs = 100;
 
@@ -58,15 +58,15 @@ export class LoadGenerator {
 
   async run(): Promise<void> {
     const { endpoints, tls, clients, seed, id } = this.settings;
-    const client = await connect({ endpoints, tls: reloadingTls(tls), endpointsOnly: true, lazy: true });
-    const timer = setInterval(() => this.flush(), reportIntervalMs);
+    const client = await connect({ endpoints, tls: toTlsProvider(tls), endpointsOnly: true, lazy: true });
+    const timer = setInterval(() => this.flushReports(), reportIntervalMs);
     const seeds = new Prng(seed);
     try {
       const names = Array.from({ length: clients }, (_, index) => `${id}.${index + 1}`);
       const loops = names.map((name, index) => {
         const prng = new Prng(seeds.uint32());
         const usesHttp = this.settings.http !== undefined && index % 4 === 1;
-        return usesHttp ? this.httpLoop(`${name}.http`, prng) : this.runClientLoop(client, name, prng);
+        return usesHttp ? this.runHttpLoop(`${name}.http`, prng) : this.runClientLoop(client, name, prng);
       });
       const shop = this.runShopClient(client, new Prng(seeds.uint32()));
       const watching = this.runWatcher(new Prng(seeds.uint32()));
@@ -75,7 +75,7 @@ export class LoadGenerator {
     } finally {
       clearInterval(timer);
       await client.close();
-      this.flush();
+      this.flushReports();
     }
   }
 
@@ -85,11 +85,11 @@ export class LoadGenerator {
     if (abort) this.abortController.abort();
   }
 
-  private get timeoutsMs(): readonly number[] {
-    return this.settings.hasLongTimeouts === true ? longTimeoutsMs : timeoutsMs;
+  private get timeoutChoicesMs(): readonly number[] {
+    return this.settings.hasLongTimeouts === true ? longTimeoutChoicesMs : timeoutChoicesMs;
   }
 
-  private flush(): void {
+  private flushReports(): void {
     const { operations, orders, watcherRecords, lockRecords, leaseRecords } = this;
     this.operations = [];
     this.orders = [];
@@ -106,25 +106,25 @@ export class LoadGenerator {
   private async runClientLoop(client: KvorumClient, name: string, prng: Prng): Promise<void> {
     const logical = new SequentialClient(client, name, prng, {
       signal: this.abortController.signal,
-      timeoutsMs: this.timeoutsMs,
-      key: () => this.drawKey(prng),
+      timeoutChoicesMs: this.timeoutChoicesMs,
+      pickKey: () => this.pickKey(prng),
       performAndRecord: (operation, run) => this.performAndRecord(name, operation, run),
     });
     await this.stepUntilStopped(logical, prng);
   }
 
-  private async httpLoop(name: string, prng: Prng): Promise<void> {
+  private async runHttpLoop(name: string, prng: Prng): Promise<void> {
     const { endpoints, tls, http } = this.settings;
     const { signal } = this.stopController;
     const transport = new HttpTransport(endpoints, tls, this.abortController.signal);
     const caller = new HttpCaller(name, prng, {
       nodeCount: endpoints.length,
-      timeoutsMs: this.timeoutsMs,
-      idempotent: http === 'idempotent' ? 'puts' : 'none',
+      timeoutChoicesMs: this.timeoutChoicesMs,
+      idempotencyKeyScope: http === 'idempotent' ? 'puts' : 'none',
       send: (node, request) => transport.send(node, request),
-      key: () => this.drawKey(prng),
+      pickKey: () => this.pickKey(prng),
       nowNs: () => this.clock.nowNs(),
-      backOff: () => pause(httpBackOffMs, signal).then(() => !signal.aborted),
+      backOff: () => abortableSleep(httpBackOffMs, signal).then(() => !signal.aborted),
       record: (operation) => this.operations.push(operation),
     });
     try {
@@ -138,22 +138,22 @@ export class LoadGenerator {
     const { signal } = this.stopController;
     while (!signal.aborted) {
       await logical.step();
-      await pause(prng.fraction() * 2 * this.settings.pauseMs, signal);
+      await abortableSleep(prng.fraction() * 2 * this.settings.pauseMs, signal);
     }
   }
 
   private async runShopClient(client: KvorumClient, prng: Prng): Promise<void> {
     const { id, keyPrefix, compacts } = this.settings;
-    const settings = { name: `${id}.shop`, keyPrefix: `${keyPrefix}shop/`, compacts };
+    const settings = { name: `${id}.shop`, keyPrefix: `${keyPrefix}shop/`, mayCompact: compacts };
     const shop = new ShopClient(client, settings, prng, {
       clock: this.clock,
-      options: () => ({ timeoutMs: prng.pick(this.timeoutsMs), signal: this.abortController.signal }),
+      options: () => ({ timeoutMs: prng.pick(this.timeoutChoicesMs), signal: this.abortController.signal }),
       report: (record) => this.orders.push(record),
     });
     const { signal } = this.stopController;
     while (!signal.aborted) {
       await shop.step();
-      await pause(prng.fraction() * 2 * shopPauseMs * this.settings.pauseScale, signal);
+      await abortableSleep(prng.fraction() * 2 * shopThinkTimeMs * this.settings.pauseScale, signal);
     }
   }
 
@@ -185,13 +185,13 @@ export class LoadGenerator {
     const leaseholder = new Leaseholder(client, settings, prng, {
       clock: this.clock,
       stopSignal: this.stopController.signal,
-      options: () => ({ timeoutMs: prng.pick(this.timeoutsMs), signal: this.abortController.signal }),
+      callOptions: () => ({ timeoutMs: prng.pick(this.timeoutChoicesMs), signal: this.abortController.signal }),
       report: (record) => this.leaseRecords.push(record),
     });
     return leaseholder.run();
   }
 
-  private drawKey(prng: Prng): string {
+  private pickKey(prng: Prng): string {
     const { keyPrefix, keys, keyTtlMs } = this.settings;
     const generation = Math.floor(this.clock.nowNs() / 1e6 / keyTtlMs);
     return `${keyPrefix}${generation}/${prng.integer(1, keys)}`;
@@ -218,8 +218,8 @@ export class LoadGenerator {
 
 interface SequentialClientContext {
   readonly signal: AbortSignal;
-  readonly timeoutsMs: readonly number[];
-  key(): string;
+  readonly timeoutChoicesMs: readonly number[];
+  pickKey(): string;
   performAndRecord<T>(
     operation: PendingOperation,
     run: () => Promise<{ readonly out: HistoryOutcome; readonly value: T }>,
@@ -249,18 +249,20 @@ class SequentialClient {
     const roll = prng.fraction();
     if (lastRead !== undefined && prng.chance(0.5)) {
       this.lastRead = undefined;
-      await (roll < 0.85 ? this.putIf(lastRead.key, lastRead.entry) : this.deleteIf(lastRead.key, lastRead.entry));
+      await (roll < 0.85
+        ? this.putIfUnchanged(lastRead.key, lastRead.entry)
+        : this.deleteIfUnchanged(lastRead.key, lastRead.entry));
       return;
     }
-    const key = this.context.key();
+    const key = this.context.pickKey();
     if (roll < 0.5) await this.get(key);
     else if (roll < 0.85) await this.put(key);
-    else if (roll < 0.93) await this.putIf(key, undefined);
+    else if (roll < 0.93) await this.putIfUnchanged(key, undefined);
     else await this.delete(key);
   }
 
-  private get options(): { timeoutMs: number; signal: AbortSignal } {
-    return { timeoutMs: this.prng.pick(this.context.timeoutsMs), signal: this.context.signal };
+  private get callOptions(): { timeoutMs: number; signal: AbortSignal } {
+    return { timeoutMs: this.prng.pick(this.context.timeoutChoicesMs), signal: this.context.signal };
   }
 
   private get nextValue(): string {
@@ -271,7 +273,7 @@ class SequentialClient {
   private async get(key: string): Promise<void> {
     const readFrom = this.prng.chance(0.4) ? 'nearest' : undefined;
     const entry = await this.context.performAndRecord({ op: 'get', k: key }, async () => {
-      const found = await this.client.get(key, { ...this.options, readFrom });
+      const found = await this.client.get(key, { ...this.callOptions, readFrom });
       return { out: { st: 'ok', ...toOutcomeFields(found) }, value: found };
     });
     if (entry !== undefined) this.lastRead = { key, entry };
@@ -280,28 +282,28 @@ class SequentialClient {
   private async put(key: string): Promise<void> {
     const v = this.nextValue;
     await this.context.performAndRecord({ op: 'put', k: key, v }, async () => {
-      const { revision } = await this.client.put(key, v, this.options);
+      const { revision } = await this.client.put(key, v, this.callOptions);
       return { out: { st: 'ok', rev: revision }, value: undefined };
     });
   }
 
   /** Writes only if the key is unchanged since `entry`, or, without an entry, only if the key is absent. */
-  private async putIf(key: string, entry: Entry | undefined): Promise<void> {
+  private async putIfUnchanged(key: string, entry: Entry | undefined): Promise<void> {
     const v = this.nextValue;
     const exp = entry?.text() ?? null;
     await this.context.performAndRecord({ op: 'cas', k: key, v, exp }, () =>
       this.recordConflict(async () => {
         const condition = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.modRevision };
-        const { revision } = await this.client.put(key, v, { ...this.options, ...condition });
+        const { revision } = await this.client.put(key, v, { ...this.callOptions, ...condition });
         return { st: 'ok', rev: revision, ver: (entry?.version ?? 0) + 1 };
       }),
     );
   }
 
-  private async deleteIf(key: string, entry: Entry): Promise<void> {
+  private async deleteIfUnchanged(key: string, entry: Entry): Promise<void> {
     await this.context.performAndRecord({ op: 'cas', k: key, v: null, exp: entry.text() }, () =>
       this.recordConflict(async () => {
-        const options = { ...this.options, ifRevision: entry.modRevision };
+        const options = { ...this.callOptions, ifRevision: entry.modRevision };
         const { revision } = await this.client.delete(key, options);
         return { st: 'ok', rev: revision };
       }),
@@ -310,7 +312,7 @@ class SequentialClient {
 
   private async delete(key: string): Promise<void> {
     await this.context.performAndRecord({ op: 'delete', k: key }, async () => {
-      const { deleted, revision } = await this.client.delete(key, this.options);
+      const { deleted, revision } = await this.client.delete(key, this.callOptions);
       return { out: { st: 'ok', rev: revision, n: deleted }, value: undefined };
     });
   }

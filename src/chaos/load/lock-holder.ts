@@ -4,8 +4,8 @@
 
 import { connect, KvorumError, type KvorumClient, type Term, type TlsOptions } from '../../client/index.js';
 import type { Prng } from '../../base/prng.js';
-import { reloadingTls } from '../control.js';
-import { pause, type RunClock } from '../clock.js';
+import { toTlsProvider } from '../control.js';
+import { abortableSleep, type RunClock } from '../clock.js';
 import type { LockRecord } from '../lock-check.js';
 
 export interface LockHolderSettings {
@@ -22,12 +22,12 @@ export interface LockHolderSettings {
 type LockedWork = (term: Term) => Promise<void>;
 
 /** The TTLs of all leases in a run. */
-export const leaseTtlsMs = [1_500, 3_000];
+export const leaseTtlChoicesMs = [1_500, 3_000];
 /** The longest time for which a disconnected client relies on a lock or lease. */
-export const leaseTtlMsMax = Math.max(...leaseTtlsMs);
+export const leaseTtlMsMax = Math.max(...leaseTtlChoicesMs);
 const holdMsMax = 1_500;
-const waitMs = 8_000;
-const writeEveryMs = 60;
+const acquireTimeoutMs = 8_000;
+const writeIntervalMs = 60;
 
 export class LockHolder {
   private readonly settings: LockHolderSettings;
@@ -48,11 +48,11 @@ export class LockHolder {
 
   async run(stopping: AbortSignal): Promise<void> {
     const { endpoints, tls } = this.settings;
-    const client = await connect({ endpoints, tls: reloadingTls(tls), endpointsOnly: true, lazy: true });
+    const client = await connect({ endpoints, tls: toTlsProvider(tls), endpointsOnly: true, lazy: true });
     try {
       while (!stopping.aborted) {
         await this.holdLockOnce(client, stopping);
-        await pause(this.prng.fraction() * holdMsMax, stopping);
+        await abortableSleep(this.prng.fraction() * holdMsMax, stopping);
       }
     } finally {
       await client.close();
@@ -61,7 +61,7 @@ export class LockHolder {
 
   private async holdLockOnce(client: KvorumClient, stopping: AbortSignal): Promise<void> {
     const { name: clientId } = this.settings;
-    const ttlMs = this.prng.pick(leaseTtlsMs);
+    const ttlMs = this.prng.pick(leaseTtlChoicesMs);
     const began = this.clock.nowNs();
     const tries = (): number => 1 + Math.ceil((this.clock.nowNs() - began) / 1e6 / (ttlMs / 2));
     const isElected = this.prng.chance(0.4);
@@ -75,8 +75,8 @@ export class LockHolder {
     };
     let released = false;
     try {
-      if (isElected) await this.lead(client, ttlMs, stopping, use);
-      else released = await this.lock(client, ttlMs, stopping, use);
+      if (isElected) await this.runAsLeader(client, ttlMs, stopping, use);
+      else released = await this.runWithLock(client, ttlMs, stopping, use);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
     }
@@ -84,18 +84,28 @@ export class LockHolder {
   }
 
   /** Returns whether the cluster acknowledged the release. */
-  private async lock(client: KvorumClient, ttlMs: number, stopping: AbortSignal, use: LockedWork): Promise<boolean> {
-    const lock = await client.lock(this.lockName, { ttlMs, waitMs, signal: stopping });
+  private async runWithLock(
+    client: KvorumClient,
+    ttlMs: number,
+    stopping: AbortSignal,
+    use: LockedWork,
+  ): Promise<boolean> {
+    const lock = await client.lock(this.lockName, { ttlMs, waitMs: acquireTimeoutMs, signal: stopping });
     await use(lock);
     await lock.release();
     return true;
   }
 
   /** Leads for one term. An election does not report whether the resignation was acknowledged. */
-  private async lead(client: KvorumClient, ttlMs: number, stopping: AbortSignal, use: LockedWork): Promise<void> {
+  private async runAsLeader(
+    client: KvorumClient,
+    ttlMs: number,
+    stopping: AbortSignal,
+    use: LockedWork,
+  ): Promise<void> {
     const candidacy = new AbortController();
     const withdraw = (): void => candidacy.abort();
-    const timer = setTimeout(withdraw, waitMs);
+    const timer = setTimeout(withdraw, acquireTimeoutMs);
     stopping.addEventListener('abort', withdraw);
     const serve = async (term: Term): Promise<void> => {
       clearTimeout(timer);
@@ -136,7 +146,7 @@ export class LockHolder {
         if (!KvorumError.is(error)) throw error;
         this.report({ kind: 'write', clientId, token, outcome: error.outcome === 'unknown' ? 'unknown' : 'fail' });
       }
-      await pause(writeEveryMs * this.settings.pauseScale, stopping);
+      await abortableSleep(writeIntervalMs * this.settings.pauseScale, stopping);
     }
     return until;
   }

@@ -18,14 +18,14 @@ export interface ShopSettings {
   /** The prefix of all keys. */
   readonly keyPrefix: string;
   /** Whether it may compact history. True only if the run owns the cluster. */
-  readonly compacts: boolean;
+  readonly mayCompact: boolean;
 }
 
-type Outcome = Pick<OrderRecord, 'out' | 'seen'>;
+type OrderOutcome = Pick<OrderRecord, 'out' | 'seen'>;
 type Product = (typeof products)[number];
 
-const doneOutcome: Outcome = { out: 'done' };
-const refusedOutcome: Outcome = { out: 'refused' };
+const doneOutcome: OrderOutcome = { out: 'done' };
+const refusedOutcome: OrderOutcome = { out: 'refused' };
 const orderOutcomeByErrorOutcome = {
   none: 'fail',
   unknown: 'unknown',
@@ -64,19 +64,19 @@ export class ShopClient {
   async step(): Promise<void> {
     if (!this.isStockInitialized) return this.initializeStock();
     const roll = this.prng.fraction();
-    if (roll < 0.1) return this.audit();
+    if (roll < 0.1) return this.auditInventory();
     if (roll < 0.25) return this.moveStock();
-    if (roll < 0.5) return this.cancel();
-    return this.order();
+    if (roll < 0.5) return this.cancelOrder();
+    return this.placeOrder();
   }
 
   private async performAndRecord(
     op: OrderRecord['op'],
     id: string | undefined,
-    run: () => Promise<Outcome>,
-  ): Promise<Outcome> {
+    run: () => Promise<OrderOutcome>,
+  ): Promise<OrderOutcome> {
     const call = this.clock.nowNs();
-    let outcome: Outcome;
+    let outcome: OrderOutcome;
     try {
       outcome = await run();
     } catch (error) {
@@ -103,7 +103,7 @@ export class ShopClient {
   }
 
   /** Places an order with either a single `txn` or a read-then-write `transact`. */
-  private async order(): Promise<void> {
+  private async placeOrder(): Promise<void> {
     const good = this.prng.pick(products);
     const id = `${this.settings.name}/${++this.orderCount}`;
     const { out } = await this.performAndRecord('order', id, async () => {
@@ -120,7 +120,7 @@ export class ShopClient {
 
   private orderByTransact(id: string, good: Product): Promise<boolean> {
     const keys = { stock: this.stockKey(good), order: this.orderKey(id) };
-    return this.client.transact((scope) => orderInScope(scope, keys, good), this.callOptions());
+    return this.client.transact((scope) => placeOrderInTransaction(scope, keys, good), this.callOptions());
   }
 
   /** If the item is in stock, decrements it and applies `rest`. */
@@ -133,7 +133,7 @@ export class ShopClient {
     return succeeded;
   }
 
-  private async cancel(): Promise<void> {
+  private async cancelOrder(): Promise<void> {
     const [id] = this.orderIds.splice(this.prng.integer(0, this.orderIds.length), 1);
     if (id === undefined) return;
     const key = this.orderKey(id);
@@ -157,10 +157,10 @@ export class ShopClient {
     );
   }
 
-  private async audit(): Promise<void> {
+  private async auditInventory(): Promise<void> {
     await this.performAndRecord('look', undefined, async () => {
       const { lastRead, revision } = await readInventory(this.client, this.settings.keyPrefix, this.callOptions());
-      if (this.settings.compacts && revision > retainedRevisionCount && this.prng.chance(0.1)) {
+      if (this.settings.mayCompact && revision > retainedRevisionCount && this.prng.chance(0.1)) {
         await this.client.compact(revision - retainedRevisionCount, this.callOptions());
       }
       return { out: 'done', seen: lastRead };
@@ -177,7 +177,7 @@ export class ShopClient {
 }
 
 /** Takes one item from the stock and records the order. Returns whether the item was in stock. */
-export async function orderInScope(
+export async function placeOrderInTransaction(
   scope: TransactionScope,
   keys: { readonly stock: string; readonly order: string },
   good: Product,

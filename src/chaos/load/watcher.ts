@@ -10,8 +10,8 @@ import {
   type WatchPosition,
 } from '../../client/index.js';
 import type { Prng } from '../../base/prng.js';
-import { reloadingTls } from '../control.js';
-import { pause, type RunClock } from '../clock.js';
+import { toTlsProvider } from '../control.js';
+import { abortableSleep, type RunClock } from '../clock.js';
 import type { WatcherRecord } from '../watch-check.js';
 
 export interface WatcherSettings {
@@ -24,7 +24,7 @@ export interface WatcherSettings {
 
 const clientLifetimeMsMax = 10_000;
 /** How long the watcher waits for the remaining events when the load ends. */
-const drainMsMax = 8_000;
+const drainTimeoutMs = 8_000;
 /** The pause before a retry when the cluster does not respond. */
 const retryMs = 200;
 const pollMs = 50;
@@ -59,7 +59,7 @@ export class RecordingWatcher {
       });
     }
     if (this.position === undefined) return;
-    const last = AbortSignal.any([giveUp, AbortSignal.timeout(drainMsMax)]);
+    const last = AbortSignal.any([giveUp, AbortSignal.timeout(drainTimeoutMs)]);
     await this.withClient(async (client) => {
       const { revision } = await client.getWithRevision(this.settings.keyPrefix, { signal: last });
       await this.readEvents(client, last, revision);
@@ -70,12 +70,12 @@ export class RecordingWatcher {
   /** Runs `use` with a new client. An error from the cluster ends only that client. */
   private async withClient(use: (client: KvorumClient) => Promise<void>): Promise<void> {
     const { endpoints, tls } = this.settings;
-    const client = await connect({ endpoints, tls: reloadingTls(tls), endpointsOnly: true, lazy: true });
+    const client = await connect({ endpoints, tls: toTlsProvider(tls), endpointsOnly: true, lazy: true });
     try {
       await use(client);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      await pause(retryMs);
+      await abortableSleep(retryMs);
     } finally {
       await client.close();
     }

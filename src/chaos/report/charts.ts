@@ -5,33 +5,37 @@
 import { assertNever } from '../../base/assert.js';
 import { finalReadClientId, type ChaosEvidence } from '../run.js';
 import { isWrite, percentile } from './stats.js';
-import { formatCount, formatDuration, formatNumber, formatRunTime } from '../format.js';
+import { formatCount, formatDuration, formatNumber, formatElapsedTime } from '../format.js';
 import { escapeHtml } from './html.js';
 import { shortLabels } from './labels.js';
-import { faultKinds } from '../plan.js';
+import { faultSpecByName } from '../plan.js';
 
 /** The SVG view box, which is stretched to the page. */
 export const chartWidth = 1_000;
 export const chartHeight = 160;
 const binsMax = 300;
 
-interface Bin {
-  writes: number;
-  reads: number;
+interface TimeBin {
+  writeCount: number;
+  readCount: number;
   unknownCount: number;
   failedCount: number;
-  readonly latencies: number[];
+  readonly latenciesMs: number[];
 }
 
 interface BinnedOperations {
   readonly binMs: number;
   readonly totalMs: number;
-  readonly bins: readonly Bin[];
+  readonly bins: readonly TimeBin[];
 }
 
 export function renderCharts(evidence: ChaosEvidence): string {
   const scale = binOperations(evidence);
-  return [throughputChart(evidence, scale), latencyChart(evidence, scale), leaderChart(evidence)].join('\n');
+  return [
+    renderThroughputChart(evidence, scale),
+    renderLatencyChart(evidence, scale),
+    renderLeaderChart(evidence),
+  ].join('\n');
 }
 
 /** Groups operations by response time. */
@@ -39,8 +43,8 @@ function binOperations({ operations, loadFromNs, loadToNs }: ChaosEvidence): Bin
   const totalMs = Math.max(1, (loadToNs - loadFromNs) / 1e6);
   const binMs = Math.max(250, Math.ceil(totalMs / binsMax / 250) * 250);
   const count = Math.max(1, Math.ceil(totalMs / binMs));
-  const bins = Array.from({ length: count }, (): Bin => {
-    return { writes: 0, reads: 0, unknownCount: 0, failedCount: 0, latencies: [] };
+  const bins = Array.from({ length: count }, (): TimeBin => {
+    return { writeCount: 0, readCount: 0, unknownCount: 0, failedCount: 0, latenciesMs: [] };
   });
   for (const operation of operations) {
     const { c, call, ret, out } = operation;
@@ -55,9 +59,9 @@ function binOperations({ operations, loadFromNs, loadToNs }: ChaosEvidence): Bin
         bin.failedCount += 1;
         break;
       case 'ok':
-        if (isWrite(operation)) bin.writes += 1;
-        else bin.reads += 1;
-        if (ret !== null) bin.latencies.push((ret - call) / 1e6);
+        if (isWrite(operation)) bin.writeCount += 1;
+        else bin.readCount += 1;
+        if (ret !== null) bin.latenciesMs.push((ret - call) / 1e6);
         break;
       default:
         assertNever(out.st);
@@ -68,13 +72,13 @@ function binOperations({ operations, loadFromNs, loadToNs }: ChaosEvidence): Bin
 
 // ---- the three charts
 
-function throughputChart(evidence: ChaosEvidence, { bins, binMs, totalMs }: BinnedOperations): string {
+function renderThroughputChart(evidence: ChaosEvidence, { bins, binMs, totalMs }: BinnedOperations): string {
   const perSecond = (count: number): number => (count / binMs) * 1_000;
-  const most = Math.max(1, ...bins.map((bin) => perSecond(bin.writes + bin.reads)));
+  const most = Math.max(1, ...bins.map((bin) => perSecond(bin.writeCount + bin.readCount)));
   const top = roundAxisMax(most);
   const y = (value: number): number => chartHeight - (value / top) * chartHeight;
-  const reads = bins.map((bin) => y(perSecond(bin.writes + bin.reads)));
-  const writes = bins.map((bin) => y(perSecond(bin.writes)));
+  const reads = bins.map((bin) => y(perSecond(bin.writeCount + bin.readCount)));
+  const writes = bins.map((bin) => y(perSecond(bin.writeCount)));
   const unknown = bins
     .map((bin, index) => {
       if (bin.unknownCount === 0) return '';
@@ -82,10 +86,10 @@ function throughputChart(evidence: ChaosEvidence, { bins, binMs, totalMs }: Binn
       return `<path class="s-unknown" d="M${roundCoordinate(x)} ${chartHeight}V${chartHeight - 14}"/>`;
     })
     .join('');
-  const shapes =
+  const svgShapes =
     `<path class="s-read" d="${areaPath(reads)}"/><path class="s-write" d="${areaPath(writes)}"/>` + unknown;
-  const worst = bins.filter((bin) => bin.writes === 0).length;
-  const label = `Acknowledged operations per second, up to ${formatNumber(most)}; ${formatCount(worst, 'interval')} of ${formatDuration(binMs)} without an acknowledged write`;
+  const worst = bins.filter((bin) => bin.writeCount === 0).length;
+  const ariaLabel = `Acknowledged operations per second, up to ${formatNumber(most)}; ${formatCount(worst, 'interval')} of ${formatDuration(binMs)} without an acknowledged write`;
   return renderFigure({
     title: 'Throughput',
     legend: [
@@ -93,16 +97,16 @@ function throughputChart(evidence: ChaosEvidence, { bins, binMs, totalMs }: Binn
       ['read', 'reads per second (stacked)'],
       ['unknown', 'outcome unknown'],
     ],
-    label,
+    ariaLabel,
     evidence,
     totalMs,
-    shapes,
+    svgShapes,
     yAxisLabels: [0, top / 2, top].map((value) => [1 - value / top, formatNumber(value)]),
   });
 }
 
-function latencyChart(evidence: ChaosEvidence, { bins, totalMs }: BinnedOperations): string {
-  const all = bins.map(({ latencies }) => Float64Array.from(latencies).sort());
+function renderLatencyChart(evidence: ChaosEvidence, { bins, totalMs }: BinnedOperations): string {
+  const all = bins.map(({ latenciesMs }) => Float64Array.from(latenciesMs).sort());
   const most = Math.max(10, ...all.map((sorted) => percentile(sorted, 1)));
   const decades = Math.ceil(Math.log10(most));
   const bottom = -1;
@@ -112,7 +116,7 @@ function latencyChart(evidence: ChaosEvidence, { bins, totalMs }: BinnedOperatio
   };
   const line = (share: number): string =>
     stepPath(all.map((sorted) => (sorted.length === 0 ? undefined : positionOf(percentile(sorted, share)))));
-  const shapes =
+  const svgShapes =
     `<path class="s-max" d="${line(1)}"/><path class="s-p99" d="${line(0.99)}"/>` +
     `<path class="s-p50" d="${line(0.5)}"/>`;
   const yAxisLabels = Array.from({ length: decades - bottom + 1 }, (_, index): [number, string] => {
@@ -125,17 +129,17 @@ function latencyChart(evidence: ChaosEvidence, { bins, totalMs }: BinnedOperatio
       ['p99', '99th percentile'],
       ['max', 'maximum'],
     ],
-    label: `Latency of successful operations on a logarithmic scale; the slowest took ${formatDuration(most)}`,
+    ariaLabel: `Latency of successful operations on a logarithmic scale; the slowest took ${formatDuration(most)}`,
     evidence,
     totalMs,
-    shapes,
+    svgShapes,
     yAxisLabels,
   });
 }
 
-function leaderChart(evidence: ChaosEvidence): string {
-  const { leaderships, loadFromNs, loadToNs, phases } = evidence;
-  const nodes = [...new Set(phases.map(({ node }) => node))].sort();
+function renderLeaderChart(evidence: ChaosEvidence): string {
+  const { leadershipPeriods, loadFromNs, loadToNs, statePeriods } = evidence;
+  const nodes = [...new Set(statePeriods.map(({ node }) => node))].sort();
   const rowHeight = chartHeight / Math.max(1, nodes.length);
   const totalMs = Math.max(1, (loadToNs - loadFromNs) / 1e6);
   const x = (ns: number): number => Math.min(chartWidth, Math.max(0, ((ns - loadFromNs) / 1e6 / totalMs) * chartWidth));
@@ -147,14 +151,14 @@ function leaderChart(evidence: ChaosEvidence): string {
     const size = `width="${roundCoordinate(Math.max(1.5, right - left))}" height="${roundCoordinate(rowHeight - 6)}"`;
     return `<rect class="${type}" ${positionOf} ${size}><title>${escapeHtml(title)}</title></rect>`;
   };
-  const away = phases
+  const away = statePeriods
     .filter(({ state }) => state !== 'leader' && state !== 'follower')
     .map(({ node, state, fromNs, toNs }) => {
       const type = state === 'down' ? 's-down' : 's-other';
       return bar(type, node, fromNs, toNs, `${node}: ${state}`);
     });
-  const names = leaderships.map(({ node }) => node);
-  const led = leaderships.map(({ node, term, fromNs, toNs }) =>
+  const names = leadershipPeriods.map(({ node }) => node);
+  const led = leadershipPeriods.map(({ node, term, fromNs, toNs }) =>
     bar('s-leader', node, fromNs, toNs, `${node} leads in term ${term}, ${formatDuration((toNs - fromNs) / 1e6)}`),
   );
   return renderFigure({
@@ -164,10 +168,10 @@ function leaderChart(evidence: ChaosEvidence): string {
       ['other', 'candidate, recovering or catching up'],
       ['down', 'no response'],
     ],
-    label: `${formatCount(leaderships.length, 'term')} with a leader: ${names.join(', ')}`,
+    ariaLabel: `${formatCount(leadershipPeriods.length, 'term')} with a leader: ${names.join(', ')}`,
     evidence,
     totalMs,
-    shapes: away.join('') + led.join(''),
+    svgShapes: away.join('') + led.join(''),
     yAxisLabels: shortLabels(nodes).map((label, index): [number, string] => [(index + 0.5) / nodes.length, label]),
   });
 }
@@ -178,20 +182,20 @@ interface Figure {
   readonly title: string;
   readonly legend: readonly (readonly [type: string, words: string])[];
   /** The text for screen readers. */
-  readonly label: string;
+  readonly ariaLabel: string;
   readonly evidence: ChaosEvidence;
   readonly totalMs: number;
-  readonly shapes: string;
+  readonly svgShapes: string;
   /** The y-axis labels, each with its position as a fraction of the height from the top. */
   readonly yAxisLabels: readonly (readonly [share: number, words: string])[];
 }
 
-export function renderFigure({ title, legend, label, evidence, totalMs, shapes, yAxisLabels }: Figure): string {
+export function renderFigure({ title, legend, ariaLabel, evidence, totalMs, svgShapes, yAxisLabels }: Figure): string {
   const grid = yAxisLabels
     .map(([share]) => `<path class="grid" d="M0 ${roundCoordinate(share * chartHeight)}H${chartWidth}"/>`)
     .join('');
   const ticks = timeTicks(totalMs).map(
-    (ms) => `<span style="left:${formatPercentPosition(ms / totalMs)}">${formatRunTime(ms)}</span>`,
+    (ms) => `<span style="left:${formatPercentPosition(ms / totalMs)}">${formatElapsedTime(ms)}</span>`,
   );
   const sides = yAxisLabels.map(
     ([share, text]) => `<span style="top:${formatPercentPosition(share)}">${escapeHtml(text)}</span>`,
@@ -200,12 +204,12 @@ export function renderFigure({ title, legend, label, evidence, totalMs, shapes, 
   return `<figure class="chart">
 <figcaption><h3>${escapeHtml(title)}</h3><ul class="legend">${keys.join('')}</ul></figcaption>
 <div class="plot"><div class="side" aria-hidden="true">${sides.join('')}</div>
-<svg viewBox="0 0 ${chartWidth} ${chartHeight}" preserveAspectRatio="none" role="img" aria-label="${escapeHtml(label)}">
-${faultBands(evidence, totalMs)}${grid}${shapes}</svg>
+<svg viewBox="0 0 ${chartWidth} ${chartHeight}" preserveAspectRatio="none" role="img" aria-label="${escapeHtml(ariaLabel)}">
+${renderFaultBands(evidence, totalMs)}${grid}${svgShapes}</svg>
 <div class="time" aria-hidden="true">${ticks.join('')}</div></div></figure>`;
 }
 
-function faultBands({ faults, loadFromNs }: ChaosEvidence, totalMs: number): string {
+function renderFaultBands({ faults, loadFromNs }: ChaosEvidence, totalMs: number): string {
   return faults
     .filter(({ done }) => done === 'done')
     .map(({ kind, words: text, fromNs, toNs }) => {
@@ -213,7 +217,7 @@ function faultBands({ faults, loadFromNs }: ChaosEvidence, totalMs: number): str
       const wide = Math.max(1.5, ((toNs - fromNs) / 1e6 / totalMs) * chartWidth);
       const title = escapeHtml(`${kind}: ${text}`);
       const positionOf = `x="${roundCoordinate(left)}" y="0" width="${roundCoordinate(wide)}" height="${chartHeight}"`;
-      return `<rect class="band g-${faultKinds[kind].group}" ${positionOf}><title>${title}</title></rect>`;
+      return `<rect class="band g-${faultSpecByName[kind].group}" ${positionOf}><title>${title}</title></rect>`;
     })
     .join('');
 }

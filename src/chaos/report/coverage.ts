@@ -3,13 +3,13 @@
 
 import type { LeaderChange, LeaderGap } from '../leadership.js';
 import type { CoverageMeasure, Coverage, NodeCoverage } from '../coverage.js';
-import { formatCount, formatDuration, formatNumber, formatRunTime, formatPercent } from '../format.js';
+import { formatCount, formatDuration, formatNumber, formatElapsedTime, formatPercent } from '../format.js';
 import type { ChaosStats } from './stats.js';
 import { escapeHtml } from './html.js';
 
 /** `loadFromNs` is shown as 0:00. */
 export function renderCoverage(tested: Coverage, stats: ChaosStats, loadFromNs: number): string {
-  const at = (ns: number): string => formatRunTime((ns - loadFromNs) / 1e6);
+  const at = (ns: number): string => formatElapsedTime((ns - loadFromNs) / 1e6);
   const { leaderChanges, gaps, nodes, ledShare, measures } = tested;
   const unexplained = leaderChanges.filter(({ faults }) => faults.length === 0);
   const explained = leaderChanges.filter(({ faults }) => faults.length > 0);
@@ -19,14 +19,14 @@ export function renderCoverage(tested: Coverage, stats: ChaosStats, loadFromNs: 
   return `<section aria-label="How much was tested"><h2>How much was tested</h2>
 <ul class="checks">${[
     ...measures.map(renderMeasure),
-    renderRow('acknowledged operations', describeKinds(stats)),
+    renderRow('acknowledged operations', describeOperationKinds(stats)),
     renderRow('contention', describeContention(stats)),
     renderRow('had a leader', `${formatPercent(ledShare)} of the time`),
     ...nodes.map(renderNode),
   ].join('\n')}</ul>
-${formatList('Leader changes not explained by a fault', unexplained.map(change), 'open')}
-${formatList('Leader changes caused by faults', explained.map(change))}
-${formatList('Periods without a leader', gaps.map(gap))}</section>`;
+${renderCollapsibleList('Leader changes not explained by a fault', unexplained.map(change), 'open')}
+${renderCollapsibleList('Leader changes caused by faults', explained.map(change))}
+${renderCollapsibleList('Periods without a leader', gaps.map(gap))}</section>`;
 }
 
 function renderMeasure({ name, found, least }: CoverageMeasure): string {
@@ -42,7 +42,7 @@ function renderNode({ id, faults, heldMs, words: description }: NodeCoverage): s
   return renderRow(id, description === '' ? about : `${about}; ${description}`);
 }
 
-function describeKinds({ acknowledgedByKind }: ChaosStats): string {
+function describeOperationKinds({ acknowledgedByKind }: ChaosStats): string {
   const kinds = Object.entries(acknowledgedByKind).map(([kind, count]) => `${formatNumber(count)} ${kind}`);
   return kinds.join(', ') || 'none';
 }
@@ -56,7 +56,7 @@ function renderRow(name: string, description: string, type = '', sign = ''): str
   return `<li class="${type}"><b>${mark}${escapeHtml(name)}</b><p>${escapeHtml(description)}</p></li>`;
 }
 
-function formatList(title: string, rows: readonly string[], state: 'open' | '' = ''): string {
+function renderCollapsibleList(title: string, rows: readonly string[], state: 'open' | '' = ''): string {
   if (rows.length === 0) return '';
   return `<details ${state}><summary>${escapeHtml(title)}: ${rows.length}</summary>
 <ul class="checks">${rows.join('\n')}</ul></details>`;

@@ -4,14 +4,14 @@
 
 import { appendTo } from '../../base/collections.js';
 import type { HistoryOperation } from '../../sim/history/file.js';
-import { faultKinds } from '../plan.js';
+import { faultSpecByName } from '../plan.js';
 import { shortLabels } from './labels.js';
 import { finalReadClientId, type ChaosEvidence } from '../run.js';
 import type { TimelineData } from './timeline-format.js';
 
 export const operationKinds = ['get', 'put', 'delete', 'cas', 'txn'] as const;
 const operationStatuses = ['ok', 'fail', 'unknown'] as const;
-const inProofBit = 64;
+const counterexampleFlag = 64;
 /** The most operations in the timeline, which limits the page size. An operation takes about ten bytes. */
 const operationsMax = 250_000;
 /**
@@ -21,10 +21,10 @@ const operationsMax = 250_000;
 const sampledSuccessesMin = 50_000;
 
 /** The operations in `proof` are always included, even beyond the limit. */
-export function timelineData(evidence: ChaosEvidence, proof: ReadonlySet<HistoryOperation>): TimelineData {
+export function buildTimelineData(evidence: ChaosEvidence, proof: ReadonlySet<HistoryOperation>): TimelineData {
   const { loadFromNs, loadToNs, endNs } = evidence;
   const ms = (ns: number): number => Math.round((ns - loadFromNs) / 1e3) / 1e3;
-  const nodes = [...new Set(evidence.phases.map(({ node }) => node))].sort();
+  const nodes = [...new Set(evidence.statePeriods.map(({ node }) => node))].sort();
   const sampling = chooseSampling(evidence.operations);
   const lanes = groupIntoLanes(evidence.operations, sampling, proof);
   const keys = [...new Set([...lanes.values()].flat().map(({ k }) => k))];
@@ -43,7 +43,7 @@ export function timelineData(evidence: ChaosEvidence, proof: ReadonlySet<History
         return {
           id,
           kind,
-          group: faultKinds[kind].group,
+          group: faultSpecByName[kind].group,
           label: description,
           from: ms(fromNs),
           to: ms(toNs),
@@ -54,14 +54,14 @@ export function timelineData(evidence: ChaosEvidence, proof: ReadonlySet<History
       processes: processes.map(({ fromNs, toNs, ...ending }) => ({ ...ending, from: ms(fromNs), to: ms(toNs) })),
       lines: lines.map(({ atNs, text }) => [ms(atNs), text] as const),
     })),
-    phases: evidence.phases.map(({ node, state, term, fromNs, toNs }) => {
+    phases: evidence.statePeriods.map(({ node, state, term, fromNs, toNs }) => {
       return [nodes.indexOf(node), state, term, ms(fromNs), ms(toNs)] as const;
     }),
   };
 }
 
 /** A sentence about the sampling, with a leading space. Empty if every operation is shown. */
-export function samplingNote({ oneIn, othersOneIn }: Sampling): string {
+export function describeSampling({ oneIn, othersOneIn }: Sampling): string {
   const shown = [
     ...(oneIn === 1 ? [] : [`one in ${oneIn} successful operations`]),
     ...(othersOneIn === 1 ? [] : [`one in ${othersOneIn} operations that failed or have an unknown outcome`]),
@@ -135,7 +135,7 @@ function encodeOperations(
       before = callUs;
       add(((ret ?? endNs) - call) / 1e3);
       const flags = operationKinds.indexOf(op) + 8 * operationStatuses.indexOf(out.st);
-      add(flags + (proof.has(operation) ? inProofBit : 0));
+      add(flags + (proof.has(operation) ? counterexampleFlag : 0));
       add(keyNumbers.get(k) ?? 0);
     }
   }

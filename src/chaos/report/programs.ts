@@ -1,11 +1,11 @@
 // Renders the user's programs for the chaos report: their results, and their output and exits in one table with
 // the faults. No side effects.
 
-import { formatCount, formatRunTime } from '../format.js';
+import { formatCount, formatElapsedTime } from '../format.js';
 import type { ChaosEvidence } from '../run.js';
 import { escapeHtml } from './html.js';
 
-interface Row {
+interface ProgramLogRow {
   readonly atNs: number;
   readonly source: string;
   readonly text: string;
@@ -18,21 +18,21 @@ export function renderProgramLog(evidence: ChaosEvidence): string {
   if (programs.length === 0) return '';
   const rows = collectRows(evidence).map(({ atNs, source, text, type }) => {
     const ms = Math.max(0, (atNs - loadFromNs) / 1e6);
-    return `<tr class="${type}"><td class="number">${formatRunTime(ms)}.${Math.floor(ms / 100) % 10}</td><td>${escapeHtml(source)}</td><td class="wide">${escapeHtml(text)}</td></tr>`;
+    return `<tr class="${type}"><td class="number">${formatElapsedTime(ms)}.${Math.floor(ms / 100) % 10}</td><td>${escapeHtml(source)}</td><td class="wide">${escapeHtml(text)}</td></tr>`;
   });
   const omissions = programs
-    .filter(({ omittedLines }) => omittedLines > 0)
+    .filter(({ omittedLineCount }) => omittedLineCount > 0)
     .map(
-      ({ id, omittedLines }) =>
-        `<p>${formatCount(omittedLines, 'line')} from the middle of the output of ${id} are only in logs/${id}.log.</p>`,
+      ({ id, omittedLineCount }) =>
+        `<p>${formatCount(omittedLineCount, 'line')} from the middle of the output of ${id} are only in logs/${id}.log.</p>`,
     );
   return `<section aria-label="Output"><h2>Output and exits, between the faults</h2>${omissions.join('')}
 <div class="scroll log" tabindex="0"><table><thead><tr><th class="number">Time</th><th>Source</th><th></th></tr></thead>
 <tbody>${rows.join('\n')}</tbody></table></div></section>`;
 }
 
-function collectRows({ programs = [], faults }: ChaosEvidence): Row[] {
-  const rows: Row[] = [];
+function collectRows({ programs = [], faults }: ChaosEvidence): ProgramLogRow[] {
+  const rows: ProgramLogRow[] = [];
   for (const { kind, words, fromNs, done } of faults) {
     if (done === 'done') rows.push({ atNs: fromNs, source: 'fault', text: `${kind}: ${words}`, type: 'fault' });
   }

@@ -7,17 +7,17 @@ import { quote } from '../../sim/history/file.js';
 import { formatDuration } from '../format.js';
 import { escapeHtml } from './html.js';
 import { finalReadClientId } from '../run.js';
-import { linearizableName, type Check } from '../verdict.js';
+import { linearizabilityCheckName, type Check } from '../verdict.js';
 
 /** Renders one section per violated check that has a proof. `loadFromNs` is shown as 0:00. */
-export function renderProofs(checks: readonly Check[], loadFromNs: number): string {
+export function renderCounterexamples(checks: readonly Check[], loadFromNs: number): string {
   return checks
     .filter(({ result, proof }) => result === 'violated' && proof.length > 0)
-    .map((check) => renderProof(check, loadFromNs))
+    .map((check) => renderCounterexample(check, loadFromNs))
     .join('\n');
 }
 
-function renderProof({ name, words: description, proof }: Check, loadFromNs: number): string {
+function renderCounterexample({ name, words: description, proof }: Check, loadFromNs: number): string {
   const byCall = [...proof].sort((a, b) => a.call - b.call);
   const from = Math.min(...byCall.map(({ call }) => call));
   const to = Math.max(...byCall.map(({ call, ret }) => ret ?? call), from + 1);
@@ -27,7 +27,7 @@ function renderProof({ name, words: description, proof }: Check, loadFromNs: num
   const show = `data-show="${ms(from).toFixed(3)} ${ms(to).toFixed(3)}"`;
   return `<section aria-label="Proof"><h2>Proof: ${escapeHtml(name)}</h2>
 <p>${escapeHtml(description)}</p>
-<p>${describeProofSize(name, byCall.length)} A bar runs from the request to the response.
+<p>${describeCounterexampleSize(name, byCall.length)} A bar runs from the request to the response.
 <button type="button" ${show}>Show in the timeline</button></p>
 <ol class="order">${bars.join('')}</ol>
 <div class="scroll"><table><thead><tr><th>Client</th><th>Request</th><th>Response</th>
@@ -35,9 +35,9 @@ function renderProof({ name, words: description, proof }: Check, loadFromNs: num
 <tbody>${rows.join('')}</tbody></table></div></section>`;
 }
 
-function describeProofSize(name: string, count: number): string {
+function describeCounterexampleSize(name: string, count: number): string {
   if (count === 1) return 'This operation alone proves the violation.';
-  const minimal = name === linearizableName ? ': without any one of them, the rest are linearizable' : '';
+  const minimal = name === linearizabilityCheckName ? ': without any one of them, the rest are linearizable' : '';
   return `These ${count} operations prove the violation${minimal}.`;
 }
 

@@ -5,14 +5,14 @@
 import { readFileSync } from 'node:fs';
 import { assertNever } from '../../base/assert.js';
 import { computeStats, type ChaosStats } from './stats.js';
-import { formatCount, formatDuration, formatNumber, formatRunTime } from '../format.js';
+import { formatCount, formatDuration, formatNumber, formatElapsedTime } from '../format.js';
 import { escapeHtml, toScriptSafeJson } from './html.js';
 import type { FaultRecord } from '../faults/injector.js';
-import { faultKinds } from '../plan.js';
+import { faultSpecByName } from '../plan.js';
 import { renderCharts } from './charts.js';
-import { samplingNote, timelineData } from './data.js';
+import { describeSampling, buildTimelineData } from './data.js';
 import { renderProgramLog } from './programs.js';
-import { renderProofs } from './proof.js';
+import { renderCounterexamples } from './proof.js';
 import type { TimelineData } from './timeline-format.js';
 import { reportStyle } from './style.js';
 import { renderCoverage } from './coverage.js';
@@ -25,7 +25,7 @@ const contentSecurityPolicy = "default-src 'none'; style-src 'unsafe-inline'; sc
 
 export function renderReport(evidence: ChaosEvidence, verdict: Verdict, scenarioHtml = ''): string {
   const stats = computeStats(evidence);
-  const data = timelineData(evidence, new Set(verdict.checks.flatMap(({ proof }) => proof)));
+  const data = buildTimelineData(evidence, new Set(verdict.checks.flatMap(({ proof }) => proof)));
   return `<!doctype html>
 <html lang="en">
 <head>
@@ -36,12 +36,12 @@ export function renderReport(evidence: ChaosEvidence, verdict: Verdict, scenario
 <style>${reportStyle}</style>
 </head>
 <body><main>
-${renderHead(evidence, verdict, stats)}
-${renderProofs(verdict.checks, evidence.loadFromNs)}${scenarioHtml}
+${renderHeader(evidence, verdict, stats)}
+${renderCounterexamples(verdict.checks, evidence.loadFromNs)}${scenarioHtml}
 ${renderTimeline(data, verdict)}
 ${renderProgramLog(evidence)}
 <section aria-label="Charts"><h2>Load</h2>${renderCharts(evidence)}</section>
-${renderCoverage(verdict.tested, stats, evidence.loadFromNs)}
+${renderCoverage(verdict.coverage, stats, evidence.loadFromNs)}
 <section aria-label="Checks"><h2>What was checked</h2><ul class="checks">
 ${verdict.checks
   .filter(({ about }) => about !== 'programs')
@@ -67,10 +67,10 @@ const resultSymbols: Readonly<
   interrupted: { sign: '–', label: 'interrupted' },
 };
 
-function renderHead(evidence: ChaosEvidence, verdict: Verdict, stats: ChaosStats): string {
+function renderHeader(evidence: ChaosEvidence, verdict: Verdict, stats: ChaosStats): string {
   const { plan } = evidence;
-  const { tested } = verdict;
-  const hasLowCoverage = verdict.result === 'holds' && !tested.isEnough;
+  const { coverage } = verdict;
+  const hasLowCoverage = verdict.result === 'holds' && !coverage.isEnough;
   const { sign, label: description } = hasLowCoverage
     ? { sign: '–', label: 'passed with low coverage' }
     : resultSymbols[verdict.result];
@@ -78,12 +78,12 @@ function renderHead(evidence: ChaosEvidence, verdict: Verdict, stats: ChaosStats
 <p class="brand">kvorum chaos · ${formatCount(plan.nodes, 'node')} · seed ${plan.seed}</p>
 <div class="verdict ${hasLowCoverage ? 'undecided' : verdict.result}">
 <p class="sign">${sign} ${escapeHtml(description)}</p>
-<h1>${escapeHtml(verdict.words)}</h1>
+<h1>${escapeHtml(verdict.summary)}</h1>
 <p>${escapeHtml(summarizeRun(evidence, stats))}</p>
 </div>
-<div class="verdict ${tested.isEnough ? 'holds' : 'undecided'}"><p>${escapeHtml(tested.words)}</p></div>
+<div class="verdict ${coverage.isEnough ? 'holds' : 'undecided'}"><p>${escapeHtml(coverage.words)}</p></div>
 ${renderProgramChecks(verdict)}
-<dl class="facts">${summaryRows(evidence, stats, tested).map(renderSummaryRow).join('')}</dl>
+<dl class="facts">${summaryRows(evidence, stats, coverage).map(renderSummaryRow).join('')}</dl>
 </header>`;
 }
 
@@ -138,7 +138,7 @@ function summaryRows(
     [
       'longest write outage',
       formatDuration(longestGapMs),
-      `starting at ${formatRunTime((longestGapAtNs - loadFromNs) / 1e6)}`,
+      `starting at ${formatElapsedTime((longestGapAtNs - loadFromNs) / 1e6)}`,
     ],
     [
       'leader changes',
@@ -166,7 +166,7 @@ function renderCheck({ name, result, words: description }: Check): string {
 
 function renderTimeline(data: TimelineData, { checks }: Verdict): string {
   const { clients, nodes } = data;
-  const left = samplingNote(data);
+  const left = describeSampling(data);
   const isProven = checks.some(({ proof }) => proof.length > 0);
   const proof: [string, string][] = isProven ? [['k-proof', 'part of the proof']] : [];
   const hasPrograms = data.programs.length > 0;
@@ -205,7 +205,8 @@ function renderTimeline(data: TimelineData, { checks }: Verdict): string {
 
 function renderFaults({ faults, loadFromNs }: ChaosEvidence, stats: ChaosStats): string {
   const counts = stats.faultsByKind.map(([kind, count]) => {
-    const description = kind in faultKinds ? faultKinds[kind as keyof typeof faultKinds].description : '';
+    const description =
+      kind in faultSpecByName ? faultSpecByName[kind as keyof typeof faultSpecByName].description : '';
     return `<li title="${escapeHtml(description)}">${escapeHtml(kind)} <b>${count}</b></li>`;
   });
   const rows = [...faults].sort((a, b) => a.fromNs - b.fromNs).map((fault) => renderFault(fault, loadFromNs));
@@ -222,7 +223,7 @@ function renderFault({ kind, words: description, fromNs, toNs, done }: FaultReco
   const button = `<button type="button" data-show="${from.toFixed(1)} ${to.toFixed(1)}">show</button>`;
   const type = done === 'done' ? '' : ' class="skippedrow"';
   const what = `${done === 'done' ? '' : 'skipped: '}${description}`;
-  return `<tr${type}><td class="number">${formatRunTime(from)}</td><td>${escapeHtml(kind)}</td>
+  return `<tr${type}><td class="number">${formatElapsedTime(from)}</td><td>${escapeHtml(kind)}</td>
 <td class="wide">${escapeHtml(what)}</td><td class="number">${formatDuration(to - from)}</td>
 <td>${done === 'done' ? button : ''}</td></tr>`;
 }

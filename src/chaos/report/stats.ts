@@ -48,7 +48,7 @@ export function isEffectiveWrite({ op, out }: HistoryOperation): boolean {
 }
 
 export function computeStats(evidence: ChaosEvidence): ChaosStats {
-  const { operations, faults, leaderships, loadFromNs, loadToNs } = evidence;
+  const { operations, faults, leadershipPeriods, loadFromNs, loadToNs } = evidence;
   const count = { ok: 0, fail: 0, unknown: 0 };
   let [acknowledgedWrites, conflicts] = [0, 0];
   const byOperation: Partial<Record<HistoryKind, number>> = {};
@@ -70,7 +70,7 @@ export function computeStats(evidence: ChaosEvidence): ChaosStats {
   const done = faults.filter((fault) => fault.done === 'done');
   const byKind = new Map<string, number>();
   for (const { kind } of done) byKind.set(kind, (byKind.get(kind) ?? 0) + 1);
-  const gap = longestGap(writesAt, loadFromNs, loadToNs);
+  const gap = findLongestWriteGap(writesAt, loadFromNs, loadToNs);
   return {
     operations: operations.length,
     ok: count.ok,
@@ -81,7 +81,7 @@ export function computeStats(evidence: ChaosEvidence): ChaosStats {
     acknowledgedByKind: byOperation,
     conflicts,
     carriedOver: countWritesAcrossElections(evidence),
-    clients: evidence.clients,
+    clients: evidence.clientCount,
     keys: new Set(operations.map(({ k }) => k)).size,
     loadSeconds: Math.round((loadToNs - loadFromNs) / 1e8) / 10,
     faultsDone: done.length,
@@ -89,8 +89,8 @@ export function computeStats(evidence: ChaosEvidence): ChaosStats {
     faultsByKind: [...byKind].sort((a, b) => b[1] - a[1]),
     longestGapMs: gap.ns / 1e6,
     longestGapAtNs: gap.atNs,
-    leaderships: leaderships.length,
-    highestTerm: Math.max(0, ...leaderships.map(({ term }) => term)),
+    leaderships: leadershipPeriods.length,
+    highestTerm: Math.max(0, ...leadershipPeriods.map(({ term }) => term)),
     latencyMsP50: percentile(sorted, 0.5) / 1e6,
     latencyMsP99: percentile(sorted, 0.99) / 1e6,
     latencyMsMax: percentile(sorted, 1) / 1e6,
@@ -98,8 +98,8 @@ export function computeStats(evidence: ChaosEvidence): ChaosStats {
 }
 
 /** Counts the acknowledged writes that were in flight when a new leader appeared. */
-function countWritesAcrossElections({ operations, leaderships }: ChaosEvidence): number {
-  const begins = leaderships.map(({ fromNs }) => fromNs).sort((a, b) => a - b);
+function countWritesAcrossElections({ operations, leadershipPeriods }: ChaosEvidence): number {
+  const begins = leadershipPeriods.map(({ fromNs }) => fromNs).sort((a, b) => a - b);
   // The first leader is not a leader change.
   begins.shift();
   const beginsAfter = (ns: number): number => begins[partitionPoint(begins, (begin) => begin <= ns)] ?? Infinity;
@@ -114,7 +114,7 @@ export function percentile(sorted: ArrayLike<number>, share: number): number {
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0;
 }
 
-function longestGap(writesAt: number[], fromNs: number, toNs: number): { ns: number; atNs: number } {
+function findLongestWriteGap(writesAt: number[], fromNs: number, toNs: number): { ns: number; atNs: number } {
   let gap = { ns: 0, atNs: fromNs };
   let last = fromNs;
   for (const at of [...writesAt.sort((a, b) => a - b), toNs]) {

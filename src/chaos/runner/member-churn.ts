@@ -4,16 +4,16 @@
 
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { pause } from '../clock.js';
-import { reloadingTls, type ChaosNode, type RemovalKind } from '../control.js';
+import { abortableSleep } from '../clock.js';
+import { toTlsProvider, type ChaosNode, type RemovalKind } from '../control.js';
 import { connect, KvorumError, type KvorumClient, type TlsOptions } from '../../client/index.js';
-import { makeJoinToken, localMemberAt } from '../../server/local-data-dir.js';
+import { makeJoinToken, readLocalMemberAt } from '../../server/local-data-dir.js';
 
 export interface MemberChurnOptions {
   readonly nodes: readonly ChaosNode[];
   readonly tls: TlsOptions | undefined;
   /** The address that a joining node advertises. */
-  addressOf(nodeId: string): string;
+  advertisedAddress(nodeId: string): string;
   /** Starts its process, if it is down. */
   start(nodeId: string): void;
   /** Resolves when the process has exited. */
@@ -46,12 +46,12 @@ export class MemberChurn {
   }
 
   /** The flags that make a node join. Empty once the node belongs to a cluster. */
-  extraFlags(nodeId: string): string[] {
-    const { nodes, addressOf } = this.options;
-    if (!this.replacedIdByJoiningNode.has(nodeId) || this.memberId(nodeId) !== undefined) return [];
+  extraStartFlags(nodeId: string): string[] {
+    const { nodes, advertisedAddress } = this.options;
+    if (!this.replacedIdByJoiningNode.has(nodeId) || this.readMemberId(nodeId) !== undefined) return [];
     const replaces = this.replacedIdByJoiningNode.get(nodeId);
     const others = nodes.filter(({ id }) => id !== nodeId);
-    const member = others.find(({ id }) => this.memberId(id) !== undefined);
+    const member = others.find(({ id }) => this.readMemberId(id) !== undefined);
     if (member === undefined) return [];
     return [
       '--join',
@@ -59,15 +59,16 @@ export class MemberChurn {
       '--token',
       makeJoinToken(member.dataDirectory),
       '--address',
-      addressOf(nodeId),
+      advertisedAddress(nodeId),
       ...(replaces === undefined ? [] : ['--replace', replaces]),
     ];
   }
 
   /** Whether the node may exit on its own: it was removed, or its join failed. */
-  mayExit(nodeId: string): boolean {
+  isExitExpected(nodeId: string): boolean {
     return (
-      this.leavingNodes.has(nodeId) || (this.replacedIdByJoiningNode.has(nodeId) && this.memberId(nodeId) === undefined)
+      this.leavingNodes.has(nodeId) ||
+      (this.replacedIdByJoiningNode.has(nodeId) && this.readMemberId(nodeId) === undefined)
     );
   }
 
@@ -79,7 +80,7 @@ export class MemberChurn {
   /** Resolves when the node is down and its data is deleted. */
   async removeNode(nodeId: string, removalKind: RemovalKind): Promise<void> {
     const { kill } = this.options;
-    const memberId = this.memberId(nodeId);
+    const memberId = this.readMemberId(nodeId);
     if (removalKind === 'removed' && memberId !== undefined) {
       this.leavingNodes.add(nodeId);
       await this.retryUntil(async (client) => {
@@ -99,7 +100,7 @@ export class MemberChurn {
     await this.retryUntil(async (client) => {
       // The process may have exited because no member responded to its join.
       this.options.start(nodeId);
-      const memberId = this.memberId(nodeId);
+      const memberId = this.readMemberId(nodeId);
       if (memberId === undefined) return false;
       const members = await client.members.list({ timeoutMs: callTimeoutMs });
       return members.some(({ id, role }) => id === memberId && role === 'voter');
@@ -125,7 +126,7 @@ export class MemberChurn {
     const { nodes, tls } = this.options;
     const { signal } = this.abortController;
     const endpoints = nodes.map(({ address }) => address);
-    this.client ??= connect({ endpoints, tls: reloadingTls(tls), endpointsOnly: true, lazy: true });
+    this.client ??= connect({ endpoints, tls: toTlsProvider(tls), endpointsOnly: true, lazy: true });
     const client = await this.client;
     while (!signal.aborted) {
       try {
@@ -133,13 +134,13 @@ export class MemberChurn {
       } catch (error) {
         if (!KvorumError.is(error)) throw error;
       }
-      await pause(retryMs, signal);
+      await abortableSleep(retryMs, signal);
     }
   }
 
   /** The member ID in the node's data directory, or `undefined` if it does not belong to a cluster. */
-  private memberId(nodeId: string): string | undefined {
-    return localMemberAt(this.nodeById(nodeId).dataDirectory)?.nodeId;
+  private readMemberId(nodeId: string): string | undefined {
+    return readLocalMemberAt(this.nodeById(nodeId).dataDirectory)?.nodeId;
   }
 
   private nodeById(nodeId: string): ChaosNode {

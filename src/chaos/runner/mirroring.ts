@@ -3,10 +3,10 @@
 // because leases keep expiring after the run.
 
 import { randomUUID } from 'node:crypto';
-import { pause } from '../clock.js';
-import { reloadingTls, type MirrorResult, type MirrorControl } from '../control.js';
+import { abortableSleep } from '../clock.js';
+import { toTlsProvider, type MirrorResult, type MirrorControl } from '../control.js';
 import { connect, KvorumError, type Entry, type KvorumClient, type TlsOptions } from '../../client/index.js';
-import { freePorts, LocalCluster } from '../../local/local-cluster.js';
+import { findFreePorts, LocalCluster } from '../../local/local-cluster.js';
 import { isMirrored } from '../../mirror/copy.js';
 import { Mirror } from '../../mirror/mirror.js';
 import { recordKey } from '../../mirror/record.js';
@@ -25,9 +25,9 @@ export interface MirrorRunnerOptions {
 /** Delay before restarting a mirror that has failed. */
 const retryMs = 200;
 /** Timeout of the switch-over. Little is left to copy once writes have stopped. */
-const takeOverMsMax = 60_000;
+const switchOverTimeoutMs = 60_000;
 /** How long to wait for the mirror to start. After that it keeps trying while the run proceeds. */
-const startMsMax = 60_000;
+const startTimeoutMs = 60_000;
 
 /** The resources of a started mirror. */
 interface MirrorResources {
@@ -40,11 +40,11 @@ export class MirrorRunner implements MirrorControl {
   private readonly options: MirrorRunnerOptions;
   private readonly abortController = new AbortController();
   private resources: MirrorResources | undefined;
-  private mirrorDone: Promise<unknown> = Promise.resolve();
+  private mirrorPromise: Promise<unknown> = Promise.resolve();
   private mustOverwrite = false;
   private fullCopyCount = 0;
   /** The reason to report if the switch-over does not complete. */
-  private failure = 'the mirror did not catch up before the timeout';
+  private failureReason = 'the mirror did not catch up before the timeout';
 
   constructor(options: MirrorRunnerOptions) {
     this.options = options;
@@ -55,9 +55,10 @@ export class MirrorRunner implements MirrorControl {
     const { directory, endpoints, tls } = this.options;
     const cluster = new LocalCluster({
       directory,
-      ports: await freePorts(1),
-      onExit: (_nodeId, { expected, lastLines }) => {
-        if (!expected) this.failure = `the mirror's target node exited unexpectedly: ${lastLines.at(-1) ?? ''}`;
+      ports: await findFreePorts(1),
+      onExit: (_nodeId, { wasExpected, lastLogLines }) => {
+        if (!wasExpected)
+          this.failureReason = `the mirror's target node exited unexpectedly: ${lastLogLines.at(-1) ?? ''}`;
       },
     });
     cluster.startAll();
@@ -65,13 +66,13 @@ export class MirrorRunner implements MirrorControl {
       cluster,
       source: await connect({
         endpoints: [...endpoints],
-        tls: reloadingTls(tls),
+        tls: toTlsProvider(tls),
         endpointsOnly: true,
         lazy: true,
       }),
       target: await connect({ endpoints: cluster.endpoints, lazy: true }),
     };
-    this.mirrorDone = this.runMirror(this.resources, false, this.abortController.signal);
+    this.mirrorPromise = this.runMirror(this.resources, false, this.abortController.signal);
     await waitForFirstMirroredWrite(this.resources.target, signal);
   }
 
@@ -79,29 +80,29 @@ export class MirrorRunner implements MirrorControl {
     const { resources } = this;
     if (resources === undefined) return undefined;
     this.abortController.abort();
-    await this.mirrorDone;
-    const within = AbortSignal.any([signal, AbortSignal.timeout(takeOverMsMax)]);
+    await this.mirrorPromise;
+    const within = AbortSignal.any([signal, AbortSignal.timeout(switchOverTimeoutMs)]);
     try {
       const revision = await this.runMirror(resources, true, within);
-      if (revision !== undefined) return await this.compare(resources, revision, within);
+      if (revision !== undefined) return await this.compareWithSource(resources, revision, within);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      this.failure = error.message;
+      this.failureReason = error.message;
     }
-    const { fullCopyCount, failure } = this;
-    return signal.aborted ? undefined : { keys: 0, differingKeys: [], fullCopyCount, failure };
+    const { fullCopyCount, failureReason } = this;
+    return signal.aborted ? undefined : { keyCount: 0, differingKeys: [], fullCopyCount, failure: failureReason };
   }
 
   async stop(): Promise<void> {
     this.abortController.abort();
-    await this.mirrorDone;
+    await this.mirrorPromise;
     await this.resources?.source.close();
     await this.resources?.target.close();
     await this.resources?.cluster.stopAll();
   }
 
   /** Compares the target with the source at the switch-over revision. */
-  private async compare(
+  private async compareWithSource(
     { source, target }: MirrorResources,
     revision: number,
     signal: AbortSignal,
@@ -111,7 +112,7 @@ export class MirrorRunner implements MirrorControl {
     const found = toTextMap(await target.range({ prefix, signal }).all());
     const keys = new Set([...wanted.keys(), ...found.keys()]);
     const differingKeys = [...keys].filter((key) => wanted.get(key) !== found.get(key));
-    return { keys: wanted.size, differingKeys, fullCopyCount: this.fullCopyCount };
+    return { keyCount: wanted.size, differingKeys, fullCopyCount: this.fullCopyCount };
   }
 
   /** Runs the mirror and returns the switch-over revision, or `undefined` if aborted. */
@@ -141,14 +142,14 @@ export class MirrorRunner implements MirrorControl {
         return mirror.progress()?.revision;
       } catch (error) {
         if (!KvorumError.is(error)) throw error;
-        if (!signal.aborted) this.failure = error.message;
+        if (!signal.aborted) this.failureReason = error.message;
         // The source compacted the needed history or was restored from a backup: do what --overwrite does.
         if (error.code === 'COMPACTED' || error.code === 'IDENTITY') {
           this.mustOverwrite = true;
           this.fullCopyCount++;
         }
       }
-      await pause(retryMs, signal);
+      await abortableSleep(retryMs, signal);
     }
     return undefined;
   }
@@ -163,13 +164,13 @@ function toTextMap(entries: readonly Entry[]): Map<string, string> {
  * even after a restore.
  */
 async function waitForFirstMirroredWrite(target: KvorumClient, signal: AbortSignal): Promise<void> {
-  const endMs = performance.now() + startMsMax;
+  const endMs = performance.now() + startTimeoutMs;
   while (!signal.aborted && performance.now() < endMs) {
     try {
       if ((await target.get(recordKey, { signal })) !== undefined) return;
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
     }
-    await pause(retryMs, signal);
+    await abortableSleep(retryMs, signal);
   }
 }

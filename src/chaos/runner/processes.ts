@@ -14,13 +14,13 @@ import type {
   UnexpectedExit,
 } from '../control.js';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
-import { pause } from '../clock.js';
-import { anyDialer, sharedProgramDialerId, type ProxiedLinks } from '../links.js';
+import { abortableSleep } from '../clock.js';
+import { wildcardDialerId, sharedProgramDialerId, type ProxiedLinks } from '../links.js';
 import type { LoadReport } from '../load/messages.js';
 import type { NodeEventKind } from '../../server/events.js';
 import { usesProcessGroups, LocalCluster, type LocalCertificates } from '../../local/local-cluster.js';
-import { logRecord } from '../../local/log-lines.js';
-import { commandPath } from '../../local/paths.js';
+import { parseLogRecord } from '../../local/log-lines.js';
+import { cliScriptPath } from '../../local/paths.js';
 import type { ChaosScenario } from '../scenario.js';
 import { MemberChurn, removeData } from './member-churn.js';
 import { ClusterRestore } from './cluster-restore.js';
@@ -69,14 +69,14 @@ export interface ChaosClusterOptions {
 export class ChaosProcesses implements NodeControl {
   readonly nodes: readonly ChaosNode[];
   private readonly cluster: LocalCluster;
-  private readonly churn: MemberChurn;
+  private readonly memberChurn: MemberChurn;
   private readonly clusterRestore: ClusterRestore;
   private readonly logStreamByNode = new Map<string, WriteStream>();
   private readonly loadProcesses = new Set<LoadProcess>();
   private readonly pausedNodes = new Set<string>();
   /** How many times each node has loaded its certificates, at startup or on reload. */
-  private readonly certificateLoadsByNode = new Map<string, number>();
-  private isRenewing = false;
+  private readonly certificateLoadCountByNode = new Map<string, number>();
+  private isRenewingCertificates = false;
   /** The fatal error that each node's current process has logged, if any. */
   private readonly failureByNode = new Map<string, NodeFailure>();
   private readonly options: ChaosClusterOptions;
@@ -99,23 +99,28 @@ export class ChaosProcesses implements NodeControl {
         '--chaos-folder',
         syncLogDirectory(nodeId),
         '--listen',
-        this.addressOf(nodeId),
+        this.advertisedAddress(nodeId),
         ...this.proxyFlags(),
-        ...this.churn.extraFlags(nodeId),
-        ...this.clusterRestore.extraFlags(nodeId),
+        ...this.memberChurn.extraStartFlags(nodeId),
+        ...this.clusterRestore.extraStartFlags(nodeId),
       ],
       onLine: (nodeId, line) => {
-        this.log(nodeId, line);
+        this.writeNodeLog(nodeId, line);
         this.handleLogLine(nodeId, line);
       },
-      onExit: (nodeId, { code, signal, expected, lastLines }) => {
+      onExit: (nodeId, { code, signal, wasExpected, lastLogLines }) => {
         const exitDescription = signal ?? `code ${code}`;
-        this.log(nodeId, `-- ended with ${exitDescription}${expected ? '' : ', unexpectedly'}`);
+        this.writeNodeLog(nodeId, `-- ended with ${exitDescription}${wasExpected ? '' : ', unexpectedly'}`);
         const failure = this.failureByNode.get(nodeId);
         this.failureByNode.delete(nodeId);
-        if (expected || this.churn.mayExit(nodeId)) return;
-        const lastLine = lastLines.at(-1) ?? '';
-        options.onUnexpectedExit({ nodeId, exitDescription, lastLine, ...(failure === undefined ? {} : { failure }) });
+        if (wasExpected || this.memberChurn.isExitExpected(nodeId)) return;
+        const lastLogLine = lastLogLines.at(-1) ?? '';
+        options.onUnexpectedExit({
+          nodeId,
+          exitDescription,
+          lastLogLine,
+          ...(failure === undefined ? {} : { failure }),
+        });
       },
     });
     for (const { id } of this.cluster.nodes) {
@@ -125,17 +130,17 @@ export class ChaosProcesses implements NodeControl {
     }
     this.nodes = this.cluster.nodes.map((node) => ({ ...node, syncLogDirectory: syncLogDirectory(node.id) }));
     for (const node of this.nodes) mkdirSync(node.syncLogDirectory, { recursive: true, mode: 0o700 });
-    this.churn = new MemberChurn({
+    this.memberChurn = new MemberChurn({
       nodes: this.nodes,
       tls: this.tls,
-      addressOf: (nodeId) => links.addressSeenBy(anyDialer, nodeId),
+      advertisedAddress: (nodeId) => links.addressSeenBy(wildcardDialerId, nodeId),
       start: (nodeId) => this.start(nodeId),
       kill: (nodeId) => this.kill(nodeId),
     });
     this.clusterRestore = new ClusterRestore({
       nodes: this.nodes,
       tls: this.tls,
-      path: join(directory, 'last.backup'),
+      backupPath: join(directory, 'last.backup'),
     });
   }
 
@@ -148,7 +153,7 @@ export class ChaosProcesses implements NodeControl {
     ];
   }
 
-  private addressOf(nodeId: string): string {
+  private advertisedAddress(nodeId: string): string {
     return this.nodes.find(({ id }) => id === nodeId)?.address ?? '';
   }
 
@@ -187,21 +192,21 @@ export class ChaosProcesses implements NodeControl {
 
   async renewCertificates(rotatesCa: boolean, pauseMs: number, signal: AbortSignal): Promise<string | undefined> {
     const { certificates } = this.options;
-    if (certificates === undefined || this.isRenewing) return undefined;
-    this.isRenewing = true;
+    if (certificates === undefined || this.isRenewingCertificates) return undefined;
+    this.isRenewingCertificates = true;
     const directory = join(this.cluster.directory, defaultCertDirectory);
     const steps = rotatesCa ? 3 : 1;
     try {
       for (let step = 1; step <= steps; step++) {
-        const before = new Map(this.certificateLoadsByNode);
+        const before = new Map(this.certificateLoadCountByNode);
         if (rotatesCa) certificates.rotateCa(directory);
         else certificates.renewAll(directory);
-        while (!signal.aborted && !this.haveReloadedCertificates(before)) await pause(pollMs, signal);
+        while (!signal.aborted && !this.haveReloadedCertificates(before)) await abortableSleep(pollMs, signal);
         if (signal.aborted) return undefined;
-        if (step < steps) await pause(pauseMs, signal);
+        if (step < steps) await abortableSleep(pauseMs, signal);
       }
     } finally {
-      this.isRenewing = false;
+      this.isRenewingCertificates = false;
     }
     return rotatesCa ? 'CA rotated in three steps' : 'all certificates renewed';
   }
@@ -212,20 +217,20 @@ export class ChaosProcesses implements NodeControl {
    */
   private haveReloadedCertificates(before: ReadonlyMap<string, number>): boolean {
     return this.nodes.every(({ id }) => {
-      return !this.cluster.isRunning(id) || (this.certificateLoadsByNode.get(id) ?? 0) > (before.get(id) ?? 0);
+      return !this.cluster.isRunning(id) || (this.certificateLoadCountByNode.get(id) ?? 0) > (before.get(id) ?? 0);
     });
   }
 
   removeNode(nodeId: string, removalKind: RemovalKind): Promise<void> {
-    return this.churn.removeNode(nodeId, removalKind);
+    return this.memberChurn.removeNode(nodeId, removalKind);
   }
 
   join(nodeId: string): Promise<void> {
-    return this.churn.join(nodeId);
+    return this.memberChurn.join(nodeId);
   }
 
   get nonVoters(): string[] {
-    return this.churn.nonVoters;
+    return this.memberChurn.nonVoters;
   }
 
   saveBackup(signal: AbortSignal): Promise<number | undefined> {
@@ -239,7 +244,7 @@ export class ChaosProcesses implements NodeControl {
 
   private async terminateAll(): Promise<void> {
     // Cancel the joins first, because they keep restarting their nodes.
-    this.churn.abandonJoins();
+    this.memberChurn.abandonJoins();
     await Promise.all(this.nodes.map(({ id }) => this.kill(id)));
   }
 
@@ -250,24 +255,24 @@ export class ChaosProcesses implements NodeControl {
 
   async restore(): Promise<void> {
     this.clusterRestore.beginRestore();
-    await Promise.all(this.nodes.map(({ id }) => this.churn.join(id)));
+    await Promise.all(this.nodes.map(({ id }) => this.memberChurn.join(id)));
   }
 
   async stopAll(): Promise<void> {
-    await this.churn.stop();
+    await this.memberChurn.stop();
     await this.cluster.stopAll();
     await Promise.all([...this.logStreamByNode.values()].map((log) => new Promise<void>((done) => log.end(done))));
   }
 
   /** Handles a node's log line by its event kind, never by its message text. */
   private handleLogLine(nodeId: string, line: string): void {
-    const record = logRecord(line) ?? {};
+    const record = parseLogRecord(line) ?? {};
     this.options.scenario?.onNodeEvent(nodeId, record);
     const { event, code, isOutOfSpace, leaderId, term } = record;
     if (event === ('damageFound' satisfies NodeEventKind)) this.options.onCorruptionDetected(nodeId);
     const isReading =
       event === ('certificatesRead' satisfies NodeEventKind) || event === ('nodeStarted' satisfies NodeEventKind);
-    if (isReading) this.certificateLoadsByNode.set(nodeId, (this.certificateLoadsByNode.get(nodeId) ?? 0) + 1);
+    if (isReading) this.certificateLoadCountByNode.set(nodeId, (this.certificateLoadCountByNode.get(nodeId) ?? 0) + 1);
     if (event === ('leaderChanged' satisfies NodeEventKind)) {
       // A replacement member's ID is its name plus a suffix, such as `n3.1f0c77ab`.
       const leader = typeof leaderId === 'string' ? leaderId.replace(/\..*/, '') : undefined;
@@ -277,7 +282,7 @@ export class ChaosProcesses implements NodeControl {
     this.failureByNode.set(nodeId, { code: String(code), isOutOfSpace: isOutOfSpace === true });
   }
 
-  private log(nodeId: string, line: string): void {
+  private writeNodeLog(nodeId: string, line: string): void {
     const log = this.logStreamByNode.get(nodeId);
     if (log?.destroyed === false) log.write(`${line}\n`);
   }
@@ -292,13 +297,13 @@ export class ChaosProcesses implements NodeControl {
 
 /** Starts a load process, which exits when its IPC channel closes. */
 export function launchLoad(onReport: (report: LoadReport) => void): LoadProcess {
-  const child = spawn(process.execPath, [commandPath, loadCommandName], {
+  const child = spawn(process.execPath, [cliScriptPath, loadCommandName], {
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     detached: usesProcessGroups,
   });
   const kill = (): void => void child.kill('SIGKILL');
   process.on('exit', kill);
-  const ended = new Promise<LoadExit>((resolve) => {
+  const exitPromise = new Promise<LoadExit>((resolve) => {
     const end = (isCleanExit: boolean, exitDescription: string): void => {
       process.off('exit', kill);
       resolve({ isCleanExit, exitDescription });
@@ -317,7 +322,7 @@ export function launchLoad(onReport: (report: LoadReport) => void): LoadProcess 
     send: (command) => {
       if (child.connected) child.send(command, () => undefined);
     },
-    ended,
+    exitPromise,
     kill,
   };
 }

@@ -11,8 +11,8 @@ const headAndTailLineCount = 500;
 const lineLengthMax = 1_000;
 const logLengthMax = 256 * 2 ** 20;
 /** Reading pauses after a chunk of this length, which slows down a program that floods its output. */
-const floodChunkLength = 16_384;
-const floodPauseMs = 20;
+const throttleChunkLength = 16_384;
+const throttlePauseMs = 20;
 const echoedLinesPerSecondMax = 100;
 
 export interface ProgramOutputOptions {
@@ -25,7 +25,7 @@ export interface ProgramOutputOptions {
 
 export class ProgramOutput {
   private readonly options: ProgramOutputOptions;
-  private readonly log: WriteStream;
+  private readonly logStream: WriteStream;
   private loggedLength = 0;
   private readonly firstLines: OutputLine[] = [];
   private lastLines: OutputLine[] = [];
@@ -34,7 +34,9 @@ export class ProgramOutput {
 
   constructor(options: ProgramOutputOptions) {
     this.options = options;
-    this.log = createWriteStream(options.logPath, { flags: 'a' }).on('error', (error) => options.onLogError(error));
+    this.logStream = createWriteStream(options.logPath, { flags: 'a' }).on('error', (error) =>
+      options.onLogError(error),
+    );
   }
 
   get lines(): OutputLine[] {
@@ -44,7 +46,7 @@ export class ProgramOutput {
     }));
   }
 
-  get omittedLines(): number {
+  get omittedLineCount(): number {
     return Math.max(0, this.lineCount - 2 * headAndTailLineCount);
   }
 
@@ -56,9 +58,9 @@ export class ProgramOutput {
       const lines = `${partial}${chunk}`.split('\n');
       partial = lines.pop()?.slice(0, lineLengthMax + 1) ?? '';
       this.addLines(lines);
-      if (chunk.length < floodChunkLength) return;
+      if (chunk.length < throttleChunkLength) return;
       stream.pause();
-      setTimeout(() => stream.resume(), floodPauseMs);
+      setTimeout(() => stream.resume(), throttlePauseMs);
     });
     stream.on('error', () => undefined);
     return new Promise((resolve) => {
@@ -70,13 +72,13 @@ export class ProgramOutput {
   }
 
   close(): Promise<void> {
-    return new Promise((resolve) => this.log.end(() => resolve()));
+    return new Promise((resolve) => this.logStream.end(() => resolve()));
   }
 
   private writeLog(chunk: string): void {
-    if (this.loggedLength >= logLengthMax || !this.log.writable) return;
+    if (this.loggedLength >= logLengthMax || !this.logStream.writable) return;
     this.loggedLength += chunk.length;
-    this.log.write(this.loggedLength < logLengthMax ? chunk : `${chunk}\n-- later output is not logged\n`);
+    this.logStream.write(this.loggedLength < logLengthMax ? chunk : `${chunk}\n-- later output is not logged\n`);
   }
 
   private addLines(texts: readonly string[]): void {

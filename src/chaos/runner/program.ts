@@ -3,7 +3,7 @@
 
 import type { ChildProcess } from 'node:child_process';
 import type { Supervisor } from '../../local/children/supervisor.js';
-import { pause } from '../clock.js';
+import { abortableSleep } from '../clock.js';
 import type { ProgramProcess, ProgramRecord } from '../programs.js';
 import type { ProgramOutput } from './program-output.js';
 
@@ -19,30 +19,30 @@ const shellFailureByExitCode = new Map([
 
 export interface ProgramOptions extends Pick<ProgramRecord, 'id' | 'role' | 'commandLine'> {
   /** The program and its arguments. Without them, a shell runs `commandLine`. */
-  readonly words?: readonly string[];
+  readonly argv?: readonly string[];
   readonly environment: NodeJS.ProcessEnv;
   readonly supervisor: Supervisor;
   readonly output: ProgramOutput;
   nowNs(): number;
   /** Called when no process of a start is left. `isMissing`: the command could not be run at all. */
-  onEnd(process: ProgramProcess, isMissing: boolean): void;
+  onExit(process: ProgramProcess, isMissing: boolean): void;
 }
 
-type ProgramEnding = Pick<ProgramProcess, 'outcome' | 'description'>;
+type ProgramExit = Pick<ProgramProcess, 'outcome' | 'description'>;
 
 interface RunningProgram {
   readonly child: ChildProcess;
   /** Set if the run ends the program. It is recorded in place of the exit code. */
-  forcedEnding?: ProgramEnding;
+  forcedExit?: ProgramExit;
 }
 
 export class Program {
   readonly id: string;
   /** Resolves when no process of the latest start is left. */
-  ended: Promise<void> = Promise.resolve();
+  exitPromise: Promise<void> = Promise.resolve();
   private readonly options: ProgramOptions;
   private readonly processes: ProgramProcess[] = [];
-  private running: RunningProgram | undefined;
+  private currentProcess: RunningProgram | undefined;
 
   constructor(options: ProgramOptions) {
     this.id = options.id;
@@ -50,7 +50,7 @@ export class Program {
   }
 
   get isRunning(): boolean {
-    return this.running !== undefined;
+    return this.currentProcess !== undefined;
   }
 
   get failureCount(): number {
@@ -59,30 +59,37 @@ export class Program {
 
   get record(): ProgramRecord {
     const { id, role, commandLine, output } = this.options;
-    return { id, role, commandLine, processes: this.processes, lines: output.lines, omittedLines: output.omittedLines };
+    return {
+      id,
+      role,
+      commandLine,
+      processes: this.processes,
+      lines: output.lines,
+      omittedLineCount: output.omittedLineCount,
+    };
   }
 
   /** Does nothing while it runs. */
   start(): void {
-    if (this.running !== undefined) return;
-    const { words, commandLine, environment: env, supervisor } = this.options;
-    const [program = '', ...args] = words ?? [commandLine];
-    const shell = words === undefined;
-    this.running = { child: supervisor.spawn(program, args, { env, shell, stdio: ['ignore', 'pipe', 'pipe'] }) };
-    this.ended = this.trackProcess(this.running);
+    if (this.currentProcess !== undefined) return;
+    const { argv, commandLine, environment: env, supervisor } = this.options;
+    const [program = '', ...args] = argv ?? [commandLine];
+    const shell = argv === undefined;
+    this.currentProcess = { child: supervisor.spawn(program, args, { env, shell, stdio: ['ignore', 'pipe', 'pipe'] }) };
+    this.exitPromise = this.trackProcess(this.currentProcess);
   }
 
   signal(signal: NodeJS.Signals): void {
-    if (this.running !== undefined) this.options.supervisor.signalCommand(this.running.child, signal);
+    if (this.currentProcess !== undefined) this.options.supervisor.signalCommand(this.currentProcess.child, signal);
   }
 
   /** Ends all its processes, with SIGKILL after `graceMs`. */
-  async stop(ending: ProgramEnding, graceMs = stopGraceMs): Promise<void> {
-    const { running, ended } = this;
-    if (running === undefined) return;
-    running.forcedEnding ??= ending;
-    await this.options.supervisor.terminateCommand(running.child, graceMs);
-    await ended;
+  async stop(ending: ProgramExit, graceMs = stopGraceMs): Promise<void> {
+    const { currentProcess, exitPromise } = this;
+    if (currentProcess === undefined) return;
+    currentProcess.forcedExit ??= ending;
+    await this.options.supervisor.terminateCommand(currentProcess.child, graceMs);
+    await exitPromise;
   }
 
   closeOutput(): Promise<void> {
@@ -90,31 +97,31 @@ export class Program {
   }
 
   private async trackProcess(running: RunningProgram): Promise<void> {
-    const { role, output, supervisor, nowNs, onEnd } = this.options;
+    const { role, output, supervisor, nowNs, onExit } = this.options;
     const { child } = running;
     const fromNs = nowNs();
     const streams = [child.stdout, child.stderr].flatMap((stream) => stream ?? []);
     const drained = Promise.all(streams.map((stream) => output.capture(stream)));
-    const exit = await untilExit(child);
-    const { forcedEnding } = running;
+    const exit = await waitForExit(child);
+    const { forcedExit } = running;
     const hasSucceeded = exit.code === 0 && role !== 'app';
-    const ending = forcedEnding ?? { outcome: hasSucceeded ? 'succeeded' : 'failed', description: exit.description };
+    const ending = forcedExit ?? { outcome: hasSucceeded ? 'succeeded' : 'failed', description: exit.description };
     // `stop` is already ending the remaining processes, and a second SIGTERM could cut their cleanup short.
-    if (forcedEnding === undefined) await supervisor.terminateCommand(child, stopGraceMs);
-    else await supervisor.untilCommandEnds(child);
+    if (forcedExit === undefined) await supervisor.terminateCommand(child, stopGraceMs);
+    else await supervisor.waitForCommandExit(child);
     const drainedEarly = new AbortController();
-    await Promise.race([drained, pause(pipeDrainTimeoutMs, drainedEarly.signal)]);
+    await Promise.race([drained, abortableSleep(pipeDrainTimeoutMs, drainedEarly.signal)]);
     drainedEarly.abort();
     for (const stream of streams) stream.destroy();
     await drained;
     const ended = { ...ending, fromNs, toNs: nowNs() };
     this.processes.push(ended);
-    this.running = undefined;
-    onEnd(ended, forcedEnding === undefined && exit.isMissing);
+    this.currentProcess = undefined;
+    onExit(ended, forcedExit === undefined && exit.isMissing);
   }
 }
 
-function untilExit(child: ChildProcess): Promise<{ code: number | null; description: string; isMissing: boolean }> {
+function waitForExit(child: ChildProcess): Promise<{ code: number | null; description: string; isMissing: boolean }> {
   return new Promise((resolve) => {
     child.on('error', ({ message }) => {
       resolve({ code: null, description: `could not be started (${message})`, isMissing: true });

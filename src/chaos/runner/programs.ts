@@ -4,13 +4,13 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Supervisor } from '../../local/children/supervisor.js';
-import { pause, RunClock } from '../clock.js';
+import { abortableSleep, RunClock } from '../clock.js';
 import { formatCommand, formatDuration } from '../format.js';
 import { sharedProgramDialerId } from '../links.js';
 import {
   appId,
-  checkId,
-  commandId,
+  checkProgramId,
+  commandProgramId,
   dialingProgramIds,
   type ProgramControl,
   type ProgramRecord,
@@ -30,7 +30,7 @@ export interface UserProgramsOptions {
   /** Where each program's output goes, as `<id>.log`. */
   readonly logDirectory: string;
   /** The environment of the program that dials as `dialerId`. */
-  environmentFor(dialerId: string): NodeJS.ProcessEnv;
+  buildEnvironment(dialerId: string): NodeJS.ProcessEnv;
   onOutput(id: string, line: string): void;
   onFailure(id: string, description: string): void;
   onLogError(error: Error): void;
@@ -41,28 +41,34 @@ export class UserPrograms implements ProgramControl {
   readonly dialerIds: readonly string[];
   private readonly options: UserProgramsOptions;
   private readonly supervisor = new Supervisor({ isIsolated: true });
-  private readonly command: Program | undefined;
+  private readonly commandProgram: Program | undefined;
   private readonly apps: readonly Program[];
-  private readonly check: Program | undefined;
+  private readonly checkProgram: Program | undefined;
   private clock = new RunClock();
   private onDone: () => void = () => undefined;
   /** The services that a fault has stopped. Only that fault may start them again. */
   private readonly appIdsStoppedByFault = new Set<string>();
   private lastAppStartNs = -Infinity;
   /** Aborted when a service cannot run, so that nothing waits for the other programs. */
-  private readonly giveUpController = new AbortController();
+  private readonly appFailureController = new AbortController();
   private readonly stopController = new AbortController();
-  private stopped: Promise<void> | undefined;
+  private stopPromise: Promise<void> | undefined;
 
   /** Starts no program yet. */
   constructor(options: UserProgramsOptions) {
     this.options = options;
-    const { command: words, apps, check } = options.settings;
+    const { command: argv, appCommands, checkCommand } = options.settings;
     mkdirSync(options.logDirectory, { recursive: true, mode: 0o700 });
-    const commandLine = formatCommand(words);
-    this.command = words.length === 0 ? undefined : this.create({ id: commandId, role: 'command', commandLine, words });
-    this.apps = apps.map((app, index) => this.create({ id: appId(index), role: 'app', commandLine: app }));
-    this.check = check === undefined ? undefined : this.create({ id: checkId, role: 'check', commandLine: check });
+    const commandLine = formatCommand(argv);
+    this.commandProgram =
+      argv.length === 0 ? undefined : this.createProgram({ id: commandProgramId, role: 'command', commandLine, argv });
+    this.apps = appCommands.map((app, index) =>
+      this.createProgram({ id: appId(index), role: 'app', commandLine: app }),
+    );
+    this.checkProgram =
+      checkCommand === undefined
+        ? undefined
+        : this.createProgram({ id: checkProgramId, role: 'check', commandLine: checkCommand });
     this.appIds = this.apps.map(({ id }) => id);
     this.dialerIds = dialingProgramIds(options.settings);
   }
@@ -71,13 +77,14 @@ export class UserPrograms implements ProgramControl {
     this.clock = clock;
     this.onDone = onDone;
     for (const id of this.appIds) this.startApp(id);
-    this.command?.start();
+    this.commandProgram?.start();
   }
 
   startApp(id: string): void {
     this.appIdsStoppedByFault.delete(id);
     const app = this.findApp(id);
-    if (app?.isRunning !== false || this.stopController.signal.aborted || this.giveUpController.signal.aborted) return;
+    if (app?.isRunning !== false || this.stopController.signal.aborted || this.appFailureController.signal.aborted)
+      return;
     this.lastAppStartNs = this.clock.nowNs();
     app.start();
   }
@@ -93,22 +100,22 @@ export class UserPrograms implements ProgramControl {
   }
 
   async finish(interrupt: AbortSignal, onPhase: (description: string) => void): Promise<void> {
-    const { command, check } = this;
-    const signal = AbortSignal.any([interrupt, this.giveUpController.signal]);
-    if (command?.isRunning === true) {
+    const { commandProgram, checkProgram } = this;
+    const signal = AbortSignal.any([interrupt, this.appFailureController.signal]);
+    if (commandProgram?.isRunning === true) {
       onPhase('waiting for the command to exit');
-      await this.waitForExitOrTimeout(command, 'after the cluster had recovered', signal);
+      await this.waitForExitOrTimeout(commandProgram, 'after the cluster had recovered', signal);
     }
-    if (check === undefined || (command?.failureCount ?? 0) > 0 || signal.aborted) return;
+    if (checkProgram === undefined || (commandProgram?.failureCount ?? 0) > 0 || signal.aborted) return;
     onPhase('running the check');
-    await pause(appStartupMs - (this.clock.nowNs() - this.lastAppStartNs) / 1e6, signal);
+    await abortableSleep(appStartupMs - (this.clock.nowNs() - this.lastAppStartNs) / 1e6, signal);
     if (signal.aborted) return;
-    check.start();
-    await this.waitForExitOrTimeout(check, 'after its start', signal);
+    checkProgram.start();
+    await this.waitForExitOrTimeout(checkProgram, 'after its start', signal);
   }
 
   stopAll(): Promise<void> {
-    return (this.stopped ??= this.stopPrograms());
+    return (this.stopPromise ??= this.stopPrograms());
   }
 
   records(): ProgramRecord[] {
@@ -116,7 +123,7 @@ export class UserPrograms implements ProgramControl {
   }
 
   private get allPrograms(): Program[] {
-    return [this.command, ...this.apps, this.check].flatMap((program) => program ?? []);
+    return [this.commandProgram, ...this.apps, this.checkProgram].flatMap((program) => program ?? []);
   }
 
   private findApp(id: string): Program | undefined {
@@ -135,27 +142,27 @@ export class UserPrograms implements ProgramControl {
   private async waitForExitOrTimeout(program: Program, since: string, signal: AbortSignal): Promise<void> {
     const { timeoutMs } = this.options.settings;
     const exited = new AbortController();
-    void program.ended.then(() => exited.abort());
+    void program.exitPromise.then(() => exited.abort());
     const over = AbortSignal.any([signal, exited.signal]);
-    await pause(timeoutMs, over);
+    await abortableSleep(timeoutMs, over);
     if (over.aborted) return;
-    const hint = program === this.command ? ', or run a service with --app' : '';
+    const hint = program === this.commandProgram ? ', or run a service with --app' : '';
     const description = `hung: it was still running ${formatDuration(timeoutMs)} ${since}, and was stopped (raise --command-timeout${hint})`;
     await program.stop({ outcome: 'failed', description });
   }
 
-  private create(identity: Pick<ProgramOptions, 'id' | 'role' | 'commandLine' | 'words'>): Program {
+  private createProgram(identity: Pick<ProgramOptions, 'id' | 'role' | 'commandLine' | 'argv'>): Program {
     const { id, role } = identity;
-    const { logDirectory, environmentFor, onOutput, onFailure, onLogError } = this.options;
+    const { logDirectory, buildEnvironment, onOutput, onFailure, onLogError } = this.options;
     const nowNs = (): number => this.clock.nowNs();
     const logPath = join(logDirectory, `${id}.log`);
     const program: Program = new Program({
       ...identity,
-      environment: environmentFor(role === 'check' ? sharedProgramDialerId : id),
+      environment: buildEnvironment(role === 'check' ? sharedProgramDialerId : id),
       supervisor: this.supervisor,
       output: new ProgramOutput({ logPath, nowNs, onLine: (line) => onOutput(id, line), onLogError }),
       nowNs,
-      onEnd: ({ outcome, description }, isMissing) => {
+      onExit: ({ outcome, description }, isMissing) => {
         if (outcome === 'failed') onFailure(id, description);
         if (role === 'command') this.onDone();
         else if (role === 'app' && outcome === 'failed') this.onAppFailure(program, isMissing);
@@ -166,11 +173,11 @@ export class UserPrograms implements ProgramControl {
 
   private onAppFailure({ id, failureCount }: Program, isMissing: boolean): void {
     if (isMissing || failureCount >= appFailuresMax) {
-      this.giveUpController.abort();
+      this.appFailureController.abort();
       this.onDone();
       return;
     }
-    void pause(restartDelayMs, this.stopController.signal).then(() => {
+    void abortableSleep(restartDelayMs, this.stopController.signal).then(() => {
       if (!this.appIdsStoppedByFault.has(id)) this.startApp(id);
     });
   }

@@ -35,7 +35,7 @@ export class AtomicFile {
   }
 
   /** Syncs the file and durably renames it to its final name. */
-  async finish(): Promise<void> {
+  async commit(): Promise<void> {
     await this.#withFileError(async () => {
       await this.#handle.sync();
       if (!(await this.#ownsTemporaryPath())) throw new Error('another process has started writing the same file');

@@ -9,7 +9,7 @@ import { alignColumns, formatBytes } from '../terminal/output.js';
 export interface InspectedBackup {
   readonly file: string;
   /** The file size. */
-  readonly bytes: number;
+  readonly sizeBytes: number;
   readonly header: BackupHeader;
   readonly isEncrypted?: boolean;
   /** `undefined` if only the header was read. */
@@ -23,7 +23,7 @@ export function describeCluster({ clusterName, clusterId }: BackupHeader): strin
 }
 
 /** The backup's metadata as a two-column table. */
-export function metadataLines({ bytes, header, totals, isEncrypted }: InspectedBackup, nowMs: number): string[] {
+export function metadataLines({ sizeBytes, header, totals, isEncrypted }: InspectedBackup, nowMs: number): string[] {
   const { revision, compactedRevision, currentOnly, nodeId, source, term, index, formatLevel } = header;
   const from = source === 'member' ? `node ${nodeId}, which was running` : `the data directory of node ${nodeId}`;
   const history = currentOnly
@@ -44,7 +44,7 @@ export function metadataLines({ bytes, header, totals, isEncrypted }: InspectedB
     ['log', `up to log index ${index} (term ${term}), written ${formatDate(header.wallTimeMs)}`],
     ...uncommittedRows(header),
     ['format level', String(formatLevel)],
-    ['size', formatBytes(bytes)],
+    ['size', formatBytes(sizeBytes)],
     ...(isEncrypted === true ? [['encryption', 'age']] : []),
   ];
   rows.push(['holds', totals === undefined ? 'not read (run kvorum backup verify)' : describeContents(totals)]);
@@ -75,8 +75,14 @@ export function describeContents({ versions, deletions, bytes }: BackupTotals): 
   return `${counts}, ${formatBytes(bytes)}`;
 }
 
-export function backupToJson({ file, bytes, header, totals, isEncrypted }: InspectedBackup): Record<string, unknown> {
-  const metadata = { file, bytes, ...(isEncrypted === true && { encrypted: true }), ...header };
+export function backupToJson({
+  file,
+  sizeBytes,
+  header,
+  totals,
+  isEncrypted,
+}: InspectedBackup): Record<string, unknown> {
+  const metadata = { file, bytes: sizeBytes, ...(isEncrypted === true && { encrypted: true }), ...header };
   if (totals === undefined) return metadata;
   const { versions, deletions, revisionTimes: moments } = totals;
   return { ...metadata, holds: { versions, deletions, moments, bytes: totals.bytes } };

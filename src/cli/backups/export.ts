@@ -9,7 +9,7 @@ export interface ExportOptions {
   readonly range: RangeSelection | undefined;
   readonly revision: number | undefined;
   /** Include keys that are attached to a lease. */
-  readonly leased: boolean;
+  readonly includesLeased: boolean;
   /** `undefined` or `-` means stdout. */
   readonly file: string | undefined;
   readonly json: boolean;
@@ -21,7 +21,7 @@ export interface ExportOptions {
 const chunkLength = 65_536;
 
 export async function exportEntries(client: KvorumClient, options: ExportOptions): Promise<void> {
-  const { range, revision, leased, file, json, timeoutMs, signal } = options;
+  const { range, revision, includesLeased, file, json, timeoutMs, signal } = options;
   requireCompleteOutput();
   const entries = client.range({ ...range, revision, timeoutMs, signal });
   const target = file === undefined || file === '-' ? undefined : await AtomicFile.create(file);
@@ -30,7 +30,7 @@ export async function exportEntries(client: KvorumClient, options: ExportOptions
   try {
     let lines = '';
     for await (const entry of entries) {
-      if (!leased && entry.leaseId !== 0) {
+      if (!includesLeased && entry.leaseId !== 0) {
         left++;
         continue;
       }
@@ -41,7 +41,7 @@ export async function exportEntries(client: KvorumClient, options: ExportOptions
       lines = '';
     }
     if (lines !== '') await write(lines);
-    await target?.finish();
+    await target?.commit();
   } catch (error) {
     await target?.discard();
     throw error;

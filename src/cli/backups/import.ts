@@ -37,12 +37,12 @@ export interface ImportCounts {
 }
 
 export async function importEntries(client: KvorumClient, options: ImportOptions): Promise<void> {
-  const { only, json } = options;
+  const { writeCondition, json } = options;
   const source = await openSource(options);
   // Unless the source is a pipe, validate all of it before the first write.
   let last = 0;
   let newest = 0;
-  if (source.isRepeatable) {
+  if (source.isRereadable) {
     for await (const { lineNumber, modRevision = 0 } of source.entries()) {
       last = Math.max(last, lineNumber);
       newest = Math.max(newest, modRevision);
@@ -51,7 +51,9 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
   if (options.isDryRun === true) return printEntries(client, source.entries(), options);
   // With --if-unchanged, the cluster's revision need not be moved forward, because only keys whose exported
   // revisions came from this cluster are written.
-  let raised: RevisionBump = { reachedRevision: options.keepRevision === true || only === 'unchanged' ? Infinity : 0 };
+  let raised: RevisionBump = {
+    reachedRevision: options.keepRevision === true || writeCondition === 'unchanged' ? Infinity : 0,
+  };
   const counts: ImportCounts = { written: 0, same: 0, left: 0 };
   let through = 0;
   const progress = json
@@ -74,8 +76,8 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
   // For a pipe, the newest revision is known only at the end.
   if (raised.warning !== undefined) printMessage(raised.warning);
   if (json) await writeJson(counts);
-  else await writeLine(summarizeImport(counts, only));
-  if (only === 'unchanged' && counts.left > 0) process.exitCode = exitCodes.conflict;
+  else await writeLine(summarizeImport(counts, writeCondition));
+  if (writeCondition === 'unchanged' && counts.left > 0) process.exitCode = exitCodes.conflict;
 }
 
 /** Prints the keys that an import would set. Only a condition needs the cluster. */
@@ -84,12 +86,12 @@ export async function printEntries(
   entries: AsyncIterable<NumberedLine> | Iterable<NumberedLine>,
   options: Omit<ImportOptions, 'file' | 'prefix'>,
 ): Promise<void> {
-  const { only, json, timeoutMs, signal } = options;
+  const { writeCondition, json, timeoutMs, signal } = options;
   let count = 0;
   for await (const batch of splitIntoBatches(entries)) {
     const found =
-      only === 'all' ? [] : await Promise.all(batch.map(({ key }) => client.get(key, { timeoutMs, signal })));
-    for (const { key, value } of batch.filter((line, at) => meetsWriteCondition(only, line, found[at]))) {
+      writeCondition === 'all' ? [] : await Promise.all(batch.map(({ key }) => client.get(key, { timeoutMs, signal })));
+    for (const { key, value } of batch.filter((line, at) => meetsImportCondition(writeCondition, line, found[at]))) {
       count++;
       if (json) await writeJson({ ...bytesToJson('key', key), ...bytesToJson('value', value) });
       else await writeLine(`${escapeKey(key)}\t${escapeBytes(value)}`);
@@ -98,8 +100,8 @@ export async function printEntries(
   if (!json) printMessage(`dry run: would import ${count} ${count === 1 ? 'key' : 'keys'}; nothing was written`);
 }
 
-function meetsWriteCondition(
-  only: ImportOptions['only'],
+function meetsImportCondition(
+  only: ImportOptions['writeCondition'],
   { modRevision }: NumberedLine,
   current: Entry | undefined,
 ): boolean {
@@ -132,7 +134,7 @@ async function bumpRevisionTo(client: KvorumClient, wanted: number, options: Imp
   return { reachedRevision: after };
 }
 
-function summarizeImport({ written, same, left }: ImportCounts, only: ImportOptions['only']): string {
+function summarizeImport({ written, same, left }: ImportCounts, only: ImportOptions['writeCondition']): string {
   const why = only === 'absent' ? 'a different value exists' : 'modified since the export';
   const others = left === 0 ? '' : `, ${left} skipped (${why})`;
   return `wrote ${written} ${written === 1 ? 'key' : 'keys'}, ${same} already had the same value${others}`;
@@ -141,7 +143,7 @@ function summarizeImport({ written, same, left }: ImportCounts, only: ImportOpti
 export async function writeBatch(
   client: KvorumClient,
   batch: readonly NumberedLine[],
-  { only, json, timeoutMs, signal }: Omit<ImportOptions, 'file' | 'prefix'>,
+  { writeCondition, json, timeoutMs, signal }: Omit<ImportOptions, 'file' | 'prefix'>,
   counts: ImportCounts,
 ): Promise<void> {
   for (let time = 1; ; time++) {
@@ -160,7 +162,7 @@ export async function writeBatch(
             const entry = found[at];
             if (entry !== undefined && Buffer.compare(entry.value, value) === 0) {
               now.same++;
-            } else if (meetsWriteCondition(only, line, entry)) {
+            } else if (meetsImportCondition(writeCondition, line, entry)) {
               tx.put(key, value);
               now.written++;
             } else {

@@ -1,4 +1,4 @@
-// `kvorum backup verify` and `kvorum backup inspect`: show the metadata of backup files and check their
+// `kvorum backup runVerify` and `kvorum backup runInspect`: show the metadata of backup files and check their
 // integrity.
 
 import { createReadStream, existsSync } from 'node:fs';
@@ -8,7 +8,7 @@ import { decryptBackup } from '../../backup/encryption.js';
 import { BackupVerifier } from '../../backup/verifier.js';
 import { KvorumError } from '../../client/index.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
-import { interruptible } from '../terminal/interruption.js';
+import { runInterruptibly } from '../terminal/interruption.js';
 import { formatBytes, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { progressBar, Progress } from '../terminal/progress.js';
 import type { IdentityFlags } from './key-options.js';
@@ -26,7 +26,7 @@ export interface VerifyFlags extends InspectFlags {
 }
 
 /** Verifies that each file can be restored. With `rehearse`, also restores it in that directory. */
-export async function verify(files: readonly string[], flags: VerifyFlags): Promise<void> {
+export async function runVerify(files: readonly string[], flags: VerifyFlags): Promise<void> {
   const { json = false, rehearse: dryRun } = flags;
   if (dryRun !== undefined && !existsSync(dryRun)) {
     throw new UsageError(`--rehearse ${dryRun} does not exist: give a directory with enough space for all the data`);
@@ -36,7 +36,7 @@ export async function verify(files: readonly string[], flags: VerifyFlags): Prom
   for (const file of files) {
     try {
       const backup = await verifyFile(file, identities, dryRun, !json);
-      if (dryRun !== undefined && !(await dryRunRestoreIn(dryRun, file, identities, json))) return;
+      if (dryRun !== undefined && !(await rehearseRestore(dryRun, file, identities, json))) return;
       whole.push(backup);
     } catch (error) {
       // Continue with the other files: one of them may be the backup that is needed.
@@ -60,7 +60,7 @@ export async function verify(files: readonly string[], flags: VerifyFlags): Prom
 }
 
 /** Returns false if the user interrupted the restore. */
-async function dryRunRestoreIn(
+async function rehearseRestore(
   directory: string,
   file: string,
   identities: readonly string[],
@@ -73,7 +73,7 @@ async function dryRunRestoreIn(
   let read = 0;
   const progress = json ? undefined : new Progress(`restoring ${file} in ${directory}`, () => progressBar(read, bytes));
   let isDone = false;
-  await interruptible(async ({ signal }) => {
+  await runInterruptibly(async ({ signal }) => {
     const pieces = async function* (): AsyncGenerator<Uint8Array, void> {
       for await (const chunk of streamFile(file)) {
         signal.throwIfAborted();
@@ -85,7 +85,7 @@ async function dryRunRestoreIn(
     isDone = true;
   })
     .catch((error: unknown) => {
-      throw withFileName(file, error);
+      throw addFileNameToError(file, error);
     })
     .finally(() => progress?.end());
   return isDone;
@@ -96,7 +96,7 @@ function streamFile(file: string): AsyncIterable<Uint8Array> {
 }
 
 /** Reads only the header of each file. */
-export async function inspect(files: readonly string[], flags: InspectFlags): Promise<void> {
+export async function runInspect(files: readonly string[], flags: InspectFlags): Promise<void> {
   const identities = await readIdentities(flags);
   const backups: InspectedBackup[] = [];
   for (const file of files) backups.push(await readHeader(file, identities));
@@ -117,17 +117,17 @@ async function printBackups(backups: readonly InspectedBackup[], json: boolean):
 
 /** Throws `CORRUPT`, `FORMAT` or, without the right key, `CONFIG`, with the file name. */
 async function readHeader(file: string, identities: readonly string[]): Promise<InspectedBackup> {
-  const bytes = await fileSize(file);
+  const sizeBytes = await fileSize(file);
   const decoder = new BackupDecoder();
   let isEncrypted = false;
   try {
     for await (const chunk of decryptBackup(streamFile(file), identities, () => (isEncrypted = true))) {
       const [part] = decoder.push(chunk);
-      if (part?.kind === 'header') return { file, bytes, header: part.header, totals: undefined, isEncrypted };
+      if (part?.kind === 'header') return { file, sizeBytes, header: part.header, totals: undefined, isEncrypted };
     }
     decoder.end();
   } catch (error) {
-    throw withFileName(file, error);
+    throw addFileNameToError(file, error);
   }
   throw new Error('the backup was read to its end without a header');
 }
@@ -139,18 +139,18 @@ async function verifyFile(
   directory: string | undefined,
   isShown: boolean,
 ): Promise<InspectedBackup> {
-  const bytes = await fileSize(file);
+  const sizeBytes = await fileSize(file);
   const verifier = new BackupVerifier({ directory, checksFormatLevel: true });
   const read = verifier.progress;
-  const detail = (): string => `${progressBar(read.bytesRead, bytes)} ${formatBytes(read.bytesRead)}`;
+  const detail = (): string => `${progressBar(read.bytesRead, sizeBytes)} ${formatBytes(read.bytesRead)}`;
   const progress = isShown ? new Progress(`reading ${file}`, detail) : undefined;
   let isEncrypted = false;
   try {
     const chunks = decryptBackup(streamFile(file), identities, () => (isEncrypted = true));
     for await (const chunk of chunks) await verifier.push(chunk);
-    return { file, bytes, header: verifier.end(), totals: read.totalsRead, isEncrypted };
+    return { file, sizeBytes, header: verifier.end(), totals: read.totalsRead, isEncrypted };
   } catch (error) {
-    throw withFileName(file, error);
+    throw addFileNameToError(file, error);
   } finally {
     progress?.end();
     await verifier.close();
@@ -165,7 +165,7 @@ async function fileSize(file: string): Promise<number> {
   }
 }
 
-function withFileName(file: string, error: unknown): unknown {
+function addFileNameToError(file: string, error: unknown): unknown {
   if (KvorumError.is(error)) {
     return new KvorumError(error.code, `${file}: ${error.message}`, { details: error.details, cause: error });
   }

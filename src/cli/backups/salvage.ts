@@ -9,7 +9,7 @@ import { toJsonLine, escapeControls } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { printMessage, writeLine } from '../terminal/output.js';
 import { salvageWarning } from './description.js';
-import { save, scratchDirectoryFor, type SaveOptions } from './save.js';
+import { saveBackup, chooseScratchDirectory, type SaveOptions } from './save.js';
 
 export interface SalvageFlags {
   readonly currentOnly?: boolean;
@@ -22,7 +22,7 @@ export async function salvageDataDirectory(
   options: SaveOptions,
 ): Promise<void> {
   const { file = 'kvorum', json } = options;
-  const scratchDirectory = scratchDirectoryFor(options, dataDirectory);
+  const scratchDirectory = chooseScratchDirectory(options, dataDirectory);
   await checkOutsideDataDirectory(dirname(scratchDirectory), dataDirectory);
   if (file !== '-') await checkOutsideDataDirectory(dirname(file), dataDirectory);
   // LevelDB creates its files with the process's umask.
@@ -34,7 +34,7 @@ export async function salvageDataDirectory(
     currentOnly,
     mayLoseAccess,
   });
-  await save(source, options);
+  await saveBackup(source, options);
   const { salvage } = source.header;
   if (salvage !== undefined) process.exitCode = exitCodes.safety;
   for (const finding of source.findings) {
@@ -43,7 +43,7 @@ export async function salvageDataDirectory(
     else await writeLine(line);
   }
   if (json) return;
-  if (source.isBehind) printMessage("the node's repair from the other members had not finished");
+  if (source.mayLackWrites) printMessage("the node's repair from the other members had not finished");
   printMessage(salvage === undefined ? 'nothing is missing: this is an ordinary backup' : salvageWarning);
 }
 

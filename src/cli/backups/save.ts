@@ -1,4 +1,4 @@
-// `kvorum backup save`: writes a backup of a running node, or of a stopped node's data directory, to a file
+// `kvorum backup saveBackup`: writes a backup of a running node, or of a stopped node's data directory, to a file
 // or stdout. The file appears atomically, and only if the backup can be restored.
 
 import { createHash, randomUUID } from 'node:crypto';
@@ -25,7 +25,7 @@ export interface SaveOptions {
   /** `-` means stdout. The default is a name made from the cluster and the date. */
   readonly file: string | undefined;
   /** Maximum bytes per second to read from the node. */
-  readonly rateLimit: number | undefined;
+  readonly bytesPerSecondMax: number | undefined;
   /** The age public keys to encrypt to. */
   readonly recipients?: readonly string[] | undefined;
   readonly json: boolean;
@@ -39,7 +39,7 @@ export function rejectTerminalOutput(file: string | undefined): void {
   }
 }
 
-export async function save(source: BackupSource, options: SaveOptions): Promise<void> {
+export async function saveBackup(source: BackupSource, options: SaveOptions): Promise<void> {
   const { json, recipients, signal } = options;
   const isEncrypted = recipients !== undefined;
   const path = options.file ?? `${defaultBackupFileName(source.header)}${isEncrypted ? '.age' : ''}`;
@@ -48,14 +48,14 @@ export async function save(source: BackupSource, options: SaveOptions): Promise<
   const write = (bytes: Uint8Array): Promise<void> => target?.write(bytes) ?? writeData(bytes);
   const directory = isFile ? dirname(path) : undefined;
   const verifier = new BackupVerifier({ directory, yieldToEventLoop: () => nextTick(undefined, { signal }) });
-  let bytes = 0;
+  let sizeBytes = 0;
   try {
     const backup = verifyAndCompress(source, verifier, options);
     for await (const chunk of isEncrypted ? encryptBackup(backup, recipients) : backup) {
       await write(chunk);
-      bytes += chunk.length;
+      sizeBytes += chunk.length;
     }
-    await target?.finish();
+    await target?.commit();
   } catch (error) {
     await target?.discard();
     throw error;
@@ -64,10 +64,10 @@ export async function save(source: BackupSource, options: SaveOptions): Promise<
   }
   const { header } = source;
   const totals = verifier.progress.totalsRead;
-  const report = backupToJson({ file: isFile ? resolve(path) : '-', bytes, header, totals, isEncrypted });
+  const report = backupToJson({ file: isFile ? resolve(path) : '-', sizeBytes, header, totals, isEncrypted });
   const message =
     `${isFile ? path : 'stdout'}: revision ${header.revision} from node ${header.nodeId}, ` +
-    `${describeContents(totals)}; the ${isEncrypted ? 'encrypted ' : ''}file has ${formatBytes(bytes)}`;
+    `${describeContents(totals)}; the ${isEncrypted ? 'encrypted ' : ''}file has ${formatBytes(sizeBytes)}`;
   // The backup itself is on stdout, so report on stderr.
   if (!isFile) return printMessage(json ? toJsonLine(report) : message);
   await (json ? writeJson(report) : writeLine(message)).catch((error: unknown) => {
@@ -84,16 +84,16 @@ export async function saveDataDirectory(
 ): Promise<void> {
   const { openOfflineBackup } = await import('../../server/backup/offline.js');
   const { json } = options;
-  const scratchDirectory = scratchDirectoryFor(options, dataDirectory);
+  const scratchDirectory = chooseScratchDirectory(options, dataDirectory);
   // LevelDB creates its files with the process's umask.
   process.umask(0o077);
   if (!json) printMessage(`reading ${dataDirectory} to the end of its log`);
   await using source = await openOfflineBackup({ dataDirectory, scratchDirectory, currentOnly });
-  await save(source, options);
+  await saveBackup(source, options);
   if (json) return;
   const { term, index, commitIndex } = source.header;
   printMessage(`the node's log ends with entry ${index} of term ${term}; its commit index is ${commitIndex}`);
-  if (source.isBehind)
+  if (source.mayLackWrites)
     printMessage("the node's disk was corrupt, and its repair from the other members had not finished");
   printMessage("to find the most up-to-date of several nodes' backups, run kvorum backup verify FILES");
 }
@@ -104,7 +104,7 @@ export async function saveDataDirectory(
  * directories therefore never touch the copy, and the next backup of the same data directory removes what a
  * killed command left behind. The copy is not encrypted, so it is kept away from an encrypted backup.
  */
-export function scratchDirectoryFor({ file = 'kvorum', recipients }: SaveOptions, dataDirectory: string): string {
+export function chooseScratchDirectory({ file = 'kvorum', recipients }: SaveOptions, dataDirectory: string): string {
   if (file === '-' || recipients !== undefined) return join(tmpdir(), `kvorum-backup-${randomUUID()}`);
   return `${file}.partial.${createHash('sha256').update(resolve(dataDirectory)).digest('hex').slice(0, 8)}`;
 }
@@ -113,21 +113,21 @@ export function scratchDirectoryFor({ file = 'kvorum', recipients }: SaveOptions
 async function* verifyAndCompress(
   source: BackupSource,
   verifier: BackupVerifier,
-  { rateLimit, json, signal }: SaveOptions,
+  { bytesPerSecondMax, json, signal }: SaveOptions,
 ): AsyncGenerator<Uint8Array, void> {
   const read = verifier.progress;
   const packer = new BackupCompressor();
   const startedMs = performance.now();
   const { header } = source;
-  const detail = (): string => `${progressBar(read.revisionRead, header.revision)} ${formatBytes(read.bytesRead)}`;
+  const detail = (): string => `${progressBar(read.lastRevisionRead, header.revision)} ${formatBytes(read.bytesRead)}`;
   const progress = json ? undefined : new Progress(`revision ${header.revision} of node ${header.nodeId}`, detail);
   try {
     for await (const given of source) {
       // A source that reads a data directory does not observe the signal itself.
       signal.throwIfAborted();
       for await (const frame of verifier.pushWithFrames(given)) yield* await packer.compressFrame(frame);
-      if (rateLimit === undefined) continue;
-      const aheadMs = (1_000 * read.bytesRead) / rateLimit - (performance.now() - startedMs);
+      if (bytesPerSecondMax === undefined) continue;
+      const aheadMs = (1_000 * read.bytesRead) / bytesPerSecondMax - (performance.now() - startedMs);
       if (aheadMs > 1) await sleep(aheadMs, undefined, { signal });
     }
     verifier.end();

@@ -46,7 +46,7 @@ export async function runFailover(
       const leader = await waitUntilHealthy(cluster, observer);
       const signal = event === 'kill' ? 'SIGKILL' : 'SIGTERM';
       report(`round ${round} of ${options.rounds}: ${signal} to the leader ${leader}`);
-      const writers = new Writers(connections, options);
+      const writers = new FailoverWriters(connections, options);
       await sleep(writePhaseMs);
       writers.startMeasuring();
       cluster.signal(leader, signal);
@@ -61,21 +61,21 @@ export async function runFailover(
 }
 
 /** Closed-loop writers that record their acknowledgement times. Everything before `startMeasuring` is warm-up. */
-class Writers {
+class FailoverWriters {
   private isRunning = true;
   private isMeasuring = false;
   private lastResponseAtMs = performance.now();
   private longestGapMs = 0;
   private longestWriteMs = 0;
-  private failedWrites = 0;
+  private failedWriteCount = 0;
   private nextWriteNumber = 0;
-  private readonly loops: Promise<void>[] = [];
+  private readonly writerLoops: Promise<void>[] = [];
 
   constructor(connections: readonly KvorumClient[], options: FailoverOptions) {
     const value = 'x'.repeat(options.valueBytes);
     for (let index = 0; index < options.writers; index++) {
       const client = connections[index % connections.length];
-      if (client !== undefined) this.loops.push(this.write(client, options.keys, value));
+      if (client !== undefined) this.writerLoops.push(this.runWriteLoop(client, options.keys, value));
     }
   }
 
@@ -86,19 +86,19 @@ class Writers {
   /** Waits for the writes in flight, and returns the stats since `startMeasuring`. */
   async stop(): Promise<{ longestGapMs: number; longestWriteMs: number; failedWrites: number }> {
     this.isRunning = false;
-    await Promise.all(this.loops);
-    const { longestGapMs, longestWriteMs, failedWrites } = this;
-    return { longestGapMs, longestWriteMs, failedWrites };
+    await Promise.all(this.writerLoops);
+    const { longestGapMs, longestWriteMs, failedWriteCount } = this;
+    return { longestGapMs, longestWriteMs, failedWrites: failedWriteCount };
   }
 
-  private async write(client: KvorumClient, keys: number, value: string): Promise<void> {
+  private async runWriteLoop(client: KvorumClient, keys: number, value: string): Promise<void> {
     while (this.isRunning) {
       const sentAt = performance.now();
       try {
         await client.put(benchKey(this.nextWriteNumber++ % keys), value, { timeoutMs: 30_000 });
       } catch (error) {
         if (!KvorumError.is(error)) throw error;
-        this.failedWrites += 1;
+        this.failedWriteCount += 1;
         await sleep(10);
         continue;
       }

@@ -4,7 +4,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createHistogram } from 'node:perf_hooks';
-import { assertNever, defined } from '../../base/assert.js';
+import { assertNever, assertDefined } from '../../base/assert.js';
 import { KvorumError, type KvorumClient, type TransactionFunction } from '../../client/index.js';
 import { benchKey, createKeyChooser, type KeyDistribution } from './keys.js';
 
@@ -75,7 +75,7 @@ export interface LoadResult extends Workload {
 }
 
 export interface LoadCounter {
-  operations: number;
+  operationCount: number;
 }
 
 /** An open loop ends early when this many requests are overdue: the cluster will never keep up. */
@@ -92,7 +92,7 @@ export async function runLoad(
   connections: readonly LoadClient[],
   workload: Workload,
   options: LoadOptions,
-  counter: LoadCounter = { operations: 0 },
+  counter: LoadCounter = { operationCount: 0 },
 ): Promise<LoadResult> {
   const load = new LoadGenerator(workload, options, counter);
   const loops: Promise<void>[] = [];
@@ -101,7 +101,7 @@ export async function runLoad(
     if (client !== undefined) loops.push(load.runClientLoop(client));
   }
   await Promise.all(loops);
-  return load.result();
+  return load.buildResult();
 }
 
 class LoadGenerator {
@@ -133,24 +133,24 @@ class LoadGenerator {
   async runClientLoop(client: LoadClient): Promise<void> {
     while (!this.hasGivenUp && this.nextRequestNumber < this.options.operationsMax) {
       const request = this.nextRequestNumber;
-      const dueAt = this.dueAtMs(request);
+      const dueAt = this.scheduledAtMs(request);
       if (Math.max(dueAt, performance.now()) >= this.endAtMs) return;
       this.nextRequestNumber += 1;
       if (dueAt - performance.now() >= timerResolutionMs) await sleep(dueAt - performance.now());
-      await this.send(client, request, Math.min(dueAt, performance.now()));
+      await this.sendAndMeasure(client, request, Math.min(dueAt, performance.now()));
     }
   }
 
-  result(): LoadResult {
+  buildResult(): LoadResult {
     const endedAt = performance.now();
     const seconds = (endedAt - this.startedAtMs) / 1_000;
     const unsentFrom = this.nextRequestNumber;
     let unsent = 0;
     if (this.workload.rate !== undefined) {
       for (; unsentFrom + unsent < this.options.operationsMax; unsent++) {
-        const dueAt = this.dueAtMs(unsentFrom + unsent);
+        const dueAt = this.scheduledAtMs(unsentFrom + unsent);
         if (dueAt >= this.endAtMs) break;
-        this.record(endedAt - dueAt);
+        this.recordLatency(endedAt - dueAt);
       }
     }
     const { latencyHistogram } = this;
@@ -173,7 +173,7 @@ class LoadGenerator {
   }
 
   /** When to send a request: at its scheduled time in an open loop, immediately in a closed loop. */
-  private dueAtMs(request: number): number {
+  private scheduledAtMs(request: number): number {
     const { rate } = this.workload;
     if (rate === undefined) return performance.now();
     const dueAt = this.startedAtMs + (request * 1_000) / rate;
@@ -182,10 +182,10 @@ class LoadGenerator {
     return dueAt;
   }
 
-  private async send(client: LoadClient, request: number, countedFrom: number): Promise<void> {
+  private async sendAndMeasure(client: LoadClient, request: number, countedFrom: number): Promise<void> {
     const { timeoutMs } = this.options;
     try {
-      await this.request(client, request);
+      await this.performOperation(client, request);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
       if (this.hasGivenUp) return;
@@ -199,12 +199,12 @@ class LoadGenerator {
       return;
     }
     this.lastSuccessAtMs = performance.now();
-    this.record(this.lastSuccessAtMs - countedFrom);
+    this.recordLatency(this.lastSuccessAtMs - countedFrom);
     this.successCount += 1;
-    this.counter.operations += 1;
+    this.counter.operationCount += 1;
   }
 
-  private record(milliseconds: number): void {
+  private recordLatency(milliseconds: number): void {
     this.latencyHistogram.record(Math.max(1, Math.round(milliseconds * 1_000)));
   }
 
@@ -216,7 +216,7 @@ class LoadGenerator {
     const { value } = this;
     const second = other === key ? [] : [{ put: other, value }];
     const transaction = { compare: [{ key, exists: true }], success: [{ put: key, value }, ...second] };
-    return defined(client.txn, 'transactions').call(client, transaction, {
+    return assertDefined(client.txn, 'transactions').call(client, transaction, {
       timeoutMs: this.options.timeoutMs,
     });
   }
@@ -227,10 +227,10 @@ class LoadGenerator {
       scope.put(key, second?.value ?? this.value);
       scope.put(other, first?.value ?? this.value);
     };
-    return defined(client.transact, 'transactions').call(client, swap, { timeoutMs: this.options.timeoutMs });
+    return assertDefined(client.transact, 'transactions').call(client, swap, { timeoutMs: this.options.timeoutMs });
   }
 
-  private request(client: LoadClient, request: number): Promise<unknown> {
+  private performOperation(client: LoadClient, request: number): Promise<unknown> {
     const { timeoutMs } = this.options;
     const { operation, readPercent = 0 } = this.workload;
     const key = benchKey(this.chooseKey(request));

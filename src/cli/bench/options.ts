@@ -5,7 +5,7 @@ import { defaultCallTimeoutMs } from '../../client/engine/limits.js';
 import { membersMax } from '../../server/config/node-config.js';
 import { parseAddresses } from '../terminal/endpoints.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { integerListParser, integerParser, timeoutOption, wordListParser } from '../terminal/options.js';
+import { integerListParser, integerParser, timeoutOption, choiceListParser } from '../terminal/options.js';
 import { keyDistributions, type KeyDistribution } from './keys.js';
 import { benchOperations, type BenchOperation } from './load.js';
 
@@ -72,7 +72,7 @@ function workloadOptions(): Option[] {
       '--ops <list>',
       'operations to measure: put, get (linearizable), lease (leaderLease reads), stale (serializable, from any node), mixed (get and put), txn (one compare, two puts), transact (reads and writes two keys)',
     )
-      .argParser(wordListParser(benchOperations))
+      .argParser(choiceListParser(benchOperations))
       .default(['put', 'get', 'stale'], 'put,get,stale'),
     new Option('--clients <list>', 'numbers of concurrent requests; one run for each')
       .argParser(integerListParser(1, 100_000))

@@ -26,7 +26,7 @@ export interface NodeProcess {
 const ticksPerSecond = 100;
 
 /** The nodes that run on this machine. */
-export async function localProcesses(client: KvorumClient): Promise<NodeProcess[]> {
+export async function findLocalProcesses(client: KvorumClient): Promise<NodeProcess[]> {
   const { nodes } = await client.status({ timeoutMs: 5_000 });
   return nodes.flatMap(({ id, pid, address }) =>
     pid !== undefined && /^(127\.|localhost:|\[::1\])/.test(address) ? [{ id, pid }] : [],
@@ -43,12 +43,12 @@ export function measureMemory(processes: readonly NodeProcess[]): ProcessMemory[
 /** Measures CPU time from its construction. */
 export class CpuMeter {
   private readonly processes: readonly NodeProcess[];
-  private readonly usageAtStart: ReadonlyMap<string, number>;
+  private readonly startCpuUsByNode: ReadonlyMap<string, number>;
   private readonly ownUsageAtStart = process.cpuUsage();
 
   constructor(processes: readonly NodeProcess[]) {
     this.processes = processes;
-    this.usageAtStart = readCpuTimes(processes);
+    this.startCpuUsByNode = readCpuTimes(processes);
   }
 
   /** The CPU time since construction, divided by `operations`. */
@@ -57,7 +57,7 @@ export class CpuMeter {
     const { user, system } = process.cpuUsage(this.ownUsageAtStart);
     const used = new Map([['bench', user + system]]);
     for (const [id, after] of readCpuTimes(this.processes)) {
-      used.set(id, after - (this.usageAtStart.get(id) ?? after));
+      used.set(id, after - (this.startCpuUsByNode.get(id) ?? after));
     }
     const perOperation = (microseconds: number, digits: number): number =>
       Number((microseconds / operations).toFixed(digits));

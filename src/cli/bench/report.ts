@@ -76,9 +76,9 @@ export function compareReports(before: BaselineReport, now: BenchReport): Compar
       {
         ...pickWorkloadFields(result),
         before: earlier,
-        rateRatio: formatRatio(result.operationsPerSecond, earlier.operationsPerSecond),
-        p99Ratio: formatRatio(result.p99Ms, earlier.p99Ms),
-        processorRatio: formatRatio(result.processorMicroseconds, earlier.processorMicroseconds),
+        rateRatio: roundedRatio(result.operationsPerSecond, earlier.operationsPerSecond),
+        p99Ratio: roundedRatio(result.p99Ms, earlier.p99Ms),
+        processorRatio: roundedRatio(result.processorMicroseconds, earlier.processorMicroseconds),
       },
     ];
   });
@@ -175,7 +175,7 @@ function pickWorkloadFields({ operation, clients, valueBytes, distribution, read
 
 const workloadKey = (workload: Workload): string => JSON.stringify(pickWorkloadFields(workload));
 
-const formatRatio = (now: number, before: number): number => Number((now / before).toFixed(3));
+const roundedRatio = (now: number, before: number): number => Number((now / before).toFixed(3));
 
 /** For example `412 = bench 80 + n1 150 + …`. */
 function formatCpuCell({ processorMicroseconds, processorMicrosecondsOf: readCpuMicroseconds }: BenchResult): string {

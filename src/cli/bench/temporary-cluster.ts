@@ -3,16 +3,16 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePorts, LocalCluster } from '../../local/local-cluster.js';
-import { localCertificates } from '../certificates/local.js';
+import { findFreePorts, LocalCluster } from '../../local/local-cluster.js';
+import { ensureLocalCertificates } from '../certificates/local.js';
 import { exitCodes } from '../terminal/exit-codes.js';
-import { readableLogLine } from '../../local/log-lines.js';
+import { formatLogLine } from '../../local/log-lines.js';
 import { printMessage } from '../terminal/output.js';
 import type { BenchOperation } from './load.js';
 
 export interface TemporaryCluster {
   readonly cluster: LocalCluster;
-  end(): Promise<void>;
+  stopAndRemove(): Promise<void>;
 }
 
 export interface TemporaryClusterOptions {
@@ -33,13 +33,13 @@ export async function startTemporaryCluster(options: TemporaryClusterOptions): P
   const remove = (): void => rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   const cluster = new LocalCluster({
     directory,
-    ports: await freePorts(options.nodes),
-    certificates: options.tls === true ? localCertificates : undefined,
+    ports: await findFreePorts(options.nodes),
+    certificates: options.tls === true ? ensureLocalCertificates : undefined,
     config: { leaderLease: options.ops.includes('lease') },
     logLevel: options.failover ? 'error' : 'warn',
-    onLine: (nodeId, line) => printMessage(`${nodeId}: ${readableLogLine(line)}`),
+    onLine: (nodeId, line) => printMessage(`${nodeId}: ${formatLogLine(line)}`),
     onExit: (nodeId, exit) => {
-      if (exit.expected) return;
+      if (exit.wasExpected) return;
       printMessage(`${nodeId} ended unexpectedly with ${exit.signal ?? `code ${exit.code}`}`);
       process.exit(exitCodes.failure);
     },
@@ -55,7 +55,7 @@ export async function startTemporaryCluster(options: TemporaryClusterOptions): P
   cluster.startAll();
   return {
     cluster,
-    async end() {
+    async stopAndRemove() {
       await cluster.stopAll();
       remove();
     },

@@ -7,14 +7,14 @@ import { caClusterName } from '../../certificates/issue.js';
 import { formatCount } from '../../chaos/format.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { alignColumns, colorize, printMessage, writeJson, writeLine } from '../terminal/output.js';
-import { ask } from '../terminal/prompt.js';
+import { promptLine } from '../terminal/prompt.js';
 import { formatDay, initCa, readTrustedCas } from './ca.js';
 import { warnWithinDays } from './defaults.js';
 import { suggestedCommand } from './files.js';
 import { describeCertificates, fetchCertificate, isAddress, type CertificateReport } from './listing.js';
 import { issueCertificates, signRequests, readClusterFile, type IssuedFile } from './issue.js';
 import { renewCertificates, type RenewalResult } from './renewal.js';
-import { nextStep, runRotationStep, type RotationStep } from './rotation.js';
+import { findNextRotationStep, runRotationStep, type RotationStep } from './rotation.js';
 
 export interface CertFlags {
   readonly folder: string;
@@ -35,7 +35,7 @@ export interface RenewalFlags extends CertFlags {
   readonly host?: readonly string[];
 }
 
-export async function init(cluster: string, { folder: directory, days, json }: SigningFlags): Promise<void> {
+export async function runInit(cluster: string, { folder: directory, days, json }: SigningFlags): Promise<void> {
   initCa(directory, cluster, days, Date.now());
   const { caFile: cas, caKeyFile } = caFilePaths(directory);
   if (json) {
@@ -56,18 +56,18 @@ export async function runIssue(
   await printIssuedFiles(directory, made, json);
 }
 
-export async function sign(requests: readonly string[], flags: SigningFlags): Promise<void> {
+export async function runSign(requests: readonly string[], flags: SigningFlags): Promise<void> {
   const { folder: directory, days, json } = flags;
   await printIssuedFiles(directory, signRequests(directory, requests, days, Date.now()), json);
 }
 
-export async function renew(
+export async function runRenew(
   names: readonly string[],
-  { folder: directory, all: isAll = false, host: hosts, json }: RenewalFlags,
+  { folder: directory, all: renewsAll = false, host: hosts, json }: RenewalFlags,
 ): Promise<void> {
-  if (isAll && names.length > 0) throw new UsageError('give names or --all, not both');
+  if (renewsAll && names.length > 0) throw new UsageError('give names or --all, not both');
   if (hosts !== undefined && names.length === 0) throw new UsageError('--host requires node names as arguments');
-  const renewals = renewCertificates(directory, { names, isAll, hosts }, Date.now());
+  const renewals = renewCertificates(directory, { names, renewsAll, hosts }, Date.now());
   if (renewals.length === 0) printMessage(`${directory} has no node or user certificates`);
   for (const renewal of renewals) {
     if (json) await writeJson(renewalToJson(renewal));
@@ -77,10 +77,14 @@ export async function renew(
   if (!json) await printNextSteps(directory, made);
 }
 
-export async function rotate({ folder: directory, yes, json }: CertFlags & { readonly yes?: boolean }): Promise<void> {
-  const step = nextStep(directory, Date.now());
+export async function runRotate({
+  folder: directory,
+  yes,
+  json,
+}: CertFlags & { readonly yes?: boolean }): Promise<void> {
+  const step = findNextRotationStep(directory, Date.now());
   const { precondition, doneMessage, nextStepHint } = rotationMessages(directory, step);
-  if (precondition !== undefined && yes !== true && !(await isConfirmed(step, precondition, json))) {
+  if (precondition !== undefined && yes !== true && !(await confirmRotationStep(step, precondition, json))) {
     printMessage('nothing was changed');
     return;
   }
@@ -110,14 +114,14 @@ export async function rotate({ folder: directory, yes, json }: CertFlags & { rea
  * other machines use, and a user who missed the end of one step could start the next by repeating the
  * command.
  */
-async function isConfirmed(step: RotationStep, before: string, json = false): Promise<boolean> {
+async function confirmRotationStep(step: RotationStep, before: string, json = false): Promise<boolean> {
   if (json || !process.stdin.isTTY) {
     throw new UsageError(`before step ${step} of 3, ${before}: add --yes to confirm`);
   }
-  return (await ask(`Before step ${step} of 3, ${before}. Type yes to confirm: `)).toLowerCase() === 'yes';
+  return (await promptLine(`Before step ${step} of 3, ${before}. Type yes to confirm: `)).toLowerCase() === 'yes';
 }
 
-export async function show(given: string | undefined, { folder: directory, json }: CertFlags): Promise<void> {
+export async function runShow(given: string | undefined, { folder: directory, json }: CertFlags): Promise<void> {
   const path = given ?? directory;
   const isNode = isAddress(path);
   const nowMs = Date.now();

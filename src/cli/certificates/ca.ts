@@ -87,7 +87,7 @@ export class Signer {
   /** The signing CA and, during a rotation, the other CA of the same cluster. */
   readonly clusterCas: readonly X509Certificate[];
   /** `undefined` if the CA was created by another tool. */
-  readonly cluster: string | undefined;
+  readonly clusterName: string | undefined;
   private readonly denyList: ReadonlySet<string>;
   private readonly denyListPath: string;
 
@@ -116,11 +116,11 @@ export class Signer {
       );
     }
     this.ca = { certificate, key };
-    const cluster = caClusterName(certificate);
+    const clusterName = caClusterName(certificate);
     const isOwn = (one: X509Certificate): boolean =>
-      one === certificate || (cluster !== undefined && caClusterName(one) === cluster);
+      one === certificate || (clusterName !== undefined && caClusterName(one) === clusterName);
     this.clusterCas = this.trustedCas.filter(isOwn);
-    this.cluster = cluster;
+    this.clusterName = clusterName;
     this.denyListPath = denyListFile;
     this.denyList = existsSync(denyListFile) ? checkDenyList(readText(denyListFile)) : new Set();
   }
@@ -136,8 +136,8 @@ export class Signer {
     }
     const weakness = findKeyWeakness(publicKey);
     if (weakness !== undefined) return `the key of ${uri} is not accepted: ${weakness}`;
-    if (this.cluster === undefined || this.cluster === identity.cluster) return undefined;
-    return `${uri} belongs to a different cluster than the CA, which belongs to ${this.cluster}`;
+    if (this.clusterName === undefined || this.clusterName === identity.cluster) return undefined;
+    return `${uri} belongs to a different cluster than the CA, which belongs to ${this.clusterName}`;
   }
 
   /** Returns the certificate as PEM. */

@@ -16,7 +16,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { decodeText, readKey, type NamedText } from '../../certificates/pem.js';
+import { decodePemText, readKey, type NamedText } from '../../certificates/pem.js';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { makeDirectory } from '../terminal/directories.js';
@@ -32,7 +32,7 @@ export function suggestedCommand(subcommand: string, directory: string): string 
 /** Creates the directory if it is missing, and keeps the keys that will be written to it out of Git. */
 export function prepareKeyDirectory(directory: string): void {
   makeDirectory('--folder', directory);
-  // The second pattern matches temporary files that `writeTemporary` leaves in a crash.
+  // The second pattern matches temporary files that `writeTemporaryFile` leaves in a crash.
   ignoreInGit(directory, ['*.key', '*.key.*.tmp']);
 }
 
@@ -42,7 +42,7 @@ const fileBytesMax = 1_048_576;
 export function readText(path: string): NamedText {
   return withFileError(`read ${path}`, () => {
     const { size } = statSync(path);
-    if (size <= fileBytesMax) return { source: path, text: decodeText(readFileSync(path)) };
+    if (size <= fileBytesMax) return { source: path, text: decodePemText(readFileSync(path)) };
     throw new UsageError(`${path} has ${size} bytes; the limit for certificate and key files is ${fileBytesMax}`);
   });
 }
@@ -67,7 +67,7 @@ type FileVisibility = keyof typeof fileModes;
 /** Throws `UsageError` if the file exists. Never overwrites it, even with a concurrent writer. */
 export function createFile(path: string, text: string, visibility: FileVisibility): void {
   withFileError(`create ${path}`, () => {
-    const temporaryPath = writeTemporary(path, text, visibility);
+    const temporaryPath = writeTemporaryFile(path, text, visibility);
     try {
       linkSync(temporaryPath, path);
     } catch (error) {
@@ -83,7 +83,7 @@ export function createFile(path: string, text: string, visibility: FileVisibilit
 
 export function replaceFile(path: string, text: string, visibility: FileVisibility): void {
   withFileError(`write ${path}`, () => {
-    renameSync(writeTemporary(path, text, visibility), path);
+    renameSync(writeTemporaryFile(path, text, visibility), path);
     syncParentDirectory(path);
   });
 }
@@ -97,7 +97,7 @@ export function moveFile(from: string, to: string): void {
 }
 
 /** Writes and syncs a temporary file, whose name cannot be mistaken for a key or certificate. */
-function writeTemporary(path: string, text: string, visibility: FileVisibility): string {
+function writeTemporaryFile(path: string, text: string, visibility: FileVisibility): string {
   const temporaryPath = `${path}.${randomBytes(4).toString('hex')}.tmp`;
   const file = openSync(temporaryPath, 'wx', fileModes[visibility]);
   try {

@@ -5,11 +5,11 @@ import { createPublicKey } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { readCertificates } from '../../certificates/pem.js';
-import { caFilePaths, identityFiles, type IdentityFiles } from '../../certificates/file-names.js';
+import { caFilePaths, identityFilePaths, type IdentityFiles } from '../../certificates/file-names.js';
 import { normalizeHost, hostRuleText, hostsMax } from '../../certificates/hosts.js';
 import { isValidIdentityName, nameRuleText, identityUri } from '../../certificates/identity.js';
 import { caClusterName, generateKey, type Subject } from '../../certificates/issue.js';
-import { readRequest, createRequest } from '../../certificates/request.js';
+import { parseSigningRequest, createSigningRequest } from '../../certificates/request.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { hasCa, encodePrivateKey, Signer, readTrustedCas, validityForDays } from './ca.js';
 import { suggestedCommand, createFile, prepareKeyDirectory, readKeyFile, readText, replaceFile } from './files.js';
@@ -51,7 +51,7 @@ export function issueCertificates(directory: string, wanted: IssueOptions, nowMs
     if (!isValidIdentityName(name))
       throw new UsageError(`${JSON.stringify(name)} is not a valid name: it must be ${nameRuleText}`);
     const identity = { cluster, kind: wanted.kind, name };
-    const files = identityFiles(directory, identity);
+    const files = identityFilePaths(directory, identity);
     checkNotYetIssued(directory, name, files, signer === undefined);
     const hasKey = existsSync(files.key);
     const key = hasKey ? readKeyFile(files.key) : generateKey();
@@ -65,7 +65,7 @@ export function issueCertificates(directory: string, wanted: IssueOptions, nowMs
   return plans.map(({ files, hasKey, key, subject }) => {
     if (!hasKey) createFile(files.key, encodePrivateKey(key), 'secret');
     const file = signer === undefined ? files.request : files.certificate;
-    createFile(file, signer?.sign(subject, validity) ?? createRequest(subject, key), 'open');
+    createFile(file, signer?.sign(subject, validity) ?? createSigningRequest(subject, key), 'open');
     return toIssuedFile(subject, file, signer === undefined ? undefined : validity.toMs);
   });
 }
@@ -78,8 +78,8 @@ export function signRequests(directory: string, paths: readonly string[], days: 
   const signer = new Signer(directory, nowMs);
   const validity = validityForDays(days, nowMs);
   const plans = paths.map((path) => {
-    const subject = readRequest(readText(path));
-    const files = identityFiles(dirname(path), subject.identity);
+    const subject = parseSigningRequest(readText(path));
+    const files = identityFilePaths(dirname(path), subject.identity);
     // The operator chooses what to sign by file name, so the name must match the requested identity.
     if (basename(path) !== basename(files.request)) {
       throw new UsageError(
@@ -138,9 +138,9 @@ function checkNotYetIssued(directory: string, name: string, files: IdentityFiles
 }
 
 function resolveHosts(name: string, { hosts, cluster }: IssueOptions): string[] {
-  const member = cluster?.hosts.get(name);
+  const member = cluster?.hostByNodeId.get(name);
   if (cluster !== undefined && member === undefined && hosts.length === 0) {
-    const members = [...cluster.hosts.keys()].join(', ');
+    const members = [...cluster.hostByNodeId.keys()].join(', ');
     throw new UsageError(
       `${name} is not a member in ${cluster.path}, which lists ${members}: give its --host if it will join later`,
     );
@@ -165,7 +165,7 @@ export interface ClusterFile {
   /** `undefined` if the file has no name. */
   readonly name: string | undefined;
   /** The host of each member's address, by node ID. */
-  readonly hosts: ReadonlyMap<string, string>;
+  readonly hostByNodeId: ReadonlyMap<string, string>;
 }
 
 /** Throws `CONFIG`, naming the file and the field. */
@@ -174,6 +174,6 @@ export function readClusterFile(path: string): ClusterFile {
   return {
     path,
     name,
-    hosts: new Map(members.map(({ nodeId, address }) => [nodeId, splitAddress(address).host])),
+    hostByNodeId: new Map(members.map(({ nodeId, address }) => [nodeId, splitAddress(address).host])),
   };
 }

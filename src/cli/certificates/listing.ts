@@ -5,12 +5,12 @@ import { statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { connect } from 'node:tls';
 import { KvorumError } from '../../client/index.js';
-import { buildChain, buildPeerChain, type Chain } from '../../certificates/chain.js';
+import { buildChain, buildPeerChain, type CertificateChain } from '../../certificates/chain.js';
 import { readCertificates } from '../../certificates/pem.js';
 import { parseIdentityUri } from '../../certificates/identity.js';
 import { certificateFingerprint, computeKeyFingerprint } from '../../certificates/verify.js';
 import { formatDistinguishedName, parseSubjectNames } from '../../certificates/x509.js';
-import { addressProblem, splitAddress } from '../../server/config/address.js';
+import { findAddressProblem, splitAddress } from '../../server/config/address.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { daysLeft, readTrustedCas } from './ca.js';
 import { listFiles, readText } from './files.js';
@@ -55,7 +55,7 @@ export function describeCertificates(path: string, nowMs: number): CertificateRe
 
 /** Whether the text is a valid node address and not an existing path. */
 export function isAddress(text: string): boolean {
-  return statSync(text, { throwIfNoEntry: false }) === undefined && addressProblem(text) === undefined;
+  return statSync(text, { throwIfNoEntry: false }) === undefined && findAddressProblem(text) === undefined;
 }
 
 /** Timeout of the TLS handshake. */
@@ -86,7 +86,11 @@ export async function fetchCertificate(address: string, directory: string, nowMs
   return buildReport(address, buildPeerChain(certificate, readTrustedCas(directory)), nowMs);
 }
 
-function buildReport(file: string, { leaf: certificate, path, isTrusted }: Chain, nowMs: number): CertificateReport {
+function buildReport(
+  file: string,
+  { leaf: certificate, path, isTrusted }: CertificateChain,
+  nowMs: number,
+): CertificateReport {
   const signer = isTrusted ? path[1] : undefined;
   const { uris, hosts, addresses } = parseSubjectNames(certificate);
   return {

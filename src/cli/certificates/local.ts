@@ -3,7 +3,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { caFilePaths, defaultCertDirectory, identityFiles } from '../../certificates/file-names.js';
+import { caFilePaths, defaultCertDirectory, identityFilePaths } from '../../certificates/file-names.js';
 import type { LocalCertificates } from '../../local/local-cluster.js';
 import { initCa } from './ca.js';
 import { issueCertificates } from './issue.js';
@@ -17,19 +17,21 @@ const validityDays = 365;
  * Returns the certificates in a cluster's directory. Creates any that are missing, since the first start may
  * have been interrupted.
  */
-export function localCertificates(directory: string, nodeIds: readonly string[]): LocalCertificates {
+export function ensureLocalCertificates(directory: string, nodeIds: readonly string[]): LocalCertificates {
   const certificateDirectory = join(directory, defaultCertDirectory);
   const ca = caFilePaths(certificateDirectory).caFile;
   const nowMs = Date.now();
   if (!existsSync(ca)) initCa(certificateDirectory, clusterName, validityDays, nowMs);
   const makeMissing = (kind: 'node' | 'user', all: readonly string[]): void => {
-    const names = all.filter((name) => !existsSync(identityFiles(certificateDirectory, { kind, name }).certificate));
+    const names = all.filter(
+      (name) => !existsSync(identityFilePaths(certificateDirectory, { kind, name }).certificate),
+    );
     if (names.length === 0) return;
     issueCertificates(certificateDirectory, { kind, names, hosts: [], cluster: undefined, days: validityDays }, nowMs);
   };
   makeMissing('node', nodeIds);
   makeMissing('user', [userName]);
-  const { certificate: cert, key } = identityFiles(certificateDirectory, { kind: 'user', name: userName });
+  const { certificate: cert, key } = identityFilePaths(certificateDirectory, { kind: 'user', name: userName });
   return {
     config: { name: clusterName, tls: { folder: defaultCertDirectory } },
     client: { ca, cert, key },

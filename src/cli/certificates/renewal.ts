@@ -5,10 +5,10 @@ import type { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { readCertificates } from '../../certificates/pem.js';
-import { identityFiles } from '../../certificates/file-names.js';
+import { identityFilePaths } from '../../certificates/file-names.js';
 import { parseIdentityUri } from '../../certificates/identity.js';
 import type { Subject } from '../../certificates/issue.js';
-import { createRequest } from '../../certificates/request.js';
+import { createSigningRequest } from '../../certificates/request.js';
 import { isSignedBy, parseSubjectNames } from '../../certificates/x509.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { formatDay, daysLeft, hasCa, Signer, renewedValidity } from './ca.js';
@@ -33,7 +33,7 @@ export type RenewalResult =
 export interface RenewalSelection {
   /** Node and user names. If empty, the certificates that expire soon are chosen. */
   readonly names: readonly string[];
-  readonly isAll: boolean;
+  readonly renewsAll: boolean;
   /** New hosts for the named nodes, in addition to localhost. `undefined` keeps the current hosts. */
   readonly hosts?: readonly string[] | undefined;
 }
@@ -45,11 +45,11 @@ export interface RenewalSelection {
  */
 export function renewCertificates(
   directory: string,
-  { names, isAll, hosts }: RenewalSelection,
+  { names, renewsAll, hosts }: RenewalSelection,
   nowMs: number,
 ): RenewalResult[] {
   const signer = hasCa(directory) ? new Signer(directory, nowMs) : undefined;
-  const leaves = readLeaves(directory);
+  const leaves = readLeafCertificates(directory);
   const missing = names.find((name) => !leaves.some((leaf) => leaf.name === name));
   if (missing !== undefined) {
     const all = [...new Set(leaves.map(({ name }) => name))].join(', ');
@@ -63,10 +63,10 @@ export function renewCertificates(
   const steps = chosen.map((leaf): (() => RenewalResult) => {
     const { file, certificate } = leaf;
     const keep = (reason: string) => (): RenewalResult => ({ kind: 'kept', file, reason });
-    if (!isNamed && !isAll && daysLeft(certificate, nowMs) > renewWithinDays) {
+    if (!isNamed && !renewsAll && daysLeft(certificate, nowMs) > renewWithinDays) {
       return keep(`it is valid until ${formatDay(certificate.validTo)}`);
     }
-    const found = signer === undefined ? subjectToRequest(directory, leaf) : subjectToSign(signer, leaf);
+    const found = signer === undefined ? subjectForSigningRequest(directory, leaf) : subjectForSigning(signer, leaf);
     if (typeof found === 'string') {
       if (isNamed) throw new UsageError(`${file} cannot be renewed: ${found}`);
       return keep(found);
@@ -87,7 +87,7 @@ function withHosts(hosts: readonly string[], subject: Subject): Subject {
 /**
  * The node and user certificates, sorted by file name. Throws `UsageError` or `CONFIG` if one is unreadable.
  */
-export function readLeaves(directory: string): LeafFile[] {
+export function readLeafCertificates(directory: string): LeafFile[] {
   return listFiles(directory).flatMap((fileName) => {
     const name = /^(?:node|user)-(.+)\.crt$/.exec(fileName)?.[1];
     if (name === undefined) return [];
@@ -102,24 +102,24 @@ export function readLeaves(directory: string): LeafFile[] {
 function readSubject(directory: string, file: string, certificate: X509Certificate): Subject | undefined {
   const { uris, hosts, addresses } = parseSubjectNames(certificate);
   const [identity] = uris.map(parseIdentityUri);
-  if (identity === undefined || identityFiles(directory, identity).certificate !== file) return undefined;
+  if (identity === undefined || identityFilePaths(directory, identity).certificate !== file) return undefined;
   return { identity, hosts: [...hosts, ...addresses], publicKey: certificate.publicKey };
 }
 
-const identityMismatch = 'its identity does not match its file name, or it was created by another tool';
+const identityMismatchMessage = 'its identity does not match its file name, or it was created by another tool';
 
 /** The subject to sign again, or the reason why it cannot be signed. */
-export function subjectToSign(signer: Signer, { certificate, subject }: LeafFile): Subject | string {
-  if (subject === undefined) return identityMismatch;
+export function subjectForSigning(signer: Signer, { certificate, subject }: LeafFile): Subject | string {
+  if (subject === undefined) return identityMismatchMessage;
   if (!signer.clusterCas.some((ca) => isSignedBy(certificate, ca))) {
     return 'it was not signed by the CA in this directory';
   }
   return signer.findSubjectProblem(subject, certificate) ?? subject;
 }
 
-function subjectToRequest(directory: string, { certificate, subject }: LeafFile): Subject | string {
-  if (subject === undefined) return identityMismatch;
-  const { key } = identityFiles(directory, subject.identity);
+function subjectForSigningRequest(directory: string, { certificate, subject }: LeafFile): Subject | string {
+  if (subject === undefined) return identityMismatchMessage;
+  const { key } = identityFilePaths(directory, subject.identity);
   if (!existsSync(key)) return `${key} does not exist`;
   return certificate.checkPrivateKey(readKeyFile(key)) ? subject : `${key} does not match the certificate`;
 }
@@ -131,7 +131,7 @@ export function reissue(signer: Signer, { file, certificate }: LeafFile, subject
 }
 
 function requestRenewal(directory: string, subject: Subject): IssuedFile {
-  const { key, request } = identityFiles(directory, subject.identity);
-  replaceFile(request, createRequest(subject, readKeyFile(key)), 'open');
+  const { key, request } = identityFilePaths(directory, subject.identity);
+  replaceFile(request, createSigningRequest(subject, readKeyFile(key)), 'open');
   return toIssuedFile(subject, request, undefined);
 }

@@ -15,7 +15,7 @@ import { UsageError } from '../terminal/exit-codes.js';
 import { encodePrivateKey, Signer, readTrustedCas, renewedValidity } from './ca.js';
 import { createFile, moveFile, readKeyFile, readText, replaceFile } from './files.js';
 import type { IssuedFile } from './issue.js';
-import { readLeaves, reissue, subjectToSign, type LeafFile } from './renewal.js';
+import { readLeafCertificates, reissue, subjectForSigning, type LeafFile } from './renewal.js';
 
 /**
  * 1: trust the new CA alongside the old CA. The old CA still signs, because other machines do not trust the
@@ -24,12 +24,12 @@ import { readLeaves, reissue, subjectToSign, type LeafFile } from './renewal.js'
 export type RotationStep = 1 | 2 | 3;
 
 /** The step to run or finish next. Throws `UsageError` or `CONFIG` with the file name. */
-export function nextStep(directory: string, nowMs: number): RotationStep {
+export function findNextRotationStep(directory: string, nowMs: number): RotationStep {
   if (isNextCaTrusted(directory)) return 2;
   const signer = new Signer(directory, nowMs);
   if (signer.clusterCas.length === 1) return 1;
   checkSigningCaIsNewest(directory, signer);
-  return leavesOfOldCa(directory, signer).length === 0 ? 3 : 2;
+  return findLeavesSignedByOldCa(directory, signer).length === 0 ? 3 : 2;
 }
 
 /** Returns the reissued certificates. Throws `UsageError` or `CONFIG` with the file name. */
@@ -42,7 +42,7 @@ export function runRotationStep(directory: string, step: RotationStep, nowMs: nu
       addCa(directory, signer, nowMs);
       return [];
     case 2:
-      return leavesOfOldCa(directory, signer).map(([leaf, subject]) => reissue(signer, leaf, subject, nowMs));
+      return findLeavesSignedByOldCa(directory, signer).map(([leaf, subject]) => reissue(signer, leaf, subject, nowMs));
     case 3: {
       const isOld = (one: X509Certificate): boolean => one !== signer.ca.certificate && signer.clusterCas.includes(one);
       const rest = signer.trustedCas.filter((one) => !isOld(one));
@@ -72,24 +72,24 @@ function checkSigningCaIsNewest(directory: string, { clusterCas, ca }: Signer): 
   );
 }
 
-function addCa(directory: string, { cluster, ca }: Signer, nowMs: number): void {
+function addCa(directory: string, { clusterName, ca }: Signer, nowMs: number): void {
   const { caFile: cas, nextCaKeyFile } = caFilePaths(directory);
-  if (cluster === undefined) {
+  if (clusterName === undefined) {
     throw new UsageError(
       `the CA in ${cas} was not created by kvorum cert init: rotate it with the tool that created it`,
     );
   }
   // An interrupted attempt may have created the key already.
   if (!existsSync(nextCaKeyFile)) createFile(nextCaKeyFile, encodePrivateKey(generateKey()), 'secret');
-  const pem = createCa(cluster, readKeyFile(nextCaKeyFile), renewedValidity(ca.certificate, nowMs));
+  const pem = createCa(clusterName, readKeyFile(nextCaKeyFile), renewedValidity(ca.certificate, nowMs));
   replaceFile(cas, `${readText(cas).text.trimEnd()}\n${pem}`, 'open');
 }
 
 /** The renewable certificates that the current CA did not sign. */
-function leavesOfOldCa(directory: string, signer: Signer): (readonly [LeafFile, Subject])[] {
-  return readLeaves(directory).flatMap((leaf) => {
+function findLeavesSignedByOldCa(directory: string, signer: Signer): (readonly [LeafFile, Subject])[] {
+  return readLeafCertificates(directory).flatMap((leaf) => {
     if (isSignedBy(leaf.certificate, signer.ca.certificate)) return [];
-    const subject = subjectToSign(signer, leaf);
+    const subject = subjectForSigning(signer, leaf);
     return typeof subject === 'string' ? [] : [[leaf, subject] as const];
   });
 }

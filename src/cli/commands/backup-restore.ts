@@ -11,7 +11,7 @@ import { UsageError } from '../terminal/exit-codes.js';
 import { printMessage } from '../terminal/output.js';
 import type { IdentityFlags } from '../backups/key-options.js';
 import { readIdentities } from '../backups/keys.js';
-import { isRestoreDue, recordRestore, type RestoreOnceFlags } from './restore-once.js';
+import { shouldRestore, recordRestore, type RestoreOnceFlags } from './restore-once.js';
 
 export interface RestoreFlags extends IdentityFlags, RestoreOnceFlags {
   readonly cluster: string;
@@ -19,7 +19,7 @@ export interface RestoreFlags extends IdentityFlags, RestoreOnceFlags {
   readonly initialAccess?: string;
 }
 
-export async function restore(
+export async function runRestore(
   file: string,
   flags: RestoreFlags,
   signal: AbortSignal,
@@ -34,7 +34,7 @@ export async function restore(
   if (own === undefined) throw new UsageError(`the cluster file ${flags.cluster} does not list node ${nodeId}`);
   // LevelDB creates its files with the process's umask.
   process.umask(0o077);
-  if (once !== undefined && !(await isRestoreDue(once, cluster, flags, signal))) return;
+  if (once !== undefined && !(await shouldRestore(once, cluster, flags, signal))) return;
   checkMayRestore(nodeId, cluster.members);
   checkNotMemberDirectoryAt(dataDir);
   const initialAccess =
@@ -45,8 +45,15 @@ export async function restore(
   const identities = await readIdentities(flags);
   const backup = await openBackupToRestore(file, dataDir, signal, { acceptDataLoss, identities });
   try {
-    const others = cluster.members.filter((member) => member !== own).map((member) => member.nodeId);
-    await restoreOffline(dataDir, { nodeId, address: own.address, others, backup, acceptDataLoss, initialAccess });
+    const otherMemberIds = cluster.members.filter((member) => member !== own).map((member) => member.nodeId);
+    await restoreOffline(dataDir, {
+      nodeId,
+      address: own.address,
+      otherMemberIds,
+      backup,
+      acceptDataLoss,
+      initialAccess,
+    });
   } finally {
     await backup.close();
   }

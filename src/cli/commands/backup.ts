@@ -8,7 +8,7 @@ import type { RecipientFlags } from '../backups/keys.js';
 import type { RestoreFlags } from './backup-restore.js';
 import type * as Save from '../backups/save.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { interruptible } from '../terminal/interruption.js';
+import { runInterruptibly } from '../terminal/interruption.js';
 import { addClientFlags, fileOption, parseNonEmpty, withClient, type ClientFlags } from '../terminal/options.js';
 import { requireCompleteOutput } from '../terminal/output.js';
 import { initialAccessOption, readInitialAccess } from './initial-access.js';
@@ -57,7 +57,7 @@ function addSaveCommand(backup: Command): void {
 
 async function runSave(file: string | undefined, flags: SaveFlags): Promise<void> {
   const {
-    save,
+    saveBackup: save,
     saveDataDirectory: saveDirectory,
     rejectTerminalOutput: checkTarget,
   }: typeof Save = await import('../backups/save.js');
@@ -74,8 +74,8 @@ async function runSave(file: string | undefined, flags: SaveFlags): Promise<void
   checkTarget(file);
   const recipients = await (await import('../backups/keys.js')).readRecipients(flags);
   requireCompleteOutput();
-  await interruptible(async ({ signal }) => {
-    const options = { file, rateLimit, recipients, json, signal };
+  await runInterruptibly(async ({ signal }) => {
+    const options = { file, bytesPerSecondMax: rateLimit, recipients, json, signal };
     if (dataDir !== undefined && flags.salvage === true) {
       return (await import('../backups/salvage.js')).salvageDataDirectory(dataDir, flags, options);
     }
@@ -102,7 +102,7 @@ function addVerifyCommand(backup: Command): void {
     .addOption(identityOption())
     .option('--json', 'print JSON: one line per intact backup')
     .action(async (names: string[], flags: Inspection.VerifyFlags) => {
-      const { verify }: typeof Inspection = await import('../backups/inspection.js');
+      const { runVerify: verify }: typeof Inspection = await import('../backups/inspection.js');
       await verify(names, flags);
     });
 }
@@ -115,7 +115,7 @@ function addInspectCommand(backup: Command): void {
     .addOption(identityOption())
     .option('--json', 'print JSON: one line per backup')
     .action(async (names: string[], flags: Inspection.InspectFlags) => {
-      const { inspect }: typeof Inspection = await import('../backups/inspection.js');
+      const { runInspect: inspect }: typeof Inspection = await import('../backups/inspection.js');
       await inspect(names, flags);
     });
 }
@@ -141,12 +141,12 @@ function addRestoreCommand(backup: Command): void {
     .addOption(fileOption('--cert <file>', 'with --once: a client certificate for the other nodes', 'KVORUM_CERT'))
     .addOption(fileOption('--key <file>', 'the private key of --cert', 'KVORUM_CERT_KEY'))
     .action(async (file: string, flags: RestoreFlags) => {
-      const { restore } = await import('./backup-restore.js');
-      await interruptible(({ signal }) => restore(file, flags, signal, readInitialAccess));
+      const { runRestore: restore } = await import('./backup-restore.js');
+      await runInterruptibly(({ signal }) => restore(file, flags, signal, readInitialAccess));
     });
 }
 
-const unitBytes = new Map([
+const bytesByUnit = new Map([
   ['kB', 1e3],
   ['MB', 1e6],
   ['GB', 1e9],
@@ -155,7 +155,7 @@ const unitBytes = new Map([
 /** Returns bytes per second. */
 function parseRate(text: string): number {
   const [, number, unit = ''] = /^(\d+(?:\.\d+)?)(kB|MB|GB)$/.exec(text) ?? [];
-  const bytes = Number(number) * (unitBytes.get(unit) ?? Number.NaN);
+  const bytes = Number(number) * (bytesByUnit.get(unit) ?? Number.NaN);
   if (bytes >= 1_000) return bytes;
   throw new InvalidArgumentError('It must be a number with its unit (kB, MB or GB), such as 500kB or 20MB.');
 }

@@ -12,7 +12,7 @@ import { runFailover, waitUntilHealthy } from '../bench/failover.js';
 import { runLoad, type LoadOptions, type LoadResult, type Workload } from '../bench/load.js';
 import { addBenchOptions, checkBenchFlags, unusedOptionWarnings, type BenchFlags } from '../bench/options.js';
 import { startTemporaryCluster } from '../bench/temporary-cluster.js';
-import { localProcesses, measureMemory, CpuMeter } from '../bench/processes.js';
+import { findLocalProcesses, measureMemory, CpuMeter } from '../bench/processes.js';
 import {
   compareReports,
   describeMachine,
@@ -72,7 +72,7 @@ async function runBench(flags: BenchFlags, command: Command): Promise<void> {
     if (report.results.some((result) => result.failed > 0)) process.exitCode = exitCodes.failure;
   } finally {
     await Promise.all(connections.map((client) => client.close()));
-    await own?.end();
+    await own?.stopAndRemove();
   }
 }
 
@@ -89,7 +89,7 @@ async function measureLoads(
     const fill = { operation: 'put', clients, valueBytes, distribution: 'sequential' } as const;
     const once = { ...options, operationsMax: flags.keys, durationMs: unlimitedOperations };
     await runWithProgress(`fill ${flags.keys} keys`, connections, fill, once);
-    const processes = await localProcesses(first);
+    const processes = await findLocalProcesses(first);
     if (memory.length === 0) memory = measureMemory(processes);
     for (const workload of workloadsFromFlags(flags, valueBytes)) {
       const name = workloadName(workload);
@@ -148,12 +148,12 @@ async function runWithProgress(
   workload: Workload,
   options: LoadOptions,
 ): Promise<LoadResult> {
-  const counter = { operations: 0 };
+  const counter = { operationCount: 0 };
   const startedAt = performance.now();
   const progress = new Progress(name, () => {
     const elapsedMs = performance.now() - startedAt;
-    const done = Math.max(elapsedMs / options.durationMs, counter.operations / options.operationsMax);
-    return `${progressBar(done, 1)} ${Math.round((counter.operations * 1_000) / elapsedMs)}/s`;
+    const done = Math.max(elapsedMs / options.durationMs, counter.operationCount / options.operationsMax);
+    return `${progressBar(done, 1)} ${Math.round((counter.operationCount * 1_000) / elapsedMs)}/s`;
   });
   try {
     return await runLoad(connections, workload, options, counter);

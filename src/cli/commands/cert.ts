@@ -49,7 +49,7 @@ function addInitCommand(cert: Command): void {
   addDaysFlag(addCommonFlags(cert.command('init')), 3_650)
     .description('create the CA of a cluster; anyone with its key can grant access to the cluster')
     .argument('<cluster>', 'the name of the cluster')
-    .action(async (cluster: string, flags: Actions.SigningFlags) => (await importActions()).init(cluster, flags));
+    .action(async (cluster: string, flags: Actions.SigningFlags) => (await importActions()).runInit(cluster, flags));
 }
 
 function addNodeCommand(cert: Command): void {
@@ -77,7 +77,9 @@ function addSignCommand(cert: Command): void {
   addDaysFlag(addCommonFlags(cert.command('sign')), 365)
     .description('sign requests with the local CA; each certificate is written next to its request')
     .argument('<requests...>', 'signing requests that kvorum cert created on another machine')
-    .action(async (requests: string[], flags: Actions.SigningFlags) => (await importActions()).sign(requests, flags));
+    .action(async (requests: string[], flags: Actions.SigningFlags) =>
+      (await importActions()).runSign(requests, flags),
+    );
 }
 
 function addRenewCommand(cert: Command): void {
@@ -90,19 +92,19 @@ function addRenewCommand(cert: Command): void {
       'host name or IP address that replaces the current hosts of the named nodes; can be repeated',
       collectValues,
     )
-    .action(async (names: string[], flags: Actions.RenewalFlags) => (await importActions()).renew(names, flags));
+    .action(async (names: string[], flags: Actions.RenewalFlags) => (await importActions()).runRenew(names, flags));
 }
 
 function addRotateCommand(cert: Command): void {
   addCommonFlags(cert.command('rotate'))
     .description('replace the CA without downtime: run this three times, and follow its instructions between the steps')
     .option('--yes', 'confirm that the instructions of the previous step were followed')
-    .action(async (flags: Actions.CertFlags) => (await importActions()).rotate(flags));
+    .action(async (flags: Actions.CertFlags) => (await importActions()).runRotate(flags));
 }
 
 function addShowCommand(cert: Command): void {
   addCommonFlags(cert.command('show'))
     .description(`show certificates, and warn about those that expire within ${warnWithinDays} days`)
     .argument('[path]', 'a certificate file, a directory, or host:port of a running node')
-    .action(async (path: string | undefined, flags: Actions.CertFlags) => (await importActions()).show(path, flags));
+    .action(async (path: string | undefined, flags: Actions.CertFlags) => (await importActions()).runShow(path, flags));
 }

@@ -13,13 +13,13 @@ import { renderReport } from '../../chaos/report/report.js';
 import type { ChaosEvidence } from '../../chaos/run.js';
 import type { Check, Verdict } from '../../chaos/verdict.js';
 import type { Coverage } from '../../chaos/coverage.js';
-import { formatCount, formatDuration, formatNumber, formatRunTime, formatPercent } from '../../chaos/format.js';
+import { formatCount, formatDuration, formatNumber, formatElapsedTime, formatPercent } from '../../chaos/format.js';
 import { formatHistory, type HistoryOperation } from '../../sim/history/file.js';
 import { escapeControls } from '../../base/escapes.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { makeDirectory } from '../terminal/directories.js';
 import { colorize } from '../terminal/output.js';
-import { shortPath } from '../../local/paths.js';
+import { displayPath } from '../../local/paths.js';
 
 /** The content of verdict.json, which `--json` also prints. */
 export interface ChaosVerdictFile {
@@ -37,7 +37,7 @@ export interface ChaosVerdictFile {
   readonly incomplete?: string;
 }
 
-const colors = {
+const colorByResult = {
   holds: 'green',
   violated: 'red',
   failed: 'red',
@@ -46,7 +46,7 @@ const colors = {
 } as const satisfies Record<Verdict['result'], string>;
 
 export class ChaosOutput {
-  readonly path: string;
+  readonly directory: string;
   readonly plan: ChaosPlan;
   private readonly historyStream: WriteStream;
   private readonly ordersStream: WriteStream;
@@ -54,25 +54,25 @@ export class ChaosOutput {
   /** The nodes' data directory, if this run started the nodes. */
   private readonly dataPath: string;
   private incompleteReason: string | undefined;
-  private readonly onIncomplete: () => void;
+  private readonly onOutputFailure: () => void;
 
   /**
    * Creates the directory, by default a new one under .kvorum/chaos. Throws `UsageError` if it is not empty
-   * or cannot be created. `onIncomplete` is called once, at the first write error, such as a full disk.
+   * or cannot be created. `onOutputFailure` is called once, at the first write error, such as a full disk.
    */
-  constructor(path: string | undefined, plan: ChaosPlan, onIncomplete: () => void) {
-    this.path = path ?? defaultPath(plan.seed);
-    this.dataPath = join(this.path, 'data');
+  constructor(path: string | undefined, plan: ChaosPlan, onOutputFailure: () => void) {
+    this.directory = path ?? defaultOutputDirectory(plan.seed);
+    this.dataPath = join(this.directory, 'data');
     this.plan = plan;
-    this.onIncomplete = onIncomplete;
-    makeDirectory('--out', this.path);
-    if (readdirSync(this.path).length > 0) {
-      throw new UsageError(`--out ${this.path} is not empty: give a new directory, or empty this one`);
+    this.onOutputFailure = onOutputFailure;
+    makeDirectory('--out', this.directory);
+    if (readdirSync(this.directory).length > 0) {
+      throw new UsageError(`--out ${this.directory} is not empty: give a new directory, or empty this one`);
     }
-    writeFileSync(join(this.path, 'plan.json'), `${JSON.stringify(plan, undefined, 2)}\n`);
-    this.historyStream = createWriteStream(join(this.path, 'history.jsonl'));
-    this.ordersStream = createWriteStream(join(this.path, 'orders.jsonl'));
-    this.faultsStream = createWriteStream(join(this.path, 'faults.jsonl'));
+    writeFileSync(join(this.directory, 'plan.json'), `${JSON.stringify(plan, undefined, 2)}\n`);
+    this.historyStream = createWriteStream(join(this.directory, 'history.jsonl'));
+    this.ordersStream = createWriteStream(join(this.directory, 'orders.jsonl'));
+    this.faultsStream = createWriteStream(join(this.directory, 'faults.jsonl'));
     for (const stream of this.streams) stream.on('error', (error) => this.recordWriteError(error));
   }
 
@@ -81,7 +81,7 @@ export class ChaosOutput {
   }
 
   /** Why the output files are incomplete, or `undefined` if they are complete. */
-  get incomplete(): string | undefined {
+  get incompleteMessage(): string | undefined {
     return this.incompleteReason;
   }
 
@@ -89,7 +89,7 @@ export class ChaosOutput {
   recordWriteError(error: Error): void {
     if (this.incompleteReason !== undefined) return;
     this.incompleteReason = error.message;
-    this.onIncomplete();
+    this.onOutputFailure();
   }
 
   addOperations(operations: readonly HistoryOperation[]): void {
@@ -111,21 +111,21 @@ export class ChaosOutput {
    */
   async finish(evidence: ChaosEvidence, verdict: Verdict, scenarioHtml?: string): Promise<ChaosVerdictFile> {
     await Promise.all(this.streams.map((stream) => endStream(stream)));
-    const report = join(this.path, 'report.html');
+    const report = join(this.directory, 'report.html');
     this.write(report, renderReport(evidence, verdict, scenarioHtml));
     const file = (): ChaosVerdictFile => ({
       verdict: verdict.result,
-      words: verdict.words,
+      words: verdict.summary,
       seed: this.plan.seed,
       nodes: this.plan.nodes,
       report,
       repeatCommand: evidence.repeatCommand,
       checks: verdict.checks,
-      tested: verdict.tested,
+      tested: verdict.coverage,
       figures: computeStats(evidence),
       ...(this.incompleteReason === undefined ? {} : { incomplete: this.incompleteReason }),
     });
-    this.write(join(this.path, 'verdict.json'), `${JSON.stringify(file(), undefined, 2)}\n`);
+    this.write(join(this.directory, 'verdict.json'), `${JSON.stringify(file(), undefined, 2)}\n`);
     if (verdict.result === 'holds') rmSync(this.dataPath, { recursive: true, force: true, maxRetries: 5 });
     return file();
   }
@@ -139,27 +139,27 @@ export class ChaosOutput {
   }
 
   /** The text summary for stdout. */
-  summary(evidence: ChaosEvidence, verdict: Verdict): string[] {
-    const { tested, checks, result, words: message } = verdict;
-    const isInconclusive = result === 'holds' && !tested.isEnough;
+  summaryLines(evidence: ChaosEvidence, verdict: Verdict): string[] {
+    const { coverage, checks, result, summary: message } = verdict;
+    const isInconclusive = result === 'holds' && !coverage.isEnough;
     const details = [
       ...checks.map((check) => {
         const label = check.about === 'programs' && check.result === 'violated' ? 'failed' : check.result;
         return `${check.name}: ${label === 'holds' ? '' : `${label}: `}${check.words}`;
       }),
-      ...coverageLines(evidence, tested),
+      ...coverageLines(evidence, coverage),
     ];
     return [
-      colorize(isInconclusive ? 'yellow' : colors[result], escapeControls(message)),
-      tested.isEnough ? escapeControls(tested.words) : colorize('yellow', escapeControls(tested.words)),
+      colorize(isInconclusive ? 'yellow' : colorByResult[result], escapeControls(message)),
+      coverage.isEnough ? escapeControls(coverage.words) : colorize('yellow', escapeControls(coverage.words)),
       ...details.map((line) => `  ${escapeControls(line)}`),
       `repeat: ${escapeControls(evidence.repeatCommand)}`,
-      `report: ${join(shortPath(this.path), 'report.html')}`,
-      `history: ${join(shortPath(this.path), 'history.jsonl')}, one operation per line`,
+      `report: ${join(displayPath(this.directory), 'report.html')}`,
+      `history: ${join(displayPath(this.directory), 'history.jsonl')}, one operation per line`,
       ...(this.incompleteReason === undefined
         ? []
-        : [colorize('red', `the files in ${shortPath(this.path)} are not complete: ${this.incompleteReason}`)]),
-      ...(existsSync(this.dataPath) ? [`data of the nodes: ${shortPath(this.dataPath)}`] : []),
+        : [colorize('red', `the files in ${displayPath(this.directory)} are not complete: ${this.incompleteReason}`)]),
+      ...(existsSync(this.dataPath) ? [`data of the nodes: ${displayPath(this.dataPath)}`] : []),
     ];
   }
 }
@@ -171,7 +171,7 @@ const unexplainedChangesShownMax = 10;
 function coverageLines(evidence: ChaosEvidence, tested: Coverage): string[] {
   const stats = computeStats(evidence);
   const { ledShare, leaderChanges, nodes } = tested;
-  const at = (ns: number): string => formatRunTime((ns - evidence.loadFromNs) / 1e6);
+  const at = (ns: number): string => formatElapsedTime((ns - evidence.loadFromNs) / 1e6);
   const kinds = (counts: readonly (readonly [string, number])[]): string =>
     counts.map(([kind, count]) => `${formatNumber(count)} ${kind}`).join(', ') || 'none';
   const unexplained = leaderChanges.filter(({ faults }) => faults.length === 0);
@@ -187,7 +187,7 @@ function coverageLines(evidence: ChaosEvidence, tested: Coverage): string[] {
   ];
 }
 
-function defaultPath(seed: number): string {
+function defaultOutputDirectory(seed: number): string {
   const stamp = new Date().toISOString().replace(/[-:]/g, '').replace('T', '-').slice(0, 15);
   return join('.kvorum', 'chaos', `${stamp}-${seed}`);
 }

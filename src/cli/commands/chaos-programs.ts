@@ -8,14 +8,14 @@ import { UsageError } from '../terminal/exit-codes.js';
 const literalCommandPattern = /^\s*([\w./+-]+)(?:\s+(?![\s(])|$)/;
 
 /** Throws `UsageError`. A program that this cannot examine fails later, when it is started. */
-export function checkProgramsExist({ command, apps, check }: ProgramSettings): void {
+export function checkProgramsExist({ command, appCommands, checkCommand }: ProgramSettings): void {
   const [program] = command;
   if (program !== undefined && !shellCommandExists(program)) {
     const hint = /\s/.test(program) ? '; after --, give the program and its arguments as separate words' : '';
     throw new UsageError(`cannot run ${JSON.stringify(program)}: command not found${hint}`);
   }
-  for (const app of apps) checkShellCommand('--app', app);
-  if (check !== undefined) checkShellCommand('--check', check);
+  for (const app of appCommands) checkShellCommand('--app', app);
+  if (checkCommand !== undefined) checkShellCommand('--check', checkCommand);
 }
 
 function checkShellCommand(option: string, commandLine: string): void {

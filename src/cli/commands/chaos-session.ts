@@ -4,7 +4,7 @@
 import { join } from 'node:path';
 import { escapeControls } from '../../base/escapes.js';
 import { formatCount } from '../../chaos/format.js';
-import { anyDialer, sharedProgramDialerId, ProxiedLinks } from '../../chaos/links.js';
+import { wildcardDialerId, sharedProgramDialerId, ProxiedLinks } from '../../chaos/links.js';
 import type { ObservedNode } from '../../chaos/observer.js';
 import { makePlan } from '../../chaos/plan.js';
 import { dialingProgramIds, type ProgramSettings } from '../../chaos/programs.js';
@@ -14,11 +14,11 @@ import { ChaosProcesses, launchLoad, type CertificateTools } from '../../chaos/r
 import { UserPrograms } from '../../chaos/runner/programs.js';
 import { evaluateRun, type Verdict } from '../../chaos/verdict.js';
 import { connect } from '../../client/index.js';
-import { freePorts } from '../../local/local-cluster.js';
-import { localCertificates } from '../certificates/local.js';
+import { findFreePorts } from '../../local/local-cluster.js';
+import { ensureLocalCertificates } from '../certificates/local.js';
 import { renewCertificates } from '../certificates/renewal.js';
-import { nextStep, runRotationStep } from '../certificates/rotation.js';
-import { connectionVariables } from '../terminal/options.js';
+import { findNextRotationStep, runRotationStep } from '../certificates/rotation.js';
+import { connectionEnvVariables } from '../terminal/options.js';
 import { colorize, printMessage } from '../terminal/output.js';
 import { progressBar, Progress } from '../terminal/progress.js';
 import { ChaosOutput, type ChaosVerdictFile } from './chaos-output.js';
@@ -28,36 +28,37 @@ export interface ChaosResult {
   readonly evidence: ChaosEvidence;
   readonly verdict: Verdict;
   /** The content of verdict.json. */
-  readonly file: ChaosVerdictFile;
+  readonly verdictFile: ChaosVerdictFile;
   /** The verdict as lines of text. */
-  readonly summary: readonly string[];
+  readonly summaryLines: readonly string[];
 }
 
 const loadProcessCount = 3;
 
 const certificateTools: CertificateTools = {
-  create: localCertificates,
-  renewAll: (directory) => renewCertificates(directory, { names: [], isAll: true }, Date.now()),
-  rotateCa: (directory) => runRotationStep(directory, nextStep(directory, Date.now()), Date.now()),
+  create: ensureLocalCertificates,
+  renewAll: (directory) => renewCertificates(directory, { names: [], renewsAll: true }, Date.now()),
+  rotateCa: (directory) => runRotationStep(directory, findNextRotationStep(directory, Date.now()), Date.now()),
 };
 
 /** Aborting `signal` ends the run early. What has happened until then is still checked and reported. */
 export async function runChaosSession(settings: ChaosSettings, signal?: AbortSignal): Promise<ChaosResult> {
   const { endpoints, seed, seconds, faults, scenario } = settings;
-  const nodes = endpoints === undefined ? await localNodes(settings.nodes) : await fetchMembers(endpoints, signal);
+  const nodes =
+    endpoints === undefined ? await allocateLocalNodes(settings.nodes) : await fetchMembers(endpoints, signal);
   const plan = scenario?.plan ?? makePlan({ seed, nodes: nodes.length, durationMs: seconds * 1_000, faults });
-  const output = new ChaosOutput(settings.out, plan, () => session.onIncomplete());
+  const output = new ChaosOutput(settings.out, plan, () => session.onOutputFailure());
   const session = new ChaosSession(settings, output, nodes);
   const evidence = await session.run(signal);
   printMessage('checking the history');
   const added = await scenario?.evaluate(evidence);
   const verdict = evaluateRun(evidence, added?.checks);
-  const file = await output.finish(evidence, verdict, added?.html);
-  return { evidence, verdict, file, summary: output.summary(evidence, verdict) };
+  const verdictFile = await output.finish(evidence, verdict, added?.html);
+  return { evidence, verdict, verdictFile, summaryLines: output.summaryLines(evidence, verdict) };
 }
 
-async function localNodes(count: number): Promise<ObservedNode[]> {
-  const ports = await freePorts(count);
+async function allocateLocalNodes(count: number): Promise<ObservedNode[]> {
+  const ports = await findFreePorts(count);
   return ports.map((port, index) => ({ id: `n${index + 1}`, address: `127.0.0.1:${port}` }));
 }
 
@@ -94,11 +95,13 @@ class ChaosSession {
     const run = new ChaosRun(await this.prepare());
     this.chaosRun = run;
     const { seed, faults } = output.plan;
-    printMessage(`seed ${seed}, ${formatCount(faults.length, 'fault')} planned, output in ${output.path}`);
-    if (output.incomplete !== undefined) run.interrupt();
+    printMessage(`seed ${seed}, ${formatCount(faults.length, 'fault')} planned, output in ${output.directory}`);
+    if (output.incompleteMessage !== undefined) run.interrupt();
     const interrupt = (): void => {
       this.isInterrupted = true;
-      this.report('stopping; the history so far will be checked and reported (press Ctrl-C again to exit immediately)');
+      this.printLine(
+        'stopping; the history so far will be checked and reported (press Ctrl-C again to exit immediately)',
+      );
       run.interrupt();
     };
     signal?.addEventListener('abort', interrupt);
@@ -113,9 +116,9 @@ class ChaosSession {
   }
 
   /** Stops the run when its history cannot be written. The history so far is still checked. */
-  onIncomplete(): void {
+  onOutputFailure(): void {
     if (this.hasEnded) return;
-    this.report(colorize('red', `stopping, since output cannot be written: ${this.output.incomplete}`));
+    this.printLine(colorize('red', `stopping, since output cannot be written: ${this.output.incompleteMessage}`));
     this.chaosRun?.interrupt();
   }
 
@@ -124,11 +127,11 @@ class ChaosSession {
     const { programs, clients, keys, scenario } = settings;
     const { plan } = output;
     const isOwn = settings.endpoints === undefined;
-    const loadIds = Array.from({ length: Math.min(loadProcessCount, clients) }, (_, index) => `c${index + 1}`);
+    const loadProcessIds = Array.from({ length: Math.min(loadProcessCount, clients) }, (_, index) => `c${index + 1}`);
     const programIds = programs === undefined ? [] : dialingProgramIds(programs);
     const dialers = [
-      ...(isOwn ? [...nodes.map(({ id }) => id), anyDialer] : []),
-      ...loadIds,
+      ...(isOwn ? [...nodes.map(({ id }) => id), wildcardDialerId] : []),
+      ...loadProcessIds,
       ...(programs === undefined ? [] : [...programIds, sharedProgramDialerId]),
     ];
     const links = new ProxiedLinks(nodes, dialers, plan.seed, programIds);
@@ -137,15 +140,15 @@ class ChaosSession {
     const tls = processes?.tls;
     const keyPrefix = `chaos/${Date.now().toString(36)}/`;
     const endpoints = nodes.map(({ address }) => address);
-    const directory = join(output.path, 'data', 'mirror');
+    const directory = join(output.directory, 'data', 'mirror');
     return {
       plan,
-      loadIds,
+      loadProcessIds,
       nodes,
       links,
       tls,
-      clients,
-      keys,
+      clientCount: clients,
+      keyCount: keys,
       keyPrefix,
       control: processes,
       mirror: settings.mirror === true ? new MirrorRunner({ directory, endpoints, tls, prefix: keyPrefix }) : undefined,
@@ -163,22 +166,22 @@ class ChaosSession {
   private createProcesses(links: ProxiedLinks): ChaosProcesses {
     const { settings, output, nodes } = this;
     return new ChaosProcesses({
-      directory: join(output.path, 'data'),
-      logDirectory: join(output.path, 'logs'),
+      directory: join(output.directory, 'data'),
+      logDirectory: join(output.directory, 'logs'),
       ports: nodes.map(({ address }) => Number(address.slice(address.lastIndexOf(':') + 1))),
       links,
       advertisesProxies: settings.programs !== undefined,
       certificates: settings.tls === true ? certificateTools : undefined,
       scenario: settings.scenario,
       onLogError: (error) => output.recordWriteError(error),
-      onCorruptionDetected: (nodeId) => this.chaosRun?.corruptionDetected(nodeId),
-      onLeaderChanged: (nodeId, leaderId, term) => this.chaosRun?.leaderChanged(nodeId, leaderId, term),
+      onCorruptionDetected: (nodeId) => this.chaosRun?.onCorruptionDetected(nodeId),
+      onLeaderChanged: (nodeId, leaderId, term) => this.chaosRun?.onLeaderChanged(nodeId, leaderId, term),
       onUnexpectedExit: (exit) => {
         // Ctrl-C also kills a child that has not yet moved to its own process group.
         if (this.isInterrupted && exit.exitDescription === 'SIGINT') return;
         if (settings.scenario?.handleExit(exit) === true) return;
-        this.reportFailure(`${exit.nodeId} exited unexpectedly with ${exit.exitDescription}: ${exit.lastLine}`);
-        this.chaosRun?.nodeEnded(exit);
+        this.printFailure(`${exit.nodeId} exited unexpectedly with ${exit.exitDescription}: ${exit.lastLogLine}`);
+        this.chaosRun?.onUnexpectedExit(exit);
       },
     });
   }
@@ -187,20 +190,20 @@ class ChaosSession {
     const { settings, output, nodes } = this;
     return new UserPrograms({
       settings: programs,
-      logDirectory: join(output.path, 'logs'),
-      environmentFor: (dialerId) => ({
+      logDirectory: join(output.directory, 'logs'),
+      buildEnvironment: (dialerId) => ({
         // Python buffers what it writes to a pipe, which would put its output at the wrong time in the report.
         PYTHONUNBUFFERED: '1',
         ...process.env,
-        ...connectionVariables({ ...tls, endpoints: nodes.map(({ id }) => links.addressSeenBy(dialerId, id)) }),
+        ...connectionEnvVariables({ ...tls, endpoints: nodes.map(({ id }) => links.addressSeenBy(dialerId, id)) }),
         // A token in this process's environment belongs to another cluster.
         KVORUM_TOKEN: undefined,
         KVORUM_TOKEN_FILE: undefined,
         KVORUM_CHAOS_SECONDS: String(settings.seconds),
         KVORUM_CHAOS_SEED: String(settings.seed),
       }),
-      onOutput: (id, line) => this.report(`${id} | ${escapeControls(line)}`),
-      onFailure: (id, description) => this.reportFailure(`${id} ${description}`),
+      onOutput: (id, line) => this.printLine(`${id} | ${escapeControls(line)}`),
+      onFailure: (id, description) => this.printFailure(`${id} ${description}`),
       onLogError: (error) => output.recordWriteError(error),
     });
   }
@@ -212,15 +215,15 @@ class ChaosSession {
     this.progress = new Progress(description, () => {
       const elapsedMs = performance.now() - this.startedAtMs;
       if (!isLoad) return `(${(elapsedMs / 1_000).toFixed(0)} s)`;
-      return `${progressBar(elapsedMs, durationMs)} ${this.chaosRun?.progress ?? ''}`;
+      return `${progressBar(elapsedMs, durationMs)} ${this.chaosRun?.progressText ?? ''}`;
     });
   }
 
-  private reportFailure(line: string): void {
-    this.report(colorize('red', escapeControls(line)));
+  private printFailure(line: string): void {
+    this.printLine(colorize('red', escapeControls(line)));
   }
 
-  private report(line: string): void {
+  private printLine(line: string): void {
     if (this.progress === undefined) printMessage(line);
     else this.progress.printAbove(line);
   }

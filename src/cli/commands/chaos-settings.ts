@@ -41,8 +41,8 @@ export function defaultFaultsFor(hasTls: boolean, hasApps: boolean): readonly Fa
 /** The command line that plans the same faults and runs the same programs. */
 export function formatRepeatCommand(settings: ChaosSettings): string {
   const { seed, seconds, faults, nodes, clients, keys, endpoints, tls = false, mirror, programs } = settings;
-  const { command = [], apps = [], check, timeoutMs = defaultCommandTimeoutMs } = programs ?? {};
-  const defaults = endpoints === undefined ? defaultFaultsFor(tls, apps.length > 0) : clientSideFaults;
+  const { command = [], appCommands = [], checkCommand, timeoutMs = defaultCommandTimeoutMs } = programs ?? {};
+  const defaults = endpoints === undefined ? defaultFaultsFor(tls, appCommands.length > 0) : clientSideFaults;
   return formatCommand([
     ...['kvorum', 'chaos', '--seed', String(seed)],
     ...(endpoints === undefined ? ['--nodes', String(nodes)] : ['--endpoints', endpoints.join()]),
@@ -50,8 +50,8 @@ export function formatRepeatCommand(settings: ChaosSettings): string {
     ...(faults.join() === defaults.join() ? [] : ['--faults', faults.join() || 'none']),
     ...(tls ? ['--tls'] : []),
     ...(mirror === true ? ['--mirror'] : []),
-    ...apps.flatMap((app) => ['--app', app]),
-    ...(check === undefined ? [] : ['--check', check]),
+    ...appCommands.flatMap((app) => ['--app', app]),
+    ...(checkCommand === undefined ? [] : ['--check', checkCommand]),
     ...(timeoutMs === defaultCommandTimeoutMs ? [] : ['--command-timeout', `${timeoutMs}ms`]),
     ...(command.length === 0 ? [] : ['--', ...command]),
   ]);

@@ -6,14 +6,21 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { randomInt } from 'node:crypto';
 import { assertNever } from '../../base/assert.js';
 import { hasSignals } from '../../base/platform.js';
-import { appFaults, tlsFaults, clientSideFaults, faultKinds, faultNames, type FaultName } from '../../chaos/plan.js';
+import {
+  appFaults,
+  tlsFaults,
+  clientSideFaults,
+  faultSpecByName,
+  faultNames,
+  type FaultName,
+} from '../../chaos/plan.js';
 import type { Verdict } from '../../chaos/verdict.js';
 import { checkProgramsExist } from './chaos-programs.js';
 import { runChaosSession } from './chaos-session.js';
 import { defaultCommandTimeoutMs, defaultFaultsFor, type ChaosSettings } from './chaos-settings.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { parseAddresses } from '../terminal/endpoints.js';
-import { integerParser, wordListParser, aliasedOption, timeOption } from '../terminal/options.js';
+import { integerParser, choiceListParser, aliasedOption, timeOption } from '../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 
 interface ChaosFlags {
@@ -78,7 +85,7 @@ export function addChaosCommand(program: Command): void {
       new Option(
         '--faults <list>',
         `faults to inject: ${faultNames.join(', ')}, or none (default: all but loss, rescue and rot; certificates only with --tls, app-* only with --app)`,
-      ).argParser((text) => (text === 'none' ? [] : wordListParser(faultNames)(text))),
+      ).argParser((text) => (text === 'none' ? [] : choiceListParser(faultNames)(text))),
     )
     .addOption(count('--clients <count>', 'number of clients, each with one operation in flight', 1, 1_000).default(12))
     .addOption(count('--keys <count>', 'number of keys in use at a time', 1, 1_000).default(6))
@@ -143,7 +150,7 @@ Your programs get KVORUM_ENDPOINTS, whose addresses serve the native, HTTP and e
   them, under chaos/. To turn access control on, pass --tls and give the user "me" the role root.
 
 Faults:
-${faultNames.map((name) => `  ${name.padEnd(12)} ${faultKinds[name].description}`).join('\n')}
+${faultNames.map((name) => `  ${name.padEnd(12)} ${faultSpecByName[name].description}`).join('\n')}
 
 Exit codes: 0 every guarantee held, 2 usage,
   1 the command itself failed, a check was undecided, or --floors found too little coverage,
@@ -173,14 +180,14 @@ async function runChaos(command: readonly string[], flags: ChaosFlags): Promise<
     // On exit, the nodes and load processes are killed, and the supervisor's watchdog kills the programs.
     process.on(signal, () => (interrupt.signal.aborted ? process.exit(exitCodes.interrupted) : interrupt.abort()));
   }
-  const { verdict, file, summary } = await runChaosSession(settings, interrupt.signal);
-  if (flags.json === true) await writeJson(file);
-  else for (const line of summary) await writeLine(line);
-  return exitCodeFor(verdict, file.incomplete === undefined, flags.floors === true);
+  const { verdict, verdictFile, summaryLines } = await runChaosSession(settings, interrupt.signal);
+  if (flags.json === true) await writeJson(verdictFile);
+  else for (const line of summaryLines) await writeLine(line);
+  return verdictToExitCode(verdict, verdictFile.incomplete === undefined, flags.floors === true);
 }
 
 function toSettings(command: readonly string[], flags: ChaosFlags): ChaosSettings {
-  const { endpoints, app: apps = [], check } = flags;
+  const { endpoints, app: appCommands = [], check } = flags;
   if (flags.minutes !== undefined && flags.seconds !== undefined)
     throw new UsageError('give --minutes or --seconds, not both');
   if (endpoints !== undefined && flags.nodes !== undefined)
@@ -191,17 +198,19 @@ function toSettings(command: readonly string[], flags: ChaosFlags): ChaosSetting
     );
   if (endpoints !== undefined && flags.mirror === true)
     throw new UsageError('--mirror applies to a cluster that chaos starts, so it cannot be used with --endpoints');
-  const hasPrograms = command.length > 0 || apps.length > 0 || check !== undefined;
+  const hasPrograms = command.length > 0 || appCommands.length > 0 || check !== undefined;
   if (endpoints !== undefined && hasPrograms)
     throw new UsageError(
       'a command, --app and --check cannot be used with --endpoints: a running cluster would give them addresses that bypass the faults',
     );
-  const programs = hasPrograms ? { command, apps, check, timeoutMs: flags.commandTimeout } : undefined;
+  const programs = hasPrograms
+    ? { command, appCommands, checkCommand: check, timeoutMs: flags.commandTimeout }
+    : undefined;
   if (programs !== undefined) checkProgramsExist(programs);
   return {
     seed: flags.seed ?? randomInt(2 ** 32 - 1),
     seconds: flags.minutes === undefined ? (flags.seconds ?? defaultSeconds) : flags.minutes * 60,
-    faults: injectableFaults(chooseFaults(flags)),
+    faults: dropUnsupportedFaults(chooseFaults(flags)),
     nodes: flags.nodes ?? 3,
     endpoints,
     clients: flags.clients,
@@ -214,11 +223,15 @@ function toSettings(command: readonly string[], flags: ChaosFlags): ChaosSetting
 }
 
 /** The exit code of the worst finding. With `checksCoverage`, insufficient coverage is also a failure. */
-export function exitCodeFor({ result, checks, tested }: Verdict, isComplete: boolean, checksCoverage: boolean): number {
+export function verdictToExitCode(
+  { result, checks, coverage }: Verdict,
+  isComplete: boolean,
+  checksCoverage: boolean,
+): number {
   if (!isComplete && result !== 'violated') return exitCodes.failure;
   switch (result) {
     case 'holds':
-      return checksCoverage && !tested.isEnough ? exitCodes.failure : exitCodes.ok;
+      return checksCoverage && !coverage.isEnough ? exitCodes.failure : exitCodes.ok;
     case 'violated': {
       const broken = new Set(checks.filter((check) => check.result === 'violated').map(({ about }) => about));
       if (broken.has('safety')) return exitCodes.safety;
@@ -247,12 +260,12 @@ function chooseFaults({ faults, endpoints, tls = false, app }: ChaosFlags): read
   const other = faults?.find((name) => !clientSideFaults.includes(name));
   if (other === undefined) return faults ?? clientSideFaults;
   throw new UsageError(
-    `--faults ${other} (${faultKinds[other].description}) needs nodes that chaos has started itself; with --endpoints the available faults are ${clientSideFaults.join(', ')}`,
+    `--faults ${other} (${faultSpecByName[other].description}) needs nodes that chaos has started itself; with --endpoints the available faults are ${clientSideFaults.join(', ')}`,
   );
 }
 
 /** Leaves out the faults that this platform cannot inject, and reports that. */
-function injectableFaults(faults: readonly FaultName[]): readonly FaultName[] {
+function dropUnsupportedFaults(faults: readonly FaultName[]): readonly FaultName[] {
   const pauses: readonly FaultName[] = faults.filter((name) => name === 'pause' || name === 'app-pause');
   if (hasSignals || pauses.length === 0) return faults;
   const reason = 'Windows has no SIGSTOP';

@@ -32,7 +32,7 @@ export async function runWhileLockHeld(
   try {
     const env = { ...process.env, ...buildEnvironment(term), ...connection };
     const child = supervisor.spawn(program, args, { env, stdio: 'inherit' });
-    interruption.forwardTo((signal) => supervisor.forward(signal));
+    interruption.forwardTo((signal) => supervisor.forwardSignal(signal));
     term.signal.addEventListener('abort', stop);
     if (term.signal.aborted) stop();
     const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null];
@@ -46,7 +46,7 @@ export async function runWhileLockHeld(
     term.signal.removeEventListener('abort', stop);
     // A Ctrl-C that the command has handled can be reported at any time after the command's exit, and must not
     // replace its exit code. After a loss, however, `elect` campaigns again and must stay interruptible.
-    if (term.isHeld) interruption.finish();
+    if (term.isHeld) interruption.beginCleanup();
     else interruption.forwardTo(undefined);
   }
 }

@@ -2,7 +2,7 @@
 // browser then needs no client certificate.
 
 import { Option, type Command } from 'commander';
-import { Interruption, untilAborted } from '../terminal/interruption.js';
+import { Interruption, waitForAbort } from '../terminal/interruption.js';
 import { addClientFlags, integerParser, withClient, type ClientFlags } from '../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { tokenFromEnvironment } from '../terminal/token.js';
@@ -40,11 +40,11 @@ async function serveConsole(flags: ConsoleFlags): Promise<void> {
     addresses: () => addresses,
     tls: isSecure ? { ca, cert, key, passphrase: process.env['KVORUM_KEY_PASSPHRASE'] } : undefined,
     token,
-    onNextUrl: (url) => void print('for another tab:', url),
+    onNewLoginUrl: (url) => void print('for another tab:', url),
   });
   const interruption = new Interruption();
   await print('console', server.url());
   printMessage('each link works once; Ctrl-C stops the console');
-  await untilAborted(interruption.signal);
+  await waitForAbort(interruption.signal);
   server.close();
 }

@@ -14,7 +14,7 @@ export function hasSavedCertificates(directory: string): boolean {
  * The ports of the cluster whose data `directory` holds, or `undefined` when it holds none. Throws
  * `UsageError` when the file there is not one that `LocalCluster` wrote.
  */
-export function savedPorts(directory: string): number[] | undefined {
+export function readSavedPorts(directory: string): number[] | undefined {
   const path = join(directory, 'cluster.json');
   if (!existsSync(path)) return undefined;
   const broken = new UsageError(`${path} was not written by kvorum dev: use another --data-dir, or remove the file`);

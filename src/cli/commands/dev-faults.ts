@@ -2,7 +2,7 @@
 // so they work no matter which nodes are down.
 
 import { assertNever } from '../../base/assert.js';
-import type { DevCommand, DevReport } from '../../gateway/console/dev-link.js';
+import type { DevIsolationCommand, DevRaftStatus } from '../../gateway/console/dev-link.js';
 import type { Fault, FaultControls } from '../../gateway/console/local-server.js';
 import type { LocalCluster } from '../../local/local-cluster.js';
 
@@ -76,34 +76,34 @@ export class DevFaults implements FaultControls {
   }
 
   onNodeStarted(nodeId: string): void {
-    this.record(nodeId, { role: 'starting' });
+    this.recordSample(nodeId, { role: 'starting' });
   }
 
   /** Records that the node's process exited, which also ends any partition of that node. */
   onNodeExited(nodeId: string): void {
-    this.record(nodeId, { role: 'stopped', isPartitioned: false });
+    this.recordSample(nodeId, { role: 'stopped', isPartitioned: false });
   }
 
-  onStatusReported(nodeId: string, { term, leaderId }: DevReport): void {
+  onStatusReported(nodeId: string, { term, leaderId }: DevRaftStatus): void {
     const before = this.latestSampleByNode.get(nodeId);
     // Send the partition state again, because a node that was still starting may have missed it.
     if (before?.role === 'starting') this.sendIsolationCommand(nodeId, before.isPartitioned);
     const role = leaderId === undefined ? 'waiting' : leaderId === nodeId ? 'leader' : 'follower';
-    this.record(nodeId, { role, term: Math.max(term, before?.term ?? 0) });
+    this.recordSample(nodeId, { role, term: Math.max(term, before?.term ?? 0) });
   }
 
   private setPartitioned(nodeId: string, isPartitioned: boolean): void {
     if (!this.cluster.isRunning(nodeId) || this.latestSampleByNode.get(nodeId)?.isPartitioned === isPartitioned) return;
     this.sendIsolationCommand(nodeId, isPartitioned);
-    this.record(nodeId, { isPartitioned });
+    this.recordSample(nodeId, { isPartitioned });
     this.report(isPartitioned ? `${nodeId} is cut off from the other nodes` : `${nodeId} is reconnected`);
   }
 
   private sendIsolationCommand(nodeId: string, isIsolated: boolean): void {
-    this.cluster.send(nodeId, { isIsolated } satisfies DevCommand);
+    this.cluster.send(nodeId, { isIsolated } satisfies DevIsolationCommand);
   }
 
-  private record(node: string, change: Partial<NodeStateSample>): void {
+  private recordSample(node: string, change: Partial<NodeStateSample>): void {
     const before = this.latestSampleByNode.get(node) ?? { node, role: 'stopped', term: 0, isPartitioned: false };
     const sample = { ...before, ...change, atMs: Date.now() };
     this.latestSampleByNode.set(node, sample);

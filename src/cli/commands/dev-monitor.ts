@@ -23,7 +23,7 @@ export class DevMonitor {
   }
 
   /** Stops polling and reporting. */
-  end(): void {
+  stop(): void {
     this.isStopped = true;
   }
 
@@ -33,7 +33,7 @@ export class DevMonitor {
    */
   async waitForLeader(): Promise<string | undefined> {
     while (!this.isStopped && this.hasMajority) {
-      const leader = await this.poll(async () => {
+      const leader = await this.pollOnce(async () => {
         // A linearizable read proves that the leader has a quorum and has applied all committed entries.
         await this.client.get('kvorum dev', { timeoutMs: callTimeoutMs });
         return this.findLocalLeader(await this.client.status({ timeoutMs: callTimeoutMs }));
@@ -56,7 +56,7 @@ export class DevMonitor {
       if (this.isStopped) return;
       if (leader === undefined) this.report(this.describeLostQuorum());
       else if (leader === before) this.report(`${leader} is still the leader`);
-      else this.report(`${leader} is the leader after ${secondsSince(startedAt)}`);
+      else this.report(`${leader} is the leader after ${formatSecondsSince(startedAt)}`);
     } finally {
       this.isPolling = false;
     }
@@ -66,7 +66,7 @@ export class DevMonitor {
   async reportWhenCaughtUp(nodeId: string): Promise<void> {
     const startedAt = performance.now();
     while (!this.isStopped && this.cluster.isRunning(nodeId)) {
-      const leader = await this.poll(async () => {
+      const leader = await this.pollOnce(async () => {
         const status = await this.client.status({ timeoutMs: callTimeoutMs });
         const own = status.nodes.find(({ id }) => id === nodeId);
         const leading = status.nodes.find(({ id }) => id === this.findLocalLeader(status));
@@ -76,7 +76,7 @@ export class DevMonitor {
       });
       if (leader === undefined) continue;
       this.leader = leader;
-      this.report(`${nodeId} is ready again after ${secondsSince(startedAt)}; ${leader} is the leader`);
+      this.report(`${nodeId} is ready again after ${formatSecondsSince(startedAt)}; ${leader} is the leader`);
       return;
     }
   }
@@ -103,7 +103,7 @@ export class DevMonitor {
   }
 
   /** Returns the result of `attempt`. If it has none or fails, waits briefly and returns `undefined`. */
-  private async poll(attempt: () => Promise<string | undefined>): Promise<string | undefined> {
+  private async pollOnce(attempt: () => Promise<string | undefined>): Promise<string | undefined> {
     try {
       const found = await attempt();
       if (found !== undefined) return found;
@@ -116,7 +116,7 @@ export class DevMonitor {
 }
 
 /** Formats the time since a `performance.now()` value, such as `0.3 s`. */
-export function secondsSince(startedAt: number): string {
+export function formatSecondsSince(startedAt: number): string {
   return `${((performance.now() - startedAt) / 1_000).toFixed(1)} s`;
 }
 

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import { formatCount } from '../../chaos/format.js';
 import { connect, type KvorumClient } from '../../client/index.js';
-import type { DevReport } from '../../gateway/console/dev-link.js';
+import type { DevRaftStatus } from '../../gateway/console/dev-link.js';
 import type { LocalConsole } from '../../gateway/console/local-server.js';
 import { membersMax } from '../../server/config/node-config.js';
 import { escapeControls } from '../../base/escapes.js';
@@ -14,18 +14,18 @@ import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { makeDirectory } from '../terminal/directories.js';
 import { ignoreInGit } from '../terminal/git-ignore.js';
 import { LocalCluster, findPortInUse, type NodeExit } from '../../local/local-cluster.js';
-import { localCertificates } from '../certificates/local.js';
+import { ensureLocalCertificates } from '../certificates/local.js';
 import { controlFileName, defaultDevDirectory, removeControlFile, writeControlFile } from './dev-control-file.js';
-import { savedPorts, hasSavedCertificates } from './dev-directory.js';
-import { readableLogLine } from '../../local/log-lines.js';
+import { readSavedPorts, hasSavedCertificates } from './dev-directory.js';
+import { formatLogLine } from '../../local/log-lines.js';
 import { defaultDevPort } from '../terminal/endpoints.js';
 import { integerParser } from '../terminal/options.js';
 import { colorize, printMessage, writeLine } from '../terminal/output.js';
-import { commandPath, shortPath } from '../../local/paths.js';
+import { cliScriptPath, displayPath } from '../../local/paths.js';
 import { onParentExit } from '../terminal/parent-exit.js';
 import { Progress } from '../terminal/progress.js';
 import { DevFaults } from './dev-faults.js';
-import { DevMonitor, secondsSince, describeFaultTolerance } from './dev-monitor.js';
+import { DevMonitor, formatSecondsSince, describeFaultTolerance } from './dev-monitor.js';
 import { assessHealth, statusLines } from './status.js';
 
 /** Offset of the ports that are suggested when one is in use. */
@@ -81,7 +81,7 @@ export function addDevCommand(program: Command): void {
  * keeps its size and ports.
  */
 export function choosePorts(flags: DevFlags): number[] {
-  const saved = savedPorts(flags.dataDir);
+  const saved = readSavedPorts(flags.dataDir);
   const first = saved?.[0] ?? flags.port ?? defaultDevPort;
   const count = saved?.length ?? flags.nodes ?? 3;
   if (saved !== undefined && existsSync(join(flags.dataDir, 'n1'))) {
@@ -138,11 +138,11 @@ class DevSession {
     this.cluster = new LocalCluster({
       directory,
       ports,
-      certificates: tls ? localCertificates : undefined,
-      onLine: (nodeId, line) => this.onLine(nodeId, line),
+      certificates: tls ? ensureLocalCertificates : undefined,
+      onLine: (nodeId, line) => this.onLogLine(nodeId, line),
       onExit: (nodeId, exit) => this.onExit(nodeId, exit),
       onStart: (nodeId) => this.faults.onNodeStarted(nodeId),
-      onMessage: (nodeId, message) => this.faults.onStatusReported(nodeId, message as DevReport),
+      onMessage: (nodeId, message) => this.faults.onStatusReported(nodeId, message as DevRaftStatus),
       extraFlags: () => ['--dev-origin', this.localConsole?.origin ?? ''],
     });
     this.faults = new DevFaults(this.cluster, (nodeId) => this.restart(nodeId), printMessage);
@@ -158,23 +158,23 @@ class DevSession {
     this.localConsole = await this.serveConsole();
     this.cluster.startAll();
     const { directory, endpoints } = this.cluster;
-    const { origin, ownerSession: session } = this.localConsole;
+    const { origin, ownerSessionToken: session } = this.localConsole;
     writeControlFile(directory, { origin, session, pid: process.pid, endpoints });
     this.progress = new Progress(
       `starting ${formatCount(this.cluster.nodes.length, 'node')}`,
-      () => `(${secondsSince(this.startedAtMs)}, waiting for a leader)`,
+      () => `(${formatSecondsSince(this.startedAtMs)}, waiting for a leader)`,
     );
-    await Promise.race([this.becomeReady(), this.stopRequested]);
-    const stopListening = this.listenToKeys();
+    await Promise.race([this.waitUntilReady(), this.stopRequested]);
+    const stopListening = this.listenForKeyPresses();
     await this.stopRequested;
-    this.monitor?.end();
+    this.monitor?.stop();
     this.progress.end();
     stopListening();
     this.localConsole.close();
     removeControlFile(directory);
     if (this.isReady) printMessage('stopping all nodes (press Ctrl-C again to exit immediately)');
     await Promise.all([this.client?.close().catch(() => undefined), this.cluster.stopAll()]);
-    if (this.isReady) printMessage(`stopped; the data stays in ${shortPath(this.cluster.directory)}`);
+    if (this.isReady) printMessage(`stopped; the data stays in ${displayPath(this.cluster.directory)}`);
     else if (this.exitCode === exitCodes.ok) printMessage('stopped before the cluster was ready');
     return this.exitCode ?? exitCodes.ok;
   }
@@ -193,11 +193,11 @@ class DevSession {
       tls,
       controls: this.faults,
       origins: tls === undefined ? hosts.map((host) => `http://${host}`) : [],
-      onNextUrl: tls && ((url) => printMessage(`console for another tab: ${url}`)),
+      onNewLoginUrl: tls && ((url) => printMessage(`console for another tab: ${url}`)),
     });
   }
 
-  private async becomeReady(): Promise<void> {
+  private async waitUntilReady(): Promise<void> {
     const { endpoints, tls } = this.cluster;
     this.client = await connect({ endpoints, tls, lazy: true, timeoutMs: 1_000 });
     // Shutdown began during the connect, so this client must be closed here.
@@ -208,7 +208,7 @@ class DevSession {
     this.isReady = true;
     const { length } = this.cluster.nodes;
     this.progress?.end();
-    const message = `ready after ${secondsSince(this.startedAtMs)}: ${formatCount(length, 'node')}, leader ${leader}`;
+    const message = `ready after ${formatSecondsSince(this.startedAtMs)}: ${formatCount(length, 'node')}, leader ${leader}`;
     await writeLine(colorize('green', message));
     await writeLine(describeFaultTolerance(length));
     for (const line of this.usageLines()) await writeLine(line);
@@ -222,7 +222,7 @@ class DevSession {
     const keys = 'keys: k kill the leader with SIGKILL, r restart stopped nodes, s status, q quit';
     return [
       `endpoints ${endpoints}`,
-      `data in ${shortPath(this.cluster.directory)}`,
+      `data in ${displayPath(this.cluster.directory)}`,
       `console ${this.cluster.tls === undefined ? `http://${this.cluster.endpoints[0]}/console/` : this.localConsole?.url()}`,
       '',
       'try in another terminal:',
@@ -256,9 +256,9 @@ class DevSession {
     process.exit(exitCodes.interrupted);
   }
 
-  private onLine(nodeId: string, line: string): void {
+  private onLogLine(nodeId: string, line: string): void {
     if (this.exitCode !== undefined) return;
-    const text = `${nodeId}: ${readableLogLine(line)}`;
+    const text = `${nodeId}: ${formatLogLine(line)}`;
     if (this.progress === undefined || this.isReady) printMessage(text);
     else this.progress.printAbove(text);
   }
@@ -274,15 +274,15 @@ class DevSession {
       return;
     }
     printMessage(colorize('yellow', `${nodeId} ended ${how}${process.stdin.isTTY ? '; press r to restart it' : ''}`));
-    this.report(this.monitor?.reportLeaderAfterExit());
+    this.reportIfRejected(this.monitor?.reportLeaderAfterExit());
   }
 
   /** Handles single key presses if stdin is a terminal. Returns a function that restores the terminal. */
-  private listenToKeys(): () => void {
+  private listenForKeyPresses(): () => void {
     const { stdin } = process;
     if (!stdin.isTTY || this.exitCode !== undefined) return () => undefined;
     const onData = (data: Buffer): void => {
-      for (const key of data.toString('latin1')) this.onKey(key);
+      for (const key of data.toString('latin1')) this.onKeyPress(key);
     };
     stdin.setRawMode(true);
     stdin.on('data', onData);
@@ -295,16 +295,16 @@ class DevSession {
     };
   }
 
-  private onKey(key: string): void {
+  private onKeyPress(key: string): void {
     switch (key) {
       case 'k':
-        this.report(this.killLeader());
+        this.reportIfRejected(this.killLeader());
         break;
       case 'r':
         this.restartStoppedNodes();
         break;
       case 's':
-        this.report(this.showStatus());
+        this.reportIfRejected(this.showStatus());
         break;
       case 'q':
       case '\u0003':
@@ -316,7 +316,7 @@ class DevSession {
     }
   }
 
-  private report(work: Promise<void> | undefined): void {
+  private reportIfRejected(work: Promise<void> | undefined): void {
     work?.catch((error: unknown) =>
       printMessage(colorize('red', escapeControls(error instanceof Error ? error.message : String(error)))),
     );
@@ -340,7 +340,7 @@ class DevSession {
   private restart(nodeId: string): void {
     printMessage(`restarting ${nodeId}`);
     this.cluster.start(nodeId);
-    this.report(this.monitor?.reportWhenCaughtUp(nodeId));
+    this.reportIfRejected(this.monitor?.reportWhenCaughtUp(nodeId));
   }
 
   private async showStatus(): Promise<void> {
@@ -353,6 +353,6 @@ class DevSession {
 
 /** How to invoke this program: with npx if it is installed as a package, otherwise by its path. */
 function commandName(): string {
-  if (commandPath.split(sep).includes('node_modules')) return 'npx kvorum';
-  return `node ${shortPath(commandPath)}`;
+  if (cliScriptPath.split(sep).includes('node_modules')) return 'npx kvorum';
+  return `node ${displayPath(cliScriptPath)}`;
 }

@@ -11,7 +11,7 @@ import { tokenFromEnvironment } from '../terminal/token.js';
 import { findOtherClusters } from '../other-clusters.js';
 import { diagnose, diagnosisLines } from '../doctor/diagnosis.js';
 import type { HttpOptions } from '../doctor/node-http.js';
-import { observe } from '../doctor/observation.js';
+import { observeCluster } from '../doctor/observation.js';
 
 interface DoctorFlags extends ClientFlags {
   readonly probe: boolean;
@@ -26,7 +26,7 @@ export function addDoctorCommand(program: Command): void {
 
 async function runDoctor(flags: DoctorFlags): Promise<void> {
   const observation = await withClient(flags, async (client) =>
-    observe(client, await httpOptionsFromFlags(flags), flags.probe),
+    observeCluster(client, await httpOptionsFromFlags(flags), flags.probe),
   );
   const diagnosis = diagnose({ ...observation, otherClusters: await findOtherClusters(flags, observation.status) });
   if (flags.json) await writeJson(diagnosis);

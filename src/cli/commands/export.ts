@@ -9,7 +9,7 @@ import type * as EtcdImport from '../etcd/import.js';
 import type * as Source from '../etcd/source.js';
 import { importFormats, type ImportFormat } from '../import/formats.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { interruptible } from '../terminal/interruption.js';
+import { runInterruptibly } from '../terminal/interruption.js';
 import {
   addClientFlags,
   fileOption,
@@ -40,9 +40,9 @@ function addExportCommand(program: Command): void {
       const { exportEntries }: typeof Export = await import('../backups/export.js');
       const { revision, leased = false, json = false, timeout: timeoutMs } = flags;
       const range = rangeFromFlags(flags);
-      await interruptible(({ signal }) =>
+      await runInterruptibly(({ signal }) =>
         withClient(flags, (client) =>
-          exportEntries(client, { range, revision, leased, file, json, timeoutMs, signal }),
+          exportEntries(client, { range, revision, includesLeased: leased, file, json, timeoutMs, signal }),
         ),
       );
     });
@@ -107,7 +107,7 @@ function addImportCommand(program: Command): void {
       }
       const { ifAbsent, ifUnchanged, keepRevision = false, json = false, timeout: timeoutMs } = flags;
       if (ifAbsent && ifUnchanged) throw new UsageError('--if-absent cannot be used with --if-unchanged');
-      const only = ifAbsent ? 'absent' : ifUnchanged ? 'unchanged' : 'all';
+      const writeCondition = ifAbsent ? 'absent' : ifUnchanged ? 'unchanged' : 'all';
       const { importEntries }: typeof Import = await import('../backups/import.js');
       const { format, keyColumn, delimiter, dryRun: isDryRun = false } = flags;
       const prefix = flags.prefix === undefined ? undefined : parseKey(flags.prefix);
@@ -118,12 +118,14 @@ function addImportCommand(program: Command): void {
         keyColumn,
         delimiter,
         isDryRun,
-        only,
+        writeCondition,
         keepRevision,
         json,
         timeoutMs,
       } as const;
-      await interruptible(({ signal }) => withClient(flags, (client) => importEntries(client, { ...options, signal })));
+      await runInterruptibly(({ signal }) =>
+        withClient(flags, (client) => importEntries(client, { ...options, signal })),
+      );
     });
 }
 
@@ -147,10 +149,10 @@ async function runEtcdImport(file: string | undefined, endpoints: string, flags:
   const { EtcdSource }: typeof Source = await import('../etcd/source.js');
   const { importFromEtcd }: typeof EtcdImport = await import('../etcd/import.js');
   const tls = { ca: flags.etcdCa, cert: flags.etcdCert, key: flags.etcdKey };
-  await interruptible(async ({ signal }) => {
+  await runInterruptibly(async ({ signal }) => {
     const source = new EtcdSource({ endpoints, ...tls, user, password, timeoutMs, signal });
     const options = {
-      only: ifAbsent ? 'absent' : 'all',
+      writeCondition: ifAbsent ? 'absent' : 'all',
       keepRevision,
       prefix: flags.prefix,
       isDryRun: flags.dryRun === true,

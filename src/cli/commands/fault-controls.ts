@@ -14,7 +14,7 @@ export interface DevClusterLocation {
   /** `undefined` if the directory alone identifies the cluster. */
   readonly endpoints: readonly string[] | undefined;
   /** Whether the user named the endpoints, so that the cluster in the directory must have one of them. */
-  readonly areEndpointsGiven: boolean;
+  readonly hasExplicitEndpoints: boolean;
 }
 
 /** Tries the control file in the directory, and then asks the nodes. */
@@ -22,10 +22,10 @@ export async function findControlEndpoint(
   location: DevClusterLocation,
   signal: AbortSignal,
 ): Promise<DevControlEndpoint> {
-  const { directory, endpoints, areEndpointsGiven } = location;
+  const { directory, endpoints, hasExplicitEndpoints } = location;
   const addresses = (endpoints ?? []).map((one) => one.replace(/^wss?:\/\//, '').replace(/^localhost:/, '127.0.0.1:'));
   const file = readControlFile(directory);
-  if (file !== undefined && (!areEndpointsGiven || file.endpoints.some((one) => addresses.includes(one)))) {
+  if (file !== undefined && (!hasExplicitEndpoints || file.endpoints.some((one) => addresses.includes(one)))) {
     const state = await sendControlRequest(file, signal).catch(() => undefined);
     if (state?.pid === file.pid) return file;
   }

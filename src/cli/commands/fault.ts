@@ -73,37 +73,41 @@ export function addFaultCommands(program: Command): void {
 
 async function runFault(fault: Fault, name: string | undefined, flags: FaultFlags, command: Command): Promise<void> {
   const signal = AbortSignal.timeout(flags.timeout);
-  const dev = new DevCluster(await findControlEndpoint(locateDev(flags, command), signal), signal, flags.timeout);
+  const dev = new DevCluster(
+    await findControlEndpoint(locateDevCluster(flags, command), signal),
+    signal,
+    flags.timeout,
+  );
   const nodes = await dev.waitFor('a leader', (state) => chooseTargets(fault, name, state));
-  await Promise.all(nodes.map((node) => dev.apply(fault, node)));
+  await Promise.all(nodes.map((node) => dev.injectAndWait(fault, node)));
   if (flags.json === true) await writeJson({ fault, nodes });
   else await writeLine(nodes.length === 0 ? `no node to ${fault}` : `${faultCommands[fault].done} ${nodes.join(', ')}`);
 }
 
 /** A named directory must not fall back to the nodes of another cluster, nor named endpoints to another directory. */
-function locateDev({ dataDir, endpoints }: FaultFlags, command: Command): DevClusterLocation {
+function locateDevCluster({ dataDir, endpoints }: FaultFlags, command: Command): DevClusterLocation {
   const [ofDirectory, ofEndpoints] = ['dataDir', 'endpoints'].map((name) => command.getOptionValueSource(name));
   const isDirectoryOnly =
     ofDirectory === 'cli' ? ofEndpoints !== 'cli' : ofDirectory === 'env' && ofEndpoints === 'default';
-  if (isDirectoryOnly) return { directory: dataDir, endpoints: undefined, areEndpointsGiven: false };
-  return { directory: dataDir, endpoints, areEndpointsGiven: ofEndpoints !== 'default' };
+  if (isDirectoryOnly) return { directory: dataDir, endpoints: undefined, hasExplicitEndpoints: false };
+  return { directory: dataDir, endpoints, hasExplicitEndpoints: ofEndpoints !== 'default' };
 }
 
 class DevCluster {
-  private readonly controls: DevControlEndpoint;
+  private readonly controlEndpoint: DevControlEndpoint;
   private readonly signal: AbortSignal;
   private readonly timeoutMs: number;
 
   /** `signal` aborts after `timeoutMs`. */
-  constructor(controls: DevControlEndpoint, signal: AbortSignal, timeoutMs: number) {
-    this.controls = controls;
+  constructor(controlEndpoint: DevControlEndpoint, signal: AbortSignal, timeoutMs: number) {
+    this.controlEndpoint = controlEndpoint;
     this.signal = signal;
     this.timeoutMs = timeoutMs;
   }
 
-  async apply(fault: Fault, node: string): Promise<void> {
+  async injectAndWait(fault: Fault, node: string): Promise<void> {
     const inject = (step: Fault): Promise<DevState> =>
-      sendControlRequest(this.controls, this.signal, { fault: step, node });
+      sendControlRequest(this.controlEndpoint, this.signal, { fault: step, node });
     if (fault === 'kill' || fault === 'restart') {
       await inject('kill');
       await this.waitForNode(node, 'to exit', ({ role }) => role === 'stopped');
@@ -121,7 +125,7 @@ class DevCluster {
   async waitFor<T>(what: string, find: (state: DevState) => T | undefined): Promise<T> {
     try {
       for (;;) {
-        const found = find(await sendControlRequest(this.controls, this.signal));
+        const found = find(await sendControlRequest(this.controlEndpoint, this.signal));
         if (found !== undefined) return found;
         await sleep(pollMs);
       }

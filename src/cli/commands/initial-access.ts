@@ -23,7 +23,8 @@ export async function loadInitialAccess(
   dataDirectory: string,
 ): Promise<InitialAccess | undefined> {
   if (path === undefined) return undefined;
-  const { localMemberAt, checkRestoredWithAccessAt } = await import('../../server/local-data-dir.js');
+  const { readLocalMemberAt: localMemberAt, checkRestoredWithAccessAt } =
+    await import('../../server/local-data-dir.js');
   if (localMemberAt(dataDirectory) === undefined) return readInitialAccess(path);
   checkRestoredWithAccessAt(dataDirectory);
   printMessage(

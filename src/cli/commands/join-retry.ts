@@ -57,7 +57,7 @@ export async function correctMemberAddress({
  * Returns a warning if a non-voting member is started with `--replace` or `--learner` flags that differ from
  * those of its original join.
  */
-export async function ignoredJoinFlags(
+export async function ignoredJoinFlagsWarning(
   directory: LocalMember,
   { replace: replaces, learner: isLearner = false }: { readonly replace?: string; readonly learner?: boolean },
 ): Promise<string | undefined> {

@@ -24,7 +24,7 @@ export async function joinFromTokenFile(
 ): Promise<TokenFileJoin | undefined> {
   const token = readTokenFile(path);
   if (token === '') return undefined;
-  const { readToken } = await import('../../server/members/token.js');
+  const { parseJoinToken: readToken } = await import('../../server/members/token.js');
   try {
     readToken(token);
   } catch (error) {

@@ -3,7 +3,7 @@
 import { Option, type Command } from 'commander';
 import type { ConsistencyLevel, RangeSelection } from '../../client/index.js';
 import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
-import { decodeText, escapeBytes, escapeKey, parseKey, escapeLines } from '../../base/escapes.js';
+import { tryDecodeUtf8, escapeBytes, escapeKey, parseKey, escapeLines } from '../../base/escapes.js';
 import { ResultError, UsageError } from '../terminal/exit-codes.js';
 import {
   addClientFlags,
@@ -83,11 +83,11 @@ function addGetCommand(program: Command): void {
     .description('read a key and print its value; a pipe or file receives the exact bytes')
     .argument('<key>', keyHelp, parseKey)
     .action(async (key: Uint8Array, flags: ReadFlags) => {
-      const entry = await withClient(flags, (client) => client.get(key, readOptions(flags)));
+      const entry = await withClient(flags, (client) => client.get(key, readOptionsFromFlags(flags)));
       if (flags.json) await writeJson(entry === undefined ? missingKeyToJson(key) : entryToJson(entry));
       if (entry === undefined) throw new ResultError('keyNotFound', `key not found: ${escapeKey(key)}`);
       if (flags.json) return;
-      if (process.stdout.isTTY) await writeLine(readableValue(entry.value));
+      if (process.stdout.isTTY) await writeLine(formatValueForTerminal(entry.value));
       else await writeData(entry.value);
     });
 }
@@ -96,8 +96,8 @@ function addGetCommand(program: Command): void {
  * Formats a value for a terminal: text keeps its lines, without the final line feed, and binary data is
  * escaped.
  */
-function readableValue(value: Uint8Array): string {
-  const text = decodeText(value);
+function formatValueForTerminal(value: Uint8Array): string {
+  const text = tryDecodeUtf8(value);
   return text === undefined ? escapeBytes(value) : escapeLines(text.replace(/\n$/, ''));
 }
 
@@ -139,7 +139,7 @@ function addRangeCommand(program: Command): void {
       await withClient(flags, async (client) => {
         const entries = client.range({
           ...rangeFromFlags(flags),
-          ...readOptions(flags),
+          ...readOptionsFromFlags(flags),
           ...(flags.limit === undefined ? {} : { limit: flags.limit }),
           reverse: flags.reverse === true,
           keysOnly,
@@ -158,7 +158,7 @@ function addCountCommand(program: Command): void {
     .description('count the keys of a range')
     .action(async (flags: ReadFlags & RangeFlags) => {
       const count = await withClient(flags, (client) =>
-        client.count({ ...rangeFromFlags(flags), ...readOptions(flags) }),
+        client.count({ ...rangeFromFlags(flags), ...readOptionsFromFlags(flags) }),
       );
       if (flags.json) await writeJson({ count });
       else await writeLine(String(count));
@@ -197,7 +197,7 @@ export function rangeFromFlags(flags: RangeFlags): RangeSelection | undefined {
   return { start, end };
 }
 
-function readOptions(flags: ReadFlags): {
+function readOptionsFromFlags(flags: ReadFlags): {
   timeoutMs: number;
   consistency?: ConsistencyLevel;
   revision?: number;

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { KvorumClient } from '../../client/index.js';
 import { escapeKey } from '../../base/escapes.js';
-import { interruptible } from '../terminal/interruption.js';
+import { runInterruptibly } from '../terminal/interruption.js';
 import { addClientFlags, integerParser, parseTtl, withClient, type ClientFlags } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
 
@@ -62,7 +62,7 @@ async function keepAlive(
   id: number,
   flags: ClientFlags & { readonly once?: boolean },
 ): Promise<void> {
-  await interruptible(async ({ signal }) => {
+  await runInterruptibly(async ({ signal }) => {
     let timeoutMs = flags.timeout;
     for (;;) {
       await client.keepLease(id, { timeoutMs, signal });

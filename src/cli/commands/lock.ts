@@ -6,10 +6,10 @@ import { KvorumError, type KvorumClient, type Leader, type Term } from '../../cl
 import { escapeBytes } from '../../base/escapes.js';
 import { ChildExitError, ResultError, UsageError } from '../terminal/exit-codes.js';
 import { formatGuard, parseUtf8Argument } from '../terminal/guard.js';
-import { untilAborted, interruptible } from '../terminal/interruption.js';
+import { waitForAbort, runInterruptibly } from '../terminal/interruption.js';
 import {
   addClientFlags,
-  connectionVariables,
+  connectionEnvVariables,
   integerParser,
   parseDuration,
   parseTtl,
@@ -80,12 +80,12 @@ async function holdLock(
   flags: LockFlags,
 ): Promise<void> {
   const { ttl: ttlMs, wait: waitMs, shared, places } = flags;
-  await interruptible(async (interruption) => {
+  await runInterruptibly(async (interruption) => {
     const { signal } = interruption;
     const run = async (lock: Term): Promise<number> => {
-      if (command.length > 0) return runWhileLockHeld(lock, command, connectionVariables(flags), interruption);
-      await printHeldLock(lock, flags);
-      await Promise.race([untilAborted(signal), untilAborted(lock.signal)]);
+      if (command.length > 0) return runWhileLockHeld(lock, command, connectionEnvVariables(flags), interruption);
+      await printAcquiredLock(lock, flags);
+      await Promise.race([waitForAbort(signal), waitForAbort(lock.signal)]);
       return 0;
     };
     const exitCode = await client
@@ -98,7 +98,7 @@ async function holdLock(
   });
 }
 
-async function printHeldLock(term: Term, { json }: ClientFlags): Promise<void> {
+async function printAcquiredLock(term: Term, { json }: ClientFlags): Promise<void> {
   const { name, key, token } = term;
   if (json) await writeJson({ name, key, token });
   else await writeLine(formatGuard(term));
@@ -137,19 +137,19 @@ async function campaign(
   command: readonly string[],
 ): Promise<void> {
   const { ttl: ttlMs, value } = flags;
-  await interruptible(async (interruption) => {
+  await runInterruptibly(async (interruption) => {
     const { signal } = interruption;
     const runTerm = async (term: Term): Promise<number> => {
       let exitCode = 0;
       if (command.length > 0) {
-        exitCode = await runWhileLockHeld(term, command, connectionVariables(flags), interruption);
+        exitCode = await runWhileLockHeld(term, command, connectionEnvVariables(flags), interruption);
         if (!term.isHeld) {
           interruption.forwardTo(undefined);
           interruption.applyForwardedTermination();
         }
       } else {
-        await printHeldLock(term, flags);
-        await untilAborted(term.signal);
+        await printAcquiredLock(term, flags);
+        await waitForAbort(term.signal);
       }
       if (!term.isHeld && !signal.aborted && !flags.json)
         printMessage(`lost the leadership of ${name}; campaigning again`);
@@ -161,7 +161,7 @@ async function campaign(
 }
 
 async function observeLeader(client: KvorumClient, name: string, flags: ElectFlags): Promise<void> {
-  await interruptible(async ({ signal }) => {
+  await runInterruptibly(async ({ signal }) => {
     for await (const leader of client.leader(name, { signal })) {
       if (flags.json) await writeJson(leaderToJson(leader));
       else await writeLine(leader === undefined ? '0\t\\none' : formatLeader(leader));

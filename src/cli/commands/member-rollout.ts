@@ -28,7 +28,7 @@ export function addCheckRolloutCommand(member: Command): void {
 async function runCheck(flags: RolloutFlags): Promise<void> {
   const status = await withClient(flags, async (client) => {
     const found = await readStatusOfAllMembers(client, flags.timeout);
-    const members = assessHealth(found).serving ? await client.members.list({ timeoutMs: flags.timeout }) : [];
+    const members = assessHealth(found).isServing ? await client.members.list({ timeoutMs: flags.timeout }) : [];
     const refusal = findRolloutProblem(found, members, flags.nodes);
     if (refusal !== undefined) throw refusal;
     return found;
@@ -44,8 +44,8 @@ export function findRolloutProblem(
   members: readonly Pick<ClusterMember, 'id' | 'role'>[],
   nodes: readonly string[] | undefined,
 ): ResultError | undefined {
-  const { serving, summary } = assessHealth(status);
-  if (!serving) {
+  const { isServing, summary } = assessHealth(status);
+  if (!isServing) {
     const reasons = status.nodes.flatMap(({ id, reason }) => (reason === undefined ? [] : [`; ${id}: ${reason}`]));
     return new ResultError('unavailable', `the cluster is not serving (${summary})${reasons.join('')}`);
   }

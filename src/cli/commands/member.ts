@@ -78,7 +78,7 @@ function addChangeCommand(member: Command, name: 'promote' | 'remove' | 'transfe
     .action((id: string, flags: ClientFlags) =>
       changeMembers(flags, { [name]: id }, async (client, before, options) => {
         await client.members[name](resolveMemberId(before, id), options);
-        return explainNoChange(name, id, findMemberByName(before, id));
+        return explainNoOpChange(name, id, findMemberByName(before, id));
       }),
     );
 }
@@ -87,7 +87,7 @@ function addChangeCommand(member: Command, name: 'promote' | 'remove' | 'transfe
  * Explains why a change that the leader accepted had no effect. `member` is the node's state before the
  * change. Returns `undefined` if the change had an effect.
  */
-function explainNoChange(
+function explainNoOpChange(
   name: 'promote' | 'remove' | 'transfer',
   id: string,
   member: ClusterMember | undefined,

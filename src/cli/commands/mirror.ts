@@ -4,13 +4,13 @@
 import { randomUUID } from 'node:crypto';
 import { Option, type Command } from 'commander';
 import { KvorumError, type Kvorum } from '../../client/index.js';
-import { accessWarning } from '../../mirror/access-warning.js';
+import { findAccessWarning } from '../../mirror/access-warning.js';
 import type * as MirrorModule from '../../mirror/mirror.js';
 import { systemEnv } from '../../mirror/outages.js';
 import { loadNamedCluster } from '../terminal/clusters.js';
 import { parseEndpoints } from '../terminal/endpoints.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { interruptible } from '../terminal/interruption.js';
+import { runInterruptibly } from '../terminal/interruption.js';
 import {
   addClientFlags,
   fileOption,
@@ -74,7 +74,7 @@ export function addMirrorCommand(program: Command): void {
       ).conflicts('overwrite'),
     )
     .action((flags: MirrorFlags) =>
-      interruptible(({ signal }) => (flags.sourceLost ? takeOver(flags, signal) : runMirror(flags, signal))),
+      runInterruptibly(({ signal }) => (flags.sourceLost ? runSwitchOver(flags, signal) : runMirror(flags, signal))),
     );
 }
 
@@ -88,7 +88,7 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
     reached.source = true;
     const options = { source, range, overwrite, switchOver, quietMs, signal, writer: randomUUID(), env: systemEnv };
     const mirrorTo = async (target: Kvorum): Promise<void> => {
-      const warning = await accessWarning(source, target);
+      const warning = await findAccessWarning(source, target);
       if (warning !== undefined) printMessage(warning);
       await followSource(new Mirror({ ...options, target }), flags, signal);
     };
@@ -107,7 +107,7 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
   }
 }
 
-async function takeOver(flags: MirrorFlags, signal: AbortSignal): Promise<void> {
+async function runSwitchOver(flags: MirrorFlags, signal: AbortSignal): Promise<void> {
   const takeOverModule = await import('../../mirror/takeover.js');
   const { record, warnings } = await withClient(targetClientFlags(flags), (target) =>
     takeOverModule.takeOver(target, signal),

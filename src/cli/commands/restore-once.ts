@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { bootstrappingHeader } from '../../base/http.js';
 import { syncDirectory } from '../../server/backup/backup-directory.js';
 import type { ClusterConfig } from '../../server/config/cluster-file.js';
-import { localMemberAt } from '../../server/local-data-dir.js';
+import { readLocalMemberAt } from '../../server/local-data-dir.js';
 import { httpOptionsFromFlags } from './doctor.js';
 import { joinFromTokenFile } from './join-token-file.js';
 import { HttpStatusError, NodeHttpClient, type HttpOptions } from '../doctor/node-http.js';
@@ -34,7 +34,7 @@ const requestTimeoutMs = 5_000;
  * Resolves with false if the node may start as it is. Rejects if it may neither restore nor start: without a
  * token, it could bootstrap an empty cluster. Waits while the state of another node is unknown.
  */
-export async function isRestoreDue(
+export async function shouldRestore(
   recordFile: string,
   cluster: ClusterConfig,
   flags: RestoreOnceFlags,
@@ -43,7 +43,7 @@ export async function isRestoreDue(
   const { node, dataDir, joinTokenFile } = flags;
   const [first] = cluster.members.map(({ nodeId }) => nodeId).sort();
   if (node !== first) return skipRestore(`only ${first} restores`);
-  if (localMemberAt(dataDir) !== undefined) {
+  if (readLocalMemberAt(dataDir) !== undefined) {
     // The restore may have been interrupted just before its record.
     await recordRestore(recordFile);
     return skipRestore(`${dataDir} belongs to a member`);
@@ -62,7 +62,7 @@ export async function isRestoreDue(
       throw new ResultError('conflict', `the backup was restored before: ${advice}; ${again}`);
     }
     if (http === undefined) return true;
-    const states = await Promise.all(others.map(({ nodeId, address }) => probe(nodeId, address, http)));
+    const states = await Promise.all(others.map(({ nodeId, address }) => probeNodeState(nodeId, address, http)));
     const member = states.find(({ state }) => state === 'member');
     if (member !== undefined) {
       throw new ResultError('conflict', `a restore would create a second cluster beside ${member.nodeId}: ${advice}`);
@@ -100,7 +100,7 @@ interface NodeState {
   readonly reason?: string;
 }
 
-async function probe(nodeId: string, address: string, options: HttpOptions): Promise<NodeState> {
+async function probeNodeState(nodeId: string, address: string, options: HttpOptions): Promise<NodeState> {
   const http = new NodeHttpClient(address, options);
   try {
     const metrics = new MetricSamples((await http.get('/metrics')).body);

@@ -32,7 +32,7 @@ async function scrub(client: KvorumClient, flags: ScrubFlags): Promise<void> {
     // the loss of this node.
     const current = nodesToScrub(await readNodes(), flags.node).find((node) => node.id === id);
     if (current === undefined) continue;
-    const problem = await scrubOne(client, current, flags);
+    const problem = await scrubNode(client, current, flags);
     if (problem === undefined) continue;
     const advice =
       members.length > 1
@@ -68,7 +68,7 @@ export function nodesToScrub(nodes: readonly NodeReport[], wanted: string | unde
  * Scrubs one node and prints the result. Returns a description of the corruption, or `undefined` if the data
  * is intact.
  */
-async function scrubOne(
+async function scrubNode(
   client: KvorumClient,
   { id }: NodeReport,
   { json = false, timeout }: ScrubFlags,

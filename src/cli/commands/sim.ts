@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { decodeFileText } from '../../base/text.js';
 import { membersMax } from '../../server/config/node-config.js';
-import { seedsForAllMinimums } from '../../sim/run/coverage.js';
-import { streamIdFor } from '../../sim/world/hash-rng.js';
+import { fullCoverageSeedsMin } from '../../sim/run/coverage.js';
+import { deriveStreamId } from '../../sim/world/hash-rng.js';
 import { readPlan, writePlan } from '../../sim/plan/file.js';
 import { familyNames } from '../../sim/plan/families.js';
 import { planOf, type PlanOptions } from '../../sim/plan/generate.js';
@@ -17,10 +17,10 @@ import { scenarioNames } from '../../sim/plan/scenarios.js';
 import { planSize } from '../../sim/run/shrink.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { checkFile, checkDirectory, makeDirectory } from '../terminal/directories.js';
-import { integerParser, wordListParser, aliasedOption } from '../terminal/options.js';
+import { integerParser, choiceListParser, aliasedOption } from '../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { progressBar, Progress } from '../terminal/progress.js';
-import { checkFlagCombinations, seedsDefault, type SimFlags } from '../sim/flags.js';
+import { checkFlagCombinations, defaultSeedCount, type SimFlags } from '../sim/flags.js';
 import type { RunReport } from '../sim/jobs.js';
 import { SimPool } from '../sim/pool.js';
 import { type Failure, SimReport } from '../sim/report.js';
@@ -44,7 +44,9 @@ export function addSimCommand(program: Command): void {
   command
     .description('run deterministic simulations with injected faults, and check every invariant')
     .addOption(
-      new Option('--seeds <count>', `number of seeds to run (default: ${seedsDefault})`).argParser(integerParser(1)),
+      new Option('--seeds <count>', `number of seeds to run (default: ${defaultSeedCount})`).argParser(
+        integerParser(1),
+      ),
     )
     .addOption(
       new Option('--seed <seed>', 'first seed: a number, or any text, such as a commit hash')
@@ -72,7 +74,7 @@ export function addSimCommand(program: Command): void {
       aliasedOption(
         '--floors',
         '--min-coverage',
-        `also fail if rare events occurred in too few seeds; needs at least ${seedsForAllMinimums} seeds`,
+        `also fail if rare events occurred in too few seeds; needs at least ${fullCoverageSeedsMin} seeds`,
       ),
     )
     .option('--out <directory>', `directory for failing plans and their traces (default: "${defaultDirectory}")`)
@@ -99,7 +101,7 @@ Exit codes: 0 all seeds passed, 1 the command itself failed or --floors found to
   ${exitCodes.interrupted} Ctrl-C`;
 
 async function runSim(flags: SimFlags): Promise<void> {
-  const plan = flags.replay === undefined ? undefined : planToReplay(flags.replay, flags);
+  const plan = flags.replay === undefined ? undefined : loadReplayPlan(flags.replay, flags);
   // Passing seeds write nothing, so check the directory up front only if it was given explicitly.
   if (flags.out !== undefined && (plan === undefined || flags.shrink === true)) checkDirectory('--out', flags.out);
   if (flags.traceJson !== undefined) checkFile('--trace-json', flags.traceJson);
@@ -122,7 +124,7 @@ async function runSeeds(flags: SimFlags, pool: SimPool): Promise<void> {
   report.enforcesMinCoverage = flags.floors === true;
   const firstPlans: Plan[] = [];
   await searchSeeds(flags, pool, report, firstPlans);
-  report.end();
+  report.stopClock();
   const [failure] = report.failures;
   const [plan] = firstPlans;
   if (failure !== undefined && plan !== undefined) {
@@ -134,14 +136,14 @@ async function runSeeds(flags: SimFlags, pool: SimPool): Promise<void> {
 
 /** Runs the seeds on all workers. The plan of the first failure is put into `firstPlans`. */
 async function searchSeeds(flags: SimFlags, pool: SimPool, report: SimReport, firstPlans: Plan[]): Promise<void> {
-  const seedsMax = flags.seeds ?? (flags.minutes === undefined ? seedsDefault : Number.POSITIVE_INFINITY);
+  const seedsMax = flags.seeds ?? (flags.minutes === undefined ? defaultSeedCount : Number.POSITIVE_INFINITY);
   const durationMs = (flags.minutes ?? Number.POSITIVE_INFINITY) * 60_000;
   const startedMs = performance.now();
-  const options = planOptions(flags);
+  const options = planOptionsFromFlags(flags);
   let next = 0;
   const progress = new Progress('sim', () => {
-    const share = Math.max(report.seeds / seedsMax, (performance.now() - startedMs) / durationMs);
-    return `${progressBar(share, 1)} ${report.progress}`;
+    const share = Math.max(report.seedCount / seedsMax, (performance.now() - startedMs) / durationMs);
+    return `${progressBar(share, 1)} ${report.progressText}`;
   });
   const work = async (): Promise<void> => {
     while (next < seedsMax && performance.now() - startedMs < durationMs) {
@@ -189,7 +191,7 @@ async function shrinkFailure(flags: SimFlags, pool: SimPool, failure: Failure, p
 async function replay(flags: SimFlags, plan: Plan, pool: SimPool): Promise<void> {
   const report = new SimReport(plan.seed);
   const result = await pool.run({ kind: 'plan', plan, detail: flags.messages === true ? 'full' : 'words' });
-  report.end();
+  report.stopClock();
   if (result?.kind === 'ran') {
     const failure = report.add(result.report, true);
     if (!flags.json) for (const line of result.report.trace ?? []) await writeLine(line);
@@ -209,12 +211,12 @@ async function recordTrace(flags: SimFlags, pool: SimPool, report: SimReport, pl
   if (path === undefined) return;
   const result = await pool.run({ kind: 'record', plan, path });
   if (result?.kind === 'ran') return;
-  report.isIncomplete = true;
+  report.isOutputIncomplete = true;
   printMessage(`--trace-json ${path} is not complete: ${result?.kind === 'error' ? result.message : 'interrupted'}`);
 }
 
 async function printOutcome(flags: SimFlags, pool: SimPool, report: SimReport): Promise<void> {
-  report.interrupted = pool.isStopped;
+  report.isInterrupted = pool.isStopped;
   process.exitCode = report.exitCode;
   if (flags.json) await writeJson(report.toJson());
   else
@@ -239,9 +241,9 @@ function saveFailure(directory: string, failure: Failure, { plan, trace }: RunRe
  * Generates the plan for a seed if `text` is a number and not an existing file. Otherwise reads the plan
  * file.
  */
-function planToReplay(text: string, flags: SimFlags): Plan {
+function loadReplayPlan(text: string, flags: SimFlags): Plan {
   const isSeed = /^\d+$/.test(text) && Number(text) <= 0xffff_ffff && !existsSync(text);
-  if (isSeed) return planOf(Number(text), planOptions(flags));
+  if (isSeed) return planOf(Number(text), planOptionsFromFlags(flags));
   const ignored = (['nodes', 'faults', 'shape'] as const).find((name) => flags[name] !== undefined);
   if (ignored !== undefined) {
     throw new UsageError(
@@ -283,7 +285,7 @@ function chaosPlanMessage(text: string, path: string): string | undefined {
   }
 }
 
-function planOptions({ nodes, faults, shape }: SimFlags): PlanOptions {
+function planOptionsFromFlags({ nodes, faults, shape }: SimFlags): PlanOptions {
   return {
     ...(nodes === undefined ? {} : { nodes }),
     ...(faults === undefined ? {} : { families: faults }),
@@ -295,7 +297,7 @@ function planOptions({ nodes, faults, shape }: SimFlags): PlanOptions {
 export function parseSeed(text: string): number {
   if (text === '') throw new InvalidArgumentError('It must be a number or non-empty text.');
   const isNumber = /^\d+$/.test(text) && Number(text) <= 0xffff_ffff;
-  return isNumber ? Number(text) : streamIdFor(text);
+  return isNumber ? Number(text) : deriveStreamId(text);
 }
 
 function parseMinutes(text: string): number {
@@ -307,7 +309,7 @@ function parseMinutes(text: string): number {
 }
 
 function parseFaults(text: string): string[] {
-  return text.trim() === 'none' ? [] : wordListParser(familyNames)(text);
+  return text.trim() === 'none' ? [] : choiceListParser(familyNames)(text);
 }
 
 function errorMessage(error: unknown): string {

@@ -12,7 +12,7 @@ import { parseEndpoints } from '../terminal/endpoints.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { withClient, type ClientFlags } from '../terminal/options.js';
 import { printMessage } from '../terminal/output.js';
-import { correctMemberAddress, ignoredJoinFlags } from './join-retry.js';
+import { correctMemberAddress, ignoredJoinFlagsWarning } from './join-retry.js';
 import { joinFromTokenFile } from './join-token-file.js';
 
 /** The timeout of a join, which may have to wait for other membership changes. */
@@ -57,7 +57,8 @@ export interface StartConfig {
  */
 export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortSignal): Promise<StartConfig> {
   checkFlags(flags);
-  const { localMemberAt, localAddressAt } = await import('../../server/local-data-dir.js');
+  const { readLocalMemberAt: localMemberAt, readLocalAddressAt: localAddressAt } =
+    await import('../../server/local-data-dir.js');
   const dataDirectory = flags.dataDir ?? (flags.node === undefined ? undefined : join('.kvorum', flags.node));
   const known = dataDirectory === undefined ? undefined : localMemberAt(dataDirectory);
   const name = flags.node ?? known?.name;
@@ -90,7 +91,7 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
     if (fromFile === undefined) {
       // The member list below contains only this node. Without stored membership or --join, the node would
       // bootstrap a new cluster by itself.
-      if (known === undefined && flags.join === undefined) throw noMemberError(name, address, dataDirectory);
+      if (known === undefined && flags.join === undefined) throw notMemberError(name, address, dataDirectory);
       const memory = { budgetBytes: flags.memoryBudget };
       return { ...parseClusterConfig({ members, memory }, '--memory-budget'), fileMembers };
     }
@@ -98,9 +99,9 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
     return { ...fromFile, members: [...others, ...own.members], fileMembers };
   };
   const hasJoined = known !== undefined;
-  const warning = hasJoined && flags.join !== undefined ? await ignoredJoinFlags(known, flags) : undefined;
+  const warning = hasJoined && flags.join !== undefined ? await ignoredJoinFlagsWarning(known, flags) : undefined;
   if (warning !== undefined) printMessage(warning);
-  const joinFlags = hasJoined ? flags : await withTokenFile(flags, name, readCluster);
+  const joinFlags = hasJoined ? flags : await withJoinTokenFileFlags(flags, name, readCluster);
   const joins = hasJoined ? undefined : joinFlags.join;
   if (joins !== undefined) checkJoinTlsMatchesNode(joins, readCluster().tls !== undefined);
   return {
@@ -108,13 +109,13 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
     dataDirectory,
     readCluster,
     addresses,
-    join: joins === undefined ? undefined : await joinOptions(joinFlags, joins, signal),
+    join: joins === undefined ? undefined : await buildJoinOptions(joinFlags, joins, signal),
     joinFlags,
   };
 }
 
 /** Adds the join flags that `--join-token-file` implies for an empty node. */
-async function withTokenFile(
+async function withJoinTokenFileFlags(
   flags: StartConfigFlags,
   name: string,
   readCluster: () => ClusterConfig,
@@ -151,7 +152,7 @@ export async function superviseJoin(flags: JoinFlags, server: RunningServer, sig
     if (isOwnCluster) await showCatchUp({ sample: () => poll(client), wait, report: printMessage });
   };
   try {
-    await withClient({ ...clientFlagsFor(flags.join), tokenVariable: 'KVORUM_TOKEN' }, show, { signal });
+    await withClient({ ...buildJoinClientFlags(flags.join), tokenVariable: 'KVORUM_TOKEN' }, show, { signal });
   } catch {
     // Ignore the error, because the node runs without this progress report. The `--join` address may no
     // longer exist, and the node's log reports any real problem.
@@ -165,7 +166,7 @@ function checkFlags(flags: StartConfigFlags): void {
       '--join-token-file needs --cluster, whose members it joins, and cannot be used with --join or --restore',
     );
   }
-  if (join !== undefined) joinEndpoints(join);
+  if (join !== undefined) parseJoinEndpoints(join);
   if (join !== undefined && restore !== undefined) {
     throw new UsageError(
       '--restore cannot be used with --join: --restore creates a cluster, and --join enters an existing one',
@@ -191,7 +192,7 @@ function checkFlags(flags: StartConfigFlags): void {
  * neither.
  */
 function checkJoinTlsMatchesNode(endpoint: string, isNodeSecure: boolean): void {
-  const { ca, cert, key } = clientCertificates();
+  const { ca, cert, key } = tlsFlagsFromEnvironment();
   const hasCertificates = (ca ?? cert ?? key) !== undefined;
   if (isNodeSecure && !hasCertificates && !endpoint.startsWith('wss://')) {
     throw new UsageError(
@@ -205,7 +206,7 @@ function checkJoinTlsMatchesNode(endpoint: string, isNodeSecure: boolean): void 
   }
 }
 
-function noMemberError(name: string, address: string, dataDirectory: string): UsageError {
+function notMemberError(name: string, address: string, dataDirectory: string): UsageError {
   const file = JSON.stringify({ members: [{ id: name, address }] });
   return new UsageError(
     `${dataDirectory} is not the data directory of a member: check that its volume is mounted, or replace the member with --join and --replace ${name}. To create a new one-member cluster, give --cluster a file that contains ${file}`,
@@ -218,14 +219,14 @@ function missingAddressMessage(name: string, { cluster, join: joins }: StartConf
   return 'a new node needs --cluster FILE to bootstrap a cluster, or --join to join one';
 }
 
-async function joinOptions(
+async function buildJoinOptions(
   flags: StartConfigFlags,
   endpoint: string,
   signal: AbortSignal,
 ): Promise<ServerOptions['join']> {
-  const { readToken } = await import('../../server/members/token.js');
+  const { parseJoinToken: readToken } = await import('../../server/members/token.js');
   const isLearner = flags.learner ?? false;
-  const client = clientFlagsFor(endpoint);
+  const client = buildJoinClientFlags(endpoint);
   return {
     token: readToken(flags.token ?? ''),
     isLearner,
@@ -247,7 +248,7 @@ async function joinOptions(
 }
 
 /** Throws `UsageError` unless `text` is a list of host:port. */
-function joinEndpoints(text: string): string[] {
+function parseJoinEndpoints(text: string): string[] {
   try {
     return parseEndpoints(text);
   } catch (error) {
@@ -256,12 +257,12 @@ function joinEndpoints(text: string): string[] {
   }
 }
 
-function clientFlagsFor(endpoint: string): ClientFlags {
-  return { endpoints: joinEndpoints(endpoint), ...clientCertificates(), timeout: joinTimeoutMs };
+function buildJoinClientFlags(endpoint: string): ClientFlags {
+  return { endpoints: parseJoinEndpoints(endpoint), ...tlsFlagsFromEnvironment(), timeout: joinTimeoutMs };
 }
 
 /** The client TLS files from the environment. */
-function clientCertificates(): Pick<ClientFlags, 'ca' | 'cert' | 'key'> {
+function tlsFlagsFromEnvironment(): Pick<ClientFlags, 'ca' | 'cert' | 'key'> {
   const { KVORUM_CA: ca, KVORUM_CERT: cert, KVORUM_CERT_KEY: key } = process.env;
   return { ca, cert, key };
 }

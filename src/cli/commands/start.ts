@@ -14,7 +14,7 @@ import { readOpenFileLimit, describeLowFileLimit } from '../../server/resources/
 import { escapeControls } from '../../base/escapes.js';
 import { exitCodeForError, exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { parseSize } from '../terminal/options.js';
-import { endProcess, printMessage } from '../terminal/output.js';
+import { flushAndExit, printMessage } from '../terminal/output.js';
 import { initialAccessOption, loadInitialAccess } from './initial-access.js';
 import { addBackupFlags, backupConfigFromFlags, type BackupFlags } from './start-backup.js';
 import { superviseJoin, resolveStartConfig, type StartConfigFlags } from './start-config.js';
@@ -191,14 +191,14 @@ async function runStart(flags: StartFlags): Promise<void> {
   process.umask(0o077);
   limitHeapGrowth(process.execArgv);
   limitBufferPool();
-  const stopRequested = listenForStop();
+  const stopRequested = waitForStopSignal();
   const stopping = new AbortController();
   let server: RunningServer | undefined = undefined;
   void stopRequested.then(() => {
     stopping.abort();
     setTimeout(() => {
       printMessage(`kvorum ${flags.node ?? ''}: stopping took more than ${stopTimeoutMs} ms; exiting immediately`);
-      void endProcess(exitCodes.failure);
+      void flushAndExit(exitCodes.failure);
     }, stopTimeoutMs).unref();
   });
   const tooFew = describeLowFileLimit(readOpenFileLimit());
@@ -206,7 +206,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   const { startServer } = await loadServer(flags.devOrigin);
   const config = await resolveStartConfig(flags, stopping.signal);
   const { name, dataDirectory, readCluster, addresses, join, joinFlags } = config;
-  reloadOnHangUp(() => server?.reload(readCluster));
+  reloadOnSighup(() => server?.reload(readCluster));
   const cluster = readCluster();
   let backup: BackupFile | undefined;
   try {
@@ -237,7 +237,7 @@ async function runStart(flags: StartFlags): Promise<void> {
     if (!stopping.signal.aborted || !KvorumError.is(error, 'ABORTED')) throw error;
     // A join or restore was interrupted. The next start begins it again.
     if (flags.restore !== undefined) printMessage(`kvorum ${name}: ${error.message}`);
-    return await endProcess(exitCodes.ok);
+    return await flushAndExit(exitCodes.ok);
   } finally {
     await backup?.close();
   }
@@ -251,7 +251,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   const fatal = await server.stopped;
   if (fatal !== undefined) reportFatal(fatal, name, flags);
   // Exit explicitly, so that an open handle cannot keep a stopped node's process alive.
-  await endProcess(fatal === undefined ? exitCodes.ok : exitCodeForError(fatal));
+  await flushAndExit(fatal === undefined ? exitCodes.ok : exitCodeForError(fatal));
 }
 
 function reportFatal(error: Error, name: string, { joinTokenFile }: StartFlags): void {
@@ -265,9 +265,9 @@ function reportFatal(error: Error, name: string, { joinTokenFile }: StartFlags):
 /**
  * SIGHUP reloads the configuration. The kernel also sends it when the terminal closes, and the node then
  * stops as on SIGTERM rather than running on unnoticed. A node with an IPC channel to its parent ignores
- * SIGHUP (`listenForStop`).
+ * SIGHUP (`waitForStopSignal`).
  */
-function reloadOnHangUp(reload: () => void): void {
+function reloadOnSighup(reload: () => void): void {
   const startedInTerminal = isatty(2);
   if (process.send !== undefined) return;
   process.on('SIGHUP', () => {
@@ -280,7 +280,7 @@ function reloadOnHangUp(reload: () => void): void {
  * Resolves on the first SIGTERM or SIGINT; a second one exits immediately. A node started by `dev` or `bench`
  * stops when its IPC channel closes, and leaves keyboard signals to the parent.
  */
-function listenForStop(): Promise<void> {
+function waitForStopSignal(): Promise<void> {
   return new Promise((resolve) => {
     let count = 0;
     const stop = (code: number): void => {
@@ -317,6 +317,6 @@ async function loadServer(devOrigin: string | undefined): Promise<{ startServer:
   const server = await import('../../embedded/start.js');
   if (devOrigin === undefined) return server;
   if (process.send === undefined) throw new UsageError('--dev-origin is only for the nodes of kvorum dev');
-  const { devExtension } = await import('../../gateway/console/dev-link.js');
+  const { createDevExtension: devExtension } = await import('../../gateway/console/dev-link.js');
   return { startServer: (options) => server.startWithAdapters(options, devExtension(devOrigin)) };
 }

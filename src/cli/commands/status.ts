@@ -31,38 +31,40 @@ export function findClusterProblem(
   const differences = new Set(status.nodes.flatMap(({ difference }) => difference ?? []));
   if (others.length > 0) differences.add(describeOtherClusters(status, others));
   const alarms = [...differences].map((summary) => `alarm: ${summary}`);
-  const { serving, summary } = assessHealth(status);
+  const { isServing, summary } = assessHealth(status);
   const { spaceShortage } = status.nodes.find(({ id }) => id === status.leader) ?? {};
   const rejections = spaceShortage === undefined ? [] : [`the leader refuses writes: ${spaceShortage}`];
-  const faults = [...alarms, ...(serving ? [] : [summary]), ...rejections];
+  const faults = [...alarms, ...(isServing ? [] : [summary]), ...rejections];
   if (faults.length === 0) return undefined;
   return new ResultError(alarms.length > 0 ? 'safety' : 'unavailable', faults.join('; '));
 }
 
 /** Whether a majority of the voters has a leader, with a one-line summary. */
-export function assessHealth(status: ClusterStatus): { serving: boolean; summary: string } {
+export function assessHealth(status: ClusterStatus): { isServing: boolean; summary: string } {
   const reachable = status.nodes.filter((node) => node.reachable).length;
   const majority = Math.floor(status.nodes.length / 2) + 1;
   const count = `${reachable} of ${status.nodes.length} nodes reachable`;
   const { hasQuorum, voters, unavailable = [] } = status;
   // Prefer the nodes' view: a client may reach only some of them, or count learners.
-  if (hasQuorum === true) return { serving: true, summary: `serving: ${count}` };
+  if (hasQuorum === true) return { isServing: true, summary: `serving: ${count}` };
   if (voters !== undefined) {
     const available = voters.filter((id) => !unavailable.includes(id)).length;
     const needed = Math.floor(voters.length / 2) + 1;
     const summary = `no quorum: ${count}, ${available} of ${voters.length} voters available, ${needed} needed`;
-    if (available < needed) return { serving: false, summary };
+    if (available < needed) return { isServing: false, summary };
   }
   if (voters === undefined && reachable < majority)
-    return { serving: false, summary: `no quorum: ${count}, ${majority} needed` };
+    return { isServing: false, summary: `no quorum: ${count}, ${majority} needed` };
   const leads = status.nodes.some((node) => node.reachable && node.role === 'leader');
-  return leads ? { serving: true, summary: `serving: ${count}` } : { serving: false, summary: `no leader: ${count}` };
+  return leads
+    ? { isServing: true, summary: `serving: ${count}` }
+    : { isServing: false, summary: `no leader: ${count}` };
 }
 
 /**
  * The table's columns, the most important first. In a narrow terminal the last ones move to a second table.
  */
-const columns: readonly (readonly [name: string, fact: (node: NodeReport) => string | undefined])[] = [
+const statusColumns: readonly (readonly [name: string, fact: (node: NodeReport) => string | undefined])[] = [
   ['node', ({ id }) => id],
   ['role', describeRole],
   ['address', ({ address }) => address],
@@ -82,9 +84,9 @@ const numericColumns = ['term', 'commit', 'applied', 'revision', 'process', 'dat
 
 /** Formats the status as text, with a table at most `width` characters wide. */
 export function statusLines(status: ClusterStatus, width = outputWidth()): string[] {
-  const head = columns.map(([name]) => name);
+  const head = statusColumns.map(([name]) => name);
   const rows = status.nodes.map((node) =>
-    columns.map(([, factOf]) => factOf(node) ?? (node.reachable ? 'unknown' : '')),
+    statusColumns.map(([, factOf]) => factOf(node) ?? (node.reachable ? 'unknown' : '')),
   );
   const rightAligned = numericColumns.map((name) => head.indexOf(name));
   const leader = status.leader ?? (status.hasQuorum === true ? 'not reached' : 'none');

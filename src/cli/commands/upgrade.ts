@@ -6,7 +6,7 @@ import { KvorumError, type ClusterStatus } from '../../client/index.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, outputWidth, printMessage, writeJson, writeLine } from '../terminal/output.js';
-import { ask } from '../terminal/prompt.js';
+import { promptLine } from '../terminal/prompt.js';
 import { readStatusOfAllMembers } from '../whole-status.js';
 
 interface UpgradeFlags extends ClientFlags {
@@ -36,7 +36,7 @@ async function upgrade(client: UpgradeClient, flags: UpgradeFlags): Promise<void
     return;
   }
   if (!flags.json) printMessage(irreversibleWarning);
-  if (flags.yes !== true && !(await isConfirmed(plan, flags.json))) {
+  if (flags.yes !== true && !(await confirmUpgrade(plan, flags.json))) {
     printMessage('nothing was changed');
     return;
   }
@@ -80,12 +80,12 @@ export function formatLevelTableLines({ nodes }: ClusterStatus): string[] {
 
 type FormatUpgradePlan = Extract<UpgradePlan, { kind: 'raise' }>;
 
-async function isConfirmed({ from, to }: FormatUpgradePlan, json = false): Promise<boolean> {
+async function confirmUpgrade({ from, to }: FormatUpgradePlan, json = false): Promise<boolean> {
   if (json || !process.stdin.isTTY) {
     const why = json
       ? 'cannot ask for confirmation with --json'
       : 'cannot ask for confirmation because stdin is not a terminal';
     throw new UsageError(`${why}: add --yes to raise the format level`);
   }
-  return (await ask(`Raise the format level from ${from} to ${to}? Type yes: `)).toLowerCase() === 'yes';
+  return (await promptLine(`Raise the format level from ${from} to ${to}? Type yes: `)).toLowerCase() === 'yes';
 }

@@ -4,7 +4,7 @@
 import { once } from 'node:events';
 import type { Entry } from '../../client/index.js';
 import type { Supervisor } from '../../local/children/supervisor.js';
-import { decodeText, escapeKey, toJsonLine } from '../../base/escapes.js';
+import { tryDecodeUtf8, escapeKey, toJsonLine } from '../../base/escapes.js';
 import { exitCodes, ResultError } from '../terminal/exit-codes.js';
 import { noticeToJson, type WatchNotice } from './watch-notices.js';
 
@@ -12,7 +12,7 @@ import { noticeToJson, type WatchNotice } from './watch-notices.js';
  * The largest value that is passed in an environment variable. Operating systems limit the size of a
  * variable, some to 32 KiB.
  */
-const variableBytesMax = 16_384;
+const envValueBytesMax = 16_384;
 
 /** `undefined` removes a variable inherited from an outer command. */
 interface WatchEnvVariables {
@@ -67,14 +67,14 @@ function buildEnvironment(notice: WatchNotice): WatchEnvVariables {
     KVORUM_KIND: kind,
     KVORUM_REVISION: String(revision),
     KVORUM_KEY: escapeKey(key),
-    KVORUM_VALUE: toVariableValue(entry),
-    KVORUM_PREVIOUS: toVariableValue(previous),
+    KVORUM_VALUE: toEnvValue(entry),
+    KVORUM_PREVIOUS: toEnvValue(previous),
   };
 }
 
 /** The raw value, if a variable can hold it: text without NUL bytes, within the size limit. */
-function toVariableValue(entry: Entry | undefined): string | undefined {
-  if (entry === undefined || entry.value.length > variableBytesMax) return undefined;
-  const text = decodeText(entry.value);
+function toEnvValue(entry: Entry | undefined): string | undefined {
+  if (entry === undefined || entry.value.length > envValueBytesMax) return undefined;
+  const text = tryDecodeUtf8(entry.value);
   return text?.includes('\0') ? undefined : text;
 }

@@ -8,7 +8,7 @@ import { toJsonLine, parseKey } from '../../base/escapes.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import {
   addClientFlags,
-  connectionVariables,
+  connectionEnvVariables,
   integerParser,
   withClient,
   type ClientFlags,
@@ -61,11 +61,11 @@ async function followWatch(client: KvorumClient, options: WatchOptions, flags: W
     process.once(signal, () => {
       endedBy = signal;
       watch.close();
-      supervisor?.forward(signal);
+      supervisor?.forwardSignal(signal);
     });
   }
   if (supervisor !== undefined) {
-    for (const signal of ['SIGUSR1', 'SIGUSR2'] as const) process.on(signal, () => supervisor.forward(signal));
+    for (const signal of ['SIGUSR1', 'SIGUSR2'] as const) process.on(signal, () => supervisor.forwardSignal(signal));
   }
   // With --json, stderr carries only JSON.
   const stalls = flags.json ? undefined : setInterval(createStallReporter(watch), pollMs);
@@ -87,7 +87,7 @@ async function followWatch(client: KvorumClient, options: WatchOptions, flags: W
     for await (const batch of watch) {
       if (batch.kind === 'changes') next = batch.revision;
       for (const notice of toNotices(batch)) {
-        await supervisor?.ready();
+        await supervisor?.waitForWatchdog();
         if (endedBy !== undefined) return;
         await deliverNotice(notice, flags, supervisor);
       }
@@ -111,7 +111,7 @@ async function deliverNotice(
 ): Promise<void> {
   const { exec, json } = flags;
   if (exec !== undefined && supervisor !== undefined)
-    await runCommandForNotice(notice, exec, connectionVariables(flags), supervisor);
+    await runCommandForNotice(notice, exec, connectionEnvVariables(flags), supervisor);
   else if (json) await writeJson(noticeToJson(notice));
   else await writeLine(formatNotice(notice));
 }

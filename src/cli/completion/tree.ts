@@ -27,14 +27,14 @@ export function flattenCommands(command: Command, path: string = command.name())
   const help = command.createHelp();
   // This leaves out Commander's implicit `help` command, which has no parent.
   const children = help.visibleCommands(command).filter((child) => child.parent === command);
-  const positional = command.registeredArguments.map((each) => each.argChoices ?? valuesForPlaceholder(each.name()));
+  const positional = command.registeredArguments.map((each) => each.argChoices ?? placeholderToCompletion(each.name()));
   const own: CommandSpec = {
     path,
     subcommands: children.map((child) => ({
       name: child.name(),
       description: firstClause(child.description()),
     })),
-    options: help.visibleOptions(command).map(describeOption),
+    options: help.visibleOptions(command).map(toOptionSpec),
     values: positional.find((values) => values !== 'text') ?? 'text',
   };
   const below = children.flatMap((child) =>
@@ -43,17 +43,17 @@ export function flattenCommands(command: Command, path: string = command.name())
   return [own, ...below];
 }
 
-function describeOption({ short, long, flags, description, argChoices }: Option): OptionSpec {
+function toOptionSpec({ short, long, flags, description, argChoices }: Option): OptionSpec {
   const placeholder = /[<[]([^>\].]+)/.exec(flags)?.[1];
   return {
     flags: [short, long].filter((flag) => flag !== undefined),
     description: firstClause(description),
-    values: placeholder === undefined ? undefined : (argChoices ?? valuesForPlaceholder(placeholder)),
+    values: placeholder === undefined ? undefined : (argChoices ?? placeholderToCompletion(placeholder)),
   };
 }
 
 /** Derives the kind of a value from its placeholder in the help, such as `<file>`. */
-function valuesForPlaceholder(placeholder: string): ValueCompletion {
+function placeholderToCompletion(placeholder: string): ValueCompletion {
   if (['file', 'files', 'path', 'plan', 'requests'].includes(placeholder)) return 'file';
   return ['directory', 'dir'].includes(placeholder) ? 'directory' : 'text';
 }

@@ -9,16 +9,16 @@ export interface ClockOffset {
 
 /** One response, with this machine's wall clock before and after it. */
 export interface DateSample {
-  readonly sentMs: number;
-  readonly dateMs: number;
-  readonly receivedMs: number;
+  readonly sentAtMs: number;
+  readonly dateHeaderMs: number;
+  readonly receivedAtMs: number;
 }
 
 export function estimateClockOffset(samples: readonly DateSample[]): ClockOffset | undefined {
-  const dated = samples.filter(({ dateMs }) => Number.isFinite(dateMs));
+  const dated = samples.filter(({ dateHeaderMs }) => Number.isFinite(dateHeaderMs));
   if (dated.length === 0) return undefined;
-  const minMs = Math.max(...dated.map(({ dateMs, receivedMs }) => dateMs - receivedMs));
-  const upperBounds = dated.map(({ dateMs, sentMs }) => dateMs + 1_000 - sentMs);
+  const minMs = Math.max(...dated.map(({ dateHeaderMs, receivedAtMs }) => dateHeaderMs - receivedAtMs));
+  const upperBounds = dated.map(({ dateHeaderMs, sentAtMs }) => dateHeaderMs + 1_000 - sentAtMs);
   // Node.js caches the header until a timer fires, so a stalled node can send an old one. A header never
   // shows a future time, so the lower bound still holds. Upper bounds below it come from old headers and are
   // discarded.

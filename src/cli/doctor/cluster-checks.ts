@@ -27,14 +27,14 @@ export function checkMembers(observation: ClusterObservation): CheckResult {
   return { summary, problems: [...otherClusterProblems(observation), ...problems, ...notJoined] };
 }
 
-function seesOtherCluster({ metrics }: NodeObservation): boolean {
+function reportsOtherCluster({ metrics }: NodeObservation): boolean {
   return (metrics?.value('kvorum_cluster_foreign_nodes') ?? 0) > 0;
 }
 
 function otherClusterProblems({ status, nodes, otherClusters = [] }: ClusterObservation): Problem[] {
   const advice =
     'Both clusters may accept writes. Stop the nodes of one, and keep their data directories: they may hold the only copy of those writes (kvorum backup save --data-dir).';
-  const fromNodes = nodes.filter(seesOtherCluster).map(({ id, difference }) => ({
+  const fromNodes = nodes.filter(reportsOtherCluster).map(({ id, difference }) => ({
     ...criticalProblem(difference ?? "two cluster ids: another cluster runs at a member's address", advice),
     node: id,
   }));
@@ -99,7 +99,7 @@ function memberProblems(observation: ClusterObservation, node: NodeObservation):
 }
 
 export function checkFailureTolerance(observation: ClusterObservation): CheckResult {
-  const { status, nodes, voters, probe } = observation;
+  const { status, nodes, voters, writeProbe } = observation;
   if (nodes.every(({ reachable }) => !reachable)) return { summary: undefined, problems: [] };
   const missing = voters.filter((id) => !isAvailable(observation, id));
   const spare = voters.length - missing.length - (Math.floor(voters.length / 2) + 1);
@@ -124,9 +124,11 @@ export function checkFailureTolerance(observation: ClusterObservation): CheckRes
     problems.push(warningProblem(message, 'Start more nodes with --join until there are three.'));
   }
   // DENIED and UNSUPPORTED mean only that the test write was not allowed, not that the cluster is unhealthy.
-  if (probe.error !== undefined && !['DENIED', 'UNSUPPORTED'].includes(probe.error.code)) {
+  if (writeProbe.error !== undefined && !['DENIED', 'UNSUPPORTED'].includes(writeProbe.error.code)) {
     const advice = 'Resolve the other findings first. If there are none, look for slowWrite in the log of the leader.';
-    problems.push(criticalProblem(`a test write failed with ${probe.error.code}: ${probe.error.message}`, advice));
+    problems.push(
+      criticalProblem(`a test write failed with ${writeProbe.error.code}: ${writeProbe.error.message}`, advice),
+    );
   }
   return { summary: `${available}, failures tolerated: ${tolerated}`, problems };
 }
@@ -161,7 +163,7 @@ export function checkWarnings({ nodes }: ClusterObservation): CheckResult {
     const { reachable, trouble = '', difference } = node;
     if (!reachable) return undefined;
     const problems: Problem[] = [];
-    if (difference !== undefined && !seesOtherCluster(node)) {
+    if (difference !== undefined && !reportsOtherCluster(node)) {
       const advice = 'Keep a copy of every data directory, then replace the member that differs from the majority.';
       problems.push(criticalProblem(`the members have diverged: ${difference}`, advice));
     }

@@ -9,7 +9,7 @@ import type { ClusterObservation } from './observation.js';
 import { checkBackups, checkDiskSpace, checkFileLimits, checkFsync, checkQuota } from './resource-checks.js';
 import type { CheckResult, Problem } from './results.js';
 
-const checks: Readonly<Record<string, (observation: ClusterObservation) => CheckResult>> = {
+const checkByName: Readonly<Record<string, (observation: ClusterObservation) => CheckResult>> = {
   members: checkMembers,
   'failure-tolerance': checkFailureTolerance,
   fsync: checkFsync,
@@ -42,7 +42,7 @@ export interface Diagnosis {
 }
 
 export function diagnose(observation: ClusterObservation): Diagnosis {
-  const results = Object.entries(checks).map(([name, check]) => ({ name, ...check(observation) }));
+  const results = Object.entries(checkByName).map(([name, check]) => ({ name, ...check(observation) }));
   const findings = results
     .flatMap(({ name, problems }) =>
       problems.map(({ severity, node = null, message, advice, advisory }) => ({
@@ -72,7 +72,7 @@ function worstSeverity(problems: readonly Pick<Problem, 'severity'>[]): Status {
   return problems.some(({ severity }) => severity === 'critical') ? 'critical' : 'warning';
 }
 
-const colors: Readonly<Record<Status | 'skipped', Color>> = {
+const colorByStatus: Readonly<Record<Status | 'skipped', Color>> = {
   ok: 'green',
   skipped: 'dim',
   warning: 'yellow',
@@ -84,11 +84,11 @@ export function diagnosisLines({ checks: results, findings }: Diagnosis): string
   return [
     ...results.map(
       ({ name, status, summary }) =>
-        `${colorize(colors[status], status.padEnd(8))}  ${name.padEnd(nameWidth)}  ${escapeControls(summary)}`,
+        `${colorize(colorByStatus[status], status.padEnd(8))}  ${name.padEnd(nameWidth)}  ${escapeControls(summary)}`,
     ),
     ...findings.flatMap(({ check, severity, node, message, advice }) => [
       '',
-      `${colorize(colors[severity], severity)}: ${escapeControls(`${check}${node === null ? '' : `, node ${node}`}: ${message}`)}`,
+      `${colorize(colorByStatus[severity], severity)}: ${escapeControls(`${check}${node === null ? '' : `, node ${node}`}: ${message}`)}`,
       `  ${escapeControls(advice)}`,
     ]),
     ...(findings.length === 0 ? ['', 'no problems found'] : []),

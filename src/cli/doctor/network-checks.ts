@@ -41,33 +41,33 @@ export function checkRoundTrips({ nodes, status }: ClusterObservation): CheckRes
   return { summary: parts.length === 0 ? undefined : parts.join('; '), problems };
 }
 
-const offsetMsMax = 1_000;
-const localClock: ClockOffset = { minMs: 0, maxMs: 0 };
+const clockSkewMsMax = 1_000;
+const localClockOffset: ClockOffset = { minMs: 0, maxMs: 0 };
 
 /** Compares each clock, this machine's included, with the one that is closest to the others. */
 export function checkClocks({ nodes }: ClusterObservation): CheckResult {
-  const clocks = [localClock, ...nodes.flatMap(({ clock }) => clock ?? [])];
+  const clocks = [localClockOffset, ...nodes.flatMap(({ clockOffset }) => clockOffset ?? [])];
   const spreadMs = (one: ClockOffset): number => clocks.reduce((sum, other) => sum + smallestSkewMs(one, other), 0);
   const reference = clocks.reduce((best, clock) => (spreadMs(clock) < spreadMs(best) ? clock : best));
   const problemsOf = (name: string, clock: ClockOffset): Problem[] => {
-    if (smallestSkewMs(clock, reference) <= offsetMsMax) return [];
+    if (smallestSkewMs(clock, reference) <= clockSkewMsMax) return [];
     const offsetMs = midpointMs(clock) - midpointMs(reference);
     const message = `${name} is ${formatDuration(Math.abs(offsetMs))} ${offsetMs > 0 ? 'ahead of' : 'behind'} the others`;
     const advice =
       'Enable NTP on that machine, and check it with timedatectl. Certificates, token expiry and revision-at depend on the wall clock.';
     return [warningProblem(message, advice)];
   };
-  const { summary, problems } = checkEachNode(nodes, ({ clock }) => {
-    if (clock === undefined) return undefined;
-    const tenths = Math.round(midpointMs(clock) / 100);
+  const { summary, problems } = checkEachNode(nodes, ({ clockOffset }) => {
+    if (clockOffset === undefined) return undefined;
+    const tenths = Math.round(midpointMs(clockOffset) / 100);
     return {
       measurement: `${tenths < 0 ? '-' : '+'}${Math.abs(tenths / 10).toFixed(1)} s`,
-      problems: problemsOf('its clock', clock),
+      problems: problemsOf('its clock', clockOffset),
     };
   });
   return {
     summary: summary === undefined ? undefined : `relative to this machine: ${summary}`,
-    problems: [...problems, ...problemsOf('the clock of this machine', localClock)],
+    problems: [...problems, ...problemsOf('the clock of this machine', localClockOffset)],
   };
 }
 

@@ -17,7 +17,7 @@ export interface HttpOptions {
 export interface NodeResponse {
   readonly body: string;
   /** The `Date` header; NaN if there is none. */
-  readonly dateMs: number;
+  readonly dateHeaderMs: number;
 }
 
 /** A response with another status than 200. */
@@ -37,7 +37,7 @@ export class NodeHttpClient {
   private readonly url: string;
   private readonly options: HttpOptions;
   private readonly agent = new Agent({ keepAlive: true, maxSockets: 1 });
-  private dial: TlsDial | undefined;
+  private tlsDial: TlsDial | undefined;
 
   /** `address` is host:port. */
   constructor(address: string, options: HttpOptions) {
@@ -46,8 +46,8 @@ export class NodeHttpClient {
     const { credentials } = options;
     if (credentials === undefined) return;
     this.agent.createConnection = ({ host, port }, callback) => {
-      this.dial = new TlsDial(credentials, true);
-      this.dial.open({ host: host ?? '', port: port ?? 80 }, (error, socket) => callback?.(error, socket as Duplex));
+      this.tlsDial = new TlsDial(credentials, true);
+      this.tlsDial.open({ host: host ?? '', port: port ?? 80 }, (error, socket) => callback?.(error, socket as Duplex));
       return undefined;
     };
   }
@@ -72,7 +72,7 @@ export class NodeHttpClient {
   }
 
   close(): void {
-    this.dial?.end(false);
+    this.tlsDial?.end(false);
     this.agent.destroy();
   }
 }
@@ -84,5 +84,5 @@ async function readResponse(response: IncomingMessage): Promise<NodeResponse> {
     if (body.length > bodyBytesMax) throw new Error(`the response exceeds ${bodyBytesMax} bytes`);
   }
   if (response.statusCode !== 200) throw new HttpStatusError(response, body);
-  return { body, dateMs: Date.parse(response.headers.date ?? '') };
+  return { body, dateHeaderMs: Date.parse(response.headers.date ?? '') };
 }

@@ -12,9 +12,9 @@ import { MetricSamples } from './samples.js';
 
 export interface NodeObservation extends NodeReport {
   /** The metrics at the start and at the end of the measurement. */
-  readonly earlierMetrics?: MetricSamples;
+  readonly initialMetrics?: MetricSamples;
   readonly metrics?: MetricSamples;
-  readonly clock?: ClockOffset | undefined;
+  readonly clockOffset?: ClockOffset | undefined;
   /** The shortest round trip from this machine. */
   readonly roundTripMs?: number;
   /** Why a node that reported its status has no metrics. */
@@ -25,7 +25,7 @@ export interface NodeObservation extends NodeReport {
 
 export interface WriteProbeResult {
   /** How many probe writes were committed. */
-  readonly writes: number;
+  readonly writeCount: number;
   readonly error?: KvorumError;
 }
 
@@ -33,18 +33,18 @@ export interface ClusterObservation {
   readonly status: ClusterStatus;
   readonly nodes: readonly NodeObservation[];
   readonly voters: readonly string[];
-  readonly probe: WriteProbeResult;
+  readonly writeProbe: WriteProbeResult;
   /** The endpoints that belong to another cluster than `status`. */
   readonly otherClusters?: readonly OtherCluster[];
 }
 
 /** The duration of the measurement. It is longer than the one second for which a node caches its metrics. */
 const measurementMs = 2_000;
-const intervalMs = 100;
+const sampleIntervalMs = 100;
 /** Clients choose lease ids at random, so a lease with this id almost certainly does not exist. */
 const absentLeaseId = Number.MAX_SAFE_INTEGER;
 
-export async function observe(
+export async function observeCluster(
   client: KvorumClient,
   options: HttpOptions,
   mayProbe: boolean,
@@ -53,7 +53,7 @@ export async function observe(
   const status = await readStatusOfAllMembers(client, timeoutMs);
   if (status.nodes.every(({ reachable }) => !reachable)) {
     const nodes = await Promise.all(status.nodes.map((node) => observeUnreachable(node, options)));
-    return { status, nodes, voters: await fetchVoters(client, status), probe: { writes: 0 } };
+    return { status, nodes, voters: await fetchVoters(client, status), writeProbe: { writeCount: 0 } };
   }
   const links = status.nodes.map((node) => ({ node, http: new NodeHttpClient(node.address, options) }));
   try {
@@ -61,13 +61,14 @@ export async function observe(
     const started = await Promise.all(
       links.map(async ({ node, http }) => ({ http, node: await beginObservation(node, http) })),
     );
-    const probing = mayProbe && status.leader !== undefined ? sendProbeWrites(client) : Promise.resolve({ writes: 0 });
-    const [probe, voters, nodes] = await Promise.all([
+    const probing =
+      mayProbe && status.leader !== undefined ? sendProbeWrites(client) : Promise.resolve({ writeCount: 0 });
+    const [writeProbe, voters, nodes] = await Promise.all([
       probing,
       fetchVoters(client, status),
       Promise.all(started.map(({ node, http }) => measureNode(node, http, probing))),
     ]);
-    return { status, nodes, voters, probe };
+    return { status, nodes, voters, writeProbe };
   } finally {
     for (const { http } of links) http.close();
   }
@@ -97,7 +98,7 @@ export function isBootstrapping(metrics: MetricSamples): boolean {
 async function beginObservation(node: NodeReport, http: NodeHttpClient): Promise<NodeObservation> {
   if (!node.reachable) return node;
   try {
-    return { ...node, earlierMetrics: await scrapeMetrics(http) };
+    return { ...node, initialMetrics: await scrapeMetrics(http) };
   } catch (error) {
     return { ...node, metricsError: (error as Error).message };
   }
@@ -108,18 +109,18 @@ async function measureNode(
   http: NodeHttpClient,
   probing: Promise<unknown>,
 ): Promise<NodeObservation> {
-  if (node.earlierMetrics === undefined) return node;
+  if (node.initialMetrics === undefined) return node;
   try {
     const samples: DateSample[] = [];
     let roundTripMs = Infinity;
     await repeatMeasurement(async () => {
-      const [sentMs, startedMs] = [Date.now(), performance.now()];
-      const { dateMs } = await http.get('/livez');
-      samples.push({ sentMs, dateMs, receivedMs: Date.now() });
+      const [sentAtMs, startedMs] = [Date.now(), performance.now()];
+      const { dateHeaderMs } = await http.get('/livez');
+      samples.push({ sentAtMs, dateHeaderMs, receivedAtMs: Date.now() });
       roundTripMs = Math.min(roundTripMs, performance.now() - startedMs);
     });
     await probing;
-    return { ...node, clock: estimateClockOffset(samples), roundTripMs, metrics: await scrapeMetrics(http) };
+    return { ...node, clockOffset: estimateClockOffset(samples), roundTripMs, metrics: await scrapeMetrics(http) };
   } catch (error) {
     return { ...node, metricsError: (error as Error).message };
   }
@@ -137,18 +138,18 @@ async function scrapeMetrics(http: NodeHttpClient): Promise<MetricSamples> {
  * permission.
  */
 async function sendProbeWrites(client: KvorumClient): Promise<WriteProbeResult> {
-  let writes = 0;
+  let writeCount = 0;
   try {
     await repeatMeasurement(async () => {
       await client.keepLeaseAlive(absentLeaseId).catch((error: unknown) => {
         if (!KvorumError.is(error, 'LEASE_NOT_FOUND')) throw error;
       });
-      writes++;
+      writeCount++;
     });
-    return { writes };
+    return { writeCount };
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
-    return { writes, error };
+    return { writeCount, error };
   }
 }
 
@@ -156,7 +157,7 @@ async function repeatMeasurement(action: () => Promise<void>): Promise<void> {
   const endMs = performance.now() + measurementMs;
   do {
     await action();
-    await sleep(intervalMs);
+    await sleep(sampleIntervalMs);
   } while (performance.now() < endMs);
 }
 

@@ -12,7 +12,7 @@ import {
 } from './results.js';
 import type { MetricSamples } from './samples.js';
 
-const syncMetric = 'kvorum_log_sync_duration_seconds';
+const fsyncMetricName = 'kvorum_log_sync_duration_seconds';
 const meanSyncMsMax = 50;
 const meanSyncMsCritical = 500;
 /**
@@ -21,10 +21,10 @@ const meanSyncMsCritical = 500;
  */
 const slowSyncMs = 100;
 /** Without test writes (the probe), the measurement needs at least this many syncs to be representative. */
-const syncsMinWithoutProbe = 5;
+const passiveSyncSamplesMin = 5;
 const slowDiskAdvice =
   'Check the disk with iostat -x 1 and the CPU with top. Move other I/O off the disk, or move the data directory to an SSD of its own.';
-const starvationAdvice =
+const cpuStarvationAdvice =
   'Check CPU usage with top, and look for CPU limits, steal time, swapping and expensive requests. If fsync stays slow once the delay is low, check the disk with iostat -x 1.';
 
 interface FsyncStats {
@@ -34,12 +34,12 @@ interface FsyncStats {
 }
 
 /** The syncs between two scrapes, or since the log was opened. */
-function syncsBetween(metrics: MetricSamples, earlier?: MetricSamples): FsyncStats {
+function fsyncStatsBetween(metrics: MetricSamples, earlier?: MetricSamples): FsyncStats {
   const increase = (suffix: string, label?: string): number =>
-    (metrics.value(syncMetric + suffix, label) ?? 0) - (earlier?.value(syncMetric + suffix, label) ?? 0);
+    (metrics.value(fsyncMetricName + suffix, label) ?? 0) - (earlier?.value(fsyncMetricName + suffix, label) ?? 0);
   const count = increase('_count');
   // The histogram was reset in between.
-  if (count < 0) return syncsBetween(metrics);
+  if (count < 0) return fsyncStatsBetween(metrics);
   const slowCount = count - increase('_bucket', String(slowSyncMs / 1_000));
   return { count, slowCount, totalMs: 1_000 * increase('_sum') };
 }
@@ -54,23 +54,23 @@ function describeCpuStarvation(metrics: MetricSamples, syncMs: number): string |
   return `CPU starvation is the likely cause, because the p99 event-loop delay is ${formatDuration(delayMs)}`;
 }
 
-export function checkFsync({ nodes, probe }: ClusterObservation): CheckResult {
-  return checkEachNode(nodes, ({ metrics, earlierMetrics, state }) => {
+export function checkFsync({ nodes, writeProbe }: ClusterObservation): CheckResult {
+  return checkEachNode(nodes, ({ metrics, initialMetrics, state }) => {
     if (metrics === undefined) return undefined;
-    const recent = syncsBetween(metrics, earlierMetrics);
+    const recent = fsyncStatsBetween(metrics, initialMetrics);
     // A single test write proves nothing, because it may have ended after the node cached its metrics.
-    if (recent.count === 0 && probe.writes > 1 && state === 'running') {
+    if (recent.count === 0 && writeProbe.writeCount > 1 && state === 'running') {
       const starvation = describeCpuStarvation(metrics, meanSyncMsCritical);
       const cause = starvation ?? 'its disk is stalled, or it receives no entries from the leader';
-      const message = `completed no fsync while the cluster committed ${probe.writes} writes: ${cause}`;
+      const message = `completed no fsync while the cluster committed ${writeProbe.writeCount} writes: ${cause}`;
       const advice =
         starvation === undefined
           ? `${slowDiskAdvice} If the disk is idle, check the network to the leader.`
-          : starvationAdvice;
+          : cpuStarvationAdvice;
       return { measurement: 'stalled', problems: [criticalProblem(message, advice)] };
     }
-    const isRecent = recent.count >= (probe.writes > 0 ? 1 : syncsMinWithoutProbe);
-    const { count, slowCount, totalMs } = isRecent ? recent : syncsBetween(metrics);
+    const isRecent = recent.count >= (writeProbe.writeCount > 0 ? 1 : passiveSyncSamplesMin);
+    const { count, slowCount, totalMs } = isRecent ? recent : fsyncStatsBetween(metrics);
     if (count === 0) return undefined;
     const meanMs = totalMs / count;
     const measurement = `${formatDuration(meanMs)}${isRecent ? '' : ' since its start'}`;
@@ -82,7 +82,7 @@ export function checkFsync({ nodes, probe }: ClusterObservation): CheckResult {
     const problem = meanMs > meanSyncMsCritical ? criticalProblem : warningProblem;
     if (starvation === undefined)
       return { measurement, problems: [problem(`the disk is slow: ${syncs}`, slowDiskAdvice)] };
-    return { measurement, problems: [problem(`${syncs}: ${starvation}`, starvationAdvice)] };
+    return { measurement, problems: [problem(`${syncs}: ${starvation}`, cpuStarvationAdvice)] };
   });
 }
 

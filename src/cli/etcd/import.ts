@@ -47,7 +47,7 @@ export async function importFromEtcd(
   };
 
   const summary = await summarizeKeys(read('checking', revision));
-  checkAllKeysStorable(summary);
+  checkKeysWithinLimits(summary);
   if (options.isDryRun === true) return printEntries(client, toEntries(readKeys(source, range, revision)), options);
   await raisePast(revision);
   const counts = await copyKeys(client, read('importing', revision), options);
@@ -81,7 +81,7 @@ async function* withProgress(keys: AsyncIterable<KeyValue>, label: string, total
   }
 }
 
-function checkAllKeysStorable({ unstorableCount, unstorableKeys }: ScanSummary): void {
+function checkKeysWithinLimits({ unstorableCount, unstorableKeys }: ScanSummary): void {
   if (unstorableCount === 0) return;
   const more = unstorableCount > unstorableKeys.length ? [`and ${unstorableCount - unstorableKeys.length} more`] : [];
   const problem = `cannot import ${unstorableCount} ${unstorableCount === 1 ? 'key' : 'keys'} of etcd, so nothing was written; delete or shorten them in etcd, or leave them out with --prefix`;

@@ -34,7 +34,7 @@ export interface EtcdSourceOptions {
 const responseBytesMax = 1_073_741_824;
 const retryMs = 250;
 /** The statuses that a retry would get again. A member that is stopping or overloaded sends various others. */
-const permanentCodes: readonly GrpcCode[] = [
+const nonRetryableCodes: readonly GrpcCode[] = [
   grpcCodes.INVALID_ARGUMENT,
   grpcCodes.PERMISSION_DENIED,
   grpcCodes.FAILED_PRECONDITION,
@@ -101,7 +101,7 @@ export class EtcdSource {
         return decodeMessage('RangeResponse', await this.sendWithToken(frame), Infinity);
       } catch (error) {
         this.options.signal.throwIfAborted();
-        if (error instanceof EtcdError && permanentCodes.includes(error.code)) throw toKvorumError(error);
+        if (error instanceof EtcdError && nonRetryableCodes.includes(error.code)) throw toKvorumError(error);
         const { message, cause } = error as Error;
         failures.push(`${this.origins[0]}: ${cause instanceof Error ? cause.message : message}`);
         this.close();

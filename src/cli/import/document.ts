@@ -30,7 +30,7 @@ export interface DocumentOptions extends CsvOptions {
 export function readDocument(bytes: Uint8Array, options: DocumentOptions): NumberedLine[] {
   const entries = new Map<string, NumberedLine>();
   try {
-    for (const entry of readEntries(decode(bytes, options.name), options)) {
+    for (const entry of readEntries(decodeText(bytes, options.name), options)) {
       const first = entries.get(entry.key)?.lineNumber;
       if (first !== undefined) {
         throw new FileError(entry.lineNumber, `duplicate key ${quote(entry.key)}, first on line ${first}`);
@@ -45,7 +45,7 @@ export function readDocument(bytes: Uint8Array, options: DocumentOptions): Numbe
 }
 
 /** Line breaks become line feeds, also within values, so that the system that saved a file does not matter. */
-function decode(bytes: Uint8Array, name: string): string {
+function decodeText(bytes: Uint8Array, name: string): string {
   try {
     // Files that were joined have a byte order mark at the start of each part.
     return decodeFileText(bytes)

@@ -119,28 +119,28 @@ class JsonLineParser {
   parseFields(): Map<FieldName, Field> {
     const fields = new Map<FieldName, Field>();
     this.expect('{', 'an object such as {"key":"a","value":"1"}');
-    if (this.accept('}')) return this.end(fields);
+    if (this.accept('}')) return this.expectEndOfLine(fields);
     do {
-      const { value: given, column } = this.value('a name in quotes');
+      const { value: given, column } = this.parseValue('a name in quotes');
       const name = fieldNames.find((known) => known === given);
       if (name === undefined) {
         throw new LineError(column, `unknown field ${JSON.stringify(given)}; the fields are ${fieldNames.join(', ')}`);
       }
       if (fields.has(name)) throw new LineError(column, `duplicate field "${name}"`);
       this.expect(':', 'a colon');
-      fields.set(name, this.parseNested() ?? this.value('text in quotes, or another JSON value'));
+      fields.set(name, this.parseNested() ?? this.parseValue('text in quotes, or another JSON value'));
     } while (this.accept(','));
     this.expect('}', 'a comma, or the end of the object');
-    return this.end(fields);
+    return this.expectEndOfLine(fields);
   }
 
-  private end(fields: Map<FieldName, Field>): Map<FieldName, Field> {
+  private expectEndOfLine(fields: Map<FieldName, Field>): Map<FieldName, Field> {
     this.consumeMatch(spacePattern);
     if (this.offset < this.line.length) throw this.syntaxError('the end of the line');
     return fields;
   }
 
-  private value(expected: string): Field {
+  private parseValue(expected: string): Field {
     this.consumeMatch(spacePattern);
     const column = this.offset + 1;
     const found = this.consumeMatch(stringPattern) ?? this.consumeMatch(scalarPattern);

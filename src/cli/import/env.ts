@@ -5,13 +5,13 @@ import { parse } from 'dotenv';
 import { FileError, quote, type FileEntry } from './entries.js';
 
 const namePattern = /^\s*(?:export\s+)?([\w.-]+)(?:\s*=|:(?=\s))/;
-const ignoredPattern = /^\s*(?:#|$)/;
+const blankOrCommentPattern = /^\s*(?:#|$)/;
 
 export function* readEnv(text: string): Generator<FileEntry, void> {
   const lines = text.split('\n');
   for (let at = 0; at < lines.length; at++) {
     const [line = '', lineNumber] = [lines[at], at + 1];
-    if (ignoredPattern.test(line)) continue;
+    if (blankOrCommentPattern.test(line)) continue;
     const [assignment = '', key] = namePattern.exec(line) ?? [];
     if (key === undefined) {
       throw new FileError(
@@ -40,7 +40,7 @@ function hasClosingQuote(line: string, mark: string, lineNumber: number, key: st
   for (let at = line.indexOf(mark); at >= 0; at = line.indexOf(mark, at + 1)) {
     const isEscaped = line[at - 1] === '\\';
     // In '...' a backslash escapes nothing, so a Windows path can end with one.
-    if (ignoredPattern.test(line.slice(at + 1)) && (!isEscaped || mark === "'")) return true;
+    if (blankOrCommentPattern.test(line.slice(at + 1)) && (!isEscaped || mark === "'")) return true;
     if (isEscaped) continue;
     throw new FileError(lineNumber, `text follows the closing ${mark} of ${quote(key)}; check the value's quotes`);
   }

@@ -6,13 +6,13 @@ import { FileError, quote } from './entries.js';
 import { checkDepth, checkUniqueNames, type Field, type DocumentTree } from './tree.js';
 
 /** An object or list whose end has not been reached. */
-type UnclosedTree =
+type OpenContainer =
   | { readonly kind: 'object'; readonly lineNumber: number; readonly fields: Field[] }
   | { readonly kind: 'list'; readonly lineNumber: number; readonly items: DocumentTree[] };
 
 /** Returns `undefined` for a file without data. */
 export function parseJsonTree(text: string): DocumentTree | undefined {
-  const open: UnclosedTree[] = [];
+  const open: OpenContainer[] = [];
   let root: DocumentTree | undefined;
   let property = { name: '', lineNumber: 0 };
   const add = (value: DocumentTree): void => {
@@ -21,7 +21,7 @@ export function parseJsonTree(text: string): DocumentTree | undefined {
     else if (parent.kind === 'list') parent.items.push(value);
     else parent.fields.push({ ...property, value });
   };
-  const begin = (tree: UnclosedTree): void => {
+  const begin = (tree: OpenContainer): void => {
     add(tree);
     checkDepth(open.push(tree), tree.lineNumber);
   };

@@ -18,14 +18,14 @@ export interface ImportSourceOptions extends CsvOptions {
   /** Put before every key. */
   readonly prefix?: Uint8Array | undefined;
   /** Which keys to write: all, those that do not exist, or those that are unmodified since the export. */
-  readonly only: 'all' | 'absent' | 'unchanged';
+  readonly writeCondition: 'all' | 'absent' | 'unchanged';
   readonly signal: AbortSignal;
 }
 
 export interface ImportSource {
   readonly name: string;
   /** Whether `entries` may be called more than once. */
-  readonly isRepeatable: boolean;
+  readonly isRereadable: boolean;
   entries(): AsyncIterable<NumberedLine> | Iterable<NumberedLine>;
 }
 
@@ -41,8 +41,8 @@ export async function openSource(options: ImportSourceOptions): Promise<ImportSo
   if (format !== 'csv' && (keyColumn ?? delimiter) !== undefined) {
     throw new UsageError(`--key-column and --delimiter are for CSV, but ${name} is read as ${format}; see --format`);
   }
-  if (format === 'export') return { name, isRepeatable: isFile(file), entries: () => readExport(options, name) };
-  if (options.only === 'unchanged') {
+  if (format === 'export') return { name, isRereadable: isFile(file), entries: () => readExport(options, name) };
+  if (options.writeCondition === 'unchanged') {
     throw new UsageError(`--if-unchanged needs the revisions of an export, but ${name} is read as ${format}`);
   }
   const bytes = await readWholeFile(options, name, format === 'yaml' ? yamlMiBMax : documentMiBMax);
@@ -50,7 +50,7 @@ export async function openSource(options: ImportSourceOptions): Promise<ImportSo
   const warn = (message: string): void => printMessage(`${name}: ${message}`);
   const isFormatGuessed = options.format === undefined;
   const entries = readDocument(bytes, { name, format, isFormatGuessed, prefix, keyColumn, delimiter, warn });
-  return { name, isRepeatable: true, entries: () => entries };
+  return { name, isRereadable: true, entries: () => entries };
 }
 
 /** An export may have any name, so its first line decides before the name does. */
@@ -72,7 +72,7 @@ async function detectFormat(options: ImportSourceOptions, name: string): Promise
 }
 
 async function* readExport(options: ImportSourceOptions, name: string): AsyncGenerator<NumberedLine, void> {
-  const { file, format, only, prefix, signal } = options;
+  const { file, format, writeCondition, prefix, signal } = options;
   let isKnownExport = (format ?? formatFromName(file)) === 'export';
   let lineNumber = 0;
   for await (const line of readLines(openStream(options), name)) {
@@ -82,7 +82,7 @@ async function* readExport(options: ImportSourceOptions, name: string): AsyncGen
     try {
       const entry = parseEntryLine(line);
       isKnownExport = true;
-      if (only === 'unchanged' && entry.modRevision === undefined) {
+      if (writeCondition === 'unchanged' && entry.modRevision === undefined) {
         throw new LineError(1, 'missing "modRevision", which --if-unchanged requires');
       }
       const key = prefix === undefined ? entry.key : Buffer.concat([prefix, entry.key]);

@@ -34,8 +34,8 @@ class TreeBuilder {
   }
 
   build(given: unknown, parentLineNumber: number, depth: number): DocumentTree {
-    const lineNumber = this.findLine(given) ?? parentLineNumber;
-    const node = this.resolve(given);
+    const lineNumber = this.findLineNumber(given) ?? parentLineNumber;
+    const node = this.resolveAlias(given);
     checkDepth(depth, lineNumber);
     this.characterCount += isScalar(node) ? (node.source?.length ?? 0) : 0;
     if (++this.nodeCount > nodesMax || this.characterCount > charactersMax) {
@@ -72,15 +72,15 @@ class TreeBuilder {
     return [...fields.values()];
   }
 
-  private resolve(node: unknown): unknown {
+  private resolveAlias(node: unknown): unknown {
     if (!isAlias(node)) return node;
     if (!this.targetByAlias.has(node)) this.targetByAlias.set(node, node.resolve(this.file.document));
     return this.targetByAlias.get(node);
   }
 
-  private findLine(node: unknown): number | undefined {
+  private findLineNumber(node: unknown): number | undefined {
     const offset = isNode(node) ? node.range?.[0] : undefined;
-    return offset === undefined ? undefined : this.file.lines.linePos(offset).line;
+    return offset === undefined ? undefined : this.file.lineCounter.linePos(offset).line;
   }
 }
 

@@ -2,7 +2,7 @@
 // Each row has one point's count, the share of seeds in which it occurred, the required minimum and a
 // description.
 
-import { groupCounts } from '../../sim/run/coverage.js';
+import { groupCounterNames } from '../../sim/run/coverage.js';
 import { colorize } from '../terminal/output.js';
 
 /** Totals over all seeds. */
@@ -18,7 +18,7 @@ const descriptionWidthMin = 30;
 /** `width` is the terminal's width. Without it, lines are not wrapped. */
 export function coverageLines(counts: ReadonlyMap<string, CoverageCount>, seeds: number, width = Infinity): string[] {
   const head = ['times', 'of seeds', 'at least'] as const;
-  const groups = groupCounts(new Set(counts.keys()));
+  const groups = groupCounterNames(new Set(counts.keys()));
   const timesWidth = Math.max(head[0].length, ...[...counts.values()].map(({ sum }) => String(sum).length));
   const numberCells = (times: string, share: string, floor: string): string =>
     `${times.padStart(timesWidth)}  ${share.padStart(head[1].length)}  ${floor.padStart(head[2].length)}  `;
@@ -26,15 +26,15 @@ export function coverageLines(counts: ReadonlyMap<string, CoverageCount>, seeds:
   const descriptionWidth = Math.max(descriptionWidthMin, width - indent.length);
   return [
     `${numberCells(...head)}what happened`,
-    ...groups.flatMap(({ title, marks }) => [
+    ...groups.flatMap(({ title, points }) => [
       '',
       `${indent}${colorize('bold', title)}`,
-      ...marks.flatMap(({ name, description: message, floor }) => {
+      ...points.flatMap(({ name, description: message, seedShareMin }) => {
         const { sum, seeds: within } = counts.get(name) ?? { sum: 0, seeds: 0 };
         const start = numberCells(
           String(sum),
           formatPercent(within / seeds),
-          floor === undefined ? '' : formatPercent(floor),
+          seedShareMin === undefined ? '' : formatPercent(seedShareMin),
         );
         return wrapText(`${name}: ${message}`, descriptionWidth).map(
           (line, i) => `${i === 0 ? start : `${indent}  `}${line}`,

@@ -1,7 +1,7 @@
 // Validates combinations of `kvorum sim` options. An option that would have no effect is rejected rather than
 // ignored.
 
-import { seedsForAllMinimums } from '../../sim/run/coverage.js';
+import { fullCoverageSeedsMin } from '../../sim/run/coverage.js';
 import { UsageError } from '../terminal/exit-codes.js';
 
 export interface SimFlags {
@@ -25,7 +25,7 @@ export interface SimFlags {
   readonly json?: boolean;
 }
 
-export const seedsDefault = 100;
+export const defaultSeedCount = 100;
 
 /**
  * Throws a `UsageError` that names both options. `isGiven` returns whether a flag was given explicitly.
@@ -48,8 +48,12 @@ export function checkFlagCombinations(
       '--floors (--min-coverage) needs unrestricted seeds, so it cannot be used with --faults, --nodes, --shape or --replay',
     );
   }
-  if (flags.floors === true && flags.minutes === undefined && (flags.seeds ?? seedsDefault) < seedsForAllMinimums) {
-    throw new UsageError(`--floors needs --seeds ${seedsForAllMinimums} or more: fewer seeds may miss rare events`);
+  if (
+    flags.floors === true &&
+    flags.minutes === undefined &&
+    (flags.seeds ?? defaultSeedCount) < fullCoverageSeedsMin
+  ) {
+    throw new UsageError(`--floors needs --seeds ${fullCoverageSeedsMin} or more: fewer seeds may miss rare events`);
   }
   const ofSeeds = (['seeds', 'seed', 'minutes'] as const).find(isGiven);
   if (flags.replay !== undefined && ofSeeds !== undefined) {

@@ -56,7 +56,7 @@ export type FailureKind = 'safety' | 'liveness' | 'determinism' | 'exception';
 /** In order of severity. The most severe kind that occurred determines the exit code. */
 export const failureKinds: readonly FailureKind[] = ['safety', 'exception', 'determinism', 'liveness'];
 
-const livenessIds = new Set([
+const livenessInvariantIds = new Set([
   'convergence',
   'availability',
   'steadiness',
@@ -64,7 +64,7 @@ const livenessIds = new Set([
   'leaderWithoutQuorum',
   'leaderUnchecked',
 ]);
-const exceptionIds = new Set(['exception', 'unexpectedStop', 'unexpectedError']);
+const exceptionInvariantIds = new Set(['exception', 'unexpectedStop', 'unexpectedError']);
 
 export function classifyFailure({ violations, divergence }: RunReport): FailureKind | undefined {
   if (violations.length === 0) return divergence === undefined ? undefined : 'determinism';
@@ -73,6 +73,6 @@ export function classifyFailure({ violations, divergence }: RunReport): FailureK
 }
 
 function classifyInvariant(id: InvariantId): FailureKind {
-  if (livenessIds.has(id)) return 'liveness';
-  return exceptionIds.has(id) ? 'exception' : 'safety';
+  if (livenessInvariantIds.has(id)) return 'liveness';
+  return exceptionInvariantIds.has(id) ? 'exception' : 'safety';
 }

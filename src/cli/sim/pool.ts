@@ -20,24 +20,24 @@ export type JobResult = Exclude<WorkerResponse, { kind: 'shrinking' }> | undefin
 export class SimPool {
   private readonly idleWorkers: Worker[] = [];
   private readonly workers = new Set<Worker>();
-  private stopped = false;
+  private isStopRequested = false;
   private readonly stopCallbacks = new Set<() => void>();
 
   get isStopped(): boolean {
-    return this.stopped;
+    return this.isStopRequested;
   }
 
   /** Runs a job on an idle or new worker. Never rejects. */
   run(job: Job, onProgress?: (response: Extract<WorkerResponse, { kind: 'shrinking' }>) => void): Promise<JobResult> {
-    if (this.stopped) return Promise.resolve(undefined);
-    const worker = this.idleWorkers.pop() ?? this.start();
+    if (this.isStopRequested) return Promise.resolve(undefined);
+    const worker = this.idleWorkers.pop() ?? this.spawnWorker();
     return new Promise((resolve) => {
       const finish = (result: JobResult, isUsable: boolean): void => {
         clearTimeout(timeout);
         this.stopCallbacks.delete(cancel);
         worker.off('message', onMessage).off('error', onError).off('exit', onExit);
-        if (isUsable && !this.stopped) this.idleWorkers.push(worker);
-        else this.end(worker);
+        if (isUsable && !this.isStopRequested) this.idleWorkers.push(worker);
+        else this.terminateWorker(worker);
         resolve(result);
       };
       const fail = (message: string): void => finish({ kind: 'error', message }, false);
@@ -60,18 +60,18 @@ export class SimPool {
 
   /** Terminates all workers. Running jobs resolve with `undefined`. */
   stop(): void {
-    this.stopped = true;
+    this.isStopRequested = true;
     for (const cancel of [...this.stopCallbacks]) cancel();
-    for (const worker of [...this.workers]) this.end(worker);
+    for (const worker of [...this.workers]) this.terminateWorker(worker);
   }
 
-  private start(): Worker {
+  private spawnWorker(): Worker {
     const worker = new Worker(workerUrl, { resourceLimits: { maxOldGenerationSizeMb: heapMegabytesMax } });
     this.workers.add(worker);
     return worker;
   }
 
-  private end(worker: Worker): void {
+  private terminateWorker(worker: Worker): void {
     this.workers.delete(worker);
     // Ignore errors from a worker that is being terminated.
     worker.on('error', () => undefined);

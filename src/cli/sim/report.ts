@@ -1,7 +1,7 @@
 // Aggregates the results of `kvorum sim` over all seeds: totals, coverage, failures and the exit code.
 
 import { exitCodes } from '../terminal/exit-codes.js';
-import { seedsForAllMinimums, missedCoverage } from '../../sim/run/coverage.js';
+import { fullCoverageSeedsMin, findMissedCoverage } from '../../sim/run/coverage.js';
 import { colorize } from '../terminal/output.js';
 import { coverageLines } from './coverage.js';
 import { classifyFailure, failureKinds, type FailureKind, type RunReport } from './jobs.js';
@@ -26,18 +26,18 @@ export interface Failure {
 export const keptFailuresMax = 20;
 
 export class SimReport {
-  private readonly startedMs = performance.now();
+  private readonly startedAtMs = performance.now();
   private readonly firstSeed: number;
-  private endedMs: number | undefined;
-  seeds = 0;
-  failedSeeds = 0;
-  private events = 0;
+  private endedAtMs: number | undefined;
+  seedCount = 0;
+  failedSeedCount = 0;
+  private eventCount = 0;
   private virtualMs = 0;
-  private verifiedSeeds = 0;
-  interrupted = false;
+  private verifiedSeedCount = 0;
+  isInterrupted = false;
   /** Requested output could not be written. */
-  isIncomplete = false;
-  /** Whether insufficient coverage is a failure. Checked only with at least `seedsForAllMinimums` seeds. */
+  isOutputIncomplete = false;
+  /** Whether insufficient coverage is a failure. Checked only with at least `fullCoverageSeedsMin` seeds. */
   enforcesMinCoverage = false;
   readonly failures: Failure[] = [];
   /** For each coverage point, its total count and the number of seeds in which it occurred. */
@@ -50,10 +50,10 @@ export class SimReport {
 
   /** Adds a run. Returns its failure, unless it passed or `keptFailuresMax` is reached. */
   add(report: RunReport, isVerified: boolean): Failure | undefined {
-    this.seeds++;
-    this.events += report.events;
+    this.seedCount++;
+    this.eventCount += report.events;
     this.virtualMs += report.virtualMs;
-    if (isVerified) this.verifiedSeeds++;
+    if (isVerified) this.verifiedSeedCount++;
     for (const [mark, count] of Object.entries(report.coverage)) {
       const seen = this.coverage.get(mark) ?? { sum: 0, seeds: 0 };
       seen.sum += count;
@@ -66,22 +66,22 @@ export class SimReport {
 
   /** Adds a seed in which the simulator crashed. */
   addError(seed: number, message: string): Failure | undefined {
-    this.seeds++;
+    this.seedCount++;
     const facts = { promise: 'exception', where: 'simulator', message, families: [], nodes: 0, files: [] };
     return this.recordFailure('exception', { seed, kind: 'exception', ...facts });
   }
 
   /** Stops the clock used for the rates. */
-  end(): void {
-    this.endedMs ??= performance.now();
+  stopClock(): void {
+    this.endedAtMs ??= performance.now();
   }
 
   /** One line for a progress display. */
-  get progress(): string {
+  get progressText(): string {
     const { seedsPerSecond, eventsPerSecond, virtualSecondsPerSecond } = this.rates;
-    const failed = this.failedSeeds === 0 ? '' : `, ${this.failedSeeds} failed`;
+    const failed = this.failedSeedCount === 0 ? '' : `, ${this.failedSeedCount} failed`;
     const speed = `${seedsPerSecond} seeds/s, ${eventsPerSecond} events/s`;
-    const seeds = this.seeds === 1 ? '1 seed' : `${this.seeds} seeds`;
+    const seeds = this.seedCount === 1 ? '1 seed' : `${this.seedCount} seeds`;
     return `${seeds}${failed}, ${speed}, ${virtualSecondsPerSecond} virtual s/s`;
   }
 
@@ -89,31 +89,40 @@ export class SimReport {
     const worst = failureKinds.find((kind) => this.failureCountByKind.has(kind));
     if (worst !== undefined) return exitCodes[worst];
     if (this.missedCoveragePoints !== undefined && this.missedCoveragePoints.length > 0) return exitCodes.failure;
-    if (this.interrupted) return exitCodes.interrupted;
-    return this.isIncomplete ? exitCodes.failure : exitCodes.ok;
+    if (this.isInterrupted) return exitCodes.interrupted;
+    return this.isOutputIncomplete ? exitCodes.failure : exitCodes.ok;
   }
 
   /** The coverage points that occurred in too few seeds, or `undefined` if coverage was not checked. */
-  private get missedCoveragePoints(): ReturnType<typeof missedCoverage> | undefined {
-    if (!this.enforcesMinCoverage || this.seeds < seedsForAllMinimums) return undefined;
-    return missedCoverage(this.seeds, (mark) => this.seedsReaching(mark));
+  private get missedCoveragePoints(): ReturnType<typeof findMissedCoverage> | undefined {
+    if (!this.enforcesMinCoverage || this.seedCount < fullCoverageSeedsMin) return undefined;
+    return findMissedCoverage(this.seedCount, (mark) => this.countSeedsReaching(mark));
   }
 
-  private seedsReaching(mark: string): number {
+  private countSeedsReaching(mark: string): number {
     return this.coverage.get(mark)?.seeds ?? 0;
   }
 
   toJson(): Record<string, unknown> {
-    const { firstSeed, seeds, failedSeeds, verifiedSeeds, interrupted, events, failures, failureCountByKind } = this;
+    const {
+      firstSeed,
+      seedCount,
+      failedSeedCount,
+      verifiedSeedCount,
+      isInterrupted,
+      eventCount,
+      failures,
+      failureCountByKind,
+    } = this;
     return {
       firstSeed,
-      seeds,
-      passed: seeds - failedSeeds,
-      failed: failedSeeds,
-      verified: verifiedSeeds,
-      interrupted,
+      seeds: seedCount,
+      passed: seedCount - failedSeedCount,
+      failed: failedSeedCount,
+      verified: verifiedSeedCount,
+      interrupted: isInterrupted,
       kinds: Object.fromEntries(failureCountByKind),
-      events,
+      events: eventCount,
       virtualSeconds: this.virtualMs / 1000,
       ...this.rates,
       failures,
@@ -125,40 +134,40 @@ export class SimReport {
   /** `width` is the terminal's width, if there is a terminal. */
   lines(width?: number): string[] {
     const lines: string[] = [];
-    if (this.coverage.size > 0) lines.push(...coverageLines(this.coverage, this.seeds, width), '');
+    if (this.coverage.size > 0) lines.push(...coverageLines(this.coverage, this.seedCount, width), '');
     for (const failure of this.failures) lines.push(...failureLines(failure));
-    if (this.failedSeeds > this.failures.length)
-      lines.push(`… ${this.failedSeeds - this.failures.length} more failures`);
+    if (this.failedSeedCount > this.failures.length)
+      lines.push(`… ${this.failedSeedCount - this.failures.length} more failures`);
     if (this.enforcesMinCoverage && this.missedCoveragePoints === undefined)
-      lines.push(`minimum coverage was not checked: only ${this.seeds} of ${seedsForAllMinimums} seeds ran`);
+      lines.push(`minimum coverage was not checked: only ${this.seedCount} of ${fullCoverageSeedsMin} seeds ran`);
     for (const { name, seedsMin } of this.missedCoveragePoints ?? []) {
       lines.push(
-        `${colorize('red', 'too rare')}: ${name}: occurred in ${this.seedsReaching(name)} of ${this.seeds} seeds, expected at least ${seedsMin}`,
+        `${colorize('red', 'too rare')}: ${name}: occurred in ${this.countSeedsReaching(name)} of ${this.seedCount} seeds, expected at least ${seedsMin}`,
       );
     }
-    lines.push(`${this.outcome}${this.interrupted ? ', interrupted' : ''}`);
-    lines.push(`${this.progress}, ${this.verifiedSeeds} run twice`);
+    lines.push(`${this.outcomeText}${this.isInterrupted ? ', interrupted' : ''}`);
+    lines.push(`${this.progressText}, ${this.verifiedSeedCount} run twice`);
     return lines;
   }
 
-  private get outcome(): string {
-    if (this.seeds === 0) return 'no seed finished';
-    const last = (this.firstSeed + this.seeds - 1) >>> 0;
-    const which = this.seeds === 1 ? `seed ${this.firstSeed}` : `seeds ${this.firstSeed} to ${last}`;
-    return `${which}: ${this.seeds - this.failedSeeds} passed, ${this.failedSeeds} failed`;
+  private get outcomeText(): string {
+    if (this.seedCount === 0) return 'no seed finished';
+    const last = (this.firstSeed + this.seedCount - 1) >>> 0;
+    const which = this.seedCount === 1 ? `seed ${this.firstSeed}` : `seeds ${this.firstSeed} to ${last}`;
+    return `${which}: ${this.seedCount - this.failedSeedCount} passed, ${this.failedSeedCount} failed`;
   }
 
   private get rates(): Record<'seedsPerSecond' | 'eventsPerSecond' | 'virtualSecondsPerSecond', number> {
-    const seconds = Math.max(0.001, ((this.endedMs ?? performance.now()) - this.startedMs) / 1000);
+    const seconds = Math.max(0.001, ((this.endedAtMs ?? performance.now()) - this.startedAtMs) / 1000);
     return {
-      seedsPerSecond: Math.round((10 * this.seeds) / seconds) / 10,
-      eventsPerSecond: Math.round(this.events / seconds),
+      seedsPerSecond: Math.round((10 * this.seedCount) / seconds) / 10,
+      eventsPerSecond: Math.round(this.eventCount / seconds),
       virtualSecondsPerSecond: Math.round(this.virtualMs / 1000 / seconds),
     };
   }
 
   private recordFailure(kind: FailureKind, failure: Failure): Failure | undefined {
-    this.failedSeeds++;
+    this.failedSeedCount++;
     this.failureCountByKind.set(kind, (this.failureCountByKind.get(kind) ?? 0) + 1);
     if (this.failures.length >= keptFailuresMax) return undefined;
     this.failures.push(failure);

@@ -15,7 +15,7 @@ import type { WorkerResponse, Job, RunReport } from './jobs.js';
 /** The trace is written in chunks of about this size. */
 const traceChunkLength = 1_048_576;
 /** Interval between progress reports while shrinking. */
-const progressMs = 100;
+const progressIntervalMs = 100;
 
 const parentMessagePort = parentPort;
 parentMessagePort?.on('message', (job: Job) => {
@@ -90,7 +90,7 @@ function shrink(plan: Plan, secondsMax: number): WorkerResponse {
   const { plan: small, runs } = shrinkPlan(plan, {
     isOver: () => performance.now() >= overAtMs,
     onProgress: (progress) => {
-      if (performance.now() - reportedAtMs < progressMs) return;
+      if (performance.now() - reportedAtMs < progressIntervalMs) return;
       reportedAtMs = performance.now();
       parentMessagePort?.postMessage({ kind: 'shrinking', progress } satisfies WorkerResponse);
     },

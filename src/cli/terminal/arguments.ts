@@ -19,7 +19,7 @@ export function checkArguments(argv: readonly string[]): void {
 }
 
 /** Command names in other stores, and their kvorum equivalents. */
-const commandByOtherStoreName: Readonly<Record<string, string>> = {
+const commandByForeignName: Readonly<Record<string, string>> = {
   set: 'put',
   write: 'put',
   add: 'put',
@@ -38,8 +38,8 @@ const commandByOtherStoreName: Readonly<Record<string, string>> = {
 /** Throws a `UsageError` that suggests the kvorum equivalent of another store's command. */
 export function checkCommandName(argv: readonly string[]): void {
   const [name = ''] = argv;
-  if (!Object.hasOwn(commandByOtherStoreName, name)) return;
-  throw new UsageError(`unknown command ${name}: use kvorum ${commandByOtherStoreName[name]}`);
+  if (!Object.hasOwn(commandByForeignName, name)) return;
+  throw new UsageError(`unknown command ${name}: use kvorum ${commandByForeignName[name]}`);
 }
 
 /** Options that select a range here, in etcdctl or in Consul. */
@@ -56,7 +56,7 @@ const rangeOptionNames = [
 
 /** Throws a `UsageError` that shows how to select a range, for the ways in which other stores do it. */
 export function checkRangeOptions(argv: readonly string[]): void {
-  const [name = '', ...words] = beforeSeparator(argv);
+  const [name = '', ...words] = argsBeforeDoubleDash(argv);
   const names = words.map(optionName);
   const option = name === 'get' ? names.find((word) => rangeOptionNames.includes(word)) : undefined;
   if (option !== undefined) {
@@ -81,7 +81,7 @@ export function checkOptionPositions(program: Command, argv: readonly string[]):
   const path: string[] = [];
   let command = program;
   let early: string | undefined;
-  for (const word of beforeSeparator(argv)) {
+  for (const word of argsBeforeDoubleDash(argv)) {
     if (command.commands.length === 0) break;
     const next = command.commands.find((candidate) => [candidate.name(), ...candidate.aliases()].includes(word));
     if (next !== undefined) {
@@ -97,12 +97,12 @@ export function checkOptionPositions(program: Command, argv: readonly string[]):
 }
 
 /** Whether the command line has `--json`. */
-export function asksForJson(argv: readonly string[]): boolean {
-  return beforeSeparator(argv).includes('--json');
+export function hasJsonFlag(argv: readonly string[]): boolean {
+  return argsBeforeDoubleDash(argv).includes('--json');
 }
 
 /** Arguments after `--` are not options. */
-function beforeSeparator(argv: readonly string[]): readonly string[] {
+function argsBeforeDoubleDash(argv: readonly string[]): readonly string[] {
   const end = argv.indexOf('--');
   return argv.slice(0, end === -1 ? undefined : end);
 }

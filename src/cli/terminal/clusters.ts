@@ -9,7 +9,7 @@ import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { parseJsonStrictly } from '../../base/json.js';
 import { decodeFileText } from '../../base/text.js';
 import { parseIdentityUri } from '../../certificates/identity.js';
-import { decodeText, readCertificates } from '../../certificates/pem.js';
+import { decodePemText, readCertificates } from '../../certificates/pem.js';
 import { parseSubjectNames } from '../../certificates/x509.js';
 import { parseEndpoints } from './endpoints.js';
 import { UsageError } from './exit-codes.js';
@@ -50,7 +50,7 @@ export function applyNamedCluster(command: Command): void {
  * Looks up a cluster. With `usesCert`, also checks its certificate against its `user`. Throws `UsageError`.
  */
 export function loadNamedCluster(name: string, usesCert: boolean): NamedCluster {
-  const path = clustersPath();
+  const path = clustersFilePath();
   const reject: ThrowFieldError = (field, message) => {
     throw new UsageError(`${path}: ${field === '' ? name : `${name}.${field}`} ${message}`);
   };
@@ -59,7 +59,7 @@ export function loadNamedCluster(name: string, usesCert: boolean): NamedCluster 
   return cluster;
 }
 
-function clustersPath(): string {
+function clustersFilePath(): string {
   const { XDG_CONFIG_HOME: directory = '' } = process.env;
   // The XDG specification says to ignore a relative path.
   return join(isAbsolute(directory) ? directory : join(homedir(), '.config'), 'kvorum', 'clusters.json');
@@ -151,7 +151,7 @@ function checkUser({ user, cert }: NamedCluster, reject: ThrowFieldError): void 
   if (cert === undefined) return reject('user', 'requires the field cert');
   let found: string[];
   try {
-    const own = readCertificates({ source: cert, text: decodeText(readFileSync(cert)) }).find(({ ca }) => !ca);
+    const own = readCertificates({ source: cert, text: decodePemText(readFileSync(cert)) }).find(({ ca }) => !ca);
     const uris = own === undefined ? [] : parseSubjectNames(own).uris;
     found = uris.flatMap((uri) => parseIdentityUri(uri) ?? []).map(({ kind, name }) => `${kind} ${name}`);
   } catch (error) {

@@ -10,8 +10,8 @@ import { UsageError } from './exit-codes.js';
  */
 const variablesKeptWhenEmpty = new Set(['KVORUM_VALUE', 'KVORUM_PREVIOUS']);
 
-const trueWords = ['true', '1', 'yes', 'on'];
-const falseWords = ['false', '0', 'no', 'off'];
+const truthyValues = ['true', '1', 'yes', 'on'];
+const falsyValues = ['false', '0', 'no', 'off'];
 
 /**
  * Removes the carriage return that an env file with Windows line endings leaves after each value, then
@@ -44,9 +44,9 @@ export function parseBooleanVariables(command: Command): void {
 
 function parseBoolean(name: string, value: string): boolean {
   const word = value.trim().toLowerCase();
-  if (trueWords.includes(word)) return true;
-  if (falseWords.includes(word) || word === '') return false;
+  if (truthyValues.includes(word)) return true;
+  if (falsyValues.includes(word) || word === '') return false;
   throw new UsageError(
-    `${name} must be one of ${[...trueWords, ...falseWords].join(', ')}, not ${JSON.stringify(value.slice(0, 100))}`,
+    `${name} must be one of ${[...truthyValues, ...falsyValues].join(', ')}, not ${JSON.stringify(value.slice(0, 100))}`,
   );
 }

@@ -19,12 +19,12 @@ import { entryToJson, colorize, printMessage, printMessageSync } from './output.
 const shownCharactersMax = 200;
 
 export class ErrorReporter {
-  private readonly json: boolean;
+  private readonly isJson: boolean;
   private isReported = false;
 
   /** `json` is whether the command has `--json`. */
-  constructor(json: boolean) {
-    this.json = json;
+  constructor(isJson: boolean) {
+    this.isJson = isJson;
     process.on('exit', (code) => this.onExit(code));
   }
 
@@ -33,7 +33,7 @@ export class ErrorReporter {
     // Commander also throws after printing the help or version.
     if (error instanceof CommanderError && error.exitCode === 0) return exitCodes.ok;
     const code = error instanceof CommanderError ? exitCodes.usage : exitCodeForError(error);
-    if (this.json) {
+    if (this.isJson) {
       this.isReported = true;
       printMessage(toJsonLine({ error: { ...errorToJson(error), exitCode: code } }));
     } else if (error instanceof InvalidArgumentError) {
@@ -50,14 +50,14 @@ export class ErrorReporter {
   reportBugAndExit(error: unknown): never {
     const exitCode = exitCodes.failure;
     this.isReported = true;
-    if (this.json) printMessageSync(toJsonLine({ error: { ...errorToJson(error), exitCode } }));
+    if (this.isJson) printMessageSync(toJsonLine({ error: { ...errorToJson(error), exitCode } }));
     else printMessageSync(`kvorum: unexpected error: ${formatStack(error)}`);
     process.exit(exitCode);
   }
 
   /** Emits the JSON error for commands that only set an exit code after printing their result. */
   private onExit(exitCode: number): void {
-    if (!this.json || this.isReported || exitCode === exitCodes.ok) return;
+    if (!this.isJson || this.isReported || exitCode === exitCodes.ok) return;
     const kind = (Object.keys(exitCodes) as ExitKind[]).find((name) => exitCodes[name] === exitCode);
     const message = kind === undefined ? `exited with code ${exitCode}` : exitCodeDescriptions[kind];
     printMessageSync(toJsonLine({ error: { code: exitKindToCode(kind ?? 'failure'), message, exitCode } }));

@@ -4,7 +4,7 @@
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { Guard } from '../../client/index.js';
-import { decodeText, escapeKey, parseKey } from '../../base/escapes.js';
+import { tryDecodeUtf8, escapeKey, parseKey } from '../../base/escapes.js';
 
 export interface GuardFlags {
   readonly guard?: Guard;
@@ -36,7 +36,7 @@ export function parseGuard(text: string): Guard {
 
 /** Like `parseKey`, for arguments that must be valid UTF-8. */
 export function parseUtf8Argument(text: string): string {
-  const decoded = decodeText(parseKey(text));
+  const decoded = tryDecodeUtf8(parseKey(text));
   if (decoded !== undefined) return decoded;
   throw new InvalidArgumentError('It must be text: its bytes are not UTF-8.');
 }

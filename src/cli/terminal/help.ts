@@ -123,7 +123,7 @@ export function configureHelpLayout(program: Command): void {
 }
 
 /** Adds the group, summary and examples of each top-level command. */
-export function describeCommands(program: Command): void {
+export function addCommandHelp(program: Command): void {
   program.commandsGroup('Other:').helpCommand('help [command]', 'show the options and examples of a command');
   for (const command of program.commands) {
     const name = command.name();

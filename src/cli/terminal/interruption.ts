@@ -50,7 +50,7 @@ export class Interruption {
    * For when only cleanup remains. The next signal then neither aborts nor changes the exit code, and a second
    * one still kills the process.
    */
-  finish(): void {
+  beginCleanup(): void {
     this.#forwardSignal = () => this.close();
   }
 
@@ -69,7 +69,7 @@ export class Interruption {
 }
 
 /** Runs `action`. If a signal interrupts it, its error is ignored and the exit code is that of the signal. */
-export async function interruptible(action: (interruption: Interruption) => Promise<void>): Promise<void> {
+export async function runInterruptibly(action: (interruption: Interruption) => Promise<void>): Promise<void> {
   const interruption = new Interruption();
   try {
     await action(interruption);
@@ -82,6 +82,6 @@ export async function interruptible(action: (interruption: Interruption) => Prom
 }
 
 /** Resolves when the signal has aborted. */
-export async function untilAborted(signal: AbortSignal): Promise<void> {
+export async function waitForAbort(signal: AbortSignal): Promise<void> {
   if (!signal.aborted) await once(signal, 'abort');
 }

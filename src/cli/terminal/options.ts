@@ -78,7 +78,7 @@ export function parseNonEmpty(text: string): string {
 /**
  * Environment variables with which kvorum in a child command connects to the same cluster in the same way.
  */
-export function connectionVariables({ endpoints, ca, cert, key }: Omit<ClientFlags, 'timeout'>): NodeJS.ProcessEnv {
+export function connectionEnvVariables({ endpoints, ca, cert, key }: Omit<ClientFlags, 'timeout'>): NodeJS.ProcessEnv {
   const absolute = (file: string | undefined): string | undefined =>
     file === undefined || file.includes('-----BEGIN') ? file : resolve(file);
   return {
@@ -149,7 +149,7 @@ export async function withClient<T>(
   }
 }
 
-const unitsMs = new Map([
+const msByUnit = new Map([
   ['ms', 1],
   ['s', 1_000],
   ['m', 60_000],
@@ -182,7 +182,7 @@ export function parseMilliseconds(text: string): number {
   if (number !== undefined && unit === undefined) {
     throw new InvalidArgumentError(`It needs a unit: ${number}s for seconds, ${number}ms for milliseconds.`);
   }
-  return Math.round(Number(number) * (unitsMs.get(unit ?? '') ?? Number.NaN));
+  return Math.round(Number(number) * (msByUnit.get(unit ?? '') ?? Number.NaN));
 }
 
 /**
@@ -193,7 +193,7 @@ export function parseDurationOrMilliseconds(text: string): number {
   return parseDuration(/^\d+(?:\.\d+)?$/.test(text) ? `${text}ms` : text);
 }
 
-const unitsBytes = new Map([
+const bytesByUnit = new Map([
   ['MB', 1e6],
   ['GB', 1e9],
   ['MiB', 2 ** 20],
@@ -203,7 +203,7 @@ const unitsBytes = new Map([
 /** `512MiB`, `1.5GB` as whole bytes. */
 export function parseSize(text: string): number {
   const [, number, unit = ''] = /^(\d+(?:\.\d+)?)(\w+)$/.exec(text) ?? [];
-  const bytes = Math.round(Number(number) * (unitsBytes.get(unit) ?? Number.NaN));
+  const bytes = Math.round(Number(number) * (bytesByUnit.get(unit) ?? Number.NaN));
   if (bytes > 0) return bytes;
   throw new InvalidArgumentError('It must be a number with its unit (MiB, GiB, MB or GB), such as 512MiB.');
 }
@@ -227,7 +227,7 @@ export function integerListParser(min: number, max: number): (text: string) => n
 }
 
 /** A parser for comma-separated words out of `allowed`. */
-export function wordListParser<Word extends string>(allowed: readonly Word[]): (text: string) => Word[] {
+export function choiceListParser<Word extends string>(allowed: readonly Word[]): (text: string) => Word[] {
   return (text) =>
     text.split(',').map((part) => {
       const word = allowed.find((candidate) => candidate === part.trim());

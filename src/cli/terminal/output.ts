@@ -77,17 +77,18 @@ export async function writeJson(value: unknown): Promise<void> {
 
 /** Limit on buffered stderr output. Further messages are dropped. */
 const stderrBufferBytesMax = 1_048_576;
-let droppedLines = 0;
+let droppedLineCount = 0;
 
 /** Prints a message on stderr. Never blocks, and uses bounded memory. */
 export function printMessage(text: string): void {
   const { stderr } = process;
   if (stderr.writableLength > stderrBufferBytesMax) {
-    droppedLines += 1;
+    droppedLineCount += 1;
     return;
   }
-  if (droppedLines > 0) stderr.write(`(${droppedLines} lines were dropped because stderr was not being read)\n`);
-  droppedLines = 0;
+  if (droppedLineCount > 0)
+    stderr.write(`(${droppedLineCount} lines were dropped because stderr was not being read)\n`);
+  droppedLineCount = 0;
   stderr.write(`${escapeForTerminal(text)}\n`);
 }
 
@@ -109,7 +110,7 @@ export function printMessageSync(text: string): void {
 }
 
 /** Exits once stdout and stderr are flushed, or after `flushTimeoutMs`. */
-export async function endProcess(code: number): Promise<never> {
+export async function flushAndExit(code: number): Promise<never> {
   const flushed = (stream: NodeJS.WriteStream): Promise<void> =>
     stream.writableLength === 0 ? Promise.resolve() : new Promise((done) => stream.write('', () => done()));
   const enough = new Promise((done) => setTimeout(done, flushTimeoutMs));
@@ -121,7 +122,7 @@ export async function endProcess(code: number): Promise<never> {
  * Ends the process quietly when the reader of stdout or stderr is gone, unless `requireCompleteOutput` was
  * called.
  */
-export function endOnBrokenPipe(): void {
+export function exitOnBrokenPipe(): void {
   for (const stream of [process.stdout, process.stderr]) {
     stream.on('error', (error: NodeJS.ErrnoException) => {
       if (isCompleteOutputRequired) return;
@@ -133,7 +134,7 @@ export function endOnBrokenPipe(): void {
 }
 
 /** Whether to colour stderr: FORCE_COLOR, then NO_COLOR, then whether it is a terminal. */
-function useColor(): boolean {
+function shouldUseColor(): boolean {
   const force = process.env['FORCE_COLOR'];
   if (force !== undefined && !['', '0', 'false'].includes(force)) return true;
   const noColor = process.env['NO_COLOR'];
@@ -142,11 +143,11 @@ function useColor(): boolean {
 
 export type Color = 'red' | 'green' | 'yellow' | 'dim' | 'bold';
 
-const colorNumbers: Record<Color, number> = { red: 31, green: 32, yellow: 33, dim: 2, bold: 1 };
+const ansiCodeByColor: Record<Color, number> = { red: 31, green: 32, yellow: 33, dim: 2, bold: 1 };
 
 /** The text, coloured when stderr takes colours. */
 export function colorize(color: Color, text: string): string {
-  return useColor() ? `\u001b[${colorNumbers[color]}m${text}\u001b[0m` : text;
+  return shouldUseColor() ? `\u001b[${ansiCodeByColor[color]}m${text}\u001b[0m` : text;
 }
 
 /** Aligns rows into columns separated by two spaces. `rightAligned` lists the indexes of numeric columns. */

@@ -4,22 +4,22 @@
 import { escapeControls } from '../../base/escapes.js';
 import { printMessage } from './output.js';
 
-const redrawMs = 100;
+const redrawIntervalMs = 100;
 const plainLogIntervalMs = 60_000;
 
 export class Progress {
   private readonly isTerminal = process.stderr.isTTY;
   private readonly name: string;
-  private readonly detail: () => string;
+  private readonly getDetailText: () => string;
   private readonly timer: NodeJS.Timeout;
   private isDrawn = false;
 
-  /** Shows `name` followed by the current result of `detail`, until `end` is called. */
-  constructor(name: string, detail: () => string) {
+  /** Shows `name` followed by the current result of `getDetailText`, until `end` is called. */
+  constructor(name: string, getDetailText: () => string) {
     this.name = name;
-    this.detail = detail;
+    this.getDetailText = getDetailText;
     if (!this.isTerminal) printMessage(name);
-    this.timer = setInterval(() => this.draw(), this.isTerminal ? redrawMs : plainLogIntervalMs);
+    this.timer = setInterval(() => this.draw(), this.isTerminal ? redrawIntervalMs : plainLogIntervalMs);
     this.timer.unref();
   }
 
@@ -35,7 +35,7 @@ export class Progress {
   }
 
   private draw(): void {
-    const line = `${this.name} ${this.detail()}`;
+    const line = `${this.name} ${this.getDetailText()}`;
     if (!this.isTerminal) {
       printMessage(line);
       return;

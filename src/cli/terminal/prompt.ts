@@ -4,12 +4,12 @@ import { createInterface, type Interface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
 
 /** Returns the typed line, or an empty string on Ctrl-D. Ctrl-C ends the process as usual. */
-export async function ask(question: string): Promise<string> {
+export async function promptLine(question: string): Promise<string> {
   return (await readLine(createInterface({ input: process.stdin, output: process.stderr }), question)).trim();
 }
 
-/** Like `ask`, but does not echo or trim the line. */
-export async function askSecret(question: string): Promise<string> {
+/** Like `promptLine`, but does not echo or trim the line. */
+export async function promptSecret(question: string): Promise<string> {
   const output = new Writable({ write: (_chunk, _encoding, done) => done() });
   // Creating the interface turns the terminal's echo off, so do it before printing the question.
   const terminal = createInterface({ input: process.stdin, output, terminal: true, historySize: 0 });

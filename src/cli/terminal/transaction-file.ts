@@ -3,8 +3,8 @@
 
 import { KvorumError, type Transaction } from '../../client/index.js';
 import { toTransactionOperation } from '../../client/transactions/operations.js';
-import { keepTextAsWritten } from './transaction-yaml.js';
-import { findOffset, parseYamlFile, toPlainValue, type Path } from './yaml-file.js';
+import { preserveScalarText } from './transaction-yaml.js';
+import { findOffset, parseYamlFile, toPlainValue, type YamlPath } from './yaml-file.js';
 
 const branchNames = ['compare', 'success', 'failure'];
 
@@ -12,7 +12,7 @@ const branchNames = ['compare', 'success', 'failure'];
 export function parseTransaction(bytes: Uint8Array, name: string): Transaction {
   const file = parseYamlFile(bytes, name);
   const { document, reject } = file;
-  keepTextAsWritten(document, reject);
+  preserveScalarText(document, reject);
   const given = toPlainValue(file) as Transaction;
   const error = findTransactionError(given);
   if (error === undefined) return given;
@@ -31,7 +31,7 @@ function findTransactionError(given: unknown): KvorumError | undefined {
 }
 
 /** The path of the smallest part of a transaction that is invalid on its own. */
-function findInvalidPath(given: unknown, path: Path): Path {
+function findInvalidPath(given: unknown, path: YamlPath): YamlPath {
   if (typeof given !== 'object' || given === null) return path;
   const unknownField = Object.keys(given).find((name) => !branchNames.includes(name));
   if (unknownField !== undefined) return [...path, unknownField];

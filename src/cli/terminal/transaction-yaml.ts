@@ -72,7 +72,7 @@ export function checkSyntax(document: Document, reject: RejectFunction): void {
 }
 
 /** Keeps `007`, `1.10` and `true` as text where text is expected, and integers above 2^53 exact. */
-export function keepTextAsWritten(document: Document, reject: RejectFunction): void {
+export function preserveScalarText(document: Document, reject: RejectFunction): void {
   visit(document, {
     Pair(_key, pair, ancestors) {
       const node = isAlias(pair.value) ? pair.value.resolve(document) : pair.value;

@@ -5,11 +5,11 @@ import { decodeFileText } from '../../base/text.js';
 import { UsageError } from './exit-codes.js';
 import { checkSyntax, quotingAdvice, type RejectFunction } from './transaction-yaml.js';
 
-export type Path = readonly (string | number)[];
+export type YamlPath = readonly (string | number)[];
 
 export interface YamlFile {
   readonly document: Document;
-  readonly lines: LineCounter;
+  readonly lineCounter: LineCounter;
   /** Throws a `UsageError` that names the file, line and column. */
   readonly reject: RejectFunction;
 }
@@ -25,12 +25,12 @@ const unquotedTextErrorCodes: readonly ErrorCode[] = [
 
 /** `name` is the file name for error messages. Binary data is written as `!!binary` with base64. */
 export function parseYamlFile(bytes: Uint8Array, name: string, { uniqueKeys = true } = {}): YamlFile {
-  const lines = new LineCounter();
-  const options = { lineCounter: lines, customTags: ['binary' as const], prettyErrors: false, uniqueKeys };
+  const lineCounter = new LineCounter();
+  const options = { lineCounter, customTags: ['binary' as const], prettyErrors: false, uniqueKeys };
   const text = decodeYamlText(bytes, name);
   const document = parseDocument(text, options);
   const reject: RejectFunction = (offset, message) => {
-    const { line, col } = lines.linePos(offset);
+    const { line, col } = lineCounter.linePos(offset);
     throw new UsageError(`${name}, line ${line}, column ${col}: ${message}`);
   };
   // Treat warnings as errors: for an unknown tag, the parser only warns and then drops the tag from the
@@ -46,7 +46,7 @@ export function parseYamlFile(bytes: Uint8Array, name: string, { uniqueKeys = tr
     return reject(problem.pos[0], `${message}${advice}`);
   }
   checkSyntax(document, reject);
-  return { document, lines, reject };
+  return { document, lineCounter, reject };
 }
 
 /** The document as plain values. */
@@ -59,7 +59,7 @@ export function toPlainValue({ document, reject }: YamlFile): unknown {
   }
 }
 
-export function findOffset(document: Document, path: Path): number {
+export function findOffset(document: Document, path: YamlPath): number {
   const node = path.length === 0 ? document.contents : document.getIn(path, true);
   return isNode(node) ? (node.range?.[0] ?? 0) : 0;
 }

@@ -12,15 +12,15 @@ import { kvLimits, type ChangeAccessOperation, type KeySpan } from '../../kv/com
 import type { AccessPage } from '../../wire/clients/responses.js';
 import { changeAccessCodec } from '../../wire/commands/access.js';
 import * as check from '../arguments.js';
-import { callError } from '../call-errors.js';
+import { withCallContext } from '../call-errors.js';
 import type { ClientClock } from '../clock-types.js';
 import type { EngineRead, EngineRequest, EngineResponses, RequestKind } from '../engine/requests.js';
 import type { Requester } from '../history/calls.js';
 import type { CallOptions } from '../options.js';
-import { readAtRevision } from '../read-requests.js';
+import { readFieldsAtRevision } from '../read-requests.js';
 import { timeLeftMs } from '../wait-scope.js';
 import * as given from './arguments.js';
-import { changesBetween, parseDefinitions } from './difference.js';
+import { diffDefinitions, parseDefinitions } from './difference.js';
 import type {
   Access,
   AccessChangeOptions,
@@ -78,11 +78,11 @@ export class AccessClient implements Access {
   }
 
   async enable(options?: AccessChangeOptions): Promise<AccessVersion> {
-    return this.#change(this.#beginChange('enable', options), [{ kind: 'enable' }]);
+    return this.#commitChanges(this.#beginChange('enable', options), [{ kind: 'enable' }]);
   }
 
   async disable(options?: AccessChangeOptions): Promise<AccessVersion> {
-    return this.#change(this.#beginChange('disable', options), [{ kind: 'disable' }]);
+    return this.#commitChanges(this.#beginChange('disable', options), [{ kind: 'disable' }]);
   }
 
   async putUser(
@@ -92,38 +92,38 @@ export class AccessClient implements Access {
     const call = this.#beginChange('putUser', options);
     const fields = given.checkObject(user, ['name', 'roles', 'limits', 'password', 'hasPassword'], 'a user');
     const put = { kind: 'putUser', ...given.parseUser(fields) } as const;
-    if (fields.password === undefined) return this.#change(call, [put]);
+    if (fields.password === undefined) return this.#commitChanges(call, [put]);
     const passwordHash = await this.#hashPassword(fields.password);
-    return this.#change(call, [put, { kind: 'setPassword', name: put.name, passwordHash }]);
+    return this.#commitChanges(call, [put, { kind: 'setPassword', name: put.name, passwordHash }]);
   }
 
   async removeUser(name: string, options?: AccessChangeOptions): Promise<AccessVersion> {
     const change = { kind: 'removeUser', name: given.checkName(name, 'user') } as const;
-    return this.#change(this.#beginChange('removeUser', options), [change]);
+    return this.#commitChanges(this.#beginChange('removeUser', options), [change]);
   }
 
   async setPassword(name: string, password: string | null, options?: AccessChangeOptions): Promise<AccessVersion> {
     const call = this.#beginChange('setPassword', options);
     given.checkName(name, 'user');
     const passwordHash = password === null ? undefined : await this.#hashPassword(password);
-    return this.#change(call, [{ kind: 'setPassword', name, passwordHash }]);
+    return this.#commitChanges(call, [{ kind: 'setPassword', name, passwordHash }]);
   }
 
   async users(options?: CallOptions): Promise<readonly AccessUser[]> {
-    return (await this.#list(this.#beginCall('users', options), ['users'])).users;
+    return (await this.#listAllPages(this.#beginCall('users', options), ['users'])).users;
   }
 
   async putRole(role: AccessRoleDefinition, options?: AccessChangeOptions): Promise<AccessVersion> {
-    return this.#change(this.#beginChange('putRole', options), [{ kind: 'putRole', ...given.parseRole(role) }]);
+    return this.#commitChanges(this.#beginChange('putRole', options), [{ kind: 'putRole', ...given.parseRole(role) }]);
   }
 
   async removeRole(name: string, options?: AccessChangeOptions): Promise<AccessVersion> {
     const change = { kind: 'removeRole', name: given.checkName(name, 'role') } as const;
-    return this.#change(this.#beginChange('removeRole', options), [change]);
+    return this.#commitChanges(this.#beginChange('removeRole', options), [change]);
   }
 
   async roles(options?: CallOptions): Promise<readonly AccessRole[]> {
-    return (await this.#list(this.#beginCall('roles', options), ['roles'])).roles.map(toPublicRole);
+    return (await this.#listAllPages(this.#beginCall('roles', options), ['roles'])).roles.map(toPublicRole);
   }
 
   async createToken(user: string, options?: CreateTokenOptions): Promise<NewToken> {
@@ -134,22 +134,26 @@ export class AccessClient implements Access {
     const names = { id, user: given.checkName(user, 'user'), note: given.checkText(note, 'note') };
     // Take the time from a node. Nodes check the expiry, so the expiry must not depend on this machine's
     // clock.
-    const { wallTimeMs: createdMs } = await this.#send<'whoami'>(call, { kind: 'whoami', ...readAtRevision(0) });
+    const { wallTimeMs: createdMs } = await this.#send<'whoami'>(call, { kind: 'whoami', ...readFieldsAtRevision(0) });
     const expiresMs = ttlMs === undefined ? undefined : createdMs + ttlMs;
     const token = { ...names, sha256, createdMs, expiresMs: expiresMs ?? 0, isLogin: false };
-    await this.#change(call, [{ kind: 'createToken', token }]);
+    await this.#commitChanges(call, [{ kind: 'createToken', token }]);
     return { token: text, id, user, expiresMs };
   }
 
   async revokeToken(id: string, options?: CallOptions): Promise<void> {
     const change = { kind: 'revokeToken', id: given.checkText(id, 'a token id') } as const;
-    await this.#change(this.#beginCall('revokeToken', options), [change]);
+    await this.#commitChanges(this.#beginCall('revokeToken', options), [change]);
   }
 
   async tokens(options?: ListTokensOptions): Promise<readonly AccessToken[]> {
     const call = this.#beginCall('tokens', options, ['user']);
     const { user } = call.options;
-    const { tokens } = await this.#list(call, ['tokens'], user === undefined ? user : given.checkName(user, 'user'));
+    const { tokens } = await this.#listAllPages(
+      call,
+      ['tokens'],
+      user === undefined ? user : given.checkName(user, 'user'),
+    );
     return tokens.map((token) => ({ ...token, expiresMs: optionalExpiryMs(token) }));
   }
 
@@ -161,7 +165,9 @@ export class AccessClient implements Access {
   }
 
   async logout(id: string, options?: CallOptions): Promise<void> {
-    await this.#change(this.#beginCall('logout', options), [{ kind: 'logout', id: given.checkText(id, 'a token id') }]);
+    await this.#commitChanges(this.#beginCall('logout', options), [
+      { kind: 'logout', id: given.checkText(id, 'a token id') },
+    ]);
   }
 
   async explain(question: AccessQuestion, options?: CallOptions): Promise<AccessExplanation> {
@@ -172,8 +178,8 @@ export class AccessClient implements Access {
       kind: 'explainAccess',
       user,
       right: fields.right,
-      ...selectedSpan(fields),
-      ...readAtRevision(0),
+      ...parseQuestionSpan(fields),
+      ...readFieldsAtRevision(0),
     } as const;
     const { isAllowed, reason, roles, grants } = await this.#send<'explainAccess'>(call, request);
     return {
@@ -187,7 +193,7 @@ export class AccessClient implements Access {
   async whoami(options?: CallOptions): Promise<AccessIdentity> {
     const found = await this.#send<'whoami'>(this.#beginCall('whoami', options), {
       kind: 'whoami',
-      ...readAtRevision(0),
+      ...readFieldsAtRevision(0),
     });
     const { isEnabled, principal, user, exists, roles, tokenId } = found;
     return { isEnabled, principal, user, exists, roles, tokenId, expiresMs: optionalExpiryMs(found) };
@@ -195,7 +201,7 @@ export class AccessClient implements Access {
 
   async [nodeWallMsSymbol](): Promise<number> {
     const call = this.#beginCall('whoami', undefined);
-    return (await this.#send<'whoami'>(call, { kind: 'whoami', ...readAtRevision(0) })).wallTimeMs;
+    return (await this.#send<'whoami'>(call, { kind: 'whoami', ...readFieldsAtRevision(0) })).wallTimeMs;
   }
 
   async unknownCallers(options?: CallOptions): Promise<readonly AccessUnknownCaller[]> {
@@ -204,13 +210,13 @@ export class AccessClient implements Access {
       section: 'callers',
       after: undefined,
       user: undefined,
-      ...readAtRevision(0),
+      ...readFieldsAtRevision(0),
     });
     return callers.map(({ principal, idleMs }) => ({ principal, user: principalToUserName(principal), idleMs }));
   }
 
   async table(options?: CallOptions): Promise<AccessTable> {
-    const { version, isEnabled, users, roles } = await this.#list(this.#beginCall('table', options), [
+    const { version, isEnabled, users, roles } = await this.#listAllPages(this.#beginCall('table', options), [
       'users',
       'roles',
     ]);
@@ -220,13 +226,13 @@ export class AccessClient implements Access {
   async replace(definitions: AccessDefinitions, options?: AccessChangeOptions): Promise<AccessVersion> {
     const call = this.#beginChange('replace', options);
     const wanted = parseDefinitions(definitions);
-    const current = await this.#list(call, ['users', 'roles']);
+    const current = await this.#listAllPages(call, ['users', 'roles']);
     const { ifVersion = current.version } = call.options;
     if (ifVersion !== current.version) throw conflictError(call, ifVersion, current.version);
-    const changes = changesBetween(current, wanted);
+    const changes = diffDefinitions(current, wanted);
     return changes.length === 0
       ? { version: ifVersion }
-      : this.#change({ ...call, options: { ...call.options, ifVersion } }, changes);
+      : this.#commitChanges({ ...call, options: { ...call.options, ifVersion } }, changes);
   }
 
   #beginCall<Options extends CallOptions>(
@@ -253,11 +259,11 @@ export class AccessClient implements Access {
   ): Promise<EngineResponses[Kind]> {
     const timeoutMs = timeLeftMs(deadlineMs, this.#clock.nowMs());
     const response = await this.#requester.call<Kind>(request, { timeoutMs, signal: options.signal });
-    if (response instanceof KvorumError) throw callError(response, request, name);
+    if (response instanceof KvorumError) throw withCallContext(response, request, name);
     return response;
   }
 
-  async #change(call: AccessCall, changes: readonly AccessChange[]): Promise<AccessVersion> {
+  async #commitChanges(call: AccessCall, changes: readonly AccessChange[]): Promise<AccessVersion> {
     changes.forEach(checkAccessChange);
     const { ifVersion } = call.options;
     const operation: ChangeAccessOperation = {
@@ -265,7 +271,7 @@ export class AccessClient implements Access {
       changes,
       ...(ifVersion === undefined ? {} : { ifVersion }),
     };
-    const bytes = changeAccessCodec.size(operation);
+    const bytes = changeAccessCodec.sizeBytes(operation);
     if (bytes > kvLimits.transactionBytesMax) {
       const message = `${call.name}: the changes have ${bytes} bytes, and the limit is ${kvLimits.transactionBytesMax}; change fewer roles at a time`;
       throw new KvorumError('TOO_LARGE', message);
@@ -276,7 +282,7 @@ export class AccessClient implements Access {
   }
 
   /** Reads all pages of the sections. Users and roles are read again if the table changes in between. */
-  async #list(
+  async #listAllPages(
     call: AccessCall,
     sections: readonly EngineRead<'listAccess'>['section'][],
     user?: string,
@@ -292,7 +298,7 @@ export class AccessClient implements Access {
             section,
             after,
             user,
-            ...readAtRevision(0),
+            ...readFieldsAtRevision(0),
           });
           pages.push(page);
         } while (page.more);
@@ -325,11 +331,13 @@ function optionalExpiryMs({ expiresMs }: { readonly expiresMs: number }): number
   return expiresMs === 0 ? undefined : expiresMs;
 }
 
-function selectedSpan(question: AccessQuestion): KeySpan {
+function parseQuestionSpan(question: AccessQuestion): KeySpan {
   const { right } = question;
   if (right === 'backup' || right === 'operate') return { start: '', end: undefined };
   if (right !== 'read' && right !== 'write') {
-    throw check.invalid(`right must be "read", "write", "backup" or "operate", not ${check.describeArgument(right)}`);
+    throw check.invalidArgumentError(
+      `right must be "read", "write", "backup" or "operate", not ${check.describeArgument(right)}`,
+    );
   }
   const { form, start, end } = given.parseKeySelection(question, 'the question');
   if (form === 'range') return { start, end };

@@ -9,7 +9,7 @@ import {
   type Role,
   type User,
   type UserLimits,
-  type Verb,
+  type AdminVerb,
 } from '../../kv/access/model.js';
 import { checkAccessName, checkRole, checkUser } from '../../kv/access/validation.js';
 import * as check from '../arguments.js';
@@ -23,30 +23,33 @@ const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 /** Copies the known fields of an object. */
 export function checkObject<Fields extends object>(given: Fields, known: readonly string[], what: string): Fields {
   if (given === null || typeof given !== 'object' || check.isArray(given)) {
-    throw check.invalid(
+    throw check.invalidArgumentError(
       `${what} must be an object, not ${given === null ? 'null' : `a value of type ${typeof given}`}`,
     );
   }
   return check.checkFields(given, known, what, (name) =>
-    check.invalid(`${what} has the unknown field ${JSON.stringify(name)}; its fields are ${known.join(', ')}`),
+    check.invalidArgumentError(
+      `${what} has the unknown field ${JSON.stringify(name)}; its fields are ${known.join(', ')}`,
+    ),
   );
 }
 
 export function checkName(name: unknown, what: 'user' | 'role'): string {
-  if (typeof name !== 'string') throw check.invalid(`a ${what} name must be text, not ${check.describeArgument(name)}`);
+  if (typeof name !== 'string')
+    throw check.invalidArgumentError(`a ${what} name must be text, not ${check.describeArgument(name)}`);
   checkAccessName(name, what);
   return name;
 }
 
 export function checkText(text: unknown, what: string): string {
   if (typeof text === 'string') return text;
-  throw check.invalid(`${what} must be text, not a value of type ${typeof text}`);
+  throw check.invalidArgumentError(`${what} must be text, not a value of type ${typeof text}`);
 }
 
 export function checkPassword(password: unknown): Uint8Array {
   const bytes = toBytes(checkText(password, 'a password'));
   if (bytes.length >= 1 && bytes.length <= accessLimits.passwordBytesMax) return bytes;
-  throw check.invalid(`a password must have 1 to ${accessLimits.passwordBytesMax} bytes`);
+  throw check.invalidArgumentError(`a password must have 1 to ${accessLimits.passwordBytesMax} bytes`);
 }
 
 /** Validates a user definition. The caller has already rejected unknown fields. */
@@ -67,7 +70,7 @@ function parseUserLimits(given: AccessUserDefinition['limits'], user: string): U
 
 export function checkInteger(value: unknown, what: string, min: number, max: number = Number.MAX_SAFE_INTEGER): number {
   if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value;
-  throw check.invalid(`${what} must be an integer ${min} .. ${max}, not ${check.describeArgument(value)}`);
+  throw check.invalidArgumentError(`${what} must be an integer ${min} .. ${max}, not ${check.describeArgument(value)}`);
 }
 
 export function parseRole(definition: AccessRoleDefinition): Role {
@@ -82,9 +85,9 @@ export function parseRole(definition: AccessRoleDefinition): Role {
   return role;
 }
 
-function checkVerb(verb: unknown): Verb {
+function checkVerb(verb: unknown): AdminVerb {
   if (verb === 'backup' || verb === 'operate') return verb;
-  throw check.invalid(`a verb must be "backup" or "operate", not ${check.describeArgument(verb)}`);
+  throw check.invalidArgumentError(`a verb must be "backup" or "operate", not ${check.describeArgument(verb)}`);
 }
 
 function parseGrant(grant: AccessGrant, what: string): Grant {
@@ -100,7 +103,7 @@ export function parseKeySelection(
 ): Omit<Grant, 'read' | 'write'> {
   const forms = [key, prefix, start].filter((one) => one !== undefined).length;
   if (forms !== 1 || (end !== undefined && start === undefined)) {
-    throw check.invalid(`${what} must have exactly one of key, prefix, or start with an optional end`);
+    throw check.invalidArgumentError(`${what} must have exactly one of key, prefix, or start with an optional end`);
   }
   if (key !== undefined) return { form: 'key', start: check.checkKey(key, `the key of ${what}`), end: undefined };
   if (prefix !== undefined)

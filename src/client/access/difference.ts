@@ -15,18 +15,20 @@ export interface Definitions {
 export function parseDefinitions(definitions: AccessDefinitions): Definitions {
   const given = checkObject(definitions, ['users', 'roles', 'version', 'isEnabled'], 'the table');
   if (given.users === undefined || given.roles === undefined) {
-    throw check.invalid('the table must have both users and roles; to remove all of one kind, give an empty array');
+    throw check.invalidArgumentError(
+      'the table must have both users and roles; to remove all of one kind, give an empty array',
+    );
   }
   const roles = check.checkList(given.roles, 'roles').map(parseRole);
   const users = check
     .checkList(given.users, 'users')
     .map((user) => parseUser(checkObject(user, ['name', 'roles', 'limits', 'hasPassword'], 'a user')));
-  const roleNames = uniqueNames(roles, 'role').add(rootRole);
-  uniqueNames(users, 'user');
+  const roleNames = checkUniqueNames(roles, 'role').add(rootRole);
+  checkUniqueNames(users, 'user');
   for (const user of users) {
     const missing = user.roles.find((role) => !roleNames.has(role));
     if (missing === undefined) continue;
-    throw check.invalid(`the user "${user.name}" has the role "${missing}", which is not in the table`);
+    throw check.invalidArgumentError(`the user "${user.name}" has the role "${missing}", which is not in the table`);
   }
   return { users, roles };
 }
@@ -35,7 +37,7 @@ export function parseDefinitions(definitions: AccessDefinitions): Definitions {
  * The changes that turn `before` into `after`. Removals come first, so that additions succeed even if the
  * access table is at its size limits.
  */
-export function changesBetween(before: Definitions, after: Definitions): AccessChange[] {
+export function diffDefinitions(before: Definitions, after: Definitions): AccessChange[] {
   const users = diffByName(before.users, after.users, (user) => new AccessWriter().writeUser(user).bytes);
   const roles = diffByName(before.roles, after.roles, (role) => new AccessWriter().writeRole(role).bytes);
   return [
@@ -57,10 +59,10 @@ function diffByName<Item extends { readonly name: string }>(
   return { removed: [...encoded.keys()], changed };
 }
 
-function uniqueNames(items: readonly { readonly name: string }[], what: 'user' | 'role'): Set<string> {
+function checkUniqueNames(items: readonly { readonly name: string }[], what: 'user' | 'role'): Set<string> {
   const names = new Set<string>();
   for (const { name } of items) {
-    if (names.has(name)) throw check.invalid(`the table lists the ${what} "${name}" twice`);
+    if (names.has(name)) throw check.invalidArgumentError(`the table lists the ${what} "${name}" twice`);
     names.add(name);
   }
   return names;

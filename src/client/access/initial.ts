@@ -6,7 +6,7 @@ import type { AccessChange } from '../../kv/access/model.js';
 import { checkToken } from '../../kv/access/validation.js';
 import * as check from '../arguments.js';
 import { checkObject } from './arguments.js';
-import { changesBetween, parseDefinitions } from './difference.js';
+import { diffDefinitions, parseDefinitions } from './difference.js';
 import type { AccessRoleDefinition, AccessUserDefinition } from './types.js';
 
 /** The users and roles of a cluster that starts closed. At least one user must have the role `root`. */
@@ -25,7 +25,7 @@ export function parseInitialAccess(given: InitialAccess, createdMs: number): Acc
     .map((user) => checkObject(user, ['name', 'roles', 'limits', 'tokenHashes'], 'a user'));
   const definitions = parseDefinitions({ roles, users: listed.map(({ tokenHashes: _hashes, ...user }) => user) });
   const tokens = listed.flatMap(({ name, tokenHashes }) => parseTokenHashes(name, tokenHashes, createdMs));
-  return [...changesBetween({ roles: [], users: [] }, definitions), ...tokens];
+  return [...diffDefinitions({ roles: [], users: [] }, definitions), ...tokens];
 }
 
 /** Throws `INVALID_ARGUMENT`. The message omits the value, which may be a token given by mistake. */
@@ -35,11 +35,11 @@ export function parseTokenHashes(
   createdMs: number,
 ): AccessChange[] {
   if (hashes !== undefined && !check.isArray(hashes))
-    throw check.invalid(`tokenHashes of the user "${user}" must be a list`);
+    throw check.invalidArgumentError(`tokenHashes of the user "${user}" must be a list`);
   return (hashes ?? []).map((text: unknown) => {
     const hash = typeof text === 'string' ? parseTokenHash(text) : undefined;
     if (hash === undefined) {
-      throw check.invalid(
+      throw check.invalidArgumentError(
         `tokenHashes of the user "${user}" must hold hashes ("kvh_…") from kvorum access token generate, never tokens`,
       );
     }

@@ -6,7 +6,7 @@ import { FrameReader, type Frame } from '../../backup/frames.js';
 import { decodeHeader, type BackupHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
 import { backupTopic, encodeBackupRequest } from '../../wire/clients/backups.js';
-import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
+import { isNodeId, nodeIdRuleText } from '../../wire/node-id.js';
 import { isAborted, cancelOnAbort, abortReason, stopListening } from '../abort-signals.js';
 import { checkBooleanOption, checkSignal, checkTimeout } from '../arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
@@ -16,7 +16,7 @@ import type { BackupOptions } from '../options.js';
 import { doneResult, PendingReads } from '../watch/pending-reads.js';
 import type { Backup } from './types.js';
 import { VerifiedBackup } from './verified-backup.js';
-import { showFields } from '../printable.js';
+import { defineInspectFields } from '../printable.js';
 
 /** The flow-control window: bytes in flight or unread. It may be exceeded by one frame. */
 const windowBytes = 1_048_576;
@@ -29,8 +29,8 @@ export function openBackup(
   defaultTimeoutMs: number,
 ): Promise<Backup> {
   const request: BackupRequest = {
-    argument: encodeBackupRequest({ currentOnly: checkBooleanOption(currentOnly, 'currentOnly') }),
-    from: checkNodeOption(from),
+    encodedArgument: encodeBackupRequest({ currentOnly: checkBooleanOption(currentOnly, 'currentOnly') }),
+    sourceNodeId: checkNodeOption(from),
     idleTimeoutMs: checkTimeout(timeoutMs, defaultTimeoutMs),
     signal: checkSignal(signal),
   };
@@ -43,12 +43,12 @@ export function openBackup(
 
 function checkNodeOption(value: unknown): string | undefined {
   if (value === undefined || (typeof value === 'string' && isNodeId(value))) return value;
-  throw new KvorumError('INVALID_ARGUMENT', `from must be the id of a node: ${nodeIdRule}`);
+  throw new KvorumError('INVALID_ARGUMENT', `from must be the id of a node: ${nodeIdRuleText}`);
 }
 
 interface BackupRequest {
-  readonly argument: Uint8Array;
-  readonly from: string | undefined;
+  readonly encodedArgument: Uint8Array;
+  readonly sourceNodeId: string | undefined;
   readonly idleTimeoutMs: number;
   readonly signal: AbortSignal | undefined;
 }
@@ -64,7 +64,7 @@ class BackupDownload implements Backup {
   readonly #pendingReads: PendingReads<Uint8Array>;
   readonly #abortListener = { cancel: (cause: unknown): void => this.#end(abortedError(cause)) };
   /** Fires when no data has arrived within the timeout. */
-  readonly #idleTimeout: ReturnType<ClientEngine['createTimer']>;
+  readonly #idleTimer: ReturnType<ClientEngine['createTimer']>;
   /** Set until the first bytes arrive. */
   #pendingOpen: PendingOpen | undefined;
   #header: BackupHeader | undefined;
@@ -84,7 +84,7 @@ class BackupDownload implements Backup {
     this.#request = request;
     this.#pendingReads = new PendingReads(engine);
     this.#pendingOpen = opening;
-    this.#idleTimeout = engine.createTimer(() => this.#end(this.#timeoutError()));
+    this.#idleTimer = engine.createTimer(() => this.#end(this.#timeoutError()));
   }
 
   get header(): BackupHeader {
@@ -103,7 +103,7 @@ class BackupDownload implements Backup {
   next(): Promise<IteratorResult<Uint8Array, undefined>> {
     const payload = this.#payloads.shift();
     if (payload !== undefined) {
-      this.#stream?.consumed(payload.length);
+      this.#stream?.markConsumed(payload.length);
       return Promise.resolve({ done: false, value: payload });
     }
     if (!this.#isEnded) this.#resetIdleTimeout();
@@ -132,25 +132,26 @@ class BackupDownload implements Backup {
 
   #open(): void {
     if (this.#isEnded) return;
-    const { argument, from } = this.#request;
+    const { encodedArgument, sourceNodeId } = this.#request;
     const others = this.#engine.nodes().flatMap(({ nodeId }) => nodeId ?? []);
-    const avoidedNodes = from === undefined ? this.#avoidedNodes : new Set(others.filter((nodeId) => nodeId !== from));
+    const avoidedNodes =
+      sourceNodeId === undefined ? this.#avoidedNodes : new Set(others.filter((nodeId) => nodeId !== sourceNodeId));
     const stream = this.#engine.openStream(
-      { topic: backupTopic, argument, creditBytes: windowBytes, prefersFollower: true, avoidedNodes },
+      { topic: backupTopic, argument: encodedArgument, creditBytes: windowBytes, prefersFollower: true, avoidedNodes },
       {
         data: (payload) => {
           if (this.#stream === stream) this.#receive(payload, stream);
         },
-        end: (error) => {
+        onEnd: (error) => {
           if (this.#stream === stream) this.#onEnd(error);
         },
       },
     );
     this.#stream = stream;
-    if (from === undefined || stream.nodeId === undefined || stream.nodeId === from) return;
+    if (sourceNodeId === undefined || stream.nodeId === undefined || stream.nodeId === sourceNodeId) return;
     stream.close();
     const known = others.length === 0 ? 'no nodes are known yet' : `the known nodes are ${others.join(', ')}`;
-    this.#retry(new KvorumError('UNAVAILABLE', `node ${from} is not connected; ${known}`));
+    this.#retry(new KvorumError('UNAVAILABLE', `node ${sourceNodeId} is not connected; ${known}`));
   }
 
   /** Handles a stream that ended without data: fails the backup, or tries another node. */
@@ -158,7 +159,7 @@ class BackupDownload implements Backup {
     const nodeId = this.#stream?.nodeId;
     if (error.code === 'UNSUPPORTED' && nodeId !== undefined) this.#unsupportedNodes.add(nodeId);
     const isKnown = this.#engine.nodes().some((node) => !this.#unsupportedNodes.has(node.nodeId ?? ''));
-    const mayRetry = error.code === 'UNSUPPORTED' && isKnown && this.#request.from === undefined;
+    const mayRetry = error.code === 'UNSUPPORTED' && isKnown && this.#request.sourceNodeId === undefined;
     if (retryActionFor(error.code, false, false) === 'fail' && !mayRetry) {
       this.#end(error);
       return;
@@ -174,7 +175,7 @@ class BackupDownload implements Backup {
   #retry(lastRejection: KvorumError | undefined): void {
     this.#lastRejection = lastRejection;
     this.#stream = undefined;
-    this.#engine.pause(0, retryMsMax, () => this.#open());
+    this.#engine.sleepRandom(0, retryMsMax, () => this.#open());
   }
 
   // ---- receiving
@@ -190,8 +191,8 @@ class BackupDownload implements Backup {
       return;
     }
     if (this.#pendingReads.isWaiting) {
-      this.#idleTimeout.clear();
-      stream.consumed(payload.length);
+      this.#idleTimer.clear();
+      stream.markConsumed(payload.length);
       this.#pendingReads.deliver(payload);
     } else {
       this.#payloads.push(payload);
@@ -205,7 +206,7 @@ class BackupDownload implements Backup {
     this.#engine.endCallerWait();
     this.#pendingOpen?.resolve(this);
     this.#pendingOpen = undefined;
-    this.#idleTimeout.clear();
+    this.#idleTimer.clear();
   }
 
   #onEnd(error: KvorumError | undefined): void {
@@ -231,7 +232,7 @@ class BackupDownload implements Backup {
 
   /** Restarts the inactivity timeout. */
   #resetIdleTimeout(): void {
-    this.#idleTimeout.set(this.#engine.nowMs() + this.#request.idleTimeoutMs);
+    this.#idleTimer.set(this.#engine.nowMs() + this.#request.idleTimeoutMs);
   }
 
   #timeoutError(): KvorumError {
@@ -244,7 +245,7 @@ class BackupDownload implements Backup {
     if (this.#isEnded) return;
     this.#isEnded = true;
     const { signal } = this.#request;
-    this.#idleTimeout.clear();
+    this.#idleTimer.clear();
     this.#stream?.close();
     if (signal !== undefined) stopListening(signal, this.#abortListener);
     if (this.#pendingOpen !== undefined) {
@@ -257,7 +258,7 @@ class BackupDownload implements Backup {
   }
 
   static {
-    showFields(this.prototype, 'Backup', ({ header }) => ({ header }));
+    defineInspectFields(this.prototype, 'Backup', ({ header }) => ({ header }));
   }
 }
 

@@ -4,7 +4,7 @@
 import { BackupVerifier } from '../../backup/verifier.js';
 import type { BackupHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
-import { showFields } from '../printable.js';
+import { defineInspectFields } from '../printable.js';
 import { doneResult } from '../watch/pending-reads.js';
 import type { Backup } from './types.js';
 
@@ -75,6 +75,6 @@ export class VerifiedBackup implements Backup {
   }
 
   static {
-    showFields(this.prototype, 'Backup', ({ header }) => ({ header }));
+    defineInspectFields(this.prototype, 'Backup', ({ header }) => ({ header }));
   }
 }

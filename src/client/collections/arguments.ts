@@ -12,17 +12,21 @@ export function createValueFormat<Value, Input>(
 ): ValueFormat<Value, Input> {
   const { codec, version = 1, upgrade } = options;
   // An invalid schema may be any value, including `undefined`.
-  const standard = check.readSafely('schema', () => (schema as typeof schema | undefined)?.['~standard']);
+  const standard = check.readUntrustedObject('schema', () => (schema as typeof schema | undefined)?.['~standard']);
   if (standard?.version !== 1 || typeof standard.validate !== 'function') {
-    throw check.invalid(
+    throw check.invalidArgumentError(
       'schema must implement Standard Schema version 1, as recent versions of zod, valibot and arktype do',
     );
   }
   if (!Number.isInteger(version) || version < 1 || version > versionMax) {
-    throw check.invalid(`version must be an integer 1 .. ${versionMax}, not ${check.describeArgument(version)}`);
+    throw check.invalidArgumentError(
+      `version must be an integer 1 .. ${versionMax}, not ${check.describeArgument(version)}`,
+    );
   }
   if (typeof upgrade !== (version === 1 ? 'undefined' : 'function')) {
-    throw check.invalid('upgrade must be a function if version is 2 or more, and must be absent for version 1');
+    throw check.invalidArgumentError(
+      'upgrade must be a function if version is 2 or more, and must be absent for version 1',
+    );
   }
   return new ValueFormat(schema, resolveCodec(codec), version, upgrade);
 }
@@ -30,9 +34,9 @@ export function createValueFormat<Value, Input>(
 function resolveCodec<Value>(given: CollectionOptions<Value>['codec']): Codec<Value> {
   if (given === undefined) return codecs.json;
   const codec = typeof given === 'string' && Object.hasOwn(codecs, given) ? codecs[given] : given;
-  if (typeof codec === 'object' && check.readSafely('codec', () => isCodec(codec))) return codec;
+  if (typeof codec === 'object' && check.readUntrustedObject('codec', () => isCodec(codec))) return codec;
   const names = Object.keys(codecs).join(', ');
-  throw check.invalid(
+  throw check.invalidArgumentError(
     `codec must be ${names}, or an object with encode and decode, not ${check.describeArgument(given)}`,
   );
 }

@@ -52,8 +52,8 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
     this.#client = client;
     this.#format = format;
     this.#prefixBytes = check.checkKey(prefix, 'prefix');
-    if (typeof prefix !== 'string' || endsInAlphanumeric.test(prefix)) {
-      throw check.invalid(
+    if (typeof prefix !== 'string' || alphanumericEndPattern.test(prefix)) {
+      throw check.invalidArgumentError(
         `prefix must be text that ends in a separator, such as 'users/', not ${check.describeArgument(prefix)}; otherwise it would also match unrelated keys`,
       );
     }
@@ -119,7 +119,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
       prefix: undefined,
       after: after === undefined ? undefined : this.#idToKey(after, 'after'),
     };
-    return new TypedRange(new RangeWithoutLocks(this.#client, { ...given, ...keys }), this.#toEntry(keysOnly));
+    return new TypedRange(new RangeWithoutLocks(this.#client, { ...given, ...keys }), this.#entryConverter(keysOnly));
   }
 
   async count(options: WithIds<CountOptions> = check.noOptions): Promise<number> {
@@ -137,14 +137,14 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
     const withPrevious = check.checkBooleanOption(given.previous, 'previous');
     // Only the previous entry shows whether a deleted key was a lock key.
     const watch = this.#client.watch({ ...given, ...this.#toWatchSelection(given), previous: true });
-    return new TypedWatch(watch, this.prefix, this.#toEntry(given.keysOnly), withPrevious);
+    return new TypedWatch(watch, this.prefix, this.#entryConverter(given.keysOnly), withPrevious);
   }
 
   async live(options: WithIds<LiveOptions> = check.noOptions): Promise<CollectionView<Value>> {
     const given = check.checkOptions<LiveOptions>(options, 'live');
     const view = await this.#client.live({ ...given, ...this.#toWatchSelection(given) });
     (view as OpenLiveView).exclude(isLockKey);
-    return new TypedView(view, this.prefix, (id) => this.#idToKey(id), this.#toEntry(false));
+    return new TypedView(view, this.prefix, (id) => this.#idToKey(id), this.#entryConverter(false));
   }
 
   in(scope: TransactionScope): CollectionScope<Value, Input> {
@@ -154,7 +154,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
         const { start, end, ...rest } = parseRangeStep(selection, 'the range');
         const keys = { ...rest, ...this.#idsToSpan({ start, end }) };
         const entries = await readWithoutLocks((limit) => scope.range({ ...keys, limit }), rest.limit);
-        return entries.map(this.#toEntry(rest.keysOnly));
+        return entries.map(this.#entryConverter(rest.keysOnly));
       },
       put: (id, value, options) => {
         const key = this.#idToKey(id);
@@ -166,16 +166,16 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   }
 
   entryOf(stored: Entry): CollectionEntry<Value> {
-    return this.#toEntry(false)(stored);
+    return this.#entryConverter(false)(stored);
   }
 
-  #toEntry(keysOnly: boolean | undefined): (stored: Entry) => CollectionEntry<Value> {
+  #entryConverter(keysOnly: boolean | undefined): (stored: Entry) => CollectionEntry<Value> {
     const decode = keysOnly === true ? throwKeysOnlyError : this.#decode;
     const { prefix } = this;
     return (stored) => {
       const { keyText } = stored;
       if (keyText.startsWith(prefix)) return new CollectionEntry(keyText.slice(prefix.length), stored, decode);
-      throw check.invalid(
+      throw check.invalidArgumentError(
         `the key of the entry must begin with ${prefix}, but it is ${check.describeArgument(keyText)}`,
       );
     };
@@ -198,7 +198,9 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   #idToKey(id: unknown, name = 'id'): string {
     if (typeof id === 'string' && id !== '') return this.prefix + id;
     const bytesMax = storeLimits.keyBytesMax - this.#prefixBytes.length;
-    throw check.invalid(`${name} must be text of 1 .. ${bytesMax} bytes, not ${check.describeArgument(id)}`);
+    throw check.invalidArgumentError(
+      `${name} must be text of 1 .. ${bytesMax} bytes, not ${check.describeArgument(id)}`,
+    );
   }
 
   /** Converts a range of ids to a range of keys. */
@@ -221,7 +223,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   }
 }
 
-const endsInAlphanumeric = /[\p{L}\p{N}]$/u;
+const alphanumericEndPattern = /[\p{L}\p{N}]$/u;
 
 /**
  * Throws if the key would look like a lock key. Such an entry would be stored, but every read of the
@@ -229,11 +231,11 @@ const endsInAlphanumeric = /[\p{L}\p{N}]$/u;
  */
 function rejectLockKey(key: string, lease: PutOptions['lease']): void {
   if (!isLockKey({ keyText: key, leaseId: check.checkLeaseId(lease) ?? 0 })) return;
-  throw check.invalid(
+  throw check.invalidArgumentError(
     `key ${check.describeArgument(key)} ends in the hexadecimal id of its own lease, which marks a lock key that collections ignore; choose another id`,
   );
 }
 
 function throwKeysOnlyError(): never {
-  throw check.invalid('the entry was read with keysOnly, without its value');
+  throw check.invalidArgumentError('the entry was read with keysOnly, without its value');
 }

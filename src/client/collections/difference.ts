@@ -4,10 +4,10 @@
 import { asBuffer } from '../../base/bytes.js';
 
 /** The first part of a value that does not read back as it was written. */
-export interface Difference {
+export interface RoundTripDifference {
   readonly path: readonly string[];
-  readonly written: unknown;
-  readonly read: unknown;
+  readonly writtenValue: unknown;
+  readonly readValue: unknown;
 }
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -17,23 +17,28 @@ type Fields = Readonly<Record<string, unknown>>;
  * one that is `undefined`; a Buffer and a Uint8Array; a plain object and an instance of a class without
  * methods.
  */
-export function findDifference(written: unknown, read: unknown): Difference | undefined {
-  if (written === read || Object.is(written, read)) return undefined;
-  if (!isObject(written) || !isObject(read) || !haveSameType(written, read)) {
-    return { path: [], written, read };
+export function findDifference(writtenValue: unknown, readValue: unknown): RoundTripDifference | undefined {
+  if (writtenValue === readValue || Object.is(writtenValue, readValue)) return undefined;
+  if (!isObject(writtenValue) || !isObject(readValue) || !haveSameType(writtenValue, readValue)) {
+    return { path: [], writtenValue, readValue };
   }
-  if (ArrayBuffer.isView(written) || written instanceof ArrayBuffer) {
-    return asBuffer(viewAsBytes(written)).equals(viewAsBytes(read)) ? undefined : { path: [], written, read };
+  if (ArrayBuffer.isView(writtenValue) || writtenValue instanceof ArrayBuffer) {
+    return asBuffer(viewAsBytes(writtenValue)).equals(viewAsBytes(readValue))
+      ? undefined
+      : { path: [], writtenValue, readValue };
   }
-  const [left, right] = [comparableContent(written), comparableContent(read)];
+  const [left, right] = [comparableContent(writtenValue), comparableContent(readValue)];
   if (!isObject(left) || !isObject(right)) {
-    return Object.is(left, right) ? undefined : { path: [], written, read };
+    return Object.is(left, right) ? undefined : { path: [], writtenValue, readValue };
   }
-  if (Array.isArray(left) && left.length !== (right as unknown[]).length) return { path: [], written, read };
-  return findInFields(left, right, Object.keys(left)) ?? findInFields(left, right, extraFieldNames(right, left));
+  if (Array.isArray(left) && left.length !== (right as unknown[]).length) return { path: [], writtenValue, readValue };
+  return (
+    findFieldDifference(left, right, Object.keys(left)) ??
+    findFieldDifference(left, right, extraFieldNames(right, left))
+  );
 }
 
-function findInFields(written: object, read: object, names: readonly string[]): Difference | undefined {
+function findFieldDifference(written: object, read: object, names: readonly string[]): RoundTripDifference | undefined {
   for (const name of names) {
     const found = findDifference((written as Fields)[name], (read as Fields)[name]);
     if (found !== undefined) return { ...found, path: [name, ...found.path] };

@@ -8,7 +8,7 @@ import type { ValuePath } from './schema.js';
 // Records are a msgpackr extension that other libraries cannot read.
 const packr = new Packr({ useRecords: false });
 
-const loneSurrogate = /\p{Surrogate}/u;
+const loneSurrogatePattern = /\p{Surrogate}/u;
 
 /** Throws a TypeError for a value that standard MessagePack cannot hold. */
 export function encodeMsgpack(value: unknown): Uint8Array {
@@ -61,7 +61,7 @@ function bigintsToNumbers(value: unknown): unknown {
 
 /** Reduces a value to the types that msgpackr writes as standard MessagePack. */
 function toMsgpackTypes(value: unknown, path: string[]): unknown {
-  if (typeof value === 'string' && loneSurrogate.test(value)) throw unsupportedError('a lone surrogate', path);
+  if (typeof value === 'string' && loneSurrogatePattern.test(value)) throw unsupportedError('a lone surrogate', path);
   if (value === undefined) throw unsupportedError('undefined', path);
   if (typeof value === 'function' || typeof value === 'symbol') throw unsupportedError(`a ${typeof value}`, path);
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;

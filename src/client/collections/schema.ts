@@ -22,13 +22,13 @@ export interface SchemaIssue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
-type TypesOf<Schema extends StandardSchema> = NonNullable<Schema['~standard']['types']>;
+type SchemaTypes<Schema extends StandardSchema> = NonNullable<Schema['~standard']['types']>;
 
 /** The input type of a schema: what a collection's `put` accepts. */
-export type SchemaInput<Schema extends StandardSchema> = TypesOf<Schema>['input'];
+export type SchemaInput<Schema extends StandardSchema> = SchemaTypes<Schema>['input'];
 
 /** The output type of a schema: what a collection's reads return. */
-export type SchemaValue<Schema extends StandardSchema> = TypesOf<Schema>['output'];
+export type SchemaValue<Schema extends StandardSchema> = SchemaTypes<Schema>['output'];
 
 /** Field names and array indexes from the top of a value to one of its parts. */
 export type ValuePath = readonly string[];

@@ -16,7 +16,7 @@ import type {
   CollectionWatch,
   WithEvents,
 } from './types.js';
-import { showFields } from '../printable.js';
+import { defineInspectFields } from '../printable.js';
 
 type EntryConverter<Value> = (stored: Entry) => CollectionEntry<Value>;
 
@@ -42,7 +42,7 @@ export class TypedRange<Value> implements CollectionRange<Value> {
   }
 
   static {
-    showFields(this.prototype, 'CollectionRange', ({ revision }) => ({ revision }));
+    defineInspectFields(this.prototype, 'CollectionRange', ({ revision }) => ({ revision }));
   }
 }
 
@@ -147,7 +147,7 @@ export class TypedWatch<Value> extends TypedBatches<WatchBatch, Value> implement
   }
 
   static {
-    showFields(this.prototype, 'CollectionWatch', ({ status, position }) => ({ status, position }));
+    defineInspectFields(this.prototype, 'CollectionWatch', ({ status, position }) => ({ status, position }));
   }
 }
 
@@ -214,7 +214,7 @@ export class TypedView<Value> implements CollectionView<Value> {
   }
 
   static {
-    showFields(this.prototype, 'CollectionView', ({ size, revision, status }) => ({
+    defineInspectFields(this.prototype, 'CollectionView', ({ size, revision, status }) => ({
       size,
       revision,
       status,

@@ -7,7 +7,7 @@ import { describeArgument, checkValue } from '../arguments.js';
 import { withKeyContext } from '../call-errors.js';
 import type { Entry } from '../entry.js';
 import type { AmbiguousCodec, Codec } from './codecs.js';
-import { findDifference, type Difference } from './difference.js';
+import { findDifference, type RoundTripDifference } from './difference.js';
 import { ValidationError, SchemaThrewError, validateValue, type StandardSchema } from './schema.js';
 
 /**
@@ -20,19 +20,19 @@ const versionMarker = '\0kv';
 /** Keeps the version byte in ASCII, so that a marked text value is still valid text. */
 export const versionMax = 127;
 
-export type Upgrade<Input> = (old: unknown, version: number) => Input;
+export type UpgradeFunction<Input> = (old: unknown, version: number) => Input;
 
 export class ValueFormat<Value, Input> {
   readonly #schema: StandardSchema<Input, Value>;
   readonly #codec: Codec<Value> | AmbiguousCodec;
   readonly #version: number;
-  readonly #upgrade: Upgrade<Input> | undefined;
+  readonly #upgrade: UpgradeFunction<Input> | undefined;
 
   constructor(
     schema: StandardSchema<Input, Value>,
     codec: Codec<Value> | AmbiguousCodec,
     version: number,
-    upgrade: Upgrade<Input> | undefined,
+    upgrade: UpgradeFunction<Input> | undefined,
   ) {
     this.#schema = schema;
     this.#codec = codec;
@@ -73,7 +73,7 @@ export class ValueFormat<Value, Input> {
   /** Throws INVALID_VALUE. */
   decode({ key, value }: Entry): Value {
     try {
-      return this.#read(value);
+      return this.#decodeVersioned(value);
     } catch (error) {
       const messagePrefix =
         error instanceof ValidationError || error instanceof SchemaThrewError
@@ -83,7 +83,7 @@ export class ValueFormat<Value, Input> {
     }
   }
 
-  #read(bytes: Uint8Array): Value {
+  #decodeVersioned(bytes: Uint8Array): Value {
     if (!hasVersionMarker(bytes)) return this.#decodeValue(bytes, 1);
     return this.#decodeValue(bytes.subarray(versionMarker.length + 1), bytes[versionMarker.length] ?? 1);
   }
@@ -113,9 +113,9 @@ export class ValueFormat<Value, Input> {
   }
 }
 
-function describeDifference({ path, written, read }: Difference): string {
+function describeDifference({ path, writtenValue, readValue }: RoundTripDifference): string {
   const part = path.length === 0 ? 'it' : path.join('.');
-  return `${part} is written as ${describeValue(written)} and read as ${describeValue(read)}; use a codec that can hold the value, and a schema that leaves its own output unchanged`;
+  return `${part} is written as ${describeValue(writtenValue)} and read as ${describeValue(readValue)}; use a codec that can hold the value, and a schema that leaves its own output unchanged`;
 }
 
 function describeValue(value: unknown): string {

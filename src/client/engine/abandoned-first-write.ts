@@ -51,7 +51,7 @@ export class AbandonedFirstWrite {
     if (this.awaitedWrite?.connection === connection) this.end(false);
   }
 
-  leaderChanged(leader: Connection): void {
+  onLeaderChanged(leader: Connection): void {
     if (this.awaitedWrite?.connection !== leader) this.end(false);
   }
 

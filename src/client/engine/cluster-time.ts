@@ -17,22 +17,22 @@ import type { ClusterTimeSource } from './sessions.js';
 import { Timer } from './timer-queue.js';
 
 /** Called once: with the time, or with `undefined` when it was not learned. */
-type ProbeDone = (clusterTimeMs: number | undefined) => void;
+type ProbeCallback = (clusterTimeMs: number | undefined) => void;
 
 class HandshakeTimeProbe implements LinkOwner {
   private readonly context: EngineContext;
   private readonly nodeId: string;
-  private readonly done: ProbeDone;
-  private readonly timeout: Timer;
+  private readonly done: ProbeCallback;
+  private readonly timeoutTimer: Timer;
   private link: LinkId | undefined;
 
   /** `address` must lead to `nodeId`; another node's time is not used. */
-  constructor(context: EngineContext, address: string, nodeId: string, done: ProbeDone) {
+  constructor(context: EngineContext, address: string, nodeId: string, done: ProbeCallback) {
     this.context = context;
     this.nodeId = nodeId;
     this.done = done;
-    this.timeout = new Timer(context.timerQueue, () => this.end(undefined));
-    this.timeout.set(context.env.clock.nowMs() + context.limits.dialTimeoutMs);
+    this.timeoutTimer = new Timer(context.timerQueue, () => this.end(undefined));
+    this.timeoutTimer.set(context.env.clock.nowMs() + context.limits.dialTimeoutMs);
     this.link = context.open(address, this);
   }
 
@@ -62,7 +62,7 @@ class HandshakeTimeProbe implements LinkOwner {
 
   /** Gives up without calling back. */
   stop(): void {
-    this.timeout.clear();
+    this.timeoutTimer.clear();
     if (this.link !== undefined) this.context.close(this.link, 'the cluster time request is no longer needed');
     this.link = undefined;
   }
@@ -76,18 +76,18 @@ class HandshakeTimeProbe implements LinkOwner {
 /** Waits for the pong that carries the time. */
 class PingTimeProbe {
   readonly requestId: number;
-  private readonly done: ProbeDone;
-  private readonly timeout: Timer;
+  private readonly done: ProbeCallback;
+  private readonly timeoutTimer: Timer;
 
-  constructor(context: EngineContext, requestId: number, done: ProbeDone) {
+  constructor(context: EngineContext, requestId: number, done: ProbeCallback) {
     this.requestId = requestId;
     this.done = done;
-    this.timeout = new Timer(context.timerQueue, () => this.end(undefined));
-    this.timeout.set(context.env.clock.nowMs() + context.limits.dialTimeoutMs);
+    this.timeoutTimer = new Timer(context.timerQueue, () => this.end(undefined));
+    this.timeoutTimer.set(context.env.clock.nowMs() + context.limits.dialTimeoutMs);
   }
 
   stop(): void {
-    this.timeout.clear();
+    this.timeoutTimer.clear();
   }
 
   end(clusterTimeMs: number | undefined): void {
@@ -106,17 +106,17 @@ export class ClusterTime implements ClusterTimeSource {
   /** The local time at which `timeMs` was received, or -Infinity if `timeMs` must not be used. */
   private receivedAtMs = -Infinity;
   private nodeId: string | undefined;
-  private readonly ping: () => number | undefined;
+  private readonly sendPing: () => number | undefined;
   private probe: HandshakeTimeProbe | PingTimeProbe | undefined;
   /** Delays the next probe after a failed one. */
   private readonly backoffTimer: Timer;
 
   /**
-   * `onUpdate` is called when a retry is worthwhile: the time has arrived, or another probe is allowed. `ping`
+   * `onUpdate` is called when a retry is worthwhile: the time has arrived, or another probe is allowed. `sendPing`
    * requests the time and returns the request id, or `undefined` if the node does not support that.
    */
-  constructor(context: EngineContext, address: string, onUpdate: () => void, ping: () => number | undefined) {
-    this.ping = ping;
+  constructor(context: EngineContext, address: string, onUpdate: () => void, sendPing: () => number | undefined) {
+    this.sendPing = sendPing;
     this.context = context;
     this.address = address;
     this.onUpdate = onUpdate;
@@ -159,7 +159,7 @@ export class ClusterTime implements ClusterTimeSource {
     if (nowMs - this.receivedAtMs <= limits.sessionTimeAgeMs) return this.timeMs;
     const { nodeId } = this;
     if (this.probe !== undefined || this.backoffTimer.isSet || nodeId === undefined) return undefined;
-    const done: ProbeDone = (clusterTimeMs) => {
+    const done: ProbeCallback = (clusterTimeMs) => {
       this.probe = undefined;
       if (clusterTimeMs === undefined) {
         this.backoffTimer.set(this.context.env.clock.nowMs() + limits.reconnectMsMin);
@@ -168,7 +168,7 @@ export class ClusterTime implements ClusterTimeSource {
       this.recordTime(nodeId, clusterTimeMs);
       this.onUpdate();
     };
-    const requestId = this.ping();
+    const requestId = this.sendPing();
     this.probe =
       requestId === undefined
         ? new HandshakeTimeProbe(this.context, this.address, nodeId, done)

@@ -14,11 +14,11 @@ import {
   type ServerFrame,
   type ServerHello,
 } from '../../wire/clients/responses.js';
-import { mismatchInCloseReason, localVersions } from '../../wire/versions.js';
+import { parseMismatchCloseReason, localVersions } from '../../wire/versions.js';
 import { ClusterTime } from './cluster-time.js';
 import type { EngineContext, LinkOwner } from './context.js';
 import type { LinkId } from './env.js';
-import { Liveness } from './liveness.js';
+import { LivenessMonitor } from './liveness.js';
 import { Outbox } from './outbox.js';
 import type { PendingRequest, RequestConnection, SentRequest } from './pending-request.js';
 import { ReadStats } from './read-routing.js';
@@ -40,7 +40,7 @@ export interface ConnectionEvents {
   /**
    * The cluster was replaced by one restored from a backup, so the outcome of earlier requests is unknowable.
    */
-  onRestored(): void;
+  onClusterRestored(): void;
   /** A node sent another hello because the membership changed. */
   onMembers(hello: ServerHello): void;
   onReady(connection: Connection): void;
@@ -49,9 +49,9 @@ export interface ConnectionEvents {
   /** A response to a request that was given up or sent to another node. */
   onLateResponse(response: EngineResult | ErrorResponse): void;
   /** No part of these requests was sent. */
-  onUnsent(requests: readonly SentRequest[]): void;
+  onRequestsUnsent(requests: readonly SentRequest[]): void;
   /** The connection was lost, or a dial failed. `requests` were sent and got no response. */
-  onLost(connection: Connection, requests: readonly SentRequest[]): void;
+  onConnectionLost(connection: Connection, requests: readonly SentRequest[]): void;
   /** Stream frames are waiting to be flushed. */
   onFlushNeeded(): void;
   /** An attempt to refresh a connection's cluster time has finished, successfully or not. */
@@ -89,8 +89,8 @@ export class Connection implements LinkOwner, RequestConnection {
   notLeaderUntilMs = -Infinity;
   /** Round-trip time; smoothed when it rises. */
   latencyMs = Infinity;
-  readsOutstanding = 0;
-  readonly reads: ReadStats;
+  outstandingReadCount = 0;
+  readonly readStats: ReadStats;
   readonly clusterTime: ClusterTime;
   /** Why and when the connection was last lost or failed to open. */
   lastError: KvorumError | undefined = undefined;
@@ -104,7 +104,7 @@ export class Connection implements LinkOwner, RequestConnection {
   private readonly requestsInFlight = new AscendingMap<SentRequest>();
   private readonly streams: StreamTable;
   private readonly outbox: Outbox;
-  private readonly liveness: Liveness;
+  private readonly liveness: LivenessMonitor;
   /**
    * The id of the latest ping. Only its pong is used to measure latency, because the pong of an earlier ping
    * was delayed behind many responses.
@@ -123,7 +123,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.context = context;
     this.address = address;
     this.events = events;
-    this.reads = new ReadStats(context);
+    this.readStats = new ReadStats(context);
     this.clusterTime = new ClusterTime(
       context,
       address,
@@ -147,15 +147,15 @@ export class Connection implements LinkOwner, RequestConnection {
     this.dialTimer = new Timer(context.timerQueue, () => this.onDialTimer());
   }
 
-  private createLiveness(): Liveness {
+  private createLiveness(): LivenessMonitor {
     const awaitsResponse = (): boolean =>
       this.requestsInFlight.size > 0 || this.isSendBlocked || this.clusterTime.isPinging;
     const expectsPushes = (): boolean => this.streams.size > 0 || this.events.isLeaderMissing;
-    return new Liveness(this.context, {
-      get awaitsResponse() {
+    return new LivenessMonitor(this.context, {
+      get isAwaitingResponse() {
         return awaitsResponse();
       },
-      get expectsPushes() {
+      get expectsServerFrames() {
         return expectsPushes();
       },
       ping: (nowMs) => {
@@ -228,15 +228,15 @@ export class Connection implements LinkOwner, RequestConnection {
   /** Adds a request to the next message. The caller flushes in the same tick. */
   enqueueRequest(request: PendingRequest, nowMs: number): void {
     const requestId = this.context.nextRequestId();
-    request.send(this, requestId);
+    request.markSent(this, requestId);
     if (this.link !== undefined) this.context.env.network.onRequest?.(this.link, requestId, request);
-    if (!request.isWrite) this.readsOutstanding++;
-    this.outbox.add(request.frame(requestId, nowMs), request, request.bytes);
+    if (!request.isWrite) this.outstandingReadCount++;
+    this.outbox.add(request.buildFrame(requestId, nowMs), request, request.bytes);
   }
 
   forgetRequest(request: SentRequest, isSilent: boolean): void {
     const isOutstanding = this.requestsInFlight.delete(request.requestId);
-    if (!request.isWrite) this.readsOutstanding--;
+    if (!request.isWrite) this.outstandingReadCount--;
     if (!isOutstanding || isSilent) return;
     this.outbox.add({ kind: 'cancel', requestId: request.requestId }, undefined, 0);
   }
@@ -280,7 +280,7 @@ export class Connection implements LinkOwner, RequestConnection {
   flush(nowMs: number): void {
     if (this.outbox.flush(nowMs)) return;
     this.blockedUntilMs = nowMs + blockedRetryMs;
-    this.returnUnsent();
+    this.requeueUnsent();
   }
 
   private send(message: Uint8Array): boolean {
@@ -300,10 +300,10 @@ export class Connection implements LinkOwner, RequestConnection {
     this.requestsInFlight.set(request.requestId, request);
   }
 
-  private returnUnsent(): void {
+  private requeueUnsent(): void {
     const unsent = this.outbox.takeRequests();
-    for (const request of unsent) if (!request.isWrite) this.readsOutstanding--;
-    if (unsent.length > 0) this.events.onUnsent(unsent);
+    for (const request of unsent) if (!request.isWrite) this.outstandingReadCount--;
+    if (unsent.length > 0) this.events.onRequestsUnsent(unsent);
   }
 
   // ---- streams
@@ -357,7 +357,7 @@ export class Connection implements LinkOwner, RequestConnection {
 
   linkClosed(reason: string, isDenied: boolean): void {
     this.link = undefined;
-    this.handleLoss(mismatchInCloseReason(reason) ?? new KvorumError(isDenied ? 'DENIED' : 'UNAVAILABLE', reason));
+    this.handleLoss(parseMismatchCloseReason(reason) ?? new KvorumError(isDenied ? 'DENIED' : 'UNAVAILABLE', reason));
   }
 
   private receiveFirstFrame(frame: ServerFrame, nowMs: number): void {
@@ -411,8 +411,8 @@ export class Connection implements LinkOwner, RequestConnection {
       );
     }
     this.requestsInFlight.delete(frame.requestId);
-    if (!request.isWrite) this.readsOutstanding--;
-    if (frame.kind === 'getResponse') this.reads.recordLatency(request, nowMs);
+    if (!request.isWrite) this.outstandingReadCount--;
+    if (frame.kind === 'getResponse') this.readStats.recordLatency(request, nowMs);
     this.events.onResponse(this, request, frame);
   }
 
@@ -442,7 +442,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.leaderTerm = hello.term;
     this.noLeaderReason = '';
     this.notLeaderUntilMs = -Infinity;
-    this.reads.reset();
+    this.readStats.reset();
     this.clusterTime.recordTime(hello.nodeId, hello.clusterTimeMs);
     this.events.onReady(this);
   }
@@ -486,7 +486,7 @@ export class Connection implements LinkOwner, RequestConnection {
     const wasStable = this.state === 'ready' && nowMs - this.readyAtMs >= stableAfterMs;
     this.wasReady = this.state === 'ready';
     const requests = this.requestsInFlight.values();
-    this.returnUnsent();
+    this.requeueUnsent();
     this.reset();
     this.state = 'down';
     this.lastError = error;
@@ -494,7 +494,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.failureCount = wasStable ? 0 : this.failureCount + 1;
     const { reconnectMsMin, reconnectMsMax } = this.context.limits;
     this.dialTimer.set(nowMs + this.context.backOffMs(this.failureCount, reconnectMsMin, reconnectMsMax));
-    this.events.onLost(this, requests);
+    this.events.onConnectionLost(this, requests);
     const message = `the stream's connection to ${this.address} is lost: ${error.message}`;
     this.streams.endAll(new KvorumError('UNAVAILABLE', message, { cause: error }));
   }
@@ -505,7 +505,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.clusterTime.reset();
     this.requestsInFlight.clear();
     this.outbox.clear();
-    this.readsOutstanding = 0;
+    this.outstandingReadCount = 0;
     this.blockedUntilMs = -Infinity;
     this.isSendBlocked = false;
     this.isForwarding = false;

@@ -5,14 +5,14 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { Member, ServerHello } from '../../wire/clients/responses.js';
-import { agreedProtocol, localVersions } from '../../wire/versions.js';
+import { negotiateProtocol, localVersions } from '../../wire/versions.js';
 import { isFinalRejection } from './failures.js';
 import { Connection, type ConnectionEvents } from './connection.js';
 import type { EngineContext } from './context.js';
 import { addressesMax, streamsMax } from './limits.js';
 import type { PendingRequest } from './pending-request.js';
-import { isSlower, ReadRoute } from './read-routing.js';
-import { ForwardingRoute } from './relay-route.js';
+import { isSlower, ReadRouter } from './read-routing.js';
+import { ProxySelector } from './relay-route.js';
 import type { StreamRequest } from './streams.js';
 import { Timer } from './timer-queue.js';
 
@@ -29,7 +29,7 @@ export interface DialOptions {
  * How long the client stays connected to a leaderless node behind a load balancer before it reconnects. It is
  * longer than an election takes.
  */
-const rebalanceMs = 3_000;
+const rebalanceIntervalMs = 3_000;
 
 /** How long streams wait for a token file to be renewed, after the last connection has ended. */
 const tokenRenewalMs = 60_000;
@@ -42,15 +42,15 @@ export class Connections {
   private readonly endpointsOnly: boolean;
   private readonly dialsMembers: boolean;
   /** At most `addressesMax`, one per address. */
-  private readonly byAddress = new Map<string, Connection>();
-  private readonly readRoute = new ReadRoute<Connection>(this.byAddress);
+  private readonly connectionsByAddress = new Map<string, Connection>();
+  private readonly readRoute = new ReadRouter<Connection>(this.connectionsByAddress);
   /** The members from the latest hello. The list stays empty with `endpointsOnly`. */
   private members: readonly Member[] = [];
   /** The ready connection to the leader, or to a node that relays to it. */
   private leaderConnection: Connection | undefined;
   /** The leader that `leaderConnection` reaches. */
   leaderId: string | undefined = undefined;
-  private readonly forwardingRoute = new ForwardingRoute();
+  private readonly forwardingRoute = new ProxySelector();
   /** When a ready connection last ended. */
   private disconnectedAtMs = -Infinity;
   /** The highest term seen. */
@@ -102,17 +102,17 @@ export class Connections {
   }
 
   get all(): Iterable<Connection> {
-    return this.byAddress.values();
+    return this.connectionsByAddress.values();
   }
 
   start(): void {
-    for (const connection of this.byAddress.values()) connection.dial();
+    for (const connection of this.connectionsByAddress.values()) connection.dial();
   }
 
   stop(reason: string): void {
     this.leaderRecheckTimer.clear();
     this.rebalanceTimer.clear();
-    for (const connection of this.byAddress.values()) connection.stop(reason);
+    for (const connection of this.connectionsByAddress.values()) connection.stop(reason);
     this.leaderConnection = undefined;
   }
 
@@ -123,16 +123,18 @@ export class Connections {
   }
 
   /** The connection that leads to the node at `address`, ready or not. */
-  forAddress(address: string): Connection | undefined {
-    const direct = this.byAddress.get(address);
+  connectionForAddress(address: string): Connection | undefined {
+    const direct = this.connectionsByAddress.get(address);
     if (direct?.state === 'ready') return direct;
     const nodeId = this.members.find((member) => member.address === address)?.nodeId ?? direct?.nodeId;
     return (nodeId === undefined ? undefined : this.readyConnectionTo(nodeId)) ?? direct;
   }
 
-  /** Like `forAddress`, for a request that names its node. A format upgrade may also be relayed. */
-  forEndpoint({ request }: PendingRequest, address: string): Connection | undefined {
-    return request.kind === 'raiseFormat' && this.isLeaderViaProxy ? this.leaderConnection : this.forAddress(address);
+  /** Like `connectionForAddress`, for a request that names its node. A format upgrade may also be relayed. */
+  connectionForEndpoint({ request }: PendingRequest, address: string): Connection | undefined {
+    return request.kind === 'raiseFormat' && this.isLeaderViaProxy
+      ? this.leaderConnection
+      : this.connectionForAddress(address);
   }
 
   /**
@@ -147,7 +149,7 @@ export class Connections {
   }
 
   /** Chooses the connection for a read; `undefined` if none has capacity. */
-  forRead(request: PendingRequest, nowMs: number): Connection | undefined {
+  connectionForRead(request: PendingRequest, nowMs: number): Connection | undefined {
     const { leader } = this;
     if (request.needsLeader) return leader?.hasCapacity(nowMs) === true ? leader : undefined;
     const nearest = request.readFrom === 'nearest';
@@ -158,12 +160,12 @@ export class Connections {
       if (first !== leader && this.isFirstChoice(leader, request, nowMs)) return leader;
     }
     let best: Connection | undefined;
-    for (const connection of this.byAddress.values()) {
+    for (const connection of this.connectionsByAddress.values()) {
       if (!connection.hasCapacity(nowMs)) continue;
       if (best === undefined || isBetterForRead(connection, best, request, nearest, nowMs)) best = connection;
     }
-    if (nearest && best !== undefined && ++best.reads.recentReads > halveRecentReadsAbove) {
-      for (const { reads } of this.byAddress.values()) reads.recentReads >>>= 1;
+    if (nearest && best !== undefined && ++best.readStats.recentReadCount > recentReadsDecayThreshold) {
+      for (const { readStats } of this.connectionsByAddress.values()) readStats.recentReadCount >>>= 1;
       // A high latency may be one bad sample, such as the handshake of a busy client, so measure again.
       this.probeAll(nowMs);
     }
@@ -173,14 +175,14 @@ export class Connections {
   private isFirstChoice(connection: Connection, request: PendingRequest, nowMs: number): boolean {
     return (
       connection !== request.avoidedNode &&
-      connection.reads.canServe(request, nowMs) &&
-      connection.readsOutstanding < this.context.limits.leaderReadsMax &&
+      connection.readStats.canServe(request, nowMs) &&
+      connection.outstandingReadCount < this.context.limits.leaderReadsMax &&
       connection.hasCapacity(nowMs)
     );
   }
 
   /** The connection for a new stream, or why there is none. */
-  forStream(request: StreamRequest): Connection | KvorumError {
+  connectionForStream(request: StreamRequest): Connection | KvorumError {
     const { leader } = this;
     const { readFrom = 'nearest' } = request;
     if (readFrom !== 'nearest' && leader?.canOpenStream === true) {
@@ -189,7 +191,7 @@ export class Connections {
     }
     let best: Connection | undefined;
     let isConnected = false;
-    for (const connection of this.byAddress.values()) {
+    for (const connection of this.connectionsByAddress.values()) {
       if (connection.state !== 'ready' || (readFrom === 'leaderOnly' && connection !== leader)) continue;
       if (request.nodeId !== undefined && connection.nodeId !== request.nodeId) continue;
       isConnected = true;
@@ -216,7 +218,7 @@ export class Connections {
    */
   get accessError(): KvorumError | undefined {
     let denial: KvorumError | undefined;
-    for (const { address, state, lastError, wasReady } of this.byAddress.values()) {
+    for (const { address, state, lastError, wasReady } of this.connectionsByAddress.values()) {
       if (state === 'ready' || lastError === undefined || wasReady) return undefined;
       const { code, message, details } = lastError;
       if (isFinalRejection(lastError)) denial ??= new KvorumError(code, `${address}: ${message}`, { details });
@@ -226,7 +228,7 @@ export class Connections {
 
   /** Whether no node is connected, and one has refused the connection because of a limit. */
   get isOverloaded(): boolean {
-    const all = [...this.byAddress.values()];
+    const all = [...this.connectionsByAddress.values()];
     return all.every(({ state }) => state !== 'ready') && all.some(({ lastError }) => lastError?.code === 'OVERLOADED');
   }
 
@@ -240,7 +242,7 @@ export class Connections {
   /** The state of every address, keyed by address, for an error's `details`. */
   stateByAddress(): Record<string, string> {
     const reasons: Record<string, string> = {};
-    for (const connection of this.byAddress.values()) {
+    for (const connection of this.connectionsByAddress.values()) {
       const { address, state, lastError } = connection;
       if (state === 'parked') continue;
       reasons[address] =
@@ -271,7 +273,7 @@ export class Connections {
   verifyHello(connection: Connection, hello: ServerHello, seen: Revision): KvorumError | 'duplicate' | undefined {
     const { context } = this;
     try {
-      agreedProtocol(localVersions, hello, 'this client', 'the node');
+      negotiateProtocol(localVersions, hello, 'this client', 'the node');
     } catch (error) {
       if (KvorumError.is(error)) return error;
       throw error;
@@ -280,7 +282,7 @@ export class Connections {
     context.clusterId ??= hello.clusterId;
     if (this.isSuccessorCluster(hello, context.clusterId, seen)) {
       context.lineage.markSuperseded(context.clusterId);
-      this.switchToRestored(connection, hello);
+      this.switchToRestoredCluster(connection, hello);
     }
     if (hello.clusterId !== context.clusterId) {
       const message =
@@ -304,20 +306,20 @@ export class Connections {
   }
 
   /** Switches to a cluster that was restored from a backup of the previous one. */
-  private switchToRestored(first: Connection, { clusterId }: ServerHello): void {
+  private switchToRestoredCluster(first: Connection, { clusterId }: ServerHello): void {
     this.context.clusterId = clusterId;
     this.highestTerm = 0;
     this.members = [];
-    this.events.onRestored();
+    this.events.onClusterRestored();
     const reason = 'the node belongs to the old cluster, which was replaced by a restore from backup';
-    for (const connection of this.byAddress.values()) if (connection !== first) connection.reconnect(reason);
+    for (const connection of this.connectionsByAddress.values()) if (connection !== first) connection.reconnect(reason);
   }
 
   /** Applies a membership change. A removed member is dropped once its connection ends. */
   updateMembers({ members }: ServerHello): void {
     if (this.endpointsOnly) return;
     this.members = members;
-    for (const connection of [...this.byAddress.values()]) {
+    for (const connection of [...this.connectionsByAddress.values()]) {
       if (connection.state === 'down') this.dropRemovedMember(connection);
     }
     this.dialMembers();
@@ -328,10 +330,10 @@ export class Connections {
     this.updateLeader();
   }
 
-  onLost(connection: Connection): void {
+  onConnectionLost(connection: Connection): void {
     if (connection.wasReady) this.disconnectedAtMs = connection.failedAtMs;
     // Dial this node's other addresses, which were unused (parked) while this connection was up.
-    for (const other of this.byAddress.values()) {
+    for (const other of this.connectionsByAddress.values()) {
       if (other.state === 'parked' && other.nodeId === connection.nodeId) other.dial();
     }
     this.dropRemovedMember(connection);
@@ -344,7 +346,7 @@ export class Connections {
    * sent on such a connection would have an unknown outcome and could not be retried safely.
    */
   onSuspended(suspendedMs: number): void {
-    for (const connection of this.byAddress.values()) connection.onSuspended(suspendedMs);
+    for (const connection of this.connectionsByAddress.values()) connection.onSuspended(suspendedMs);
   }
 
   /** Handles a node that has stopped responding. */
@@ -354,14 +356,14 @@ export class Connections {
 
   /** Pings all nodes, so that silently dead connections are found before their leader notices are needed. */
   private probeAll(nowMs: number): void {
-    for (const connection of this.byAddress.values()) connection.probe(nowMs);
+    for (const connection of this.connectionsByAddress.values()) connection.probe(nowMs);
   }
 
   /** Handles a leader notice. A leader that is not connected is dialed immediately. */
   onLeaderNotice(leaderId: string | undefined): void {
     this.updateLeader();
     if (leaderId === undefined || (this.leaderConnection !== undefined && !this.isLeaderViaProxy)) return;
-    for (const connection of this.byAddress.values()) {
+    for (const connection of this.connectionsByAddress.values()) {
       if (connection.state === 'down' && this.reachesNode(connection, leaderId)) connection.dial();
     }
   }
@@ -380,12 +382,12 @@ export class Connections {
     let fallbackId: string | undefined;
     let fallbackTerm = -1;
     let recheckAtMs = Infinity;
-    for (const connection of this.byAddress.values()) {
+    for (const connection of this.connectionsByAddress.values()) {
       if (connection.state !== 'ready') continue;
       this.highestTerm = Math.max(this.highestTerm, connection.leaderTerm);
       if (connection.notLeaderUntilMs > nowMs) recheckAtMs = Math.min(recheckAtMs, connection.notLeaderUntilMs);
     }
-    for (const connection of this.byAddress.values()) {
+    for (const connection of this.connectionsByAddress.values()) {
       const { state, leaderId: named, leaderTerm } = connection;
       if (state !== 'ready' || named === undefined || this.deniesLeadership(named, leaderTerm, nowMs)) continue;
       if (leaderTerm === this.highestTerm) leaderId = named;
@@ -411,7 +413,7 @@ export class Connections {
     const connection = direct ?? relay.connection;
     this.setLeader(connection, connection === undefined ? undefined : leaderId, nowMs);
     if (this.connectionToRebalance === undefined) this.rebalanceTimer.clear();
-    else if (!this.rebalanceTimer.isSet) this.rebalanceTimer.set(nowMs + rebalanceMs);
+    else if (!this.rebalanceTimer.isSet) this.rebalanceTimer.set(nowMs + rebalanceIntervalMs);
   }
 
   /** The only ready connection, if it does not reach a leader and may pass through a load balancer. */
@@ -423,7 +425,7 @@ export class Connections {
 
   /** Reconnects, so that a load balancer can choose another node. Used only while requests are waiting. */
   private rebalance(): void {
-    const reason = `the node has had no contact with a leader for ${rebalanceMs} ms; reconnecting, so that a load balancer can choose another node`;
+    const reason = `the node has had no contact with a leader for ${rebalanceIntervalMs} ms; reconnecting, so that a load balancer can choose another node`;
     if (this.events.pendingCount > 0) this.connectionToRebalance?.reconnect(reason);
     else this.updateLeader();
   }
@@ -446,7 +448,7 @@ export class Connections {
   }
 
   private readyConnectionTo(nodeId: string): Connection | undefined {
-    for (const connection of this.byAddress.values()) {
+    for (const connection of this.connectionsByAddress.values()) {
       if (connection.state === 'ready' && connection.nodeId === nodeId) return connection;
     }
     return undefined;
@@ -463,29 +465,29 @@ export class Connections {
     if (this.endpoints.includes(address)) return;
     if (this.members.some((member) => member.address === address)) return;
     connection.stop('no longer a member');
-    this.byAddress.delete(address);
+    this.connectionsByAddress.delete(address);
   }
 
   private dialMembers(): void {
     if (!this.dialsMembers) return;
     for (const { nodeId, address } of this.members) {
-      if (this.byAddress.has(address) || this.byAddress.size >= addressesMax) continue;
+      if (this.connectionsByAddress.has(address) || this.connectionsByAddress.size >= addressesMax) continue;
       if (this.readyConnectionTo(nodeId) === undefined) this.add(address).dial();
     }
   }
 
   private add(address: string): Connection {
     const connection = new Connection(this.context, address, this.events);
-    this.byAddress.set(address, connection);
+    this.connectionsByAddress.set(address, connection);
     return connection;
   }
 }
 
 /**
- * When a node's count of recent reads (`recentReads`) exceeds this, the counts of all nodes are halved. Otherwise a
+ * When a node's count of recent reads (`recentReadCount`) exceeds this, the counts of all nodes are halved. Otherwise a
  * node that was down would get a long run of reads until its count caught up.
  */
-const halveRecentReadsAbove = 16_384;
+const recentReadsDecayThreshold = 16_384;
 
 /**
  * Balancing by outstanding reads alone would give a slightly faster node at least twice as many reads as
@@ -494,7 +496,7 @@ const halveRecentReadsAbove = 16_384;
  */
 const readImbalanceFactor = 2;
 
-function hasSimilarLoad({ readsOutstanding: a }: Connection, { readsOutstanding: b }: Connection): boolean {
+function hasSimilarLoad({ outstandingReadCount: a }: Connection, { outstandingReadCount: b }: Connection): boolean {
   return Math.max(a, b) < Math.min(a, b) * readImbalanceFactor;
 }
 
@@ -512,13 +514,13 @@ function isBetterForRead(
 ): boolean {
   if ((a === request.avoidedNode) !== (b === request.avoidedNode)) return b === request.avoidedNode;
   if (a.isSuspect !== b.isSuspect) return b.isSuspect;
-  const aCanServe = a.reads.canServe(request, nowMs);
-  if (aCanServe !== b.reads.canServe(request, nowMs)) return aCanServe;
+  const aCanServe = a.readStats.canServe(request, nowMs);
+  if (aCanServe !== b.readStats.canServe(request, nowMs)) return aCanServe;
   if (nearest && isSlower(b.latencyMs, a.latencyMs)) return true;
   if (nearest && isSlower(a.latencyMs, b.latencyMs)) return false;
-  if (nearest && a.reads.recentReads !== b.reads.recentReads && hasSimilarLoad(a, b))
-    return a.reads.recentReads < b.reads.recentReads;
-  if (a.readsOutstanding !== b.readsOutstanding) return a.readsOutstanding < b.readsOutstanding;
+  if (nearest && a.readStats.recentReadCount !== b.readStats.recentReadCount && hasSimilarLoad(a, b))
+    return a.readStats.recentReadCount < b.readStats.recentReadCount;
+  if (a.outstandingReadCount !== b.outstandingReadCount) return a.outstandingReadCount < b.outstandingReadCount;
   return nearest && a.latencyMs < b.latencyMs;
 }
 

@@ -21,7 +21,7 @@ export class EngineContext {
   readonly limits: ClientLimits;
   readonly timerQueue: TimerQueue;
   /** Links that were opened and have not been closed, by either side. */
-  readonly links = new Map<LinkId, LinkOwner>();
+  readonly ownersByLink = new Map<LinkId, LinkOwner>();
   /** Set by the first node that responds; changes only when the cluster is restored from a backup. */
   clusterId: string | undefined = undefined;
   readonly lineage = new RestoreLineage();
@@ -38,12 +38,12 @@ export class EngineContext {
 
   open(address: string, owner: LinkOwner): LinkId {
     const link = this.env.network.open(address);
-    this.links.set(link, owner);
+    this.ownersByLink.set(link, owner);
     return link;
   }
 
   close(link: LinkId, reason: string): void {
-    if (this.links.delete(link)) this.env.network.close(link, reason);
+    if (this.ownersByLink.delete(link)) this.env.network.close(link, reason);
   }
 
   nextRequestId(): number {

@@ -8,7 +8,7 @@
 // `none`; a write never gets a new stamp while a copy with the old one can take effect. Source: Raft
 // dissertation §6.2 (finding the leader) and §6.3 (linearizable semantics by sessions).
 
-import { assertNever, defined } from '../../base/assert.js';
+import { assertNever, assertDefined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { ErrorResponse, LeaderNotice, ServerHello } from '../../wire/clients/responses.js';
@@ -27,7 +27,7 @@ import type { EngineCallback, EngineRequest, EngineResult } from './requests.js'
 import { SeenRevision } from './read-routing.js';
 import { Sessions, type WriteOutcome } from './sessions.js';
 import {
-  rejectedStream,
+  createRejectedStream,
   validateStreamRequest,
   type StreamHandle,
   type StreamReader,
@@ -45,7 +45,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   /** Receives the network's events. */
   readonly handler: ClientNetworkHandler;
   /** Receives connection events in a later tick; never called after `close`. */
-  report: ((event: ClientEvent) => void) | undefined = undefined;
+  onEvent: ((event: ClientEvent) => void) | undefined = undefined;
   private readonly context: EngineContext;
   private readonly connections: Connections;
   private readonly sessions: Sessions;
@@ -70,7 +70,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   /** Throws INVALID_ARGUMENT for a limit out of its bounds. Nothing is dialed before `start`. */
   constructor(env: ClientEnv, options: EngineOptions) {
     this.context = new EngineContext(env, resolveLimits(options.limits));
-    const { limits, links } = this.context;
+    const { limits, ownersByLink } = this.context;
     this.deadlines = new TimerQueue(env.clock, env.timers);
     this.sessions = new Sessions(env.entropy, limits.sessionIdleMs);
     this.abandonedFirstWrite = new AbandonedFirstWrite(this.context, (session, isOpen) => {
@@ -82,11 +82,11 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       this.complete(request, 'dropped', error),
     );
     this.handler = {
-      onOpen: (link) => links.get(link)?.linkOpened(),
-      onMessage: (link, message) => links.get(link)?.linkMessage(message),
+      onOpen: (link) => ownersByLink.get(link)?.linkOpened(),
+      onMessage: (link, message) => ownersByLink.get(link)?.linkMessage(message),
       onClosed: (link, reason, isDenied = false) => {
-        const owner = links.get(link);
-        links.delete(link);
+        const owner = ownersByLink.get(link);
+        ownersByLink.delete(link);
         owner?.linkClosed(reason, isDenied);
       },
     };
@@ -164,7 +164,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /** Calls back after a random time in `msMin` .. `msMax`, or earlier if the engine is closed. */
-  pause(msMin: number, msMax: number, done: () => void): void {
+  sleepRandom(msMin: number, msMax: number, done: () => void): void {
     const end = (): void => {
       alarm.clear();
       this.sleepCancellers.delete(end);
@@ -252,9 +252,10 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
    * opened, or loses its connection, ends with an error; resuming on another node is up to the reader.
    */
   openStream(request: StreamRequest, reader: StreamReader): StreamHandle {
-    const connection = this.closedError() ?? validateStreamRequest(request) ?? this.connections.forStream(request);
+    const connection =
+      this.closedError() ?? validateStreamRequest(request) ?? this.connections.connectionForStream(request);
     if (connection instanceof KvorumError) {
-      return rejectedStream(connection, reader, (callback) => this.context.env.timers.defer(callback));
+      return createRejectedStream(connection, reader, (callback) => this.context.env.timers.defer(callback));
     }
     return connection.openStream(request, reader);
   }
@@ -332,7 +333,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     }
     const endpoint = request.traits.endpoint(request.request);
     if (endpoint !== undefined) {
-      const connection = this.connections.forEndpoint(request, endpoint);
+      const connection = this.connections.connectionForEndpoint(request, endpoint);
       if (connection === undefined) {
         const message = `${endpoint} is neither an endpoint of this client nor a member of the cluster`;
         return new KvorumError('INVALID_ARGUMENT', message);
@@ -375,7 +376,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     return this.connections.verifyHello(connection, hello, this.seenRevision.revision);
   }
 
-  onRestored(): void {
+  onClusterRestored(): void {
     const message =
       'the cluster was restored from a backup while this request was pending; writes made after the backup are lost, so read the data again';
     for (const request of [...this.deadlines.items()]) {
@@ -417,7 +418,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.sender.schedule();
   }
 
-  onUnsent(requests: readonly SentRequest[]): void {
+  onRequestsUnsent(requests: readonly SentRequest[]): void {
     for (const request of requests) {
       request.requeueUnsent();
       this.queues.add(request);
@@ -429,7 +430,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
    * Requeues the requests of a lost connection. A write that was in flight may still take effect, so its
    * outcome stays `unknown` while it is retried.
    */
-  onLost(connection: Connection, requests: readonly SentRequest[]): void {
+  onConnectionLost(connection: Connection, requests: readonly SentRequest[]): void {
     const message = connection.lastError?.message ?? 'connection lost';
     const node = this.connectedNodes.get(connection);
     if (node !== undefined) {
@@ -441,7 +442,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       this.queues.add(request);
     }
     this.abandonedFirstWrite.onConnectionLost(connection);
-    this.connections.onLost(connection);
+    this.connections.onConnectionLost(connection);
     if (isFinalRejection(connection.lastError)) this.failIfAccessDenied();
     this.sender.schedule();
   }
@@ -467,7 +468,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       this.handleRejection(connection, request, response);
       return;
     }
-    connection.reads.onResponse(request, false);
+    connection.readStats.onResponse(request, false);
     this.seenRevision.onResponse(response);
     this.sessions.onResponse(request, response);
     this.complete(request, 'executed', response);
@@ -488,7 +489,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     const event = leader === undefined || id === undefined ? undefined : { id, address: leader.address };
     this.emit({ name: 'leader', event });
     if (leader === undefined) return;
-    this.abandonedFirstWrite.leaderChanged(leader);
+    this.abandonedFirstWrite.onLeaderChanged(leader);
     const former = this.lastLeader;
     this.lastLeader = leader;
     for (const connection of this.connections.all) {
@@ -512,11 +513,11 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   private emit(event: ClientEvent): void {
-    if (this.report === undefined) return;
+    if (this.onEvent === undefined) return;
     this.pendingEvents.push(event);
     if (this.pendingEvents.length > 1) return;
     this.context.env.timers.defer(() => {
-      for (const each of this.pendingEvents.splice(0)) if (this.phase === 'running') this.report?.(each);
+      for (const each of this.pendingEvents.splice(0)) if (this.phase === 'running') this.onEvent?.(each);
     });
   }
 
@@ -527,13 +528,13 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     request.recordRejection(connection, response);
     const cannotRelay = code === 'UNAVAILABLE' && this.connections.isLeaderViaProxy;
     if ((code === 'NOT_LEADER' || cannotRelay) && request.needsLeader) this.connections.handleNotLeader(connection);
-    if (code === 'UNAVAILABLE') connection.reads.onResponse(request, true);
+    if (code === 'UNAVAILABLE') connection.readStats.onResponse(request, true);
     const isSessionLost = request.isWrite && isSessionRejection(response);
     if (isSessionLost) {
       // The session's first write was rejected, so the session was created with a cluster time that is too
       // old.
       if (request.session?.state === 'opening') connection.clusterTime.invalidate();
-      this.sessions.onExpired(request);
+      this.sessions.onSessionExpired(request);
     }
     // A member that the relaying node cannot reach is reported as unreachable at once.
     const isRelayedStatus = request.request.kind === 'status' && request.request.nodeId !== undefined;
@@ -572,7 +573,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   private scheduleRetry(request: PendingRequest): void {
     const { limits, env, timerQueue } = this.context;
     const backOffMs = this.context.backOffMs(request.rejections, limits.retryMsMin, limits.retryMsMax);
-    request.delay(timerQueue, env.clock.nowMs() + backOffMs);
+    request.delayUntil(timerQueue, env.clock.nowMs() + backOffMs);
     this.queues.delayedRequests.add(request);
   }
 
@@ -613,7 +614,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   private complete(request: PendingRequest, end: WriteOutcome, result: EngineResult | KvorumError): void {
     if (request.state === 'done') return;
     this.queues.remove(request);
-    if (request.isWrite) this.sessions.end(request, end);
+    if (request.isWrite) this.sessions.finishWrite(request, end);
     request.finish();
     this.deadlines.remove(request);
     this.pendingBytes -= request.bytes;
@@ -629,5 +630,5 @@ function tooLargeError(request: EngineRequest): KvorumError | undefined {
 
 /** The node at the other end of a connection that is ready. */
 function toConnectedNode({ nodeId, address }: Connection): ConnectedNode {
-  return { id: defined(nodeId, 'the node ID of a ready connection'), address };
+  return { id: assertDefined(nodeId, 'the node ID of a ready connection'), address };
 }

@@ -8,15 +8,15 @@ import { Timer } from './timer-queue.js';
 
 export interface LivenessOwner {
   /** A response is outstanding. */
-  readonly awaitsResponse: boolean;
+  readonly isAwaitingResponse: boolean;
   /** The client depends on unsolicited messages from the node. */
-  readonly expectsPushes: boolean;
+  readonly expectsServerFrames: boolean;
   ping(nowMs: number): void;
   /** The node did not respond to the ping. */
   onPingTimeout(silentMs: number): void;
 }
 
-export class Liveness {
+export class LivenessMonitor {
   /** The node has stayed silent despite a ping while a response was outstanding. */
   isSuspect = false;
   private readonly context: EngineContext;
@@ -35,7 +35,7 @@ export class Liveness {
 
   startMonitoring(nowMs: number): void {
     const { pingAfterMs, idlePingMs } = this.context.limits;
-    this.checkTimer.set(nowMs + (this.owner.expectsPushes ? pingAfterMs : idlePingMs));
+    this.checkTimer.set(nowMs + (this.owner.expectsServerFrames ? pingAfterMs : idlePingMs));
   }
 
   reset(): void {
@@ -84,14 +84,14 @@ export class Liveness {
       return;
     }
     this.pingedAtMs = undefined;
-    const { awaitsResponse, expectsPushes } = this.owner;
-    const silentSinceMs = awaitsResponse ? Math.max(this.receivedAtMs, this.waitingSinceMs) : this.receivedAtMs;
-    const pingAtMs = silentSinceMs + (awaitsResponse || expectsPushes ? pingAfterMs : idlePingMs);
+    const { isAwaitingResponse, expectsServerFrames } = this.owner;
+    const silentSinceMs = isAwaitingResponse ? Math.max(this.receivedAtMs, this.waitingSinceMs) : this.receivedAtMs;
+    const pingAtMs = silentSinceMs + (isAwaitingResponse || expectsServerFrames ? pingAfterMs : idlePingMs);
     if (nowMs < pingAtMs) {
       this.checkTimer.set(pingAtMs);
       return;
     }
-    this.isSuspect = awaitsResponse;
+    this.isSuspect = isAwaitingResponse;
     this.ping(nowMs);
   }
 

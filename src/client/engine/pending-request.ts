@@ -5,7 +5,7 @@
 // `sent` (buffered or transmitted by a connection) or `done` (completed exactly once). Callers see a union of
 // the four. The implementation is one tagged record, and each transition asserts its source state.
 //
-// `attemptsInDoubt` decides between the outcomes `none` and `unknown`. It must never be below the number of copies
+// `uncertainAttemptCount` decides between the outcomes `none` and `unknown`. It must never be below the number of copies
 // that may still take effect, so only this file updates it.
 
 import { assert } from '../../base/assert.js';
@@ -15,7 +15,7 @@ import {
   requestTraits,
   type EngineCallback,
   type EngineRequest,
-  type Lane,
+  type RequestLane,
   type ReadFrom,
   type RequestFrame,
   type RequestTraits,
@@ -48,7 +48,7 @@ export interface RequestOwner {
 /** The fields and transitions common to all states. */
 export interface RequestBase extends TimerItem {
   readonly request: EngineRequest;
-  readonly lane: Lane;
+  readonly lane: RequestLane;
   /** The request's position in its queue, set by that queue. */
   queuePosition: number;
   readonly isWrite: boolean;
@@ -85,14 +85,14 @@ export interface RequestBase extends TimerItem {
   /** The outcome if the request fails with this code. */
   outcomeForError(code: string): Outcome;
   /** The frame for an attempt that starts now. */
-  frame(requestId: number, nowMs: number): RequestFrame;
+  buildFrame(requestId: number, nowMs: number): RequestFrame;
 
   /** Assigns a stamp to a queued write that has none. */
   setSessionStamp(session: Session, sequence: number): void;
   /** Removes the stamp of a queued write of which no copy can take effect. */
   clearSessionStamp(): void;
   /** queued -> sent: the connection takes it into its next message. */
-  send(connection: RequestConnection, requestId: number): void;
+  markSent(connection: RequestConnection, requestId: number): void;
   /** Records that the request was transmitted, and may take effect from now on. */
   markTransmitted(nowMs: number): void;
   /** sent -> queued: its message could not be transmitted. */
@@ -106,7 +106,7 @@ export interface RequestBase extends TimerItem {
   /** sent -> queued, after a rejection. */
   retry(): void;
   /** sent -> delayed, after a rejection. Calls `onRetry` at `untilMs`. */
-  delay(alarms: TimerQueue, untilMs: number): void;
+  delayUntil(alarms: TimerQueue, untilMs: number): void;
   /** delayed -> queued. */
   requeueAfterDelay(): void;
   /** Any but done -> done. */
@@ -190,7 +190,7 @@ class RequestRecord implements RequestBase {
   avoidedNode: RequestConnection | undefined = undefined;
   /** The current attempt was rejected. */
   private isRejected = false;
-  private attemptsInDoubt = 0;
+  private uncertainAttemptCount = 0;
   private retryTimer: Timer | undefined = undefined;
   private readonly owner: RequestOwner;
 
@@ -203,14 +203,14 @@ class RequestRecord implements RequestBase {
     this.readFrom = rule.readFrom(request);
     this.needsLatestState = rule.needsLatestState(request);
     this.needsSeenRevision = rule.needsSeenRevision(request);
-    this.bytes = rule.bytes(request);
+    this.bytes = rule.sizeBytes(request);
     this.done = done;
     this.submittedAtMs = nowMs;
     this.timeoutMs = timeoutMs;
     this.atMs = nowMs + timeoutMs;
   }
 
-  get lane(): Lane {
+  get lane(): RequestLane {
     return this.traits.lane;
   }
 
@@ -219,11 +219,11 @@ class RequestRecord implements RequestBase {
   }
 
   get mayHaveEffect(): boolean {
-    return this.attemptsInDoubt > 0;
+    return this.uncertainAttemptCount > 0;
   }
 
   get outcome(): Outcome {
-    return this.attemptsInDoubt > 0 ? 'unknown' : 'none';
+    return this.uncertainAttemptCount > 0 ? 'unknown' : 'none';
   }
 
   /** STALE should be impossible for a write whose caller still waits, so its outcome is `unknown`. */
@@ -231,10 +231,10 @@ class RequestRecord implements RequestBase {
     return this.isWrite && code === 'STALE' ? 'unknown' : this.outcome;
   }
 
-  frame(requestId: number, nowMs: number): RequestFrame {
+  buildFrame(requestId: number, nowMs: number): RequestFrame {
     // The node gets the caller's remaining time.
     const timeoutMs = Math.max(1, Math.ceil(this.atMs - nowMs));
-    return this.traits.frame(this.request, requestId, timeoutMs, this.session?.buildWriteHeader(this.sequence));
+    return this.traits.buildFrame(this.request, requestId, timeoutMs, this.session?.buildWriteHeader(this.sequence));
   }
 
   setSessionStamp(session: Session, sequence: number): void {
@@ -250,14 +250,14 @@ class RequestRecord implements RequestBase {
   clearSessionStamp(): void {
     this.assertState('queued', 'unstamped');
     assert(
-      this.attemptsInDoubt === 0,
+      this.uncertainAttemptCount === 0,
       'the session stamp of a write was cleared while an earlier attempt may still be applied',
     );
     this.session = undefined;
     this.sequence = 0;
   }
 
-  send(connection: RequestConnection, requestId: number): void {
+  markSent(connection: RequestConnection, requestId: number): void {
     this.assertState('queued', 'sent');
     assert(!this.isWrite || this.session !== undefined, 'a write was sent without a session stamp');
     this.state = 'sent';
@@ -272,31 +272,31 @@ class RequestRecord implements RequestBase {
     assert(!this.isTransmitted, 'one attempt of a request was sent twice');
     this.isTransmitted = true;
     this.sentAtMs = nowMs;
-    if (this.traits.isMutation) this.attemptsInDoubt++;
+    if (this.traits.isMutation) this.uncertainAttemptCount++;
   }
 
   requeueUnsent(): void {
     this.assertState('sent', 'returned');
     assert(!this.isTransmitted, 'a request that was already sent was marked as unsent');
-    this.toQueued();
+    this.markQueued();
   }
 
   requeueAfterDisconnect(cause: FailureCause): void {
     this.assertInFlight('lost');
     this.cause = cause;
-    this.toQueued();
+    this.markQueued();
   }
 
   requeueForOtherNode(): void {
     this.assertInFlight('taken back');
-    this.toQueued();
+    this.markQueued();
   }
 
   recordRejection(connection: RequestConnection, response: ErrorResponse): void {
     this.assertInFlight('refused');
     this.isRejected = true;
-    if (this.isWrite && provesNoEffect(response)) this.attemptsInDoubt = 0;
-    else if (this.traits.isMutation && cannotTakeEffect(response)) this.attemptsInDoubt--;
+    if (this.isWrite && provesNoEffect(response)) this.uncertainAttemptCount = 0;
+    else if (this.traits.isMutation && cannotTakeEffect(response)) this.uncertainAttemptCount--;
     this.cause = { code: response.code, message: `${connection.address}: ${response.message}` };
     this.avoidedNode = connection;
     this.rejections++;
@@ -304,10 +304,10 @@ class RequestRecord implements RequestBase {
 
   retry(): void {
     assert(this.state === 'sent' && this.isRejected, 'a request was retried although it was not rejected');
-    this.toQueued();
+    this.markQueued();
   }
 
-  delay(alarms: TimerQueue, untilMs: number): void {
+  delayUntil(alarms: TimerQueue, untilMs: number): void {
     assert(this.state === 'sent' && this.isRejected, 'a request was delayed although it was not rejected');
     this.state = 'delayed';
     this.connection = undefined;
@@ -318,7 +318,7 @@ class RequestRecord implements RequestBase {
   requeueAfterDelay(): void {
     this.assertState('delayed', 'woken');
     this.retryTimer?.clear();
-    this.toQueued();
+    this.markQueued();
   }
 
   finish(): void {
@@ -338,7 +338,7 @@ class RequestRecord implements RequestBase {
     this.owner.onDeadline(this as PendingRequest);
   }
 
-  private toQueued(): void {
+  private markQueued(): void {
     this.state = 'queued';
     this.connection = undefined;
   }

@@ -10,18 +10,18 @@ import type { EngineRequest, EngineResult } from './requests.js';
 
 export class ReadStats {
   /** How many `nearest` reads this node received recently. */
-  recentReads = 0;
+  recentReadCount = 0;
   /** Milliseconds that a linearizable get takes here, smoothed; 0 before the first. */
   readLatencyMs = 0;
   /**
    * The number of samples in `readLatencyMs` since the node connected or its last trial (a few test reads, see
-   * `ReadRoute`) began.
+   * `ReadRouter`) began.
    */
   sampleCount = 0;
   lastTrialAtMs = -Infinity;
   sampledAtMs = -Infinity;
   private readonly context: EngineContext;
-  private isBehindUntilMs = -Infinity;
+  private laggingUntilMs = -Infinity;
 
   constructor(context: EngineContext) {
     this.context = context;
@@ -29,7 +29,7 @@ export class ReadStats {
 
   /** Resets the statistics after a reconnect. */
   reset(): void {
-    this.isBehindUntilMs = -Infinity;
+    this.laggingUntilMs = -Infinity;
     this.readLatencyMs = 0;
     this.sampleCount = 0;
   }
@@ -54,13 +54,13 @@ export class ReadStats {
   /** Records that the node served the request, or rejected it as temporarily unavailable. */
   onResponse(request: PendingRequest, isRejected: boolean): void {
     const { env, limits } = this.context;
-    if (isRejected && request.needsSeenRevision) this.isBehindUntilMs = env.clock.nowMs() + limits.readDenialMs;
+    if (isRejected && request.needsSeenRevision) this.laggingUntilMs = env.clock.nowMs() + limits.readDenialMs;
     // Only a linearizable read proves that the node has caught up; reaching one `minRevision` does not.
-    else if (request.needsLatestState) this.isBehindUntilMs = -Infinity;
+    else if (request.needsLatestState) this.laggingUntilMs = -Infinity;
   }
 
   canServe(request: PendingRequest, nowMs: number): boolean {
-    return !request.needsSeenRevision || this.isBehindUntilMs <= nowMs;
+    return !request.needsSeenRevision || this.laggingUntilMs <= nowMs;
   }
 }
 
@@ -76,11 +76,11 @@ function isLatencySample({ request, needsLatestState }: PendingRequest): boolean
  * Latencies that differ by less than this time or this factor count as equal: they are sampled rarely, and
  * are unreliable just after the client starts.
  */
-const equalLatencyMs = 10;
-const equalLatencyFactor = 2;
+const latencyToleranceMs = 10;
+const latencyToleranceFactor = 2;
 
 export function isSlower(latencyMs: number, thanMs: number): boolean {
-  return latencyMs > thanMs * equalLatencyFactor && latencyMs > thanMs + equalLatencyMs;
+  return latencyMs > thanMs * latencyToleranceFactor && latencyMs > thanMs + latencyToleranceMs;
 }
 
 /**
@@ -107,12 +107,12 @@ const dropFollowerRatio = 0.9;
  */
 const latencySampleAgeMsMax = 60_000;
 
-/** The part of a connection that `ReadRoute` uses. */
+/** The part of a connection that `ReadRouter` uses. */
 export interface ReadCandidate {
   readonly state: string;
   readonly isSuspect: boolean;
   readonly latencyMs: number;
-  readonly reads: ReadStats;
+  readonly readStats: ReadStats;
   probe(nowMs: number): void;
   hasReceivedSince(sinceMs: number): boolean;
 }
@@ -123,15 +123,15 @@ export interface ReadCandidate {
  * Pings cannot show that, so there are occasional trials: a node with a promising ping time is pinged again
  * and, once it responds, gets a real read.
  */
-export class ReadRoute<Node extends ReadCandidate> {
+export class ReadRouter<Node extends ReadCandidate> {
   private readonly nodes: ReadonlyMap<string, Node>;
   /** The follower that is preferred over the leader, if any. */
-  private follower: Node | undefined = undefined;
+  private preferredFollower: Node | undefined = undefined;
   private trialNode: Node | undefined = undefined;
   /** Reads that the node on trial was given. */
   private trialReadCount = 0;
   private getsSinceTrial = 0;
-  private trialAtMs = -Infinity;
+  private lastTrialAtMs = -Infinity;
 
   constructor(nodes: ReadonlyMap<string, Node>) {
     this.nodes = nodes;
@@ -139,21 +139,23 @@ export class ReadRoute<Node extends ReadCandidate> {
 
   /** Discards the comparisons after a leader change. */
   reset(): void {
-    this.follower = undefined;
+    this.preferredFollower = undefined;
     this.trialNode = undefined;
   }
 
   preferredNode(request: PendingRequest, leader: Node, nowMs: number): Node {
-    const { follower } = this;
-    if (follower !== undefined) {
+    const { preferredFollower } = this;
+    if (preferredFollower !== undefined) {
       const isQuicker =
-        follower.reads.sampleCount > 0 && follower.reads.readLatencyMs < dropFollowerRatio * leader.reads.readLatencyMs;
-      const isSampleRecent = nowMs - follower.reads.sampledAtMs < latencySampleAgeMsMax;
-      if (!isQuicker || !isSampleRecent || !isEligible(follower, request, nowMs)) this.follower = undefined;
+        preferredFollower.readStats.sampleCount > 0 &&
+        preferredFollower.readStats.readLatencyMs < dropFollowerRatio * leader.readStats.readLatencyMs;
+      const isSampleRecent = nowMs - preferredFollower.readStats.sampledAtMs < latencySampleAgeMsMax;
+      if (!isQuicker || !isSampleRecent || !isEligible(preferredFollower, request, nowMs))
+        this.preferredFollower = undefined;
     }
-    const usual = this.follower ?? leader;
+    const usual = this.preferredFollower ?? leader;
     if (!isLatencySample(request)) return usual;
-    if (++this.getsSinceTrial >= getsBetweenTrialsMin && nowMs >= this.trialAtMs + trialIntervalMsMin) {
+    if (++this.getsSinceTrial >= getsBetweenTrialsMin && nowMs >= this.lastTrialAtMs + trialIntervalMsMin) {
       this.beginTrial(request, usual, leader, nowMs);
     }
     return this.continueTrial(request, usual, leader, nowMs) ?? usual;
@@ -162,19 +164,19 @@ export class ReadRoute<Node extends ReadCandidate> {
   /** Starts a trial of the node that has waited longest for one, ending any undecided trial. */
   private beginTrial(request: PendingRequest, usual: Node, leader: Node, nowMs: number): void {
     this.getsSinceTrial = 0;
-    this.trialAtMs = nowMs;
+    this.lastTrialAtMs = nowMs;
     this.trialReadCount = 0;
-    const usualMs = usual.reads.readLatencyMs;
+    const usualMs = usual.readStats.readLatencyMs;
     let next: Node | undefined;
     for (const node of this.nodes.values()) {
       if (node === usual || !isEligible(node, request, nowMs)) continue;
       const hasChance =
         node === leader ? dropFollowerRatio * node.latencyMs < usualMs : isSlower(usualMs, node.latencyMs);
-      if (hasChance && (next === undefined || node.reads.lastTrialAtMs < next.reads.lastTrialAtMs)) next = node;
+      if (hasChance && (next === undefined || node.readStats.lastTrialAtMs < next.readStats.lastTrialAtMs)) next = node;
     }
     this.trialNode = next;
     if (next === undefined) return;
-    next.reads.beginTrial(nowMs);
+    next.readStats.beginTrial(nowMs);
     next.probe(nowMs);
     // A busy connection is never pinged, so its latency may still be that of the handshake.
     leader.probe(nowMs);
@@ -183,18 +185,18 @@ export class ReadRoute<Node extends ReadCandidate> {
   /** Returns the node on trial if this read should go to it. */
   private continueTrial(request: PendingRequest, usual: Node, leader: Node, nowMs: number): Node | undefined {
     const node = this.trialNode;
-    if (node === undefined || !node.hasReceivedSince(this.trialAtMs) || !isEligible(node, request, nowMs))
+    if (node === undefined || !node.hasReceivedSince(this.lastTrialAtMs) || !isEligible(node, request, nowMs))
       return undefined;
     if (node === leader) {
       // One read on the leader is enough, because `preferredNode` compares its latency with the follower's.
       this.trialNode = undefined;
       return leader;
     }
-    const { readLatencyMs, sampleCount } = node.reads;
+    const { readLatencyMs, sampleCount } = node.readStats;
     // Wait for the previous trial read, and try a follower only if the leader is clearly further away. A
     // leader that is near but slow is busy, and the follower would have to wait for it too.
     if (sampleCount < this.trialReadCount || !isSlower(leader.latencyMs, node.latencyMs)) return undefined;
-    const usualMs = usual.reads.readLatencyMs;
+    const usualMs = usual.readStats.readLatencyMs;
     if (
       sampleCount > 0 &&
       (readLatencyMs >= preferFollowerRatio * usualMs || readLatencyMs > usualMs - latencyGainMsMin)
@@ -203,7 +205,7 @@ export class ReadRoute<Node extends ReadCandidate> {
       return undefined;
     }
     if (this.trialReadCount++ === trialReadsMax) {
-      this.follower = node;
+      this.preferredFollower = node;
       this.trialNode = undefined;
     }
     return node;
@@ -211,7 +213,7 @@ export class ReadRoute<Node extends ReadCandidate> {
 }
 
 function isEligible(node: ReadCandidate, request: PendingRequest, nowMs: number): boolean {
-  return node.state === 'ready' && !node.isSuspect && node.reads.canServe(request, nowMs);
+  return node.state === 'ready' && !node.isSuspect && node.readStats.canServe(request, nowMs);
 }
 
 /**

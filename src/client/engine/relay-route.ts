@@ -20,7 +20,7 @@ export interface ProxyChoice {
 
 const noProxy: ProxyChoice = { connection: undefined, recheckAtMs: Infinity };
 
-export class ForwardingRoute {
+export class ProxySelector {
   private leaderId: string | undefined;
   private leaderChangedAtMs = 0;
   private proxyConnection: Connection | undefined;

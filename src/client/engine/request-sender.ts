@@ -23,26 +23,26 @@ export class RequestSender {
   private readonly connections: Connections;
   private readonly sessions: Sessions;
   private readonly queues: RequestQueues;
-  private readonly fail: (request: PendingRequest, error: KvorumError) => void;
+  private readonly failRequest: (request: PendingRequest, error: KvorumError) => void;
   private readonly congestionTimer: Timer;
   private readonly suspendDetector: SuspendDetector;
-  private readonly deferredPump = (): void => this.pump();
+  private readonly deferredSend = (): void => this.sendQueued();
   private isScheduled = false;
   private isStopped = false;
 
-  /** `fail` completes a request that cannot be sent. */
+  /** `failRequest` completes a request that cannot be sent. */
   constructor(
     context: EngineContext,
     connections: Connections,
     sessions: Sessions,
     queues: RequestQueues,
-    fail: (request: PendingRequest, error: KvorumError) => void,
+    failRequest: (request: PendingRequest, error: KvorumError) => void,
   ) {
     this.context = context;
     this.connections = connections;
     this.sessions = sessions;
     this.queues = queues;
-    this.fail = fail;
+    this.failRequest = failRequest;
     this.congestionTimer = new Timer(context.timerQueue, () => this.schedule());
     this.suspendDetector = new SuspendDetector(context.env.clock, (suspendedMs) => {
       sessions.onSuspended(suspendedMs);
@@ -54,23 +54,23 @@ export class RequestSender {
   schedule(): void {
     if (this.isScheduled) return;
     this.isScheduled = true;
-    this.context.env.timers.defer(this.deferredPump);
+    this.context.env.timers.defer(this.deferredSend);
   }
 
   stop(): void {
     this.isStopped = true;
   }
 
-  private pump(): void {
+  private sendQueued(): void {
     this.isScheduled = false;
     if (this.isStopped) return;
     const nowMs = this.context.env.clock.nowMs();
     this.suspendDetector.check(nowMs);
     const { leader } = this.connections;
-    if (leader !== undefined) this.pumpWrites(leader, nowMs);
-    this.pumpReads(this.queues.leaderReads, nowMs);
-    this.pumpReads(this.queues.reads, nowMs);
-    this.pumpStatus(nowMs);
+    if (leader !== undefined) this.sendWrites(leader, nowMs);
+    this.sendReads(this.queues.leaderReads, nowMs);
+    this.sendReads(this.queues.reads, nowMs);
+    this.sendStatusRequests(nowMs);
     let congested = false;
     let unsent = !this.queues.isEmpty;
     for (const connection of this.connections.all) {
@@ -81,7 +81,7 @@ export class RequestSender {
     if (congested && unsent) this.congestionTimer.set(nowMs + congestionPollMs);
   }
 
-  private pumpWrites(leader: Connection, nowMs: number): void {
+  private sendWrites(leader: Connection, nowMs: number): void {
     const { queues } = this;
     const { writeRetries } = queues;
     for (let request = writeRetries.first; request !== undefined; request = writeRetries.first) {
@@ -90,7 +90,7 @@ export class RequestSender {
       if (this.failIfUnsupported(request, leader)) continue;
       // If no earlier attempt of the write can take effect and its session may have expired, give it a new
       // stamp. That is safe, and avoids a rejection.
-      if (!request.mayHaveEffect && this.sessions.unstampIfStale(request, nowMs)) queues.add(request);
+      if (!request.mayHaveEffect && this.sessions.clearStampIfStale(request, nowMs)) queues.add(request);
       else this.sendWrite(request, leader, nowMs);
     }
     for (let request = queues.nextWrite; request !== undefined; request = queues.nextWrite) {
@@ -109,9 +109,9 @@ export class RequestSender {
     leader.enqueueRequest(request, nowMs);
   }
 
-  private pumpReads(waiting: RequestQueue, nowMs: number): void {
+  private sendReads(waiting: RequestQueue, nowMs: number): void {
     for (let request = waiting.first; request !== undefined; request = waiting.first) {
-      const connection = this.connections.forRead(request, nowMs);
+      const connection = this.connections.connectionForRead(request, nowMs);
       if (connection === undefined) return;
       waiting.remove(request);
       if (!this.failIfUnsupported(request, connection)) connection.enqueueRequest(request, nowMs);
@@ -120,22 +120,22 @@ export class RequestSender {
 
   /** Fails a request that the node's older version could not decode. */
   private failIfUnsupported(request: PendingRequest, { nodeId, formatLevelMax }: Connection): boolean {
-    const level = request.traits.level(request.request);
+    const level = request.traits.requiredFormatLevel(request.request);
     if (level <= formatLevelMax) return false;
     const message = `${nodeId} runs an older version, which supports format levels up to ${formatLevelMax}, but this request needs level ${level}: upgrade all nodes, then run kvorum upgrade`;
-    this.fail(request, new KvorumError('UNSUPPORTED', message, { outcome: request.outcome }));
+    this.failRequest(request, new KvorumError('UNSUPPORTED', message, { outcome: request.outcome }));
     return true;
   }
 
-  private pumpStatus(nowMs: number): void {
+  private sendStatusRequests(nowMs: number): void {
     for (const request of this.queues.statusRequests.values()) {
       // The callback of a failed request may have cancelled others.
       if (request.state !== 'queued') continue;
       const endpoint = request.traits.endpoint(request.request);
       const connection =
         endpoint === undefined
-          ? this.connections.forRead(request, nowMs)
-          : this.connections.forEndpoint(request, endpoint);
+          ? this.connections.connectionForRead(request, nowMs)
+          : this.connections.connectionForEndpoint(request, endpoint);
       if (connection?.hasCapacity(nowMs) === true) {
         this.queues.statusRequests.remove(request);
         connection.enqueueRequest(request, nowMs);
@@ -152,6 +152,6 @@ export class RequestSender {
     const { outcome } = request;
     const { lastError: cause } = connection;
     const { code, details } = isFinalRejection(cause) ? cause : { code: 'UNAVAILABLE' as const, details: {} };
-    this.fail(request, new KvorumError(code, message, { outcome, details, cause }));
+    this.failRequest(request, new KvorumError(code, message, { outcome, details, cause }));
   }
 }

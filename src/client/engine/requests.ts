@@ -2,7 +2,7 @@
 // Their types require an entry for every kind, so a new kind does not compile until it is described here.
 
 import type { ByteString } from '../../base/bytes.js';
-import { defined } from '../../base/assert.js';
+import { assertDefined } from '../../base/assert.js';
 import type { KvorumError } from '../../base/errors.js';
 import type { ClientOperation, Condition, Guard, SessionHeader, TransactionOperation } from '../../kv/commands.js';
 import { commandLevels, formatLevels, findNewestFeature } from '../../kv/format-level.js';
@@ -105,47 +105,48 @@ export type EngineCallback = (result: EngineResult | KvorumError) => void;
  * The class of a request. `write`: carries a stamp (session and sequence number). `read`: any node that is
  * recent enough may serve it. `status`: concerns the node that receives it, leader or not.
  */
-export type Lane = 'write' | 'read' | 'status';
+export type RequestLane = 'write' | 'read' | 'status';
 
 export type RequestFrame = OutgoingFrame & { readonly requestId: number };
 
 export interface RequestTraits<Request extends EngineRequest> {
-  readonly lane: Lane;
+  readonly lane: RequestLane;
   /** Whether the request changes state, so that an attempt without a response may have taken effect. */
   readonly isMutation: boolean;
   /** The frame kind of its response. */
   readonly responseKind: ResponseFrame['kind'];
   /** An estimate of the frame's size without its fixed part. */
-  bytes(request: Request): number;
+  sizeBytes(request: Request): number;
   readFrom(request: Request): ReadFrom;
   /** The node must be up to date with the cluster. */
   needsLatestState(request: Request): boolean;
   /** The node must have reached at least the revision that the client knows. */
   needsSeenRevision(request: Request): boolean;
   /** The lowest format level at which a node can decode it. */
-  level(request: Request): number;
+  requiredFormatLevel(request: Request): number;
   /** The address of the only node that can serve it, if there is one. */
   endpoint(request: Request): string | undefined;
   /** The frame of one attempt. All attempts of a write carry the same `stamp`. */
-  frame(request: Request, requestId: number, timeoutMs: number, stamp: SessionHeader | undefined): RequestFrame;
+  buildFrame(request: Request, requestId: number, timeoutMs: number, stamp: SessionHeader | undefined): RequestFrame;
 }
 
 const writeTraits = {
   lane: 'write',
   isMutation: true,
-  bytes: ({ operation }: EngineWrite | EngineTransaction): number => operationTraits(operation).bytes(operation),
+  sizeBytes: ({ operation }: EngineWrite | EngineTransaction): number =>
+    operationTraits(operation).sizeBytes(operation),
   readFrom: (): ReadFrom => 'leaderOnly',
   needsLatestState: (): boolean => false,
   needsSeenRevision: (): boolean => false,
-  level: (request: EngineWrite | EngineTransaction): number => commandLevels[findNewestFeature(request)],
+  requiredFormatLevel: (request: EngineWrite | EngineTransaction): number => commandLevels[findNewestFeature(request)],
   endpoint: (): undefined => undefined,
-  frame: (
+  buildFrame: (
     { operation, guard }: EngineWrite | EngineTransaction,
     requestId: number,
     timeoutMs: number,
     stamp: SessionHeader | undefined,
   ): RequestFrame => {
-    const session = defined(stamp, 'the session stamp of a write in flight');
+    const session = assertDefined(stamp, 'the session stamp of a write in flight');
     return { kind: 'write', requestId, timeoutMs, session, operation, guard };
   },
 } as const;
@@ -165,14 +166,18 @@ const readTraits = {
 function baseReadTraits<Response extends ResponseFrame['kind'], Request = unknown>(
   responseKind: Response,
   level: number,
-  bytes: (request: Request) => number = () => 0,
+  sizeBytes: (request: Request) => number = () => 0,
 ) {
   return {
     ...readTraits,
     responseKind,
-    bytes,
-    level: () => level,
-    frame: ({ readFrom: _readFrom, ...request }: EngineRead, requestId: number, timeoutMs: number): RequestFrame => ({
+    sizeBytes,
+    requiredFormatLevel: () => level,
+    buildFrame: (
+      { readFrom: _readFrom, ...request }: EngineRead,
+      requestId: number,
+      timeoutMs: number,
+    ): RequestFrame => ({
       ...request,
       requestId,
       timeoutMs,
@@ -186,11 +191,11 @@ function baseReadTraits<Response extends ResponseFrame['kind'], Request = unknow
 const memberRequestTraits = {
   lane: 'read',
   isMutation: false,
-  bytes: (): number => 0,
+  sizeBytes: (): number => 0,
   readFrom: (): ReadFrom => 'leaderOnly',
   needsLatestState: (): boolean => false,
   needsSeenRevision: (): boolean => false,
-  level: (): number => formatLevels.min,
+  requiredFormatLevel: (): number => formatLevels.min,
   endpoint: (): undefined => undefined,
 } as const;
 
@@ -208,9 +213,9 @@ const traitsByRequestKind = {
   readTransaction: {
     ...readTraits,
     responseKind: 'transacted',
-    bytes: ({ operation }) => transactionBytes(operation),
-    level: () => commandLevels.transaction,
-    frame: ({ consistency, revision, minRevision, operation }, requestId, timeoutMs) => ({
+    sizeBytes: ({ operation }) => transactionBytes(operation),
+    requiredFormatLevel: () => commandLevels.transaction,
+    buildFrame: ({ consistency, revision, minRevision, operation }, requestId, timeoutMs) => ({
       kind: 'readTransaction',
       requestId,
       timeoutMs,
@@ -223,7 +228,7 @@ const traitsByRequestKind = {
   get: {
     ...baseReadTraits('getResponse', formatLevels.min, keyBytes),
     // Written out, because copying with a spread is slower.
-    frame: ({ consistency, revision, minRevision, key }, requestId, timeoutMs) => ({
+    buildFrame: ({ consistency, revision, minRevision, key }, requestId, timeoutMs) => ({
       kind: 'get',
       requestId,
       timeoutMs,
@@ -251,7 +256,7 @@ const traitsByRequestKind = {
   status: {
     ...statusTraits,
     responseKind: 'status',
-    frame: ({ nodeId }, requestId, timeoutMs) => ({
+    buildFrame: ({ nodeId }, requestId, timeoutMs) => ({
       kind: 'status',
       requestId,
       timeoutMs,
@@ -262,31 +267,31 @@ const traitsByRequestKind = {
     ...statusTraits,
     isMutation: true,
     responseKind: 'formatRaised',
-    frame: ({ level }, requestId, timeoutMs) => ({ kind: 'raiseFormat', requestId, timeoutMs, level }),
+    buildFrame: ({ level }, requestId, timeoutMs) => ({ kind: 'raiseFormat', requestId, timeoutMs, level }),
   },
   members: {
     ...memberRequestTraits,
     responseKind: 'members',
-    frame: (_request, requestId, timeoutMs) => ({ kind: 'members', requestId, timeoutMs }),
+    buildFrame: (_request, requestId, timeoutMs) => ({ kind: 'members', requestId, timeoutMs }),
   },
   changeMember: {
     ...memberRequestTraits,
     isMutation: true,
     responseKind: 'memberChanged',
-    frame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
+    buildFrame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
   },
   join: {
     ...memberRequestTraits,
     isMutation: true,
     responseKind: 'joined',
-    frame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
+    buildFrame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
   },
   // Retrying a login may create an extra token. That is harmless: nobody receives the token, and it expires.
   login: {
     ...memberRequestTraits,
     responseKind: 'loggedIn',
-    level: () => commandLevels.login,
-    frame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
+    requiredFormatLevel: () => commandLevels.login,
+    buildFrame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
   },
 } satisfies { readonly [Kind in RequestKind]: RequestTraits<Extract<EngineRequest, { kind: Kind }>> };
 
@@ -296,30 +301,30 @@ export function requestTraits(request: EngineRequest): RequestTraits<EngineReque
 
 export interface OperationTraits<Operation extends ClientOperation> {
   /** Bytes of keys and values. */
-  bytes(operation: Operation): number;
+  sizeBytes(operation: Operation): number;
   /** The operation's precondition; it fails with CONFLICT if that does not hold. */
   condition(operation: Operation): Condition | undefined;
 }
 
 const traitsByOperationKind = {
   put: {
-    bytes: ({ key, value }) => key.length + value.length,
+    sizeBytes: ({ key, value }) => key.length + value.length,
     condition: ({ condition }) => condition,
   },
   delete: {
-    bytes: keyBytes,
+    sizeBytes: keyBytes,
     condition: ({ condition }) => condition,
   },
-  deleteRange: { bytes: rangeBytes, condition: () => undefined },
-  closeSession: { bytes: () => 0, condition: () => undefined },
-  transaction: { bytes: transactionBytes, condition: () => undefined },
-  compact: { bytes: () => 0, condition: () => undefined },
-  raiseRevision: { bytes: () => 0, condition: () => undefined },
-  beginRevisions: { bytes: () => 0, condition: () => undefined },
-  grantLease: { bytes: () => 0, condition: () => undefined },
-  keepLeases: { bytes: ({ leaseIds }) => 8 * leaseIds.length, condition: () => undefined },
-  revokeLease: { bytes: () => 0, condition: () => undefined },
-  changeAccess: { bytes: (operation) => changeAccessCodec.size(operation), condition: () => undefined },
+  deleteRange: { sizeBytes: rangeBytes, condition: () => undefined },
+  closeSession: { sizeBytes: () => 0, condition: () => undefined },
+  transaction: { sizeBytes: transactionBytes, condition: () => undefined },
+  compact: { sizeBytes: () => 0, condition: () => undefined },
+  raiseRevision: { sizeBytes: () => 0, condition: () => undefined },
+  beginRevisions: { sizeBytes: () => 0, condition: () => undefined },
+  grantLease: { sizeBytes: () => 0, condition: () => undefined },
+  keepLeases: { sizeBytes: ({ leaseIds }) => 8 * leaseIds.length, condition: () => undefined },
+  revokeLease: { sizeBytes: () => 0, condition: () => undefined },
+  changeAccess: { sizeBytes: (operation) => changeAccessCodec.sizeBytes(operation), condition: () => undefined },
 } satisfies {
   readonly [Kind in ClientOperation['kind']]: OperationTraits<Extract<ClientOperation, { kind: Kind }>>;
 };

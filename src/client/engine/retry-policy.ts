@@ -19,7 +19,7 @@ export type RetryAction =
   | 'fail';
 
 /** `newSession` applies only to writes of which no copy can take effect; others fail. */
-const retryActions: Readonly<Record<ErrorCode, RetryAction>> = {
+const retryActionByCode: Readonly<Record<ErrorCode, RetryAction>> = {
   NOT_LEADER: 'retry',
   UNAVAILABLE: 'retry',
   OVERLOADED: 'backOff',
@@ -66,12 +66,17 @@ export function isSessionRejection({ code, outcome }: Pick<ErrorResponse, 'code'
 }
 
 /** Errors that only the state machine produces, and that it stores in the session as the write's result. */
-const cachedErrorCodes: readonly string[] = ['GUARD_FAILED', 'LEASE_NOT_FOUND', 'LEASE_LIMIT', 'FUTURE_REVISION'];
+const sessionCachedErrorCodes: readonly string[] = [
+  'GUARD_FAILED',
+  'LEASE_NOT_FOUND',
+  'LEASE_LIMIT',
+  'FUTURE_REVISION',
+];
 /**
  * Errors that the state machine either stores like those above, or that reject the command's contents, in
  * which case every node returns them for every copy.
  */
-const finalRejections: readonly string[] = ['TOO_LARGE', 'INVALID_ARGUMENT'];
+const finalRejectionCodes: readonly string[] = ['TOO_LARGE', 'INVALID_ARGUMENT'];
 
 /**
  * Whether this error proves that no copy of a write, earlier or later, takes effect. All copies share one
@@ -82,7 +87,7 @@ const finalRejections: readonly string[] = ['TOO_LARGE', 'INVALID_ARGUMENT'];
  * other copies. Neither does DENIED, which may be about the session and then hides the stored result.
  */
 export function provesNoEffect({ code, outcome }: Pick<ErrorResponse, 'code' | 'outcome'>): boolean {
-  return outcome === 'none' && (cachedErrorCodes.includes(code) || finalRejections.includes(code));
+  return outcome === 'none' && (sessionCachedErrorCodes.includes(code) || finalRejectionCodes.includes(code));
 }
 
 /**
@@ -90,7 +95,7 @@ export function provesNoEffect({ code, outcome }: Pick<ErrorResponse, 'code' | '
  * counts because the client has already checked the limits that a node checks before proposing.
  */
 export function wasExecuted({ code, outcome }: Pick<ErrorResponse, 'code' | 'outcome'>): boolean {
-  return outcome === 'none' && (cachedErrorCodes.includes(code) || code === 'TOO_LARGE');
+  return outcome === 'none' && (sessionCachedErrorCodes.includes(code) || code === 'TOO_LARGE');
 }
 
 /**
@@ -98,7 +103,7 @@ export function wasExecuted({ code, outcome }: Pick<ErrorResponse, 'code' | 'out
  * returned to the caller.
  */
 export function retryActionFor(code: string, isWrite: boolean, mayHaveEffect: boolean): RetryAction {
-  const action = isErrorCode(code) ? retryActions[code] : 'fail';
+  const action = isErrorCode(code) ? retryActionByCode[code] : 'fail';
   return action === 'newSession' && (!isWrite || mayHaveEffect) ? 'fail' : action;
 }
 

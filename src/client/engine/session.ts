@@ -36,7 +36,7 @@ export class Session {
   /** The sequence number for the next write. */
   private nextSequence = 1;
   /** All sequences up to this one are settled: their outcome is known, or their caller has given up. */
-  private acknowledgedThrough = 0;
+  private acknowledgedSequence = 0;
   /** Settled sequences above `acknowledgedThrough`; within the window. */
   private readonly settledSequences = new Set<number>();
 
@@ -53,11 +53,11 @@ export class Session {
 
   /** Sequences handed out and not settled. */
   get unsettledCount(): number {
-    return this.nextSequence - 1 - this.acknowledgedThrough - this.settledSequences.size;
+    return this.nextSequence - 1 - this.acknowledgedSequence - this.settledSequences.size;
   }
 
   get hasCapacity(): boolean {
-    return this.nextSequence - this.acknowledgedThrough <= sessionSequenceWindow;
+    return this.nextSequence - this.acknowledgedSequence <= sessionSequenceWindow;
   }
 
   /**
@@ -73,13 +73,13 @@ export class Session {
   }
 
   settle(sequence: number): void {
-    if (sequence !== this.acknowledgedThrough + 1) {
+    if (sequence !== this.acknowledgedSequence + 1) {
       this.settledSequences.add(sequence);
       return;
     }
-    this.acknowledgedThrough = sequence;
-    while (this.settledSequences.size > 0 && this.settledSequences.delete(this.acknowledgedThrough + 1)) {
-      this.acknowledgedThrough++;
+    this.acknowledgedSequence = sequence;
+    while (this.settledSequences.size > 0 && this.settledSequences.delete(this.acknowledgedSequence + 1)) {
+      this.acknowledgedSequence++;
     }
   }
 
@@ -107,14 +107,14 @@ export class Session {
         firstIdWord: slotClaim.firstIdWord,
         secondIdWord: slotClaim.secondIdWord,
         sequence,
-        acknowledgedThrough: this.acknowledgedThrough,
+        acknowledgedThrough: this.acknowledgedSequence,
       };
     }
     return {
       sessionId: this.id,
       createdClusterTimeMs: this.createdClusterTimeMs,
       sequence,
-      acknowledgedThrough: this.acknowledgedThrough,
+      acknowledgedThrough: this.acknowledgedSequence,
     };
   }
 }

@@ -33,7 +33,7 @@ export class Sessions {
   private readonly entropy: Entropy;
   private readonly idleMsMax: number;
   /** New writes go here. Never dead, never retired. */
-  private current: Session | undefined;
+  private currentSession: Session | undefined;
   /** Retired sessions whose writes are not all settled. */
   private readonly retiredSessions = new Set<Session>();
 
@@ -57,7 +57,7 @@ export class Sessions {
    * Removes a write's stamp if its session may have expired, so that it gets a new one. The caller must
    * ensure that no earlier transmission of the write can still take effect.
    */
-  unstampIfStale(request: PendingRequest, nowMs: number): boolean {
+  clearStampIfStale(request: PendingRequest, nowMs: number): boolean {
     const { session } = request;
     if (session === undefined) return true;
     if (session.state !== 'dead' && !this.isIdle(session, nowMs)) return false;
@@ -74,13 +74,13 @@ export class Sessions {
   }
 
   /** Drops the request's session, which the cluster does not know. */
-  onExpired(request: PendingRequest): void {
+  onSessionExpired(request: PendingRequest): void {
     if (request.session !== undefined) this.markExpired(request.session);
   }
 
   /** Ages all sessions by the time for which the machine was suspended. */
   onSuspended(suspendedMs: number): void {
-    this.current?.addSuspendedTime(suspendedMs);
+    this.currentSession?.addSuspendedTime(suspendedMs);
     for (const session of this.retiredSessions) session.addSuspendedTime(suspendedMs);
   }
 
@@ -89,12 +89,12 @@ export class Sessions {
    * failed.
    */
   dropAll(): void {
-    this.current = undefined;
+    this.currentSession = undefined;
     this.retiredSessions.clear();
   }
 
   /** Settles the sequence of a request that is about to complete. */
-  end(request: PendingRequest, how: WriteOutcome): void {
+  finishWrite(request: PendingRequest, how: WriteOutcome): void {
     const { session } = request;
     if (session === undefined) return;
     switch (how) {
@@ -127,11 +127,11 @@ export class Sessions {
 
   /** The session to close when the client is closed: the current one, if the cluster may know it. */
   sessionToClose(): Session | undefined {
-    return this.current?.state === 'open' ? this.current : undefined;
+    return this.currentSession?.state === 'open' ? this.currentSession : undefined;
   }
 
   private usableSession(source: ClusterTimeSource, nowMs: number): Session | undefined {
-    let session = this.current;
+    let session = this.currentSession;
     if (session?.state === 'open') {
       const replace = this.isIdle(session, nowMs) || session.isBlockedByOldWrite;
       if (!replace) return session.hasCapacity ? session : undefined;
@@ -144,7 +144,7 @@ export class Sessions {
     const clusterTimeMs = source.clusterTime(nowMs);
     if (clusterTimeMs === undefined) return undefined;
     session = new Session(toByteString(this.entropy.bytes(16)), clusterTimeMs, nowMs);
-    this.current = session;
+    this.currentSession = session;
     return session;
   }
 
@@ -154,13 +154,13 @@ export class Sessions {
 
   private retire(session: Session): void {
     session.isRetired = true;
-    if (this.current === session) this.current = undefined;
+    if (this.currentSession === session) this.currentSession = undefined;
     if (session.unsettledCount > 0) this.retiredSessions.add(session);
   }
 
   private markExpired(session: Session): void {
     session.state = 'dead';
-    if (this.current === session) this.current = undefined;
+    if (this.currentSession === session) this.currentSession = undefined;
     this.retiredSessions.delete(session);
   }
 

@@ -33,7 +33,7 @@ export interface StreamReader {
   /** The next frame; a view into the message that it came in. */
   data(payload: Uint8Array): void;
   /** Called once, last, when the node ends the stream or the connection is lost. Not called after `close`. */
-  end(error: KvorumError | undefined): void;
+  onEnd(error: KvorumError | undefined): void;
 }
 
 /** The reader's handle on a stream. Its methods do nothing once the stream has ended. */
@@ -41,7 +41,7 @@ export interface StreamHandle {
   /** The serving node; `undefined` if the stream could not be opened. */
   readonly nodeId: string | undefined;
   /** Reports that the reader has consumed this many bytes. */
-  consumed(bytes: number): void;
+  markConsumed(bytes: number): void;
   close(): void;
 }
 
@@ -60,7 +60,7 @@ class Stream implements StreamHandle {
   /** Given to the reader and not consumed. */
   private unconsumedBytes = 0;
   /** Consumed, but not yet returned to the node as credit. */
-  private unreturnedCredit = 0;
+  private unreturnedCreditBytes = 0;
   private nextSequence = 1;
 
   constructor(
@@ -80,16 +80,16 @@ class Stream implements StreamHandle {
     this.onEnded = onEnded;
   }
 
-  consumed(bytes: number): void {
+  markConsumed(bytes: number): void {
     if (this.isEnded) return;
     const isPossible = Number.isSafeInteger(bytes) && bytes >= 0 && bytes <= this.unconsumedBytes;
     assert(isPossible, `a stream's reader consumed ${bytes} of ${this.unconsumedBytes} bytes`);
     this.unconsumedBytes -= bytes;
-    this.unreturnedCredit += bytes;
-    if (this.unreturnedCredit < this.windowBytes / 2) return;
-    while (this.unreturnedCredit > 0) {
-      const given = Math.min(this.unreturnedCredit, wireLimits.streamCreditBytesMax);
-      this.unreturnedCredit -= given;
+    this.unreturnedCreditBytes += bytes;
+    if (this.unreturnedCreditBytes < this.windowBytes / 2) return;
+    while (this.unreturnedCreditBytes > 0) {
+      const given = Math.min(this.unreturnedCreditBytes, wireLimits.streamCreditBytesMax);
+      this.unreturnedCreditBytes -= given;
       this.creditBytes += given;
       this.send({ kind: 'streamCredit', requestId: this.streamId, bytes: given });
     }
@@ -102,7 +102,7 @@ class Stream implements StreamHandle {
     this.send({ kind: 'closeStream', requestId: this.streamId });
   }
 
-  data({ sequence, payload }: StreamData): void {
+  receiveData({ sequence, payload }: StreamData): void {
     if (sequence !== this.nextSequence) {
       const message = `frame ${sequence} of stream ${this.streamId} arrived out of order: expected frame ${this.nextSequence}`;
       throw new KvorumError('PROTOCOL', message);
@@ -121,7 +121,7 @@ class Stream implements StreamHandle {
     if (this.isEnded) return;
     this.isEnded = true;
     this.onEnded();
-    this.reader.end(error);
+    this.reader.onEnd(error);
   }
 }
 
@@ -175,7 +175,7 @@ export class StreamTable {
     }
     switch (frame.kind) {
       case 'streamData':
-        stream.data(frame);
+        stream.receiveData(frame);
         return;
       case 'streamEnd':
         stream.end(frame.code === 'OK' ? undefined : errorFromResponse(frame.code, frame.message, 'none'));
@@ -196,18 +196,18 @@ export class StreamTable {
 }
 
 /** A stream that could not be opened. Its reader gets the error after the caller has received the handle. */
-export function rejectedStream(
+export function createRejectedStream(
   error: KvorumError,
   reader: StreamReader,
   defer: (callback: () => void) => void,
 ): StreamHandle {
   let isEnded = false;
   defer(() => {
-    if (!isEnded) reader.end(error);
+    if (!isEnded) reader.onEnd(error);
   });
   return {
     nodeId: undefined,
-    consumed: () => undefined,
+    markConsumed: () => undefined,
     close: () => {
       isEnded = true;
     },

@@ -16,7 +16,7 @@ interface TransactionCounts {
 
 /** TOO_LARGE naming the first limit that the transaction exceeds, or `undefined`. */
 export function findTransactionLimitError(operation: TransactionOperation, guard?: Guard): KvorumError | undefined {
-  const { operations, ranges, transactions, depth } = countTransaction(operation);
+  const { operations, ranges, transactions, depth } = countTransactionParts(operation);
   return (
     findCountLimitError('compares and steps', operations, kvLimits.transactionOperationsMax) ??
     findCountLimitError('ranges', ranges, kvLimits.transactionRangesMax) ??
@@ -30,7 +30,7 @@ export function findDepthLimitError(depth: number): KvorumError | undefined {
   return findCountLimitError('levels of nested transactions', depth, kvLimits.transactionDepthMax);
 }
 
-function countTransaction(
+function countTransactionParts(
   { compare, success, failure }: TransactionOperation,
   depth = 1,
   counts: TransactionCounts = { operations: 0, ranges: 0, transactions: 0, depth: 0 },
@@ -42,7 +42,7 @@ function countTransaction(
   for (const steps of [success, failure]) {
     for (const step of steps) {
       if (step.kind === 'range' || step.kind === 'deleteRange') counts.ranges++;
-      else if (step.kind === 'transaction') countTransaction(step, depth + 1, counts);
+      else if (step.kind === 'transaction') countTransactionParts(step, depth + 1, counts);
     }
   }
   return counts;

@@ -9,7 +9,7 @@ import { responseOrThrow, previousEntryReadError } from '../call-errors.js';
 import type { EngineResponses, EngineRequest, RequestKind } from '../engine/requests.js';
 import { Entry } from '../entry.js';
 import type { CallOptions, WriteOptions } from '../options.js';
-import { getAtRevision, readAtRevision, buildReadFields } from '../read-requests.js';
+import { buildGetAtRevision, readFieldsAtRevision, buildReadFields } from '../read-requests.js';
 import { changesPageMax, type HistoryCalls } from './history.js';
 
 /** The client's functions for sending requests. */
@@ -26,7 +26,7 @@ export interface Requester {
   commit(operation: TransactionOperation, options: WriteOptions): Promise<TransactionResponse>;
 }
 
-export function historyCalls(requester: Requester, options: WriteOptions): HistoryCalls {
+export function createHistoryCalls(requester: Requester, options: WriteOptions): HistoryCalls {
   const within = startDeadline(requester, options);
   check.checkGuard(options.guard);
   const send = async <Kind extends RequestKind>(
@@ -34,14 +34,14 @@ export function historyCalls(requester: Requester, options: WriteOptions): Histo
   ): Promise<EngineResponses[Kind]> => responseOrThrow(await requester.call<Kind>(request, within()), request);
   // Read linearizably, so that a request for a future revision is rejected immediately. With a weaker read,
   // the node would assume that it lags and wait for that revision.
-  const newest = readAtRevision(0);
+  const newest = readFieldsAtRevision(0);
   return {
     keyHistory: (key, revision, limit) => send<'history'>({ kind: 'history', key, limit, ...newest, revision }),
     changes: (span, after, revision) => {
       const position = { afterRevision: after.revision, afterSub: after.subRevision, limit: changesPageMax };
       return send<'changes'>({ kind: 'changes', ...span, ...position, ...newest, revision });
     },
-    get: (key, revision) => send<'get'>(getAtRevision(key, revision)),
+    get: (key, revision) => send<'get'>(buildGetAtRevision(key, revision)),
     commit: (operation) => requester.commit(operation, { ...within(), guard: options.guard }),
   };
 }

@@ -1,6 +1,6 @@
 // Implements `history`, `diff` and `undo` from pages of changes. An undo must never overwrite a later write.
 
-import { unpooledBytes, type ByteString } from '../../base/bytes.js';
+import { toUnpooledBytes, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ChangeRecord, Compare, KeyRecord, KeySpan, Revision, TransactionOperation } from '../../kv/commands.js';
 import type { ChangesResponse, GetResponse, TransactionResponse } from '../../wire/clients/responses.js';
@@ -29,7 +29,7 @@ interface ChangePosition {
 /** The maximum number of changed keys that `diff` and `undo` handle. */
 const differencesMax = 10_000;
 /** The number of concurrent reads. */
-const concurrentReads = 64;
+const concurrentReadsMax = 64;
 /**
  * The maximum number of deleted keys for which `undo` uses one range compare each. The rest of a
  * transaction's range limit is reserved for the reads that name the changed keys in a CONFLICT error.
@@ -38,7 +38,7 @@ const deletedKeyComparesMax = storeLimits.transactionRangesMax - conflictErrorKe
 
 type WriteOperation = Extract<TransactionOperation['success'][number], { kind: 'put' | 'delete' }>;
 
-export async function keyHistory(
+export async function readKeyHistory(
   calls: HistoryCalls,
   key: ByteString,
   revision: Revision,
@@ -59,22 +59,22 @@ export async function keyHistory(
 
 /** Returns the differences in ascending key order. */
 export async function diff(calls: HistoryCalls, span: KeySpan, from: Revision, to: Revision): Promise<Difference[]> {
-  const last = await lastChanges(calls, span, from, to);
+  const last = await readLastChanges(calls, span, from, to);
   const keys = [...last.keys()].sort();
-  const before = await recordsAt(calls, keys, from);
+  const before = await readRecordsAt(calls, keys, from);
   return keys.flatMap((key, at) => {
     const [old, now] = [before[at], last.get(key)];
     const after = now?.deleted === true ? undefined : now;
     // The key may have been created and deleted in between.
-    return old === undefined && after === undefined ? [] : [toChange(key, old, after)];
+    return old === undefined && after === undefined ? [] : [toDifference(key, old, after)];
   });
 }
 
 /** Restores the keys in `span` that a revision changed, provided that none of them has been written since. */
 export async function undo(calls: HistoryCalls, revision: Revision, span: KeySpan): Promise<UndoResult> {
-  const last = await lastChanges(calls, span, revision - 1, revision);
+  const last = await readLastChanges(calls, span, revision - 1, revision);
   const keys = [...last.keys()].sort();
-  const before = await recordsAt(calls, keys, revision - 1);
+  const before = await readRecordsAt(calls, keys, revision - 1);
   const success = keys.flatMap((key, at): WriteOperation[] => {
     const record = before[at];
     if (record !== undefined) return [{ kind: 'put', key, value: record.value }];
@@ -126,7 +126,7 @@ function unchangedSinceCompares(
 }
 
 /** Reads the keys at a revision. The results are in the order of `keys`. */
-async function recordsAt(
+async function readRecordsAt(
   calls: HistoryCalls,
   keys: readonly ByteString[],
   revision: Revision,
@@ -134,15 +134,15 @@ async function recordsAt(
   const records: (KeyRecord | undefined)[] = [];
   // Nothing existed at revision 0, and a read at revision 0 would return the latest state.
   if (revision === 0) return records;
-  for (let at = 0; at < keys.length; at += concurrentReads) {
-    const some = keys.slice(at, at + concurrentReads).map((key) => calls.get(key, revision));
+  for (let at = 0; at < keys.length; at += concurrentReadsMax) {
+    const some = keys.slice(at, at + concurrentReadsMax).map((key) => calls.get(key, revision));
     for (const { record } of await Promise.all(some)) records.push(record);
   }
   return records;
 }
 
 /** The last change of each key in the revisions after `from`, up to and including `to`. */
-async function lastChanges(
+async function readLastChanges(
   calls: HistoryCalls,
   span: KeySpan,
   from: Revision,
@@ -168,9 +168,9 @@ async function lastChanges(
   }
 }
 
-function toChange(key: ByteString, before: KeyRecord | undefined, after: KeyRecord | undefined): Difference {
+function toDifference(key: ByteString, before: KeyRecord | undefined, after: KeyRecord | undefined): Difference {
   const [old, now] = [before, after].map((record) => (record === undefined ? undefined : new Entry(record)));
-  const bytes = unpooledBytes(key);
+  const bytes = toUnpooledBytes(key);
   return { key: bytes, keyText: Buffer.from(bytes).toString('utf8'), before: old, after: now };
 }
 

@@ -20,11 +20,11 @@ export function enclosingLocks(): readonly HeldLock[] {
   return heldLocksStorage.getStore()?.filter((lock) => locksInUse.has(lock)) ?? [];
 }
 
-const pendingCleanups = new WeakMap<LeaseState, Promise<unknown>>();
+const pendingCleanupByLease = new WeakMap<LeaseState, Promise<unknown>>();
 
 /** Makes a closing client wait for `done` before it revokes the lease, as it does for a lock's function. */
-export function revokeAfter(lease: LeaseState, done: Promise<unknown>): void {
-  pendingCleanups.set(lease, done);
+export function deferRevokeUntil(lease: LeaseState, done: Promise<unknown>): void {
+  pendingCleanupByLease.set(lease, done);
 }
 
 /** Tracks the `withLock` and `lead` functions that are running on one client. */
@@ -50,14 +50,14 @@ export class RunningLockCallbacks {
 
   /**
    * Returns one promise per lease, which resolves when all functions that hold a lock with that lease have
-   * returned. Functions that the caller itself runs inside are omitted. The promises of `revokeAfter` are
+   * returned. Functions that the caller itself runs inside are omitted. The promises of `deferRevokeUntil` are
    * included for the leases in `open`.
    */
   completionsByLease(open: Iterable<LeaseState>): ReadonlyMap<LeaseId, Promise<unknown>> {
     const own = enclosingLocks();
     const returns = new Map<LeaseId, Promise<unknown>>();
     for (const lease of open) {
-      const done = pendingCleanups.get(lease);
+      const done = pendingCleanupByLease.get(lease);
       if (done !== undefined) returns.set(lease.id, done);
     }
     for (const [lock, returned] of this.#completionByLock) {

@@ -16,9 +16,9 @@ import { RunningLockCallbacks } from './holders.js';
 import { LeaseRenewer } from './renewer.js';
 import { OpenLease, type LeaseCalls } from './open-lease.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './types.js';
-import { showFields } from '../printable.js';
+import { defineInspectFields } from '../printable.js';
 
-interface LeaseKeysPage {
+interface LeaseKeysQuery {
   readonly leaseId: LeaseId;
   readonly after: ByteString;
   readonly limit: number;
@@ -27,8 +27,8 @@ interface LeaseKeysPage {
 /** The requests that leases need. Arguments are already validated, and each rejects with the call's error. */
 export interface ClusterCalls {
   write(operation: GrantLeaseOperation | RevokeLeaseOperation, options: WriteOptions): Promise<WriteResponse>;
-  leases(after: LeaseId, limit: number, options: CallOptions): Promise<LeasesResponse>;
-  leaseKeys(page: LeaseKeysPage, options: CallOptions): Promise<LeaseKeysResponse>;
+  listLeases(after: LeaseId, limit: number, options: CallOptions): Promise<LeasesResponse>;
+  listLeaseKeys(page: LeaseKeysQuery, options: CallOptions): Promise<LeaseKeysResponse>;
 }
 
 /** Keys per page. */
@@ -69,13 +69,13 @@ export class Leases {
   #closedError: KvorumError | undefined;
   readonly #leaseCalls: LeaseCalls = {
     revoke: (lease, options) =>
-      this.#whileInFlight(toInFlightLease(lease), async ({ id, mayExist }) => {
+      this.#trackInFlight(toInFlightLease(lease), async ({ id, mayExist }) => {
         if (await mayExist) await this.#revoke(id, options);
       }),
     revokeAndCheck: (lease, guard, options) =>
-      this.#whileInFlight(toInFlightLease(lease), ({ id }) => this.#revokeAndCheck(id, guard, options)),
-    keys: (id, options) => this.listKeys(id, options),
-    ended: (lease) => void this.#openLeases.delete(lease),
+      this.#trackInFlight(toInFlightLease(lease), ({ id }) => this.#revokeAndCheck(id, guard, options)),
+    listKeys: (id, options) => this.listKeys(id, options),
+    onEnded: (lease) => void this.#openLeases.delete(lease),
   };
 
   constructor(engine: ClientEngine, calls: ClusterCalls) {
@@ -85,7 +85,7 @@ export class Leases {
   }
 
   /** Whether `close` has anything to revoke. */
-  get hasOpen(): boolean {
+  get hasOpenLeases(): boolean {
     return this.#openLeases.size + this.#inFlightLeases.size > 0;
   }
 
@@ -99,9 +99,9 @@ export class Leases {
     const { timeoutMs, ...rest } = options;
     const untilMs = this.#engine.nowMs() + timeoutMs;
     for (;;) {
-      const sent = this.#engine.readClocks();
-      const remainingMs = timeLeftMs(untilMs, sent.nowMs);
-      const open = (id: LeaseId): OpenLease => this.#openGranted({ id, ttlMs, sent });
+      const sentAt = this.#engine.readClocks();
+      const remainingMs = timeLeftMs(untilMs, sentAt.nowMs);
+      const open = (id: LeaseId): OpenLease => this.#openGrantedLease({ id, ttlMs, sentAt });
       const lease = await this.#tryToGrant(ttlMs, { ...rest, timeoutMs: remainingMs }, open);
       // If the response took so long that the lease has already expired, grant another.
       if (lease?.isAlive === true) return lease;
@@ -114,9 +114,9 @@ export class Leases {
    */
   startGrant(ttlMs: number, options: OptionsWithTimeout): OpenLease {
     if (this.#closedError !== undefined) throw this.#closedError;
-    const [id, sent] = [this.#engine.randomId(), this.#engine.readClocks()];
+    const [id, sentAt] = [this.#engine.randomId(), this.#engine.readClocks()];
     const granting = this.#calls.write({ kind: 'grantLease', leaseId: id, ttlMs }, options);
-    return this.#openGranted({ id, ttlMs, sent }, granting);
+    return this.#openGrantedLease({ id, ttlMs, sentAt }, granting);
   }
 
   /** Grants a lease that this client does not renew. */
@@ -130,7 +130,7 @@ export class Leases {
   async list(options: CallOptions): Promise<readonly LeaseReport[]> {
     const found: LeaseReport[] = [];
     for (;;) {
-      const { leases, more } = await this.#calls.leases(found.at(-1)?.id ?? 0, wireLimits.pageRecordsMax, options);
+      const { leases, more } = await this.#calls.listLeases(found.at(-1)?.id ?? 0, wireLimits.pageRecordsMax, options);
       for (const { leaseId: id, ttlMs, remainingMs, keyCount: keys } of leases) {
         found.push({ id, ttlMs, remainingMs, keys });
       }
@@ -141,7 +141,7 @@ export class Leases {
   async listKeys(id: LeaseId, options: CallOptions): Promise<readonly string[]> {
     const found: ByteString[] = [];
     for (;;) {
-      const { keys, more } = await this.#calls.leaseKeys(
+      const { keys, more } = await this.#calls.listLeaseKeys(
         { leaseId: id, after: found.at(-1) ?? '', limit: leaseKeysPageMax },
         options,
       );
@@ -196,7 +196,7 @@ export class Leases {
     await scope.race(awaited).finally(() => scope.close());
   }
 
-  async #whileInFlight<T>(lease: InFlightLease, action: (lease: InFlightLease) => Promise<T>): Promise<T> {
+  async #trackInFlight<T>(lease: InFlightLease, action: (lease: InFlightLease) => Promise<T>): Promise<T> {
     this.#inFlightLeases.add(lease);
     try {
       return await action(lease);
@@ -205,8 +205,8 @@ export class Leases {
     }
   }
 
-  #openGranted(
-    granted: { readonly id: LeaseId; readonly ttlMs: number; readonly sent: ClockReading },
+  #openGrantedLease(
+    granted: { readonly id: LeaseId; readonly ttlMs: number; readonly sentAt: ClockReading },
     granting?: Promise<unknown>,
   ): OpenLease {
     const lease = new OpenLease(this.#engine, this.#renewer, this.#leaseCalls, granted, granting);
@@ -224,14 +224,14 @@ export class Leases {
     const id = this.#engine.randomId();
     const granting = this.#calls.write({ kind: 'grantLease', leaseId: id, ttlMs }, options);
     const lease = { id, mayExist: granting.then(() => true, mayHaveBeenGranted) };
-    return this.#whileInFlight(lease, async () => {
+    return this.#trackInFlight(lease, async () => {
       try {
         await granting;
       } catch (error) {
         if (KvorumError.is(error, 'CONFLICT')) return undefined;
         // The caller never learns the id, so only this code can revoke the lease.
         if (mayHaveBeenGranted(error)) {
-          this.#whileInFlight(lease, () => this.#revoke(id, { timeoutMs: closeTimeoutMs })).catch(() => undefined);
+          this.#trackInFlight(lease, () => this.#revoke(id, { timeoutMs: closeTimeoutMs })).catch(() => undefined);
         }
         throw error;
       }
@@ -316,7 +316,7 @@ class RenewedRegistration implements Registration {
   /** Grants a new lease and registers under it, retrying until both succeed. */
   async #registerWithNewLease(): Promise<void> {
     // The lease ended because the client was closed.
-    if (KvorumError.is(this.#lease?.end, 'CLOSED')) this.#isClosed = true;
+    if (KvorumError.is(this.#lease?.endError, 'CLOSED')) this.#isClosed = true;
     this.#lease = undefined;
     if (this.#isClosed) return;
     let lease: OpenLease | undefined;
@@ -337,10 +337,10 @@ class RenewedRegistration implements Registration {
     }
     await lease?.[Symbol.asyncDispose]();
     const retryMs = Math.min(retryMsMin * 2 ** this.#failureCount++, retryMsMax);
-    this.#engine.pause(retryMs / 2, retryMs, () => void this.#registerWithNewLease());
+    this.#engine.sleepRandom(retryMs / 2, retryMs, () => void this.#registerWithNewLease());
   }
 
   static {
-    showFields(this.prototype, 'Registration', ({ lease }) => ({ lease }));
+    defineInspectFields(this.prototype, 'Registration', ({ lease }) => ({ lease }));
   }
 }

@@ -7,9 +7,9 @@ import type { ClientEngine } from '../engine/engine.js';
 import { msBetween, type ClockReading } from '../engine/liveness.js';
 import type { Timer } from '../engine/timer-queue.js';
 import type { CallOptions, Guard, WriteOptions } from '../options.js';
-import type { RenewedLease, LeaseRenewer } from './renewer.js';
+import type { RenewableLease, LeaseRenewer } from './renewer.js';
 import type { Lease } from './types.js';
-import { showFields } from '../printable.js';
+import { defineInspectFields } from '../printable.js';
 
 /** The requests and callbacks that a lease needs. */
 export interface LeaseCalls {
@@ -17,9 +17,9 @@ export interface LeaseCalls {
   revoke(lease: OpenLease, options: WriteOptions): Promise<void>;
   /** Revokes the lease whether or not the guard holds. Resolves with true if the guard held. */
   revokeAndCheck(lease: OpenLease, guard: Guard, options: CallOptions): Promise<boolean>;
-  keys(id: LeaseId, options: CallOptions): Promise<readonly string[]>;
+  listKeys(id: LeaseId, options: CallOptions): Promise<readonly string[]>;
   /** The lease is no longer renewed. */
-  ended(lease: OpenLease): void;
+  onEnded(lease: OpenLease): void;
 }
 
 /**
@@ -31,7 +31,7 @@ const expiryMarginTtlFraction = 1 / 10;
 const renewalBatchTtlFraction = 1 / 30;
 const renewalBatchWindowMsMax = 100;
 
-export class OpenLease implements Lease, RenewedLease {
+export class OpenLease implements Lease, RenewableLease {
   readonly id: LeaseId;
   readonly ttlMs: number;
   /** Resolves when the grant completes: with its error, or `undefined` on success. */
@@ -43,7 +43,7 @@ export class OpenLease implements Lease, RenewedLease {
   /** When the last successful grant or renewal was sent. */
   #lastRenewalSentAt: ClockReading;
   /** Why the lease ended. */
-  #end: KvorumError | undefined;
+  #endError: KvorumError | undefined;
   /** Created on first access to `signal`. */
   #controller: AbortController | undefined;
   #isGranted = false;
@@ -53,7 +53,7 @@ export class OpenLease implements Lease, RenewedLease {
     engine: ClientEngine,
     renewer: LeaseRenewer,
     calls: LeaseCalls,
-    lease: { readonly id: LeaseId; readonly ttlMs: number; readonly sent: ClockReading },
+    lease: { readonly id: LeaseId; readonly ttlMs: number; readonly sentAt: ClockReading },
     granting: Promise<unknown> = Promise.resolve(),
   ) {
     this.#engine = engine;
@@ -61,7 +61,7 @@ export class OpenLease implements Lease, RenewedLease {
     this.#calls = calls;
     this.id = lease.id;
     this.ttlMs = lease.ttlMs;
-    this.#lastRenewalSentAt = lease.sent;
+    this.#lastRenewalSentAt = lease.sentAt;
     this.#timer = engine.createTimer(() => this.#onTimer());
     this.#scheduleTimer(this.ttlMs * renewAfterTtlFraction);
     this.grantError = granting.then(
@@ -83,7 +83,7 @@ export class OpenLease implements Lease, RenewedLease {
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();
-      if (!this.isAlive) this.#controller.abort(this.#end);
+      if (!this.isAlive) this.#controller.abort(this.#endError);
     }
     return this.#controller.signal;
   }
@@ -97,7 +97,7 @@ export class OpenLease implements Lease, RenewedLease {
   }
 
   remainingAt(now: ClockReading): number {
-    if (this.#end !== undefined) return 0;
+    if (this.#endError !== undefined) return 0;
     const remainingMs = this.#ttlMs - msBetween(this.#lastRenewalSentAt, now);
     if (remainingMs > 0) return remainingMs;
     this.#markLost('could not be renewed in time');
@@ -105,12 +105,12 @@ export class OpenLease implements Lease, RenewedLease {
   }
 
   /** Why the lease ended; `undefined` while it is alive. */
-  get end(): KvorumError | undefined {
-    return this.#end;
+  get endError(): KvorumError | undefined {
+    return this.#endError;
   }
 
   keys(options: CallOptions = {}): Promise<readonly string[]> {
-    return this.#calls.keys(this.id, options);
+    return this.#calls.listKeys(this.id, options);
   }
 
   async revoke(options: WriteOptions = {}): Promise<void> {
@@ -144,15 +144,15 @@ export class OpenLease implements Lease, RenewedLease {
 
   /** Stops renewing the lease and aborts its signal with `reason`. */
   close(reason: KvorumError): void {
-    if (this.#end !== undefined) return;
-    this.#end = reason;
+    if (this.#endError !== undefined) return;
+    this.#endError = reason;
     this.#timer.clear();
-    this.#calls.ended(this);
+    this.#calls.onEnded(this);
     this.#controller?.abort(reason);
   }
 
   onRenewed(sent: ClockReading): void {
-    if (this.#end !== undefined || sent.nowMs < this.#lastRenewalSentAt.nowMs) return;
+    if (this.#endError !== undefined || sent.nowMs < this.#lastRenewalSentAt.nowMs) return;
     this.#lastRenewalSentAt = sent;
     this.#scheduleTimer(this.ttlMs * renewAfterTtlFraction);
   }
@@ -192,7 +192,7 @@ export class OpenLease implements Lease, RenewedLease {
   }
 
   static {
-    showFields(this.prototype, 'Lease', ({ id, ttlMs, isAlive, remainingMs }) => ({
+    defineInspectFields(this.prototype, 'Lease', ({ id, ttlMs, isAlive, remainingMs }) => ({
       id,
       ttlMs,
       isAlive,

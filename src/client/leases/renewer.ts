@@ -9,7 +9,7 @@ import type { ClockReading } from '../engine/liveness.js';
 import { storeLimits } from '../engine/limits.js';
 
 /** A lease that is renewed automatically. */
-export interface RenewedLease {
+export interface RenewableLease {
   readonly id: LeaseId;
   readonly ttlMs: number;
   /** The time left at `now`; 0 if the lease has expired or was closed. */
@@ -24,12 +24,12 @@ export interface RenewedLease {
 
 export class LeaseRenewer {
   readonly #engine: ClientEngine;
-  readonly #flush;
-  #dueLeases: RenewedLease[] = [];
+  readonly #flushTimer;
+  #dueLeases: RenewableLease[] = [];
 
   constructor(engine: ClientEngine) {
     this.#engine = engine;
-    this.#flush = engine.createTimer(() => {
+    this.#flushTimer = engine.createTimer(() => {
       const due = this.#dueLeases;
       this.#dueLeases = [];
       for (let at = 0; at < due.length; at += storeLimits.keptLeasesMax) {
@@ -39,14 +39,14 @@ export class LeaseRenewer {
   }
 
   /** Schedules a renewal, batched with all others that are due in this tick. */
-  scheduleRenewal(lease: RenewedLease): void {
+  scheduleRenewal(lease: RenewableLease): void {
     this.#dueLeases.push(lease);
-    if (!this.#flush.isSet) this.#flush.set(this.#engine.nowMs());
+    if (!this.#flushTimer.isSet) this.#flushTimer.set(this.#engine.nowMs());
   }
 
-  #send(leases: readonly RenewedLease[]): void {
+  #send(leases: readonly RenewableLease[]): void {
     const sent = this.#engine.readClocks();
-    const alive: RenewedLease[] = [];
+    const alive: RenewableLease[] = [];
     let timeoutMs = Infinity;
     for (const lease of leases) {
       const remainingMs = lease.remainingAt(sent);

@@ -25,10 +25,10 @@ export interface SharedLease {
   /** The lease id, or `undefined` until the grant has succeeded. */
   id: LeaseId | undefined;
   /** Settles when the latest grant or renewal of the lease completes. */
-  ready: Promise<unknown>;
-  /** Once `ready` has resolved, the lease lives at least `ttlMs` from this moment. */
+  whenReady: Promise<unknown>;
+  /** Once `whenReady` has resolved, the lease lives at least `ttlMs` from this moment. */
   validFrom: ClockReading;
-  /** The deadline of the request that `ready` waits for, or 0 once `ready` has resolved. */
+  /** The deadline of the request that `whenReady` waits for, or 0 once `whenReady` has resolved. */
   pendingUntilMs: number;
   /**
    * The number of keys that writes in flight will attach to the lease. Finished writes are not counted,
@@ -48,7 +48,7 @@ interface ExpiryBucket {
    * True if the rounded expiry is further away than the maximum lease TTL. The bucket's lease then has the
    * maximum TTL and is renewed when later keys are added.
    */
-  readonly isRenewed: boolean;
+  readonly needsRenewal: boolean;
 }
 
 export interface LeaseReservation {
@@ -59,7 +59,7 @@ export interface LeaseReservation {
 }
 
 /**
- * How long the lease of an `isRenewed` bucket accepts new keys: 9.3 hours. Renewals delay the expiry of
+ * How long the lease of an `needsRenewal` bucket accepts new keys: 9.3 hours. Renewals delay the expiry of
  * earlier keys by up to this time. Even with one rounding step added, the delay is below a twentieth of 29
  * days, and all such keys have a longer TTL than that.
  */
@@ -92,7 +92,7 @@ export class SharedLeases {
     const keysByLease = new Map<SharedLease, number>();
     for (const group of groups.values()) {
       const keys = group.ttlsMs.length;
-      const lease = this.#leaseFor(group.bucket, Math.max(...group.ttlsMs), keys, now, untilMs);
+      const lease = this.#findOrGrantLease(group.bucket, Math.max(...group.ttlsMs), keys, now, untilMs);
       lease.reservedKeyCount += keys;
       keysByLease.set(lease, keys);
       for (const ttlMs of group.ttlsMs) leaseByTtl.set(ttlMs, lease);
@@ -111,13 +111,19 @@ export class SharedLeases {
     else this.#leasesByBucket.set(name, others);
   }
 
-  #leaseFor(bucket: ExpiryBucket, ttlMs: number, keys: number, now: ClockReading, untilMs: number): SharedLease {
+  #findOrGrantLease(
+    bucket: ExpiryBucket,
+    ttlMs: number,
+    keys: number,
+    now: ClockReading,
+    untilMs: number,
+  ): SharedLease {
     for (const lease of this.#leasesByBucket.get(bucket.name) ?? []) {
       if (lease.reservedKeyCount + keys > storeLimits.leaseKeysMax) continue;
       // Round down to whole milliseconds, so that writes within one millisecond do not each renew the lease.
       const elapsedMs = Math.floor(this.#engine.elapsedMs(lease.validFrom));
       if (lease.ttlMs - elapsedMs >= ttlMs) return lease;
-      if (bucket.isRenewed) return this.#renew(lease, now, untilMs);
+      if (bucket.needsRenewal) return this.#renew(lease, now, untilMs);
       // The lease would expire too early. The machine was suspended, and the monotonic clock that selects
       // buckets did not advance meanwhile.
       this.discard(lease);
@@ -136,7 +142,7 @@ export class SharedLeases {
       ttlMs,
       grantedId,
       id: undefined,
-      ready: grantedId,
+      whenReady: grantedId,
       validFrom: now,
       pendingUntilMs: untilMs,
       reservedKeyCount: 0,
@@ -147,7 +153,7 @@ export class SharedLeases {
   }
 
   #renew(lease: SharedLease, now: ClockReading, untilMs: number): SharedLease {
-    lease.ready = lease.grantedId.then((id) => this.#requests.renew(id, this.#remainingMs(untilMs)));
+    lease.whenReady = lease.grantedId.then((id) => this.#requests.renew(id, this.#remainingMs(untilMs)));
     lease.validFrom = now;
     lease.pendingUntilMs = Math.max(lease.pendingUntilMs, untilMs);
     this.#discardOnFailure(lease);
@@ -159,10 +165,10 @@ export class SharedLeases {
    * writes, so their retries get another lease.
    */
   #discardOnFailure(lease: SharedLease): void {
-    const { ready } = lease;
-    ready.then(
+    const { whenReady } = lease;
+    whenReady.then(
       () => {
-        if (lease.ready === ready) lease.pendingUntilMs = 0;
+        if (lease.whenReady === whenReady) lease.pendingUntilMs = 0;
       },
       () => this.discard(lease),
     );
@@ -179,7 +185,7 @@ function bucketFor(ttlMs: number, nowMs: number): ExpiryBucket {
   const endMs = Math.ceil((nowMs + ttlMs) / stepMs) * stepMs;
   // A margin for the cluster's clock, which may run a little faster than this one.
   const leaseTtlMs = Math.ceil(endMs - nowMs + stepMs / 64);
-  if (leaseTtlMs <= leaseTtlMsMax) return { name: `${stepMs}/${endMs}`, endMs, leaseTtlMs, isRenewed: false };
+  if (leaseTtlMs <= leaseTtlMsMax) return { name: `${stepMs}/${endMs}`, endMs, leaseTtlMs, needsRenewal: false };
   const periodEndMs = (Math.floor(nowMs / renewedBucketSpanMs) + 1) * renewedBucketSpanMs;
-  return { name: `renewed/${periodEndMs}`, endMs: periodEndMs, leaseTtlMs: leaseTtlMsMax, isRenewed: true };
+  return { name: `renewed/${periodEndMs}`, endMs: periodEndMs, leaseTtlMs: leaseTtlMsMax, needsRenewal: true };
 }

@@ -2,7 +2,7 @@
 // has granted the leases, and is then sent. If a lease turns out to be full or ended, the write has changed
 // nothing and is retried with another lease.
 
-import { defined } from '../../base/assert.js';
+import { assertDefined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
@@ -22,7 +22,7 @@ export interface TtlWrite {
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
   /** Adds the name of the call to an error that occurred before the write was sent. */
-  describe(error: KvorumError): KvorumError;
+  addErrorContext(error: KvorumError): KvorumError;
 }
 
 interface TtlKeysRequests extends LeaseRequests {
@@ -64,12 +64,12 @@ export class TtlKeys {
     let retries = 0;
     try {
       for (;;) {
-        if (scope.end !== undefined) throw timed.describe(scope.end);
+        if (scope.endError !== undefined) throw timed.addErrorContext(scope.endError);
         const { leaseByTtl, leases, release } = this.#sharedLeases.reserve(timed.ttlsMs, untilMs);
         try {
           if (!(await this.#waitForLeases(leases, timed, untilMs, scope))) continue;
           return await write(
-            (ttlMs) => defined(leaseByTtl.get(ttlMs)?.id, 'the lease for a put with ttlMs'),
+            (ttlMs) => assertDefined(leaseByTtl.get(ttlMs)?.id, 'the lease for a put with ttlMs'),
             remainingMs(),
           );
         } catch (error) {
@@ -100,7 +100,7 @@ export class TtlKeys {
   ): Promise<readonly SharedLease[]> {
     const counts = await Promise.all(
       leases.map(({ id }) =>
-        this.#requests.countKeys(defined(id, 'the id of a lease'), { timeoutMs, signal }).catch(() => undefined),
+        this.#requests.countKeys(assertDefined(id, 'the id of a lease'), { timeoutMs, signal }).catch(() => undefined),
       ),
     );
     return leases.filter((_, at) => {
@@ -126,16 +126,16 @@ export class TtlKeys {
       ? this.#waitUntil(untilMs, () => scope.stop(timedOutError(timed.timeoutMs)))
       : undefined;
     try {
-      await scope.race(Promise.all(leases.map(({ ready }) => ready)));
+      await scope.race(Promise.all(leases.map(({ whenReady }) => whenReady)));
       return true;
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
       // Do not retry an unsupported grant. While the leader runs an older version, a node's HTTP or etcd
       // gateway rejects every grant at once, so the retries would be a busy loop.
       const isUnsupported = error.details['cause'] === 'UNSUPPORTED';
-      const mayPass = (isTransient(error) && !isUnsupported) || error.code === 'LEASE_NOT_FOUND';
-      if (mayPass && scope.end === undefined && this.#engine.nowMs() < untilMs) return false;
-      throw timed.describe(error === scope.end ? error : unsentError(error));
+      const mayPass = (isTimeoutOrUnavailable(error) && !isUnsupported) || error.code === 'LEASE_NOT_FOUND';
+      if (mayPass && scope.endError === undefined && this.#engine.nowMs() < untilMs) return false;
+      throw timed.addErrorContext(error === scope.endError ? error : unsentError(error));
     } finally {
       cancelTimeout?.();
     }
@@ -187,6 +187,6 @@ function timedOutError(timeoutMs: number): KvorumError {
 }
 
 /** Whether the error is a timeout or an outage, so that a retry may succeed. */
-export function isTransient(error: unknown): boolean {
+export function isTimeoutOrUnavailable(error: unknown): boolean {
   return KvorumError.is(error, 'TIMEOUT') || KvorumError.is(error, 'UNAVAILABLE');
 }

@@ -7,14 +7,14 @@ import { createSecureContext, type SecureContext } from 'node:tls';
 import { KvorumError } from '../../base/errors.js';
 import { Credentials } from '../../certificates/credentials.js';
 import { parseIdentityUri, identityUri } from '../../certificates/identity.js';
-import { decodeText, type NamedText } from '../../certificates/pem.js';
+import { decodePemText, type NamedText } from '../../certificates/pem.js';
 import { parseSubjectNames } from '../../certificates/x509.js';
 import { platform } from './platform.js';
 
 /** PEM, or the path of a file with it. */
 export interface PemInput {
   /** The option's name, for errors. */
-  readonly option: string;
+  readonly optionName: string;
   readonly text: string;
   readonly isPath: boolean;
 }
@@ -33,7 +33,7 @@ export interface TlsCredentials {
   /**
    * The cluster named in the client's certificate; `undefined` if there is no certificate or it names none.
    */
-  readonly cluster: string | undefined;
+  readonly clusterName: string | undefined;
   /**
    * The URI in the client's certificate; `anonymous` without a certificate, `undefined` if it has no such
    * URI.
@@ -45,7 +45,7 @@ export interface TlsCredentials {
 
 const fileBytesMax = 1_048_576;
 const anonymousPrincipal = 'anonymous';
-const minVersion = 'TLSv1.2';
+const tlsVersionMin = 'TLSv1.2';
 
 /**
  * `earlyMs`: accepts certificates that become valid within this time. Throws `CONFIG`, naming the option or
@@ -61,8 +61,8 @@ export async function readCredentials(given: TlsInput, earlyMs = 0): Promise<Tls
       throw new KvorumError('CONFIG', `${own.source} cannot be used without the CA that issued it; set ca`);
     }
     return {
-      context: createSecureContext({ minVersion }),
-      cluster: undefined,
+      context: createSecureContext({ minVersion: tlsVersionMin }),
+      clusterName: undefined,
       principal: anonymousPrincipal,
       servername,
     };
@@ -75,8 +75,8 @@ export async function readCredentials(given: TlsInput, earlyMs = 0): Promise<Tls
   try {
     // Bun ignores the trust settings by which `toTlsMaterial` marks an intermediate CA as a trust anchor.
     const partial = credentials.hasIntermediateAnchor ? { allowPartialTrustChain: true } : {};
-    const context = createSecureContext({ ...credentials.toTlsMaterial(), ...partial, minVersion });
-    return { context, cluster: identity?.cluster, principal, servername };
+    const context = createSecureContext({ ...credentials.toTlsMaterial(), ...partial, minVersion: tlsVersionMin });
+    return { context, clusterName: identity?.cluster, principal, servername };
   } catch (cause) {
     const { source } = certificate ?? ca;
     throw new KvorumError('CONFIG', `${source} was rejected by OpenSSL: ${(cause as Error).message}`);
@@ -85,28 +85,28 @@ export async function readCredentials(given: TlsInput, earlyMs = 0): Promise<Tls
 
 async function readPem(given: PemInput | undefined): Promise<NamedText | undefined> {
   if (given === undefined) return undefined;
-  const { option, text, isPath } = given;
-  if (!isPath) return { source: option, text };
+  const { optionName, text, isPath } = given;
+  if (!isPath) return { source: optionName, text };
   const parts: Buffer[] = [];
   let fault = `has more than ${fileBytesMax} bytes, the limit for a PEM file`;
   try {
     // A stream, since it may be a pipe; `end` is the last byte that is read.
     for await (const part of createReadStream(text, { end: fileBytesMax })) parts.push(part as Buffer);
     const bytes = Buffer.concat(parts);
-    if (bytes.length <= fileBytesMax) return { source: text, text: decodeText(bytes) };
+    if (bytes.length <= fileBytesMax) return { source: text, text: decodePemText(bytes) };
   } catch (error) {
     // The error's message contains the path, which may actually be a secret.
     const { code } = error as NodeJS.ErrnoException;
     fault = `is not PEM text (no -----BEGIN line) and cannot be read as a file: ${code}`;
   }
   const name = possibleSecretPattern.test(text) ? `the given value (${text.length} characters)` : text;
-  throw new KvorumError('CONFIG', `${option}: ${name} ${fault}`);
+  throw new KvorumError('CONFIG', `${optionName}: ${name} ${fault}`);
 }
 
 /** Matches text that may be a private key without its BEGIN and END lines. A path hardly ever matches. */
 const possibleSecretPattern = /\n|^[\w+/=-]{40,}$/;
 
-const reloadMs = 60_000;
+const reloadIntervalMs = 60_000;
 /**
  * The reload interval after a failed handshake or lost connection, when the credentials may no longer be
  * trusted.
@@ -135,7 +135,7 @@ export class CredentialSource {
   #isRetryAfterReload = false;
   /** Resolves when the reload finishes or the wait for it times out. */
   #reloadWait: Promise<void> | undefined;
-  #warning = '';
+  #lastWarning = '';
 
   /** `load` loads new credentials or rejects with the reason. If it is `undefined`, they never change. */
   constructor(credentials: TlsCredentials, load: (() => Promise<TlsCredentials>) | undefined, nowMs = platform.nowMs) {
@@ -152,7 +152,7 @@ export class CredentialSource {
   /** The credentials to dial with now. Never rejects. */
   async current(): Promise<TlsCredentials> {
     const passedMs = this.#nowMs() - this.#loadedAtMs;
-    const isDue = passedMs >= reloadMs;
+    const isDue = passedMs >= reloadIntervalMs;
     const isDoubtful =
       (this.#hasFailed || this.#wasConnectionLost) && !this.#isLoading && passedMs >= reloadAfterFailureMs;
     if (this.#load !== undefined && (isDoubtful || isDue)) {
@@ -206,13 +206,13 @@ export class CredentialSource {
       return;
     }
     this.#credentials = result;
-    this.#warning = '';
+    this.#lastWarning = '';
   }
 
   /** Warns once per reason. */
   #warn(reason: string): void {
-    if (reason === this.#warning) return;
-    this.#warning = reason;
+    if (reason === this.#lastWarning) return;
+    this.#lastWarning = reason;
     platform.warn(`the credentials for TLS were not renewed, and the old ones stay in use: ${reason}`);
   }
 }

@@ -11,7 +11,7 @@ import { describeChainError, verifyCertificate, certificateRejection } from '../
 import { parseSubjectNames } from '../../certificates/x509.js';
 import type { CredentialSource, TlsCredentials } from './tls-credentials.js';
 
-export interface Target {
+export interface DialTarget {
   readonly host: string;
   readonly port: number | string;
 }
@@ -45,7 +45,7 @@ export class TlsDial {
    * The `createConnection` hook for node:http. Calls `callback` once with the socket or an error, unless `end` is
    * called first.
    */
-  open(target: Target, callback: SocketCallback): void {
+  open(target: DialTarget, callback: SocketCallback): void {
     void this.#source.current().then((credentials) => {
       if (!this.#hasEnded) this.#startHandshake(credentials, target, callback);
     });
@@ -63,7 +63,7 @@ export class TlsDial {
     return this.#source.onHandshakeFailed(this.#usedCredentials);
   }
 
-  #startHandshake(credentials: TlsCredentials, { host, port }: Target, callback: SocketCallback): void {
+  #startHandshake(credentials: TlsCredentials, { host, port }: DialTarget, callback: SocketCallback): void {
     this.#usedCredentials = credentials;
     const expected = credentials.servername ?? host;
     let peerCertificate: X509Certificate | undefined;
@@ -84,7 +84,7 @@ export class TlsDial {
       servername: isIpAddress(expected) ? '' : expected,
       ALPNProtocols: ['http/1.1'],
       rejectUnauthorized: true,
-      checkServerIdentity: () => verifyNodeIdentity(certificate(), credentials.cluster, expected),
+      checkServerIdentity: () => verifyNodeIdentity(certificate(), credentials.clusterName, expected),
     });
     this.#socket = socket;
     if (!this.#keepsProcessAlive) socket.unref();

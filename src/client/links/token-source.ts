@@ -16,16 +16,17 @@ export type TokenSource = () => Promise<string>;
 /** Validates the options `token` and `tokenFile`. Throws `INVALID_ARGUMENT`, or `CONFIG` for an unusable file. */
 export function checkTokenOption(given: unknown, file?: unknown): TokenSource | undefined {
   if (file !== undefined) {
-    if (given !== undefined) throw check.invalid('give either token or tokenFile, not both');
+    if (given !== undefined) throw check.invalidArgumentError('give either token or tokenFile, not both');
     if (typeof file !== 'string' || !/^[^\0\p{Surrogate}]+$/u.test(file))
-      throw check.invalid('tokenFile must be the path of a file');
+      throw check.invalidArgumentError('tokenFile must be the path of a file');
     readTokenFile(file);
     return () => Promise.resolve(file).then(readTokenFile);
   }
   if (given === undefined) return undefined;
   if (typeof given === 'function') return coalesceTokenCalls(given as () => unknown);
   const token = parseToken(given);
-  if (token === undefined) throw check.invalid(`token must be ${tokenFormatHint}, or a function that returns one`);
+  if (token === undefined)
+    throw check.invalidArgumentError(`token must be ${tokenFormatHint}, or a function that returns one`);
   return () => Promise.resolve(token);
 }
 

@@ -31,7 +31,7 @@ export interface WebSocketClientOptions {
    * Called after the handler when a link to `address` ends. `isDistrusted`: the node's certificate was
    * rejected, and the client has no other CA to try.
    */
-  readonly onEnded?: (address: string, isDistrusted: boolean) => void;
+  readonly onDialEnded?: (address: string, isDistrusted: boolean) => void;
 }
 
 /** How long a closed socket may wait for the other side's close frame. */
@@ -95,7 +95,7 @@ export class WebSocketClient implements ClientNetwork {
     });
     this.sockets.set(link, socket);
     this.liveSockets.add(socket);
-    this.listen(link, address, socket, dial);
+    this.attachSocketListeners(link, address, socket, dial);
     return link;
   }
 
@@ -130,7 +130,7 @@ export class WebSocketClient implements ClientNetwork {
     if (this.liveSockets.size === 0) platform.setImmediate(() => this.reportDrained());
   }
 
-  private listen(link: LinkId, address: string, socket: WebSocket, dial: TlsDial | undefined): void {
+  private attachSocketListeners(link: LinkId, address: string, socket: WebSocket, dial: TlsDial | undefined): void {
     let fault: string | undefined;
     let isOpen = false;
     let isDenied = false;
@@ -152,7 +152,7 @@ export class WebSocketClient implements ClientNetwork {
       const { statusCode: status = 0, headers } = response;
       const code = headers[errorCodeHeader];
       isDenied = code === 'DENIED';
-      readRejection({ status, isNode: status === 403 || code !== undefined }, response, (description) => {
+      readRejection({ status, isKvorumNode: status === 403 || code !== undefined }, response, (description) => {
         fault ??= description;
         socket.terminate();
       });
@@ -166,7 +166,7 @@ export class WebSocketClient implements ClientNetwork {
       this.liveSockets.delete(socket);
       const text = reason.length > 0 ? reason.toString('utf8') : `connection closed (${code})`;
       if (this.sockets.delete(link)) this.handler?.onClosed(link, fault ?? text, isDenied && !mayRenew);
-      this.options.onEnded?.(address, isDistrusted && !mayRenew);
+      this.options.onDialEnded?.(address, isDistrusted && !mayRenew);
       if (this.liveSockets.size === 0) this.reportDrained();
     });
   }
@@ -199,11 +199,11 @@ function sendUpgradeRequest(request: UpgradeRequest, keepsProcessAlive: boolean,
  * once, and the first call counts.
  */
 function readRejection(
-  { status, isNode }: { readonly status: number; readonly isNode: boolean },
+  { status, isKvorumNode }: { readonly status: number; readonly isKvorumNode: boolean },
   response: NodeJS.ReadableStream,
   done: (description: string) => void,
 ): void {
-  if (!isNode) {
+  if (!isKvorumNode) {
     done(`not a kvorum node: it responded with HTTP status ${status}`);
     return;
   }

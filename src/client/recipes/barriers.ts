@@ -18,7 +18,7 @@ export interface BarrierParticipant {
   readonly name: string;
   readonly parties: number;
   /** Fail unless this arrival completes the barrier. */
-  readonly requestOnce: boolean;
+  readonly isSingleAttempt: boolean;
   /** The lease of the party's key. */
   readonly lease: LeaseState;
   readonly waitScope: WaitScope;
@@ -28,10 +28,10 @@ export interface BarrierParticipant {
 export async function awaitParties(party: BarrierParticipant): Promise<void> {
   const { kv, name, parties, lease, waitScope: scope } = party;
   const prefix = `${name}/`;
-  const { contenders, revision } = await scope.race(arrive(kv, prefix, lease));
+  const { contenders, revision } = await scope.race(registerArrival(kv, prefix, lease));
   const present = new Set(contenders.map(({ key }) => key));
   if (present.size >= parties) return;
-  if (party.requestOnce) {
+  if (party.isSingleAttempt) {
     throw new KvorumError(
       'TIMEOUT',
       `barrier ${name}: ${present.size} of ${parties} parties have arrived, and waitMs is 0`,
@@ -75,7 +75,11 @@ async function* changesAfter(
 }
 
 /** Writes this party's key and returns the parties present at that revision. */
-async function arrive(kv: BarrierParticipant['kv'], prefix: string, lease: LeaseState): Promise<WaitQueueState> {
+async function registerArrival(
+  kv: BarrierParticipant['kv'],
+  prefix: string,
+  lease: LeaseState,
+): Promise<WaitQueueState> {
   const put = { put: `${prefix}${lease.id.toString(16)}`, value: '', lease };
   try {
     const { results, revision } = await kv.txn({ success: [put, { range: { prefix } }] });

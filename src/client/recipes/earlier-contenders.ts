@@ -1,7 +1,7 @@
 // Finds the contenders (holders and waiters) of a lock that arrived before a given fencing token, without
 // reading the lock's whole wait queue. A contender's token is the revision that created its key. A range read
-// cannot select by token, because the keys sort by lease id and not by arrival. `contendersBetween` reads
-// history, and `contendersBelow` searches the keys. Both may return contenders that have left since, but never omit
+// cannot select by token, because the keys sort by lease id and not by arrival. `readContendersBetween` reads
+// history, and `readContendersBelow` searches the keys. Both may return contenders that have left since, but never omit
 // one that is still queued.
 
 import { KvorumError } from '../../base/errors.js';
@@ -22,7 +22,7 @@ const searchRequestsMax = 24;
  * Returns the contenders with a token from `from` to `below - 1`, by reading the history of those revisions.
  * Returns `undefined` if that history is compacted or has more than `changesMax` changes under the prefix.
  */
-export async function contendersBetween(
+export async function readContendersBetween(
   kv: WaitQueueCalls,
   prefix: string,
   { from, below }: { readonly from: Revision; readonly below: Revision },
@@ -52,7 +52,7 @@ export async function contendersBetween(
  * their lease ids and reads only the partitions that contain an older key. It therefore finds a few old
  * holders in a long wait queue with a few requests.
  */
-export async function contendersBelow(
+export async function readContendersBelow(
   kv: WaitQueueCalls,
   prefix: string,
   below: Revision,

@@ -84,7 +84,7 @@ interface ObserveOptions {
 }
 
 /** Yields the current leader and each later one, or `undefined` while there is none. */
-export function leaders(observer: ObserveOptions): AsyncGenerator<Leader | undefined, void, undefined> {
+export function observeLeaders(observer: ObserveOptions): AsyncGenerator<Leader | undefined, void, undefined> {
   const returned = new WaitScope();
   const generator = leaderChanges(observer, returned);
   const finish = generator.return.bind(generator);
@@ -130,12 +130,12 @@ async function* watchCandidates(observer: ObserveOptions, scope: WaitScope): Asy
         if (batch.kind === 'resync' && batch.isFirst) candidates.clear();
         for (const event of batch.events) candidates.apply(event);
         if (batch.kind === 'changes' || !batch.more) candidates.position = batch.position;
-        if (!batch.more) yield candidates.sorted();
+        if (!batch.more) yield candidates.sortedByToken();
       }
     } finally {
       watch.close();
     }
-    yield* poll(observer, candidates, scope);
+    yield* pollCandidates(observer, candidates, scope);
   }
 }
 
@@ -143,7 +143,7 @@ async function* watchCandidates(observer: ObserveOptions, scope: WaitScope): Asy
  * Reads the changes that the watch has not delivered, so that no term is skipped unless its history has been
  * compacted.
  */
-async function* poll(
+async function* pollCandidates(
   { kv, signal }: ObserveOptions,
   candidates: Candidates,
   scope: WaitScope,
@@ -155,13 +155,13 @@ async function* poll(
     while (candidates.position !== undefined) {
       const page = await scope.race(kv.changesSince(candidates.position, { prefix, ...options }));
       for (const event of page.events) {
-        if (revision !== undefined && event.revision > revision) yield candidates.sorted();
+        if (revision !== undefined && event.revision > revision) yield candidates.sortedByToken();
         candidates.apply(event);
         ({ revision } = event);
       }
       candidates.position = page.position;
       if (page.more) continue;
-      yield candidates.sorted();
+      yield candidates.sortedByToken();
       return;
     }
   } catch (error) {
@@ -195,7 +195,7 @@ class Candidates {
     this.position = undefined;
   }
 
-  sorted(): readonly Contender[] {
+  sortedByToken(): readonly Contender[] {
     return parseContenders(this.prefix, [...this.#entries.values()]);
   }
 }

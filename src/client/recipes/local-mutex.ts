@@ -5,17 +5,17 @@ import type { WaitScope } from '../wait-scope.js';
 
 export class LocalMutex {
   /** The waiters for each name that is locked. */
-  readonly #waiters = new Map<string, (() => void)[]>();
+  readonly #waitersByName = new Map<string, (() => void)[]>();
 
-  isTaken(name: string): boolean {
-    return this.#waiters.has(name);
+  isLocked(name: string): boolean {
+    return this.#waitersByName.has(name);
   }
 
   /** Resolves when the caller holds the mutex. The caller holds it until it calls `release`. */
   async acquire(name: string, scope: WaitScope): Promise<void> {
-    const waiters = this.#waiters.get(name);
+    const waiters = this.#waitersByName.get(name);
     if (waiters === undefined) {
-      this.#waiters.set(name, []);
+      this.#waitersByName.set(name, []);
       return;
     }
     let next = (): void => undefined;
@@ -35,8 +35,8 @@ export class LocalMutex {
   }
 
   release(name: string): void {
-    const next = this.#waiters.get(name)?.shift();
-    if (next === undefined) this.#waiters.delete(name);
+    const next = this.#waitersByName.get(name)?.shift();
+    if (next === undefined) this.#waitersByName.delete(name);
     else next();
   }
 }

@@ -4,7 +4,7 @@
 
 import type { Revision } from '../../kv/commands.js';
 import type { WaitScope } from '../wait-scope.js';
-import { checkMode, conflicts, permitCount, type ContenderMode } from './modes.js';
+import { checkMode, modesConflict, permitCount, type ContenderMode } from './modes.js';
 
 export interface LocalWaiter {
   readonly token: Revision;
@@ -61,7 +61,7 @@ export class LocalWaiters {
     const [first] = this.#waiters;
     if (first === undefined) return;
     for (const [at, waiter] of this.#waiters.entries()) {
-      if (at >= permitCount(waiter.mode) && conflicts(waiter.mode, first.mode)) return;
+      if (at >= permitCount(waiter.mode) && modesConflict(waiter.mode, first.mode)) return;
       yield waiter;
     }
   }

@@ -7,7 +7,7 @@ import type { Revision } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { enclosingLocks, type HeldLock } from '../leases/holders.js';
 import type { OpenLease } from '../leases/open-lease.js';
-import { isTransient } from '../leases/ttl-keys.js';
+import { isTimeoutOrUnavailable } from '../leases/ttl-keys.js';
 import { platform } from '../links/platform.js';
 import type { Guard, LeaseState } from '../options.js';
 import { WaitScope } from '../wait-scope.js';
@@ -69,13 +69,13 @@ export class Locks {
     this.#calls = calls;
   }
 
-  async take(request: LockRequest): Promise<OpenLock> {
+  async lock(request: LockRequest): Promise<OpenLock> {
     return this.acquire({ ...request, value: request.mode });
   }
 
-  async takeIfFree(request: LockRequest): Promise<Lock | undefined> {
+  async tryLock(request: LockRequest): Promise<Lock | undefined> {
     try {
-      return await this.take({ ...request, waitMs: 0 });
+      return await this.lock({ ...request, waitMs: 0 });
     } catch (error) {
       // Only a TIMEOUT of the operation `lock` means that the lock is taken. A write that gets no response
       // also fails with TIMEOUT, but names its own operation.
@@ -85,7 +85,7 @@ export class Locks {
   }
 
   /** Marks a lock of this client as lost after the cluster rejected a write guarded by it. */
-  guardFailed({ key, token }: Guard, error: KvorumError): void {
+  onGuardFailed({ key, token }: Guard, error: KvorumError): void {
     const lock = this.#heldLocksByKey.get(key);
     if (lock?.token === token) lock.markLost(error);
   }
@@ -101,7 +101,7 @@ export class Locks {
           lockHeldError(name, `it was not released within ${waitMs} ms`, { waitMs }),
         );
       }
-      if (scope.end !== undefined) throw scope.end;
+      if (scope.endError !== undefined) throw scope.endError;
       if (request.lease !== undefined) return await this.#acquireWithLease(request.lease, request, scope);
       let hasQueued = isRetry;
       for (;;) {
@@ -112,7 +112,7 @@ export class Locks {
         } catch (error) {
           // Evaluate both conditions before revoking the lease, because revoking changes the lease's state.
           const isLost = !lease.isAlive || KvorumError.is(error, 'LEASE_NOT_FOUND');
-          const isOver = scope.end !== undefined || isClosed(lease);
+          const isOver = scope.endError !== undefined || isClosed(lease);
           const ended = lease[Symbol.asyncDispose]();
           if (lease.isGranted) await ended;
           if (isOver) throw error;
@@ -141,7 +141,7 @@ export class Locks {
     };
     try {
       scope.endOnAbort(lease.signal, lost);
-      if (waitMs === 0 && this.#mutex.isTaken(waitQueue.key) && lease.isAlive) {
+      if (waitMs === 0 && this.#mutex.isLocked(waitQueue.key) && lease.isAlive) {
         throw lockHeldError(name, 'another caller with the same lease already holds it or waits for it', {
           waitMs,
         });
@@ -154,7 +154,7 @@ export class Locks {
         scope.endAfter(this.#engine, timeoutMs, () => noResponseError(name, timeoutMs));
       }
       const awaited = this.#acquireSerialized(waitQueue, request, scope);
-      const token = await waiting.race(awaited, () => scope.stop(waiting.end ?? lost(undefined)));
+      const token = await waiting.race(awaited, () => scope.stop(waiting.endError ?? lost(undefined)));
       const releaseLocalMutex = (): void => this.#mutex.release(waitQueue.key);
       const onEnded = (): void => void this.#heldLocksByKey.delete(waitQueue.key);
       const lock = new OpenLock(this.#engine, waitQueue, {
@@ -175,14 +175,14 @@ export class Locks {
   /** Tasks that share a lease share one key, so a local mutex serializes them. */
   async #acquireSerialized(waitQueue: WaitQueue, request: ContenderRequest, scope: WaitScope): Promise<Revision> {
     const { key } = waitQueue;
-    if (this.#mutex.isTaken(key)) warnIfNested(request.name);
+    if (this.#mutex.isLocked(key)) warnIfNested(request.name);
     await this.#mutex.acquire(key, scope);
     try {
       // An abandoned attempt does not hold the mutex, or `tryLock` would mistake it for a task that wants the
       // lock.
       const abandoned = this.#abandonedWritesByKey.get(key);
       if (abandoned !== undefined) await scope.race(abandoned);
-      return await this.#enterAndWait(waitQueue, request, scope);
+      return await this.#enqueueAndWait(waitQueue, request, scope);
     } catch (error) {
       const forget = (): void => void this.#abandonedWritesByKey.delete(key);
       if (waitQueue.pendingEnqueue !== undefined)
@@ -192,7 +192,7 @@ export class Locks {
     }
   }
 
-  async #enterAndWait(waitQueue: WaitQueue, request: ContenderRequest, scope: WaitScope): Promise<Revision> {
+  async #enqueueAndWait(waitQueue: WaitQueue, request: ContenderRequest, scope: WaitScope): Promise<Revision> {
     const { name, mode, value, waitMs } = request;
     const localWaiters = this.#waitersByName.get(name) ?? new LocalWaiters(name);
     const onBlocked = ({ token }: Contender): void => {
@@ -205,7 +205,7 @@ export class Locks {
         { kv, engine: this.#engine, name, key, mode, localWaiters, waitScope: scope, onBlocked },
         position,
       );
-      const isLong = position.sample?.isComplete === false && mode !== 'shared';
+      const isLong = position.contenderSample?.isComplete === false && mode !== 'shared';
       if (waitMs === 0) return waiter.wait(isLong);
       const own = { token: position.token, mode };
       try {
@@ -271,9 +271,9 @@ function lockHeldError(name: string, reason: string, details: { waitMs: number; 
  */
 function shouldRetry(grantError: KvorumError | undefined, isLost: boolean, hasQueued: boolean): boolean {
   if (grantError === undefined) return isLost;
-  return grantError.code === 'CONFLICT' || (hasQueued && isTransient(grantError));
+  return grantError.code === 'CONFLICT' || (hasQueued && isTimeoutOrUnavailable(grantError));
 }
 
-function isClosed({ end }: OpenLease): boolean {
-  return KvorumError.is(end, 'CLOSED');
+function isClosed({ endError }: OpenLease): boolean {
+  return KvorumError.is(endError, 'CLOSED');
 }

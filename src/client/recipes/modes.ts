@@ -21,7 +21,7 @@ export function permitCount(mode: ContenderMode): number {
   return mode.startsWith('places') ? Number(mode.slice('places '.length)) : 1;
 }
 
-export function conflicts(mode: ContenderMode, other: string): boolean {
+export function modesConflict(mode: ContenderMode, other: string): boolean {
   return mode !== 'shared' || other !== 'shared';
 }
 
@@ -36,7 +36,7 @@ export function findConflicting(
     // Keys of etcd's own recipes have no value: their locks are exclusive.
     const other = entry.text() || 'exclusive';
     checkMode(name, mode, other);
-    return conflicts(mode, other);
+    return modesConflict(mode, other);
   });
 }
 

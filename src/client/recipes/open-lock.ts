@@ -10,7 +10,7 @@ import type { CallOptions, LeaseState } from '../options.js';
 import { WaitScope } from '../wait-scope.js';
 import type { WaitQueue } from './wait-queue.js';
 import type { Lock } from './types.js';
-import { showFields } from '../printable.js';
+import { defineInspectFields } from '../printable.js';
 
 const defaultReleaseTimeoutMs = 10_000;
 /** Stands in for the "released" error, which takes 30 µs to create and is rarely read. */
@@ -33,7 +33,7 @@ export class OpenLock implements Lock {
   #endReason: unknown;
   /** Created on first access to `signal`. */
   #controller: AbortController | undefined;
-  #release: Promise<void> | undefined;
+  #releasePromise: Promise<void> | undefined;
   /** The release found that the key had been deleted. */
   #wasDeleted = false;
 
@@ -72,19 +72,19 @@ export class OpenLock implements Lock {
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();
-      if (!this.isHeld) this.#controller.abort(this.#reason);
+      if (!this.isHeld) this.#controller.abort(this.#abortReason);
     }
     return this.#controller.signal;
   }
 
   async release(options: CallOptions = {}): Promise<void> {
-    const isFirst = this.#release === undefined;
+    const isFirst = this.#releasePromise === undefined;
     // Stop work under the lock first. `isHeld` checks the clock, so an expired lease is reported as the
     // reason.
     if (this.isHeld) this.#finish(releasedSentinel);
     const time = { timeoutMs: options.timeoutMs, signal: options.signal };
-    this.#release ??= this.#deleteKey(time);
-    if (isFirst) this.#release.then(this.#releaseLocalMutex, this.#releaseLocalMutex);
+    this.#releasePromise ??= this.#deleteKey(time);
+    if (isFirst) this.#releasePromise.then(this.#releaseLocalMutex, this.#releaseLocalMutex);
     const scope = new WaitScope();
     const { timeoutMs = defaultReleaseTimeoutMs, signal } = options;
     try {
@@ -93,7 +93,7 @@ export class OpenLock implements Lock {
       scope.endAfter(this.#engine, timeoutMs, () =>
         releasePendingError('TIMEOUT', `${message}: no response before the timeout`),
       );
-      await scope.race(this.#release);
+      await scope.race(this.#releasePromise);
     } finally {
       scope.close();
     }
@@ -126,7 +126,7 @@ export class OpenLock implements Lock {
   async #deleteKey(options: CallOptions): Promise<void> {
     const [began, remainingMs] = [this.#engine.readClocks(), this.lease.remainingMs];
     const guard = { key: this.key, token: this.token };
-    const existed = await (this.#ownedLease?.revokeAndCheck(guard, options) ?? this.#waitQueue.leave(this.token));
+    const existed = await (this.#ownedLease?.revokeAndCheck(guard, options) ?? this.#waitQueue.dequeue(this.token));
     // A missing key counts as deleted only if the lease cannot have expired yet. Otherwise the key may have
     // expired during a slow release, after the holder had finished its work.
     this.#wasDeleted = !existed && this.#engine.elapsedMs(began) < remainingMs;
@@ -137,17 +137,17 @@ export class OpenLock implements Lock {
     this.#endReason = cause;
     this.#onEnded();
     stopListening(this.lease.signal, this.#leaseLossListener);
-    this.#controller?.abort(this.#reason);
+    this.#controller?.abort(this.#abortReason);
   }
 
-  get #reason(): unknown {
+  get #abortReason(): unknown {
     return this.#endReason === releasedSentinel
       ? new KvorumError('ABORTED', `lock ${this.name} was released`)
       : this.#endReason;
   }
 
   static {
-    showFields(this.prototype, 'Lock', ({ name, key, token, lease, isHeld }) => ({
+    defineInspectFields(this.prototype, 'Lock', ({ name, key, token, lease, isHeld }) => ({
       name,
       key,
       token,

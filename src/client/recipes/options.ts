@@ -14,7 +14,7 @@ export const defaultTtlMs = 15_000;
 export function parseLockRequest(name: unknown, options: LockOptions): LockRequest {
   const { lease, ttlMs, waitMs, signal } = options;
   if (lease !== undefined && ttlMs !== undefined) {
-    throw check.invalid('lease and ttlMs exclude each other; give one of them');
+    throw check.invalidArgumentError('lease and ttlMs exclude each other; give one of them');
   }
   return {
     name: check.checkLockName(name),

@@ -22,8 +22,8 @@ import type {
   TryLockOptions,
 } from '../options.js';
 import { awaitParties } from './barriers.js';
-import { lead, leaders } from './elections.js';
-import { guardError } from './wait-queue.js';
+import { lead, observeLeaders } from './elections.js';
+import { explainGuardError } from './wait-queue.js';
 import { Locks, type LockRequest } from './locks.js';
 import { createWaitScope, type WaitScope } from '../wait-scope.js';
 import { JobDispatcher } from './queue/dispatcher.js';
@@ -43,7 +43,7 @@ export class Recipes {
   /**
    * The queue dispatchers, by TTL and queue name. A dispatcher is kept while it has calls, jobs or a lease.
    */
-  readonly #dispatchers = new Map<string, JobDispatcher>();
+  readonly #dispatchersByQueue = new Map<string, JobDispatcher>();
 
   /** `timeoutMs` is the client's default call timeout. */
   constructor(kv: Kvorum, engine: ClientEngine, leases: Leases, timeoutMs: number) {
@@ -59,17 +59,17 @@ export class Recipes {
   }
 
   async lock(name: string, options: LockOptions): Promise<Lock> {
-    return this.#locks.take(this.#lockRequest(name, check.checkOptions(options, 'lock')));
+    return this.#locks.lock(this.#parseLockRequest(name, check.checkOptions(options, 'lock')));
   }
 
   async tryLock(name: string, options: TryLockOptions): Promise<Lock | undefined> {
-    return this.#locks.takeIfFree(this.#lockRequest(name, check.checkOptions(options, 'tryLock')));
+    return this.#locks.tryLock(this.#parseLockRequest(name, check.checkOptions(options, 'tryLock')));
   }
 
   async withLock<T>(name: string, fn: LockedFunction<T>, options: LockOptions): Promise<T> {
-    const request = this.#lockRequest(name, check.checkOptions(options, 'lock'));
+    const request = this.#parseLockRequest(name, check.checkOptions(options, 'lock'));
     check.checkFunction(fn, 'withLock');
-    const lock = await this.#locks.take(request);
+    const lock = await this.#locks.lock(request);
     let result: T;
     try {
       if (!lock.isHeld) throw lock.lossReason;
@@ -93,7 +93,7 @@ export class Recipes {
   leader(name: string, options: LeaderOptions): AsyncGenerator<Leader | undefined, void> {
     const signal = check.checkSignal(check.checkOptions(options, 'leader').signal);
     checkSignalAcceptsListener(signal);
-    return leaders({ kv: this.#kv, engine: this.#engine, name: check.checkLockName(name), signal });
+    return observeLeaders({ kv: this.#kv, engine: this.#engine, name: check.checkLockName(name), signal });
   }
 
   async barrier(name: string, options: BarrierOptions): Promise<void> {
@@ -102,22 +102,22 @@ export class Recipes {
     const ttlMs = given.ttlMs === undefined ? defaultTtlMs : check.checkTtl(given.ttlMs);
     const scope = this.#openWaitScope(`barrier ${name}`, given);
     try {
-      if (scope.end !== undefined) throw scope.end;
-      const granting = this.#grant(ttlMs);
+      if (scope.endError !== undefined) throw scope.endError;
+      const granting = this.#grantLease(ttlMs);
       const revokeLate = (): void =>
         void granting.then(
           (late) => late[Symbol.asyncDispose](),
           () => undefined,
         );
       await using lease = await scope.race(granting, revokeLate);
-      scope.endOnAbort(lease.signal, () => lease.end ?? new KvorumError('CLOSED', 'the client was closed'));
-      const requestOnce = given.waitMs === 0;
+      scope.endOnAbort(lease.signal, () => lease.endError ?? new KvorumError('CLOSED', 'the client was closed'));
+      const isSingleAttempt = given.waitMs === 0;
       await awaitParties({
         kv: this.#kv,
         engine: this.#engine,
         name: barrierName,
         parties,
-        requestOnce,
+        isSingleAttempt,
         lease,
         waitScope: scope,
       });
@@ -133,24 +133,24 @@ export class Recipes {
     const calls = {
       kv: this.#kv,
       keys,
-      dispatcher: () => this.#dispatcherFor(keys, ttlMs),
-      scope: (wait: TakeOptions) => this.#openWaitScope(`queue ${name}`, check.checkOptions(wait, 'take')),
+      getDispatcher: () => this.#dispatcherFor(keys, ttlMs),
+      openWaitScope: (wait: TakeOptions) => this.#openWaitScope(`queue ${name}`, check.checkOptions(wait, 'take')),
     };
     return new OpenQueue(calls, name);
   }
 
   /** Marks the guard's lock as lost if this client holds it, and returns the error for the write. */
-  guardFailed(guard: Guard, error: KvorumError): Promise<KvorumError> {
+  onGuardFailed(guard: Guard, error: KvorumError): Promise<KvorumError> {
     const key = decoder.decode(fromByteString(guard.key));
-    this.#locks.guardFailed({ key, token: guard.createRevision }, error);
-    return guardError(this.#kv, key, error);
+    this.#locks.onGuardFailed({ key, token: guard.createRevision }, error);
+    return explainGuardError(this.#kv, key, error);
   }
 
-  #lockRequest(name: string, options: LockOptions): LockRequest {
+  #parseLockRequest(name: string, options: LockOptions): LockRequest {
     const request = parseLockRequest(name, options);
     // Tasks that share a lease share one key, and can be serialized only within one client.
     if (request.lease === undefined || this.#leases.owns(request.lease)) return request;
-    throw check.invalid('lease must come from kv.lease of this client, not from another client');
+    throw check.invalidArgumentError('lease must come from kv.lease of this client, not from another client');
   }
 
   #openWaitScope(what: string, { waitMs, signal }: TakeOptions): WaitScope {
@@ -165,19 +165,19 @@ export class Recipes {
   #dispatcherFor(keys: QueueKeys, ttlMs: number): JobDispatcher {
     const id = `${ttlMs} ${keys.prefix}`;
     const dispatcher: JobDispatcher =
-      this.#dispatchers.get(id) ??
+      this.#dispatchersByQueue.get(id) ??
       new JobDispatcher({
         kv: this.#kv,
         engine: this.#engine,
         keys,
-        grant: () => this.#grant(ttlMs),
-        onRetired: () => void (this.#dispatchers.get(id) === dispatcher && this.#dispatchers.delete(id)),
+        grantLease: () => this.#grantLease(ttlMs),
+        onRetired: () => void (this.#dispatchersByQueue.get(id) === dispatcher && this.#dispatchersByQueue.delete(id)),
       });
-    this.#dispatchers.set(id, dispatcher);
+    this.#dispatchersByQueue.set(id, dispatcher);
     return dispatcher;
   }
 
-  #grant(ttlMs: number): Promise<OpenLease> {
+  #grantLease(ttlMs: number): Promise<OpenLease> {
     return this.#leases.grant(ttlMs, grantOptions(ttlMs));
   }
 }

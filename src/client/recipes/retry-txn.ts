@@ -23,13 +23,13 @@ export async function retryTxn(
     try {
       return await kv.txn(transaction, noTimeout);
     } catch (error) {
-      if (!isUncertain(error, lease)) throw error;
+      if (!isOutcomeUnknown(error, lease)) throw error;
     }
   }
 }
 
 /** Whether the outcome of a write under the lease is unknown and still matters. */
-export function isUncertain(error: unknown, lease: LeaseState): boolean {
+export function isOutcomeUnknown(error: unknown, lease: LeaseState): boolean {
   return KvorumError.is(error) && error.outcome !== 'none' && error.code !== 'CLOSED' && lease.isAlive;
 }
 

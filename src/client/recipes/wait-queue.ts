@@ -5,7 +5,7 @@
 // A contender acquires only after the cluster has shown its key, and no conflicting earlier key, at one
 // revision. It never leaves a key that its client does not know about.
 
-import { defined } from '../../base/assert.js';
+import { assertDefined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
@@ -13,7 +13,7 @@ import type { Kvorum } from '../api.js';
 import type { BytesLike, LeaseState, RangeOptions } from '../options.js';
 import type { WaitScope } from '../wait-scope.js';
 import type { PutStep, Transaction } from '../transactions/types.js';
-import { isUncertain, noTimeout, retryTxn } from './retry-txn.js';
+import { isOutcomeUnknown, noTimeout, retryTxn } from './retry-txn.js';
 
 /** A holder of or waiter for a lock. */
 export interface Contender {
@@ -40,7 +40,7 @@ export interface QueuePosition {
    * The contenders that were read on joining the wait queue, and whether they are all of them. `undefined` if
    * none were read.
    */
-  readonly sample?: { readonly contenders: readonly Contender[]; readonly isComplete: boolean };
+  readonly contenderSample?: { readonly contenders: readonly Contender[]; readonly isComplete: boolean };
 }
 
 /** How a contender enters the wait queue and waits in it. */
@@ -54,7 +54,7 @@ export interface EnqueuePlan {
 
 /** The contender did not enter, because its key already existed. */
 interface KeyAlreadyExists {
-  readonly existing: Entry | undefined;
+  readonly existingEntry: Entry | undefined;
 }
 
 export class WaitQueue {
@@ -85,7 +85,7 @@ export class WaitQueue {
 
   /** Resolves with the token once the lock is acquired. On failure the key is deleted, now or later. */
   async wait(plan: EnqueuePlan, scope: WaitScope): Promise<Revision> {
-    const entering = this.#enter(plan);
+    const entering = this.#enqueue(plan);
     this.#pendingEnqueue = entering;
     try {
       const position = await scope.race(entering);
@@ -94,7 +94,7 @@ export class WaitQueue {
       await plan.awaitLock(position);
       return position.token;
     } catch (error) {
-      void entering.then(({ token }) => this.leave(token)).catch(() => undefined);
+      void entering.then(({ token }) => this.dequeue(token)).catch(() => undefined);
       throw error;
     }
   }
@@ -103,7 +103,7 @@ export class WaitQueue {
    * Deletes the key, unless a later attempt with the same lease recreated it. Resolves with false if the key
    * was certainly gone already.
    */
-  async leave(token: Revision): Promise<boolean> {
+  async dequeue(token: Revision): Promise<boolean> {
     const { key } = this;
     let mayHaveDeleted: boolean;
     try {
@@ -113,21 +113,23 @@ export class WaitQueue {
       return true;
     } catch (error) {
       mayHaveDeleted = !KvorumError.is(error, 'CONFLICT');
-      if (mayHaveDeleted && !isUncertain(error, this.#lease)) throw error;
+      if (mayHaveDeleted && !isOutcomeUnknown(error, this.#lease)) throw error;
     }
     const leaving = { compare: [{ key, createRevision: token }], success: [{ delete: key }] };
     const { succeeded } = await retryTxn(this.#kv, leaving, this.#lease);
     return succeeded || mayHaveDeleted;
   }
 
-  async #enter({ value, sampleSize }: EnqueuePlan): Promise<QueuePosition> {
+  async #enqueue({ value, sampleSize }: EnqueuePlan): Promise<QueuePosition> {
     let readsNothing = sampleSize === 0;
     for (;;) {
       try {
-        const found = await (readsNothing ? this.#enterWithoutReading(value) : this.#enterAndRead(value, sampleSize));
+        const found = await (readsNothing
+          ? this.#enqueueWithoutReading(value)
+          : this.#enqueueAndRead(value, sampleSize));
         if ('token' in found) return found;
         // The key is from an earlier attempt and is about to be deleted, so reusing it would lose the lock.
-        if (found.existing !== undefined) await this.leave(found.existing.createRevision);
+        if (found.existingEntry !== undefined) await this.dequeue(found.existingEntry.createRevision);
       } catch (error) {
         if (readsNothing || !KvorumError.is(error, 'TOO_LARGE')) throw error;
         // There are more keys under the name than a transaction may read.
@@ -140,7 +142,7 @@ export class WaitQueue {
    * Joins the wait queue and reads up to `limit` of its keys. Most locks are free, and the transaction then
    * skips the read, which halves its time.
    */
-  async #enterAndRead(value: BytesLike, limit: number): Promise<QueuePosition | KeyAlreadyExists> {
+  async #enqueueAndRead(value: BytesLike, limit: number): Promise<QueuePosition | KeyAlreadyExists> {
     const key = this.key;
     const prefix = this.#prefix;
     const put: PutStep = { put: key, value, lease: this.#lease };
@@ -158,14 +160,14 @@ export class WaitQueue {
       { compare: [{ prefix, exists: false }], success: [put], failure: [{ transaction: join }] },
       this.#lease,
     );
-    if (isAlone) return { token: revision, sample: { contenders: [], isComplete: true } };
-    const { succeeded, results } = defined(outer[0]?.transaction, 'the result of joining the wait queue');
-    if (!succeeded) return { existing: results[0]?.entry };
+    if (isAlone) return { token: revision, contenderSample: { contenders: [], isComplete: true } };
+    const { succeeded, results } = assertDefined(outer[0]?.transaction, 'the result of joining the wait queue');
+    if (!succeeded) return { existingEntry: results[0]?.entry };
     const { entries = [], more = false } = results[1] ?? {};
-    return { token: revision, sample: { contenders: parseContenders(prefix, entries), isComplete: !more } };
+    return { token: revision, contenderSample: { contenders: parseContenders(prefix, entries), isComplete: !more } };
   }
 
-  async #enterWithoutReading(value: BytesLike): Promise<QueuePosition | KeyAlreadyExists> {
+  async #enqueueWithoutReading(value: BytesLike): Promise<QueuePosition | KeyAlreadyExists> {
     const key = this.key;
     const put: PutStep = { put: key, value, lease: this.#lease };
     const { succeeded, results, revision } = await retryTxn(
@@ -173,7 +175,7 @@ export class WaitQueue {
       { compare: [{ key, exists: false }], success: [put], failure: [{ get: key }] },
       this.#lease,
     );
-    return succeeded ? { token: revision } : { existing: results[0]?.entry };
+    return succeeded ? { token: revision } : { existingEntry: results[0]?.entry };
   }
 }
 
@@ -202,11 +204,17 @@ export async function readWaitQueue(
 }
 
 /** Adds the lock's current holder, if it can be read, to the error of a write whose guard failed. */
-export async function guardError(kv: Pick<Kvorum, 'range'>, key: string, error: KvorumError): Promise<KvorumError> {
+export async function explainGuardError(
+  kv: Pick<Kvorum, 'range'>,
+  key: string,
+  error: KvorumError,
+): Promise<KvorumError> {
   const prefix = key.slice(0, key.lastIndexOf('/') + 1);
   // A guard may also be a job's claim or any other key.
   if (prefix === '' || !leaseIdPattern.test(key.slice(prefix.length))) return error;
-  const state = await readWaitQueue(kv, prefix, { keysOnly: true, timeoutMs: holderLookupMs }).catch(() => undefined);
+  const state = await readWaitQueue(kv, prefix, { keysOnly: true, timeoutMs: holderLookupTimeoutMs }).catch(
+    () => undefined,
+  );
   if (state === undefined) return error;
   const token = state.contenders[0]?.token;
   const now = token === undefined ? 'it is no longer held' : `its current holder has fencing token ${token}`;
@@ -217,6 +225,6 @@ export async function guardError(kv: Pick<Kvorum, 'range'>, key: string, error: 
  * The time limit for looking up the holder. It is short because the write has already failed, and the caller
  * is waiting for the error.
  */
-const holderLookupMs = 1_000;
+const holderLookupTimeoutMs = 1_000;
 /** 1 .. 2^53-1 in hexadecimal. */
 const leaseIdPattern = /^[1-9a-f][0-9a-f]{0,13}$/;

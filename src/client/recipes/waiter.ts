@@ -15,7 +15,7 @@ import type { ClientEngine } from '../engine/engine.js';
 import type { WaitScope } from '../wait-scope.js';
 import type { Step, TransactionOutcome } from '../transactions/types.js';
 import { nextOrStall } from '../watch/stalls.js';
-import { contendersBetween, contendersBelow } from './earlier-contenders.js';
+import { readContendersBetween, readContendersBelow } from './earlier-contenders.js';
 import type { Contender, WaitQueueCalls, QueuePosition } from './wait-queue.js';
 import type { LocalWaiters } from './local-waiters.js';
 import { findConflicting, permitCount, type ContenderMode } from './modes.js';
@@ -45,7 +45,7 @@ export class LockWaiter {
   readonly #options: LockWaiterOptions;
   readonly #prefix: string;
   readonly #token: Revision;
-  readonly #permits: number;
+  readonly #permitCount: number;
   /** The known blockers, oldest first. Some may have left the wait queue already. */
   #blockers: readonly Contender[] = [];
   #searchedDownToRevision: Revision;
@@ -55,16 +55,16 @@ export class LockWaiter {
    */
   #confirmedRevision: Revision | undefined;
 
-  constructor(options: LockWaiterOptions, { token, sample }: QueuePosition) {
+  constructor(options: LockWaiterOptions, { token, contenderSample }: QueuePosition) {
     this.#options = options;
     this.#prefix = `${options.name}/`;
     this.#token = token;
-    this.#permits = permitCount(options.mode);
+    this.#permitCount = permitCount(options.mode);
     this.#searchedDownToRevision = token;
-    if (sample === undefined) return;
-    const earlier = sample.contenders.filter((contender) => contender.token < token);
+    if (contenderSample === undefined) return;
+    const earlier = contenderSample.contenders.filter((contender) => contender.token < token);
     const blockers = findConflicting(options.name, options.mode, earlier);
-    if (!sample.isComplete) return;
+    if (!contenderSample.isComplete) return;
     [this.#blockers, this.#searchedDownToRevision, this.#confirmedRevision] = [blockers, 0, token];
   }
 
@@ -85,8 +85,8 @@ export class LockWaiter {
         mayUseHistory = false;
       }
       hasOlder = this.#confirmedRevision === undefined && (await scope.race(this.#confirmBlockers()));
-      const nearest = this.#blockers.slice(-this.#permits);
-      if (nearest[0] !== undefined && nearest.length === this.#permits) {
+      const nearest = this.#blockers.slice(-this.#permitCount);
+      if (nearest[0] !== undefined && nearest.length === this.#permitCount) {
         onBlocked(nearest[0]);
         await this.#waitForRelease(nearest, this.#confirmedRevision ?? this.#token);
         [this.#confirmedRevision, mayUseHistory] = [undefined, true];
@@ -109,19 +109,19 @@ export class LockWaiter {
   /** Finds further blockers below the floor. */
   async #findEarlierBlockers(mayUseHistory: boolean): Promise<void> {
     const { kv, localWaiters } = this.#options;
-    const changesMax = 16 * this.#permits + 32;
+    const changesMax = 16 * this.#permitCount + 32;
     this.#confirmedRevision = undefined;
-    for (let size = 2 * this.#permits + 2; mayUseHistory && size <= historyWindowRevisionsMax; size *= 4) {
+    for (let size = 2 * this.#permitCount + 2; mayUseHistory && size <= historyWindowRevisionsMax; size *= 4) {
       const window = {
         from: Math.max(this.#searchedDownToRevision - size, localWaiters.lowestTokenBound, 1),
         below: this.#searchedDownToRevision,
       };
-      const arrived = await contendersBetween(kv, this.#prefix, window, changesMax);
+      const arrived = await readContendersBetween(kv, this.#prefix, window, changesMax);
       if (arrived === undefined) break;
       this.#prependBlockers(arrived, window.from === 1 ? 0 : window.from);
-      if (this.#knowsAllBlockers || this.#blockers.length >= this.#permits) return;
+      if (this.#knowsAllBlockers || this.#blockers.length >= this.#permitCount) return;
     }
-    this.#prependBlockers(await contendersBelow(kv, this.#prefix, this.#searchedDownToRevision), 0);
+    this.#prependBlockers(await readContendersBelow(kv, this.#prefix, this.#searchedDownToRevision), 0);
   }
 
   /**
@@ -131,8 +131,8 @@ export class LockWaiter {
   #prependBlockers(contenders: readonly Contender[], floor: Revision): void {
     const { name, mode } = this.#options;
     const all = [...findConflicting(name, mode, contenders), ...this.#blockers];
-    this.#blockers = all.slice(-this.#permits);
-    this.#searchedDownToRevision = all.length > this.#permits ? (this.#blockers[0]?.token ?? floor) : floor;
+    this.#blockers = all.slice(-this.#permitCount);
+    this.#searchedDownToRevision = all.length > this.#permitCount ? (this.#blockers[0]?.token ?? floor) : floor;
   }
 
   /**
@@ -140,9 +140,9 @@ export class LockWaiter {
    * blockers are known, it also checks for keys below the floor, and returns true if such a key may exist.
    */
   async #confirmBlockers(): Promise<boolean> {
-    const needsRevisionBelow = !this.#knowsAllBlockers && this.#blockers.length < this.#permits;
+    const needsRevisionBelow = !this.#knowsAllBlockers && this.#blockers.length < this.#permitCount;
     try {
-      const below = await this.#read(needsRevisionBelow ? [this.#noEarlierKeyStep()] : []);
+      const below = await this.#readBlockers(needsRevisionBelow ? [this.#noEarlierKeyStep()] : []);
       if (below?.succeeded === true || below?.results[0]?.transaction?.succeeded === true)
         this.#searchedDownToRevision = 0;
     } catch (error) {
@@ -152,7 +152,7 @@ export class LockWaiter {
     return needsRevisionBelow && !this.#knowsAllBlockers;
   }
 
-  async #read(extraSteps: readonly Step[]): Promise<TransactionOutcome | undefined> {
+  async #readBlockers(extraSteps: readonly Step[]): Promise<TransactionOutcome | undefined> {
     const { kv, key } = this.#options;
     const gets = this.#blockers.map((blocker) => ({ get: blocker.key }));
     const { succeeded, results, revision } = await kv.txn(

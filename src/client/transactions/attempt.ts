@@ -32,7 +32,7 @@ import {
 } from './operations.js';
 import { parseExpiry } from './ttl-steps.js';
 import type { CompareOptions, LeasedStep, RangeStep, TransactionFunction, TransactionScope } from './types.js';
-import { valueAfter, WriteBuffer } from './write-buffer.js';
+import { valueAfterWrite, WriteBuffer } from './write-buffer.js';
 
 /** The requests that a transaction sends. `timeoutMs` is the time left until the deadline of the call. */
 export interface TransactCalls {
@@ -83,12 +83,12 @@ type AttemptState = 'running' | 'returned' | 'finished' | 'failed' | 'unawaited'
 
 const emptyTransaction: TransactionOperation = { kind: 'transaction', compare: [], success: [], failure: [] };
 
-export class Attempt implements TransactionScope {
+export class TransactionAttempt implements TransactionScope {
   private readonly context: TransactContext;
   /** The revision of all reads; set by the first response. */
   private pinnedRevision: Revision | undefined;
   /** The modRevision of each key as it was read; 0: it did not exist. */
-  private readonly keysRead = new Map<ByteString, Revision>();
+  private readonly readRevisionByKey = new Map<ByteString, Revision>();
   private readonly spansRead: KeySpan[] = [];
   private readonly buffer = new WriteBuffer();
   private isDetached = false;
@@ -100,7 +100,7 @@ export class Attempt implements TransactionScope {
    * True if the function threw while a read was pending. The code that awaits that read is allowed to keep
    * reading, because rejecting its reads could cause an unhandled rejection.
    */
-  private hasLeftoverWork = false;
+  private hasUnawaitedWork = false;
   /** The pinned revision was compacted, so it can no longer be read. */
   private isCompacted = false;
 
@@ -113,13 +113,13 @@ export class Attempt implements TransactionScope {
     return {
       savepoint: () => buffer.savepoint(),
       size: () => ({
-        operationCount: buffer.operationCount + this.keysRead.size + this.spansRead.length,
+        operationCount: buffer.operationCount + this.readRevisionByKey.size + this.spansRead.length,
         bytes: buffer.bytes,
         expectationCount: buffer.expectations.length,
-        readCount: this.keysRead.size + this.spansRead.length,
+        readCount: this.readRevisionByKey.size + this.spansRead.length,
       }),
       hasWritten: (key) => buffer.writes.has(check.checkKey(key)),
-      waitFor: (condition) => {
+      delayCommitUntil: (condition) => {
         condition.catch(() => undefined);
         this.commitPrerequisites.push(condition);
       },
@@ -138,7 +138,7 @@ export class Attempt implements TransactionScope {
 
   /** The keys that were both read and written. */
   modifiedKeys(): ByteString[] {
-    return [...this.keysRead.keys()].filter((key) => this.buffer.writes.has(key));
+    return [...this.readRevisionByKey.keys()].filter((key) => this.buffer.writes.has(key));
   }
 
   /**
@@ -159,7 +159,7 @@ export class Attempt implements TransactionScope {
       result = await this.context.waitScope.race(Promise.resolve(fn(this)));
     } catch (error) {
       this.state = 'failed';
-      this.hasLeftoverWork = this.isReading && this.context.waitScope.end === undefined;
+      this.hasUnawaitedWork = this.isReading && this.context.waitScope.endError === undefined;
       if (isLast || !this.isCompacted) throw error;
       return undefined;
     }
@@ -188,7 +188,7 @@ export class Attempt implements TransactionScope {
   private async trackRead<T>(read: () => Promise<T>): Promise<T> {
     this.recordScopeUse();
     if (this.wasUsedAfterReturn) return neverSettles();
-    if (this.state === 'failed' && !this.hasLeftoverWork) throw this.context.waitScope.end ?? scopeClosedError();
+    if (this.state === 'failed' && !this.hasUnawaitedWork) throw this.context.waitScope.endError ?? scopeClosedError();
     let failure: unknown;
     this.pendingReadCount++;
     try {
@@ -212,8 +212,8 @@ export class Attempt implements TransactionScope {
     const write = this.buffer.writes.get(keyBytes);
     const record = await this.read(keyBytes);
     if (write === undefined) return record === undefined ? undefined : new Entry(record);
-    const value = valueAfter(keyBytes, write, record?.value);
-    return value === undefined ? undefined : pendingEntry(keyBytes, value, record);
+    const value = valueAfterWrite(keyBytes, write, record?.value);
+    return value === undefined ? undefined : uncommittedEntry(keyBytes, value, record);
   }
 
   private async getEntries(selection: RangeStep['range']): Promise<Entry[]> {
@@ -227,8 +227,8 @@ export class Attempt implements TransactionScope {
     for (const [key, write] of own) {
       if (write.kind === 'delete') continue;
       const before = records.find((record) => record.key === key);
-      const value = keysOnly ? undefined : valueAfter(key, write, before?.value);
-      entries.push(pendingEntry(key, value ?? new Uint8Array(), before));
+      const value = keysOnly ? undefined : valueAfterWrite(key, write, before?.value);
+      entries.push(uncommittedEntry(key, value ?? new Uint8Array(), before));
     }
     if (own.length > 0) entries.sort((a, b) => (Buffer.compare(a.key, b.key) < 0 === reverse ? 1 : -1));
     return entries.slice(0, limit);
@@ -271,12 +271,12 @@ export class Attempt implements TransactionScope {
     const timeLeftMs = this.timeLeftMs();
     if (!this.needsCommitRequest) return { revision: this.pinnedRevision ?? 0 };
     const plain = this.buildCommit(emptyTransaction);
-    const candidates = [...this.keysRead].slice(0, conflictErrorKeysMax);
+    const candidates = [...this.readRevisionByKey].slice(0, conflictErrorKeysMax);
     const withKeyReads = { ...plain, failure: revisionReadSteps(candidates.map(([key]) => key)) };
     // Omit the reads that identify changed keys if they would push the transaction over a limit.
     const named = candidates.length > 0 && this.context.calls.isWithinLimits(withKeyReads) ? candidates : [];
     const response = await this.context.calls.commit(named.length > 0 ? withKeyReads : plain, timeLeftMs);
-    const failedExpectation = this.failedExpectation(response);
+    const failedExpectation = this.hasFailedExpectation(response);
     if (response.path.charCodeAt(0) === 1 && !failedExpectation) return { revision: response.revision };
     this.state = 'failed';
     if (failedExpectation) throw expectationFailedError();
@@ -297,7 +297,7 @@ export class Attempt implements TransactionScope {
    */
   private buildCommit(extra: TransactionOperation): TransactionOperation {
     const compare: Compare[] = [...extra.compare];
-    for (const [of, number] of this.keysRead) compare.push({ kind: 'modRevision', of, relation: '=', number });
+    for (const [of, number] of this.readRevisionByKey) compare.push({ kind: 'modRevision', of, relation: '=', number });
     const since = this.pinnedRevision ?? 0;
     for (const of of this.spansRead) compare.push({ kind: 'unchanged', of, since });
     const { expectations } = this.buffer;
@@ -307,7 +307,7 @@ export class Attempt implements TransactionScope {
     return { kind: 'transaction', compare, success, failure: extra.failure };
   }
 
-  private failedExpectation({ path }: TransactionResponse): boolean {
+  private hasFailedExpectation({ path }: TransactionResponse): boolean {
     return this.buffer.expectations.length > 0 && path.charCodeAt(0) === 1 && path.charCodeAt(1) !== 1;
   }
 
@@ -318,7 +318,7 @@ export class Attempt implements TransactionScope {
       const extra = toTransactionOperation(given);
       const operation = this.buildCommit(extra);
       const response = await this.context.calls.commitDetached(operation, timeoutMs);
-      const unmet = this.failedExpectation(response);
+      const unmet = this.hasFailedExpectation(response);
       const succeeded = response.path.charCodeAt(0) === 1 && !unmet;
       const isNested = this.buffer.expectations.length > 0;
       return {
@@ -341,7 +341,7 @@ export class Attempt implements TransactionScope {
       ({ revision, record }, pinned) => revision > pinned && record !== undefined && record.modRevision <= pinned,
     );
     const record = response?.record;
-    this.keysRead.set(key, record?.modRevision ?? 0);
+    this.readRevisionByKey.set(key, record?.modRevision ?? 0);
     return record;
   }
 
@@ -403,7 +403,7 @@ export class Attempt implements TransactionScope {
     const { engine, waitScope, deadlineMs } = this.context;
     const leftMs = deadlineMs - engine.nowMs();
     if (leftMs <= 0) waitScope.stop(this.context.timeoutError());
-    if (waitScope.end !== undefined) throw waitScope.end;
+    if (waitScope.endError !== undefined) throw waitScope.endError;
     return Math.max(1, leftMs);
   }
 
@@ -455,11 +455,11 @@ function expectationFailedError(): KvorumError {
 }
 
 function scopeClosedError(): KvorumError {
-  return check.invalid('the transact callback has already returned; await every call on its tx argument');
+  return check.invalidArgumentError('the transact callback has already returned; await every call on its tx argument');
 }
 
 /** An entry that the transaction will write: it has no revision yet. */
-function pendingEntry(key: ByteString, value: Uint8Array, before: KeyRecord | undefined): Entry {
+function uncommittedEntry(key: ByteString, value: Uint8Array, before: KeyRecord | undefined): Entry {
   const { createRevision = 0, version = 0 } = before ?? {};
   return new Entry({ key, value, createRevision, modRevision: 0, version: version + 1, leaseId: 0 });
 }

@@ -20,7 +20,7 @@ const burstPauseMsMax = 200;
 interface KeyConflictQueue {
   readonly key: ByteString;
   /** In arrival order, each with the duration of its latest attempt. */
-  readonly waiters: Map<() => void, number>;
+  readonly attemptMsByWaiter: Map<() => void, number>;
   /** Resolves when the running attempt of the turn's holder ends. */
   attemptEnd: Promise<void> | undefined;
   /** Consecutive outcomes of the holders' attempts. One of the two is 0. */
@@ -33,7 +33,7 @@ interface KeyConflictQueue {
 /** The attempt, if any, within whose function the current code runs while that attempt holds a turn. */
 const enclosingAttempt = new AsyncLocalStorage<{ isRunning: boolean }>();
 /** The queues of all clients. Before Node 24 an enabled storage slows every promise, so it is disabled at 0. */
-let queueCount = 0;
+let activeQueueCount = 0;
 
 /** The queues of one client, by key. A queue exists while a transaction holds its turn. */
 export class ConflictQueues {
@@ -55,7 +55,7 @@ export class ConflictQueues {
     const existing = this.#queues.get(key);
     const queue = existing ?? {
       key,
-      waiters: new Map(),
+      attemptMsByWaiter: new Map(),
       attemptEnd: undefined,
       commitCount: 0,
       conflictCount: 0,
@@ -63,11 +63,11 @@ export class ConflictQueues {
     };
     if (existing === undefined) {
       this.#queues.set(key, queue);
-      queueCount++;
+      activeQueueCount++;
     } else {
       await this.#wait(queue, attemptMs, scope);
     }
-    return new QueuePermit(this.#engine, queue, () => this.#handOver(queue));
+    return new QueuePermit(this.#engine, queue, () => this.#grantNextPermit(queue));
   }
 
   /**
@@ -81,10 +81,10 @@ export class ConflictQueues {
       .find((end) => end !== undefined);
   }
 
-  #wait({ waiters }: KeyConflictQueue, attemptMs: number, scope: WaitScope): Promise<void> {
+  #wait({ attemptMsByWaiter }: KeyConflictQueue, attemptMs: number, scope: WaitScope): Promise<void> {
     return new Promise((resolve, reject) => {
       const leave = (): boolean => {
-        if (!waiters.delete(start)) return false;
+        if (!attemptMsByWaiter.delete(start)) return false;
         this.#waiterCount--;
         this.#engine.endCallerWait();
         return true;
@@ -93,7 +93,7 @@ export class ConflictQueues {
         leave();
         resolve();
       };
-      waiters.set(start, attemptMs);
+      attemptMsByWaiter.set(start, attemptMs);
       this.#waiterCount++;
       this.#engine.beginCallerWait();
       scope.onEnd((error) => {
@@ -102,11 +102,11 @@ export class ConflictQueues {
     });
   }
 
-  #handOver(queue: KeyConflictQueue): void {
-    const [next] = queue.waiters.keys();
+  #grantNextPermit(queue: KeyConflictQueue): void {
+    const [next] = queue.attemptMsByWaiter.keys();
     if (next !== undefined) return next();
     this.#queues.delete(queue.key);
-    if (--queueCount === 0) enclosingAttempt.disable();
+    if (--activeQueueCount === 0) enclosingAttempt.disable();
   }
 }
 
@@ -119,13 +119,13 @@ function isNested(): boolean {
  * Moves the waiters that are much quicker than an attempt of `attemptMs` to the front, and returns whether there are
  * any. They can commit between the writes of other clients, which may defeat the slow transaction indefinitely.
  */
-function promoteQuickerWaiters({ waiters }: KeyConflictQueue, attemptMs: number): boolean {
+function promoteQuickerWaiters({ attemptMsByWaiter }: KeyConflictQueue, attemptMs: number): boolean {
   if (attemptMs <= attemptSlackMs) return false;
-  const others = [...waiters].filter(([, waiterMs]) => 2 * waiterMs + attemptSlackMs >= attemptMs);
-  if (others.length === waiters.size) return false;
+  const others = [...attemptMsByWaiter].filter(([, waiterMs]) => 2 * waiterMs + attemptSlackMs >= attemptMs);
+  if (others.length === attemptMsByWaiter.size) return false;
   for (const [start, waiterMs] of others) {
-    waiters.delete(start);
-    waiters.set(start, waiterMs);
+    attemptMsByWaiter.delete(start);
+    attemptMsByWaiter.set(start, waiterMs);
   }
   return true;
 }
@@ -134,18 +134,18 @@ function promoteQuickerWaiters({ waiters }: KeyConflictQueue, attemptMs: number)
 export class QueuePermit {
   readonly #engine: ClientEngine;
   readonly #queue: KeyConflictQueue;
-  readonly #handOver: () => void;
+  readonly #grantNextPermit: () => void;
   #isHeld = true;
   #conflictCount = 0;
 
   constructor(engine: ClientEngine, queue: KeyConflictQueue, handOver: () => void) {
     this.#engine = engine;
     this.#queue = queue;
-    this.#handOver = handOver;
+    this.#grantNextPermit = handOver;
   }
 
   /** The queue's conflicts since its last commit, which determine the backoff. */
-  get conflicts(): { readonly conflictCount: number; readonly attemptMs: number } {
+  get conflictStats(): { readonly conflictCount: number; readonly attemptMs: number } {
     return this.#queue;
   }
 
@@ -193,15 +193,15 @@ export class QueuePermit {
     if (!this.#isHeld) return;
     const queue = this.#queue;
     queue.conflictCount = 0;
-    if (++queue.commitCount % burstCommitsMax !== 0 || queue.waiters.size === 0) return this.release();
+    if (++queue.commitCount % burstCommitsMax !== 0 || queue.attemptMsByWaiter.size === 0) return this.release();
     this.#isHeld = false;
     const pauseMs = Math.min(2 * attemptMs, burstPauseMsMax);
-    this.#engine.pause(pauseMs, 2 * pauseMs, this.#handOver);
+    this.#engine.sleepRandom(pauseMs, 2 * pauseMs, this.#grantNextPermit);
   }
 
   release(): void {
     if (!this.#isHeld) return;
     this.#isHeld = false;
-    this.#handOver();
+    this.#grantNextPermit();
   }
 }

@@ -32,7 +32,7 @@ export interface ScopeControl {
   /** Whether a write of the key is buffered. */
   hasWritten(key: string): boolean;
   /** Delays the end of the attempt until `condition` resolves. If it rejects, the attempt fails with its error. */
-  waitFor(condition: Promise<unknown>): void;
+  delayCommitUntil(condition: Promise<unknown>): void;
   /** Makes `transact` commit nothing. Call the result only after `transact` has resolved. */
   detach(): DetachedCommit;
 }
@@ -42,6 +42,6 @@ export const scopeControl = Symbol('kvorum.scopeControl');
 /** Throws INVALID_ARGUMENT unless `scope` is the argument of a `transact` function. */
 export function requireScopeControl(scope: TransactionScope): ScopeControl {
   const control = (scope as { [scopeControl]?: ScopeControl })[scopeControl];
-  if (control === undefined) throw check.invalid('expected the scope of a transact function');
+  if (control === undefined) throw check.invalidArgumentError('expected the scope of a transact function');
   return control;
 }

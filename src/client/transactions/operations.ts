@@ -10,7 +10,7 @@ import {
   type CompareNumber,
   type KeySpan,
   type RangeStep as RangeOperation,
-  type Relation,
+  type CompareOperator,
   type TransactionOperation,
   type TransactionStep as Operation,
 } from '../../kv/commands.js';
@@ -37,8 +37,8 @@ import type {
   TransactionStep,
 } from './types.js';
 
-const transactionNames = fieldNames<Transaction>({ compare: true, success: true, failure: true });
-const compareNames = fieldNames<CompareOptions>({
+const transactionFieldNames = fieldNames<Transaction>({ compare: true, success: true, failure: true });
+const compareFieldNames = fieldNames<CompareOptions>({
   key: true,
   prefix: true,
   start: true,
@@ -64,7 +64,7 @@ type AnyStep = Partial<
     TransactionStep & { readonly value: unknown }
 >;
 
-const stepNames = fieldNames<AnyStep>({
+const stepFieldNames = fieldNames<AnyStep>({
   put: true,
   value: true,
   previous: true,
@@ -82,7 +82,7 @@ const stepNames = fieldNames<AnyStep>({
   transaction: true,
 });
 /** For each step kind, the other fields that it allows. */
-const stepKinds = {
+const fieldsByStepKind = {
   put: ['value', 'previous', 'lease', 'ttlMs'],
   delete: ['previous'],
   increment: ['by', 'previous'],
@@ -94,15 +94,15 @@ const stepKinds = {
   range: [],
   transaction: [],
 } as const satisfies Partial<Record<keyof AnyStep, readonly (keyof AnyStep)[]>>;
-type StepKind = keyof typeof stepKinds;
-const stepKindNames = Object.keys(stepKinds) as StepKind[];
+type StepKind = keyof typeof fieldsByStepKind;
+const stepKindNames = Object.keys(fieldsByStepKind) as StepKind[];
 
 /**
  * The get steps that the client inserted to implement `previous`. Callers see the result of such a get as
  * part of the result of the following step.
  */
 const previousValueSteps = new WeakSet<Operation>();
-const rangeNames = fieldNames<RangeStep['range']>({
+const rangeFieldNames = fieldNames<RangeStep['range']>({
   prefix: true,
   start: true,
   end: true,
@@ -110,7 +110,7 @@ const rangeNames = fieldNames<RangeStep['range']>({
   reverse: true,
   keysOnly: true,
 });
-const relations: readonly Relation[] = ['=', '!=', '<', '>'];
+const relations: readonly CompareOperator[] = ['=', '!=', '<', '>'];
 const numberFields = ['version', 'createRevision', 'modRevision', 'leaseId'] as const;
 
 /** `name` is the transaction's path, for error messages. */
@@ -118,7 +118,7 @@ export function toTransactionOperation(given: Transaction, name = 'the transacti
   // Check the depth before recursing, because a transaction object may contain itself.
   const tooDeep = findDepthLimitError(depth);
   if (tooDeep !== undefined) throw tooDeep;
-  const { compare, success, failure } = checkStepFields(given, transactionNames, name);
+  const { compare, success, failure } = checkStepFields(given, transactionFieldNames, name);
   const compares: Compare[] = [];
   check.checkList(compare, `compare of ${name}`).forEach((one, at) => {
     compares.push(...parseCompares(one as CompareOptions, `compare[${at}] of ${name}`));
@@ -134,23 +134,25 @@ export function toTransactionOperation(given: Transaction, name = 'the transacti
 /** Converts the steps of a batch to a transaction. Only write steps are allowed. */
 export function parseBatch(given: unknown): TransactionOperation {
   const success = parseSteps(given, 'steps', 'the batch', 1);
-  if (success.length === 0) throw check.invalid('the batch must have a step');
+  if (success.length === 0) throw check.invalidArgumentError('the batch must have a step');
   for (const step of success) {
     const isWrite = step.kind !== 'get' && step.kind !== 'range' && step.kind !== 'transaction';
-    if (!isWrite) throw check.invalid('a batch accepts only write steps; use txn for reads and nested transactions');
+    if (!isWrite)
+      throw check.invalidArgumentError('a batch accepts only write steps; use txn for reads and nested transactions');
   }
   return { kind: 'transaction', compare: [], success, failure: [] };
 }
 
 /** The transaction that reads the keys of `getMany`. */
 export function buildGetMany(keys: unknown): TransactionOperation {
-  if (!check.isArray(keys)) throw check.invalid(`getMany takes an array of keys, not ${check.describeArgument(keys)}`);
-  const [count, max] = [check.readSafely('keys', () => keys.length), kvLimits.commandKeysMax];
+  if (!check.isArray(keys))
+    throw check.invalidArgumentError(`getMany takes an array of keys, not ${check.describeArgument(keys)}`);
+  const [count, max] = [check.readUntrustedObject('keys', () => keys.length), kvLimits.commandKeysMax];
   if (count > max) {
     const message = `getMany was given ${count} keys, over the limit of ${max}; read them in parts, at one revision`;
     throw new KvorumError('TOO_LARGE', message, { details: { count, max } });
   }
-  const given = check.readSafely('keys', () => Array.from(keys));
+  const given = check.readUntrustedObject('keys', () => Array.from(keys));
   const success = given.map((key, at) => ({ kind: 'get', key: check.checkKey(key, `keys[${at}]`) }) as const);
   return { kind: 'transaction', compare: [], success, failure: [] };
 }
@@ -215,10 +217,10 @@ function throwMissingResults({ results, revision, path }: TransactionResponse): 
 
 /** Whether any branch writes; otherwise the transaction is a read. */
 export function hasWrites({ success, failure }: TransactionOperation): boolean {
-  return success.some(isWriting) || failure.some(isWriting);
+  return success.some(isWriteStep) || failure.some(isWriteStep);
 }
 
-function isWriting(step: Operation): boolean {
+function isWriteStep(step: Operation): boolean {
   return step.kind === 'transaction' ? hasWrites(step) : step.kind !== 'get' && step.kind !== 'range';
 }
 
@@ -232,21 +234,21 @@ function parseSteps(given: unknown, branch: string, name: string, depth: number)
 }
 
 function parseStep(given: unknown, name: string, depth: number): Operation[] {
-  const step = checkStepFields(given as AnyStep, stepNames, name);
+  const step = checkStepFields(given as AnyStep, stepFieldNames, name);
   const kinds = stepKindNames.filter((kind) => step[kind] !== undefined);
   const [kind] = kinds;
   if (kind === undefined || kinds.length > 1) {
-    throw check.invalid(`${name} must have one of ${stepKindNames.join(', ')}`);
+    throw check.invalidArgumentError(`${name} must have one of ${stepKindNames.join(', ')}`);
   }
   for (const field of ['value', 'previous', 'by', 'lease', 'ttlMs'] as const) {
-    const isAllowed = (stepKinds[kind] as readonly string[]).includes(field);
+    const isAllowed = (fieldsByStepKind[kind] as readonly string[]).includes(field);
     if (step[field] !== undefined && !isAllowed)
-      throw check.invalid(`${name} has a ${field}, which a ${kind} step does not accept`);
+      throw check.invalidArgumentError(`${name} has a ${field}, which a ${kind} step does not accept`);
   }
   const operation = stepToOperation(step, kind, name, depth);
   if (!check.checkBooleanOption(step.previous, `previous in ${name}`)) return [operation];
   if (operation.kind !== 'put' && operation.kind !== 'delete' && operation.kind !== 'mutate') {
-    throw check.invalid(`${name} has previous, which is for a single key`);
+    throw check.invalidArgumentError(`${name} has previous, which is for a single key`);
   }
   const before: Operation = { kind: 'get', key: operation.key };
   previousValueSteps.add(before);
@@ -312,19 +314,21 @@ export function encodeInteger(given: unknown, name: string): Uint8Array {
   const text = isInteger ? String(given) : '';
   if (isInteger && text.replace('-', '').length <= 18) return toBytes(text === '-0' ? '0' : text);
   const advice = Number.isInteger(given) ? '; above 2^53 give a BigInt' : '';
-  throw check.invalid(`${name} must be an integer of up to 18 digits, not ${check.describeArgument(given)}${advice}`);
+  throw check.invalidArgumentError(
+    `${name} must be an integer of up to 18 digits, not ${check.describeArgument(given)}${advice}`,
+  );
 }
 
 /** Validates the range of a range step, or of `scope.range` in a `transact` function. */
 export function parseRangeStep(given: RangeStep['range'], name: string): Omit<RangeOperation, 'kind'> {
-  const range = checkStepFields(given, rangeNames, name);
+  const range = checkStepFields(given, rangeFieldNames, name);
   const reverse = check.checkBooleanOption(range.reverse, 'reverse');
   const keysOnly = check.checkBooleanOption(range.keysOnly, 'keysOnly');
   return { ...check.checkRange(range), limit: check.checkLimit(range.limit), reverse, keysOnly };
 }
 
 export function parseCompares(given: CompareOptions, name: string): Compare[] {
-  const wanted = checkStepFields(given, compareNames, name);
+  const wanted = checkStepFields(given, compareFieldNames, name);
   const of = parseCompareTarget(wanted, name);
   const compares: Compare[] = [];
   const { exists, value } = wanted;
@@ -349,17 +353,17 @@ export function parseCompares(given: CompareOptions, name: string): Compare[] {
     } satisfies CompareNumber);
   }
   if (compares.length > 0) return compares;
-  throw check.invalid(`${name} has no condition: give exists, value, ${numberFields.join(', ')}`);
+  throw check.invalidArgumentError(`${name} has no condition: give exists, value, ${numberFields.join(', ')}`);
 }
 
 function parseCompareTarget({ key, prefix, start, end }: CompareOptions, name: string): ByteString | KeySpan {
   const isRange = prefix !== undefined || start !== undefined || end !== undefined;
-  if ((key !== undefined) === isRange) throw check.invalid(`${name} must have either a key or a range`);
+  if ((key !== undefined) === isRange) throw check.invalidArgumentError(`${name} must have either a key or a range`);
   return isRange ? check.checkRange({ prefix, start, end }) : check.checkKey(key, `key in ${name}`);
 }
 
 /** A bare value means equality. */
-function parseRelation<T>(given: unknown, isValue: (one: unknown) => one is T, name: string): [Relation, T] {
+function parseRelation<T>(given: unknown, isValue: (one: unknown) => one is T, name: string): [CompareOperator, T] {
   if (isValue(given)) return ['=', given];
   const entries = typeof given === 'object' && given !== null ? Object.entries(given) : [];
   const [entry] = entries;
@@ -368,11 +372,13 @@ function parseRelation<T>(given: unknown, isValue: (one: unknown) => one is T, n
     return [relation, entry[1]];
   }
   if (relation !== undefined && entries.length === 1) {
-    throw check.invalid(
+    throw check.invalidArgumentError(
       `${name} is compared with ${check.describeArgument(entry?.[1])}: it must be text or bytes for a value, and a number for the other fields`,
     );
   }
-  throw check.invalid(`${name} must be a value, or one such as { '!=': value }; relations are ${relations.join(' ')}`);
+  throw check.invalidArgumentError(
+    `${name} must be a value, or one such as { '!=': value }; relations are ${relations.join(' ')}`,
+  );
 }
 
 function checkStepFields<Fields extends object>(
@@ -381,9 +387,9 @@ function checkStepFields<Fields extends object>(
   name: string,
 ): Fields {
   if (given === null || typeof given !== 'object' || check.isArray(given) || ArrayBuffer.isView(given)) {
-    throw check.invalid(`${name} must be an object, not ${check.describeArgument(given)}`);
+    throw check.invalidArgumentError(`${name} must be an object, not ${check.describeArgument(given)}`);
   }
   return check.checkFields(given, known, name, (field) =>
-    check.invalid(`${field} is not a field of ${name}; its fields are ${known.join(', ')}`),
+    check.invalidArgumentError(`${field} is not a field of ${name}; its fields are ${known.join(', ')}`),
   );
 }

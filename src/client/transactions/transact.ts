@@ -2,15 +2,15 @@
 // or the signal aborts. It never retries a commit that may have taken effect, and sends nothing once the call
 // has ended.
 
-import { randomPause } from '../clock.js';
+import { sleepRandom } from '../clock.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { WaitScope } from '../wait-scope.js';
-import { Attempt, isTransient, type Conflict, type TransactCalls, type TransactContext } from './attempt.js';
+import { TransactionAttempt, isTransient, type Conflict, type TransactCalls, type TransactContext } from './attempt.js';
 import type { ConflictQueues, QueuePermit } from './conflict-queues.js';
 import type { TransactionFunction, TransactResult } from './types.js';
 
-export interface TransactBounds {
+export interface TransactLimits {
   readonly timeoutMs: number;
   /** Infinity retries until the deadline. */
   readonly attemptsMax: number;
@@ -28,7 +28,7 @@ export function transact<T>(
   engine: ClientEngine,
   queues: ConflictQueues,
   calls: TransactCalls,
-  bounds: TransactBounds,
+  bounds: TransactLimits,
 ): Promise<TransactResult<T>> {
   return new TransactCall(fn, engine, queues, calls, bounds).run();
 }
@@ -40,37 +40,37 @@ class TransactCall<T> implements TransactContext {
   readonly deadlineMs: number;
   readonly #fn: TransactionFunction<T>;
   readonly #queues: ConflictQueues;
-  readonly #bounds: TransactBounds;
-  #attempt: Attempt | undefined;
+  readonly #limits: TransactLimits;
+  #attempt: TransactionAttempt | undefined;
   #queuePermit: QueuePermit | undefined;
-  #conflict: Conflict | undefined;
+  #lastConflict: Conflict | undefined;
   #conflictCount = 0;
   /** The durations of the latest attempt, without its wait for another transaction, and of the latest commit. */
-  #attemptMs = 0;
-  #commitMs = 0;
+  #lastAttemptMs = 0;
+  #lastCommitMs = 0;
 
   constructor(
     fn: TransactionFunction<T>,
     engine: ClientEngine,
     queues: ConflictQueues,
     calls: TransactCalls,
-    bounds: TransactBounds,
+    bounds: TransactLimits,
   ) {
     this.#fn = fn;
     this.engine = engine;
     this.#queues = queues;
     this.calls = calls;
-    this.#bounds = bounds;
+    this.#limits = bounds;
     this.deadlineMs = engine.nowMs() + bounds.timeoutMs;
   }
 
   timeoutError(): KvorumError {
-    return uncommittedError('TIMEOUT', `it did not finish within ${this.#bounds.timeoutMs} ms`);
+    return uncommittedError('TIMEOUT', `it did not finish within ${this.#limits.timeoutMs} ms`);
   }
 
   async run(): Promise<TransactResult<T>> {
     const { engine, waitScope, deadlineMs } = this;
-    waitScope.endOnAbort(this.#bounds.signal, (cause) => uncommittedError('ABORTED', 'the call was aborted', cause));
+    waitScope.endOnAbort(this.#limits.signal, (cause) => uncommittedError('ABORTED', 'the call was aborted', cause));
     const cancelDeadline = engine.setDeadline(deadlineMs, (isClosed) => {
       if (isClosed) waitScope.stop(uncommittedError('CLOSED', 'the client was closed'));
       // If a read is pending, let it end the call: it has the same deadline, and its error says why the cluster
@@ -79,10 +79,10 @@ class TransactCall<T> implements TransactContext {
       else waitScope.stop(this.timeoutError());
     });
     try {
-      return await this.#retry();
+      return await this.#runWithRetries();
     } catch (error) {
       const isExpired = isTransient(error) && error.outcome === 'none' && engine.nowMs() >= deadlineMs - 1;
-      if (!isExpired || this.#conflict === undefined) throw error;
+      if (!isExpired || this.#lastConflict === undefined) throw error;
       throw this.#conflictError(this.#conflictCount, error);
     } finally {
       this.#queuePermit?.release();
@@ -91,13 +91,13 @@ class TransactCall<T> implements TransactContext {
     }
   }
 
-  async #retry(): Promise<TransactResult<T>> {
+  async #runWithRetries(): Promise<TransactResult<T>> {
     for (let attempts = 1; ; attempts++) {
-      const isLast = attempts >= this.#bounds.attemptsMax;
-      const done = await (this.#queuePermit?.run(this.#attemptMs, () => this.#runAttempt(isLast)) ??
+      const isLast = attempts >= this.#limits.attemptsMax;
+      const done = await (this.#queuePermit?.run(this.#lastAttemptMs, () => this.#runAttempt(isLast)) ??
         this.#runAttempt(isLast));
       if (done !== undefined) {
-        this.#queuePermit?.releaseAfterCommit(this.#attemptMs);
+        this.#queuePermit?.releaseAfterCommit(this.#lastAttemptMs);
         return done;
       }
       if (isLast) throw this.#conflictError(attempts);
@@ -107,10 +107,10 @@ class TransactCall<T> implements TransactContext {
 
   /** Returns `undefined` after a conflict, or if the revision that the attempt read was compacted. */
   async #runAttempt(isLast: boolean): Promise<TransactResult<T> | undefined> {
-    const attempt = (this.#attempt = new Attempt(this));
+    const attempt = (this.#attempt = new TransactionAttempt(this));
     const startMs = this.engine.nowMs();
     const done = await attempt.run(this.#fn, isLast);
-    this.#attemptMs = this.engine.nowMs() - startMs;
+    this.#lastAttemptMs = this.engine.nowMs() - startMs;
     if (done === undefined) return undefined;
     const delay = attempt.needsCommitRequest ? this.#waitBeforeCommit(attempt, isLast) : undefined;
     if (delay !== undefined) await this.waitScope.race(delay);
@@ -118,20 +118,20 @@ class TransactCall<T> implements TransactContext {
     // The commit is not raced against the deadline, because only the request's own error shows whether the
     // commit may have taken effect.
     const outcome = await attempt.commit();
-    this.#commitMs = this.engine.nowMs() - sentMs;
-    this.#attemptMs += this.#commitMs;
+    this.#lastCommitMs = this.engine.nowMs() - sentMs;
+    this.#lastAttemptMs += this.#lastCommitMs;
     if ('revision' in outcome) return { result: done.result, revision: outcome.revision };
-    this.#conflict = outcome;
+    this.#lastConflict = outcome;
     this.#conflictCount++;
     return undefined;
   }
 
-  #waitBeforeCommit(attempt: Attempt, isLast: boolean): Promise<void> | undefined {
-    if (this.#conflict !== undefined) {
+  #waitBeforeCommit(attempt: TransactionAttempt, isLast: boolean): Promise<void> | undefined {
+    if (this.#lastConflict !== undefined) {
       // A commit that the deadline would cut off has an unknown outcome. Let the deadline pass instead.
       const leftMs = this.deadlineMs - this.engine.nowMs();
-      const neededMs = Math.min(2 * this.#commitMs, this.#bounds.timeoutMs / 20);
-      if (leftMs > 0 && leftMs < neededMs) return randomPause(this.engine, leftMs + 1, leftMs + 1);
+      const neededMs = Math.min(2 * this.#lastCommitMs, this.#limits.timeoutMs / 20);
+      if (leftMs > 0 && leftMs < neededMs) return sleepRandom(this.engine, leftMs + 1, leftMs + 1);
     }
     if (this.#queuePermit !== undefined || isLast) return undefined;
     const attemptEnd = this.#queues.findBlockingAttempt(() => attempt.modifiedKeys());
@@ -141,26 +141,26 @@ class TransactCall<T> implements TransactContext {
   }
 
   async #waitToRetry(attempts: number): Promise<void> {
-    const keys = this.#conflict?.contendedKeys ?? [];
-    if (this.#queuePermit?.keepAfterConflict(keys, this.#attemptMs) !== true)
-      this.#queuePermit = await this.#queues.acquire(keys, this.#attemptMs, this.waitScope);
-    const { conflictCount, attemptMs } = this.#queuePermit?.conflicts ?? {
+    const keys = this.#lastConflict?.contendedKeys ?? [];
+    if (this.#queuePermit?.keepAfterConflict(keys, this.#lastAttemptMs) !== true)
+      this.#queuePermit = await this.#queues.acquire(keys, this.#lastAttemptMs, this.waitScope);
+    const { conflictCount, attemptMs } = this.#queuePermit?.conflictStats ?? {
       conflictCount: attempts,
-      attemptMs: this.#attemptMs,
+      attemptMs: this.#lastAttemptMs,
     };
     if (conflictCount === 0) return;
     // Pauses scale with the attempts, so that the share of wasted attempts does not depend on the cluster's speed.
     const backoffMs = Math.max(1, attemptMs) * Math.min(2 ** conflictCount, backoffAttemptsMax);
     const limitMs = Math.max(1, (this.deadlineMs - this.engine.nowMs()) * backoffTimeLeftFractionMax);
-    await this.waitScope.race(randomPause(this.engine, 0, Math.min(backoffMs, limitMs, backoffMsMax)));
+    await this.waitScope.race(sleepRandom(this.engine, 0, Math.min(backoffMs, limitMs, backoffMsMax)));
   }
 
   /** `timeout` is the error with which the deadline ended the call. */
   #conflictError(attempts: number, timeout?: KvorumError): KvorumError {
-    const changed = this.#conflict?.changed ?? [];
+    const changed = this.#lastConflict?.changed ?? [];
     const names = changed.map(({ key, readRevision, revision }) => `${key} (read at ${readRevision}, now ${revision})`);
     const what = names.length === 0 ? 'a range that it read' : names.join(', ');
-    const late = timeout === undefined ? '' : `, and did not finish within ${this.#bounds.timeoutMs} ms`;
+    const late = timeout === undefined ? '' : `, and did not finish within ${this.#limits.timeoutMs} ms`;
     const message = `transact: conflicted with other writes ${attempts} times, most recently on ${what}${late}; nothing was changed`;
     const details = { operation: 'transact', attempts, changed };
     return new KvorumError('CONFLICT', message, { details, cause: timeout });

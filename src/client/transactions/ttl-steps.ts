@@ -17,7 +17,7 @@ export function parseExpiry({ lease, ttlMs }: LeasedStep, step?: string): Expiry
   const leaseId = check.checkLeaseId(lease, `lease${where}`);
   if (leaseId === undefined) return { ttlMs: check.checkTtl(ttlMs, `ttlMs${where}`) };
   if (ttlMs === undefined) return { leaseId };
-  throw check.invalid(`lease and ttlMs${where} exclude each other; give one of them`);
+  throw check.invalidArgumentError(`lease and ttlMs${where} exclude each other; give one of them`);
 }
 
 /** The TTL of each step that has one, in both branches and in nested transactions. */

@@ -32,7 +32,7 @@ export class WriteBuffer {
   set(key: ByteString, write: BufferedWrite): void {
     const before = this.writes.get(key);
     this.undoLog?.push([key, before]);
-    this.bytes += writeSize(key, write) - writeSize(key, before);
+    this.bytes += writeSizeBytes(key, write) - writeSizeBytes(key, before);
     this.writes.set(key, write);
   }
 
@@ -79,7 +79,7 @@ export class WriteBuffer {
 }
 
 /** The value that a write gives to a key whose stored value is `stored`; `undefined` if it deletes the key. */
-export function valueAfter(
+export function valueAfterWrite(
   key: ByteString,
   write: BufferedWrite,
   stored: Uint8Array | undefined,
@@ -91,15 +91,17 @@ export function valueAfter(
 function applyIncrement(key: ByteString, value: Uint8Array | undefined, by: bigint): Uint8Array {
   const text = value === undefined ? '0' : toByteString(value.subarray(0, 20));
   if (integerPattern.test(text)) return toBytes(String(checkIntegerRange(key, BigInt(text) + by)));
-  throw check.invalid(`cannot increment ${formatKey(key)}: its value is not an integer of up to 18 digits`);
+  throw check.invalidArgumentError(
+    `cannot increment ${formatKey(key)}: its value is not an integer of up to 18 digits`,
+  );
 }
 
 function checkIntegerRange(key: ByteString, sum: bigint): bigint {
   if (integerPattern.test(String(sum))) return sum;
-  throw check.invalid(`cannot increment ${formatKey(key)}: ${sum} has more than 18 digits`);
+  throw check.invalidArgumentError(`cannot increment ${formatKey(key)}: ${sum} has more than 18 digits`);
 }
 
-function writeSize(key: ByteString, write: BufferedWrite | undefined): number {
+function writeSizeBytes(key: ByteString, write: BufferedWrite | undefined): number {
   if (write === undefined) return 0;
   return key.length + (write.kind === 'put' ? write.value.length : 0);
 }

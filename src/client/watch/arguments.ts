@@ -13,7 +13,7 @@ export function parseWatchQuery(options: WatchOptions): WatchQuery {
   const current = check.checkBooleanOption(options.current, 'current');
   const starts = [startRevision !== undefined, startAfter !== undefined, current].filter(Boolean).length;
   if (starts > 1) {
-    throw check.invalid('startRevision, startAfter and current exclude each other; give one of them');
+    throw check.invalidArgumentError('startRevision, startAfter and current exclude each other; give one of them');
   }
   let position: WatchPosition = { revision: 0 };
   if (startRevision !== undefined) {
@@ -22,7 +22,7 @@ export function parseWatchQuery(options: WatchOptions): WatchQuery {
     position = checkPosition(startAfter, 'startAfter');
   }
   if (filter !== undefined && filter !== 'puts' && filter !== 'deletes') {
-    throw check.invalid(`filter must be 'puts' or 'deletes', not ${check.describeArgument(filter)}`);
+    throw check.invalidArgumentError(`filter must be 'puts' or 'deletes', not ${check.describeArgument(filter)}`);
   }
   const query: WatchQuery = {
     ranges: parseRanges(options),
@@ -48,7 +48,7 @@ function checkSize(query: WatchQuery): void {
   throw new KvorumError('TOO_LARGE', message, { details: { bytes, bytesMax } });
 }
 
-const positionNames = fieldNames<WatchPosition>({ revision: true, sub: true });
+const positionFieldNames = fieldNames<WatchPosition>({ revision: true, sub: true });
 
 function isPlainObject(given: unknown): given is object {
   return typeof given === 'object' && given !== null && !check.isArray(given) && !ArrayBuffer.isView(given);
@@ -57,15 +57,17 @@ function isPlainObject(given: unknown): given is object {
 export function checkPosition(given: unknown, name: string): WatchPosition {
   if (typeof given === 'number') return { revision: check.checkRevision(given, name, 0) };
   if (!isPlainObject(given)) {
-    throw check.invalid(`${name} must be the position of a batch, or a revision, not ${check.describeArgument(given)}`);
+    throw check.invalidArgumentError(
+      `${name} must be the position of a batch, or a revision, not ${check.describeArgument(given)}`,
+    );
   }
-  const { revision, sub } = check.checkFields<Partial<WatchPosition>>(given, positionNames, name, (field) =>
-    check.invalid(`${field} is not a field of a position; its fields are revision and sub`),
+  const { revision, sub } = check.checkFields<Partial<WatchPosition>>(given, positionFieldNames, name, (field) =>
+    check.invalidArgumentError(`${field} is not a field of a position; its fields are revision and sub`),
   );
   const known = { revision: check.checkRevision(revision, `${name}.revision`, 0) };
   if (sub === undefined) return known;
   if (check.checkRevision(sub, `${name}.sub`, 0) <= subRevisionMax) return { ...known, sub };
-  throw check.invalid(
+  throw check.invalidArgumentError(
     `${name}.sub must be at most ${subRevisionMax}, not ${sub}; pass the position of a batch unchanged`,
   );
 }
@@ -73,7 +75,7 @@ export function checkPosition(given: unknown, name: string): WatchPosition {
 export function parseRanges({ key, ranges, prefix, start, end }: WatchSelection): KeySpan[] {
   const isRange = prefix !== undefined || start !== undefined || end !== undefined;
   if ([key !== undefined, ranges !== undefined, isRange].filter(Boolean).length > 1) {
-    throw check.invalid('key, ranges, and prefix or start and end exclude each other; give one of them');
+    throw check.invalidArgumentError('key, ranges, and prefix or start and end exclude each other; give one of them');
   }
   if (key !== undefined) {
     const bytes = check.checkKey(key);
@@ -83,14 +85,14 @@ export function parseRanges({ key, ranges, prefix, start, end }: WatchSelection)
   const { watchRangesMax } = wireLimits;
   if (!check.isArray(ranges) || ranges.length === 0 || ranges.length > watchRangesMax) {
     const given = check.isArray(ranges) ? `${ranges.length}` : check.describeArgument(ranges);
-    throw check.invalid(`ranges must be an array of 1 .. ${watchRangesMax} ranges, not ${given}`);
+    throw check.invalidArgumentError(`ranges must be an array of 1 .. ${watchRangesMax} ranges, not ${given}`);
   }
   return Array.from(ranges, (range, at) => {
     if (!isPlainObject(range)) {
-      throw check.invalid(`ranges[${at}] must be an object with a prefix, or start and end`);
+      throw check.invalidArgumentError(`ranges[${at}] must be an object with a prefix, or start and end`);
     }
     const fields = check.checkFields(range, selectionNames, `ranges[${at}]`, (name) =>
-      check.invalid(`${name} is not a field of a range; its fields are ${selectionNames.join(', ')}`),
+      check.invalidArgumentError(`${name} is not a field of a range; its fields are ${selectionNames.join(', ')}`),
     );
     return check.checkRange(fields);
   });

@@ -9,18 +9,18 @@ import type { ChangesSinceOptions } from '../options.js';
 import { checkPosition, parseRanges } from './arguments.js';
 import { WatchEvent, type ChangesPage } from './types.js';
 
-const limitDefault = 1_000;
+const defaultChangesLimit = 1_000;
 
 /**
  * Validates the caller's `position` and `options`, and returns the request fields other than the revision.
  */
-export function changesAfter(
+export function parseChangesRequest(
   position: unknown,
   options: ChangesSinceOptions,
 ): Pick<EngineRead<'changes'>, 'start' | 'end' | 'afterRevision' | 'afterSub' | 'limit'> {
   const { revision, sub = subRevisionMax } = checkPosition(position, 'position');
   const [span = { start: '', end: undefined }] = parseRanges(options);
-  const limit = check.checkChangesLimit(options.limit, limitDefault);
+  const limit = check.checkChangesLimit(options.limit, defaultChangesLimit);
   return { ...span, afterRevision: revision, afterSub: sub, limit };
 }
 

@@ -14,12 +14,12 @@ import type { BytesLike, CallOptions } from '../options.js';
 import { Subscription, type ReceivedBatch, type WatchQuery } from './subscription.js';
 import { doneResult, PendingReads } from './pending-reads.js';
 import { WatchEvent, type LiveChanges, type LiveView, type WatchBatch, type WatchStatus } from './types.js';
-import { showFields } from '../printable.js';
+import { defineInspectFields } from '../printable.js';
 
 type PreviousEntries = ReadonlyMap<ByteString, Entry | undefined>;
 
 /** A caller that waits for a revision or for the view to end. */
-interface Waiter {
+interface RevisionWaiter {
   readonly revision: Revision;
   readonly onDone: (error: KvorumError | undefined) => void;
 }
@@ -29,7 +29,7 @@ export class OpenLiveView implements LiveView {
   readonly #subscription: Subscription;
   readonly #timeoutMs: number;
   readonly #changeIterators = new Set<ChangeIterator>();
-  readonly #waiters = new Set<Waiter>();
+  readonly #waiters = new Set<RevisionWaiter>();
   #entries = new Map<ByteString, Entry>();
   /** Sorted by key; built on demand. */
   #sortedEntries: readonly Entry[] | undefined;
@@ -49,7 +49,7 @@ export class OpenLiveView implements LiveView {
       onBatch: (arrived) => this.#applyBatch(arrived),
       onStart: () => undefined,
       onProgress: (revision) => this.#advanceToRevision(revision),
-      hasUnread: () => false,
+      hasUnreadBatches: () => false,
       onEnd: (error) => this.#end(error),
     });
   }
@@ -115,7 +115,7 @@ export class OpenLiveView implements LiveView {
     return new Promise((resolve, reject) => {
       const alarm = this.#engine.createTimer(() => waiter.onDone(timeoutError()));
       const abort = { cancel: (cause: unknown): void => waiter.onDone(abortedError(cause)) };
-      const waiter: Waiter = {
+      const waiter: RevisionWaiter = {
         revision,
         onDone: (error) => {
           if (!this.#waiters.delete(waiter)) return;
@@ -155,7 +155,7 @@ export class OpenLiveView implements LiveView {
   }
 
   #applyBatch({ batch, bytes, sourceStream }: ReceivedBatch): void {
-    sourceStream.consumed(bytes);
+    sourceStream.markConsumed(bytes);
     if (batch.isFirst) this.#incompleteEvents = [];
     for (const event of batch.events) this.#incompleteEvents.push(event);
     if (!batch.more) this.#apply(batch);
@@ -204,7 +204,7 @@ export class OpenLiveView implements LiveView {
   }
 
   static {
-    showFields(this.prototype, 'LiveView', ({ size, revision, status }) => ({ size, revision, status }));
+    defineInspectFields(this.prototype, 'LiveView', ({ size, revision, status }) => ({ size, revision, status }));
   }
 }
 
@@ -235,12 +235,12 @@ class ChangeIterator implements AsyncIterableIterator<LiveChanges> {
       if (known?.modRevision === now.get(key)?.modRevision) this.#previousEntries.delete(key);
       else this.#previousEntries.set(key, known);
     }
-    const changes = this.#pendingReads.isWaiting ? this.#take() : undefined;
+    const changes = this.#pendingReads.isWaiting ? this.#takeChanges() : undefined;
     if (changes !== undefined) this.#pendingReads.deliver(changes);
   }
 
   next(): Promise<IteratorResult<LiveChanges>> {
-    const value = this.#take();
+    const value = this.#takeChanges();
     return value === undefined ? this.#pendingReads.wait() : Promise.resolve({ done: false, value });
   }
 
@@ -260,7 +260,7 @@ class ChangeIterator implements AsyncIterableIterator<LiveChanges> {
     return this;
   }
 
-  #take(): LiveChanges | undefined {
+  #takeChanges(): LiveChanges | undefined {
     const before = this.#previousEntries;
     if (before.size === 0) return undefined;
     this.#previousEntries = new Map();

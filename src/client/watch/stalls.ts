@@ -6,7 +6,7 @@ import type { ClientEngine } from '../engine/engine.js';
 import type { Watch, WatchBatch } from './types.js';
 
 /** How often a waiter without a working watch polls. */
-export const pollMs = 500;
+export const stallPollMs = 500;
 
 /**
  * Resolves with the next batch, with `undefined` if the watch has ended, or with `stalled`. After `stalled`
@@ -16,9 +16,9 @@ export function nextOrStall(engine: ClientEngine, watch: Watch): Promise<WatchBa
   return new Promise((resolve, reject) => {
     const alarm = engine.createTimer(() => {
       if (watch.status.state === 'stalled') resolve('stalled');
-      else alarm.set(engine.nowMs() + pollMs);
+      else alarm.set(engine.nowMs() + stallPollMs);
     });
-    alarm.set(engine.nowMs() + pollMs);
+    alarm.set(engine.nowMs() + stallPollMs);
     watch
       .next()
       .then(({ value }) => resolve(value), reject)

@@ -28,11 +28,11 @@ export type WatchQuery = Omit<WatchRequest, 'revision' | 'sub'> & {
   readonly readFrom: 'leader' | 'nearest';
 };
 
-/** A received batch. Call `from.consumed(bytes)` once it has been read. */
+/** A received batch. Call `from.markConsumed(bytes)` once it has been read. */
 export interface ReceivedBatch {
   readonly batch: WatchBatch;
   readonly bytes: number;
-  readonly sourceStream: Pick<StreamHandle, 'consumed'>;
+  readonly sourceStream: Pick<StreamHandle, 'markConsumed'>;
 }
 
 export interface SubscriptionSink {
@@ -42,7 +42,7 @@ export interface SubscriptionSink {
   /** Everything through the revision has arrived, though it may have changed no key of the watch. */
   onProgress(revision: Revision): void;
   /** Whether a delivered batch is still unread. */
-  hasUnread(): boolean;
+  hasUnreadBatches(): boolean;
   /** Called once, last; not called after `close`. */
   onEnd(error: KvorumError): void;
 }
@@ -50,9 +50,9 @@ export interface SubscriptionSink {
 /** Bytes of changes that may be in flight or unread; a single larger change is allowed. */
 export const watchWindowBytes = 262_144;
 /** The watch moves to another node after this much silence. */
-const silenceMsMax = 5_000;
+const idleTimeoutMs = 5_000;
 /** The longest pause before reopening a lost stream, and before moving away from a stalled node. */
-const reopenMsMax = 1_000;
+const reopenDelayMsMax = 1_000;
 const switchDelayMsMax = 1_000;
 /**
  * How many UNSUPPORTED responses a watch gets before it fails. It retries because other nodes may run a newer
@@ -78,7 +78,7 @@ type EntriesFrame = Extract<WatchFrame, { kind: 'entries' }>;
 /** The part of the client's engine that a watch uses. */
 export type SubscriptionEngine = Pick<
   ClientEngine,
-  'createTimer' | 'nodes' | 'nowMs' | 'openStream' | 'pause' | 'observeRevision'
+  'createTimer' | 'nodes' | 'nowMs' | 'openStream' | 'sleepRandom' | 'observeRevision'
 >;
 
 const openSubscriptions = new WeakMap<SubscriptionEngine, Set<Subscription>>();
@@ -92,7 +92,7 @@ export class Subscription {
   private readonly engine: SubscriptionEngine;
   private readonly query: WatchQuery;
   private readonly sink: SubscriptionSink;
-  private readonly silenceTimer: ReturnType<ClientEngine['createTimer']>;
+  private readonly idleTimer: ReturnType<ClientEngine['createTimer']>;
   /** All changes up to this position have arrived; `undefined` until the start position is known. */
   private cursor: WatchPosition | undefined;
   private state: WatchStatus['state'] = 'catchingUp';
@@ -100,12 +100,12 @@ export class Subscription {
   /** Nodes that were abandoned since the watch was last live. */
   private readonly avoidedNodes = new Set<string>();
   /** The snapshot that is arriving. */
-  private snapshot: { readonly revision: Revision; isFirst: boolean } | undefined;
+  private snapshotProgress: { readonly revision: Revision; isFirst: boolean } | undefined;
   /** Set from the start of a snapshot until one is complete. Meanwhile the earlier position is invalid. */
   private snapshotReason: WatchBatch['reason'];
   private receivedAtMs = 0;
   private failureCount = 0;
-  private unsupportedCount = 0;
+  private unsupportedAttemptCount = 0;
   private isClosed = false;
 
   constructor(engine: SubscriptionEngine, query: WatchQuery, sink: SubscriptionSink) {
@@ -113,7 +113,7 @@ export class Subscription {
     this.query = query;
     this.sink = sink;
     this.cursor = query.from === 'place' ? query.position : undefined;
-    this.silenceTimer = engine.createTimer(() => this.checkSilence());
+    this.idleTimer = engine.createTimer(() => this.checkIdleTimeout());
     openSubscriptions.set(engine, (openSubscriptions.get(engine) ?? new Set<Subscription>()).add(this));
     this.open();
   }
@@ -135,7 +135,7 @@ export class Subscription {
     if (this.isClosed) return;
     this.isClosed = true;
     this.state = 'ended';
-    this.silenceTimer.clear();
+    this.idleTimer.clear();
     this.stream?.close();
     this.stream = undefined;
     openSubscriptions.get(this.engine)?.delete(this);
@@ -153,7 +153,7 @@ export class Subscription {
     const { revision, sub = subRevisionMax } = this.cursor ?? startOfHistory;
     const from = this.snapshotReason !== undefined ? 'current' : this.cursor === undefined ? this.query.from : 'place';
     const argument = encodeWatchRequest({ ...this.query, from, revision, sub });
-    this.snapshot = undefined;
+    this.snapshotProgress = undefined;
     const { readFrom } = this.query;
     const wanted = { topic: watchTopic, argument, creditBytes: watchWindowBytes, readFrom } as const;
     const stream = this.engine.openStream(
@@ -162,27 +162,27 @@ export class Subscription {
         data: (payload) => {
           if (this.stream === stream) this.receive(payload, stream);
         },
-        end: (error) => {
+        onEnd: (error) => {
           if (this.stream === stream) this.onStreamLost(error);
         },
       },
     );
     this.stream = stream;
     this.receivedAtMs = this.engine.nowMs();
-    this.silenceTimer.set(this.receivedAtMs + silenceMsMax);
+    this.idleTimer.set(this.receivedAtMs + idleTimeoutMs);
   }
 
   private onStreamLost(error: KvorumError = new KvorumError('UNAVAILABLE', 'the node ended the watch')): void {
     const { code } = error;
     this.dropStreamAndAvoidNode(this.stream?.nodeId);
-    const isUnsupported = code === 'UNSUPPORTED' && ++this.unsupportedCount < unsupportedAttemptsMax;
+    const isUnsupported = code === 'UNSUPPORTED' && ++this.unsupportedAttemptCount < unsupportedAttemptsMax;
     if (retryActionFor(code, false, false) === 'fail' && !isUnsupported) {
       this.fail(error);
       return;
     }
     this.state = 'stalled';
-    const pauseMs = Math.min(reopenMsMax, 10 * 2 ** Math.min(this.failureCount++, 10));
-    this.engine.pause(0, pauseMs, () => this.open());
+    const pauseMs = Math.min(reopenDelayMsMax, 10 * 2 ** Math.min(this.failureCount++, 10));
+    this.engine.sleepRandom(0, pauseMs, () => this.open());
   }
 
   /** Moves to another node, if there is one. */
@@ -192,7 +192,7 @@ export class Subscription {
     this.state = 'stalled';
     stream?.close();
     // Jitter, so that a node's many watchers do not all reach the next node at once.
-    this.engine.pause(0, switchDelayMsMax, () => this.open());
+    this.engine.sleepRandom(0, switchDelayMsMax, () => this.open());
   }
 
   private dropStreamAndAvoidNode(nodeId: string | undefined): void {
@@ -200,16 +200,16 @@ export class Subscription {
     if (this.avoidedNodes.size + 1 >= this.engine.nodes().length) this.avoidedNodes.clear();
     if (nodeId !== undefined) this.avoidedNodes.add(nodeId);
     this.stream = undefined;
-    this.silenceTimer.clear();
+    this.idleTimer.clear();
   }
 
-  private checkSilence(): void {
+  private checkIdleTimeout(): void {
     const nowMs = this.engine.nowMs();
     // The node cannot send while the reader has not consumed earlier batches (flow control), so silence is
     // expected.
-    if (this.sink.hasUnread()) this.receivedAtMs = nowMs;
-    if (nowMs - this.receivedAtMs >= silenceMsMax) this.switchNode();
-    else this.silenceTimer.set(this.receivedAtMs + silenceMsMax);
+    if (this.sink.hasUnreadBatches()) this.receivedAtMs = nowMs;
+    if (nowMs - this.receivedAtMs >= idleTimeoutMs) this.switchNode();
+    else this.idleTimer.set(this.receivedAtMs + idleTimeoutMs);
   }
 
   // ---- frames from the node
@@ -217,7 +217,7 @@ export class Subscription {
   private receive(payload: Uint8Array, sourceStream: StreamHandle): void {
     this.receivedAtMs = this.engine.nowMs();
     this.failureCount = 0;
-    this.unsupportedCount = 0;
+    this.unsupportedAttemptCount = 0;
     const requested = this.cursor;
     let batch: WatchBatch | undefined;
     for (const frame of decodeWatchFrames(payload)) {
@@ -230,7 +230,7 @@ export class Subscription {
     // in the future, and the client's non-linearizable reads would then wait for it.
     if (this.cursor !== undefined && this.cursor !== requested) this.engine.observeRevision(this.cursor.revision);
     // The last batch returns the credit for the whole payload.
-    if (batch === undefined) sourceStream.consumed(payload.length);
+    if (batch === undefined) sourceStream.markConsumed(payload.length);
     else this.sink.onBatch({ batch, bytes: payload.length, sourceStream });
   }
 
@@ -242,7 +242,7 @@ export class Subscription {
       case 'mark':
         this.state = frame.state;
         if (frame.state === 'live') this.avoidedNodes.clear();
-        if (this.snapshot === undefined && frame.revision > this.status.revision) {
+        if (this.snapshotProgress === undefined && frame.revision > this.status.revision) {
           this.cursor = { revision: frame.revision };
           this.sink.onProgress(frame.revision);
         }
@@ -251,7 +251,7 @@ export class Subscription {
       case 'changes':
         return this.handleChanges(frame);
       case 'resync':
-        this.snapshot = { revision: frame.revision, isFirst: true };
+        this.snapshotProgress = { revision: frame.revision, isFirst: true };
         // An interrupted snapshot is requested again, and keeps its original reason.
         this.snapshotReason ??= frame.reason;
         if (isRestoredSince(this.cursor, frame.revision)) this.snapshotReason = 'restored';
@@ -274,7 +274,7 @@ export class Subscription {
     const isFirst = revision > lastRevision;
     const first = changes[0];
     const follows = isFirst || (revision === lastRevision && lastSub !== undefined && (first?.sub ?? 0) > lastSub);
-    if (!follows || first === undefined || this.snapshot !== undefined) {
+    if (!follows || first === undefined || this.snapshotProgress !== undefined) {
       throw new KvorumError('PROTOCOL', `the node sent revision ${revision} after ${lastRevision}`);
     }
     const position = more ? { revision, sub: changes.at(-1)?.sub } : { revision };
@@ -284,13 +284,13 @@ export class Subscription {
   }
 
   private handleEntries({ records, more }: EntriesFrame): WatchBatch {
-    const { snapshot, snapshotReason: reason } = this;
-    if (snapshot === undefined) throw new KvorumError('PROTOCOL', 'the node sent entries outside a resync');
-    const { revision, isFirst } = snapshot;
+    const { snapshotProgress, snapshotReason: reason } = this;
+    if (snapshotProgress === undefined) throw new KvorumError('PROTOCOL', 'the node sent entries outside a resync');
+    const { revision, isFirst } = snapshotProgress;
     if (more) {
-      snapshot.isFirst = false;
+      snapshotProgress.isFirst = false;
     } else {
-      this.snapshot = undefined;
+      this.snapshotProgress = undefined;
       this.snapshotReason = undefined;
       this.cursor = { revision };
     }

@@ -1,10 +1,10 @@
 // The public types of watches and live views.
 
-import { unpooledBytes, type ByteString } from '../../base/bytes.js';
+import { toUnpooledBytes, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
 import type { BytesLike, CallOptions, WatchPosition } from '../options.js';
-import { printableBytes, showFields } from '../printable.js';
+import { printableBytes, defineInspectFields } from '../printable.js';
 
 /** A put or delete of one key. */
 export class WatchEvent {
@@ -28,7 +28,7 @@ export class WatchEvent {
 
   /** The key's bytes. Each access returns a new array. */
   get key(): Uint8Array {
-    return unpooledBytes(this.#key);
+    return toUnpooledBytes(this.#key);
   }
 
   /** The key decoded as UTF-8. Invalid bytes become U+FFFD. */
@@ -37,7 +37,7 @@ export class WatchEvent {
   }
 
   static {
-    showFields(this.prototype, 'WatchEvent', ({ kind, key, keyText, revision, entry, previous }) => ({
+    defineInspectFields(this.prototype, 'WatchEvent', ({ kind, key, keyText, revision, entry, previous }) => ({
       kind,
       ...printableBytes('key', key),
       keyText,

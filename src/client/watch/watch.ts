@@ -9,7 +9,7 @@ import type { WatchPosition } from '../options.js';
 import { Subscription, type ReceivedBatch, type WatchQuery } from './subscription.js';
 import { doneResult, PendingReads } from './pending-reads.js';
 import type { Watch, WatchBatch, WatchStatus } from './types.js';
-import { showFields } from '../printable.js';
+import { defineInspectFields } from '../printable.js';
 
 export class OpenWatch implements Watch {
   readonly #engine: ClientEngine;
@@ -22,9 +22,9 @@ export class OpenWatch implements Watch {
       this.#end(abortedError(cause));
     },
   };
-  /** Batches before `#next` have been read. */
+  /** Batches before `#nextBatchIndex` have been read. */
   #batches: ReceivedBatch[] = [];
-  #next = 0;
+  #nextBatchIndex = 0;
   /** The position after the last batch read; `undefined` until the start position is known. */
   #readPosition: WatchPosition | undefined;
   /**
@@ -36,7 +36,7 @@ export class OpenWatch implements Watch {
   #endError: KvorumError | undefined;
   /** The start revision; `undefined` until a node reports it. */
   #startRevision: Revision | undefined;
-  #started: Promise<Revision> | undefined;
+  #startedPromise: Promise<Revision> | undefined;
   #settleStarted: (() => void) | undefined;
 
   /** Throws INVALID_ARGUMENT when the signal cannot be listened to. */
@@ -55,14 +55,14 @@ export class OpenWatch implements Watch {
       },
       onProgress: () => undefined,
       onEnd: (error) => this.#end(error),
-      hasUnread: () => this.#hasUnread,
+      hasUnreadBatches: () => this.#hasUnreadBatches,
     });
     if (isAborted(signal)) this.#end(abortedError(abortReason(signal)));
   }
 
   get started(): Promise<Revision> {
-    this.#started ??= this.#awaitStart();
-    return this.#started;
+    this.#startedPromise ??= this.#awaitStart();
+    return this.#startedPromise;
   }
 
   get status(): WatchStatus {
@@ -72,17 +72,17 @@ export class OpenWatch implements Watch {
   get position(): WatchPosition | undefined {
     // If no batch is unread, use the subscription's position, which also advances with progress
     // notifications.
-    return this.#hasDroppedBatches || this.#hasUnread ? this.#readPosition : this.#subscription.position;
+    return this.#hasDroppedBatches || this.#hasUnreadBatches ? this.#readPosition : this.#subscription.position;
   }
 
   next(): Promise<IteratorResult<WatchBatch, undefined>> {
-    const waiting = this.#batches[this.#next];
+    const waiting = this.#batches[this.#nextBatchIndex];
     if (waiting === undefined) return this.#pendingReads.wait();
-    this.#next++;
+    this.#nextBatchIndex++;
     // Drop the batches that were read once they are half of the buffer. Waiting until it is empty would leak,
     // because a slow reader never drains it.
-    if (2 * this.#next >= this.#batches.length) this.#discardReadBatches();
-    this.#take(waiting);
+    if (2 * this.#nextBatchIndex >= this.#batches.length) this.#discardReadBatches();
+    this.#markBatchRead(waiting);
     return Promise.resolve({ done: false, value: waiting.batch });
   }
 
@@ -104,25 +104,25 @@ export class OpenWatch implements Watch {
     await this.return();
   }
 
-  get #hasUnread(): boolean {
-    return this.#next < this.#batches.length;
+  get #hasUnreadBatches(): boolean {
+    return this.#nextBatchIndex < this.#batches.length;
   }
 
   #discardReadBatches(): void {
-    this.#batches = this.#batches.slice(this.#next);
-    this.#next = 0;
+    this.#batches = this.#batches.slice(this.#nextBatchIndex);
+    this.#nextBatchIndex = 0;
   }
 
   #dropUnread(): void {
     // Keep the flag once it is set: `await using` calls this a second time, when nothing is unread any more.
-    this.#hasDroppedBatches ||= this.#hasUnread;
+    this.#hasDroppedBatches ||= this.#hasUnreadBatches;
     this.#batches = [];
-    this.#next = 0;
+    this.#nextBatchIndex = 0;
   }
 
-  #take({ batch, bytes, sourceStream }: ReceivedBatch): void {
+  #markBatchRead({ batch, bytes, sourceStream }: ReceivedBatch): void {
     this.#readPosition = batch.position;
-    sourceStream.consumed(bytes);
+    sourceStream.markConsumed(bytes);
   }
 
   #awaitStart(): Promise<Revision> {
@@ -146,7 +146,7 @@ export class OpenWatch implements Watch {
 
   #deliver(arrived: ReceivedBatch): void {
     if (this.#pendingReads.isWaiting) {
-      this.#take(arrived);
+      this.#markBatchRead(arrived);
       this.#pendingReads.deliver(arrived.batch);
     } else {
       this.#batches.push(arrived);
@@ -164,7 +164,7 @@ export class OpenWatch implements Watch {
   }
 
   static {
-    showFields(this.prototype, 'Watch', ({ status, position }) => ({ status, position }));
+    defineInspectFields(this.prototype, 'Watch', ({ status, position }) => ({ status, position }));
   }
 }
 

@@ -5,10 +5,10 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
-import { encode, readBytesField, showKey } from '../text/bytes.js';
-import { jsonCall } from '../text/curl.js';
-import { proposeAction } from '../ui/action.js';
-import { Badge, Card, Empty, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
+import { encodeUtf8, readBytesField, formatKey } from '../text/bytes.js';
+import { buildJsonCall } from '../text/curl.js';
+import { confirmAction } from '../ui/action.js';
+import { Badge, Card, EmptyState, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
 import { DiffView } from '../ui/values.js';
 
 interface Grant {
@@ -33,12 +33,12 @@ function formatDocument({ users, roles }: AccessTable): string {
 
 function describeGrant(grant: Grant): string {
   const [key, prefix, start, end] = ['key', 'prefix', 'start', 'end'].map((name) => readBytesField(grant, name));
-  if (key !== undefined) return showKey(key);
-  return prefix === undefined ? `${showKey(start ?? '')} … ${showKey(end ?? '')}` : `${showKey(prefix)}*`;
+  if (key !== undefined) return formatKey(key);
+  return prefix === undefined ? `${formatKey(start ?? '')} … ${formatKey(end ?? '')}` : `${formatKey(prefix)}*`;
 }
 
-export function Definitions(): VNode {
-  const loaded = useLoad((stop) => getJson<AccessTable>('/v1/access', {}, stop), [], { everyMs: 5_000 });
+export function AccessDefinitions(): VNode {
+  const loaded = useLoad((stop) => getJson<AccessTable>('/v1/access', {}, stop), [], { pollIntervalMs: 5_000 });
   const table = loaded.data;
   const edit = table && !draft.value && (
     <WriteButton onClick={() => (draft.value = { text: formatDocument(table), version: table.version })}>
@@ -46,20 +46,22 @@ export function Definitions(): VNode {
     </WriteButton>
   );
   return (
-    <Card title="Users and roles" tools={edit}>
-      <LoadResultView of={loaded}>
-        {(data) => (draft.value ? <DocumentEditor table={data} {...draft.value} /> : <Tables table={data} />)}
+    <Card title="Users and roles" toolbar={edit}>
+      <LoadResultView result={loaded}>
+        {(data) =>
+          draft.value ? <DocumentEditor table={data} {...draft.value} /> : <UserAndRoleTables table={data} />
+        }
       </LoadResultView>
     </Card>
   );
 }
 
-function Tables({ table: { users, roles } }: { readonly table: AccessTable }): VNode {
+function UserAndRoleTables({ table: { users, roles } }: { readonly table: AccessTable }): VNode {
   if (users.length + roles.length === 0)
-    return <Empty title="No users or roles">Add them here, then run kvorum access enable.</Empty>;
+    return <EmptyState title="No users or roles">Add them here, then run kvorum access enable.</EmptyState>;
   return (
     <div class="columns">
-      <Table head={['User', 'Roles', 'Password']}>
+      <Table columnTitles={['User', 'Roles', 'Password']}>
         {users.map((user) => (
           <tr key={user.name}>
             <td>{user.name}</td>
@@ -68,7 +70,7 @@ function Tables({ table: { users, roles } }: { readonly table: AccessTable }): V
           </tr>
         ))}
       </Table>
-      <Table head={['Role', 'Grants']}>
+      <Table columnTitles={['Role', 'Grants']}>
         {roles.map(({ name, grants, verbs }) => (
           <tr key={name}>
             <td>{name}</td>
@@ -107,11 +109,11 @@ function DocumentEditor({
       return setProblem(`The text is not JSON: ${(error as Error).message}`);
     }
     setProblem('');
-    const call = jsonCall('PUT', '/v1/access', {});
-    proposeAction({
+    const call = buildJsonCall('PUT', '/v1/access', {});
+    confirmAction({
       title: 'Save users and roles',
-      details: <DiffView before={encode(formatDocument(table))} after={encode(text)} />,
-      call: { ...call, headers: { ...call.headers, 'If-Match': `"${table.version}"` }, body: encode(text) },
+      details: <DiffView before={encodeUtf8(formatDocument(table))} after={encodeUtf8(text)} />,
+      call: { ...call, headers: { ...call.headers, 'If-Match': `"${table.version}"` }, body: encodeUtf8(text) },
       confirmLabel: 'Save',
       successMessage: 'The users and roles were saved.',
       onDone: () => {

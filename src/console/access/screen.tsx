@@ -5,11 +5,11 @@ import { useState } from 'preact/hooks';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { currentUser } from '../data/session.js';
-import { encode, parseKey, toPrintableLines } from '../text/bytes.js';
+import { encodeUtf8, parseKey, toPrintableLines } from '../text/bytes.js';
 import type { Query } from '../text/curl.js';
 import { describeSpan } from '../text/spans.js';
-import { Card, Empty, PropertyList, Form, Heading, Notice, LoadResultView } from '../ui/parts.js';
-import { Definitions } from './definitions.js';
+import { Card, EmptyState, PropertyList, Form, Heading, Notice, LoadResultView } from '../ui/parts.js';
+import { AccessDefinitions } from './definitions.js';
 import { Tokens } from './tokens.js';
 
 export function AccessScreen(): VNode {
@@ -17,11 +17,11 @@ export function AccessScreen(): VNode {
   const isRoot = caller?.isEnabled === false || caller?.roles.includes('root') === true;
   return (
     <>
-      <Heading title="Access" about="Users, roles and tokens, and why a request is allowed." />
+      <Heading title="Access" description="Users, roles and tokens, and why a request is allowed." />
       {caller && (
         <Card title="You">
           <PropertyList
-            facts={{
+            properties={{
               User: caller.user,
               Roles: caller.roles.join(', ') || 'None',
               'May read': caller.readable.slice(0, 20).map(describeSpan).join(', ') || 'Nothing',
@@ -30,22 +30,22 @@ export function AccessScreen(): VNode {
           />
         </Card>
       )}
-      {isRoot && <Definitions />}
+      {isRoot && <AccessDefinitions />}
       {isRoot && <Tokens />}
-      <Explain isRoot={isRoot} />
+      <AccessCheckForm isRoot={isRoot} />
       {caller && !isRoot && (
-        <Empty title="Users, roles and tokens are hidden">Only a user with the role root can see them.</Empty>
+        <EmptyState title="Users, roles and tokens are hidden">Only a user with the role root can see them.</EmptyState>
       )}
     </>
   );
 }
 
-function Explain({ isRoot }: { readonly isRoot: boolean }): VNode {
+function AccessCheckForm({ isRoot }: { readonly isRoot: boolean }): VNode {
   const [query, setQuery] = useState<Query | undefined>(undefined);
   const ask = (field: (name: string) => string): void => {
     const right = field('right');
     const keys = right === 'read' || right === 'write' ? { [field('form')]: parseKey(field('keys')) } : {};
-    setQuery({ right, user: encode(field('user')) || undefined, ...keys });
+    setQuery({ right, user: encodeUtf8(field('user')) || undefined, ...keys });
   };
   const select = (label: string, name: string, options: readonly string[]): VNode => (
     <label>
@@ -74,18 +74,18 @@ function Explain({ isRoot }: { readonly isRoot: boolean }): VNode {
         </label>
         <button>Explain</button>
       </Form>
-      {query && <Explanation query={query} />}
+      {query && <AccessCheckResult query={query} />}
     </Card>
   );
 }
 
-function Explanation({ query }: { readonly query: Query }): VNode {
+function AccessCheckResult({ query }: { readonly query: Query }): VNode {
   const result = useLoad(
     (stop) => getJson<{ isAllowed: boolean; reason: string }>('/v1/access/explain', query, stop),
     [query],
   );
   return (
-    <LoadResultView of={result}>
+    <LoadResultView result={result}>
       {({ isAllowed, reason }) => (
         <Notice tone={isAllowed ? 'good' : 'warn'}>
           {isAllowed ? 'Allowed' : 'Denied'}: {toPrintableLines(reason)}.

@@ -6,10 +6,10 @@ import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { isReadOnly } from '../data/session.js';
 import { toPrintableLines } from '../text/bytes.js';
-import { jsonCall } from '../text/curl.js';
+import { buildJsonCall } from '../text/curl.js';
 import { formatDuration, formatTime } from '../text/format.js';
-import { proposeAction } from '../ui/action.js';
-import { Card, Form, Name, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
+import { confirmAction } from '../ui/action.js';
+import { Card, Form, PrintableName, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
 
 interface Token {
   readonly id: string;
@@ -24,16 +24,16 @@ const dayMs = 86_400_000;
 
 export function Tokens(): VNode {
   const loaded = useLoad((stop) => getJson<{ tokens: Token[] }>('/v1/access/tokens', {}, stop), [], {
-    everyMs: 5_000,
+    pollIntervalMs: 5_000,
   });
   return (
     <Card title="Tokens">
-      <LoadResultView of={loaded}>
+      <LoadResultView result={loaded}>
         {({ tokens }) =>
           tokens.length === 0 ? (
             <p class="muted">No tokens.</p>
           ) : (
-            <Table head={['ID', 'User', 'Note', 'Created', 'Expires', '']}>
+            <Table columnTitles={['ID', 'User', 'Note', 'Created', 'Expires', '']}>
               {tokens.map((token) => (
                 <TokenRow key={token.id} token={token} />
               ))}
@@ -41,18 +41,18 @@ export function Tokens(): VNode {
           )
         }
       </LoadResultView>
-      <NewToken />
+      <NewTokenForm />
     </Card>
   );
 }
 
 function TokenRow({ token: { id, user, note, isLogin, createdMs, expiresMs } }: { readonly token: Token }): VNode {
   const revoke = (): void =>
-    proposeAction({
+    confirmAction({
       title: 'Revoke token',
       details: (
         <p>
-          This closes every connection of {user} that uses the token <Name text={id} />.
+          This closes every connection of {user} that uses the token <PrintableName text={id} />.
         </p>
       ),
       call: { method: 'DELETE', path: `/v1/access/tokens/${id}` },
@@ -63,7 +63,7 @@ function TokenRow({ token: { id, user, note, isLogin, createdMs, expiresMs } }: 
   return (
     <tr>
       <td>
-        <Name text={id} />
+        <PrintableName text={id} />
       </td>
       <td>{user}</td>
       <td>{isLogin ? <span class="muted">password login</span> : toPrintableLines(note)}</td>
@@ -78,19 +78,19 @@ function TokenRow({ token: { id, user, note, isLogin, createdMs, expiresMs } }: 
   );
 }
 
-function NewToken(): VNode {
+function NewTokenForm(): VNode {
   const [secret, setSecret] = useState('');
   const create = (field: (name: string) => string): void => {
     const [user, note, ttlMs] = [field('user'), field('note'), Number(field('days')) * dayMs || undefined];
-    proposeAction({
+    confirmAction({
       title: 'Create token',
       details: (
         <p>
-          The token has all rights of <Name text={user} />, and{' '}
+          The token has all rights of <PrintableName text={user} />, and{' '}
           {ttlMs ? `expires after ${formatDuration(ttlMs)}` : 'never expires'}.
         </p>
       ),
-      call: jsonCall('POST', '/v1/access/tokens', { user, note, ttlMs }),
+      call: buildJsonCall('POST', '/v1/access/tokens', { user, note, ttlMs }),
       confirmLabel: 'Create',
       successMessage: 'The token was created.',
       onDone: ({ token }) => setSecret(String(token)),

@@ -10,11 +10,11 @@ import { theme } from '../ui/theme.js';
 interface ChartProps {
   readonly title: string;
   /** In Unix seconds. */
-  readonly times: readonly number[];
+  readonly unixSeconds: readonly number[];
   readonly values: readonly (number | null)[];
 }
 
-const height = 130;
+const chartHeightPx = 130;
 const windowSecondsMin = 30;
 
 function buildChartOptions(box: HTMLElement, onCursor: (index: number | undefined) => void): uPlot.Options {
@@ -23,7 +23,7 @@ function buildChartOptions(box: HTMLElement, onCursor: (index: number | undefine
   const clock = (seconds: number): string => new Date(seconds * 1_000).toLocaleTimeString('sv-SE');
   return {
     width: box.clientWidth,
-    height,
+    height: chartHeightPx,
     padding: [8, 28, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false } },
@@ -40,7 +40,7 @@ function buildChartOptions(box: HTMLElement, onCursor: (index: number | undefine
   };
 }
 
-export function Chart({ title, times, values }: ChartProps): VNode {
+export function Chart({ title, unixSeconds, values }: ChartProps): VNode {
   const box = useRef<HTMLDivElement>(null);
   const [plot, setPlot] = useState<uPlot | undefined>(undefined);
   const [cursor, setCursor] = useState<number | undefined>(undefined);
@@ -48,7 +48,7 @@ export function Chart({ title, times, values }: ChartProps): VNode {
     const element = box.current;
     if (element === null) return undefined;
     const created = new uPlot(buildChartOptions(element, setCursor), [[], []], element);
-    const observer = new ResizeObserver(() => created.setSize({ width: element.clientWidth, height }));
+    const observer = new ResizeObserver(() => created.setSize({ width: element.clientWidth, height: chartHeightPx }));
     observer.observe(element);
     setPlot(created);
     return () => {
@@ -56,10 +56,10 @@ export function Chart({ title, times, values }: ChartProps): VNode {
       created.destroy();
     };
   }, [theme.value]);
-  useEffect(() => plot?.setData([[...times], [...values]]), [plot, times.at(-1)]);
+  useEffect(() => plot?.setData([[...unixSeconds], [...values]]), [plot, unixSeconds.at(-1)]);
   const shown = values.at(cursor ?? -1) ?? undefined;
   return (
-    <Card title={title} tools={<strong>{formatCount(shown && Math.round(shown))}</strong>}>
+    <Card title={title} toolbar={<strong>{formatCount(shown && Math.round(shown))}</strong>}>
       <div class="chart" ref={box} />
     </Card>
   );

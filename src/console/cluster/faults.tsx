@@ -5,7 +5,7 @@ import { asApiError, send } from '../data/api.js';
 import { devClusterState, type NodeRoleSample, type DevState } from '../data/cluster.js';
 import { reloadAll } from '../data/load.js';
 import { config } from '../data/session.js';
-import { jsonCall } from '../text/curl.js';
+import { buildJsonCall } from '../text/curl.js';
 import { formatDuration } from '../text/format.js';
 import { showToast } from '../ui/action.js';
 import { Card, LoadResultView } from '../ui/parts.js';
@@ -15,8 +15,8 @@ const windowMsMax = 120_000;
 const eventsMax = 50;
 
 function injectFault(fault: string, node: string): void {
-  const base = config.value.devOrigin ?? '';
-  send(jsonCall('POST', '/console/dev', { fault, node }), { base, token: '' }).then(reloadAll, (error) =>
+  const baseUrl = config.value.devOrigin ?? '';
+  send(buildJsonCall('POST', '/console/dev', { fault, node }), { baseUrl, token: '' }).then(reloadAll, (error) =>
     showToast(`Cannot ${fault} ${node}: ${asApiError(error).message}`),
   );
 }
@@ -58,8 +58,8 @@ export function Timeline({ hasNodeCards }: { readonly hasNodeCards: boolean }): 
     </span>
   );
   return (
-    <Card title="Terms and leaders" tools={tools}>
-      <LoadResultView of={devClusterState.value}>
+    <Card title="Terms and leaders" toolbar={tools}>
+      <LoadResultView result={devClusterState.value}>
         {(state) => (
           <div class="timeline">
             <NodeLanes state={state} hasButtons={!hasNodeCards} />

@@ -5,7 +5,7 @@ import { send } from '../data/api.js';
 import { devClusterState, nodeLag, rateSamples, status, type NodeReport, type Status } from '../data/cluster.js';
 import { useLoad } from '../data/load.js';
 import { config } from '../data/session.js';
-import { formatBytes, formatCount, formatDuration, plural } from '../text/format.js';
+import { formatBytes, formatCount, formatDuration, pluralize } from '../text/format.js';
 import { Badge, PropertyList, Heading, Notice, type Tone } from '../ui/parts.js';
 import { Chart } from './chart.js';
 import { FaultButtons, Timeline } from './faults.js';
@@ -42,14 +42,14 @@ function describeHashAgreement({ nodes }: Status): string {
 }
 
 /** The time until the first of the serving node's certificates and CAs expires; `null` without TLS. */
-async function readCertificateLeftMs(signal: AbortSignal): Promise<number | null> {
+async function readCertificateTtlMs(signal: AbortSignal): Promise<number | null> {
   const metrics = await (await send({ path: '/metrics' }, { signal })).text();
   const found = [...metrics.matchAll(/^kvorum_certificate_left_seconds\{.*\} (\S+)$/gm)];
   return found.length === 0 ? null : 1_000 * Math.min(...found.map(([, seconds]) => Number(seconds)));
 }
 
 function CertificateExpiry(): VNode {
-  const { data } = useLoad(readCertificateLeftMs, [], { everyMs: 60_000 });
+  const { data } = useLoad(readCertificateTtlMs, [], { pollIntervalMs: 60_000 });
   if (data === undefined || data === null) return <>{data === null ? 'No TLS' : '–'}</>;
   return <>{data < 0 ? 'Expired' : `in ${formatDuration(data)}`}</>;
 }
@@ -58,16 +58,18 @@ export function ClusterScreen(): VNode {
   const { data: cluster } = status.value;
   const samples = rateSamples.value;
   const times = samples.map(({ atMs }) => atMs / 1_000);
-  const about = cluster ? `${plural(cluster.nodes.length, 'node')} · ID ${cluster.clusterId ?? 'unknown'}` : 'Loading…';
+  const about = cluster
+    ? `${pluralize(cluster.nodes.length, 'node')} · ID ${cluster.clusterId ?? 'unknown'}`
+    : 'Loading…';
   const hasControls = config.value.devOrigin !== undefined;
   return (
     <>
-      <Heading title="Cluster" about={about} />
+      <Heading title="Cluster" description={about} />
       {cluster && (
         <>
           <div class="card tiles" role="group" aria-label="Summary">
             <PropertyList
-              facts={{
+              properties={{
                 Leader: cluster.leader ?? 'None',
                 Term: formatCount(cluster.term),
                 Revision: formatCount(samples.at(-1)?.revision),
@@ -89,8 +91,8 @@ export function ClusterScreen(): VNode {
       )}
       {hasControls && <Timeline hasNodeCards={cluster !== undefined} />}
       <div class="columns">
-        <Chart title="Writes per second" times={times} values={samples.map((one) => one.writesPerSecond)} />
-        <Chart title="Largest lag, in entries" times={times} values={samples.map((one) => one.lag)} />
+        <Chart title="Writes per second" unixSeconds={times} values={samples.map((one) => one.writesPerSecond)} />
+        <Chart title="Largest lag, in entries" unixSeconds={times} values={samples.map((one) => one.lag)} />
       </div>
     </>
   );
@@ -115,7 +117,7 @@ function NodeCard({ cluster, node }: { readonly cluster: Status; readonly node: 
         </span>
       </header>
       <PropertyList
-        facts={{
+        properties={{
           Lag: formatCount(nodeLag(cluster, node)),
           Applied: formatCount(node.appliedIndex),
           Version: node.version ?? '–',

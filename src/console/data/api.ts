@@ -1,7 +1,7 @@
 // Sends requests to the HTTP API. Every failure becomes an `ApiError`, and a write is never retried.
 
 import { toUint8Array } from '../text/bytes.js';
-import { formatCurl, queryText, type ApiCall, type Query } from '../text/curl.js';
+import { formatCurl, toQueryString, type ApiCall, type Query } from '../text/curl.js';
 import { apiBase, config, consoleSession, isSignInOpen, authRejection, token } from './session.js';
 
 /** Longer than the 10 s after which a node gives up. */
@@ -11,12 +11,12 @@ export class ApiError extends Error {
   /** 0 if there was no response. */
   readonly status: number;
   /** The request was a write that may have been applied. */
-  readonly isUncertain: boolean;
+  readonly isOutcomeUnknown: boolean;
 
-  constructor(message: string, status: number, isUncertain = false) {
+  constructor(message: string, status: number, isOutcomeUnknown = false) {
     super(message);
     this.status = status;
-    this.isUncertain = isUncertain;
+    this.isOutcomeUnknown = isOutcomeUnknown;
   }
 
   /** Whether the same request may succeed later. */
@@ -32,7 +32,7 @@ export function asApiError(error: unknown): ApiError {
 export interface SendOptions {
   readonly signal?: AbortSignal | undefined;
   /** Default: `apiBase`. */
-  readonly base?: string;
+  readonly baseUrl?: string;
   /** The response has no time limit. */
   readonly isStream?: boolean;
   /** Used instead of the tab's token. A rejection is then only an error of this request. */
@@ -40,20 +40,20 @@ export interface SendOptions {
 }
 
 export async function send(call: ApiCall, options: SendOptions = {}): Promise<Response> {
-  const { base = apiBase.peek(), token: used = token.peek() } = options;
+  const { baseUrl = apiBase.peek(), token: used = token.peek() } = options;
   const headers = { ...call.headers };
   if (used !== '') headers['Authorization'] = `Bearer ${used}`;
   if (consoleSession.peek() !== '') headers['Kvorum-Console-Session'] = consoleSession.peek();
   const signals = [options.signal ?? [], options.isStream ? [] : AbortSignal.timeout(timeoutMs)].flat();
   const isWrite = call.method !== undefined;
-  const response = await fetch(base + call.path + queryText(call.query), {
+  const response = await fetch(baseUrl + call.path + toQueryString(call.query), {
     method: call.method ?? 'GET',
     headers,
     body: call.body === undefined ? null : toUint8Array(call.body),
     signal: AbortSignal.any(signals),
     cache: 'no-store',
   }).catch(() => {
-    throw new ApiError(`no response from ${new URL(base).host}`, 0, isWrite);
+    throw new ApiError(`no response from ${new URL(baseUrl).host}`, 0, isWrite);
   });
   if (response.ok) return response;
   const { status } = response;

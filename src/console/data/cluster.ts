@@ -4,7 +4,7 @@ import { signal } from '@preact/signals';
 import { readBytesField } from '../text/bytes.js';
 import { fetchJson, getJson } from './api.js';
 import { pollWhileVisible, type LoadResult } from './load.js';
-import { apiBase, config, ownBaseUrl, currentUser, type CurrentUser } from './session.js';
+import { apiBase, config, pageBaseUrl, currentUser, type CurrentUser } from './session.js';
 
 /** A node that is not reachable has only the first four fields. */
 export interface NodeReport {
@@ -74,14 +74,14 @@ export function nodeLag({ nodes }: Status, { appliedIndex }: NodeReport): number
 }
 
 export function startPolling(): void {
-  pollWhileVisible(readCurrentUser, ({ data }) => (currentUser.value = data), { everyMs: 5_000 });
+  pollWhileVisible(readCurrentUser, ({ data }) => (currentUser.value = data), { pollIntervalMs: 5_000 });
   const readStatus = (stop: AbortSignal): Promise<Status> => getJson('/v1/status', { timeoutMs: 1_000 }, stop);
-  pollWhileVisible(readStatus, showStatus, { everyMs: 1_000 });
+  pollWhileVisible(readStatus, applyStatus, { pollIntervalMs: 1_000 });
   const { devOrigin } = config.value;
   if (devOrigin === undefined) return;
   const readDev = (stop: AbortSignal): Promise<DevState> =>
-    fetchJson({ path: '/console/dev' }, { base: devOrigin, signal: stop, token: '' });
-  pollWhileVisible(readDev, showDevState, { everyMs: 400 });
+    fetchJson({ path: '/console/dev' }, { baseUrl: devOrigin, signal: stop, token: '' });
+  pollWhileVisible(readDev, applyDevState, { pollIntervalMs: 400 });
 }
 
 async function readCurrentUser(stop: AbortSignal): Promise<CurrentUser> {
@@ -93,7 +93,7 @@ async function readCurrentUser(stop: AbortSignal): Promise<CurrentUser> {
   return { ...found, readable };
 }
 
-function showStatus(result: LoadResult<Status>): void {
+function applyStatus(result: LoadResult<Status>): void {
   status.value = result;
   const { data, error } = result;
   if (data === undefined || error !== undefined || !data.nodes.some((node) => node.reachable)) return;
@@ -105,10 +105,10 @@ function showStatus(result: LoadResult<Status>): void {
 }
 
 /** While the page's node is down or cut off, requests go through `kvorum dev` to another node. */
-function showDevState(result: LoadResult<DevState>): void {
+function applyDevState(result: LoadResult<DevState>): void {
   devClusterState.value = result;
-  const { nodeId, devOrigin = ownBaseUrl } = config.value;
+  const { nodeId, devOrigin = pageBaseUrl } = config.value;
   const own = result.error ? undefined : result.data?.nodes.find(({ node }) => node === nodeId);
   const isLost = own !== undefined && (own.isPartitioned || own.role === 'stopped' || own.role === 'starting');
-  apiBase.value = isLost ? devOrigin : ownBaseUrl;
+  apiBase.value = isLost ? devOrigin : pageBaseUrl;
 }

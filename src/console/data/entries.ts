@@ -55,7 +55,7 @@ export async function readTreeChildren(
 }
 
 /** Writes the value only if the key is still as in `base`. The key keeps its lease. */
-export function putCall(key: Bytes, value: Bytes, base: Entry | null): ApiCall {
+export function buildPutCall(key: Bytes, value: Bytes, base: Entry | null): ApiCall {
   const headers = base === null ? { 'If-None-Match': '*' } : { 'If-Match': `"${base.modRevision}"` };
   return {
     method: 'PUT',
@@ -66,6 +66,6 @@ export function putCall(key: Bytes, value: Bytes, base: Entry | null): ApiCall {
   };
 }
 
-export function deleteCall({ key, modRevision }: Entry): ApiCall {
+export function buildDeleteCall({ key, modRevision }: Entry): ApiCall {
   return { method: 'DELETE', path: '/v1/kv', query: { key }, headers: { 'If-Match': `"${modRevision}"` } };
 }

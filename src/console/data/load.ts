@@ -5,7 +5,7 @@ import { effect, signal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
 import type { Bytes } from '../text/bytes.js';
 import { asApiError, type ApiError } from './api.js';
-import { apiBase, isVisible, authRejection, token } from './session.js';
+import { apiBase, isTabVisible, authRejection, token } from './session.js';
 
 /** After an error, `data` is still the last good result. Both are `undefined` during the first request. */
 export interface LoadResult<T> {
@@ -14,32 +14,32 @@ export interface LoadResult<T> {
 }
 
 export interface LoadOptions {
-  readonly everyMs?: number;
+  readonly pollIntervalMs?: number;
   /** Whether a change of this key makes the result stale. The screen must have a watch that covers the key. */
-  readonly dependsOn?: (key: Bytes) => boolean;
+  readonly dependsOnKey?: (key: Bytes) => boolean;
   /** Keeps showing the previous result while that of new inputs is loaded. */
   readonly keepsPrevious?: boolean;
 }
 
-const pauseMsMin = 200;
+const reloadDelayMsMin = 200;
 const retryMs = 1_000;
 
 const reloadCount = signal(0);
-const listeners = new Set<(keys: readonly Bytes[]) => void>();
+const keyChangeListeners = new Set<(keys: readonly Bytes[]) => void>();
 
 export function reloadAll(): void {
   reloadCount.value = reloadCount.peek() + 1;
 }
 
 export function notifyChanged(keys: readonly Bytes[]): void {
-  for (const listener of listeners) listener(keys);
+  for (const listener of keyChangeListeners) listener(keys);
 }
 
 /** Loads while the tab is visible and signed in, until the returned function is called. */
 export function pollWhileVisible<T>(
   load: (signal: AbortSignal) => Promise<T>,
   show: (result: LoadResult<T>) => void,
-  { everyMs, dependsOn }: LoadOptions = {},
+  { pollIntervalMs, dependsOnKey }: LoadOptions = {},
 ): () => void {
   const stopped = new AbortController();
   let data: T | undefined;
@@ -47,7 +47,7 @@ export function pollWhileVisible<T>(
   let timer: number | undefined;
   const run = async (): Promise<void> => {
     isStale = true;
-    if (isBusy || stopped.signal.aborted || !isVisible.peek() || authRejection.peek() !== undefined) return;
+    if (isBusy || stopped.signal.aborted || !isTabVisible.peek() || authRejection.peek() !== undefined) return;
     [isBusy, isStale] = [true, false];
     clearTimeout(timer);
     const startedMs = performance.now();
@@ -59,27 +59,27 @@ export function pollWhileVisible<T>(
     }
     if (stopped.signal.aborted) return;
     show({ data, error });
-    const nextMs = everyMs ?? (error?.isTransient ? retryMs : undefined);
+    const nextMs = pollIntervalMs ?? (error?.isTransient ? retryMs : undefined);
     if (nextMs !== undefined) timer = setTimeout(() => void run(), nextMs);
     // A slow read pauses for longer, so that a tab cannot keep a node busy.
-    const pauseMs = Math.min(retryMs, pauseMsMin + performance.now() - startedMs);
+    const pauseMs = Math.min(retryMs, reloadDelayMsMin + performance.now() - startedMs);
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
     isBusy = false;
     if (isStale) void run();
   };
   const listener = (keys: readonly Bytes[]): void => {
-    if (!isStale && dependsOn !== undefined && keys.some(dependsOn)) void run();
+    if (!isStale && dependsOnKey !== undefined && keys.some(dependsOnKey)) void run();
   };
-  listeners.add(listener);
+  keyChangeListeners.add(listener);
   const stopEffect = effect(() => {
-    void [reloadCount.value, apiBase.value, token.value, authRejection.value, isVisible.value];
+    void [reloadCount.value, apiBase.value, token.value, authRejection.value, isTabVisible.value];
     queueMicrotask(() => void run());
   });
   return () => {
     stopped.abort();
     stopEffect();
     clearTimeout(timer);
-    listeners.delete(listener);
+    keyChangeListeners.delete(listener);
   };
 }
 

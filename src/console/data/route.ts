@@ -2,7 +2,7 @@
 
 import { signal } from '@preact/signals';
 import { percentDecode, type Bytes } from '../text/bytes.js';
-import { queryText, type Query } from '../text/curl.js';
+import { toQueryString, type Query } from '../text/curl.js';
 
 export interface Route {
   readonly screen: string;
@@ -20,7 +20,7 @@ export const route = signal(currentRoute());
 addEventListener('hashchange', () => (route.value = currentRoute()));
 
 export function linkTo(screen: string, parameters?: Query): string {
-  return `#/${screen}${queryText(parameters)}`;
+  return `#/${screen}${toQueryString(parameters)}`;
 }
 
 /** Changes some parameters of the current screen. With `replace`, the browser's history gets no new entry. */

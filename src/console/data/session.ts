@@ -38,11 +38,11 @@ export function persistentSignal(storage: 'sessionStorage' | 'localStorage', nam
 }
 
 /** The URL that `/v1` is appended to. It has a path behind a proxy that adds one. */
-export const ownBaseUrl = new URL('..', location.href).href.slice(0, -1);
+export const pageBaseUrl = new URL('..', location.href).href.slice(0, -1);
 
 export const config = signal<PageConfig>({});
-/** Where requests go. It differs from `ownBaseUrl` while `kvorum dev` has stopped or cut off the page's node. */
-export const apiBase = signal(ownBaseUrl);
+/** Where requests go. It differs from `pageBaseUrl` while `kvorum dev` has stopped or cut off the page's node. */
+export const apiBase = signal(pageBaseUrl);
 export const token = persistentSignal('sessionStorage', 'kvorum-token');
 /** The session of `kvorum console`. */
 export const consoleSession = persistentSignal('sessionStorage', 'kvorum-session');
@@ -51,6 +51,6 @@ export const currentUser = signal<CurrentUser | undefined>(undefined);
 export const authRejection = signal<string | undefined>(undefined);
 export const isSignInOpen = signal(false);
 export const isReadOnly = signal(true);
-export const isVisible = signal(!document.hidden);
+export const isTabVisible = signal(!document.hidden);
 
-document.addEventListener('visibilitychange', () => (isVisible.value = !document.hidden));
+document.addEventListener('visibilitychange', () => (isTabVisible.value = !document.hidden));

@@ -6,16 +6,16 @@ import { readBytesField } from '../text/bytes.js';
 import type { Span } from '../text/spans.js';
 import { send } from './api.js';
 import { notifyChanged, reloadAll } from './load.js';
-import { apiBase, isVisible, authRejection, token } from './session.js';
+import { apiBase, isTabVisible, authRejection, token } from './session.js';
 
 const retryMs = 1_000;
 /** A node sends progress about every 15 s. */
-const silenceMsMax = 40_000;
+const idleTimeoutMs = 40_000;
 
 /** Watches while the tab is visible. Returns whether the watch is running. */
 export function useWatch(span: Span): boolean {
   const [isLive, setLive] = useState(false);
-  const isWanted = isVisible.value && authRejection.value === undefined;
+  const isWanted = isTabVisible.value && authRejection.value === undefined;
   useEffect(() => {
     const stopped = new AbortController();
     const run = async (): Promise<void> => {
@@ -34,7 +34,7 @@ export function useWatch(span: Span): boolean {
 async function readStream(span: Span, stopped: AbortSignal, onStart: () => void): Promise<void> {
   const silent = new AbortController();
   const signal = AbortSignal.any([stopped, silent.signal]);
-  let timer = setTimeout(() => silent.abort(), silenceMsMax);
+  let timer = setTimeout(() => silent.abort(), idleTimeoutMs);
   const call = { path: '/v1/watch', query: { ...span, keysOnly: 1 } };
   const { body } = await send(call, { signal, isStream: true });
   if (body === null) return;
@@ -44,15 +44,15 @@ async function readStream(span: Span, stopped: AbortSignal, onStart: () => void)
   let rest = '';
   for (let part = await reader.read(); !part.done; part = await reader.read()) {
     clearTimeout(timer);
-    timer = setTimeout(() => silent.abort(), silenceMsMax);
+    timer = setTimeout(() => silent.abort(), idleTimeoutMs);
     const events = (rest + part.value).split('\n\n');
     rest = events.pop() ?? '';
     if (events.some((event) => event.startsWith('event: resync'))) reloadAll();
-    notifyChanged(events.filter((event) => event.startsWith('event: changes')).flatMap(changedKeys));
+    notifyChanged(events.filter((event) => event.startsWith('event: changes')).flatMap(parseChangedKeys));
   }
 }
 
-function changedKeys(event: string): string[] {
+function parseChangedKeys(event: string): string[] {
   const [, data = ''] = /\ndata: ([^\n]*)/.exec(event) ?? [];
   return (JSON.parse(data) as { events: object[] }).events.map((change) => readBytesField(change, 'key') ?? '');
 }

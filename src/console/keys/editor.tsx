@@ -3,33 +3,33 @@
 
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { putCall, type Entry } from '../data/entries.js';
+import { buildPutCall, type Entry } from '../data/entries.js';
 import { setParameters } from '../data/route.js';
-import { parseKey, showKey, toHex, type Bytes } from '../text/bytes.js';
+import { parseKey, formatKey, toHex, type Bytes } from '../text/bytes.js';
 import { describeLayout, findJsonError, plainLayout, toEditable } from '../text/editable.js';
 import { formatCount } from '../text/format.js';
-import { proposeAction } from '../ui/action.js';
+import { confirmAction } from '../ui/action.js';
 import { Badge, Notice, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';
-import { dropSavedDraft, newKeyId, setDraft, parseDraft, type Draft } from './drafts.js';
+import { dropSavedDraft, newKeyDraftId, setDraft, parseDraft, type Draft } from './drafts.js';
 
 interface EditorProps {
   readonly id: Bytes;
   readonly draft: Draft;
   /** The entry as it is stored; `undefined` while that is not known. */
-  readonly current: Entry | null | undefined;
+  readonly currentEntry: Entry | null | undefined;
 }
 
 const valueBytesMax = 1_048_576;
 const notHexMessage = 'The text is not hex: write each byte as two digits from 0 to f.';
 
-export function Editor({ id, draft, current = draft.base }: EditorProps): VNode {
+export function Editor({ id, draft, currentEntry = draft.baseEntry }: EditorProps): VNode {
   const [problem, setProblem] = useState<string | undefined>(undefined);
   const form = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => form.current?.querySelector<HTMLElement>('input, textarea')?.focus(), []);
-  const hasConflict = current?.modRevision !== draft.base?.modRevision;
+  const hasConflict = currentEntry?.modRevision !== draft.baseEntry?.modRevision;
   const layoutName = describeLayout(draft.layout);
-  const review = (): void => setProblem(proposeSave(id, draft, current));
+  const review = (): void => setProblem(confirmSave(id, draft, currentEntry));
   const onKeyDown = (event: KeyboardEvent): void => {
     if (event.key !== 'Enter' || !(event.ctrlKey || event.metaKey)) return;
     // The dialog takes the focus, and the key must not press its first button.
@@ -38,18 +38,18 @@ export function Editor({ id, draft, current = draft.base }: EditorProps): VNode 
   };
   return (
     <div class="editor" ref={form} onKeyDown={onKeyDown}>
-      {id === newKeyId && (
+      {id === newKeyDraftId && (
         <label>
           New key
           <input
             class="key"
-            value={draft.name}
+            value={draft.keyText}
             spellcheck={false}
-            onInput={(event) => setDraft(id, { ...draft, name: event.currentTarget.value })}
+            onInput={(event) => setDraft(id, { ...draft, keyText: event.currentTarget.value })}
           />
         </label>
       )}
-      {hasConflict && <Conflict draft={draft} current={current} />}
+      {hasConflict && <Conflict draft={draft} current={currentEntry} />}
       <div class="columns">
         <div class="value">
           <div class="row">
@@ -69,7 +69,7 @@ export function Editor({ id, draft, current = draft.base }: EditorProps): VNode 
             onInput={(event) => setDraft(id, { ...draft, text: event.currentTarget.value })}
           />
         </div>
-        {hasConflict && current && <ValueView label="Stored version" value={current.value} />}
+        {hasConflict && currentEntry && <ValueView label="Stored version" value={currentEntry.value} />}
       </div>
       {problem && <Notice tone="bad">{problem}</Notice>}
       <footer>
@@ -113,35 +113,36 @@ function switchFormat(id: Bytes, draft: Draft, format: Draft['format']): string 
 }
 
 /** Returns the reason if the draft cannot be saved. */
-function proposeSave(id: Bytes, draft: Draft, base: Entry | null): string | undefined {
-  const [key, value] = [id === newKeyId ? parseKey(draft.name) : id, parseDraft(draft)];
+function confirmSave(id: Bytes, draft: Draft, base: Entry | null): string | undefined {
+  const [key, value] = [id === newKeyDraftId ? parseKey(draft.keyText) : id, parseDraft(draft)];
   if (key === '') return 'The key must not be empty.';
   if (value === undefined) return notHexMessage;
   if (value.length > valueBytesMax)
     return `The value has ${formatCount(value.length)} bytes, over the limit of ${formatCount(valueBytesMax)}.`;
   const condition = base === null ? 'it does not exist' : `it is still at revision ${formatCount(base.modRevision)}`;
-  const jsonError = findJsonError((base ?? draft.base)?.value, value);
-  proposeAction({
+  const jsonError = findJsonError((base ?? draft.baseEntry)?.value, value);
+  confirmAction({
     title: 'Save key',
     details: (
       <>
         <p>
-          Writes <code>{showKey(key)}</code> if {condition}.
+          Writes <code>{formatKey(key)}</code> if {condition}.
         </p>
-        <LeaseWarning old={draft.base} current={base} />
+        <LeaseWarning old={draft.baseEntry} current={base} />
         {jsonError && (
           <Notice tone="bad">This is not valid JSON, so programs that read the key may fail: {jsonError}.</Notice>
         )}
         <DiffView before={base?.value} after={value} />
       </>
     ),
-    call: putCall(key, value, base),
+    call: buildPutCall(key, value, base),
     confirmLabel: jsonError ? 'Save anyway' : 'Save',
     isDangerous: jsonError !== undefined,
     successMessage: 'The key was saved.',
-    conflictMessage: id === newKeyId ? 'this key already exists. Choose another name, or edit that key.' : undefined,
+    conflictMessage:
+      id === newKeyDraftId ? 'this key already exists. Choose another name, or edit that key.' : undefined,
     onDone: () => {
-      if (dropSavedDraft(id, draft) && id === newKeyId) setParameters({ key, new: undefined });
+      if (dropSavedDraft(id, draft) && id === newKeyDraftId) setParameters({ key, new: undefined });
     },
   });
   return undefined;

@@ -3,28 +3,28 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { getJson } from '../data/api.js';
-import { deleteCall, parseEntry, putCall, readEntry, type Entry } from '../data/entries.js';
+import { buildDeleteCall, parseEntry, buildPutCall, readEntry, type Entry } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
-import { showKey, type Bytes } from '../text/bytes.js';
+import { formatKey, type Bytes } from '../text/bytes.js';
 import { formatBytes, formatCount, formatTime } from '../text/format.js';
-import { CurlButton, proposeAction } from '../ui/action.js';
-import { Badge, Empty, PropertyList, LoadResultView, Tabs, WriteButton } from '../ui/parts.js';
+import { CurlButton, confirmAction } from '../ui/action.js';
+import { Badge, EmptyState, PropertyList, LoadResultView, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';
-import { drafts, startEdit, startNewKey } from './drafts.js';
+import { draftByKey, startEdit, startNewKey } from './drafts.js';
 import { Editor, LeaseWarning } from './editor.js';
 
 const versionsPerPage = 20;
 
 export function KeyPane({ name }: { readonly name: Bytes }): VNode {
-  const loaded = useLoad((stop) => readEntry(name, stop), [name], { dependsOn: (key) => key === name });
+  const loaded = useLoad((stop) => readEntry(name, stop), [name], { dependsOnKey: (key) => key === name });
   const entry = loaded.data;
-  const draft = drafts.value.get(name);
+  const draft = draftByKey.value.get(name);
   const tab = route.value.parameters['tab'] === 'History' ? 'History' : 'Value';
   return (
     <>
       <header>
-        <h2 class="key">{showKey(name)}</h2>
+        <h2 class="key">{formatKey(name)}</h2>
         {!draft && (
           <Tabs
             label="View"
@@ -35,9 +35,9 @@ export function KeyPane({ name }: { readonly name: Bytes }): VNode {
         )}
       </header>
       {draft ? (
-        <Editor id={name} draft={draft} current={entry} />
+        <Editor id={name} draft={draft} currentEntry={entry} />
       ) : (
-        <LoadResultView of={loaded}>
+        <LoadResultView result={loaded}>
           {(current) =>
             tab === 'History' ? (
               <Versions name={name} current={current} />
@@ -54,20 +54,20 @@ export function KeyPane({ name }: { readonly name: Bytes }): VNode {
 function CurrentValue({ name, entry }: { readonly name: Bytes; readonly entry: Entry | null }): VNode {
   if (entry === null) {
     return (
-      <Empty title="This key does not exist">
+      <EmptyState title="This key does not exist">
         <WriteButton onClick={() => startNewKey(name)}>Create it</WriteButton>
-      </Empty>
+      </EmptyState>
     );
   }
   const remove = (): void =>
-    proposeAction({
+    confirmAction({
       title: 'Delete key',
       details: (
         <p>
-          Deletes <code>{showKey(name)}</code> if it is still at revision {formatCount(entry.modRevision)}.
+          Deletes <code>{formatKey(name)}</code> if it is still at revision {formatCount(entry.modRevision)}.
         </p>
       ),
-      call: deleteCall(entry),
+      call: buildDeleteCall(entry),
       confirmLabel: 'Delete',
       successMessage: 'The key was deleted.',
       isDangerous: true,
@@ -75,7 +75,7 @@ function CurrentValue({ name, entry }: { readonly name: Bytes; readonly entry: E
   return (
     <>
       <PropertyList
-        facts={{
+        properties={{
           'Modified at revision': formatCount(entry.modRevision),
           'Created at revision': formatCount(entry.createRevision),
           Version: formatCount(entry.version),
@@ -112,15 +112,15 @@ async function readHistory(key: Bytes, revision: number | undefined, stop: Abort
 function Versions({ name, current }: { readonly name: Bytes; readonly current: Entry | null }): VNode {
   const [upTo, setUpTo] = useState<number | undefined>(undefined);
   const history = useLoad((stop) => readHistory(name, upTo, stop), [upTo], {
-    dependsOn: (key) => key === name,
+    dependsOnKey: (key) => key === name,
   });
   const oldest = history.data?.changes.at(-1)?.revision ?? 0;
   return (
     <>
-      <LoadResultView of={history}>
+      <LoadResultView result={history}>
         {({ changes }) =>
           changes.length === 0 ? (
-            <Empty title="No versions">This key was never written, or its history was compacted.</Empty>
+            <EmptyState title="No versions">This key was never written, or its history was compacted.</EmptyState>
           ) : (
             changes.map(({ revision, timeMs, entry }, at) => (
               <article key={revision} class="version" aria-label={`Revision ${revision}`}>
@@ -132,7 +132,7 @@ function Versions({ name, current }: { readonly name: Bytes; readonly current: E
                   {revision === current?.modRevision ? (
                     <Badge tone="good">current</Badge>
                   ) : (
-                    entry && <WriteButton onClick={() => proposeRestore(entry, current)}>Restore</WriteButton>
+                    entry && <WriteButton onClick={() => confirmRestore(entry, current)}>Restore</WriteButton>
                   )}
                 </div>
                 {entry && <DiffView before={changes[at + 1]?.entry?.value} after={entry.value} />}
@@ -149,20 +149,20 @@ function Versions({ name, current }: { readonly name: Bytes; readonly current: E
   );
 }
 
-function proposeRestore(old: Entry, current: Entry | null): void {
-  proposeAction({
+function confirmRestore(old: Entry, current: Entry | null): void {
+  confirmAction({
     title: 'Restore version',
     details: (
       <>
         <p>
-          Writes the value of revision {formatCount(old.modRevision)} to <code>{showKey(old.key)}</code> as a new
+          Writes the value of revision {formatCount(old.modRevision)} to <code>{formatKey(old.key)}</code> as a new
           version, unless the key changes first.
         </p>
         <LeaseWarning old={old} current={current} />
         <DiffView before={current?.value} after={old.value} />
       </>
     ),
-    call: putCall(old.key, old.value, current),
+    call: buildPutCall(old.key, old.value, current),
     confirmLabel: 'Restore',
     successMessage: 'The version was restored.',
   });

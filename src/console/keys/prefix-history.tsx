@@ -7,14 +7,14 @@ import { parseEntry, type Entry } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route, setParameters } from '../data/route.js';
 import { currentUser } from '../data/session.js';
-import { showKey, toBytesField, type Bytes } from '../text/bytes.js';
-import { jsonCall } from '../text/curl.js';
-import { formatCount, plural } from '../text/format.js';
-import { readablePart, type Span } from '../text/spans.js';
-import { proposeAction, showToast } from '../ui/action.js';
-import { Badge, Card, Empty, Heading, Notice, LoadResultView, WriteButton } from '../ui/parts.js';
+import { formatKey, toBytesField, type Bytes } from '../text/bytes.js';
+import { buildJsonCall } from '../text/curl.js';
+import { formatCount, pluralize } from '../text/format.js';
+import { findReadableSpan, type Span } from '../text/spans.js';
+import { confirmAction, showToast } from '../ui/action.js';
+import { Badge, Card, EmptyState, Heading, Notice, LoadResultView, WriteButton } from '../ui/parts.js';
 import { DiffView } from '../ui/values.js';
-import { Grants, PrefixField } from './screen.js';
+import { GrantSelector, PrefixField } from './screen.js';
 
 interface RevisionRange {
   readonly current: number;
@@ -24,8 +24,8 @@ interface RevisionRange {
 
 interface Difference {
   readonly key: Bytes;
-  readonly past: Entry | undefined;
-  readonly now: Entry | undefined;
+  readonly pastEntry: Entry | undefined;
+  readonly currentEntry: Entry | undefined;
 }
 
 interface Comparison {
@@ -54,35 +54,45 @@ async function compareWithRevision(span: Span, revision: number, stop: AbortSign
   const differences = [...new Set([...past.entries.keys(), ...now.entries.keys()])]
     .filter((key) => lastKey === undefined || key <= lastKey)
     .sort()
-    .map((key) => ({ key, past: past.entries.get(key), now: now.entries.get(key) }))
-    .filter((one) => one.past?.value !== one.now?.value);
+    .map((key) => ({ key, pastEntry: past.entries.get(key), currentEntry: now.entries.get(key) }))
+    .filter((one) => one.pastEntry?.value !== one.currentEntry?.value);
   return { revision, differences, lastKey };
 }
 
 export function HistoryScreen(): VNode {
   const { prefix = '', near, revision = '' } = route.value.parameters;
   const readable = currentUser.value?.readable ?? [];
-  const span = readablePart(prefix, readable, near);
-  const revisions = useLoad((stop) => getJson<RevisionRange>('/v1/revisions', {}, stop), [], { everyMs: 2_000 });
+  const span = findReadableSpan(prefix, readable, near);
+  const revisions = useLoad((stop) => getJson<RevisionRange>('/v1/revisions', {}, stop), [], { pollIntervalMs: 2_000 });
   const chosen = /^\d+$/.test(revision) ? Number(revision) : undefined;
   return (
     <>
-      <Heading title="History" about="Compare a prefix with an earlier revision, and restore it." />
+      <Heading title="History" description="Compare a prefix with an earlier revision, and restore it." />
       <section class="card" aria-label="Point in time">
         <PrefixField label="Prefix" prefix={prefix} />
-        {readable.length > 0 && <Grants readable={readable} span={span} />}
-        <LoadResultView of={revisions}>{(range) => <Slider range={range} chosen={chosen} />}</LoadResultView>
+        {readable.length > 0 && <GrantSelector readable={readable} span={span} />}
+        <LoadResultView result={revisions}>
+          {(range) => <RevisionSlider range={range} chosen={chosen} />}
+        </LoadResultView>
       </section>
       {chosen === undefined || currentUser.value === undefined ? (
-        <Empty title="Move the slider back">The keys that have changed since that revision appear here.</Empty>
+        <EmptyState title="Move the slider back">
+          The keys that have changed since that revision appear here.
+        </EmptyState>
       ) : (
-        <Changes key={JSON.stringify(span)} span={span} revision={chosen} />
+        <ChangesSinceRevision key={JSON.stringify(span)} span={span} revision={chosen} />
       )}
     </>
   );
 }
 
-function Slider({ range, chosen }: { readonly range: RevisionRange; readonly chosen: number | undefined }): VNode {
+function RevisionSlider({
+  range,
+  chosen,
+}: {
+  readonly range: RevisionRange;
+  readonly chosen: number | undefined;
+}): VNode {
   const [dragged, setDragged] = useState<number | undefined>(undefined);
   useEffect(() => {
     if (dragged === undefined) return undefined;
@@ -123,72 +133,78 @@ function Slider({ range, chosen }: { readonly range: RevisionRange; readonly cho
   );
 }
 
-function Changes({ span, revision }: { readonly span: Span; readonly revision: number }): VNode {
+function ChangesSinceRevision({ span, revision }: { readonly span: Span; readonly revision: number }): VNode {
   const comparison = useLoad((stop) => compareWithRevision(span, revision, stop), [revision], { keepsPrevious: true });
-  return <LoadResultView of={comparison}>{(data) => <Differences {...data} />}</LoadResultView>;
+  return <LoadResultView result={comparison}>{(data) => <Differences {...data} />}</LoadResultView>;
 }
 
 function Differences({ revision, differences, lastKey }: Comparison): VNode {
-  const title = `${plural(differences.length, 'key')} changed since revision ${formatCount(revision)}`;
+  const title = `${pluralize(differences.length, 'key')} changed since revision ${formatCount(revision)}`;
   const canRestoreAll = differences.length > 0 && lastKey === undefined;
   const restoreAll = (
-    <WriteButton kind="primary" onClick={() => proposeRestore(differences, revision)}>
+    <WriteButton kind="primary" onClick={() => confirmRestore(differences, revision)}>
       Restore all
     </WriteButton>
   );
   return (
-    <Card title={title} tools={canRestoreAll && restoreAll}>
+    <Card title={title} toolbar={canRestoreAll && restoreAll}>
       {lastKey !== undefined && (
         <Notice tone="warn">
-          Only the keys up to <code>{showKey(lastKey)}</code> were compared. Use a longer prefix to see the others.
+          Only the keys up to <code>{formatKey(lastKey)}</code> were compared. Use a longer prefix to see the others.
         </Notice>
       )}
       {differences.slice(0, shownDifferencesMax).map((one) => (
-        <article key={one.key} class="version" aria-label={showKey(one.key)}>
+        <article key={one.key} class="version" aria-label={formatKey(one.key)}>
           <div class="row">
             <a class="key" href={linkTo('keys', { key: one.key, tab: 'History' })}>
-              {showKey(one.key)}
+              {formatKey(one.key)}
             </a>
-            <Badge tone={!one.past ? 'good' : !one.now ? 'bad' : 'warn'}>
-              {!one.past ? 'created' : !one.now ? 'deleted' : 'changed'}
+            <Badge tone={!one.pastEntry ? 'good' : !one.currentEntry ? 'bad' : 'warn'}>
+              {!one.pastEntry ? 'created' : !one.currentEntry ? 'deleted' : 'changed'}
             </Badge>
-            <WriteButton onClick={() => proposeRestore([one], revision)}>Restore</WriteButton>
+            <WriteButton onClick={() => confirmRestore([one], revision)}>Restore</WriteButton>
           </div>
-          <DiffView before={one.past?.value} after={one.now?.value} />
+          <DiffView before={one.pastEntry?.value} after={one.currentEntry?.value} />
         </article>
       ))}
       {differences.length > shownDifferencesMax && (
-        <p class="muted">And {plural(differences.length - shownDifferencesMax, 'more key')}.</p>
+        <p class="muted">And {pluralize(differences.length - shownDifferencesMax, 'more key')}.</p>
       )}
     </Card>
   );
 }
 
 /** One transaction, which fails if any of the keys has changed since it was compared. */
-function proposeRestore(differences: readonly Difference[], revision: number): void {
-  const conditions = differences.map(({ key, now }) => ({
+function confirmRestore(differences: readonly Difference[], revision: number): void {
+  const conditions = differences.map(({ key, currentEntry }) => ({
     ...toBytesField('key', key),
-    ...(now === undefined ? { exists: false } : { modRevision: now.modRevision }),
+    ...(currentEntry === undefined ? { exists: false } : { modRevision: currentEntry.modRevision }),
   }));
-  const success = differences.map(({ key, past, now }) =>
-    past === undefined
+  const success = differences.map(({ key, pastEntry, currentEntry }) =>
+    pastEntry === undefined
       ? toBytesField('delete', key)
-      : { ...toBytesField('put', key), ...toBytesField('value', past.value), lease: now?.leaseId || undefined },
+      : {
+          ...toBytesField('put', key),
+          ...toBytesField('value', pastEntry.value),
+          lease: currentEntry?.leaseId || undefined,
+        },
   );
-  const deleted = differences.filter(({ past }) => past === undefined).length;
-  const leased = differences.filter(({ past, now }) => past?.leaseId && now === undefined).length;
-  proposeAction({
+  const deleted = differences.filter(({ pastEntry }) => pastEntry === undefined).length;
+  const leased = differences.filter(
+    ({ pastEntry, currentEntry }) => pastEntry?.leaseId && currentEntry === undefined,
+  ).length;
+  confirmAction({
     title: `Restore to revision ${formatCount(revision)}`,
     details: (
       <p>
-        This writes {plural(differences.length - deleted, 'key')} and deletes {formatCount(deleted)} in one transaction,
-        unless one of them changes first.
-        {leased > 0 && ` It brings back ${plural(leased, 'leased key')} without a lease, so they will not expire.`}
+        This writes {pluralize(differences.length - deleted, 'key')} and deletes {formatCount(deleted)} in one
+        transaction, unless one of them changes first.
+        {leased > 0 && ` It brings back ${pluralize(leased, 'leased key')} without a lease, so they will not expire.`}
       </p>
     ),
-    call: jsonCall('POST', '/v1/txn', { compare: conditions, success }),
+    call: buildJsonCall('POST', '/v1/txn', { compare: conditions, success }),
     confirmLabel: 'Restore',
-    successMessage: `Restored ${plural(differences.length, 'key')}.`,
+    successMessage: `Restored ${pluralize(differences.length, 'key')}.`,
     isDangerous: deleted > 0,
   });
 }

@@ -6,28 +6,28 @@ import { asApiError, getJson } from '../data/api.js';
 import { linkTo, route, setParameters } from '../data/route.js';
 import { currentUser } from '../data/session.js';
 import { useWatch } from '../data/watch.js';
-import { parseKey, showKey, toBytesField, type Bytes } from '../text/bytes.js';
-import { jsonCall } from '../text/curl.js';
-import { plural } from '../text/format.js';
-import { contains, describeSpan, readablePart, type Span } from '../text/spans.js';
-import { proposeAction, showToast } from '../ui/action.js';
-import { Badge, Empty, Form, Heading, WriteButton } from '../ui/parts.js';
-import { drafts, newKeyId, startNewKey } from './drafts.js';
+import { parseKey, formatKey, toBytesField, type Bytes } from '../text/bytes.js';
+import { buildJsonCall } from '../text/curl.js';
+import { pluralize } from '../text/format.js';
+import { contains, describeSpan, findReadableSpan, type Span } from '../text/spans.js';
+import { confirmAction, showToast } from '../ui/action.js';
+import { Badge, EmptyState, Form, Heading, WriteButton } from '../ui/parts.js';
+import { draftByKey, newKeyDraftId, startNewKey } from './drafts.js';
 import { Editor } from './editor.js';
 import { KeyPane } from './key-pane.js';
 import { Tree } from './tree.js';
 
-const typingPauseMs = 150;
-const nothingSelected = { key: undefined, directory: undefined, new: undefined, tab: undefined };
+const typingDebounceMs = 150;
+const emptySelection = { key: undefined, directory: undefined, new: undefined, tab: undefined };
 
 export function KeysScreen(): VNode {
   const readable = currentUser.value?.readable;
-  if (readable !== undefined && readable.length > 0) return <Browser readable={readable} />;
+  if (readable !== undefined && readable.length > 0) return <KeyBrowser readable={readable} />;
   return (
     <>
-      <Heading title="Keys" about="Browse, watch and edit keys." />
+      <Heading title="Keys" description="Browse, watch and edit keys." />
       {readable ? (
-        <Empty title="No readable keys">None of your roles grants read access to a key.</Empty>
+        <EmptyState title="No readable keys">None of your roles grants read access to a key.</EmptyState>
       ) : (
         <p class="loading">Loading…</p>
       )}
@@ -35,21 +35,21 @@ export function KeysScreen(): VNode {
   );
 }
 
-function Browser({ readable }: { readonly readable: readonly Span[] }): VNode {
+function KeyBrowser({ readable }: { readonly readable: readonly Span[] }): VNode {
   const { prefix: wanted = '', key, directory, near, new: isNew } = route.value.parameters;
   // The one watch must cover the selected key.
   const prefix = key === undefined || key.startsWith(wanted) ? wanted : '';
-  const span = readablePart(prefix, readable, key ?? near);
+  const span = findReadableSpan(prefix, readable, key ?? near);
   const isLive = useWatch(span);
-  const draft = isNew && drafts.value.get(newKeyId);
-  let pane = <Empty title="No key selected">Choose a key in the tree, or press / to search.</Empty>;
-  if (draft) pane = <Editor id={newKeyId} draft={draft} current={null} />;
+  const draft = isNew && draftByKey.value.get(newKeyDraftId);
+  let pane = <EmptyState title="No key selected">Choose a key in the tree, or press / to search.</EmptyState>;
+  if (draft) pane = <Editor id={newKeyDraftId} draft={draft} currentEntry={null} />;
   else if (key) pane = <KeyPane key={key} name={key} />;
   // An empty prefix would delete every key, with nothing to type as confirmation.
   else if (directory) pane = <DirectoryPane prefix={directory} />;
   return (
     <>
-      <Heading title="Keys" about="Browse, watch and edit keys.">
+      <Heading title="Keys" description="Browse, watch and edit keys.">
         <Badge tone={isLive ? 'good' : 'warn'}>{isLive ? 'Live' : 'Connecting…'}</Badge>
         <WriteButton kind="primary" onClick={() => startNewKey(directory ?? prefix)}>
           New key
@@ -58,7 +58,7 @@ function Browser({ readable }: { readonly readable: readonly Span[] }): VNode {
       <div class="split">
         <section class="card browser" aria-label="Key tree">
           <PrefixField label="Find a key or prefix" prefix={prefix} opensKey />
-          <Grants readable={readable} span={span} />
+          <GrantSelector readable={readable} span={span} />
           <UnsavedEdits />
           <Tree prefix={prefix} span={span} />
         </section>
@@ -77,20 +77,20 @@ export function PrefixField(props: {
   readonly opensKey?: boolean;
 }): VNode {
   const { label, prefix, opensKey } = props;
-  const [text, setText] = useState(showKey(prefix));
+  const [text, setText] = useState(formatKey(prefix));
   // Ordinary effects run after the next paint. A key or the timer could come first and use outdated text.
-  useLayoutEffect(() => setText((typed) => (parseKey(typed) === prefix ? typed : showKey(prefix))), [prefix]);
+  useLayoutEffect(() => setText((typed) => (parseKey(typed) === prefix ? typed : formatKey(prefix))), [prefix]);
   useLayoutEffect(() => {
     if (parseKey(text) === prefix) return undefined;
     const timer = setTimeout(
-      () => setParameters({ ...nothingSelected, prefix: parseKey(text) }, 'replace'),
-      typingPauseMs,
+      () => setParameters({ ...emptySelection, prefix: parseKey(text) }, 'replace'),
+      typingDebounceMs,
     );
     return () => clearTimeout(timer);
   }, [text, prefix]);
   const submit = (field: (name: string) => string): void => {
     const typed = parseKey(field('prefix'));
-    setParameters({ ...nothingSelected, prefix: typed, key: opensKey && typed !== '' ? typed : undefined });
+    setParameters({ ...emptySelection, prefix: typed, key: opensKey && typed !== '' ? typed : undefined });
   };
   return (
     <Form onSubmit={submit}>
@@ -109,7 +109,13 @@ export function PrefixField(props: {
 }
 
 /** A user with grants sees one of their ranges at a time. */
-export function Grants({ readable, span }: { readonly readable: readonly Span[]; readonly span: Span }): VNode | null {
+export function GrantSelector({
+  readable,
+  span,
+}: {
+  readonly readable: readonly Span[];
+  readonly span: Span;
+}): VNode | null {
   if (readable[0]?.start === '' && readable[0].end === undefined) return null;
   return (
     <div class="chips" role="group" aria-label="Your grants">
@@ -124,13 +130,13 @@ export function Grants({ readable, span }: { readonly readable: readonly Span[];
 }
 
 function UnsavedEdits(): VNode | null {
-  if (drafts.value.size === 0) return null;
+  if (draftByKey.value.size === 0) return null;
   return (
     <div class="chips">
       <span class="muted">Unsaved</span>
-      {[...drafts.value.keys()].map((id) => (
-        <a href={linkTo('keys', id === newKeyId ? { new: 1 } : { key: id })}>
-          {id === newKeyId ? 'new key' : showKey(id)}
+      {[...draftByKey.value.keys()].map((id) => (
+        <a href={linkTo('keys', id === newKeyDraftId ? { new: 1 } : { key: id })}>
+          {id === newKeyDraftId ? 'new key' : formatKey(id)}
         </a>
       ))}
     </div>
@@ -139,38 +145,38 @@ function UnsavedEdits(): VNode | null {
 
 function DirectoryPane({ prefix }: { readonly prefix: Bytes }): VNode {
   const remove = (): void =>
-    void proposeDeletion(prefix).catch((error) => showToast(`Cannot count the keys: ${asApiError(error).message}`));
+    void confirmDeletion(prefix).catch((error) => showToast(`Cannot count the keys: ${asApiError(error).message}`));
   return (
     <>
       <header>
-        <h2 class="key">{showKey(prefix)}</h2>
+        <h2 class="key">{formatKey(prefix)}</h2>
         <WriteButton kind="danger" onClick={remove}>
           Delete prefix
         </WriteButton>
       </header>
-      <Empty title="Directory">
+      <EmptyState title="Directory">
         <a href={linkTo('keys', { prefix })}>Show only this prefix</a> or{' '}
         <a href={linkTo('history', { prefix })}>see its history</a>.
-      </Empty>
+      </EmptyState>
     </>
   );
 }
 
-async function proposeDeletion(prefix: Bytes): Promise<void> {
+async function confirmDeletion(prefix: Bytes): Promise<void> {
   const { count } = await getJson<{ count: number }>('/v1/count', { prefix });
-  proposeAction({
+  confirmAction({
     title: 'Delete prefix',
     details: (
       <p>
-        This deletes every key that starts with <code>{showKey(prefix)}</code>: <strong>{plural(count, 'key')}</strong>{' '}
-        at the moment.
+        This deletes every key that starts with <code>{formatKey(prefix)}</code>:{' '}
+        <strong>{pluralize(count, 'key')}</strong> at the moment.
       </p>
     ),
-    call: jsonCall('POST', '/v1/txn', { success: [{ delete: toBytesField('prefix', prefix) }] }),
+    call: buildJsonCall('POST', '/v1/txn', { success: [{ delete: toBytesField('prefix', prefix) }] }),
     confirmLabel: 'Delete',
     successMessage: 'The prefix was deleted.',
     isDangerous: true,
-    confirmationText: showKey(prefix),
-    onDone: () => setParameters(nothingSelected),
+    confirmationText: formatKey(prefix),
+    onDone: () => setParameters(emptySelection),
   });
 }

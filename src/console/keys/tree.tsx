@@ -6,9 +6,9 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { readTreeChildren, type TreeChild } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
-import { showKey, toPrintable, type Bytes } from '../text/bytes.js';
+import { formatKey, toPrintable, type Bytes } from '../text/bytes.js';
 import type { Span } from '../text/spans.js';
-import { Empty, LoadResultView } from '../ui/parts.js';
+import { EmptyState, LoadResultView } from '../ui/parts.js';
 
 const pageSize = 100;
 
@@ -19,12 +19,12 @@ function setExpanded(directories: readonly Bytes[], isOpen: boolean): void {
   expandedPrefixes.value = new Set(isOpen ? [...others, ...directories] : others);
 }
 
-interface LevelProps {
+interface TreeLevelProps {
   readonly prefix: Bytes;
   readonly span: Span;
 }
 
-export function Tree({ prefix, span }: LevelProps): VNode {
+export function Tree({ prefix, span }: TreeLevelProps): VNode {
   const { key = '' } = route.value.parameters;
   // Opens the path to the selected key, or to the start of the user's grant.
   const path = key || span.start;
@@ -38,7 +38,7 @@ export function Tree({ prefix, span }: LevelProps): VNode {
   );
   return (
     <div class="tree" onKeyDown={moveFocus}>
-      <Level key={JSON.stringify([prefix, span])} prefix={prefix} span={span} isRoot />
+      <TreeLevel key={JSON.stringify([prefix, span])} prefix={prefix} span={span} isRoot />
     </div>
   );
 }
@@ -54,31 +54,33 @@ function moveFocus(event: KeyboardEvent): void {
   event.preventDefault();
 }
 
-function Level({ prefix, span, isRoot }: LevelProps & { readonly isRoot?: boolean }): VNode {
+function TreeLevel({ prefix, span, isRoot }: TreeLevelProps & { readonly isRoot?: boolean }): VNode {
   // The last child of each earlier page.
   const [pages, setPages] = useState<readonly Bytes[]>([]);
   const after = pages.at(-1);
   const level = useLoad((stop) => readTreeChildren({ prefix, ...span, after, limit: pageSize }, stop), [after], {
-    dependsOn: (key) => key.startsWith(prefix),
+    dependsOnKey: (key) => key.startsWith(prefix),
   });
   // The matches of a prefix that ends inside a name are shown as whole keys.
   const nameAt = prefix.endsWith('/') ? prefix.length : 0;
   return (
-    <LoadResultView of={level}>
+    <LoadResultView result={level}>
       {({ children, more }) => (
         <ul>
           {after !== undefined && <PageLink label="Previous page" onClick={() => setPages(pages.slice(0, -1))} />}
           {children.map((child) => (
             <li key={child.key}>
-              <Row child={child} name={showKey(child.key.slice(nameAt) || child.key)} />
-              {child.isDirectory && expandedPrefixes.value.has(child.key) && <Level prefix={child.key} span={span} />}
+              <TreeRow child={child} name={formatKey(child.key.slice(nameAt) || child.key)} />
+              {child.isDirectory && expandedPrefixes.value.has(child.key) && (
+                <TreeLevel prefix={child.key} span={span} />
+              )}
             </li>
           ))}
           {more && <PageLink label="Next page" onClick={() => setPages([...pages, children.at(-1)?.key ?? ''])} />}
           {isRoot && children.length === 0 && (
-            <Empty title={prefix === '' ? 'No keys yet' : 'No key has this prefix'}>
+            <EmptyState title={prefix === '' ? 'No keys yet' : 'No key has this prefix'}>
               Keys appear here as soon as a client writes them.
-            </Empty>
+            </EmptyState>
           )}
         </ul>
       )}
@@ -96,7 +98,7 @@ function PageLink({ label, onClick }: { readonly label: string; readonly onClick
   );
 }
 
-function Row({ child, name }: { readonly child: TreeChild; readonly name: string }): VNode {
+function TreeRow({ child, name }: { readonly child: TreeChild; readonly name: string }): VNode {
   const { key, isDirectory, modRevision, previewBase64 = '' } = child;
   const firstRevision = useRef(modRevision);
   const { key: selectedKey, directory } = route.value.parameters;

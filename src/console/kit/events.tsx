@@ -4,9 +4,9 @@ import type { VNode } from 'preact';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route, setParameters } from '../data/route.js';
-import { encode, parseKey, showKey, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { encodeUtf8, parseKey, formatKey, toPrintableLines, type Bytes } from '../text/bytes.js';
 import { formatTime } from '../text/format.js';
-import { Badge, Card, Empty, Form, Name, LoadResultView, Table } from '../ui/parts.js';
+import { Badge, Card, EmptyState, Form, PrintableName, LoadResultView, Table } from '../ui/parts.js';
 import type { ValuePreview } from './model.js';
 import { Pager, Preview } from './parts.js';
 
@@ -22,19 +22,19 @@ interface StoredEvent {
 
 type EventPage = { readonly events: readonly StoredEvent[]; readonly next?: string };
 
-const summaryCharacters = 48;
+const summaryLengthMax = 48;
 
 export function Events({ prefix }: { readonly prefix: Bytes }): VNode {
   const { stream, after } = route.value.parameters;
   const page = useLoad(
     (stop) => getJson<EventPage>('/v1/kit/events', { prefix, stream, after, limit: 25 }, stop),
     [stream, after],
-    { everyMs: 5_000 },
+    { pollIntervalMs: 5_000 },
   );
   const filter = (field: (name: string) => string): void =>
     setParameters({ stream: parseKey(field('stream')) || undefined, after: undefined });
   return (
-    <Card title={`Events of ${showKey(prefix)}`}>
+    <Card title={`Events of ${formatKey(prefix)}`}>
       <Form class="inline" onSubmit={filter}>
         <input
           key={stream}
@@ -43,16 +43,16 @@ export function Events({ prefix }: { readonly prefix: Bytes }): VNode {
           name="stream"
           aria-label="Stream"
           placeholder="Stream"
-          defaultValue={showKey(stream ?? '')}
+          defaultValue={formatKey(stream ?? '')}
         />
         <button>Show</button>
       </Form>
-      <LoadResultView of={page}>
+      <LoadResultView result={page}>
         {({ events }) =>
           events.length === 0 ? (
-            <Empty title="No events">Events appear here when they are published.</Empty>
+            <EmptyState title="No events">Events appear here when they are published.</EmptyState>
           ) : (
-            <Table head={['Time', 'Type', 'Stream', 'Data']}>
+            <Table columnTitles={['Time', 'Type', 'Stream', 'Data']}>
               {events.map((event) => (
                 <EventRow key={event.id} prefix={prefix} event={event} />
               ))}
@@ -71,12 +71,12 @@ function EventRow({ prefix, event }: { readonly prefix: Bytes; readonly event: S
     <tr>
       <td class="nowrap">{formatTime(timeMs)}</td>
       <td>
-        <Name text={type} />
+        <PrintableName text={type} />
       </td>
       <td>
         {stream !== undefined && (
-          <a href={linkTo('kit', { kind: 'log', prefix, stream: encode(stream) })}>
-            <Name text={`${stream} #${version}`} />
+          <a href={linkTo('kit', { kind: 'log', prefix, stream: encodeUtf8(stream) })}>
+            <PrintableName text={`${stream} #${version}`} />
           </a>
         )}
       </td>
@@ -87,13 +87,13 @@ function EventRow({ prefix, event }: { readonly prefix: Bytes; readonly event: S
           <details>
             <summary>
               <code>
-                {toPrintableLines(data.text.slice(0, summaryCharacters))}
-                {data.text.length > summaryCharacters && '…'}
+                {toPrintableLines(data.text.slice(0, summaryLengthMax))}
+                {data.text.length > summaryLengthMax && '…'}
               </code>
             </summary>
             <Preview value={data} label="Event data" />
             <p class="muted">
-              Event id <Name text={id} />
+              Event id <PrintableName text={id} />
             </p>
           </details>
         )}

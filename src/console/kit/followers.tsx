@@ -3,11 +3,11 @@
 import type { VNode } from 'preact';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
-import { decode, showKey, toPrintableLines, type Bytes } from '../text/bytes.js';
-import { jsonCall } from '../text/curl.js';
-import { formatTime, plural } from '../text/format.js';
-import { proposeAction } from '../ui/action.js';
-import { Badge, Card, Empty, Name, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
+import { decodeUtf8, formatKey, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { buildJsonCall } from '../text/curl.js';
+import { formatTime, pluralize } from '../text/format.js';
+import { confirmAction } from '../ui/action.js';
+import { Badge, Card, EmptyState, PrintableName, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
 import type { KitError } from './model.js';
 
 interface Follower {
@@ -20,27 +20,29 @@ interface Follower {
 
 export function Followers({ prefix }: { readonly prefix: Bytes }): VNode {
   const loaded = useLoad((stop) => getJson<{ followers: Follower[] }>('/v1/kit/followers', { prefix }, stop), [], {
-    everyMs: 2_000,
+    pollIntervalMs: 2_000,
   });
   return (
-    <Card title={`Followers of ${showKey(prefix)}`}>
-      <LoadResultView of={loaded}>
+    <Card title={`Followers of ${formatKey(prefix)}`}>
+      <LoadResultView result={loaded}>
         {({ followers }) =>
           followers.length === 0 ? (
-            <Empty title="No followers">A follower appears when a process first calls follow() or on().</Empty>
+            <EmptyState title="No followers">
+              A follower appears when a process first calls follow() or on().
+            </EmptyState>
           ) : (
-            <Table head={['Follower', 'State', 'Lag', 'Event types']}>
+            <Table columnTitles={['Follower', 'State', 'Lag', 'Event types']}>
               {followers.map(({ name, lag, types, isActive, blocked }) => (
                 <tr key={name}>
                   <td>
-                    <Name text={name} />
+                    <PrintableName text={name} />
                   </td>
                   <td>
                     <Badge tone={blocked ? 'bad' : isActive ? 'good' : 'plain'}>
                       {blocked ? 'blocked' : isActive ? 'active' : 'inactive'}
                     </Badge>
                   </td>
-                  <td>{plural(lag, 'event')}</td>
+                  <td>{pluralize(lag, 'event')}</td>
                   <td>{toPrintableLines(types.join(', '))}</td>
                 </tr>
               ))}
@@ -65,14 +67,14 @@ function BlockingEventNotice({
   if (blocked === undefined) return null;
   const { id, type, error, attempts, sinceMs } = blocked;
   const skip = (): void =>
-    proposeAction({
+    confirmAction({
       title: 'Skip event',
       details: (
         <p>
-          <Name text={name} /> will never handle the event <Name text={id} />.
+          <PrintableName text={name} /> will never handle the event <PrintableName text={id} />.
         </p>
       ),
-      call: jsonCall('POST', '/v1/kit/followers', { prefix: decode(prefix), follower: name, skip: id }),
+      call: buildJsonCall('POST', '/v1/kit/followers', { prefix: decodeUtf8(prefix), follower: name, skip: id }),
       confirmLabel: 'Skip',
       successMessage: 'The event was skipped.',
       isDangerous: true,
@@ -80,8 +82,8 @@ function BlockingEventNotice({
   return (
     <Notice tone="warn">
       <span>
-        <Name text={name} /> is blocked by the <Name text={type} /> event <Name text={id} /> since {formatTime(sinceMs)}
-        , after {plural(attempts, 'attempt')}: {toPrintableLines(error.message)}
+        <PrintableName text={name} /> is blocked by the <PrintableName text={type} /> event <PrintableName text={id} />{' '}
+        since {formatTime(sinceMs)}, after {pluralize(attempts, 'attempt')}: {toPrintableLines(error.message)}
       </span>
       <WriteButton onClick={skip}>Skip event</WriteButton>
     </Notice>

@@ -3,9 +3,9 @@
 import type { VNode } from 'preact';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
-import { showKey, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { formatKey, toPrintableLines, type Bytes } from '../text/bytes.js';
 import { formatCount, formatDuration } from '../text/format.js';
-import { Card, Empty, Name, LoadResultView, Table } from '../ui/parts.js';
+import { Card, EmptyState, PrintableName, LoadResultView, Table } from '../ui/parts.js';
 
 interface InstanceList {
   readonly instances: readonly {
@@ -20,23 +20,25 @@ interface InstanceList {
 
 export function Instances({ prefix }: { readonly prefix: Bytes }): VNode {
   const loaded = useLoad((stop) => getJson<InstanceList>('/v1/kit/services', { prefix }, stop), [], {
-    everyMs: 2_000,
+    pollIntervalMs: 2_000,
   });
   const count =
     loaded.data && `${formatCount(loaded.data.instances.length)}${loaded.data.more ? ' or more' : ''} healthy`;
   return (
-    <Card title={`Instances of ${showKey(prefix)}`} tools={<span class="muted">{count}</span>}>
-      <LoadResultView of={loaded}>
+    <Card title={`Instances of ${formatKey(prefix)}`} toolbar={<span class="muted">{count}</span>}>
+      <LoadResultView result={loaded}>
         {({ instances }) =>
           instances.length === 0 ? (
-            <Empty title="No healthy instances">An instance is listed while it renews its registration.</Empty>
+            <EmptyState title="No healthy instances">
+              An instance is listed while it renews its registration.
+            </EmptyState>
           ) : (
-            <Table head={['Address', 'Service', 'ID', 'TTL', 'Metadata']}>
+            <Table columnTitles={['Address', 'Service', 'ID', 'TTL', 'Metadata']}>
               {instances.map(({ service, id, address, meta, ttlMs }) => (
                 <tr key={id}>
                   {[address, service, id.slice(0, 8)].map((text) => (
                     <td>
-                      <Name text={text} />
+                      <PrintableName text={text} />
                     </td>
                   ))}
                   <td>{formatDuration(ttlMs)}</td>

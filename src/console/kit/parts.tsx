@@ -1,11 +1,11 @@
 // The components that the views of the kit share.
 
 import type { VNode } from 'preact';
-import { decode, toPrintableLines, type Bytes } from '../text/bytes.js';
-import { jsonCall } from '../text/curl.js';
-import { formatBytes, formatTime, indentJson, plural } from '../text/format.js';
-import { proposeAction } from '../ui/action.js';
-import { Name, WriteButton } from '../ui/parts.js';
+import { decodeUtf8, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { buildJsonCall } from '../text/curl.js';
+import { formatBytes, formatTime, indentJson, pluralize } from '../text/format.js';
+import { confirmAction } from '../ui/action.js';
+import { PrintableName, WriteButton } from '../ui/parts.js';
 import type { Task, TaskState, TaskWait, ValuePreview } from './model.js';
 
 export function Preview({ value, label }: { readonly value: ValuePreview; readonly label: string }): VNode {
@@ -32,11 +32,11 @@ export function WaitDescription({ wait }: { readonly wait: TaskWait }): VNode {
   const subject = {
     sleep: 'Sleeps in',
     receive: 'Waits for the message',
-    children: `Waits for ${plural(children?.count ?? 0, 'child task')} of`,
+    children: `Waits for ${pluralize(children?.count ?? 0, 'child task')} of`,
   }[kind];
   return (
     <span>
-      {subject} <Name text={name} />
+      {subject} <PrintableName text={name} />
       {untilMs !== undefined && ` until ${formatTime(untilMs)}`}
     </span>
   );
@@ -57,35 +57,35 @@ export function Pager({ after, next, onChange }: PagerProps): VNode {
   );
 }
 
-const actions = {
+const taskActionTexts = {
   retry: { verb: 'Retry', effect: 'runs again now' },
   discard: { verb: 'Discard', effect: 'is given up, and its ordering key is released' },
   cancel: { verb: 'Cancel task', effect: 'will not succeed, and the steps of a saga are undone' },
 } as const;
 
-function listActions(state: TaskState): (keyof typeof actions)[] {
+function listActions(state: TaskState): (keyof typeof taskActionTexts)[] {
   if (state === 'dead' || state === 'stuck') return ['retry', 'discard'];
   return ['succeeded', 'cancelled', 'discarded'].includes(state) ? [] : ['cancel'];
 }
 
 export function TaskActions({ prefix, task: { id, state } }: { readonly prefix: Bytes; readonly task: Task }): VNode {
-  const change = (action: keyof typeof actions): void =>
-    proposeAction({
-      title: `${actions[action].verb.split(' ')[0]} task`,
+  const change = (action: keyof typeof taskActionTexts): void =>
+    confirmAction({
+      title: `${taskActionTexts[action].verb.split(' ')[0]} task`,
       details: (
         <p>
-          The task <Name text={id} /> {actions[action].effect}.
+          The task <PrintableName text={id} /> {taskActionTexts[action].effect}.
         </p>
       ),
-      call: jsonCall('POST', '/v1/kit/task', { prefix: decode(prefix), id, action }),
-      confirmLabel: actions[action].verb,
+      call: buildJsonCall('POST', '/v1/kit/task', { prefix: decodeUtf8(prefix), id, action }),
+      confirmLabel: taskActionTexts[action].verb,
       successMessage: 'The task was changed.',
       isDangerous: action !== 'retry',
     });
   return (
     <>
       {listActions(state).map((action) => (
-        <WriteButton onClick={() => change(action)}>{actions[action].verb}</WriteButton>
+        <WriteButton onClick={() => change(action)}>{taskActionTexts[action].verb}</WriteButton>
       ))}
     </>
   );

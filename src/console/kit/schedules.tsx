@@ -4,9 +4,9 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
-import { encode, showKey, type Bytes } from '../text/bytes.js';
+import { encodeUtf8, formatKey, type Bytes } from '../text/bytes.js';
 import { formatCount, formatTime } from '../text/format.js';
-import { Card, Name, Table } from '../ui/parts.js';
+import { Card, PrintableName, Table } from '../ui/parts.js';
 import { linkToTask } from './model.js';
 import { Pager } from './parts.js';
 
@@ -24,29 +24,33 @@ type SchedulePage = { readonly schedules: readonly Schedule[]; readonly next?: s
 
 export function Schedules({ prefix }: { readonly prefix: Bytes }): VNode | null {
   const [after, setAfter] = useState<string | undefined>(undefined);
-  const query = { prefix, after: after && encode(after), limit: 10 };
+  const query = { prefix, after: after && encodeUtf8(after), limit: 10 };
   const { data } = useLoad((stop) => getJson<SchedulePage>('/v1/kit/schedules', query, stop), [after], {
-    everyMs: 5_000,
+    pollIntervalMs: 5_000,
     keepsPrevious: true,
   });
   if (data === undefined || (data.schedules.length === 0 && after === undefined)) return null;
   return (
-    <Card title={`Schedules of ${showKey(prefix)}`}>
-      <Table head={['Schedule', 'Fires', 'Next run', 'Latest run', 'Skipped']}>
+    <Card title={`Schedules of ${formatKey(prefix)}`}>
+      <Table columnTitles={['Schedule', 'Fires', 'Next run', 'Latest run', 'Skipped']}>
         {data.schedules.map(({ name, cron, timeZone, everyMs = 0, nextMs, lastTaskId, skipped }) => (
           <tr key={name}>
             <td>
-              <Name text={name} />
+              <PrintableName text={name} />
             </td>
             <td>
-              {cron === undefined ? `every ${formatCount(everyMs / 1_000)} s` : <Name text={`${cron} ${timeZone}`} />}
+              {cron === undefined ? (
+                `every ${formatCount(everyMs / 1_000)} s`
+              ) : (
+                <PrintableName text={`${cron} ${timeZone}`} />
+              )}
             </td>
             <td class="nowrap">{formatTime(nextMs)}</td>
             <td>
               {lastTaskId === undefined ? (
                 '–'
               ) : (
-                <a href={linkToTask(prefix, encode(lastTaskId))}>
+                <a href={linkToTask(prefix, encodeUtf8(lastTaskId))}>
                   {formatTime(Date.parse(lastTaskId.slice(name.length + 1)))}
                 </a>
               )}

@@ -6,9 +6,9 @@ import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route } from '../data/route.js';
 import { currentUser } from '../data/session.js';
-import { encode, parseKey, showKey, type Bytes } from '../text/bytes.js';
+import { encodeUtf8, parseKey, formatKey, type Bytes } from '../text/bytes.js';
 import type { Span } from '../text/spans.js';
-import { Empty, Form, Heading, LoadResultView } from '../ui/parts.js';
+import { EmptyState, Form, Heading, LoadResultView } from '../ui/parts.js';
 import { Events } from './events.js';
 import { Followers } from './followers.js';
 import { Instances } from './instances.js';
@@ -37,7 +37,7 @@ const kindNames = Object.keys(viewsByKind) as KitKind[];
 
 export function KitScreen(): VNode {
   const readable = currentUser.value?.readable ?? [];
-  const items = useLoad((stop) => discover(readable, stop), [readable], { everyMs: 30_000 });
+  const items = useLoad((stop) => discoverKitItems(readable, stop), [readable], { pollIntervalMs: 30_000 });
   const { parameters } = route.value;
   const kind = kindNames.find((one) => one === parameters['kind']);
   const { prefix } = parameters;
@@ -47,11 +47,11 @@ export function KitScreen(): VNode {
     void (location.hash = linkTo('kit', { kind: field('kind'), prefix: parseKey(field('prefix')) }));
   return (
     <>
-      <Heading title="Kit" about="Events, followers, tasks, schedules and services of kvorum/kit." />
+      <Heading title="Kit" description="Events, followers, tasks, schedules and services of kvorum/kit." />
       <div class="split kit">
         <section class="card" aria-label="Found">
-          <LoadResultView of={items}>
-            {(found) => kindNames.map((one) => <KitItemList kind={one} found={found.items} selected={selected} />)}
+          <LoadResultView result={items}>
+            {(found) => kindNames.map((one) => <KitItemList kind={one} items={found.items} selected={selected} />)}
           </LoadResultView>
           {items.data?.more && <p class="muted">Some directories were not searched.</p>}
           <Form onSubmit={open}>
@@ -72,9 +72,9 @@ export function KitScreen(): VNode {
             <View key={selected.kind + selected.prefix} prefix={selected.prefix} />
           ) : (
             items.data && (
-              <Empty title="Nothing of the kit was found">
+              <EmptyState title="Nothing of the kit was found">
                 Logs, task queues and services appear here once they have keys.
-              </Empty>
+              </EmptyState>
             )
           )}
         </div>
@@ -85,10 +85,10 @@ export function KitScreen(): VNode {
 
 function KitItemList(props: {
   readonly kind: KitKind;
-  readonly found: readonly KitItem[];
+  readonly items: readonly KitItem[];
   readonly selected: KitItem | undefined;
 }): VNode {
-  const { kind, found, selected } = props;
+  const { kind, items: found, selected } = props;
   const items = found.filter((item) => item.kind === kind);
   if (selected?.kind === kind && !items.some(({ prefix }) => prefix === selected.prefix)) items.push(selected);
   return (
@@ -97,7 +97,7 @@ function KitItemList(props: {
       {items.length === 0 && <span class="muted">None found</span>}
       {items.map(({ prefix }) => (
         <a href={linkTo('kit', { kind, prefix })} aria-current={kind === selected?.kind && prefix === selected.prefix}>
-          {showKey(prefix)}
+          {formatKey(prefix)}
         </a>
       ))}
     </div>
@@ -105,9 +105,9 @@ function KitItemList(props: {
 }
 
 /** Searches each range that the user may read. */
-async function discover(readable: readonly Span[], stop: AbortSignal): Promise<KitItems> {
+async function discoverKitItems(readable: readonly Span[], stop: AbortSignal): Promise<KitItems> {
   const pages = await Promise.all(readable.map((span) => getJson<KitItems>('/v1/kit', { ...span }, stop)));
-  const items = pages.flatMap((page) => page.items).map(({ kind, prefix }) => ({ kind, prefix: encode(prefix) }));
+  const items = pages.flatMap((page) => page.items).map(({ kind, prefix }) => ({ kind, prefix: encodeUtf8(prefix) }));
   return { items, more: pages.some(({ more }) => more) };
 }
 

@@ -5,9 +5,9 @@ import { useLayoutEffect, useRef } from 'preact/hooks';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route } from '../data/route.js';
-import { encode, showKey, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { encodeUtf8, formatKey, toPrintableLines, type Bytes } from '../text/bytes.js';
 import { formatDuration, formatTime } from '../text/format.js';
-import { Badge, Card, Name, Notice, PropertyList, LoadResultView, type Tone } from '../ui/parts.js';
+import { Badge, Card, PrintableName, Notice, PropertyList, LoadResultView, type Tone } from '../ui/parts.js';
 import { linkToTask, type KitError, type Task, type TaskState, type TaskWait, type ValuePreview } from './model.js';
 import { Preview, TaskActions, WaitDescription } from './parts.js';
 
@@ -38,21 +38,23 @@ const stateTones: Partial<Record<TaskState, Tone>> = {
 const stepTones = { begun: 'accent', done: 'good', confirmed: 'good', undone: 'warn' } as const;
 
 export function TaskPage({ prefix, id }: { readonly prefix: Bytes; readonly id: Bytes }): VNode {
-  const details = useLoad((stop) => getJson<TaskDetails>('/v1/kit/task', { prefix, id }, stop), [], { everyMs: 2_000 });
+  const details = useLoad((stop) => getJson<TaskDetails>('/v1/kit/task', { prefix, id }, stop), [], {
+    pollIntervalMs: 2_000,
+  });
   const backLink = useRef<HTMLAnchorElement>(null);
   useLayoutEffect(() => void backLink.current?.scrollIntoView({ block: 'center' }), [details.data === undefined]);
   return (
     <>
       <a ref={backLink} href={linkTo('kit', { kind: 'queue', prefix, state: route.value.parameters['state'] })}>
-        ← Tasks of {showKey(prefix)}
+        ← Tasks of {formatKey(prefix)}
       </a>
-      <LoadResultView of={details}>
+      <LoadResultView result={details}>
         {({ task, input, result, eventType, stepReports }) => (
           <>
             <Summary prefix={prefix} task={task} />
             {task.error && <ErrorCard error={task.error} step={task.failedStep} />}
             {input && (
-              <Card title="Input" tools={eventType !== undefined && <Name text={eventType} />}>
+              <Card title="Input" toolbar={eventType !== undefined && <PrintableName text={eventType} />}>
                 <Preview value={input} label="Input value" />
               </Card>
             )}
@@ -72,16 +74,19 @@ export function TaskPage({ prefix, id }: { readonly prefix: Bytes; readonly id: 
 function Summary({ prefix, task }: { readonly prefix: Bytes; readonly task: Task }): VNode {
   const { id, state, attempts, key, dueMs, waitingFor, decision, code } = task;
   return (
-    <Card title={`Task ${showKey(encode(id))}`} tools={<Badge tone={stateTones[state] ?? 'plain'}>{state}</Badge>}>
+    <Card
+      title={`Task ${formatKey(encodeUtf8(id))}`}
+      toolbar={<Badge tone={stateTones[state] ?? 'plain'}>{state}</Badge>}
+    >
       {waitingFor && (
         <Notice tone="accent">
           <WaitDescription wait={waitingFor} />
         </Notice>
       )}
       <PropertyList
-        facts={{
+        properties={{
           Attempts: attempts,
-          'Ordering key': key === undefined ? 'None' : <Name text={key} />,
+          'Ordering key': key === undefined ? 'None' : <PrintableName text={key} />,
           'Next attempt': dueMs === undefined || waitingFor ? '–' : formatTime(dueMs),
           'Saga decision': decision ?? '–',
           'Handler version': code ?? '–',
@@ -101,10 +106,10 @@ function ErrorCard({ error, step }: { readonly error: KitError; readonly step: s
   return (
     <Card
       title="Latest error"
-      tools={
+      toolbar={
         step !== undefined && (
           <span class="muted">
-            in step <Name text={step} />
+            in step <PrintableName text={step} />
           </span>
         )
       }
@@ -163,14 +168,14 @@ function StepItem({ step, hasFailed }: { readonly step: Step; readonly hasFailed
   return (
     <li class={tone}>
       <div class="row">
-        <Name text={name} />
+        <PrintableName text={name} />
         <Badge tone={tone}>{label}</Badge>
         <span class="muted">{times.filter(Boolean).join(' · ')}</span>
       </div>
       {count > 0 && (
         <div class="chips">
           {Array.from({ length: count }, (_, index) => (
-            <a href={linkToTask(encode(prefix), encode(idPrefix + index))}>child {index}</a>
+            <a href={linkToTask(encodeUtf8(prefix), encodeUtf8(idPrefix + index))}>child {index}</a>
           ))}
         </div>
       )}

@@ -5,11 +5,11 @@ import { useState } from 'preact/hooks';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
-import { decode, encode, parseKey, showKey, toPrintableLines, type Bytes } from '../text/bytes.js';
-import { jsonCall } from '../text/curl.js';
-import { formatCount, formatTime, plural } from '../text/format.js';
-import { proposeAction, showToast } from '../ui/action.js';
-import { Badge, Card, Empty, Form, Name, LoadResultView, Table, Tabs, WriteButton } from '../ui/parts.js';
+import { decodeUtf8, encodeUtf8, parseKey, formatKey, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { buildJsonCall } from '../text/curl.js';
+import { formatCount, formatTime, pluralize } from '../text/format.js';
+import { confirmAction, showToast } from '../ui/action.js';
+import { Badge, Card, EmptyState, Form, PrintableName, LoadResultView, Table, Tabs, WriteButton } from '../ui/parts.js';
 import { linkToTask, taskStates, type Task, type TaskState } from './model.js';
 import { Pager, TaskActions, WaitDescription } from './parts.js';
 
@@ -22,7 +22,7 @@ interface TaskList {
 
 const pageSize = 50;
 /** How many dead letters one request examines. More could outlast its timeout. */
-const bulkSize = 500;
+const bulkRetryPageSize = 500;
 
 export function Tasks({ prefix }: { readonly prefix: Bytes }): VNode {
   const { parameters } = route.value;
@@ -31,7 +31,7 @@ export function Tasks({ prefix }: { readonly prefix: Bytes }): VNode {
   const list = useLoad(
     (stop) => getJson<TaskList>('/v1/kit/tasks', { prefix, state, after, limit: pageSize }, stop),
     [state, after],
-    { everyMs: 2_000, keepsPrevious: true },
+    { pollIntervalMs: 2_000, keepsPrevious: true },
   );
   const { counts = {}, next, isPaused } = list.data ?? {};
   const describe = (one: TaskState): string => (counts[one] ? `${one} ${formatCount(counts[one])}` : one);
@@ -39,11 +39,11 @@ export function Tasks({ prefix }: { readonly prefix: Bytes }): VNode {
     void (location.hash = linkToTask(prefix, parseKey(field('id')), state));
   const summary = (
     <span class="muted">
-      {isPaused && <Badge tone="warn">paused</Badge>} {plural(counts['workers'] ?? 0, 'worker')}
+      {isPaused && <Badge tone="warn">paused</Badge>} {pluralize(counts['workers'] ?? 0, 'worker')}
     </span>
   );
   return (
-    <Card title={`Tasks of ${showKey(prefix)}`} tools={summary}>
+    <Card title={`Tasks of ${formatKey(prefix)}`} toolbar={summary}>
       <Form class="inline" onSubmit={find}>
         <input class="grow" type="search" name="id" aria-label="Task id" placeholder="Task id" required />
         <button>Find</button>
@@ -53,17 +53,17 @@ export function Tasks({ prefix }: { readonly prefix: Bytes }): VNode {
         options={taskStates}
         value={state}
         onChange={(chosen) => setParameters({ state: chosen, after: undefined })}
-        describe={describe}
+        formatOption={describe}
       />
       {state === 'dead' && Boolean(counts['dead']) && <BulkRetry prefix={prefix} />}
-      <LoadResultView of={list}>
+      <LoadResultView result={list}>
         {({ tasks }) =>
           tasks.length === 0 ? (
-            <Empty title={state === 'dead' ? 'No dead letters' : `No ${state} tasks`}>
+            <EmptyState title={state === 'dead' ? 'No dead letters' : `No ${state} tasks`}>
               {next === undefined ? 'Choose another state above.' : 'The next page may have some.'}
-            </Empty>
+            </EmptyState>
           ) : (
-            <Table head={['Task', 'Attempts', 'Started', 'Details', '']}>
+            <Table columnTitles={['Task', 'Attempts', 'Started', 'Details', '']}>
               {tasks.map((task) => (
                 <TaskRow key={task.id} prefix={prefix} task={task} />
               ))}
@@ -81,8 +81,8 @@ function TaskRow({ prefix, task }: { readonly prefix: Bytes; readonly task: Task
   return (
     <tr>
       <td>
-        <a href={linkToTask(prefix, encode(id), state)}>
-          <Name text={id} />
+        <a href={linkToTask(prefix, encodeUtf8(id), state)}>
+          <PrintableName text={id} />
         </a>
       </td>
       <td>{attempts}</td>
@@ -101,35 +101,35 @@ function BulkRetry({ prefix }: { readonly prefix: Bytes }): VNode {
   const [filter, setFilter] = useState('');
   const [after, setAfter] = useState<string | undefined>(undefined);
   const request = {
-    prefix: decode(prefix),
+    prefix: decodeUtf8(prefix),
     action: 'retry',
     errorContains: filter || undefined,
     after,
-    limit: bulkSize,
+    limit: bulkRetryPageSize,
   };
   const onDone = (response: Record<string, unknown>): void => {
     const { changed, refused, next } = response as { changed: number; refused: number; next?: string };
     const refusals = refused === 0 ? '' : ` ${formatCount(refused)} need kvorum task retry with --steps.`;
-    showToast(`Retried ${plural(changed, 'dead letter')}.${refusals}${next === undefined ? '' : ' More remain.'}`);
+    showToast(`Retried ${pluralize(changed, 'dead letter')}.${refusals}${next === undefined ? '' : ' More remain.'}`);
     setAfter(next);
   };
   const retry = (): void =>
-    proposeAction({
+    confirmAction({
       title: 'Retry dead letters',
       details: (
         <p>
-          Of the {after === undefined ? 'first' : 'next'} {bulkSize} dead letters,{' '}
+          Of the {after === undefined ? 'first' : 'next'} {bulkRetryPageSize} dead letters,{' '}
           {filter === '' ? (
             'all'
           ) : (
             <>
-              those whose error contains <Name text={filter} />
+              those whose error contains <PrintableName text={filter} />
             </>
           )}{' '}
           run again now.
         </p>
       ),
-      call: jsonCall('POST', '/v1/kit/dead-letters', request),
+      call: buildJsonCall('POST', '/v1/kit/dead-letters', request),
       confirmLabel: 'Retry',
       successMessage: '',
       onDone,

@@ -4,8 +4,8 @@
 /** Each character is one byte, so bytes compare and sort as strings do. */
 export type Bytes = string;
 
-const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-const nonAscii = /[^\0-\x7f]/;
+const strictUtf8Decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const nonAsciiPattern = /[^\0-\x7f]/;
 /** Controls, and the characters that are invisible or change the direction of text. */
 const hiddenCharacterPattern = /[\0-\x1f\x7f-\x9f\u061c\u200b\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g;
 
@@ -21,22 +21,22 @@ export function toUint8Array(bytes: Bytes): Uint8Array<ArrayBuffer> {
   return array;
 }
 
-export function encode(text: string): Bytes {
-  return nonAscii.test(text) ? fromUint8Array(new TextEncoder().encode(text)) : text;
+export function encodeUtf8(text: string): Bytes {
+  return nonAsciiPattern.test(text) ? fromUint8Array(new TextEncoder().encode(text)) : text;
 }
 
 /** `undefined` if the bytes are not UTF-8. */
-export function decode(bytes: Bytes): string | undefined {
+export function decodeUtf8(bytes: Bytes): string | undefined {
   try {
-    return nonAscii.test(bytes) ? strictUtf8.decode(toUint8Array(bytes)) : bytes;
+    return nonAsciiPattern.test(bytes) ? strictUtf8Decoder.decode(toUint8Array(bytes)) : bytes;
   } catch {
     return undefined;
   }
 }
 
 /** The text, if a text field shows all of it and returns it unchanged. Browsers rewrite carriage returns. */
-export function editableText(bytes: Bytes): string | undefined {
-  const text = decode(bytes);
+export function toEditableText(bytes: Bytes): string | undefined {
+  const text = decodeUtf8(bytes);
   return text !== undefined && toPrintableLines(text) === text ? text : undefined;
 }
 
@@ -45,23 +45,25 @@ const escapeBytes = (bytes: Bytes): string => bytes.replace(/[^]/g, (byte) => `\
 
 /** Replaces hidden characters with `\xNN`, except line feeds and tabs. */
 export function toPrintableLines(text: string): string {
-  return text.replace(hiddenCharacterPattern, (one) => (one === '\n' || one === '\t' ? one : escapeBytes(encode(one))));
+  return text.replace(hiddenCharacterPattern, (one) =>
+    one === '\n' || one === '\t' ? one : escapeBytes(encodeUtf8(one)),
+  );
 }
 
 /** One line for any bytes, with `\xNN` for a hidden character or a byte that is not UTF-8. */
 export function toPrintable(bytes: Bytes): string {
-  const text = decode(bytes) ?? bytes.replace(/[\x80-\xff]+/g, (run) => decode(run) ?? escapeBytes(run));
-  return text.replace(hiddenCharacterPattern, (one) => escapeBytes(encode(one)));
+  const text = decodeUtf8(bytes) ?? bytes.replace(/[\x80-\xff]+/g, (run) => decodeUtf8(run) ?? escapeBytes(run));
+  return text.replace(hiddenCharacterPattern, (one) => escapeBytes(encodeUtf8(one)));
 }
 
 /** The form of a key that `parseKey` reads, as on the command line. */
-export function showKey(key: Bytes): string {
+export function formatKey(key: Bytes): string {
   return toPrintable(key.replaceAll('\\', '\\\\'));
 }
 
 /** Reads `\xNN` as a byte and `\\` as a backslash. Any other backslash is itself. */
 export function parseKey(text: string): Bytes {
-  return encode(text).replace(/\\(?:\\|x([0-9a-fA-F]{2}))/g, (_, digits?: string) =>
+  return encodeUtf8(text).replace(/\\(?:\\|x([0-9a-fA-F]{2}))/g, (_, digits?: string) =>
     digits === undefined ? '\\' : String.fromCharCode(parseInt(digits, 16)),
   );
 }
@@ -94,18 +96,18 @@ export function percentEncode(bytes: Bytes): string {
 }
 
 export function percentDecode(text: string): Bytes {
-  return encode(text).replace(/%([0-9a-f]{2})/gi, (_, digits: string) => String.fromCharCode(parseInt(digits, 16)));
+  return encodeUtf8(text).replace(/%([0-9a-f]{2})/gi, (_, digits: string) => String.fromCharCode(parseInt(digits, 16)));
 }
 
 /** Reads the field `name` or `nameBase64` of the API's JSON. */
 export function readBytesField(json: object, name: string): Bytes | undefined {
   const { [name]: text, [`${name}Base64`]: base64 } = json as Record<string, unknown>;
   if (typeof base64 === 'string') return atob(base64);
-  return typeof text === 'string' ? encode(text) : undefined;
+  return typeof text === 'string' ? encodeUtf8(text) : undefined;
 }
 
 /** The field `name` or `nameBase64` for the API's JSON. */
 export function toBytesField(name: string, bytes: Bytes): Record<string, string> {
-  const text = decode(bytes);
+  const text = decodeUtf8(bytes);
   return text === undefined ? { [`${name}Base64`]: btoa(bytes) } : { [name]: text };
 }

@@ -1,6 +1,6 @@
 // Describes a request to the HTTP API, and writes it as a curl command for a POSIX shell.
 
-import { editableText, encode, percentEncode, type Bytes } from './bytes.js';
+import { toEditableText, encodeUtf8, percentEncode, type Bytes } from './bytes.js';
 
 export type Query = Readonly<Record<string, Bytes | number | undefined>>;
 
@@ -13,17 +13,17 @@ export interface ApiCall {
   readonly body?: Bytes;
 }
 
-export function jsonCall(method: 'PUT' | 'POST', path: string, json: unknown): ApiCall {
+export function buildJsonCall(method: 'PUT' | 'POST', path: string, json: unknown): ApiCall {
   return {
     method,
     path,
     headers: { 'Content-Type': 'application/json' },
-    body: encode(JSON.stringify(json)),
+    body: encodeUtf8(JSON.stringify(json)),
   };
 }
 
 /** Starts with `?`, or is empty. */
-export function queryText(query: Query = {}): string {
+export function toQueryString(query: Query = {}): string {
   const pairs = Object.entries(query).flatMap(([name, value]) =>
     value === undefined ? [] : [`${name}=${percentEncode(String(value))}`],
   );
@@ -42,23 +42,23 @@ export interface CurlTarget {
  * A cluster with TLS need not have a private CA or client certificates, and curl rejects an empty file name. Each
  * option therefore vanishes if its variable is not set. zsh does not split an expansion, so each holds one word.
  */
-const tlsOptions = Object.entries({ cacert: 'KVORUM_CA', cert: 'KVORUM_CERT', key: 'KVORUM_CERT_KEY' }).map(
+const curlTlsFlags = Object.entries({ cacert: 'KVORUM_CA', cert: 'KVORUM_CERT', key: 'KVORUM_CERT_KEY' }).map(
   ([option, variable]) => `\${${variable}:+--${option}} \${${variable}:+"$${variable}"}`,
 );
 
 /** Credentials appear only as the environment variables of the command line. */
 export function formatCurl({ method, path, query, headers = {}, body }: ApiCall, target: CurlTarget): string {
-  const text = body === undefined ? undefined : editableText(body);
+  const text = body === undefined ? undefined : toEditableText(body);
   // A pipe has no limit on its length, and curl would take a leading @ for a file name.
   const input = text === undefined ? `${btoa(body ?? '')} | base64 -d` : shellQuote(text);
   return [
     ...(body === undefined ? [] : [`printf %s ${input} |`]),
     'curl -sS',
     ...(method === undefined ? [] : [`-X ${method}`]),
-    ...(target.isSecure ? tlsOptions : []),
+    ...(target.isSecure ? curlTlsFlags : []),
     ...(target.hasToken ? ['-H "Authorization: Bearer $KVORUM_TOKEN"'] : []),
     ...Object.entries(headers).map(([name, value]) => `-H ${shellQuote(`${name}: ${value}`)}`),
     ...(body === undefined ? [] : ['--data-binary @-']),
-    shellQuote(target.origin + path + queryText(query)),
+    shellQuote(target.origin + path + toQueryString(query)),
   ].join(' ');
 }

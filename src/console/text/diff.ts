@@ -9,9 +9,9 @@ export interface DiffLine {
   readonly text: string;
 }
 
-const contextLines = 3;
+const contextLineCount = 3;
 /** Larger changes are shown as one removal and one addition. */
-const alignmentCellsMax = 1_000_000;
+const lcsTableCellsMax = 1_000_000;
 const runLinesMax = 200;
 const linesMax = 1_000;
 const lineLengthMax = 400;
@@ -44,7 +44,7 @@ export function diffLines(before: string | undefined, after: string | undefined)
 /** Aligns the lines along their longest common subsequence. */
 function alignLines(a: readonly string[], b: readonly string[]): DiffLine[] {
   const width = b.length + 1;
-  const isSmall = a.length * b.length <= alignmentCellsMax;
+  const isSmall = a.length * b.length <= lcsTableCellsMax;
   const lengths = new Uint16Array(isSmall ? (a.length + 1) * width : 0);
   const common = (i: number, j: number): number => lengths[i * width + j] ?? 0;
   for (let i = a.length - 1; isSmall && i >= 0; i--) {
@@ -77,7 +77,7 @@ function collapseLongRuns(lines: readonly DiffLine[]): DiffLine[] {
     if (result.length > linesMax) return [...result, gap(lines.length - start, 'more')];
     const kind = lines[start]?.kind;
     while (lines[end]?.kind === kind) end++;
-    const kept = kind === 'same' ? contextLines : runLinesMax / 2;
+    const kept = kind === 'same' ? contextLineCount : runLinesMax / 2;
     const left = end - start - 2 * kept;
     if (left < 2) result.push(...lines.slice(start, end));
     else {

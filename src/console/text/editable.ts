@@ -1,7 +1,7 @@
 // Converts a value to the text of an editor and back. What a text field would hide or rewrite is kept aside: a
 // collection's version marker, a byte order mark, Windows line ends, and the layout of one-line JSON.
 
-import { decode, encode, toPrintableLines, type Bytes } from './bytes.js';
+import { decodeUtf8, encodeUtf8, toPrintableLines, type Bytes } from './bytes.js';
 import { compactJson, indentJson } from './format.js';
 
 /** How a value stores its text. */
@@ -13,7 +13,7 @@ export interface TextLayout {
   readonly jsonLine?: string | undefined;
 }
 
-export interface Editable {
+export interface EditableText {
   readonly text: string;
   readonly layout: TextLayout;
 }
@@ -29,9 +29,9 @@ export function splitMarker(value: Bytes): { readonly marker: Bytes; readonly bo
 }
 
 /** `undefined` if the value can only be edited as hex. That includes mixed line ends, which a save would change. */
-export function toEditable(value: Bytes): Editable | undefined {
+export function toEditable(value: Bytes): EditableText | undefined {
   const { marker, body } = splitMarker(value);
-  const stored = decode(body);
+  const stored = decodeUtf8(body);
   if (stored === undefined) return undefined;
   const lineEnd = stored.includes('\r\n') && !/(?<!\r)\n/.test(stored) ? '\r\n' : '\n';
   const text = stored.replaceAll(lineEnd, '\n');
@@ -40,9 +40,9 @@ export function toEditable(value: Bytes): Editable | undefined {
   return { text: indented ?? text, layout: { marker, lineEnd, jsonLine: indented === undefined ? undefined : text } };
 }
 
-export function fromEditable({ text, layout: { marker, lineEnd, jsonLine } }: Editable): Bytes {
+export function fromEditable({ text, layout: { marker, lineEnd, jsonLine } }: EditableText): Bytes {
   const stored = jsonLine === undefined ? text : toJsonLine(text, jsonLine);
-  return marker + encode(stored.replaceAll('\n', lineEnd));
+  return marker + encodeUtf8(stored.replaceAll('\n', lineEnd));
 }
 
 function toJsonLine(text: string, original: string): string {
@@ -66,7 +66,7 @@ export function findJsonError(before: Bytes | undefined, after: Bytes): string |
 }
 
 function describeSyntaxError(value: Bytes): string | undefined {
-  const text = decode(splitMarker(value).body);
+  const text = decodeUtf8(splitMarker(value).body);
   if (text === undefined) return 'it is not UTF-8';
   try {
     JSON.parse(text);

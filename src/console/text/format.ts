@@ -1,12 +1,12 @@
 // Formats numbers, sizes, durations, times and JSON.
 
-const groupedDigits = new Intl.NumberFormat('en-US');
+const numberFormat = new Intl.NumberFormat('en-US');
 
 export function formatCount(count: number | undefined): string {
-  return count === undefined ? '–' : groupedDigits.format(count);
+  return count === undefined ? '–' : numberFormat.format(count);
 }
 
-export function plural(count: number, noun: string): string {
+export function pluralize(count: number, noun: string): string {
   return `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
 }
 

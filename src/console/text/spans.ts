@@ -1,6 +1,6 @@
 // Ranges of keys, to keep the console within what its user may read.
 
-import { showKey, type Bytes } from './bytes.js';
+import { formatKey, type Bytes } from './bytes.js';
 
 export interface Span {
   readonly start: Bytes;
@@ -8,7 +8,7 @@ export interface Span {
   readonly end: Bytes | undefined;
 }
 
-export function spanOfPrefix(prefix: Bytes): Span {
+export function prefixToSpan(prefix: Bytes): Span {
   const stem = prefix.replace(/\xff+$/, '');
   const last = String.fromCharCode(stem.charCodeAt(stem.length - 1) + 1);
   return { start: prefix, end: stem === '' ? undefined : stem.slice(0, -1) + last };
@@ -30,14 +30,14 @@ export function intersect(a: Span, b: Span): Span | undefined {
  * The readable part of a prefix. If it has several, this is the one with the key `near`, or else the first. If it
  * has none, this is the whole prefix, so that the node explains the refusal.
  */
-export function readablePart(prefix: Bytes, readable: readonly Span[], near?: Bytes): Span {
-  const whole = spanOfPrefix(prefix);
+export function findReadableSpan(prefix: Bytes, readable: readonly Span[], near?: Bytes): Span {
+  const whole = prefixToSpan(prefix);
   const parts = readable.flatMap((span) => intersect(span, whole) ?? []);
   return parts.find((part) => near !== undefined && contains(part, near)) ?? parts[0] ?? whole;
 }
 
 export function describeSpan({ start, end }: Span): string {
-  if (end === spanOfPrefix(start).end) return start === '' ? 'all keys' : `${showKey(start)}*`;
-  if (end === `${start}\0`) return showKey(start);
-  return `${showKey(start)} … ${end === undefined ? '' : showKey(end)}`;
+  if (end === prefixToSpan(start).end) return start === '' ? 'all keys' : `${formatKey(start)}*`;
+  if (end === `${start}\0`) return formatKey(start);
+  return `${formatKey(start)} … ${end === undefined ? '' : formatKey(end)}`;
 }

@@ -27,15 +27,15 @@ export interface Action {
   readonly onDone?: (response: Record<string, unknown>) => void;
 }
 
-const proposedAction = signal<Action | undefined>(undefined);
+const pendingAction = signal<Action | undefined>(undefined);
 /** Gives each action a dialog of its own, also when it replaces one that is open. */
-let proposalCount = 0;
+let actionDialogKey = 0;
 const toast = signal('');
 let toastTimer: number | undefined;
 
-export function proposeAction(action: Action): void {
-  proposalCount++;
-  proposedAction.value = action;
+export function confirmAction(action: Action): void {
+  actionDialogKey++;
+  pendingAction.value = action;
 }
 
 export function showToast(text: string): void {
@@ -44,10 +44,10 @@ export function showToast(text: string): void {
   toastTimer = setTimeout(() => (toast.value = ''), 4_000);
 }
 
-export function Actions(): VNode {
+export function ActionOverlay(): VNode {
   return (
     <>
-      {proposedAction.value && <Confirmation key={proposalCount} action={proposedAction.value} />}
+      {pendingAction.value && <ConfirmationDialog key={actionDialogKey} action={pendingAction.value} />}
       <div class="toast" role="status">
         {toast.value}
       </div>
@@ -76,11 +76,11 @@ const defaultConflictMessage = 'another write came first, so nothing was changed
 const retryConflictMessage =
   'the data has changed, possibly by your earlier attempt. Close this to see what is stored.';
 
-function Confirmation({ action }: { readonly action: Action }): VNode {
+function ConfirmationDialog({ action }: { readonly action: Action }): VNode {
   const [typed, setTyped] = useState('');
   const [state, setState] = useState<'ready' | 'sending' | 'conflict' | ApiError>('ready');
   const [wasUncertain, setWasUncertain] = useState(false);
-  const close = (): void => void (proposedAction.value === action && (proposedAction.value = undefined));
+  const close = (): void => void (pendingAction.value === action && (pendingAction.value = undefined));
   const confirm = async (): Promise<void> => {
     setState('sending');
     try {
@@ -91,9 +91,9 @@ function Confirmation({ action }: { readonly action: Action }): VNode {
       action.onDone?.(response);
     } catch (cause) {
       const error = asApiError(cause);
-      if (error.isUncertain) setWasUncertain(true);
+      if (error.isOutcomeUnknown) setWasUncertain(true);
       setState(error.status === 412 ? 'conflict' : error);
-      if (proposedAction.value !== action) showToast(`${action.title}: ${describeFailure(error)}`);
+      if (pendingAction.value !== action) showToast(`${action.title}: ${describeFailure(error)}`);
     } finally {
       reloadAll();
     }
@@ -132,6 +132,6 @@ function Confirmation({ action }: { readonly action: Action }): VNode {
 }
 
 function describeFailure(error: ApiError): string {
-  const outcome = error.isUncertain ? 'The change may or may not have been applied' : 'Nothing was changed';
+  const outcome = error.isOutcomeUnknown ? 'The change may or may not have been applied' : 'Nothing was changed';
   return `${outcome}: ${toPrintableLines(error.message)}.`;
 }

@@ -4,7 +4,7 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { LoadResult } from '../data/load.js';
 import { isReadOnly } from '../data/session.js';
-import { encode, showKey, toPrintableLines } from '../text/bytes.js';
+import { encodeUtf8, formatKey, toPrintableLines } from '../text/bytes.js';
 
 export type Tone = 'good' | 'warn' | 'bad' | 'accent' | 'plain';
 
@@ -25,11 +25,11 @@ export function Notice({ tone, children }: ParentProps & { readonly tone: Tone }
 }
 
 /** A name that the API returns as text. */
-export function Name({ text }: { readonly text: string }): VNode {
-  return <code>{showKey(encode(text))}</code>;
+export function PrintableName({ text }: { readonly text: string }): VNode {
+  return <code>{formatKey(encodeUtf8(text))}</code>;
 }
 
-export function Empty({ title, children }: ParentProps & { readonly title: string }): VNode {
+export function EmptyState({ title, children }: ParentProps & { readonly title: string }): VNode {
   return (
     <div class="empty">
       <strong>{title}</strong>
@@ -40,41 +40,41 @@ export function Empty({ title, children }: ParentProps & { readonly title: strin
 
 export function Heading({
   title,
-  about,
+  description,
   children,
-}: ParentProps & { readonly title: string; readonly about: string }): VNode {
+}: ParentProps & { readonly title: string; readonly description: string }): VNode {
   return (
     <header class="heading">
       <div>
         <h1>{title}</h1>
-        <p>{about}</p>
+        <p>{description}</p>
       </div>
       {children}
     </header>
   );
 }
 
-export function Card(props: ParentProps & { readonly title: string; readonly tools?: ComponentChildren }): VNode {
+export function Card(props: ParentProps & { readonly title: string; readonly toolbar?: ComponentChildren }): VNode {
   return (
     <section class="card" aria-label={props.title}>
       <header>
         <h2>{props.title}</h2>
-        {props.tools}
+        {props.toolbar}
       </header>
       {props.children}
     </section>
   );
 }
 
-export function Table({ head, children }: ParentProps & { readonly head: readonly string[] }): VNode {
+export function Table({ columnTitles, children }: ParentProps & { readonly columnTitles: readonly string[] }): VNode {
   // On a narrow screen each row becomes a list, whose labels the style sheet takes from these variables.
-  const labels = Object.fromEntries(head.map((name, at) => [`--label-${at + 1}`, JSON.stringify(name)]));
+  const labels = Object.fromEntries(columnTitles.map((name, at) => [`--label-${at + 1}`, JSON.stringify(name)]));
   return (
     <div class="scroll">
       <table style={labels}>
         <thead>
           <tr>
-            {head.map((name) => (
+            {columnTitles.map((name) => (
               <th>{name}</th>
             ))}
           </tr>
@@ -85,10 +85,14 @@ export function Table({ head, children }: ParentProps & { readonly head: readonl
   );
 }
 
-export function PropertyList({ facts }: { readonly facts: Readonly<Record<string, ComponentChildren>> }): VNode {
+export function PropertyList({
+  properties,
+}: {
+  readonly properties: Readonly<Record<string, ComponentChildren>>;
+}): VNode {
   return (
     <dl class="facts">
-      {Object.entries(facts).map(([name, fact]) => (
+      {Object.entries(properties).map(([name, fact]) => (
         <div>
           <dt>{name}</dt>
           <dd>{fact}</dd>
@@ -100,10 +104,10 @@ export function PropertyList({ facts }: { readonly facts: Readonly<Record<string
 
 /** Shows the result's error above its last good data. */
 export function LoadResultView<T>(props: {
-  readonly of: LoadResult<T>;
+  readonly result: LoadResult<T>;
   readonly children: (data: T) => ComponentChildren;
 }): VNode {
-  const { data, error } = props.of;
+  const { data, error } = props.result;
   // A banner above the screen reports a lost connection and rejected credentials.
   const isReported = data !== undefined && (error?.status === 0 || error?.status === 401);
   return (
@@ -123,15 +127,21 @@ interface TabsProps<Option> {
   readonly options: readonly Option[];
   readonly value: Option | undefined;
   readonly onChange: (option: Option) => void;
-  readonly describe?: (option: Option) => string;
+  readonly formatOption?: (option: Option) => string;
 }
 
-export function Tabs<Option extends string>({ label, options, value, onChange, describe }: TabsProps<Option>): VNode {
+export function Tabs<Option extends string>({
+  label,
+  options,
+  value,
+  onChange,
+  formatOption,
+}: TabsProps<Option>): VNode {
   return (
     <div class="tabs" role="group" aria-label={label}>
       {options.map((option) => (
         <button type="button" aria-pressed={option === value} onClick={() => onChange(option)}>
-          {describe?.(option) ?? option}
+          {formatOption?.(option) ?? option}
         </button>
       ))}
     </div>

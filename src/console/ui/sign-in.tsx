@@ -5,7 +5,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { asApiError, fetchJson, send } from '../data/api.js';
 import { isSignInOpen, authRejection, token } from '../data/session.js';
-import { jsonCall } from '../text/curl.js';
+import { buildJsonCall } from '../text/curl.js';
 import { Dialog, Form, Notice, Tabs } from './parts.js';
 
 function setToken(text: string): void {
@@ -24,9 +24,9 @@ export async function signOut(): Promise<void> {
   location.reload();
 }
 
-async function tokenFor(method: string, field: (name: string) => string): Promise<string> {
+async function obtainToken(method: string, field: (name: string) => string): Promise<string> {
   if (method === 'Password') {
-    const login = jsonCall('POST', '/v1/login', { user: field('user'), password: field('password') });
+    const login = buildJsonCall('POST', '/v1/login', { user: field('user'), password: field('password') });
     return (await fetchJson<{ token: string }>(login, { token: '' })).token;
   }
   const given = field('token').trim();
@@ -40,7 +40,7 @@ export function SignIn(): VNode {
   const [failure, setFailure] = useState('');
   const close = (): void => void (isSignInOpen.value = false);
   const submit = (field: (name: string) => string): void =>
-    void tokenFor(method, field).then(setToken, (error) => setFailure(asApiError(error).message));
+    void obtainToken(method, field).then(setToken, (error) => setFailure(asApiError(error).message));
   return (
     <Dialog title="Sign in" onClose={close}>
       <Form class="narrow" onSubmit={submit}>

@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { decode, hexDump, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { decodeUtf8, hexDump, toPrintableLines, type Bytes } from '../text/bytes.js';
 import { diffValues } from '../text/diff.js';
 import { describeLayout, splitMarker, toEditable } from '../text/editable.js';
 import { formatBytes, indentJson } from '../text/format.js';
@@ -18,7 +18,7 @@ export function ValueView({ value, label = 'Value' }: { readonly value: Bytes; r
   const [isWhole, setWhole] = useState(false);
   const texts = useMemo(() => {
     const layout = toEditable(value)?.layout;
-    const text = layout ? decode(splitMarker(value).body)?.replaceAll(layout.lineEnd, '\n') : decode(value);
+    const text = layout ? decodeUtf8(splitMarker(value).body)?.replaceAll(layout.lineEnd, '\n') : decodeUtf8(value);
     const json = text && /^\s*[[{]/.test(text) ? indentJson(text) : undefined;
     return { JSON: json, Text: text, layoutName: layout && describeLayout(layout) };
   }, [value]);

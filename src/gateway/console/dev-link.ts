@@ -5,12 +5,12 @@ import type { WebSocketNetwork } from '../../transport/websocket-network.js';
 import type { Backend } from '../backend.js';
 
 /** From `kvorum dev` to a node. */
-export interface DevCommand {
+export interface DevIsolationCommand {
   readonly isIsolated: boolean;
 }
 
 /** From a node to `kvorum dev`, once it obeys commands and whenever this changes. */
-export interface DevReport {
+export interface DevRaftStatus {
   readonly term: number;
   readonly leaderId: string | undefined;
 }
@@ -23,15 +23,15 @@ export interface DevExtension {
 
 const reportIntervalMs = 50;
 
-export function devExtension(origin: string): DevExtension {
+export function createDevExtension(origin: string): DevExtension {
   return { origin, mount: connectToDevProcess };
 }
 
 function connectToDevProcess(backend: Backend, network: WebSocketNetwork): { stop(): void } {
-  const obey = (command: DevCommand): void => network.setIsolated(command.isIsolated);
+  const obey = (command: DevIsolationCommand): void => network.setIsolated(command.isIsolated);
   process.on('message', obey);
   process.channel?.unref();
-  let last: DevReport | undefined;
+  let last: DevRaftStatus | undefined;
   const timer = setInterval(() => {
     const { term = 0, leaderId } = backend.cluster() ?? {};
     if (term === last?.term && leaderId === last.leaderId) return;

@@ -8,9 +8,9 @@ import { KvorumError } from '../../base/errors.js';
 import type { ApiRequest } from '../../base/http.js';
 import { ApiMounts } from '../../transport/api-mounts.js';
 import { defaultTransportLimits } from '../../transport/limits.js';
-import { BrowserRules, preflightHeaders } from '../http/browser.js';
+import { BrowserPolicy, preflightHeaders } from '../http/browser.js';
 import { readHeader } from '../http/headers.js';
-import { errorReply, HttpError, invalid } from '../http/problem.js';
+import { errorReply, HttpError, invalidArgumentError } from '../http/problem.js';
 import { jsonReply, type Json, type Reply } from '../http/reply.js';
 import { servePage } from './pages.js';
 import { ConsoleSessions } from './sessions.js';
@@ -32,7 +32,7 @@ export interface LocalConsoleOptions extends UpstreamOptions {
   /** 0 for any free port. */
   readonly port: number;
   /** If given, requests need a session. Receives the next URL whenever one was used. */
-  readonly onNextUrl?: ((url: string) => void) | undefined;
+  readonly onNewLoginUrl?: ((url: string) => void) | undefined;
   readonly controls?: FaultControls;
   /** Other origins whose pages may call this server. */
   readonly origins?: readonly string[];
@@ -41,7 +41,7 @@ export interface LocalConsoleOptions extends UpstreamOptions {
 export interface LocalConsole {
   readonly origin: string;
   /** A session for `kvorum fault`, if requests need one. */
-  readonly ownerSession: string | undefined;
+  readonly ownerSessionToken: string | undefined;
   /** The address to open, with the current secret if there is one. */
   url(): string;
   close(): void;
@@ -60,7 +60,7 @@ export async function startLocalConsole(options: LocalConsoleOptions): Promise<L
     limits,
     isSecure: false,
     report: nothing,
-    identityOf: nothing,
+    getIdentity: nothing,
     admit: nothing,
   });
   const server = createServer({ maxHeaderSize: limits.httpHeadBytesMax });
@@ -75,23 +75,23 @@ export async function startLocalConsole(options: LocalConsoleOptions): Promise<L
     const [path = ''] = (request.url ?? '').split('?', 1);
     void mounts.serve((exchange) => routes.handle(exchange), request, response, path);
   });
-  const ownerSession = routes.sessions?.ownerSession;
-  return { origin, ownerSession, url: () => routes.url(), close: () => server.close().closeAllConnections() };
+  const ownerSessionToken = routes.sessions?.ownerSessionToken;
+  return { origin, ownerSessionToken, url: () => routes.url(), close: () => server.close().closeAllConnections() };
 }
 
 class LocalRoutes {
   private readonly options: LocalConsoleOptions;
   private readonly upstream: Upstream;
   private readonly origin: string;
-  private readonly rules: BrowserRules;
+  private readonly browserRules: BrowserPolicy;
   readonly sessions: ConsoleSessions | undefined;
 
   constructor(options: LocalConsoleOptions, upstream: Upstream, origin: string) {
     this.options = options;
     this.upstream = upstream;
     this.origin = origin;
-    this.rules = new BrowserRules({ origins: [...(options.origins ?? [])] }, () => []);
-    this.sessions = options.onNextUrl && new ConsoleSessions();
+    this.browserRules = new BrowserPolicy({ origins: [...(options.origins ?? [])] }, () => []);
+    this.sessions = options.onNewLoginUrl && new ConsoleSessions();
   }
 
   url(): string {
@@ -100,12 +100,12 @@ class LocalRoutes {
 
   async handle(request: ApiRequest): Promise<Reply> {
     const serve = this.findHandler(request.path);
-    if (serve === undefined) return this.page(request);
+    if (serve === undefined) return this.servePageRequest(request);
     let cors: Record<string, string> | undefined;
     let reply: Reply;
     try {
-      this.rules.checkHost(request);
-      cors = this.rules.checkOrigin(request);
+      this.browserRules.checkHost(request);
+      cors = this.browserRules.checkOrigin(request);
       const isPreflight = cors !== undefined && request.method === 'OPTIONS';
       reply = isPreflight ? { status: 204, headers: { ...preflightHeaders } } : await serve(request);
     } catch (error) {
@@ -130,15 +130,15 @@ class LocalRoutes {
       return guarded((request) => handleControl(controls, request));
     if (path !== '/console/session' || sessions === undefined) return undefined;
     return async (request) => {
-      const session = sessions.open(String((await postedJson(request))['secret']));
-      this.options.onNextUrl?.(this.url());
+      const session = sessions.open(String((await readJsonBody(request))['secret']));
+      this.options.onNewLoginUrl?.(this.url());
       return jsonReply({ session });
     };
   }
 
-  private async page(request: ApiRequest): Promise<Reply> {
+  private async servePageRequest(request: ApiRequest): Promise<Reply> {
     if (request.path === '/') return { status: 307, headers: { location: '/console/' } };
-    return servePage(request, this.rules, {
+    return servePage(request, this.browserRules, {
       devOrigin: this.options.controls && this.origin,
       nodeOrigin: this.upstream.origin,
       needsSession: this.sessions !== undefined,
@@ -149,27 +149,27 @@ class LocalRoutes {
 
 async function handleControl(controls: FaultControls, request: ApiRequest): Promise<Reply> {
   if (request.method !== 'GET') {
-    const given = await postedJson(request);
+    const given = await readJsonBody(request);
     const fault = faults.find((one) => one === given['fault']);
     const nodeId = controls.nodeIds.find((one) => one === given['node']);
-    if (fault === undefined) throw invalid(`fault must be one of ${faults.join(', ')}`);
-    if (nodeId === undefined) throw invalid(`node must be one of ${controls.nodeIds.join(', ')}`);
+    if (fault === undefined) throw invalidArgumentError(`fault must be one of ${faults.join(', ')}`);
+    if (nodeId === undefined) throw invalidArgumentError(`node must be one of ${controls.nodeIds.join(', ')}`);
     controls.inject(fault, nodeId);
   }
   return jsonReply(controls.state());
 }
 
-async function postedJson(request: ApiRequest): Promise<Json> {
+async function readJsonBody(request: ApiRequest): Promise<Json> {
   const { method, path, headers } = request;
   if (method !== 'POST')
     throw new HttpError(405, 'INVALID_ARGUMENT', `${path} does not support ${method}`, { allow: 'POST' });
   // A page can send a POST of any other type to another site without asking that site first.
   if (!/^application\/json[ \t]*(?:;|$)/i.test(readHeader(headers, 'content-type') ?? ''))
     throw new HttpError(415, 'INVALID_ARGUMENT', `POST ${path} needs the header Content-Type: application/json`);
-  const text = Buffer.from(await request.body(1_024)).toString();
+  const text = Buffer.from(await request.readBodyBytes(1_024)).toString();
   try {
     return { ...(JSON.parse(text) as Json) };
   } catch {
-    throw invalid(`the body of POST ${path} must be a JSON object`);
+    throw invalidArgumentError(`the body of POST ${path} must be a JSON object`);
   }
 }

@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import type { ApiRequest } from '../../base/http.js';
-import type { BrowserRules } from '../http/browser.js';
+import type { BrowserPolicy } from '../http/browser.js';
 import { readHeader } from '../http/headers.js';
 import { errorReply, HttpError } from '../http/problem.js';
 import { jsonReply, type Reply } from '../http/reply.js';
@@ -32,7 +32,7 @@ interface PageFile {
 }
 
 /** The same directory from the sources and from the build. */
-const directory = new URL('../../../dist/console/', import.meta.url);
+const assetDirectory = new URL('../../../dist/console/', import.meta.url);
 
 const mediaTypes: ReadonlyMap<string, string> = new Map([
   ['index.html', 'text/html; charset=utf-8'],
@@ -43,9 +43,9 @@ const mediaTypes: ReadonlyMap<string, string> = new Map([
 ]);
 
 const acceptsGzipPattern = /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i;
-const files = new Map<string, Promise<PageFile>>();
+const filesByName = new Map<string, Promise<PageFile>>();
 
-export async function servePage(request: ApiRequest, rules: BrowserRules, config: PageConfig): Promise<Reply> {
+export async function servePage(request: ApiRequest, rules: BrowserPolicy, config: PageConfig): Promise<Reply> {
   try {
     rules.checkHost(request);
     rules.checkOrigin(request, true);
@@ -88,19 +88,19 @@ async function pageReply({ method, path, headers: given }: ApiRequest, config: P
 }
 
 async function loadPageFile(name: string): Promise<PageFile> {
-  const file = files.get(name) ?? readPageFile(name);
-  files.set(name, file);
+  const file = filesByName.get(name) ?? readPageFile(name);
+  filesByName.set(name, file);
   try {
     return await file;
   } catch (error) {
-    files.delete(name);
+    filesByName.delete(name);
     const { code } = error as NodeJS.ErrnoException;
     throw new HttpError(503, 'UNAVAILABLE', `cannot read dist/console/${name} (${code}); run npm run build`);
   }
 }
 
 async function readPageFile(name: string): Promise<PageFile> {
-  const uncompressed = await readFile(new URL(name, directory));
+  const uncompressed = await readFile(new URL(name, assetDirectory));
   const etag = `W/"${createHash('sha256').update(uncompressed).digest('base64url').slice(0, 22)}"`;
   return { uncompressed, gzipped: await promisify(gzip)(uncompressed, { level: 9 }), etag };
 }

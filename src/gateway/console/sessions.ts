@@ -8,16 +8,16 @@ import { HttpError } from '../http/problem.js';
 /** The oldest session ends when there would be more. */
 const sessionsMax = 64;
 
-const randomText = (): string => randomBytes(24).toString('base64url');
+const randomToken = (): string => randomBytes(24).toString('base64url');
 /** Comparing digests does not reveal the secret through timing. */
 const sha256 = (text: string): string => createHash('sha256').update(text).digest('base64url');
 
 export class ConsoleSessions {
   /** The secret that opens the next session. */
-  secret = randomText();
+  secret = randomToken();
   /** A session that never ends, for a program that the owner of this process hands it to. */
-  readonly ownerSession = randomText();
-  private digests: string[] = [];
+  readonly ownerSessionToken = randomToken();
+  private sessionHashes: string[] = [];
 
   /** Returns a new session, and replaces the secret. */
   open(secret: string): string {
@@ -25,14 +25,15 @@ export class ConsoleSessions {
       const message = 'this link is not valid or was already used; open the newest link in the terminal';
       throw new HttpError(403, 'DENIED', message);
     }
-    this.secret = randomText();
-    const session = randomText();
-    this.digests = [...this.digests, sha256(session)].slice(-sessionsMax);
+    this.secret = randomToken();
+    const session = randomToken();
+    this.sessionHashes = [...this.sessionHashes, sha256(session)].slice(-sessionsMax);
     return session;
   }
 
   check(session: string | undefined): void {
-    if (session !== undefined && [...this.digests, sha256(this.ownerSession)].includes(sha256(session))) return;
+    if (session !== undefined && [...this.sessionHashes, sha256(this.ownerSessionToken)].includes(sha256(session)))
+      return;
     throw new HttpError(403, 'DENIED', 'this tab has no console session; open the newest link in the terminal');
   }
 }

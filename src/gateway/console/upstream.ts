@@ -29,11 +29,11 @@ export interface UpstreamOptions {
 const bodyBytesMax = 4 * 1_048_576;
 const dialTimeoutMs = 2_000;
 /** Longer than the longest wait of a request, and than the interval of a watch's progress events. */
-const silenceMsMax = 65_000;
-const requestHeaders = ['Authorization', 'Content-Type', 'Accept', ...Object.keys(headerDescriptions)].map((name) =>
+const idleTimeoutMs = 65_000;
+const forwardedHeaders = ['Authorization', 'Content-Type', 'Accept', ...Object.keys(headerDescriptions)].map((name) =>
   name.toLowerCase(),
 );
-const connectionHeaders = new Set(['connection', 'keep-alive', 'content-length', 'transfer-encoding', 'date']);
+const hopByHopHeaders = new Set(['connection', 'keep-alive', 'content-length', 'transfer-encoding', 'date']);
 
 export class Upstream {
   private readonly options: UpstreamOptions;
@@ -63,7 +63,7 @@ export class Upstream {
 
   /** Rejects with a `KvorumError` whose outcome is `unknown` if a write may have reached a node. */
   async forward(request: ApiRequest): Promise<Reply> {
-    const body = await request.body(bodyBytesMax);
+    const body = await request.readBodyBytes(bodyBytesMax);
     const token = typeof this.options.token === 'function' ? this.options.token() : this.options.token;
     const reasons: string[] = [];
     for (const address of this.addressesToTry()) {
@@ -125,17 +125,17 @@ export class Upstream {
     const headers: Record<string, string> = { host: address };
     if (token !== undefined) headers['authorization'] = `Bearer ${token}`;
     if (body.length > 0) headers['content-length'] = String(body.length);
-    for (const name of requestHeaders) {
+    for (const name of forwardedHeaders) {
       const value = readHeader(request.headers, name);
       if (value !== undefined) headers[name] = value;
     }
     const path = request.query === '' ? request.path : `${request.path}?${request.query}`;
     const { method, signal } = request;
     const sent = sendRequest({ method, path, headers, signal, createConnection: () => socket });
-    sent.setTimeout(silenceMsMax, () => sent.destroy(new Error(`no response for ${silenceMsMax} ms`)));
+    sent.setTimeout(idleTimeoutMs, () => sent.destroy(new Error(`no response for ${idleTimeoutMs} ms`)));
     sent.on('error', () => undefined).end(body);
     const [response] = (await once(sent, 'response')) as [IncomingMessage];
-    const passed = Object.entries(response.headers).filter(([name]) => !connectionHeaders.has(name));
+    const passed = Object.entries(response.headers).filter(([name]) => !hopByHopHeaders.has(name));
     const reply = {
       status: response.statusCode ?? 502,
       headers: Object.fromEntries(passed.map(([name, value]) => [name, String(value)])),
@@ -146,8 +146,8 @@ export class Upstream {
   }
 }
 
-function toPemOption(option: string, text: string | undefined): PemInput | undefined {
-  return text === undefined ? undefined : { option, text, isPath: !text.includes('-----BEGIN') };
+function toPemOption(optionName: string, text: string | undefined): PemInput | undefined {
+  return text === undefined ? undefined : { optionName, text, isPath: !text.includes('-----BEGIN') };
 }
 
 async function* readUntilError(response: IncomingMessage): AsyncGenerator<Uint8Array> {

@@ -10,18 +10,19 @@ import type { EtcdCall, Handlers } from './service.js';
 const notLearnerError = serverError('FAILED_PRECONDITION', 'can only promote a learner member');
 
 export function clusterService(context: EtcdContext): Handlers {
-  const listing = () => ({ header: context.header(), members: listMembers(context) });
+  const listing = () => ({ header: context.buildHeader(), members: listMembers(context) });
   const change = async (kind: 'remove' | 'promote', nodeId: string, call: EtcdCall) => {
     await changeMember(context, call, kind, nodeId);
     // A node that was removed stops, so it cannot wait for the change to arrive.
-    if (kind === 'remove' && nodeId === context.backend.status().status.nodeId) return { header: context.header() };
+    if (kind === 'remove' && nodeId === context.backend.status().status.nodeId)
+      return { header: context.buildHeader() };
     // The change is committed, so failing to see it here is no reason to report a failure.
-    await context.backend.readIndex(context.backendCall(call)).catch(() => undefined);
+    await context.backend.readIndex(context.backendCallOptions(call)).catch(() => undefined);
     return listing();
   };
   return {
     'Cluster.MemberList': async ({ linearizable }, call) => {
-      if (linearizable) await context.backend.readIndex(context.backendCall(call));
+      if (linearizable) await context.backend.readIndex(context.backendCallOptions(call));
       return listing();
     },
     'Cluster.MemberRemove': async ({ ID }, call) => change('remove', await findNodeId(context, call, ID), call),
@@ -46,7 +47,7 @@ export function useCliInsteadError(call: string, command: string): EtcdError {
 
 /** The node with etcd's member id, among the current members. */
 export async function findNodeId(context: EtcdContext, call: EtcdCall, id: bigint): Promise<string> {
-  await context.backend.readIndex(context.backendCall(call));
+  await context.backend.readIndex(context.backendCallOptions(call));
   const member = context.members().find(({ nodeId }) => context.etcdMemberId(nodeId) === id);
   if (member === undefined) throw etcdErrors.memberNotFound;
   return member.nodeId;
@@ -61,7 +62,7 @@ export async function changeMember(
 ): Promise<void> {
   const command = { kind: 'changeMember', change, nodeId, by: undefined, address: undefined } as const;
   try {
-    await context.backend.execute(command, context.backendCall(call));
+    await context.backend.execute(command, context.backendCallOptions(call));
   } catch (error) {
     if (!KvorumError.is(error, 'CONFLICT') || error.outcome !== 'none') throw error;
     throw new EtcdError(grpcCodes.FAILED_PRECONDITION, `kvorum: ${error.message}`);
@@ -70,10 +71,10 @@ export async function changeMember(
 
 export function isLearner(context: EtcdContext, nodeId: string): boolean {
   const member = context.backend.status().health?.members.find((one) => one.nodeId === nodeId);
-  return hasNoVote(member?.role);
+  return isNonVoter(member?.role);
 }
 
-function hasNoVote(role: MemberRole | undefined): boolean {
+function isNonVoter(role: MemberRole | undefined): boolean {
   return role === 'learner' || role === 'newcomer';
 }
 
@@ -84,6 +85,6 @@ function listMembers(context: EtcdContext): MessageInit<'Member'>[] {
     // Clients such as Patroni replace their endpoints with these URLs.
     const urls = [`${scheme}://${address}`];
     const ID = context.etcdMemberId(nodeId);
-    return { ID, name: nodeId, peerURLs: urls, clientURLs: urls, isLearner: hasNoVote(roles.get(nodeId)) };
+    return { ID, name: nodeId, peerURLs: urls, clientURLs: urls, isLearner: isNonVoter(roles.get(nodeId)) };
   });
 }

@@ -28,7 +28,7 @@ export type Header = MessageInit<'ResponseHeader'>;
 export const etcdVersion = '3.5.30';
 
 /** The longest wait for a write or for one step of a read, as in etcd. */
-export const stepTimeoutMs = 7_000;
+export const backendTimeoutMs = 7_000;
 
 const responseBytesMax = 64 * 1_048_576;
 const responseTooLargeError = new EtcdError(
@@ -45,8 +45,8 @@ export class EtcdContext {
    */
   reportedRevision: Revision = 0;
   private term = 0;
-  private heldBytes = 0;
-  private ids: { readonly cluster: bigint; readonly member: bigint } | undefined;
+  private totalReservedBytes = 0;
+  private etcdIds: { readonly cluster: bigint; readonly member: bigint } | undefined;
 
   constructor(backend: Backend, settings: EtcdSettings) {
     this.backend = backend;
@@ -72,15 +72,15 @@ export class EtcdContext {
   }
 
   /** A response header. Default: at this node's applied revision. Never throws once a call has been admitted. */
-  header(revision: Revision = this.backend.cluster()?.revision ?? this.reportedRevision): Header {
+  buildHeader(revision: Revision = this.backend.cluster()?.revision ?? this.reportedRevision): Header {
     const cluster = this.backend.cluster();
     if (cluster !== undefined) {
-      this.ids ??= { cluster: hashToId(cluster.clusterId), member: this.etcdMemberId(cluster.nodeId) };
+      this.etcdIds ??= { cluster: hashToId(cluster.clusterId), member: this.etcdMemberId(cluster.nodeId) };
       // Patroni abandons a node whose term is lower than one it has seen.
       this.term = Math.max(this.term, cluster.term);
     }
     this.reportedRevision = Math.max(this.reportedRevision, revision);
-    return { cluster_id: this.ids?.cluster, member_id: this.ids?.member, revision, raft_term: this.term };
+    return { cluster_id: this.etcdIds?.cluster, member_id: this.etcdIds?.member, revision, raft_term: this.term };
   }
 
   /**
@@ -88,7 +88,7 @@ export class EtcdContext {
    * backend call is not aborted once it has started, so a cancelled call counts against the limits on
    * concurrent calls until its work ends.
    */
-  backendCall(call: EtcdCall, timeoutMsMax = stepTimeoutMs): BackendCallOptions {
+  backendCallOptions(call: EtcdCall, timeoutMsMax = backendTimeoutMs): BackendCallOptions {
     if (call.isCancelled) throw etcdErrors.cancelled;
     const leftMs = Math.ceil(call.deadlineMs - this.nowMs());
     if (leftMs <= 0) throw etcdErrors.timedOut;
@@ -101,26 +101,26 @@ export class EtcdContext {
    */
   async ensureNonZeroRevision(call: EtcdCall): Promise<void> {
     const command = { kind: 'write', operation: { kind: 'beginRevisions' } } as const;
-    const { revision } = await this.backend.execute(command, this.backendCall(call));
-    await this.backend.waitForRevision(revision, this.backendCall(call));
+    const { revision } = await this.backend.execute(command, this.backendCallOptions(call));
+    await this.backend.waitForRevision(revision, this.backendCallOptions(call));
   }
 
   /** Waits until this node has applied all earlier writes. It needs no credentials, and reveals nothing. */
-  async catchUp(call: EtcdCall): Promise<void> {
-    await this.backend.readIndex({ ...this.backendCall(call), principal: gatewayPrincipal });
+  async waitForEarlierWrites(call: EtcdCall): Promise<void> {
+    await this.backend.readIndex({ ...this.backendCallOptions(call), principal: gatewayPrincipal });
   }
 
   /** Accounts for memory that the call's response takes; negative if it shrinks. Throws above the limits. */
   reserveBytes(call: EtcdCall, bytes: number): void {
     if (call.heldBytes + bytes > responseBytesMax) throw responseTooLargeError;
-    if (bytes > 0 && this.heldBytes + bytes > this.settings.bufferedBytesMax) throw etcdErrors.tooManyRequests;
+    if (bytes > 0 && this.totalReservedBytes + bytes > this.settings.bufferedBytesMax) throw etcdErrors.tooManyRequests;
     call.heldBytes += bytes;
-    this.heldBytes += bytes;
+    this.totalReservedBytes += bytes;
   }
 
   /** Called when a unary call's handler has finished, and its transport takes over the response. */
   releaseBytes(call: EtcdCall): void {
-    this.heldBytes -= call.heldBytes;
+    this.totalReservedBytes -= call.heldBytes;
   }
 
   nowMs(): Millis {

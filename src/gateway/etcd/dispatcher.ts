@@ -2,7 +2,7 @@
 // API: its format level (the version of its data format) is high enough, the store has a revision, and there
 // is a leader if the client requires one.
 
-import { etcdLevel } from '../../kv/format-level.js';
+import { etcdApiLevel } from '../../kv/format-level.js';
 import type { Principal } from '../backend.js';
 import { isTokenExpiredOrRevoked } from './auth/caller.js';
 import { ConnectionSlots } from './auth/connection-slots.js';
@@ -28,19 +28,19 @@ const leaderPollMs = 10;
 export class EtcdDispatcher implements EtcdServer {
   private readonly options: EtcdDispatcherOptions;
   /** Fails each open stream. */
-  private readonly streams = new Set<(error: EtcdError) => void>();
+  private readonly streamAborters = new Set<(error: EtcdError) => void>();
   private isClosed = false;
 
   constructor(options: EtcdDispatcherOptions) {
     this.options = options;
   }
 
-  async unary<Name extends MethodName>(
+  async serveUnary<Name extends MethodName>(
     name: Name,
     request: MethodRequest<Name>,
     call: EtcdCall,
   ): Promise<UnaryResult<Name>> {
-    const slots = call.connection ?? new ConnectionSlots();
+    const slots = call.connectionSlots ?? new ConnectionSlots();
     try {
       const handler = this.findHandler(name);
       await this.admit(name, call, slots);
@@ -49,40 +49,40 @@ export class EtcdDispatcher implements EtcdServer {
       throw await this.explainFailure(name, call, error);
     } finally {
       this.options.context.releaseBytes(call);
-      if (call.connection === undefined) slots.close();
+      if (call.connectionSlots === undefined) slots.close();
     }
   }
 
-  async stream<Name extends MethodName>(
+  async serveStream<Name extends MethodName>(
     name: Name,
     requests: ReceivedRequests<MethodRequest<Name>>,
     call: EtcdCall,
     out: ResponseStream<MethodResponse<Name>>,
   ): Promise<void> {
     let fail: (error: EtcdError) => void = () => undefined;
-    const stopped = new Promise<never>((_resolve, reject) => this.streams.add((fail = reject)));
-    const slots = call.connection ?? new ConnectionSlots();
+    const stopped = new Promise<never>((_resolve, reject) => this.streamAborters.add((fail = reject)));
+    const slots = call.connectionSlots ?? new ConnectionSlots();
     let releaseToken: (() => void) | undefined;
     try {
       const handler = this.findHandler(name);
       await Promise.race([this.admit(name, call, slots), stopped]);
       // A client resumes its watches, with a new token, only if their stream is unavailable.
       const tokenEnded = name === 'Watch.Watch' ? etcdErrors.stopped : etcdErrors.invalidAuthToken;
-      releaseToken = this.options.context.backend.holdToken(call.principal, () => fail(tokenEnded));
+      releaseToken = this.options.context.backend.trackToken(call.principal, () => fail(tokenEnded));
       await Promise.race([this.runStream(name, handler, requests, call, out), stopped]);
     } catch (error) {
       throw await this.explainFailure(name, call, error);
     } finally {
       releaseToken?.();
-      this.streams.delete(fail);
-      if (call.connection === undefined) slots.close();
+      this.streamAborters.delete(fail);
+      if (call.connectionSlots === undefined) slots.close();
     }
   }
 
   /** Ends all streams and rejects further calls, so that clients move to another node. */
   close(): void {
     this.isClosed = true;
-    for (const fail of this.streams) fail(etcdErrors.stopped);
+    for (const fail of this.streamAborters) fail(etcdErrors.stopped);
   }
 
   private async runStream(
@@ -109,7 +109,7 @@ export class EtcdDispatcher implements EtcdServer {
     const { context, authenticate } = this.options;
     const cluster = context.backend.cluster();
     if (call.requiresLeader && cluster?.leaderId === undefined) await this.awaitLeader(call);
-    const isPrepared = cluster !== undefined && cluster.formatLevel >= etcdLevel && cluster.revision > 0;
+    const isPrepared = cluster !== undefined && cluster.formatLevel >= etcdApiLevel && cluster.revision > 0;
     if (!isPrepared) await this.checkFormatLevel(call);
     const principal = authenticate?.(name, call) ?? call.principal;
     call.principal = principal instanceof Promise ? await principal : principal;
@@ -118,7 +118,7 @@ export class EtcdDispatcher implements EtcdServer {
     slots.lastPrincipal = call.principal;
     // Keep-alives are exempt from the connection limit, so that a user at that limit does not lose its
     // leases.
-    if (name !== 'Lease.LeaseKeepAlive') slots.take(context.backend, call.principal);
+    if (name !== 'Lease.LeaseKeepAlive') slots.acquire(context.backend, call.principal);
     if (!isPrepared && context.cluster().revision === 0) await context.ensureNonZeroRevision(call);
   }
 
@@ -134,10 +134,10 @@ export class EtcdDispatcher implements EtcdServer {
   private async checkFormatLevel(call: EtcdCall): Promise<void> {
     const { context } = this.options;
     // A node that has just started may not have applied the upgrade yet.
-    await context.catchUp(call);
+    await context.waitForEarlierWrites(call);
     const { formatLevel } = context.cluster();
-    if (formatLevel >= etcdLevel) return;
-    const message = `kvorum: the etcd API needs format level ${etcdLevel}, but the cluster is at ${formatLevel}; update every node and run kvorum upgrade`;
+    if (formatLevel >= etcdApiLevel) return;
+    const message = `kvorum: the etcd API needs format level ${etcdApiLevel}, but the cluster is at ${formatLevel}; update every node and run kvorum upgrade`;
     throw new EtcdError(grpcCodes.FAILED_PRECONDITION, message);
   }
 

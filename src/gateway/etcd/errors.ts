@@ -72,7 +72,7 @@ export const etcdErrors = {
   deadlineExceeded: new EtcdError(grpcCodes.DEADLINE_EXCEEDED, 'context deadline exceeded'),
 } as const;
 
-export const originRefusedError = new EtcdError(
+export const originRejectedError = new EtcdError(
   grpcCodes.PERMISSION_DENIED,
   'kvorum: web pages may not use the etcd API (the request has an Origin header)',
 );

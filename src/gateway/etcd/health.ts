@@ -9,7 +9,8 @@ const pollMs = 1_000;
 
 /** As in etcd, only the empty service name, which stands for the whole server, is known. */
 export function healthService(context: EtcdContext): Handlers {
-  const servingStatus = async () => ((await context.backend.readiness()) === undefined ? 'SERVING' : 'NOT_SERVING');
+  const servingStatus = async () =>
+    (await context.backend.findUnreadyReason()) === undefined ? 'SERVING' : 'NOT_SERVING';
   return {
     'Health.Check': async ({ service }) => {
       if (service !== '') throw unknownServiceError;
@@ -21,7 +22,7 @@ export function healthService(context: EtcdContext): Handlers {
         if (status === sent) continue;
         out.send({ status });
         sent = status;
-        await out.drained();
+        await out.waitForDrain();
       }
     },
   };

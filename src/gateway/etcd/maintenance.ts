@@ -18,10 +18,10 @@ export function maintenanceService(context: EtcdContext): Handlers {
     'Maintenance.Alarm': ({ action }) => {
       if (action === 'ACTIVATE') throw useCliInsteadError('raising an alarm', 'kvorum status to see why writes fail');
       // The alarm ends by itself once there is space, so there is nothing to disarm.
-      return { header: context.header(), alarms: action === 'GET' ? listAlarms(context) : [] };
+      return { header: context.buildHeader(), alarms: action === 'GET' ? listAlarms(context) : [] };
     },
     // LevelDB reclaims space in the background.
-    'Maintenance.Defragment': () => ({ header: context.header() }),
+    'Maintenance.Defragment': () => ({ header: context.buildHeader() }),
     'Maintenance.Hash': async (_request, call) => {
       const { header, hash } = await hashAt(context, call, 0);
       return { header, hash };
@@ -33,7 +33,7 @@ export function maintenanceService(context: EtcdContext): Handlers {
       });
       if (isLearner(context, nodeId)) throw etcdErrors.badLeaderTransferee;
       await changeMember(context, call, 'transfer', nodeId);
-      return { header: context.header() };
+      return { header: context.buildHeader() };
     },
     'Maintenance.Snapshot': (_request, call, out) => sendSnapshot(context, call, out),
     'Maintenance.Downgrade': () => {
@@ -44,7 +44,7 @@ export function maintenanceService(context: EtcdContext): Handlers {
 
 function buildStatus(context: EtcdContext): MethodResponse<'Maintenance.Status'> {
   const { status, health } = context.backend.status();
-  const header = context.header();
+  const header = context.buildHeader();
   const alarms = listAlarms(context).map(({ memberID, alarm }) => `memberID:${memberID} alarm:${alarm} `);
   return {
     header,
@@ -83,7 +83,7 @@ function hashAt(context: EtcdContext, call: EtcdCall, revision: number): Promise
       }
     }
     return {
-      header: context.header(latest.revision),
+      header: context.buildHeader(latest.revision),
       hash: (sum.high ^ sum.low) >>> 0,
       // etcd reports -1 before its first compaction.
       compact_revision: context.cluster().compactedRevision || -1,

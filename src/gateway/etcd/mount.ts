@@ -20,7 +20,7 @@ const jsonPrefixes = ['/v3', '/v3beta', '/v3alpha', '/version'];
 export function mountEtcdApi(backend: Backend, parts: NodeParts): { stop(): Promise<void> } {
   const { network } = parts.listeners;
   let loading: Promise<EtcdServers> | undefined;
-  const loadOnce = lazyImport(() => load(backend, parts));
+  const loadOnce = lazyImport(() => loadEtcdServers(backend, parts));
   const loaded = (): Promise<EtcdServers> => (loading = loadOnce());
   if (parts.options.cluster.etcd?.enabled !== false) {
     for (const prefix of jsonPrefixes) network.mount(prefix, async (request) => (await loaded()).json.handle(request));
@@ -37,7 +37,7 @@ export function mountEtcdApi(backend: Backend, parts: NodeParts): { stop(): Prom
   return { stop: async () => (await loading?.catch(() => undefined))?.stop() };
 }
 
-async function load(backend: Backend, { options, report }: NodeParts): Promise<EtcdServers> {
+async function loadEtcdServers(backend: Backend, { options, report }: NodeParts): Promise<EtcdServers> {
   const [{ createEtcdServer }, { GrpcServer }, { JsonGateway }] = await Promise.all([
     import('./services.js'),
     import('./grpc/server.js'),
@@ -58,7 +58,7 @@ async function load(backend: Backend, { options, report }: NodeParts): Promise<E
   const grpc = new GrpcServer({
     server,
     clock: backend.env.clock,
-    classify: (principal) => backend.classify(principal),
+    classifyClient: (principal) => backend.classifyClient(principal),
   });
   const stop = async (): Promise<void> => {
     server.close();

@@ -17,32 +17,32 @@ export class RequestQueue<Request> implements ReceivedRequests<Request> {
   private readonly source: RequestSource | undefined;
   private queuedRequests: Request[] = [];
   private queuedBytes = 0;
-  private takenBytes = 0;
+  private dequeuedBytes = 0;
   private isEnded = false;
   private isDiscarded = false;
-  private wake: (() => void) | undefined;
+  private wakeReader: (() => void) | undefined;
 
   constructor(source?: RequestSource) {
     this.source = source;
   }
 
   /** The encoded size of the requests that the handler has not finished with. */
-  get heldBytes(): number {
-    return this.queuedBytes + this.takenBytes;
+  get retainedBytes(): number {
+    return this.queuedBytes + this.dequeuedBytes;
   }
 
   push(request: Request, bytes = 0): void {
     if (this.isEnded) return;
     this.queuedRequests.push(request);
     this.queuedBytes += bytes;
-    if (this.wake === undefined) this.source?.pause();
-    else this.wake();
+    if (this.wakeReader === undefined) this.source?.pause();
+    else this.wakeReader();
   }
 
   /** No more requests follow. */
   end(): void {
     this.isEnded = true;
-    this.wake?.();
+    this.wakeReader?.();
   }
 
   /** Ends the queue without delivering the waiting requests. */
@@ -57,16 +57,16 @@ export class RequestQueue<Request> implements ReceivedRequests<Request> {
     while (this.queuedRequests.length > 0 || !this.isEnded) {
       if (this.queuedRequests.length === 0) {
         await new Promise<void>((resolve) => {
-          this.wake = resolve;
+          this.wakeReader = resolve;
           this.source?.resume();
         });
-        this.wake = undefined;
+        this.wakeReader = undefined;
       }
       const batch = this.queuedRequests.splice(0);
       this.batchNumber++;
-      [this.takenBytes, this.queuedBytes] = [this.queuedBytes, 0];
+      [this.dequeuedBytes, this.queuedBytes] = [this.queuedBytes, 0];
       for (const request of batch) if (!this.isDiscarded) yield request;
-      this.takenBytes = 0;
+      this.dequeuedBytes = 0;
     }
   }
 }

@@ -18,7 +18,7 @@ export interface CallOptions {
   /** The client's address, for the audit log and per-address limits. Empty for this machine. */
   readonly address?: string | undefined;
   /** The call's gRPC connection. A call without one counts as a connection while it runs. */
-  readonly connection?: ConnectionSlots | undefined;
+  readonly connectionSlots?: ConnectionSlots | undefined;
   /** The metadata `hasleader`: fail instead of waiting while the cluster has no leader. */
   readonly requiresLeader?: boolean | undefined;
   /** The client's deadline on the backend's clock. Default: none. */
@@ -33,7 +33,7 @@ export class EtcdCall {
   principal: Principal;
   readonly token: string | undefined;
   readonly address: string;
-  readonly connection: ConnectionSlots | undefined;
+  readonly connectionSlots: ConnectionSlots | undefined;
   readonly requiresLeader: boolean;
   readonly deadlineMs: Millis;
   readonly acceptsChunks: boolean;
@@ -47,7 +47,7 @@ export class EtcdCall {
     // Node joins repeated headers with commas. Like etcd, use the first: python-etcd3 sends its token twice.
     this.token = options.token?.split(',', 1)[0]?.trim();
     this.address = options.address ?? '';
-    this.connection = options.connection;
+    this.connectionSlots = options.connectionSlots;
     this.requiresLeader = options.requiresLeader ?? false;
     this.deadlineMs = options.deadlineMs ?? Infinity;
     this.acceptsChunks = options.acceptsChunks ?? false;
@@ -77,7 +77,7 @@ export interface ResponseStream<Response> {
   /** False while the client is not keeping up. The handler should then produce no more. */
   readonly isWritable: boolean;
   /** Resolves when the stream is writable or the call is cancelled. */
-  drained(): Promise<void>;
+  waitForDrain(): Promise<void>;
   /** Whether the call should end once the client has sent its last request and nothing remains to report. */
   readonly endsWhenIdle: boolean;
 }
@@ -118,9 +118,13 @@ export type Handlers = { readonly [Name in MethodName]?: Handler<Name> };
 
 /** What a transport needs of the API. Both methods reject only with an `EtcdError`. */
 export interface EtcdServer {
-  unary<Name extends MethodName>(name: Name, request: MethodRequest<Name>, call: EtcdCall): Promise<UnaryResult<Name>>;
+  serveUnary<Name extends MethodName>(
+    name: Name,
+    request: MethodRequest<Name>,
+    call: EtcdCall,
+  ): Promise<UnaryResult<Name>>;
   /** Serves either kind of stream. A server-streaming method uses the first request. */
-  stream<Name extends MethodName>(
+  serveStream<Name extends MethodName>(
     name: Name,
     requests: ReceivedRequests<MethodRequest<Name>>,
     call: EtcdCall,

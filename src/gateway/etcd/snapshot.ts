@@ -28,10 +28,10 @@ export async function sendSnapshot(
   const verifier = new BackupVerifier({ yieldToEventLoop });
   const writer = new FrameWriter();
   try {
-    for await (const chunk of context.backend.backup(context.backendCall(call, chunkTimeoutMs))) {
+    for await (const chunk of context.backend.backup(context.backendCallOptions(call, chunkTimeoutMs))) {
       for await (const frame of verifier.pushWithFrames(chunk)) {
-        out.send({ header: context.header(), blob: encodeFrame(writer, frame) });
-        await out.drained();
+        out.send({ header: context.buildHeader(), blob: encodeFrame(writer, frame) });
+        await out.waitForDrain();
         await yieldToEventLoop();
       }
     }

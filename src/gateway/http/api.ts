@@ -1,7 +1,7 @@
 // The HTTP API under /v1: applies the browser rules, authenticates the caller, validates the request against
 // its route and runs the route's handler. It uses no sockets and no real timers, so the simulator can run it.
 
-import type { Report } from '../../base/env.js';
+import type { EventReporter } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { clientAddress, parseBearerToken, type ApiHandler, type ApiRequest } from '../../base/http.js';
 import { anonymousPrincipal, type Principal } from '../../server/api/caller.js';
@@ -10,16 +10,16 @@ import type { NodeEvent } from '../../server/events.js';
 import type { Backend } from '../backend.js';
 import { withAddress } from '../context.js';
 import { authenticate, hasCertificateOnly } from './authenticate.js';
-import { BrowserRules, preflightHeaders } from './browser.js';
+import { BrowserPolicy, preflightHeaders } from './browser.js';
 import { acceptsOnlyEvents, errorEventReply } from './event-stream.js';
 import { readHeader } from './headers.js';
 import { parseJsonBody } from './json-body.js';
 import { largeBodyBytes, ParseQueue } from './parse-queue.js';
-import { errorReply, HttpError, invalid, toProblem } from './problem.js';
+import { errorReply, HttpError, invalidArgumentError, toProblem } from './problem.js';
 import { revisionHeader, type Reply } from './reply.js';
-import { RequestSweeper } from './request-sweeper.js';
+import { IdempotencySweeper } from './request-sweeper.js';
 import type { Route } from './route.js';
-import { Router, type Endpoint, type Match } from './router.js';
+import { Router, type Endpoint, type RouteMatch } from './router.js';
 import { routes } from './routes/index.js';
 import { watchRoute } from './routes/watch.js';
 
@@ -30,16 +30,16 @@ export interface HttpApiOptions {
   readonly config?: HttpConfig | undefined;
   /** The addresses in the cluster file, which are accepted in `Host` like those of the current members. */
   readonly addresses?: readonly string[] | undefined;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   /** Receives the number of responses so far, by status. */
-  readonly responses?: Map<number, number> | undefined;
+  readonly responseCountByStatus?: Map<number, number> | undefined;
 }
 
 export interface HttpApi {
   /** Serves the requests under `apiPrefix`. Never rejects. */
   readonly handle: ApiHandler;
   /** For other adapters that browsers can reach. */
-  readonly browserRules: BrowserRules;
+  readonly browserRules: BrowserPolicy;
   /** Stops the deletion of old idempotency records. */
   stop(): void;
 }
@@ -49,12 +49,12 @@ const loginPaths = new Set(routes.filter(({ isLogin }) => isLogin === true).map(
 const emptyBytes = new Uint8Array(0);
 
 export function createHttpApi(options: HttpApiOptions): HttpApi {
-  const { backend, config = {}, addresses = [], report, responses } = options;
-  const browserRules = new BrowserRules(config, () => [
+  const { backend, config = {}, addresses = [], report, responseCountByStatus } = options;
+  const browserRules = new BrowserPolicy(config, () => [
     ...addresses,
     ...backend.members().map(({ address }) => address),
   ]);
-  const sweeper = new RequestSweeper(backend, report);
+  const sweeper = new IdempotencySweeper(backend, report);
   const parses = new ParseQueue(backend.env);
   const handle = async (request: ApiRequest): Promise<Reply> => {
     let cors: Record<string, string> | undefined;
@@ -70,7 +70,7 @@ export function createHttpApi(options: HttpApiOptions): HttpApi {
     }
     reply.headers[revisionHeader] ??= String(backend.cluster()?.revision ?? 0);
     if (cors !== undefined) Object.assign(reply.headers, cors);
-    responses?.set(reply.status, (responses.get(reply.status) ?? 0) + 1);
+    responseCountByStatus?.set(reply.status, (responseCountByStatus.get(reply.status) ?? 0) + 1);
     return reply;
   };
   return { handle, browserRules, stop: () => sweeper.stop() };
@@ -97,15 +97,15 @@ async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest):
   const { isLogin, operationId, method } = match.endpoint.route;
   if (isLogin === true) {
     admitLogin(request);
-    return run(backend, parses, request, match, anonymousPrincipal);
+    return runRoute(backend, parses, request, match, anonymousPrincipal);
   }
   const principal = await authenticate(backend, request, operationId);
-  request.admit(() => backend.classify(principal));
+  request.admit(() => backend.classifyClient(principal));
   // A watch counts also while access control is off, because it outlasts `enable`.
   const isLimited = operationId === 'watch' || (backend.isAccessEnabled() === true && operationId !== 'keepLease');
-  let release = isLimited ? backend.admit(principal, method !== 'GET') : undefined;
+  let release = isLimited ? backend.admitRequest(principal, method !== 'GET') : undefined;
   try {
-    const reply = await run(
+    const reply = await runRoute(
       backend,
       parses,
       request,
@@ -113,7 +113,7 @@ async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest):
       withAddress(backend, principal, clientAddress(request.remote)),
     );
     if (reply.stream === undefined || release === undefined) return reply;
-    const stream = releaseAtEnd(reply.stream, request.signal, release);
+    const stream = releaseOnStreamEnd(reply.stream, request.signal, release);
     release = undefined;
     return { ...reply, stream };
   } catch (error) {
@@ -139,7 +139,7 @@ function admitLogin(request: ApiRequest): void {
 }
 
 /** A streamed response, such as a watch, counts as a connection of its user until it ends. */
-function releaseAtEnd<T>(stream: AsyncIterable<T>, signal: AbortSignal, release: () => void): AsyncIterable<T> {
+function releaseOnStreamEnd<T>(stream: AsyncIterable<T>, signal: AbortSignal, release: () => void): AsyncIterable<T> {
   // A stream that is never read ends only with the signal.
   if (signal.aborted) release();
   else signal.addEventListener('abort', release);
@@ -152,34 +152,34 @@ function releaseAtEnd<T>(stream: AsyncIterable<T>, signal: AbortSignal, release:
   })();
 }
 
-async function run(
+async function runRoute(
   backend: Backend,
   parses: ParseQueue,
   request: ApiRequest,
-  { endpoint, pathValue }: Match,
+  { endpoint, pathParameter }: RouteMatch,
   principal: Principal,
 ): Promise<Reply> {
   const { route } = endpoint;
-  const parameters = endpoint.parser.parse(pathValue, request.query);
+  const parameters = endpoint.parser.parse(pathParameter, request.query);
   checkHeaders(endpoint, request);
-  let bytes: Uint8Array = emptyBytes;
-  if (route.body !== undefined) bytes = await request.body(route.body.bytesMax);
+  let bodyBytes: Uint8Array = emptyBytes;
+  if (route.body !== undefined) bodyBytes = await request.readBodyBytes(route.body.bytesMax);
   else if ((request.headers['content-length'] ?? request.headers['transfer-encoding']) !== undefined)
     await rejectBody(route, request);
   const schema = route.body?.schema;
-  let json: unknown;
+  let jsonBody: unknown;
   if (schema !== undefined) {
-    const parse = (): unknown => parseJsonBody(bytes, schema, route.isLogin);
-    json = bytes.length < largeBodyBytes ? parse() : await parses.run(parse, request.signal);
+    const parse = (): unknown => parseJsonBody(bodyBytes, schema, route.isLogin);
+    jsonBody = bodyBytes.length < largeBodyBytes ? parse() : await parses.run(parse, request.signal);
   }
-  const call = { principal, timeoutMs: parameters['timeoutMs'] as number | undefined };
-  return await route.handle({ backend, request, call, parameters, bytes, json });
+  const callOptions = { principal, timeoutMs: parameters['timeoutMs'] as number | undefined };
+  return await route.handle({ backend, request, callOptions, parameters, bodyBytes, jsonBody });
 }
 
 function checkHeaders({ route, rejectedHeaders }: Endpoint, { headers }: ApiRequest): void {
   for (const name of rejectedHeaders) {
     if (headers[name] !== undefined)
-      throw invalid(`${route.method} ${route.path} does not support the header ${name}; remove it`);
+      throw invalidArgumentError(`${route.method} ${route.path} does not support the header ${name}; remove it`);
   }
   if (route.body === undefined) return;
   if ((headers['content-encoding'] ?? 'identity') !== 'identity')
@@ -198,14 +198,16 @@ function checkHeaders({ route, rejectedHeaders }: Endpoint, { headers }: ApiRequ
  */
 async function rejectBody({ method, path }: Route, request: ApiRequest): Promise<void> {
   try {
-    await request.body(0);
+    await request.readBodyBytes(0);
   } catch (error) {
-    throw KvorumError.is(error, 'TOO_LARGE') ? invalid(`${method} ${path} takes no body; remove it`) : error;
+    throw KvorumError.is(error, 'TOO_LARGE')
+      ? invalidArgumentError(`${method} ${path} takes no body; remove it`)
+      : error;
   }
 }
 
 /** A bug may have struck after a write was submitted, so only a read certainly had no effect. */
-function internalError({ method, path }: ApiRequest, error: unknown, report: Report<NodeEvent>): KvorumError {
+function internalError({ method, path }: ApiRequest, error: unknown, report: EventReporter<NodeEvent>): KvorumError {
   report({ kind: 'httpRequestFailed', path: path.split('/', 3).join('/'), error: String(error) });
   const outcome = method === 'GET' || method === 'HEAD' ? 'none' : 'unknown';
   return new KvorumError('INTERNAL', 'internal error; see the log of the node', { outcome });

@@ -29,10 +29,10 @@ async function identify(backend: Backend, request: Request, operation: string): 
   const principal =
     token === undefined
       ? toPrincipal(request.identity)
-      : await backend.authenticate(token, address).catch(asUnauthenticated);
+      : await backend.authenticate(token, address).catch(rethrowAsUnauthenticated);
   if (backend.isAccessEnabled() !== true) return principal;
   const authorized = backend.authorize({ principal, address }, { operation, privilege: 'user', keys: [] });
-  await (hasCertificateOnly(principal) ? authorized : authorized.catch(asUnauthenticated));
+  await (hasCertificateOnly(principal) ? authorized : authorized.catch(rethrowAsUnauthenticated));
   return principal;
 }
 
@@ -42,7 +42,7 @@ export function hasCertificateOnly(principal: Principal): boolean {
 }
 
 /** Rethrows `DENIED` as 401, which asks the caller for other credentials. */
-export function asUnauthenticated(error: unknown): never {
+export function rethrowAsUnauthenticated(error: unknown): never {
   throw KvorumError.is(error, 'DENIED') ? new HttpError(401, 'UNAUTHENTICATED', error.message) : error;
 }
 

@@ -30,7 +30,7 @@ export const preflightHeaders: Readonly<Record<string, string>> = {
 };
 
 /** The checks throw an `HttpError`. */
-export class BrowserRules {
+export class BrowserPolicy {
   private readonly hosts: ReadonlySet<string>;
   private readonly origins: ReadonlySet<string>;
   private readonly memberAddresses: () => readonly string[];

@@ -4,7 +4,7 @@
 import type { ByteString } from '../../base/bytes.js';
 import { formatKey } from '../../client/internal.js';
 import { kvLimits, type Revision } from '../../kv/commands.js';
-import { invalid } from './problem.js';
+import { invalidArgumentError } from './problem.js';
 
 export interface Cursor {
   readonly revision: Revision;
@@ -22,5 +22,5 @@ export function decodeCursor(text: string): Cursor {
   const cursor = { revision: Number(digits), key };
   const isValid = Number.isSafeInteger(cursor.revision) && key.length <= kvLimits.keyBytesMax;
   if (isValid && encodeCursor(cursor) === text) return cursor;
-  throw invalid(`cursor must be the "next" of the previous page, not "${formatKey(text)}"`);
+  throw invalidArgumentError(`cursor must be the "next" of the previous page, not "${formatKey(text)}"`);
 }

@@ -2,16 +2,16 @@
 // every change. No `id` is therefore sent in the middle of a revision, or of a resync (a snapshot of all
 // watched keys). A caller that resumes from an `id`, on any node, misses nothing.
 
-import { assertNever, defined } from '../../base/assert.js';
+import { assertNever, assertDefined } from '../../base/assert.js';
 import type { Clock } from '../../base/env.js';
 import type { KvorumError } from '../../base/errors.js';
 import type { ApiRequest } from '../../base/http.js';
 import type { Revision } from '../../kv/commands.js';
 import type { WatchEvent } from '../backend.js';
 import { readHeader } from './headers.js';
-import { toProblem, type Problem } from './problem.js';
+import { toProblem, type ProblemDetails } from './problem.js';
 import { eventToJson, recordToJson, type Reply } from './reply.js';
-import { stalledError, type WatchEventBatch } from './watch-queue.js';
+import { watchStalledError, type WatchEventBatch } from './watch-queue.js';
 
 /** The interval of progress events. It is shorter than the idle timeouts of common proxies. */
 const progressIntervalMs = 15_000;
@@ -45,16 +45,16 @@ export function acceptsOnlyEvents({ method, headers }: ApiRequest): boolean {
  * A stream that has only the error. An `EventSource` reconnects after it, but gives up after any status other than
  * 200. The stream has no `id`, so the caller keeps its position.
  */
-export function errorEventReply(problem: Problem): Reply {
+export function errorEventReply(problem: ProblemDetails): Reply {
   return { status: 200, headers: { ...streamHeaders }, body: formatEvent('error', undefined, problem, true) };
 }
 
-type WatchEventByKind<Kind> = Extract<WatchEvent, { kind: Kind }>;
+type WatchEventOfKind<Kind> = Extract<WatchEvent, { kind: Kind }>;
 /** Returns the text of one event. */
 type EventFormatter = () => string;
 
 /** The text of a delivery is encoded once for all streams whose encoders are in the same state. */
-const encodedTextsByDelivery = new WeakMap<WatchEventBatch, Map<string, Uint8Array>>();
+const encodedTextsByBatch = new WeakMap<WatchEventBatch, Map<string, Uint8Array>>();
 
 export class EventEncoder {
   private readonly clock: Clock;
@@ -62,14 +62,14 @@ export class EventEncoder {
   /** The last complete revision. `undefined` while a revision or a resync is incomplete. */
   private position: Revision | undefined;
   private resync: { readonly revision: Revision; readonly reason: string; isFirst: boolean } | undefined;
-  private progressDueMs: number;
-  private isFirst = true;
+  private nextProgressAtMs: number;
+  private isFirstEvent = true;
   private parts: Uint8Array[] = [];
 
   constructor(clock: Clock, keysOnly: boolean) {
     this.clock = clock;
     this.keysOnly = keysOnly;
-    this.progressDueMs = clock.nowMs() + progressIntervalMs;
+    this.nextProgressAtMs = clock.nowMs() + progressIntervalMs;
   }
 
   get isEmpty(): boolean {
@@ -84,14 +84,14 @@ export class EventEncoder {
   /** Throws if the node reports that it has stalled. */
   add(delivery: WatchEventBatch): void {
     if (!delivery.every(({ kind }) => kind === 'changes' || kind === 'entries')) {
-      for (const event of delivery) this.addText(this.advance(event)?.());
+      for (const event of delivery) this.addText(this.trackEvent(event)?.());
       return;
     }
-    const state = `${this.keysOnly} ${this.isFirst} ${JSON.stringify(this.resync)}`;
-    const events = delivery.map((event) => this.advance(event));
-    const texts = encodedTextsByDelivery.get(delivery) ?? new Map<string, Uint8Array>();
+    const state = `${this.keysOnly} ${this.isFirstEvent} ${JSON.stringify(this.resync)}`;
+    const events = delivery.map((event) => this.trackEvent(event));
+    const texts = encodedTextsByBatch.get(delivery) ?? new Map<string, Uint8Array>();
     const text = texts.get(state) ?? Buffer.from(events.map((format) => format?.()).join(''));
-    encodedTextsByDelivery.set(delivery, texts.set(state, text));
+    encodedTextsByBatch.set(delivery, texts.set(state, text));
     this.parts.push(text);
   }
 
@@ -105,13 +105,13 @@ export class EventEncoder {
   }
 
   /** Moves the position past the event. Returns a function that formats it, if it is to be sent. */
-  private advance(event: WatchEvent): EventFormatter | undefined {
+  private trackEvent(event: WatchEvent): EventFormatter | undefined {
     switch (event.kind) {
       case 'begun':
         return this.addProgress(event.revision);
       case 'mark':
-        if (event.state === 'stalled') throw stalledError();
-        if (this.position === undefined || this.clock.nowMs() < this.progressDueMs) return undefined;
+        if (event.state === 'stalled') throw watchStalledError();
+        if (this.position === undefined || this.clock.nowMs() < this.nextProgressAtMs) return undefined;
         return this.addProgress(Math.max(this.position, event.revision));
       case 'changes':
         return this.addChanges(event);
@@ -128,11 +128,11 @@ export class EventEncoder {
 
   private addProgress(revision: Revision): EventFormatter {
     this.position = revision;
-    this.progressDueMs = this.clock.nowMs() + progressIntervalMs;
+    this.nextProgressAtMs = this.clock.nowMs() + progressIntervalMs;
     return this.addEvent('progress', revision, () => ({ revision }));
   }
 
-  private addChanges({ revision, more, changes }: WatchEventByKind<'changes'>): EventFormatter {
+  private addChanges({ revision, more, changes }: WatchEventOfKind<'changes'>): EventFormatter {
     this.position = more ? undefined : revision;
     return this.addEvent('changes', this.position, () => {
       const events = changes.map(({ key, value, createRevision, version, leaseId, previous }) => {
@@ -145,8 +145,8 @@ export class EventEncoder {
     });
   }
 
-  private addEntries({ records, more }: WatchEventByKind<'entries'>): EventFormatter {
-    const { revision, reason, isFirst } = defined(this.resync, 'the resync of a page of entries');
+  private addEntries({ records, more }: WatchEventOfKind<'entries'>): EventFormatter {
+    const { revision, reason, isFirst } = assertDefined(this.resync, 'the resync of a page of entries');
     this.resync = more ? { revision, reason, isFirst: false } : undefined;
     if (!more) this.position = revision;
     return this.addEvent('resync', this.position, () => {
@@ -156,9 +156,9 @@ export class EventEncoder {
   }
 
   private addEvent(name: string, id: Revision | undefined, data: () => unknown): EventFormatter {
-    const { isFirst } = this;
-    this.isFirst = false;
-    return () => formatEvent(name, id, data(), isFirst);
+    const { isFirstEvent } = this;
+    this.isFirstEvent = false;
+    return () => formatEvent(name, id, data(), isFirstEvent);
   }
 }
 

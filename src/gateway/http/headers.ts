@@ -4,7 +4,7 @@
 import type { ApiRequest } from '../../base/http.js';
 import { formatKey } from '../../client/internal.js';
 import { kvLimits, type Condition, type Guard, type Revision } from '../../kv/commands.js';
-import { invalid } from './problem.js';
+import { invalidArgumentError } from './problem.js';
 import { decodeUtf8 } from './reply.js';
 import { percentDecode } from './target.js';
 
@@ -51,7 +51,9 @@ const tagPattern = /^[ \t]*(?:W\/)?"(0|[1-9]\d{0,15})"[ \t]*$/;
 function parseEntityTag(name: string, tag: string): Revision {
   const revision = Number(tagPattern.exec(tag)?.[1]);
   if (Number.isSafeInteger(revision)) return revision;
-  throw invalid(`${name} must be an ETag, a revision in double quotes such as "42", not: ${formatKey(tag)}`);
+  throw invalidArgumentError(
+    `${name} must be an ETag, a revision in double quotes such as "42", not: ${formatKey(tag)}`,
+  );
 }
 
 /** The condition of a put or delete. */
@@ -61,9 +63,10 @@ export function parseCondition(headers: Headers): Condition | undefined {
   if (noneMatch === undefined) {
     return match === undefined ? undefined : { kind: 'modRevision', revision: parseEntityTag('If-Match', match) };
   }
-  if (match !== undefined) throw invalid('If-Match and If-None-Match exclude each other; give one of them');
+  if (match !== undefined)
+    throw invalidArgumentError('If-Match and If-None-Match exclude each other; give one of them');
   if (noneMatch === '*') return { kind: 'modRevision', revision: 0 };
-  throw invalid(`If-None-Match on a write must be *, not: ${formatKey(noneMatch)}`);
+  throw invalidArgumentError(`If-None-Match on a write must be *, not: ${formatKey(noneMatch)}`);
 }
 
 /** The tags in a condition of a read, which may be a list. */
@@ -79,7 +82,7 @@ export function parseGuard(headers: Headers): Guard | undefined {
   const [createRevision, key] = [Number(token), percentDecode(encodedKey)];
   if (Number.isSafeInteger(createRevision) && key.length <= kvLimits.keyBytesMax && decodeUtf8(key) !== undefined)
     return { key, createRevision };
-  throw invalid(
+  throw invalidArgumentError(
     `Kvorum-Guard must be a lock's token, a space and its percent-encoded key, such as "42 jobs/1f", not "${formatKey(value)}"`,
   );
 }
@@ -90,7 +93,7 @@ export function parseIdempotencyKey(headers: Headers): string | undefined {
   // The IETF draft quotes the key, and most clients do not.
   const key = /^"(.*)"$/.exec(value)?.[1] ?? value;
   if (/^[ -~]{1,255}$/.test(key)) return key;
-  throw invalid(`Idempotency-Key must be 1 to 255 printable ASCII characters, not "${formatKey(value)}"`);
+  throw invalidArgumentError(`Idempotency-Key must be 1 to 255 printable ASCII characters, not "${formatKey(value)}"`);
 }
 
 /** An empty header means that the caller has seen no id yet. */
@@ -98,5 +101,7 @@ export function parseLastEventId(headers: Headers): Revision | undefined {
   const value = readHeader(headers, 'last-event-id');
   if (value === undefined || value === '') return undefined;
   if (/^\d{1,16}$/.test(value) && Number.isSafeInteger(Number(value))) return Number(value);
-  throw invalid(`Last-Event-ID must be the id of an event, which is a revision, not "${formatKey(value)}"`);
+  throw invalidArgumentError(
+    `Last-Event-ID must be the id of an event, which is a revision, not "${formatKey(value)}"`,
+  );
 }

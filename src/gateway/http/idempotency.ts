@@ -6,7 +6,7 @@
 // for at least an hour, even if the nodes' clocks differ.
 
 import { createHash } from 'node:crypto';
-import { defined } from '../../base/assert.js';
+import { assertDefined } from '../../base/assert.js';
 import { fromByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Step, Transaction, TransactionResult } from '../../client/index.js';
@@ -16,9 +16,9 @@ import { displayName } from './authenticate.js';
 import { disconnectSignal } from './parse-queue.js';
 import { HttpError } from './problem.js';
 import type { Json, Reply } from './reply.js';
-import type { Context } from './route.js';
+import type { RouteContext } from './route.js';
 
-export const recordsPrefix = 'kvorum/requests/';
+export const idempotencyKeyPrefix = 'kvorum/requests/';
 
 export function epochHour(wallMs: number): number {
   return Math.floor(wallMs / 3_600_000);
@@ -47,15 +47,15 @@ export interface IdempotentResult {
 }
 
 /** The value of a record. Its revision is that of the write. */
-interface RequestRecord {
+interface IdempotencyRecord {
   readonly request: string;
   readonly succeeded: boolean;
   readonly deleted?: number;
   readonly response?: Json;
 }
 
-export async function writeOnce(context: Context, write: IdempotentWrite): Promise<IdempotentResult> {
-  const { backend, call, bytes } = context;
+export async function writeOnce(context: RouteContext, write: IdempotentWrite): Promise<IdempotentResult> {
+  const { backend, callOptions, bodyBytes } = context;
   const { guard } = write;
   const { request, keys, currentKey } = locateRecord(context, write);
   // The guard is a compare, because a repeated request must get its result even if the lock is lost by then.
@@ -65,38 +65,38 @@ export async function writeOnce(context: Context, write: IdempotentWrite): Promi
     success: [{ transaction: withRecordStep(write, currentKey, request) }],
     failure: keys.map((key) => ({ get: key })),
   };
-  const options = { timeoutMs: call.timeoutMs, signal: disconnectSignal(context.request, bytes) };
+  const options = { timeoutMs: callOptions.timeoutMs, signal: disconnectSignal(context.request, bodyBytes) };
   const { succeeded, results, revision } = await backend
-    .withClient(call.principal, (client) => client.txn(wrapped, options))
-    .catch(asUnknownIfResultGone);
+    .withClient(callOptions.principal, (client) => client.txn(wrapped, options))
+    .catch(rethrowIfResultGone);
   if (succeeded) {
-    const outcome = defined(results[0]?.transaction, 'the outcome of an idempotent write');
+    const outcome = assertDefined(results[0]?.transaction, 'the outcome of an idempotent write');
     const own = outcome.succeeded || write.response === undefined ? outcome.results.slice(0, -1) : outcome.results;
     return { revision, succeeded: outcome.succeeded, deleted: own[0]?.deleted, results: own };
   }
   const earlier = results.find(({ entry }) => entry !== undefined)?.entry;
-  if (earlier !== undefined) return replay(earlier, request);
-  const { key, createRevision } = defined(guard, 'the guard that failed');
+  if (earlier !== undefined) return replayResult(earlier, request);
+  const { key, createRevision } = assertDefined(guard, 'the guard that failed');
   const message = `the lock ${formatKey(key)} is not held under fencing token ${createRevision}; nothing was changed`;
   throw new KvorumError('GUARD_FAILED', message);
 }
 
 /** The `response` of an earlier request with this key. Throws if that was a different request. */
-export async function findEarlierResponse(context: Context, write: RequestIdentity): Promise<Json | undefined> {
-  const { backend, call } = context;
+export async function findEarlierResponse(context: RouteContext, write: RequestIdentity): Promise<Json | undefined> {
+  const { backend, callOptions } = context;
   const { request, keys } = locateRecord(context, write);
-  const earlier = (await backend.withClient(call.principal, (client) => client.getMany(keys))).find(Boolean);
+  const earlier = (await backend.withClient(callOptions.principal, (client) => client.getMany(keys))).find(Boolean);
   return earlier && (checkRecord(earlier, request).response ?? {});
 }
 
 /** The hash of the request, the keys that can hold its record, and the one that gets a new record. */
 function locateRecord(
-  { backend, call, bytes }: Context,
+  { backend, callOptions, bodyBytes }: RouteContext,
   { idempotencyKey, fingerprintParts, guard }: RequestIdentity,
 ): { request: string; keys: string[]; currentKey: string } {
-  const request = sha256(JSON.stringify([fingerprintParts, guard]), bytes);
+  const request = sha256(JSON.stringify([fingerprintParts, guard]), bodyBytes);
   const hour = epochHour(backend.env.clock.wallMs());
-  const [directory, name] = [`${recordsPrefix}${displayName(call.principal)}`, sha256(idempotencyKey)];
+  const [directory, name] = [`${idempotencyKeyPrefix}${displayName(callOptions.principal)}`, sha256(idempotencyKey)];
   const keyAt = (at: number): string => `${directory}/${at}/${name}`;
   return { request, keys: [hour - 1, hour, hour + 1].map(keyAt), currentKey: keyAt(hour) };
 }
@@ -113,7 +113,7 @@ function withRecordStep(
   key: string,
   request: string,
 ): Transaction {
-  const store = (outcome: Omit<RequestRecord, 'request'>): Step => ({
+  const store = (outcome: Omit<IdempotencyRecord, 'request'>): Step => ({
     put: key,
     value: JSON.stringify({ request, ...outcome, response }),
   });
@@ -133,7 +133,7 @@ function withRecordStep(
   };
 }
 
-function checkRecord(entry: Entry, request: string): RequestRecord {
+function checkRecord(entry: Entry, request: string): IdempotencyRecord {
   const record = parseRecord(entry);
   if (record?.request !== request) {
     const message = 'this Idempotency-Key was already used for a different request; use a new key for each request';
@@ -142,7 +142,7 @@ function checkRecord(entry: Entry, request: string): RequestRecord {
   return record;
 }
 
-function replay(entry: Entry, request: string): IdempotentResult {
+function replayResult(entry: Entry, request: string): IdempotentResult {
   const record = checkRecord(entry, request);
   return {
     revision: entry.modRevision,
@@ -153,16 +153,16 @@ function replay(entry: Entry, request: string): IdempotentResult {
 }
 
 /** A record is an ordinary key, so its user may have overwritten it with anything. */
-function parseRecord(entry: Entry): RequestRecord | null {
+function parseRecord(entry: Entry): IdempotencyRecord | null {
   try {
-    return entry.json<RequestRecord | null>();
+    return entry.json<IdempotencyRecord | null>();
   } catch {
     return null;
   }
 }
 
 /** The write was applied, but which branch it took is lost. A retry reads that from the record. */
-function asUnknownIfResultGone(error: unknown): never {
+function rethrowIfResultGone(error: unknown): never {
   if (!KvorumError.is(error, 'RESULT_GONE')) throw error;
   const message = 'the result is no longer available; repeat the request with the same Idempotency-Key';
   throw new KvorumError('RESULT_GONE', message, { outcome: 'unknown', cause: error });

@@ -5,10 +5,10 @@ import { z } from 'zod';
 import { asBuffer } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { parseJsonStrictly } from '../../base/json.js';
-import { invalid } from './problem.js';
+import { invalidArgumentError } from './problem.js';
 
 /** These limits bound how long one body blocks the event loop. The largest transaction fits within them. */
-const limits = { valuesMax: 100_000, propertiesMax: 1_000 };
+const jsonLimits = { valuesMax: 100_000, propertiesMax: 1_000 };
 
 /** A number that a double would change, such as `1.10` or an integer above 2^53. */
 export class NumberLiteral {
@@ -40,7 +40,7 @@ function toPlainJson(value: unknown): unknown {
   if (value instanceof NumberLiteral) {
     const number = Number(value.text);
     if (/^-?\d+$/.test(value.text) ? Number.isSafeInteger(number) : Number.isFinite(number)) return number + 0;
-    throw invalid(
+    throw invalidArgumentError(
       `the number ${value.text.slice(0, 40)} would be rounded, because it is above 2^53; send it as a string`,
     );
   }
@@ -57,23 +57,24 @@ export function parseJsonBody<T>(bytes: Uint8Array, schema: z.ZodType<T>, isSecr
   if (parsed.success) return parsed.data;
   const { path = [], message = 'is invalid' } = parsed.error.issues[0] ?? {};
   const field = path.map((part) => (typeof part === 'number' ? `[${part}]` : `.${String(part)}`)).join('');
-  throw invalid(`${field === '' ? 'the body' : field.slice(1)} ${message}`);
+  throw invalidArgumentError(`${field === '' ? 'the body' : field.slice(1)} ${message}`);
 }
 
 function parseJson(bytes: Uint8Array, isSecret: boolean): unknown {
-  if (!isUtf8(bytes)) throw invalid('the body is not UTF-8; send bytes as base64, in a field such as valueBase64');
+  if (!isUtf8(bytes))
+    throw invalidArgumentError('the body is not UTF-8; send bytes as base64, in a field such as valueBase64');
   try {
     // Some Windows tools write a byte order mark.
     return parseJsonStrictly(
       asBuffer(bytes)
         .toString()
         .replace(/^\ufeff/, ''),
-      { ...limits, parseNumber },
+      { ...jsonLimits, parseNumber },
     );
   } catch (error) {
     const { message } = error as Error;
     if (error instanceof RangeError) throw new KvorumError('TOO_LARGE', `the body is too large: ${message}`);
-    throw invalid(`the body is not JSON: ${isSecret ? message.split(':', 1).join() : message}`);
+    throw invalidArgumentError(`the body is not JSON: ${isSecret ? message.split(':', 1).join() : message}`);
   }
 }
 

@@ -10,8 +10,8 @@ import { formatStreamVersion, LogKeys } from '../../kit/log/layout.js';
 import { parseInstance } from '../../kit/service/layout.js';
 import { TaskAdmin } from '../../kit/task/admin.js';
 import { previewValue } from '../../kit/task/details.js';
-import { matchingFailure, type FailureFilter } from '../../kit/task/failure-filter.js';
-import { Layout } from '../../kit/task/layout.js';
+import { createFailurePredicate, type FailureFilter } from '../../kit/task/failure-filter.js';
+import { TaskKeys } from '../../kit/task/layout.js';
 import { parseJournalEntry } from '../../kit/task/records.js';
 import { readSchedules } from '../../kit/task/schedule-records.js';
 import type { SchedulePageOptions } from '../../kit/task/schedule-types.js';
@@ -42,14 +42,14 @@ export async function getTasks(
 ): Promise<object> {
   const admin = new TaskAdmin(kv, prefix);
   const afterKey = after === undefined ? undefined : prefix + Buffer.from(after, 'base64url').toString();
-  const { tasks, more, lastKey } = await admin.listFirst(state, limit, scannedTasksMax, afterKey);
+  const { tasks, more, lastKey } = await admin.listBounded(state, limit, scannedTasksMax, afterKey);
   const next = lastKey && Buffer.from(lastKey.slice(prefix.length)).toString('base64url');
   const [counts, { isPaused }] = await Promise.all([admin.counts(), admin.limits()]);
   return { counts, isPaused, tasks, more, next };
 }
 
 export function getSchedules(kv: KvorumClient, prefix: string, page: SchedulePageOptions): Promise<object> {
-  return readSchedules(kv, new Layout(prefix), page);
+  return readSchedules(kv, new TaskKeys(prefix), page);
 }
 
 export async function getEvents(
@@ -78,7 +78,7 @@ export async function getTask(kv: KvorumClient, prefix: string, id: string, opti
   if (details === undefined) throw taskNotFoundError(prefix, id);
   const { input, result, eventType, steps: stepReports, ...status } = details;
   const steps: object[] = [];
-  for await (const entry of kv.range({ prefix: new Layout(prefix).journalPrefix(id), limit: keysMax })) {
+  for await (const entry of kv.range({ prefix: new TaskKeys(prefix).journalPrefix(id), limit: keysMax })) {
     const { kind, step, name } = parseJournalEntry(entry).header;
     steps.push({ kind, step, name });
   }
@@ -94,14 +94,14 @@ interface DeadLetterRequest extends DeadLetterOptions, FailureFilter, RetryTaskO
   readonly action: 'retry' | 'discard';
 }
 
-export function changeDeadLetters(kv: KvorumClient, given: DeadLetterRequest): Promise<object> {
+export function retryOrDiscardDeadLetters(kv: KvorumClient, given: DeadLetterRequest): Promise<object> {
   const { prefix, action, after, limit = 100, steps } = given;
   const admin = new TaskAdmin(kv, prefix);
-  const selection = { after, limit, where: matchingFailure(given) };
+  const selection = { after, limit, where: createFailurePredicate(given) };
   return action === 'retry' ? admin.retryDead({ ...selection, steps }) : admin.discardDead(selection);
 }
 
-export async function changeTask(
+export async function applyTaskAction(
   kv: KvorumClient,
   given: {
     readonly prefix: string;

@@ -4,10 +4,10 @@
 import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { parseInstance } from '../../kit/service/layout.js';
 import { decodeUtf8 } from './reply.js';
-import type { Context } from './route.js';
+import type { RouteContext } from './route.js';
 import { readChildren, type TreeChild } from './tree-level.js';
 
-export interface KitItem {
+export interface KitResource {
   readonly kind: 'log' | 'queue' | 'service';
   readonly prefix: string;
 }
@@ -17,13 +17,13 @@ const seeksMax = 4_000;
 const rootChildrenMax = 1_000;
 /** A directory with more children probably holds records. */
 const childrenMax = 200;
-const instancesTriedMax = 3;
+const instanceProbesMax = 3;
 
 export async function discoverKit(
-  context: Context,
+  context: RouteContext,
   span: { readonly start?: ByteString | undefined; readonly end?: ByteString | undefined },
-): Promise<{ items: KitItem[]; more: boolean }> {
-  const items: KitItem[] = [];
+): Promise<{ items: KitResource[]; more: boolean }> {
+  const items: KitResource[] = [];
   const pending: ByteString[] = [''];
   let [seeks, isCutShort] = [0, false];
   let revision: number | undefined;
@@ -50,10 +50,10 @@ export async function discoverKit(
 }
 
 async function detectKind(
-  context: Context,
+  context: RouteContext,
   prefix: ByteString,
   children: readonly TreeChild[],
-): Promise<KitItem['kind'] | undefined> {
+): Promise<KitResource['kind'] | undefined> {
   const names = new Set(children.map(({ key }) => key.slice(prefix.length)));
   const count = (...wanted: string[]): number => wanted.filter((name) => names.has(name)).length;
   if (count('e/', 'c/', 's/', 'about') >= 2) return 'log';
@@ -61,8 +61,8 @@ async function detectKind(
     return 'queue';
   }
   const leased = children.filter(({ key, record }) => record?.leaseId && /[0-9a-f]{32}$/.test(key));
-  for (const { key } of leased.slice(0, instancesTriedMax)) {
-    const entry = await context.backend.withClient(context.call.principal, (kv) => kv.get(fromByteString(key)));
+  for (const { key } of leased.slice(0, instanceProbesMax)) {
+    const entry = await context.backend.withClient(context.callOptions.principal, (kv) => kv.get(fromByteString(key)));
     if (entry !== undefined && parseInstance(entry) !== undefined) return 'service';
   }
   return undefined;

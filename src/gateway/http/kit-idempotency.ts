@@ -8,7 +8,7 @@ import { parseIdempotencyKey } from './headers.js';
 import { findEarlierResponse, writeOnce } from './idempotency.js';
 import { HttpError } from './problem.js';
 import type { Json } from './reply.js';
-import type { Context } from './route.js';
+import type { RouteContext } from './route.js';
 
 export interface KitResponse {
   readonly body: Json;
@@ -17,13 +17,13 @@ export interface KitResponse {
 }
 
 /** It calls `respondWith` before it commits, and again if the response then differs. */
-type Operation = (kv: KvorumClient, respondWith: (body: Json) => void) => Promise<void>;
+type KitOperation = (kv: KvorumClient, respondWith: (body: Json) => void) => Promise<void>;
 
 export async function commitOnce(
-  context: Context,
+  context: RouteContext,
   client: KvorumClient,
   fingerprintParts: readonly string[],
-  operation: Operation,
+  operation: KitOperation,
 ): Promise<KitResponse> {
   const idempotencyKey = parseIdempotencyKey(context.request.headers);
   let response: Json = {};
@@ -44,7 +44,7 @@ export async function commitOnce(
   };
   let failure: { readonly error: unknown } | undefined;
   try {
-    await operation(withTxn(client, txn), respondWith);
+    await operation(overrideTxn(client, txn), respondWith);
   } catch (error) {
     if (
       isRecorded ||
@@ -60,7 +60,10 @@ export async function commitOnce(
   return { body: response, isReplayed: false };
 }
 
-function withTxn(client: KvorumClient, txn: (transaction: Transaction) => Promise<TransactionResult>): KvorumClient {
+function overrideTxn(
+  client: KvorumClient,
+  txn: (transaction: Transaction) => Promise<TransactionResult>,
+): KvorumClient {
   return new Proxy(client, {
     get(target, name) {
       const member: unknown = name === 'txn' ? txn : Reflect.get(target, name);

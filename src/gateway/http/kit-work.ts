@@ -1,7 +1,7 @@
 // Lets programs in any language publish events, and start, await, signal and cancel tasks. Each function builds the
 // kit's own transactions with the caller's rights. A node has no schemas, so all data is JSON.
 
-import { defined } from '../../base/assert.js';
+import { assertDefined } from '../../base/assert.js';
 import { toByteString, toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KvorumClient } from '../../client/index.js';
@@ -15,21 +15,21 @@ import { trim } from '../../kit/log/retention.js';
 import { LogStore } from '../../kit/log/store.js';
 import { commitAppend, prepareAppend, preparePublish } from '../../kit/log/writes.js';
 import { TaskAdmin } from '../../kit/task/admin.js';
-import { Layout } from '../../kit/task/layout.js';
-import { parseRecord } from '../../kit/task/records.js';
+import { TaskKeys } from '../../kit/task/layout.js';
+import { parseTaskRecord } from '../../kit/task/records.js';
 import { parseRetryOptions } from '../../kit/task/settings.js';
 import { TaskQueueClient } from '../../kit/task/task.js';
 import type { ValuePreview } from '../../kit/task/types.js';
 import { taskNotFoundError } from './kit-admin.js';
 import { commitOnce, type KitResponse } from './kit-idempotency.js';
-import { HttpError, invalid } from './problem.js';
-import type { Context } from './route.js';
-import { awaitChanges, changesAfter } from './watch-queue.js';
+import { HttpError, invalidArgumentError } from './problem.js';
+import type { RouteContext } from './route.js';
+import { awaitChanges, watchRequestAfter } from './watch-queue.js';
 
 /** The share of requests that also trim their log. It keeps a log bounded that no client of the kit uses. */
 const trimProbability = 1 / 64;
 
-export interface EventRequest {
+export interface PublishEventRequest {
   readonly type: string;
   readonly data: unknown;
   readonly version?: number | undefined;
@@ -38,14 +38,16 @@ export interface EventRequest {
 }
 
 export function publishEvent(
-  context: Context,
+  context: RouteContext,
   client: KvorumClient,
   prefix: string,
-  event: EventRequest,
+  event: PublishEventRequest,
 ): Promise<KitResponse> {
   const { stream, expected } = event;
   if ((stream === undefined) !== (expected === undefined)) {
-    throw invalid('stream and expected go together; expected is the version of the stream, and 0 for a new one');
+    throw invalidArgumentError(
+      'stream and expected go together; expected is the version of the stream, and 0 for a new one',
+    );
   }
   const keys = new LogKeys(checkPrefix(prefix));
   const formats = new EventFormats(prefix, { [event.type]: jsonSpec(event.version) }, undefined);
@@ -59,7 +61,7 @@ export function publishEvent(
     const store = new LogStore(kv, keys, formats, parseLogSettings(settings).keepMs);
     if (stream !== undefined && expected !== undefined) {
       const append = prepareAppend(store, [stream, [event], { expected }]);
-      respondWith({ id: defined(append.ids[0], 'the id of the event'), streamVersion: append.version });
+      respondWith({ id: assertDefined(append.ids[0], 'the id of the event'), streamVersion: append.newVersion });
       await commitAppend(store, append);
       return;
     }
@@ -72,7 +74,7 @@ export function publishEvent(
   });
 }
 
-export interface StartRequest {
+export interface StartTaskRequest {
   readonly id?: string | undefined;
   readonly input: unknown;
   readonly version?: number | undefined;
@@ -81,13 +83,13 @@ export interface StartRequest {
 }
 
 export async function startTask(
-  context: Context,
+  context: RouteContext,
   client: KvorumClient,
   prefix: string,
-  given: StartRequest,
+  given: StartTaskRequest,
 ): Promise<KitResponse> {
   const { id = newId(client), input, version, key, at } = given;
-  const formats = { input: createFormat(jsonSpec(version), 'input'), output: schemalessFormat };
+  const formats = { inputFormat: createFormat(jsonSpec(version), 'input'), outputFormat: schemalessFormat };
   // A given id may be too long for the request's record, and a repeated request has it anyway.
   const generated = given.id === undefined ? { id } : {};
   const { body, isReplayed } = await commitOnce(
@@ -112,17 +114,17 @@ export interface TaskRef {
   readonly id: string;
 }
 
-export interface MessageRequest {
+export interface SendMessageRequest {
   readonly name: string;
   readonly data?: unknown;
   readonly id?: string | undefined;
 }
 
 export function sendMessage(
-  context: Context,
+  context: RouteContext,
   client: KvorumClient,
   { prefix, id }: TaskRef,
-  message: MessageRequest,
+  message: SendMessageRequest,
 ): Promise<KitResponse> {
   return commitOnce(context, client, ['send', checkPrefix(prefix), id], async (kv, respondWith) => {
     respondWith({ isNew: true });
@@ -135,7 +137,7 @@ export function sendMessage(
   });
 }
 
-export function cancelTask(context: Context, client: KvorumClient, { prefix, id }: TaskRef): Promise<KitResponse> {
+export function cancelTask(context: RouteContext, client: KvorumClient, { prefix, id }: TaskRef): Promise<KitResponse> {
   return commitOnce(context, client, ['cancel', checkPrefix(prefix), checkName(id, 'id')], async (kv, respondWith) => {
     const admin = new TaskAdmin(kv, prefix);
     respondWith({});
@@ -149,21 +151,21 @@ export function cancelTask(context: Context, client: KvorumClient, { prefix, id 
 
 /** Returns the task's status, with its result, once it has ended or `waitMs` has passed. */
 export async function awaitTask(
-  context: Context,
+  context: RouteContext,
   kv: KvorumClient,
   { prefix, id }: TaskRef,
   waitMs: number,
 ): Promise<object> {
   const { clock } = context.backend.env;
   const untilMs = clock.nowMs() + waitMs;
-  const key = new Layout(checkPrefix(prefix)).recordPrefix + checkName(id, 'id');
+  const key = new TaskKeys(checkPrefix(prefix)).recordPrefix + checkName(id, 'id');
   const start = toByteString(toBytes(key));
   while (clock.nowMs() < untilMs) {
     const { entry, revision } = await kv.getWithRevision(key);
-    if (entry === undefined || parseRecord(entry).header.outcome !== undefined) break;
+    if (entry === undefined || parseTaskRecord(entry).header.outcome !== undefined) break;
     await awaitChanges(
       context,
-      { ...changesAfter([{ start, end: nextKey(start) }], revision), keysOnly: true },
+      { ...watchRequestAfter([{ start, end: nextKey(start) }], revision), keysOnly: true },
       untilMs,
     );
   }

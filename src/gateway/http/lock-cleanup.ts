@@ -12,7 +12,7 @@ const attemptsMax = 8;
  * The key is removed only while another one holds the lock. Otherwise a repetition of the request, with other
  * credentials, may have been granted it.
  */
-export async function leaveQueue(client: KvorumClient, name: string, key: string, token: Revision): Promise<void> {
+export async function leaveLockQueue(client: KvorumClient, name: string, key: string, token: Revision): Promise<void> {
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const { contenders } = await readWaitQueue(client, `${name}/`, {});
     const [holder] = contenders;

@@ -1,12 +1,12 @@
 // Generates the OpenAPI 3.1 document from the route table.
 
 import { z } from 'zod';
-import { defined } from '../../base/assert.js';
+import { assertDefined } from '../../base/assert.js';
 import { packageVersion } from '../../server/version.js';
 import { headerDescriptions } from './headers.js';
 import type { Json } from './reply.js';
 import { pathParameterName, type ResponseSpec, type Route } from './route.js';
-import { components, problemSchema, referenceTo } from './schemas.js';
+import { components, problemSchema, componentRef } from './schemas.js';
 
 const conversionOptions = {
   io: 'input',
@@ -48,10 +48,10 @@ const commonWriteErrors: Readonly<Record<number, string>> = {
   507: 'The disk is full.',
 };
 
-export function openApiDocument(routes: readonly Route[]): Json {
+export function buildOpenApiDocument(routes: readonly Route[]): Json {
   const paths: Record<string, Json> = {};
   for (const route of routes) (paths[route.path] ??= {})[route.method.toLowerCase()] = describeOperation(route);
-  const { schemas } = z.toJSONSchema(components, { ...conversionOptions, uri: referenceTo });
+  const { schemas } = z.toJSONSchema(components, { ...conversionOptions, uri: componentRef });
   return {
     openapi: '3.1.0',
     info: {
@@ -136,5 +136,5 @@ function describeContent(schema: z.ZodType | undefined, mediaType: string | unde
 }
 
 function schemaReference(schema: z.ZodType): Json {
-  return { $ref: referenceTo(defined(components.get(schema), 'the name of a schema').id) };
+  return { $ref: componentRef(assertDefined(components.get(schema), 'the name of a schema').id) };
 }

@@ -7,7 +7,7 @@ import { KvorumError } from '../../base/errors.js';
 import { formatKey, nextKey, checkRange } from '../../client/internal.js';
 import { kvLimits, type KeySpan } from '../../kv/commands.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
-import { invalid } from './problem.js';
+import { invalidArgumentError } from './problem.js';
 import { forEachParameter, percentDecode } from './target.js';
 
 export type ParameterSchemas = Readonly<Record<string, z.ZodType>>;
@@ -57,7 +57,7 @@ export function parseConsistency(given: ParsedParameters<typeof readParameters>)
   const { consistency, maxStalenessMs } = given;
   if (maxStalenessMs === undefined) return consistency === undefined ? undefined : { kind: consistency };
   if (consistency === undefined) return { kind: 'bounded', maxStalenessMs };
-  throw invalid('consistency and maxStalenessMs exclude each other; give one of them');
+  throw invalidArgumentError('consistency and maxStalenessMs exclude each other; give one of them');
 }
 
 /** The selected keys: all of them if nothing is given. */
@@ -67,7 +67,7 @@ export function parseSpan(given: ParsedParameters<typeof spanParameters> & { key
   );
   if (given.key === undefined) return checkRange({ prefix, start, end });
   if ((prefix ?? start ?? end) === undefined) return { start: given.key, end: nextKey(given.key) };
-  throw invalid('key cannot be combined with prefix, start or end; give either a key or a range');
+  throw invalidArgumentError('key cannot be combined with prefix, start or end; give either a key or a range');
 }
 
 interface Parameter {
@@ -112,7 +112,7 @@ export class ParameterParser {
     if (this.pathName !== undefined) this.add(values, this.pathName, percentDecode(pathValue));
     forEachParameter(query, (name, text) => this.add(values, name, text));
     for (const name of this.requiredNames) {
-      if (values[name] === undefined) throw invalid(`the parameter ${name} is missing`);
+      if (values[name] === undefined) throw invalidArgumentError(`the parameter ${name} is missing`);
     }
     return values;
   }
@@ -121,11 +121,12 @@ export class ParameterParser {
     const parameter = this.parameters.get(name);
     if (parameter === undefined) {
       const known = [...this.parameters.keys()].join(', ') || 'none';
-      throw invalid(`unknown parameter "${formatKey(name)}"; the parameters of this route are: ${known}`);
+      throw invalidArgumentError(`unknown parameter "${formatKey(name)}"; the parameters of this route are: ${known}`);
     }
-    if (values[name] !== undefined) throw invalid(`the parameter ${name} is given twice; give it once`);
+    if (values[name] !== undefined) throw invalidArgumentError(`the parameter ${name} is given twice; give it once`);
     const parsed = parameter.schema.safeParse(parameter.convert(name, text));
-    if (!parsed.success) throw invalid(`${name} ${parsed.error.issues[0]?.message}, not "${formatKey(text)}"`);
+    if (!parsed.success)
+      throw invalidArgumentError(`${name} ${parsed.error.issues[0]?.message}, not "${formatKey(text)}"`);
     values[name] = parsed.data;
   }
 }

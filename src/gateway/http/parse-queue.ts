@@ -22,7 +22,7 @@ export class ParseQueue {
   private readonly env: Pick<BackendEnv, 'clock' | 'timers'>;
   /** At most one per connection. Their bodies count towards the shared buffer budget. */
   private readonly waiters = new Set<() => void>();
-  private isPausing = false;
+  private isYielding = false;
 
   constructor(env: Pick<BackendEnv, 'clock' | 'timers'>) {
     this.env = env;
@@ -42,19 +42,19 @@ export class ParseQueue {
       if (signal.aborted) return abort();
       signal.addEventListener('abort', abort);
       this.waiters.add(start);
-      if (!this.isPausing) this.next();
+      if (!this.isYielding) this.runNext();
     });
   }
 
-  private next(): void {
+  private runNext(): void {
     const { clock, timers } = this.env;
     const [start] = this.waiters;
-    this.isPausing = start !== undefined;
+    this.isYielding = start !== undefined;
     if (start === undefined) return;
     this.waiters.delete(start);
     const startedMs = clock.nowMs();
     start();
     // If other work uses up the pause, the timer fires before any socket is read. `defer` waits for that read.
-    timers.set(Math.ceil(clock.nowMs() - startedMs), () => timers.defer(() => this.next()));
+    timers.set(Math.ceil(clock.nowMs() - startedMs), () => timers.defer(() => this.runNext()));
   }
 }

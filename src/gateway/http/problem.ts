@@ -18,7 +18,7 @@ export class HttpError extends Error {
   }
 }
 
-export interface Problem {
+export interface ProblemDetails {
   readonly type: 'about:blank';
   readonly title: string;
   readonly status: number;
@@ -49,7 +49,7 @@ const statusByErrorCode: Readonly<Record<string, number>> = {
 };
 
 /** Codes about the gateway's own connection and session. To a caller they mean that this node cannot serve it. */
-const gatewayCodes: readonly string[] = ['ABORTED', 'CLOSED', 'NOT_LEADER', 'SESSION_EXPIRED', 'STALE'];
+const internalErrorCodes: readonly string[] = ['ABORTED', 'CLOSED', 'NOT_LEADER', 'SESSION_EXPIRED', 'STALE'];
 
 const titleByStatus: Readonly<Record<number, string>> = {
   400: 'Bad Request',
@@ -73,27 +73,27 @@ const titleByStatus: Readonly<Record<number, string>> = {
 
 const detailLengthMax = 2_000;
 
-export function invalid(message: string): KvorumError {
+export function invalidArgumentError(message: string): KvorumError {
   return new KvorumError('INVALID_ARGUMENT', message);
 }
 
-export function toProblem(error: KvorumError | HttpError): Problem {
+export function toProblem(error: KvorumError | HttpError): ProblemDetails {
   if (error instanceof HttpError) return createProblem(error.status, error.code, error.message);
   const { code, message, outcome, retryable, details } = error;
   if (outcome !== 'none') return { ...createProblem(504, code, message), outcome };
-  if (gatewayCodes.includes(code)) return { ...createProblem(503, 'UNAVAILABLE', message), retryable: true };
+  if (internalErrorCodes.includes(code)) return { ...createProblem(503, 'UNAVAILABLE', message), retryable: true };
   const status = code === 'TIMEOUT' && details['part'] === 'body' ? 408 : (statusByErrorCode[code] ?? 500);
   return { ...createProblem(status, code, message), retryable };
 }
 
 /** A problem with the outcome `none`, which a retry does not solve. */
-export function createProblem(status: number, code: string, message: string): Problem {
+export function createProblem(status: number, code: string, message: string): ProblemDetails {
   const title = titleByStatus[status] ?? 'Internal Server Error';
   const detail = message.slice(0, detailLengthMax);
   return { type: 'about:blank', title, status, detail, code, outcome: 'none', retryable: false };
 }
 
-export function problemReply(found: Problem, headers: Readonly<Record<string, string>> = {}): Reply {
+export function problemReply(found: ProblemDetails, headers: Readonly<Record<string, string>> = {}): Reply {
   return {
     status: found.status,
     headers: {

@@ -25,11 +25,11 @@ export function jsonReply(body: unknown, revision?: Revision, status = 200): Rep
   return { status, headers, body: `${JSON.stringify(body)}\n` };
 }
 
-const nonAscii = /[\x80-\xff]/;
+const nonAsciiPattern = /[\x80-\xff]/;
 
 /** The text of which these are the UTF-8 bytes, or `undefined` if they are not UTF-8. */
 export function decodeUtf8(bytes: ByteString): string | undefined {
-  if (!nonAscii.test(bytes)) return bytes;
+  if (!nonAsciiPattern.test(bytes)) return bytes;
   const buffer = asBuffer(fromByteString(bytes));
   return isUtf8(buffer) ? buffer.toString() : undefined;
 }

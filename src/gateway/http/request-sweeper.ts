@@ -3,12 +3,12 @@
 // leases, because the number of leases is limited and a restore revokes them.
 
 import { prefixEnd, type ByteString } from '../../base/bytes.js';
-import type { Report, TimerHandle } from '../../base/env.js';
+import type { EventReporter, TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { nextKey } from '../../client/internal.js';
 import type { NodeEvent } from '../../server/events.js';
 import type { Backend, BackendCallOptions } from '../backend.js';
-import { epochHour, recordsPrefix } from './idempotency.js';
+import { epochHour, idempotencyKeyPrefix } from './idempotency.js';
 
 const checkIntervalMs = 5_000;
 const sweepIntervalMs = 60_000;
@@ -16,22 +16,22 @@ const sweepIntervalMs = 60_000;
 const clockSkewMs = 300_000;
 /** Records per delete, so that no command delays other writes for long. */
 const batchSize = 1_000;
-const hourDirectoryPattern = new RegExp(`^${recordsPrefix}[^/]+/(\\d+)/`);
+const hourDirectoryPattern = new RegExp(`^${idempotencyKeyPrefix}[^/]+/(\\d+)/`);
 
 /**
  * The sweeper's identity. No certificate or token yields this name. It needs only to read and delete the
  * records.
  */
-const sweeperCall: BackendCallOptions = { principal: { name: 'kvorum://system/requests' } };
+const sweeperCallOptions: BackendCallOptions = { principal: { name: 'kvorum://system/requests' } };
 
-export class RequestSweeper {
+export class IdempotencySweeper {
   private readonly backend: Backend;
-  private readonly report: Report<NodeEvent>;
+  private readonly report: EventReporter<NodeEvent>;
   private timer: TimerHandle | undefined;
-  private dueMs = 0;
+  private nextSweepAtMs = 0;
   private isStopped = false;
 
-  constructor(backend: Backend, report: Report<NodeEvent>) {
+  constructor(backend: Backend, report: EventReporter<NodeEvent>) {
     this.report = report;
     this.backend = backend;
     this.schedule();
@@ -49,31 +49,31 @@ export class RequestSweeper {
   }
 
   private schedule(): void {
-    if (!this.isStopped) this.timer = this.backend.env.timers.set(checkIntervalMs, () => void this.check());
+    if (!this.isStopped) this.timer = this.backend.env.timers.set(checkIntervalMs, () => void this.sweepIfDue());
   }
 
-  private async check(): Promise<void> {
+  private async sweepIfDue(): Promise<void> {
     const { clock } = this.backend.env;
     this.timer = undefined;
     try {
-      if (this.isLeader && clock.nowMs() >= this.dueMs) {
-        this.dueMs = clock.nowMs() + sweepIntervalMs;
+      if (this.isLeader && clock.nowMs() >= this.nextSweepAtMs) {
+        this.nextSweepAtMs = clock.nowMs() + sweepIntervalMs;
         await this.sweep(epochHour(clock.wallMs() - clockSkewMs) - 1);
       }
     } catch (error) {
       // The next sweep, here or on the next leader, continues the work.
       const isTransient = KvorumError.is(error) && (error.retryable || error.outcome === 'unknown');
       if (!isTransient && this.isLeader)
-        this.report({ kind: 'httpRequestFailed', path: recordsPrefix, error: String(error) });
+        this.report({ kind: 'httpRequestFailed', path: idempotencyKeyPrefix, error: String(error) });
     }
     this.schedule();
   }
 
   /** Visits each user's hours with one seek each. */
   private async sweep(oldestKeptHour: number): Promise<void> {
-    let start: ByteString | undefined = recordsPrefix;
+    let start: ByteString | undefined = idempotencyKeyPrefix;
     while (start !== undefined && this.isLeader) {
-      const [key] = await this.keysFrom(start, recordsPrefix, 1);
+      const [key] = await this.listKeysFrom(start, idempotencyKeyPrefix, 1);
       if (key === undefined) return;
       const [directory, hour] = hourDirectoryPattern.exec(key) ?? [];
       if (directory !== undefined && Number(hour) < oldestKeptHour) await this.deleteAll(directory);
@@ -83,18 +83,18 @@ export class RequestSweeper {
 
   private async deleteAll(directory: ByteString): Promise<void> {
     for (let start = directory; this.isLeader;) {
-      const last = (await this.keysFrom(start, directory, batchSize)).at(-1);
+      const last = (await this.listKeysFrom(start, directory, batchSize)).at(-1);
       const end = last === undefined ? undefined : nextKey(last);
       if (end === undefined) return;
-      await this.backend.execute({ kind: 'write', operation: { kind: 'deleteRange', start, end } }, sweeperCall);
+      await this.backend.execute({ kind: 'write', operation: { kind: 'deleteRange', start, end } }, sweeperCallOptions);
       start = end;
     }
   }
 
-  private async keysFrom(start: ByteString, prefix: ByteString, limit: number): Promise<ByteString[]> {
+  private async listKeysFrom(start: ByteString, prefix: ByteString, limit: number): Promise<ByteString[]> {
     if (!start.startsWith(prefix)) return [];
     const page = { start, end: prefixEnd(prefix), limit, reverse: false, keysOnly: true };
     const query = { kind: 'range', ...page, consistency: { kind: 'serializable' } } as const;
-    return (await this.backend.query(query, sweeperCall)).records.map(({ key }) => key);
+    return (await this.backend.query(query, sweeperCallOptions)).records.map(({ key }) => key);
   }
 }

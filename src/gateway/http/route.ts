@@ -9,16 +9,16 @@ import type { ParsedParameters, ParameterSchemas } from './parameters.js';
 import type { Reply } from './reply.js';
 
 /** A validated request. */
-export interface Context<Parameters = unknown, Body = unknown> {
+export interface RouteContext<Parameters = unknown, Body = unknown> {
   readonly backend: Backend;
   readonly request: ApiRequest;
   /** It has no signal: a write continues when its caller disconnects. */
-  readonly call: BackendCallOptions;
+  readonly callOptions: BackendCallOptions;
   readonly parameters: Parameters;
   /** The body as it was sent. */
-  readonly bytes: Uint8Array;
+  readonly bodyBytes: Uint8Array;
   /** The body after validation, if it is JSON. */
-  readonly json: Body;
+  readonly jsonBody: Body;
 }
 
 export interface ResponseSpec {
@@ -45,11 +45,11 @@ export interface Route<S extends ParameterSchemas = ParameterSchemas, Body = unk
   readonly body?: { readonly bytesMax: number; readonly schema?: z.ZodType<Body> };
   /** By status. Errors that any route can have are not listed. */
   readonly responses: Readonly<Record<number, ResponseSpec>>;
-  handle(context: Context<ParsedParameters<S>, Body>): Promise<Reply>;
+  handle(context: RouteContext<ParsedParameters<S>, Body>): Promise<Reply>;
 }
 
 /** Infers the types of the handler's parameters and body from the schemas. */
-export function route<S extends ParameterSchemas, Body = undefined>(declared: Route<S, Body>): Route {
+export function defineRoute<S extends ParameterSchemas, Body = undefined>(declared: Route<S, Body>): Route {
   return declared as Route;
 }
 

@@ -19,13 +19,13 @@ interface Resource {
   readonly pathPrefix: string;
   readonly pathSuffix: string | undefined;
   readonly allowsSlashes: boolean;
-  readonly methods: Map<string, Endpoint>;
+  readonly endpointsByMethod: Map<string, Endpoint>;
 }
 
-export interface Match {
+export interface RouteMatch {
   readonly endpoint: Endpoint;
   /** The path's parameter, still percent-encoded; empty if it has none. */
-  readonly pathValue: string;
+  readonly pathParameter: string;
 }
 
 export class Router {
@@ -40,10 +40,10 @@ export class Router {
         pathPrefix,
         pathSuffix,
         allowsSlashes: name === 'key',
-        methods: new Map(),
+        endpointsByMethod: new Map(),
       };
       byPath.set(route.path, resource);
-      resource.methods.set(route.method, {
+      resource.endpointsByMethod.set(route.method, {
         route,
         parser: new ParameterParser(route.parameters, name),
         rejectedHeaders: route.method === 'GET' ? [] : unsupportedHeaders(route.headers ?? []),
@@ -53,14 +53,14 @@ export class Router {
   }
 
   /** Throws for an unsafe or unknown path, and for a method that the path does not have. */
-  match(method: string, path: string): Match {
+  match(method: string, path: string): RouteMatch {
     checkPath(path);
     for (const resource of this.resources) {
-      const pathValue = matchPathValue(path, resource);
-      if (pathValue === undefined) continue;
-      const endpoint = resource.methods.get(method === 'HEAD' ? 'GET' : method);
-      if (endpoint !== undefined) return { endpoint, pathValue };
-      const allow = [...resource.methods.keys()].join(', ').replace('GET', 'GET, HEAD');
+      const pathParameter = matchPathParameter(path, resource);
+      if (pathParameter === undefined) continue;
+      const endpoint = resource.endpointsByMethod.get(method === 'HEAD' ? 'GET' : method);
+      if (endpoint !== undefined) return { endpoint, pathParameter };
+      const allow = [...resource.endpointsByMethod.keys()].join(', ').replace('GET', 'GET, HEAD');
       const message = `${formatKey(path)} does not support ${method}; its methods are ${allow}`;
       throw new HttpError(405, 'INVALID_ARGUMENT', message, { allow });
     }
@@ -69,7 +69,7 @@ export class Router {
   }
 }
 
-function matchPathValue(path: string, { pathPrefix, pathSuffix, allowsSlashes }: Resource): string | undefined {
+function matchPathParameter(path: string, { pathPrefix, pathSuffix, allowsSlashes }: Resource): string | undefined {
   if (pathSuffix === undefined) return path === pathPrefix ? '' : undefined;
   if (!path.startsWith(pathPrefix) || !path.endsWith(pathSuffix)) return undefined;
   const value = path.slice(pathPrefix.length, path.length - pathSuffix.length);

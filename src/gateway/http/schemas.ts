@@ -10,7 +10,7 @@ export function openApiComponent<Schema extends z.ZodType>(id: string, schema: S
   return schema;
 }
 
-export function referenceTo(id: string): string {
+export function componentRef(id: string): string {
   return `#/components/schemas/${id}`;
 }
 

@@ -7,7 +7,7 @@ import type { Transaction } from '../../client/index.js';
 import { allowFloatNotation, describeIssue, NumberLiteral } from './json-body.js';
 import { integerSchema, leaseIdSchema, ttlMsSchema } from './parameters.js';
 import type { Json } from './reply.js';
-import { openApiComponent, referenceTo } from './schemas.js';
+import { openApiComponent, componentRef } from './schemas.js';
 
 /** As on the command line, a number or a boolean in the place of text means the text that was written. */
 function scalarToText(given: unknown): unknown {
@@ -36,7 +36,7 @@ export function bytesFields(descriptions: Readonly<Record<string, string>>): Rec
 }
 
 /** Moves each field `nameBase64`, which is decoded by now, to `name`. */
-export function mergeBase64(given: Json, context: z.RefinementCtx): Json {
+export function mergeBase64Fields(given: Json, context: z.RefinementCtx): Json {
   const merged: Json = {};
   for (const [field, value] of Object.entries(given)) {
     const name = field.replace(/Base64$/, '');
@@ -57,7 +57,7 @@ function comparisonSchema(value: z.ZodType, what: string): z.ZodType {
  * them would block the event loop.
  */
 export function arraySchema(id: string, item: () => z.ZodType): z.ZodType {
-  const items = z.array(z.unknown().meta({ $ref: referenceTo(id) }));
+  const items = z.array(z.unknown().meta({ $ref: componentRef(id) }));
   const parse = (given: unknown[], context: z.RefinementCtx): unknown[] => {
     const found: unknown[] = [];
     for (const [at, one] of given.entries()) {
@@ -80,7 +80,7 @@ const spanFields = bytesFields({
   end: 'The end of the range, exclusive.',
 });
 
-const numberComparison = comparisonSchema(allowFloatNotation(integerSchema(0)), 'an integer of at least 0');
+const numberComparisonSchema = comparisonSchema(allowFloatNotation(integerSchema(0)), 'an integer of at least 0');
 
 const compareSchema = openApiComponent(
   'Compare',
@@ -91,17 +91,17 @@ const compareSchema = openApiComponent(
       exists: z.boolean().optional(),
       value: comparisonSchema(textSchema, 'text'),
       valueBase64: comparisonSchema(base64Schema, 'base64'),
-      version: numberComparison,
-      createRevision: numberComparison,
-      modRevision: numberComparison,
-      leaseId: numberComparison,
+      version: numberComparisonSchema,
+      createRevision: numberComparisonSchema,
+      modRevision: numberComparisonSchema,
+      leaseId: numberComparisonSchema,
     })
-    .transform(mergeBase64),
+    .transform(mergeBase64Fields),
 );
 
-const spanSchema = openApiComponent('Span', z.strictObject(spanFields).transform(mergeBase64));
+const spanSchema = openApiComponent('Span', z.strictObject(spanFields).transform(mergeBase64Fields));
 
-const rangeStep = openApiComponent(
+const rangeStepSchema = openApiComponent(
   'RangeStep',
   z
     .strictObject({
@@ -110,17 +110,17 @@ const rangeStep = openApiComponent(
       reverse: z.boolean().optional(),
       keysOnly: z.boolean().optional(),
     })
-    .transform(mergeBase64),
+    .transform(mergeBase64Fields),
 );
 
 /** Integers have up to 18 digits. Anything else is left for the client library to reject. */
-function exactInteger(given: unknown): unknown {
+function toExactInteger(given: unknown): unknown {
   const written = scalarToText(given);
   return typeof written === 'string' && /^-?\d{1,20}$/.test(written) ? BigInt(written) : written;
 }
 
-function withExactMinMaxValue(step: Json): Json {
-  return 'min' in step || 'max' in step ? { ...step, value: exactInteger(step['value']) } : step;
+function normalizeMinMaxOperand(step: Json): Json {
+  return 'min' in step || 'max' in step ? { ...step, value: toExactInteger(step['value']) } : step;
 }
 
 const stepSchema: z.ZodType = openApiComponent(
@@ -139,19 +139,19 @@ const stepSchema: z.ZodType = openApiComponent(
       }),
       delete: z.union([textSchema, spanSchema], 'must be a key, or a range such as { "prefix": "a/" }').optional(),
       deleteBase64: base64Schema.optional(),
-      range: rangeStep.optional(),
+      range: rangeStepSchema.optional(),
       get transaction() {
-        return transactionDocument.optional();
+        return transactionSchema.optional();
       },
-      by: z.unknown().meta({ type: 'integer' }).transform(exactInteger).optional().describe('Default 1.'),
+      by: z.unknown().meta({ type: 'integer' }).transform(toExactInteger).optional().describe('Default 1.'),
       previous: z.boolean().optional().describe("Also returns the key's entry before the write."),
       lease: allowFloatNotation(leaseIdSchema).optional(),
       ttlMs: allowFloatNotation(ttlMsSchema).optional(),
     })
-    .transform((given, context) => withExactMinMaxValue(mergeBase64(given, context))),
+    .transform((given, context) => normalizeMinMaxOperand(mergeBase64Fields(given, context))),
 );
 
-export const transactionDocument = openApiComponent(
+export const transactionSchema = openApiComponent(
   'Transaction',
   z.strictObject({
     compare: arraySchema('Compare', () => compareSchema),

@@ -4,8 +4,8 @@
 import { prefixEnd, type ByteString } from '../../base/bytes.js';
 import { nextKey } from '../../client/internal.js';
 import type { KeyRecord, Revision } from '../../kv/commands.js';
-import { invalid } from './problem.js';
-import type { Context } from './route.js';
+import { invalidArgumentError } from './problem.js';
+import type { RouteContext } from './route.js';
 
 /** After reading this many bytes of values, a request reads only keys. */
 const valueBytesMax = 8 * 1_048_576;
@@ -32,7 +32,7 @@ export interface TreeChild {
 
 /** Reads `wanted` children, if there are that many. */
 export async function readChildren(
-  { backend, call }: Context,
+  { backend, callOptions }: RouteContext,
   given: TreeChildrenQuery,
   wanted: number,
 ): Promise<{ children: TreeChild[]; revision: Revision }> {
@@ -59,7 +59,7 @@ export async function readChildren(
       revision,
       consistency,
     } as const;
-    const page = await backend.query(query, call);
+    const page = await backend.query(query, callOptions);
     revision = page.revision;
     const before = children.length;
     for (const record of page.records) {
@@ -72,12 +72,12 @@ export async function readChildren(
     if (!page.more) break;
     batch = children.length - before < page.records.length ? batchKeysMin : Math.min(2 * batch, 1_000);
   }
-  return { children, revision: revision ?? (await backend.readIndex(call)) };
+  return { children, revision: revision ?? (await backend.readIndex(callOptions)) };
 }
 
 function firstKeyToRead({ prefix = '', start = '', after }: TreeChildrenQuery): ByteString | undefined {
   if (after !== undefined && !after.startsWith(prefix))
-    throw invalid('after must start with prefix; give the last child of the previous page');
+    throw invalidArgumentError('after must start with prefix; give the last child of the previous page');
   const first = after === undefined ? prefix : keyAfterChild(after, prefix);
   return first === undefined || first > start ? first : start;
 }

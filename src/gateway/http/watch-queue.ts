@@ -7,7 +7,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { ChangeRecord, KeySpan, Revision } from '../../kv/commands.js';
 import { subRevisionMax } from '../../wire/limits.js';
 import type { WatchEvent, WatchHandle, WatchRequest } from '../backend.js';
-import type { Context } from './route.js';
+import type { RouteContext } from './route.js';
 
 /** Small, so that the events of a slow reader wait in the node's watch buffers, which watchers share. */
 const creditBytes = 16_384;
@@ -16,7 +16,7 @@ const creditBytes = 16_384;
 export type WatchEventBatch = readonly WatchEvent[];
 
 /** A watch of all changes after `revision`, which ends with `COMPACTED` if they are gone. */
-export function changesAfter(ranges: readonly KeySpan[], revision: Revision): WatchRequest {
+export function watchRequestAfter(ranges: readonly KeySpan[], revision: Revision): WatchRequest {
   return {
     ranges,
     from: 'place',
@@ -29,32 +29,32 @@ export function changesAfter(ranges: readonly KeySpan[], revision: Revision): Wa
   };
 }
 
-export function stalledError(): KvorumError {
+export function watchStalledError(): KvorumError {
   return new KvorumError('UNAVAILABLE', 'this node cannot confirm that it is up to date; resume on another node');
 }
 
 /** It closes itself when the request's signal aborts. */
 export class WatchQueue {
-  private readonly context: Context;
+  private readonly context: RouteContext;
   private readonly handle: WatchHandle;
   private readonly onAbort = (): void =>
     this.end(new KvorumError('UNAVAILABLE', 'the node is stopping; resume on another node'));
-  private deliveries: WatchEventBatch[] = [];
+  private queuedBatches: WatchEventBatch[] = [];
   private queuedBytes = 0;
-  private takenBytes = 0;
+  private dequeuedBytes = 0;
   private error: KvorumError | undefined;
-  private wake: (() => void) | undefined;
+  private wakeReader: (() => void) | undefined;
 
-  constructor(context: Context, watch: WatchRequest) {
-    const { backend, call, request } = context;
+  constructor(context: RouteContext, watch: WatchRequest) {
+    const { backend, callOptions, request } = context;
     this.context = context;
-    this.handle = backend.watch(watch, call.principal, creditBytes, {
-      events: (events, bytes) => {
-        this.deliveries.push(events);
+    this.handle = backend.watch(watch, callOptions.principal, creditBytes, {
+      onEvents: (events, bytes) => {
+        this.queuedBatches.push(events);
         this.queuedBytes += bytes;
-        this.wake?.();
+        this.wakeReader?.();
       },
-      end: (error) => this.end(error),
+      onEnd: (error) => this.end(error),
     });
     if (request.signal.aborted) this.onAbort();
     else request.signal.addEventListener('abort', this.onAbort);
@@ -62,17 +62,17 @@ export class WatchQueue {
 
   /** Waits for events. Returns none after `timeoutMs`. Throws once the watch has ended and all were taken. */
   async next(timeoutMs?: number): Promise<WatchEventBatch[]> {
-    if (this.takenBytes > 0) this.handle.consumed(this.takenBytes);
-    if (this.deliveries.length === 0 && this.error === undefined) await this.wait(timeoutMs);
-    const { deliveries } = this;
-    [this.deliveries, this.takenBytes, this.queuedBytes] = [[], this.queuedBytes, 0];
-    if (deliveries.length === 0 && this.error !== undefined) throw this.error;
-    return deliveries;
+    if (this.dequeuedBytes > 0) this.handle.returnCredit(this.dequeuedBytes);
+    if (this.queuedBatches.length === 0 && this.error === undefined) await this.wait(timeoutMs);
+    const { queuedBatches } = this;
+    [this.queuedBatches, this.dequeuedBytes, this.queuedBytes] = [[], this.queuedBytes, 0];
+    if (queuedBatches.length === 0 && this.error !== undefined) throw this.error;
+    return queuedBatches;
   }
 
   /** See `WatchHandle.syncedRevision`. It covers the events that `next` has returned. */
   syncedRevision(): Revision | undefined {
-    return this.deliveries.length === 0 ? this.handle.syncedRevision() : undefined;
+    return this.queuedBatches.length === 0 ? this.handle.syncedRevision() : undefined;
   }
 
   close(): void {
@@ -83,20 +83,20 @@ export class WatchQueue {
   private end(error: KvorumError): void {
     this.error ??= error;
     this.close();
-    this.wake?.();
+    this.wakeReader?.();
   }
 
   private wait(timeoutMs: number | undefined): Promise<void> {
     const { timers } = this.context.backend.env;
     return new Promise((resolve) => {
       let timer: TimerHandle | undefined;
-      const wake = (): void => {
+      const wakeReader = (): void => {
         if (timer !== undefined) timers.clear(timer);
-        this.wake = undefined;
+        this.wakeReader = undefined;
         resolve();
       };
-      if (timeoutMs !== undefined) timer = timers.set(timeoutMs, wake);
-      this.wake = wake;
+      if (timeoutMs !== undefined) timer = timers.set(timeoutMs, wakeReader);
+      this.wakeReader = wakeReader;
     });
   }
 }
@@ -114,7 +114,11 @@ export interface AwaitedChanges {
  * Waits for the first changes of a watch, or until `untilMs` on the node's monotonic clock. Their values are
  * shared with other watches.
  */
-export async function awaitChanges(context: Context, watch: WatchRequest, untilMs: number): Promise<AwaitedChanges> {
+export async function awaitChanges(
+  context: RouteContext,
+  watch: WatchRequest,
+  untilMs: number,
+): Promise<AwaitedChanges> {
   const { clock } = context.backend.env;
   const queue = new WatchQueue(context, watch);
   const changes: ChangeRecord[] = [];
@@ -126,7 +130,7 @@ export async function awaitChanges(context: Context, watch: WatchRequest, untilM
     while (count === 0 && (changes.length > 0 || clock.nowMs() < untilMs)) {
       const timeoutMs = changes.length > 0 ? undefined : Math.ceil(untilMs - clock.nowMs());
       for (const event of (await queue.next(timeoutMs)).flat()) {
-        if (event.kind === 'mark' && event.state === 'stalled') throw stalledError();
+        if (event.kind === 'mark' && event.state === 'stalled') throw watchStalledError();
         if (event.kind === 'mark') revision = Math.max(revision, event.revision);
         if (event.kind !== 'changes') continue;
         for (const change of event.changes)

@@ -2,16 +2,16 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
-import { copyOptions, describeArgument, invalid } from '../../client/internal.js';
+import { copyOptions, describeArgument, invalidArgumentError } from '../../client/internal.js';
 import { kitLimits } from './limits.js';
 
-const loneSurrogate = /\p{Surrogate}/u;
-const endsInAlphanumeric = /[\p{L}\p{N}]$/u;
+const loneSurrogatePattern = /\p{Surrogate}/u;
+const alphanumericEndPattern = /[\p{L}\p{N}]$/u;
 
 /** Validates a name, id or ordering key. NUL is reserved because it separates the parts of a key. */
 export function checkName(value: unknown, what: string, bytesMax: number = kitLimits.nameBytesMax): string {
-  if (typeof value !== 'string' || value === '' || value.includes('\0') || loneSurrogate.test(value)) {
-    throw invalid(
+  if (typeof value !== 'string' || value === '' || value.includes('\0') || loneSurrogatePattern.test(value)) {
+    throw invalidArgumentError(
       `${what} must be well-formed text of 1 .. ${bytesMax} bytes without NUL, not ${describeArgument(value)}`,
     );
   }
@@ -24,8 +24,8 @@ export function checkName(value: unknown, what: string, bytesMax: number = kitLi
 
 export function checkPrefix(value: unknown): string {
   const prefix = checkName(value, 'prefix');
-  if (!endsInAlphanumeric.test(prefix)) return prefix;
-  throw invalid(
+  if (!alphanumericEndPattern.test(prefix)) return prefix;
+  throw invalidArgumentError(
     `prefix must end in a separator, such as 'orders/', not ${describeArgument(prefix)}; otherwise it would also match unrelated keys`,
   );
 }
@@ -41,12 +41,12 @@ export function checkOptions<Options extends object>(
 
 export function checkInteger(value: unknown, what: string, min: number, max: number): number {
   if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value;
-  throw invalid(`${what} must be an integer ${min} .. ${max}, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`${what} must be an integer ${min} .. ${max}, not ${describeArgument(value)}`);
 }
 
 export function checkFunction<Fn>(value: Fn, what: string): Fn {
   if (typeof value === 'function') return value;
-  throw invalid(`${what} must be a function, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`${what} must be a function, not ${describeArgument(value)}`);
 }
 
 /** Validates `keepMs`: at least ten minutes, and at most a hundred years. */
@@ -56,5 +56,7 @@ export function checkKeepMs(value: unknown): number {
 
 export function checkClient(kv: Kvorum, call: string): Kvorum {
   if (typeof (kv as Partial<Kvorum> | null | undefined)?.clock?.nowMs === 'function') return kv;
-  throw invalid(`${call} takes a client, from await connect(), as its first argument, not ${describeArgument(kv)}`);
+  throw invalidArgumentError(
+    `${call} takes a client, from await connect(), as its first argument, not ${describeArgument(kv)}`,
+  );
 }

@@ -16,7 +16,7 @@ export function backoffMs(clock: Clock, failures: number, firstMs: number, msMax
 }
 
 /** Waits in the background. Returns false if `signal` aborted or the client was closed first. */
-export function pause(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<boolean> {
+export function sleepUnlessAborted(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<boolean> {
   if (signal?.aborted === true) return Promise.resolve(false);
   return new Promise((resolve) => {
     const end = (isElapsed: boolean): void => {

@@ -14,13 +14,13 @@ const refreshIntervalMs = 60_000;
 
 interface OffsetMeasurement {
   /** The monotonic time of the response. */
-  readonly atMs: number;
+  readonly measuredAtMs: number;
   readonly localWallMs: number;
   /** What to add to the local wall clock. */
   readonly offsetMs: number;
 }
 
-const clocks = new WeakMap<Client, ClusterClock>();
+const clocksByClient = new WeakMap<Client, ClusterClock>();
 
 export class ClusterClock {
   readonly #kv: Client;
@@ -32,9 +32,9 @@ export class ClusterClock {
   }
 
   /** Returns the one clock of a client. */
-  static for(kv: Client): ClusterClock {
-    const clock = clocks.get(kv) ?? new ClusterClock(kv);
-    clocks.set(kv, clock);
+  static forClient(kv: Client): ClusterClock {
+    const clock = clocksByClient.get(kv) ?? new ClusterClock(kv);
+    clocksByClient.set(kv, clock);
     return clock;
   }
 
@@ -52,7 +52,7 @@ export class ClusterClock {
   async sync(): Promise<void> {
     if (this.#lastMeasurement === undefined || Math.abs(this.#wallClockJumpMs()) > toleranceMs)
       return this.#measureCoalesced();
-    if (this.#kv.clock.nowMs() - this.#lastMeasurement.atMs > refreshIntervalMs) {
+    if (this.#kv.clock.nowMs() - this.#lastMeasurement.measuredAtMs > refreshIntervalMs) {
       this.#measureCoalesced().catch(() => undefined);
     }
   }
@@ -61,7 +61,7 @@ export class ClusterClock {
   #wallClockJumpMs(): number {
     const { clock } = this.#kv;
     if (this.#lastMeasurement === undefined) return 0;
-    return clock.wallMs() - this.#lastMeasurement.localWallMs - (clock.nowMs() - this.#lastMeasurement.atMs);
+    return clock.wallMs() - this.#lastMeasurement.localWallMs - (clock.nowMs() - this.#lastMeasurement.measuredAtMs);
   }
 
   #measureCoalesced(): Promise<void> {
@@ -76,10 +76,10 @@ export class ClusterClock {
       // A node of 0.1.0 cannot report its clock.
       return clock.wallMs();
     });
-    const [atMs, localWallMs] = [clock.nowMs(), clock.wallMs()];
+    const [measuredAtMs, localWallMs] = [clock.nowMs(), clock.wallMs()];
     // The leader read its clock between the request and the response, so the offset lies in this interval.
-    const [lowMs, highMs] = [leaderMs - localWallMs, leaderMs - localWallMs + atMs - sentMs];
+    const [lowMs, highMs] = [leaderMs - localWallMs, leaderMs - localWallMs + measuredAtMs - sentMs];
     const isRight = lowMs <= toleranceMs && highMs >= -toleranceMs;
-    this.#lastMeasurement = { atMs, localWallMs, offsetMs: isRight ? 0 : lowMs };
+    this.#lastMeasurement = { measuredAtMs, localWallMs, offsetMs: isRight ? 0 : lowMs };
   }
 }

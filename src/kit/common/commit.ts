@@ -17,7 +17,7 @@ export interface SendResult<Response> {
   /**
    * An earlier attempt may have been applied. If the compares failed, read the state to learn whether it was.
    */
-  readonly isRepeat: boolean;
+  readonly wasRetried: boolean;
 }
 
 /** Whether the same request may succeed later, whatever its outcome was. */
@@ -39,7 +39,7 @@ export async function retryUntilResponse<Response>(
   let uncertain: KvorumError | undefined;
   for (let failures = 1; ; failures++) {
     try {
-      return { response: await send(), isRepeat: uncertain !== undefined };
+      return { response: await send(), wasRetried: uncertain !== undefined };
     } catch (error) {
       if (KvorumError.is(error) && error.outcome !== 'none') uncertain ??= error;
       if (uncertain === undefined) throw error;

@@ -5,36 +5,36 @@
 import { createHash } from 'node:crypto';
 import { toHex } from '../../base/bytes.js';
 import type { Kvorum, TransactionScope } from '../../client/index.js';
-import { invalid } from '../../client/internal.js';
+import { invalidArgumentError } from '../../client/internal.js';
 
 interface IdSource {
   readonly parentId: string;
   readonly onUse: (() => Promise<void> | undefined) | undefined;
-  count: number;
+  generatedCount: number;
   pendingPersist?: Promise<void> | undefined;
 }
 
-const idSources = new WeakMap<TransactionScope, IdSource>();
+const idSourceByScope = new WeakMap<TransactionScope, IdSource>();
 
 /**
  * Makes later ids in `tx` derive from `parentId`, and restarts their counter. Call it before each handler.
  * `onUse` is called for each id, and may begin a write that later runs need to derive the same ids.
  */
 export function deriveIdsFrom(tx: TransactionScope, parentId: string, onUse?: IdSource['onUse']): void {
-  idSources.set(tx, { parentId, onUse, count: 0 });
+  idSourceByScope.set(tx, { parentId, onUse, generatedCount: 0 });
 }
 
 /** Returns 32 hexadecimal digits. */
 export function newId(kv: Pick<Kvorum, 'clock'>, tx?: TransactionScope): string {
-  const source = tx === undefined ? undefined : idSources.get(tx);
+  const source = tx === undefined ? undefined : idSourceByScope.get(tx);
   if (source === undefined) return timeOrderedId(kv.clock);
   source.pendingPersist = source.onUse?.();
-  return digest(`${source.parentId}\0${source.count++}`);
+  return digest(`${source.parentId}\0${source.generatedCount++}`);
 }
 
 /** Resolves once every later run is certain to derive the ids that `tx` has generated. */
-export function untilIdsAreStable(tx: TransactionScope): Promise<void> | undefined {
-  return idSources.get(tx)?.pendingPersist;
+export function waitForStableIds(tx: TransactionScope): Promise<void> | undefined {
+  return idSourceByScope.get(tx)?.pendingPersist;
 }
 
 /** Whether `id` is a generated id from the minute before `timeMs`, and so too young to have been reused. */
@@ -61,17 +61,17 @@ function timeOrderedId(clock: Kvorum['clock']): string {
 }
 
 /** Suffixes are drawn in bulk, because each call for random bytes costs several microseconds. */
-const spareSuffixes = new WeakMap<Kvorum['clock'], string[]>();
-const suffixesPerDraw = 64;
+const unusedSuffixesByClock = new WeakMap<Kvorum['clock'], string[]>();
+const suffixBatchSize = 64;
 
 function randomSuffix(clock: Kvorum['clock']): string {
-  const spare = spareSuffixes.get(clock)?.pop();
+  const spare = unusedSuffixesByClock.get(clock)?.pop();
   if (spare !== undefined) return spare;
-  const digits = toHex(clock.randomBytes((randomDigits / 2) * suffixesPerDraw));
-  const rest = Array.from({ length: suffixesPerDraw - 1 }, (_, at) =>
+  const digits = toHex(clock.randomBytes((randomDigits / 2) * suffixBatchSize));
+  const rest = Array.from({ length: suffixBatchSize - 1 }, (_, at) =>
     digits.slice(randomDigits * at, randomDigits * (at + 1)),
   );
-  spareSuffixes.set(clock, rest);
+  unusedSuffixesByClock.set(clock, rest);
   return digits.slice(-randomDigits);
 }
 
@@ -90,10 +90,10 @@ function canonicalText(value: unknown, depth: number): string {
   if (typeof value === 'string') return JSON.stringify(value);
   if (typeof value === 'bigint') return `${value}n`;
   if (typeof value === 'function' || typeof value === 'symbol') {
-    throw invalid(`the input must be data, but it contains a ${typeof value}`);
+    throw invalidArgumentError(`the input must be data, but it contains a ${typeof value}`);
   }
   if (typeof value !== 'object' || value === null) return String(value);
-  if (depth > depthMax) throw invalid(`the input is circular or nested more than ${depthMax} levels deep`);
+  if (depth > depthMax) throw invalidArgumentError(`the input is circular or nested more than ${depthMax} levels deep`);
   const child = (part: unknown): string => canonicalText(part, depth + 1);
   if (Array.isArray(value)) return `[${value.map(child).join()}]`;
   if (value instanceof ArrayBuffer) return child(new Uint8Array(value));

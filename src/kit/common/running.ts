@@ -2,7 +2,7 @@
 // listeners.
 
 import { KvorumError } from '../../base/errors.js';
-import { describeArgument, invalid, listenersMax, platform } from '../../client/internal.js';
+import { describeArgument, invalidArgumentError, listenersMax, platform } from '../../client/internal.js';
 import { checkFunction, checkInteger, checkOptions } from './arguments.js';
 import { toErrorRecord } from './errors.js';
 import { kitLimits } from './limits.js';
@@ -47,12 +47,12 @@ type Listener = (error: Error) => unknown;
 /** The `error` listeners of one `Running`. */
 export class ErrorListeners {
   readonly #listeners = new Set<Listener>();
-  readonly #source: string;
+  readonly #sourceName: string;
   #lastWarning: string | undefined;
 
   /** `source` names the worker or follower in warnings. */
   constructor(source: string) {
-    this.#source = source;
+    this.#sourceName = source;
   }
 
   add(event: string, listener: Listener): void {
@@ -86,12 +86,12 @@ export class ErrorListeners {
 
   /** Omits immediate repeats, because an outage produces the same error at every retry. */
   #warn(message: string): void {
-    if (message !== this.#lastWarning) platform.warn(`${this.#source}: ${message}`);
+    if (message !== this.#lastWarning) platform.warn(`${this.#sourceName}: ${message}`);
     this.#lastWarning = message;
   }
 }
 
 function checkEvent(event: string, listener: Listener): void {
-  if (event !== 'error') throw invalid(`the only event is 'error', not ${describeArgument(event)}`);
+  if (event !== 'error') throw invalidArgumentError(`the only event is 'error', not ${describeArgument(event)}`);
   checkFunction(listener, 'the listener');
 }

@@ -19,7 +19,7 @@ export function stampRevision(stamp: string): number {
 }
 
 /** A stamp that sorts after all those of `revision`, and before those of later revisions. */
-export function stampAfter(revision: number): string {
+export function stampAfterRevision(revision: number): string {
   return revision.toString(16).padStart(revisionDigits, '0').padEnd(stampLength, 'f');
 }
 

@@ -11,7 +11,7 @@ import type {
   SchemaValue,
   StandardSchema,
 } from '../../client/index.js';
-import { hasVersionMarker, invalid, createValueFormat } from '../../client/internal.js';
+import { hasVersionMarker, invalidArgumentError, createValueFormat } from '../../client/internal.js';
 import { checkOptions } from './arguments.js';
 import { kitLimits } from './limits.js';
 
@@ -45,7 +45,7 @@ export interface ValueSerializer<Value = unknown> {
   /** Throws INVALID_VALUE. */
   decode(key: string, bytes: Uint8Array): Value;
   /** Whether the bytes have a later `version` than this software knows. */
-  isNewer(bytes: Uint8Array): boolean;
+  hasNewerVersion(bytes: Uint8Array): boolean;
 }
 
 /** Validates a spec. `defaults` apply where the spec has no such field. `what` names it in errors. */
@@ -65,10 +65,10 @@ export function createFormat<Value = unknown>(
     return {
       encode: (operation, key, value) => checkValueSize(operation, toBytes(format.encode(operation, key, value))),
       decode: (key, value) => format.decode({ key: toBytes(key), value } as Entry) as Value,
-      isNewer: (bytes) => readVersionMarker(bytes) > version,
+      hasNewerVersion: (bytes) => readVersionMarker(bytes) > version,
     };
   } catch (error) {
-    throw KvorumError.is(error) ? invalid(`${what}: ${error.message}`, error.cause) : error;
+    throw KvorumError.is(error) ? invalidArgumentError(`${what}: ${error.message}`, error.cause) : error;
   }
 }
 
@@ -89,17 +89,17 @@ function checkValueSize(operation: string, bytes: Uint8Array): Uint8Array {
   throw new KvorumError('TOO_LARGE', message, { details: { bytes: bytes.length, bytesMax } });
 }
 
-const anySchema: StandardSchema = {
+const acceptAllSchema: StandardSchema = {
   '~standard': { version: 1, vendor: 'kvorum', validate: (value) => ({ value }) },
 };
 
 /** Accepts any JSON, and marks it with a version. It serves writers that have no schema. */
 export function jsonSpec(version = 1): VersionedSchema {
-  return version === 1 ? { schema: anySchema } : { schema: anySchema, version, upgrade: (old) => old };
+  return version === 1 ? { schema: acceptAllSchema } : { schema: acceptAllSchema, version, upgrade: (old) => old };
 }
 
-const anyJson = createFormat(anySchema, 'JSON');
-const anyMsgpack = createFormat(anySchema, 'MessagePack', { codec: 'msgpack' });
+const schemalessJsonFormat = createFormat(acceptAllSchema, 'JSON');
+const schemalessMsgpackFormat = createFormat(acceptAllSchema, 'MessagePack', { codec: 'msgpack' });
 /** No JSON text starts with this byte. */
 export const msgpackTag = 1;
 
@@ -111,15 +111,17 @@ export const schemalessFormat: ValueSerializer = {
   encode(operation, key, value) {
     if (value === undefined) return new Uint8Array(0);
     try {
-      return anyJson.encode(operation, key, value);
+      return schemalessJsonFormat.encode(operation, key, value);
     } catch (error) {
       if (!KvorumError.is(error, 'INVALID_ARGUMENT')) throw error;
-      return concatBytes([Uint8Array.of(msgpackTag), anyMsgpack.encode(operation, key, value)]);
+      return concatBytes([Uint8Array.of(msgpackTag), schemalessMsgpackFormat.encode(operation, key, value)]);
     }
   },
   decode(key, bytes) {
     if (bytes.length === 0) return undefined;
-    return bytes[0] === msgpackTag ? anyMsgpack.decode(key, bytes.subarray(1)) : anyJson.decode(key, bytes);
+    return bytes[0] === msgpackTag
+      ? schemalessMsgpackFormat.decode(key, bytes.subarray(1))
+      : schemalessJsonFormat.decode(key, bytes);
   },
-  isNewer: () => false,
+  hasNewerVersion: () => false,
 };

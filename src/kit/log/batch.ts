@@ -10,7 +10,7 @@ import type { HandlerContext } from '../common/context.js';
 import { toErrorRecord } from '../common/errors.js';
 import { deriveIdsFrom } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
-import { buildCursorUpdate, isSamePosition, readCursor, writeCursor, type CursorState } from './cursors.js';
+import { buildCursorUpdate, isCursorUnmoved, readCursor, writeCursor, type CursorState } from './cursors.js';
 import type { PageEvent } from './event-reader.js';
 import { HandlerScope, unawaitedCallError } from './handler-scope.js';
 import type { Cursor, EventRecord } from './layout.js';
@@ -51,8 +51,8 @@ export type BatchOutcome =
       readonly failure: EventFailure | undefined;
       readonly revision?: number;
     }
-  | { readonly kind: 'retry'; readonly size: number }
-  | { readonly kind: 'stalled'; readonly outage?: unknown };
+  | { readonly kind: 'retry'; readonly batchSize: number }
+  | { readonly kind: 'stalled'; readonly outageError?: unknown };
 
 export interface BatchConditions {
   readonly shutdown: StagedShutdown;
@@ -70,7 +70,7 @@ export function blockedCursor(cursor: Cursor, { event, error }: EventFailure, no
 }
 
 export class FollowerBatch {
-  readonly #work: BatchHandler;
+  readonly #handler: BatchHandler;
   readonly #state: CursorState;
   readonly #events: readonly [PageEvent, ...PageEvent[]];
   readonly #conditions: BatchConditions;
@@ -79,7 +79,7 @@ export class FollowerBatch {
   /** The scope of each handler that succeeded, by the index of its event. */
   readonly #scopesByEventIndex = new Map<number, HandlerScope>();
   /** The number of events that the commit covers. */
-  #eventCount = 0;
+  #handledEventCount = 0;
   #failure: EventFailure | undefined;
   /** The error of a handler that failed because the cluster was unavailable. */
   #outageError: unknown;
@@ -90,7 +90,7 @@ export class FollowerBatch {
     events: readonly [PageEvent, ...PageEvent[]],
     conditions: BatchConditions,
   ) {
-    this.#work = work;
+    this.#handler = work;
     this.#state = state;
     this.#events = events;
     this.#conditions = conditions;
@@ -98,9 +98,9 @@ export class FollowerBatch {
   }
 
   async run(): Promise<BatchOutcome> {
-    const { kv, flush, timeoutMs } = this.#work;
+    const { kv, flush, timeoutMs } = this.#handler;
     const signal = this.#signal;
-    await this.#work.prepare?.(this.#events, signal);
+    await this.#handler.prepare?.(this.#events, signal);
     let commit: DetachedCommit;
     try {
       const options = { attemptsMax: 1, timeoutMs: kitLimits.delayMsMax, signal };
@@ -109,32 +109,33 @@ export class FollowerBatch {
       // The revision that the handlers read was compacted meanwhile.
       return KvorumError.is(error, 'CONFLICT') ? this.#onConflict(error) : this.#onRejected(error);
     }
-    if (this.#eventCount === 0 && this.#failure !== undefined) return this.#markBlocked(this.#failure.error);
-    if (this.#eventCount === 0) return { kind: 'stalled', outage: this.#outageError };
+    if (this.#handledEventCount === 0 && this.#failure !== undefined) return this.#markBlocked(this.#failure.error);
+    if (this.#handledEventCount === 0) return { kind: 'stalled', outageError: this.#outageError };
     const limit = { clock: kv.clock, label: 'flush', timeoutMs, signal };
     try {
       if (flush !== undefined && this.#scopesByEventIndex.size > 0)
         await runWithTimeLimit(limit, (controller) => flush({ signal: controller.signal }));
     } catch (error) {
       signal.throwIfAborted();
-      return this.#eventCount > 1 ? { kind: 'retry', size: 1 } : this.#markBlocked(error);
+      return this.#handledEventCount > 1 ? { kind: 'retry', batchSize: 1 } : this.#markBlocked(error);
     }
-    const [late] = [...this.#scopesByEventIndex].find(([, scope]) => scope.isUsedLate) ?? [];
-    if (late !== undefined) return late > 0 ? { kind: 'retry', size: late } : this.#markBlocked(unawaitedCallError());
+    const [late] = [...this.#scopesByEventIndex].find(([, scope]) => scope.wasUsedAfterReturn) ?? [];
+    if (late !== undefined)
+      return late > 0 ? { kind: 'retry', batchSize: late } : this.#markBlocked(unawaitedCallError());
     return this.#commit(commit);
   }
 
   async #handleAll(tx: TransactionScope): Promise<DetachedCommit> {
     const control = requireScopeControl(tx);
-    const { clock } = this.#work.kv;
+    const { clock } = this.#handler.kv;
     const { drainSignal, handlerAbortSignal } = this.#conditions.shutdown;
     const endMs = clock.nowMs() + batchMsMax;
     for (const event of this.#events) {
-      if (drainSignal.aborted || (this.#eventCount > 0 && clock.nowMs() >= endMs)) break;
+      if (drainSignal.aborted || (this.#handledEventCount > 0 && clock.nowMs() >= endMs)) break;
       const rollBack = control.savepoint();
       const isFirstHandler = this.#scopesByEventIndex.size === 0;
       try {
-        await this.#handle(tx, event);
+        await this.#handleEvent(tx, event);
       } catch (error) {
         this.#signal.throwIfAborted();
         rollBack();
@@ -146,28 +147,28 @@ export class FollowerBatch {
       // whose handler uses one gets a commit of its own.
       if (expectationCount > 0 && !isFirstHandler) {
         rollBack();
-        this.#scopesByEventIndex.delete(this.#eventCount);
+        this.#scopesByEventIndex.delete(this.#handledEventCount);
         break;
       }
-      this.#eventCount++;
+      this.#handledEventCount++;
       if (expectationCount > 0 || operationCount >= batchOperationsMax || bytes >= batchBytesMax) break;
     }
     return control.detach();
   }
 
-  async #handle(shared: TransactionScope, { id: eventId, position, record }: PageEvent): Promise<void> {
+  async #handleEvent(shared: TransactionScope, { id: eventId, position, record }: PageEvent): Promise<void> {
     if (record === undefined) return;
     if (record instanceof KvorumError) throw record;
     const { blocked } = this.#state.cursor;
     const attempt = blocked?.position === position ? blocked.attempts + 1 : 1;
-    const [tx, id] = [new HandlerScope(shared), this.#work.idPrefix + eventId];
+    const [tx, id] = [new HandlerScope(shared), this.#handler.idPrefix + eventId];
     deriveIdsFrom(tx, id);
-    const { kv, timeoutMs } = this.#work;
+    const { kv, timeoutMs } = this.#handler;
     const { shutdown, isStalledTooLong } = this.#conditions;
     const limit = { clock: kv.clock, label: 'the handler', timeoutMs, signal: shutdown.handlerAbortSignal };
     try {
       await runWithTimeLimit(limit, (controller) =>
-        this.#work.handle(record, position, {
+        this.#handler.handle(record, position, {
           tx,
           id,
           attempt,
@@ -180,19 +181,19 @@ export class FollowerBatch {
       );
     } catch (error) {
       const isOutage = isOverTimeLimit(error) ? tx.isReading : isTransient(error);
-      if (isOutage && !(isStalledTooLong && this.#eventCount === 0)) this.#outageError = error;
+      if (isOutage && !(isStalledTooLong && this.#handledEventCount === 0)) this.#outageError = error;
       await tx.close(false);
       throw error;
     }
     await tx.close(true);
-    if (tx.isUsedLate) throw unawaitedCallError();
-    this.#scopesByEventIndex.set(this.#eventCount, tx);
+    if (tx.wasUsedAfterReturn) throw unawaitedCallError();
+    this.#scopesByEventIndex.set(this.#handledEventCount, tx);
   }
 
   async #commit(commit: DetachedCommit): Promise<BatchOutcome> {
     let result: BatchOutcome | 'unmet' | 'stale';
     try {
-      result = await this.#send(commit);
+      result = await this.#sendCommit(commit);
     } catch (error) {
       return this.#onRejected(error);
     }
@@ -206,12 +207,12 @@ export class FollowerBatch {
     return this.#onConflict(new KvorumError('CONFLICT', message));
   }
 
-  async #send(commit: DetachedCommit): Promise<BatchOutcome | 'unmet' | 'stale'> {
-    const { kv } = this.#work;
+  async #sendCommit(commit: DetachedCommit): Promise<BatchOutcome | 'unmet' | 'stale'> {
+    const { kv } = this.#handler;
     const [signal, failure] = [this.#signal, this.#failure];
     for (let state = this.#state; ;) {
       const { kind, types, position } = state.cursor;
-      const moved = { kind, types, position: this.#events[this.#eventCount - 1]?.position ?? position };
+      const moved = { kind, types, position: this.#events[this.#handledEventCount - 1]?.position ?? position };
       const cursor = failure === undefined ? moved : blockedCursor(moved, failure, kv.clock.wallMs());
       const move = buildCursorUpdate(state, cursor);
       const { response } = await retryUntilResponse(kv, () => commit(move), signal);
@@ -219,7 +220,7 @@ export class FollowerBatch {
       if (response.unmet) return 'unmet';
       // A new release registers its types while this batch runs. That must not make the handlers run again.
       const latest = await readCursor(kv, state.key, { signal });
-      if (!isSamePosition(state, latest)) return 'stale';
+      if (!isCursorUnmoved(state, latest)) return 'stale';
       state = latest;
     }
   }
@@ -229,25 +230,25 @@ export class FollowerBatch {
     this.#signal.throwIfAborted();
     const isUnknown = KvorumError.is(error) && error.outcome !== 'none';
     if (isUnknown || isTransient(error) || KvorumError.is(error, 'CLOSED')) throw error;
-    return this.#eventCount > 1 ? this.#halveBatch() : this.#markBlocked(error);
+    return this.#handledEventCount > 1 ? this.#halveBatch() : this.#markBlocked(error);
   }
 
   /** What the handlers read has changed. `error` is recorded if that keeps happening to one event. */
   async #onConflict(error: unknown): Promise<BatchOutcome> {
-    if (this.#eventCount > 1) return this.#halveBatch();
+    if (this.#handledEventCount > 1) return this.#halveBatch();
     return this.#conditions.isStalledTooLong ? this.#markBlocked(error) : { kind: 'stalled' };
   }
 
   #halveBatch(): BatchOutcome {
-    return { kind: 'retry', size: Math.max(1, Math.floor(this.#eventCount / 2)) };
+    return { kind: 'retry', batchSize: Math.max(1, Math.floor(this.#handledEventCount / 2)) };
   }
 
   /** Records the failure of the first event, without any handler's writes. */
   async #markBlocked(error: unknown): Promise<BatchOutcome> {
-    const { kv } = this.#work;
+    const { kv } = this.#handler;
     const failure = { event: this.#events[0], error };
     const cursor = blockedCursor(this.#state.cursor, failure, kv.clock.wallMs());
     const isWritten = await writeCursor(kv, this.#state, cursor, this.#signal);
-    return isWritten ? { kind: 'moved', cursor, failure } : { kind: 'retry', size: 1 };
+    return isWritten ? { kind: 'moved', cursor, failure } : { kind: 'retry', batchSize: 1 };
   }
 }

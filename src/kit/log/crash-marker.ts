@@ -26,7 +26,7 @@ export class CrashMarker {
   }
 
   /** `event` is the first after the cursor. */
-  async mark(state: CursorState, event: PageEvent, signal: AbortSignal): Promise<void> {
+  async markAttempt(state: CursorState, event: PageEvent, signal: AbortSignal): Promise<void> {
     const kv = this.#kv;
     const { starts = 0 } = state.cursor;
     const message = `${starts} processes in a row ended or lost their lock while handling this event`;

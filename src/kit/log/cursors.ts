@@ -39,7 +39,7 @@ export function toCursorState(
  * Whether the cursor was rewritten at the same position, so that the events after it are still unhandled. After a
  * restore they may no longer exist.
  */
-export function isSamePosition(before: CursorState, after: CursorState<Cursor | undefined>): after is CursorState {
+export function isCursorUnmoved(before: CursorState, after: CursorState<Cursor | undefined>): after is CursorState {
   return (
     after.modRevision !== before.modRevision &&
     after.createRevision === before.createRevision &&

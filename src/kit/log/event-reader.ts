@@ -36,7 +36,7 @@ export interface PrefetchedPage {
 
 export class EventReader {
   readonly #store: LogStore;
-  readonly #name: string;
+  readonly #followerName: string;
   /** Where the next page is expected to start. Each read verifies it against the cursor. */
   #expectedPosition: string | undefined;
   /** How many events are expected to fit the size limit of a read. */
@@ -44,7 +44,7 @@ export class EventReader {
 
   constructor(store: LogStore, name: string) {
     this.#store = store;
-    this.#name = name;
+    this.#followerName = name;
   }
 
   /** Saves a round trip when the caller knows where the cursor has moved. */
@@ -75,8 +75,8 @@ export class EventReader {
    */
   async readAhead(position: string, limit: number, signal: AbortSignal): Promise<PrefetchedPage | undefined> {
     const { kv, keys } = this.#store;
-    const range = { ...keys.eventsAfter(position), limit };
-    const steps = [{ get: keys.cursorKey(this.#name) }, { get: keys.settingsKey }, { range }];
+    const range = { ...keys.eventRangeAfter(position), limit };
+    const steps = [{ get: keys.cursorKey(this.#followerName) }, { get: keys.settingsKey }, { range }];
     try {
       const { results, revision } = await kv.txn({ success: steps }, { signal });
       const [cursor, about] = results.map(({ entry }) => entry);
@@ -91,9 +91,9 @@ export class EventReader {
   /** Returns `undefined` if the cursor was not where it was expected. */
   async #tryRead(limit: number, signal: AbortSignal): Promise<EventPage | undefined> {
     const { kv, keys } = this.#store;
-    const key = keys.cursorKey(this.#name);
+    const key = keys.cursorKey(this.#followerName);
     const expected = this.#expectedPosition;
-    const rangeSteps = expected === undefined ? [] : [{ range: { ...keys.eventsAfter(expected), limit } }];
+    const rangeSteps = expected === undefined ? [] : [{ range: { ...keys.eventRangeAfter(expected), limit } }];
     const steps = [{ get: key }, { get: keys.settingsKey }, ...rangeSteps];
     const { results, revision } = await kv.txn({ success: steps }, { signal });
     const [cursorEntry, aboutEntry] = results.map(({ entry }) => entry);
@@ -102,13 +102,13 @@ export class EventReader {
     if (cursor === undefined || cursor.kind === 'forgotten') return { state, events: [] };
     const about = aboutEntry && parseLogSettings(aboutEntry);
     if (about !== undefined) this.#store.checkKeepMs(about);
-    this.#expectedPosition = this.#resolveStart(cursor.position, about?.floor ?? '', revision);
+    this.#expectedPosition = this.#resolveStartPosition(cursor.position, about?.floor ?? '', revision);
     if (this.#expectedPosition !== expected) return undefined;
     return { state, events: await this.#loadEventData(results[2]?.entries ?? [], cursor, revision, signal) };
   }
 
-  #resolveStart(position: string, floor: string, revision: number): string {
-    const what = `the follower ${this.#name} of the log ${this.#store.keys.prefix}`;
+  #resolveStartPosition(position: string, floor: string, revision: number): string {
+    const what = `the follower ${this.#followerName} of the log ${this.#store.keys.prefix}`;
     checkStampNotInFuture(what, position, revision);
     if (position === '') return floor;
     if (position >= floor) return position;
@@ -127,7 +127,7 @@ export class EventReader {
     signal: AbortSignal,
   ): Promise<PageEvent[]> {
     const { kv, keys } = this.#store;
-    const parsed = entries.map((entry) => ({ position: extractStamp(entry.keyText), found: tryParse(entry) }));
+    const parsed = entries.map((entry) => ({ position: extractStamp(entry.keyText), found: tryParseEvent(entry) }));
     const streamKeyOf = ({ type, stream, version = 0 }: EventHeader): string | undefined =>
       stream !== undefined && types.includes(type) ? keys.streamEventKey(stream, version) : undefined;
     const wanted = parsed.flatMap(({ found }) =>
@@ -141,14 +141,15 @@ export class EventReader {
       const { id, type } = found.header;
       if (!types.includes(type)) return { position, id, type, record: undefined };
       const keyText = streamKeyOf(found.header);
-      const record = keyText === undefined ? found : tryParse(stored[next++] ?? { keyText, value: new Uint8Array() });
+      const record =
+        keyText === undefined ? found : tryParseEvent(stored[next++] ?? { keyText, value: new Uint8Array() });
       const isErased = !(record instanceof KvorumError) && record.header.erased === true;
       return { position, id, type, record: isErased ? undefined : record };
     });
   }
 }
 
-function tryParse(entry: Parameters<typeof parseEvent>[0]): EventRecord | KvorumError {
+function tryParseEvent(entry: Parameters<typeof parseEvent>[0]): EventRecord | KvorumError {
   try {
     return parseEvent(entry);
   } catch (error) {

@@ -3,14 +3,14 @@
 // cursor, its stored position in the log. The cursor is read with every page and compared by every commit.
 
 import type { KvorumError } from '../../base/errors.js';
-import { backoffMs, pause } from '../common/backoff.js';
+import { backoffMs, sleepUnlessAborted } from '../common/backoff.js';
 import { singleKeyRange, waitForChange } from '../common/changes.js';
 import { toErrorRecord } from '../common/errors.js';
 import { FollowerBatch, type BatchOutcome } from './batch.js';
 import type { CrashMarker } from './crash-marker.js';
 import { writeCursor, type CursorState } from './cursors.js';
 import { EventReader, type EventPage, type PageEvent } from './event-reader.js';
-import { incompatibleEventError, wantedTypes, type FollowerSettings } from './plan.js';
+import { incompatibleEventError, subscribedTypes, type FollowerSettings } from './plan.js';
 import { invalidatePendingTrims, startTrimming } from './retention.js';
 import type { StagedShutdown } from './shutdown.js';
 
@@ -23,7 +23,7 @@ const stallMsMax = 10_000;
 export interface FollowLoopHost {
   readonly shutdown: StagedShutdown;
   readonly marker: CrashMarker;
-  report(error: unknown): void;
+  reportError(error: unknown): void;
   /** Called when the cursor was written by a batch, or no event is waiting. */
   onProgress(): void;
 }
@@ -35,7 +35,7 @@ export interface IncompatibleEvent {
 }
 
 export class FollowLoop {
-  readonly #plan: FollowerSettings;
+  readonly #settings: FollowerSettings;
   readonly #host: FollowLoopHost;
   /** Ends everything but a running batch. */
   readonly #signal: AbortSignal;
@@ -51,10 +51,10 @@ export class FollowLoop {
   /** Consecutive batches that committed nothing. */
   #retryCount = 0;
   /** Those of them that stalled at the first event. */
-  #stalls: { readonly count: number; readonly sinceMs: number } | undefined;
+  #stallStreak: { readonly count: number; readonly sinceMs: number } | undefined;
 
   constructor(plan: FollowerSettings, host: FollowLoopHost) {
-    this.#plan = plan;
+    this.#settings = plan;
     this.#host = host;
     this.#signal = host.shutdown.drainSignal;
     this.#reader = new EventReader(plan.store, plan.name);
@@ -63,7 +63,7 @@ export class FollowLoop {
 
   /** Handles events until the follower stops, the cursor changes kind, or the next event needs other software. */
   async run(): Promise<IncompatibleEvent | undefined> {
-    const { store, kind } = this.#plan;
+    const { store, kind } = this.#settings;
     const { kv, keys } = store;
     const signal = this.#signal;
     for (let next: EventPage | undefined; !signal.aborted;) {
@@ -73,7 +73,7 @@ export class FollowLoop {
       const { cursor } = page.state;
       if (cursor?.kind !== kind) break;
       const state = { ...page.state, cursor };
-      const types = wantedTypes(this.#plan, cursor);
+      const types = subscribedTypes(this.#settings, cursor);
       startTrimming(store);
       if (JSON.stringify(cursor.types) !== JSON.stringify(types)) {
         await writeCursor(kv, state, { ...cursor, types }, signal);
@@ -86,10 +86,10 @@ export class FollowLoop {
         return mismatch;
       } else if (first === undefined) {
         this.#host.onProgress();
-        const ranges = [keys.eventsAfter(cursor.position), singleKeyRange(state.key)];
+        const ranges = [keys.eventRangeAfter(cursor.position), singleKeyRange(state.key)];
         await waitForChange(kv, ranges, state.revision, signal);
       } else if (!this.#hasStarted) {
-        await this.#start(state, first);
+        await this.#markFirstAttempt(state, first);
       } else {
         next = await this.#runBatch(state, [first, ...rest]);
       }
@@ -100,15 +100,15 @@ export class FollowLoop {
 
   /** Returns the first event that this process must not pass. */
   #findIncompatibleEvent(events: readonly PageEvent[]): IncompatibleEvent | undefined {
-    const isOn = this.#plan.kind === 'on';
+    const isOn = this.#settings.kind === 'on';
     if (isOn && this.#hasReportedIncompatible) return undefined;
     for (const event of events) {
-      const error = incompatibleEventError(this.#plan, event);
+      const error = incompatibleEventError(this.#settings, event);
       if (error === undefined) continue;
       if (!isOn) return { event, error };
       // `on` only starts the event's task, and that task waits for a worker that can run it.
       this.#hasReportedIncompatible = true;
-      this.#host.report(error);
+      this.#host.reportError(error);
       break;
     }
     return undefined;
@@ -116,7 +116,7 @@ export class FollowLoop {
 
   /** Shows the event to operators as blocking, so that they can skip it. No attempt is counted. */
   async #recordIncompatibleEvent(state: CursorState, { event, error }: IncompatibleEvent): Promise<void> {
-    const { kv } = this.#plan.store;
+    const { kv } = this.#settings.store;
     const { id, type, position } = event;
     // This keeps the error of a handler that has tried the event, which says more.
     if (state.cursor.blocked?.position === position) return;
@@ -127,12 +127,12 @@ export class FollowLoop {
 
   /** Runs a batch. While the follower catches up, it reads the next page meanwhile and returns it. */
   async #runBatch(state: CursorState, events: readonly [PageEvent, ...PageEvent[]]): Promise<EventPage | undefined> {
-    const { work, batchSize } = this.#plan;
+    const { handler, batchSize } = this.#settings;
     const end = events.at(-1)?.position ?? '';
     const isFull = batchSize > 1 && events.length === batchSize;
     const reading = isFull ? this.#reader.readAhead(end, batchSize, this.#signal) : undefined;
     const conditions = { shutdown: this.#host.shutdown, isStalledTooLong: this.#isStalledTooLong() };
-    const outcome = await new FollowerBatch(work, state, events, conditions).run();
+    const outcome = await new FollowerBatch(handler, state, events, conditions).run();
     await this.#handleOutcome(outcome, state);
     if (outcome.kind !== 'moved' || outcome.cursor.position !== end) return undefined;
     const { cursor, revision } = outcome;
@@ -146,44 +146,45 @@ export class FollowLoop {
   }
 
   #isStalledTooLong(): boolean {
-    if (this.#stalls === undefined || this.#stalls.count < stallsBeforeFailureMin) return false;
-    const { kv, timeoutMs } = this.#plan.work;
-    return kv.clock.nowMs() - this.#stalls.sinceMs >= Math.min(timeoutMs, stallMsMax);
+    if (this.#stallStreak === undefined || this.#stallStreak.count < stallsBeforeFailureMin) return false;
+    const { kv, timeoutMs } = this.#settings.handler;
+    return kv.clock.nowMs() - this.#stallStreak.sinceMs >= Math.min(timeoutMs, stallMsMax);
   }
 
-  async #start(state: CursorState, event: PageEvent): Promise<void> {
-    const { kv, keys, keepMs } = this.#plan.store;
+  async #markFirstAttempt(state: CursorState, event: PageEvent): Promise<void> {
+    const { kv, keys, keepMs } = this.#settings.store;
     const { starts = 0, position, blocked } = state.cursor;
     if (keepMs !== undefined && position === '') await invalidatePendingTrims(kv, keys, this.#signal);
     // A close waits for this write, because only a write that is known to have happened can be withdrawn.
-    await this.#host.marker.mark(state, event, this.#host.shutdown.endSignal);
-    if (starts > 0) this.#singleEventBatchesLeft = this.#plan.batchSize;
+    await this.#host.marker.markAttempt(state, event, this.#host.shutdown.endSignal);
+    if (starts > 0) this.#singleEventBatchesLeft = this.#settings.batchSize;
     if (blocked !== undefined) this.#batchSize = 1;
     this.#hasStarted = true;
   }
 
   async #handleOutcome(outcome: BatchOutcome, { key }: CursorState): Promise<void> {
-    const { kv } = this.#plan.store;
+    const { kv } = this.#settings.store;
     if (outcome.kind === 'stalled') {
-      const { count = 0, sinceMs = kv.clock.nowMs() } = this.#stalls ?? {};
-      this.#stalls = { count: count + 1, sinceMs };
-      if (outcome.outage !== undefined && count === 0) this.#host.report(outcome.outage);
+      const { count = 0, sinceMs = kv.clock.nowMs() } = this.#stallStreak ?? {};
+      this.#stallStreak = { count: count + 1, sinceMs };
+      if (outcome.outageError !== undefined && count === 0) this.#host.reportError(outcome.outageError);
     }
     if (outcome.kind !== 'moved') {
-      this.#batchSize = outcome.kind === 'retry' ? outcome.size : 1;
-      if (++this.#retryCount > 1) await pause(kv.clock, backoffMs(kv.clock, this.#retryCount, 1, 200), this.#signal);
+      this.#batchSize = outcome.kind === 'retry' ? outcome.batchSize : 1;
+      if (++this.#retryCount > 1)
+        await sleepUnlessAborted(kv.clock, backoffMs(kv.clock, this.#retryCount, 1, 200), this.#signal);
       return;
     }
     this.#host.marker.onProgress();
     this.#host.onProgress();
-    this.#stalls = undefined;
+    this.#stallStreak = undefined;
     const { cursor, failure } = outcome;
     this.#reader.expectCursorAt(cursor.position);
     this.#retryCount = 0;
     this.#singleEventBatchesLeft = Math.max(0, this.#singleEventBatchesLeft - 1);
-    this.#batchSize = failure === undefined ? Math.min(this.#batchSize * 2, this.#plan.batchSize) : 1;
+    this.#batchSize = failure === undefined ? Math.min(this.#batchSize * 2, this.#settings.batchSize) : 1;
     if (failure === undefined) return;
-    this.#host.report(failure.error);
+    this.#host.reportError(failure.error);
     // A `skip` changes the cursor, and ends the wait.
     const { entry, revision } = await kv.getWithRevision(key, { signal: this.#signal });
     if (entry?.text() !== JSON.stringify(cursor)) return;

@@ -4,15 +4,15 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { CallOptions } from '../../client/index.js';
-import { describeArgument, invalid, checkSignal, checkTimeout } from '../../client/internal.js';
-import { backoffMs, pause } from '../common/backoff.js';
+import { describeArgument, invalidArgumentError, checkSignal, checkTimeout } from '../../client/internal.js';
+import { backoffMs, sleepUnlessAborted } from '../common/backoff.js';
 import { checkName, checkOptions } from '../common/arguments.js';
 import { singleKeyRange, waitForChange } from '../common/changes.js';
 import { isTransient } from '../common/commit.js';
 import { toErrorRecord, type ErrorRecord } from '../common/errors.js';
 import { kitLimits } from '../common/limits.js';
 import { ErrorListeners, parseGraceMs, type CloseOptions } from '../common/running.js';
-import { isStamp, stampAfter } from '../common/stamps.js';
+import { isStamp, stampAfterRevision } from '../common/stamps.js';
 import { CrashMarker } from './crash-marker.js';
 import { readCursor, skipEvent, writeCursor } from './cursors.js';
 import { readFollowerReport } from './inspect.js';
@@ -28,8 +28,8 @@ const standByMsMax = 30_000;
 
 export class LogFollower implements Follower {
   readonly started: Promise<void>;
-  readonly #plan: FollowerSettings;
-  readonly #key: string;
+  readonly #settings: FollowerSettings;
+  readonly #cursorKey: string;
   readonly #errors: ErrorListeners;
   /** Ends when the follower stops permanently. `started` and `reached` fail with the reason. */
   readonly #shutdown = new StagedShutdown();
@@ -39,18 +39,18 @@ export class LogFollower implements Follower {
   /** Resolves when the follower has stopped permanently. */
   readonly done: Promise<void>;
   /** Settles after the first attempt to register, whatever its outcome. */
-  readonly #firstAttempt: Promise<void>;
+  readonly #firstRegistration: Promise<void>;
   #onStarted: () => void = () => undefined;
   /** The revision that `from: 'now'` means. It is kept in case a restore removes the cursor. */
   #startRevision = Infinity;
   #isFollowing = false;
-  #error: ErrorRecord | undefined;
+  #lastError: ErrorRecord | undefined;
   /** The position of the last event that was reported as needing other software. */
   #reportedIncompatiblePosition = '';
 
   constructor(plan: FollowerSettings) {
-    this.#plan = plan;
-    this.#key = plan.store.keys.cursorKey(plan.name);
+    this.#settings = plan;
+    this.#cursorKey = plan.store.keys.cursorKey(plan.name);
     this.#errors = new ErrorListeners(`follower ${plan.name} of ${plan.store.keys.prefix}`);
     this.#marker = new CrashMarker(plan.store.kv);
     const signal = this.#shutdown.endSignal;
@@ -63,35 +63,37 @@ export class LogFollower implements Follower {
     });
     this.started.catch(() => undefined);
     const registering = this.#register();
-    this.#firstAttempt = registering.catch(() => undefined);
-    plan.store.trackRegistration(this.#firstAttempt);
+    this.#firstRegistration = registering.catch(() => undefined);
+    plan.store.trackRegistration(this.#firstRegistration);
     this.done = this.#run(registering).then(() => this.#shutdown.end(closedError()));
   }
 
   async status(): Promise<FollowerStatus> {
-    const { store, name, kind, types } = this.#plan;
-    await this.#firstAttempt;
-    const { cursor = { kind, position: '', types } } = await readCursor(store.kv, this.#key);
+    const { store, name, kind, types } = this.#settings;
+    await this.#firstRegistration;
+    const { cursor = { kind, position: '', types } } = await readCursor(store.kv, this.#cursorKey);
     const report = await readFollowerReport(store.kv, store.keys, name, { ...cursor, kind });
     const active = report.blocked === undefined ? 'following' : 'blocked';
     return {
       ...report,
-      error: this.#error,
+      error: this.#lastError,
       state: this.#shutdown.endSignal.aborted ? 'closed' : this.#isFollowing ? active : 'standby',
     };
   }
 
   async reached(position: string, options: CallOptions = {}): Promise<void> {
-    const { kv } = this.#plan.store;
+    const { kv } = this.#settings.store;
     const given = checkOptions(options, 'reached', ['timeoutMs', 'signal']);
     if (!isStamp(position)) {
-      throw invalid(`position must be the 20 hexadecimal digits of an event, not ${describeArgument(position)}`);
+      throw invalidArgumentError(
+        `position must be the 20 hexadecimal digits of an event, not ${describeArgument(position)}`,
+      );
     }
     const [timeoutMs, signal] = [checkTimeout(given.timeoutMs, kitLimits.delayMsMax), checkSignal(given.signal)];
     const wait = new AbortController();
     const onAbort = (): void =>
       wait.abort(new KvorumError('ABORTED', 'reached() was aborted', { cause: signal?.reason }));
-    const message = `the follower ${this.#plan.name} did not reach ${position} within ${timeoutMs} ms; see its status()`;
+    const message = `the follower ${this.#settings.name} did not reach ${position} within ${timeoutMs} ms; see its status()`;
     const cancel = kv.clock.setTimer(timeoutMs, (isClosed) =>
       wait.abort(isClosed ? closedError() : new KvorumError('TIMEOUT', message)),
     );
@@ -100,7 +102,7 @@ export class LogFollower implements Follower {
     if (this.#shutdown.endSignal.aborted) wait.abort(this.#shutdown.endSignal.reason);
     this.#waitControllers.add(wait);
     try {
-      await this.#waitUntil(position, wait.signal);
+      await this.#waitForPosition(position, wait.signal);
     } finally {
       cancel();
       this.#waitControllers.delete(wait);
@@ -108,14 +110,14 @@ export class LogFollower implements Follower {
     }
   }
 
-  async #waitUntil(position: string, signal: AbortSignal): Promise<void> {
-    const { kv } = this.#plan.store;
+  async #waitForPosition(position: string, signal: AbortSignal): Promise<void> {
+    const { kv } = this.#settings.store;
     for (;;) {
       try {
-        const { cursor, revision } = await readCursor(kv, this.#key, { signal });
+        const { cursor, revision } = await readCursor(kv, this.#cursorKey, { signal });
         if (cursor?.kind === 'forgotten') throw this.#forgottenError();
         if (cursor !== undefined && cursor.position >= position) return;
-        await waitForChange(kv, [singleKeyRange(this.#key)], revision, signal);
+        await waitForChange(kv, [singleKeyRange(this.#cursorKey)], revision, signal);
       } catch (error) {
         signal.throwIfAborted();
         if (!isTransient(error)) throw error;
@@ -125,7 +127,7 @@ export class LogFollower implements Follower {
   }
 
   async skip(id: string): Promise<void> {
-    await skipEvent(this.#plan.store.kv, this.#key, checkName(id, 'id'));
+    await skipEvent(this.#settings.store.kv, this.#cursorKey, checkName(id, 'id'));
   }
 
   on(event: 'error', listener: (error: Error) => void): this {
@@ -139,7 +141,7 @@ export class LogFollower implements Follower {
   }
 
   async close(options?: CloseOptions): Promise<void> {
-    void this.#shutdown.drain(this.#plan.store.kv.clock, parseGraceMs(options), closedError());
+    void this.#shutdown.drain(this.#settings.store.kv.clock, parseGraceMs(options), closedError());
     return this.done;
   }
 
@@ -148,7 +150,7 @@ export class LogFollower implements Follower {
   }
 
   async #run(first: Promise<void>): Promise<void> {
-    const { kv } = this.#plan.store;
+    const { kv } = this.#settings.store;
     const signal = this.#shutdown.drainSignal;
     let registering: Promise<void> | undefined = first;
     for (let failures = 0; !signal.aborted; registering = undefined) {
@@ -160,10 +162,10 @@ export class LogFollower implements Follower {
         if (mismatch !== undefined) await this.#standBy(mismatch);
       } catch (error) {
         if (signal.aborted) return;
-        if (!KvorumError.is(error, 'CLOSED')) this.#report(error);
+        if (!KvorumError.is(error, 'CLOSED')) this.#reportError(error);
         if (isUnrecoverable(error)) this.#shutdown.end(error);
         failures = kv.clock.nowMs() - startMs > 10_000 ? 1 : failures + 1;
-        if (!(await pause(kv.clock, backoffMs(kv.clock, failures, 100, 5_000), signal))) return;
+        if (!(await sleepUnlessAborted(kv.clock, backoffMs(kv.clock, failures, 100, 5_000), signal))) return;
       }
     }
   }
@@ -173,13 +175,13 @@ export class LogFollower implements Follower {
    * added types then stops at the first such event instead of passing over it.
    */
   async #register(): Promise<void> {
-    const { store, kind, from, types } = this.#plan;
+    const { store, kind, from, types } = this.#settings;
     const signal = this.#shutdown.drainSignal;
     await store.checkSettingsAndPosition(signal);
     for (let isDone = false; !isDone;) {
       const state = await this.#readOwnCursor();
       this.#startRevision = Math.min(this.#startRevision, state.revision);
-      const position = from === 'now' ? stampAfter(this.#startRevision) : '';
+      const position = from === 'now' ? stampAfterRevision(this.#startRevision) : '';
       const { cursor = { kind, types: [], position } } = state;
       const all = [...new Set([...cursor.types, ...types])].sort();
       const isKnown = state.cursor !== undefined && all.length === cursor.types.length;
@@ -190,23 +192,23 @@ export class LogFollower implements Follower {
 
   /** Leaves the lock to other processes until the event is done or its type is dropped. */
   async #standBy({ event, error }: IncompatibleEvent): Promise<void> {
-    const { kv } = this.#plan.store;
+    const { kv } = this.#settings.store;
     if (this.#reportedIncompatiblePosition !== event.position) this.#errors.emit(error);
     this.#reportedIncompatiblePosition = event.position;
-    this.#error = toErrorRecord(error);
+    this.#lastError = toErrorRecord(error);
     const endMs = kv.clock.nowMs() + standByMsMax;
     for (let leftMs = standByMsMax; leftMs > 0; leftMs = endMs - kv.clock.nowMs()) {
       const { cursor, revision } = await this.#readOwnCursor();
       if (cursor === undefined || cursor.position >= event.position || !cursor.types.includes(event.type)) {
-        this.#error = undefined;
+        this.#lastError = undefined;
         return;
       }
-      await waitForChange(kv, [singleKeyRange(this.#key)], revision, this.#shutdown.drainSignal, leftMs);
+      await waitForChange(kv, [singleKeyRange(this.#cursorKey)], revision, this.#shutdown.drainSignal, leftMs);
     }
   }
 
   async #follow(): Promise<IncompatibleEvent | undefined> {
-    const { store, name, ttlMs } = this.#plan;
+    const { store, name, ttlMs } = this.#settings;
     const marker = this.#marker;
     const lock = await store.kv.lock(store.keys.lockName(name), { ttlMs, signal: this.#shutdown.drainSignal });
     const shutdown = new StagedShutdown();
@@ -235,11 +237,11 @@ export class LogFollower implements Follower {
   }
 
   async #runLoop(shutdown: StagedShutdown): Promise<IncompatibleEvent | undefined> {
-    const loop = new FollowLoop(this.#plan, {
+    const loop = new FollowLoop(this.#settings, {
       shutdown,
       marker: this.#marker,
-      report: (error) => this.#errors.emit(error),
-      onProgress: () => (this.#error = undefined),
+      reportError: (error) => this.#errors.emit(error),
+      onProgress: () => (this.#lastError = undefined),
     });
     const { endSignal } = this.#shutdown;
     let onEnded = (): void => undefined;
@@ -257,22 +259,26 @@ export class LogFollower implements Follower {
   }
 
   async #readOwnCursor(): ReturnType<typeof readCursor> {
-    const { store, name, kind } = this.#plan;
-    const state = await readCursor(store.kv, this.#key, { signal: this.#shutdown.drainSignal });
+    const { store, name, kind } = this.#settings;
+    const state = await readCursor(store.kv, this.#cursorKey, { signal: this.#shutdown.drainSignal });
     const found = state.cursor?.kind ?? kind;
     if (found === kind) return state;
     if (found === 'forgotten') throw this.#forgottenError();
-    throw invalid(`the name ${name} is used with ${found} on the log ${store.keys.prefix}; choose another for ${kind}`);
+    throw invalidArgumentError(
+      `the name ${name} is used with ${found} on the log ${store.keys.prefix}; choose another for ${kind}`,
+    );
   }
 
-  #report(error: unknown): void {
-    this.#error = toErrorRecord(error);
+  #reportError(error: unknown): void {
+    this.#lastError = toErrorRecord(error);
     this.#errors.emit(error);
   }
 
   #forgottenError(): KvorumError {
-    const { store, name } = this.#plan;
-    return invalid(`the follower ${name} of the log ${store.keys.prefix} was forgotten; follow under a new name`);
+    const { store, name } = this.#settings;
+    return invalidArgumentError(
+      `the follower ${name} of the log ${store.keys.prefix} was forgotten; follow under a new name`,
+    );
   }
 }
 

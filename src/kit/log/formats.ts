@@ -1,7 +1,7 @@
 // Validates, encodes and decodes events with the schema of their type.
 
 import { KvorumError } from '../../base/errors.js';
-import { describeArgument, invalid, isArray } from '../../client/internal.js';
+import { describeArgument, invalidArgumentError, isArray } from '../../client/internal.js';
 import { checkFunction, checkName } from '../common/arguments.js';
 import { createFormat, type ValueSerializer } from '../common/values.js';
 import type { EventRecord } from './layout.js';
@@ -16,29 +16,32 @@ export type Handler<Context> = (event: LogEvent, context: Context) => unknown;
 
 export class EventFormats {
   readonly #prefix: string;
-  readonly #formats = new Map<string, ValueSerializer>();
+  readonly #formatsByType = new Map<string, ValueSerializer>();
 
   constructor(prefix: string, schemas: EventSchemas, codec: LogOptions['codec']) {
     this.#prefix = prefix;
     if (!isObject(schemas) || '~standard' in schemas) {
-      throw invalid(`log takes an object with a schema for each event type, such as { Placed: schema }`);
+      throw invalidArgumentError(`log takes an object with a schema for each event type, such as { Placed: schema }`);
     }
     for (const [type, spec] of Object.entries(schemas)) {
-      this.#formats.set(checkName(type, 'an event type'), createFormat(spec, `the event type ${type}`, { codec }));
+      this.#formatsByType.set(
+        checkName(type, 'an event type'),
+        createFormat(spec, `the event type ${type}`, { codec }),
+      );
     }
   }
 
   encode(operation: string, event: unknown): EncodedEvent {
-    if (!isObject(event)) throw invalid(`an event must be { type, data }, not ${describeArgument(event)}`);
+    if (!isObject(event)) throw invalidArgumentError(`an event must be { type, data }, not ${describeArgument(event)}`);
     const { type, data } = event as { readonly type: string; readonly data: unknown };
-    const format = this.#formats.get(type);
-    if (format === undefined) throw invalid(`${operation}: ${this.#describeUnknownType(type)}`);
+    const format = this.#formatsByType.get(type);
+    if (format === undefined) throw invalidArgumentError(`${operation}: ${this.#describeUnknownType(type)}`);
     return { type, body: format.encode(operation, this.#prefix + type, data) };
   }
 
   /** Throws INVALID_VALUE. */
   decode({ header: { id, type }, body }: EventRecord): unknown {
-    const format = this.#formats.get(type);
+    const format = this.#formatsByType.get(type);
     if (format !== undefined) return format.decode(`${this.#prefix}${type}/${id}`, body);
     throw new KvorumError('INVALID_VALUE', `event ${id}: ${this.#describeUnknownType(type)}`, {
       details: { id, type },
@@ -52,29 +55,31 @@ export class EventFormats {
 
   /** Whether the event has a later schema version than this software knows. */
   hasNewerSchemaVersion({ header, body }: EventRecord): boolean {
-    return this.#formats.get(header.type)?.isNewer(body) === true;
+    return this.#formatsByType.get(header.type)?.hasNewerVersion(body) === true;
   }
 
   /** Validates handlers. A type that is given as `undefined` needs no schema. */
   checkHandlers<Context>(given: unknown): Map<string, Handler<Context> | undefined> {
     if (!isObject(given)) {
-      throw invalid(`the handlers must be an object with a function for each type, not ${describeArgument(given)}`);
+      throw invalidArgumentError(
+        `the handlers must be an object with a function for each type, not ${describeArgument(given)}`,
+      );
     }
     const handlers = new Map<string, Handler<Context> | undefined>();
     for (const [type, handler] of Object.entries(given) as [string, Handler<Context> | undefined][]) {
-      if (handler !== undefined && !this.#formats.has(type))
-        throw invalid(`handlers: ${this.#describeUnknownType(type)}`);
+      if (handler !== undefined && !this.#formatsByType.has(type))
+        throw invalidArgumentError(`handlers: ${this.#describeUnknownType(type)}`);
       handlers.set(
         type,
         handler === undefined ? undefined : checkFunction(handler, `the handler of ${type}`).bind(given),
       );
     }
-    if (handlers.size === 0) throw invalid('the handlers must name at least one event type');
+    if (handlers.size === 0) throw invalidArgumentError('the handlers must name at least one event type');
     return handlers;
   }
 
   #describeUnknownType(type: unknown): string {
-    const known = [...this.#formats.keys()].join(', ');
+    const known = [...this.#formatsByType.keys()].join(', ');
     return `the log ${this.#prefix} has no schema for the type ${describeArgument(type)}; its types are ${known}`;
   }
 }

@@ -2,39 +2,39 @@
 // one transaction, so a handler that has returned, thrown or timed out must not be able to add to it.
 
 import type { Entry, RangeStep, TransactionScope } from '../../client/index.js';
-import { neverSettles, formatKey, invalid, checkKey, type BytesLike } from '../../client/internal.js';
+import { neverSettles, formatKey, invalidArgumentError, checkKey, type BytesLike } from '../../client/internal.js';
 import { ForwardingScope } from '../common/forwarding-scope.js';
 
 export const unawaitedCallError = (): Error =>
-  invalid('the handler returned while it was still reading or writing; await every call that uses its tx');
+  invalidArgumentError('the handler returned while it was still reading or writing; await every call that uses its tx');
 
 const describedKeysMax = 5;
 
 export class HandlerScope extends ForwardingScope {
-  readonly #reads = new Set<Promise<unknown>>();
-  readonly #state: { isClosed: boolean; isUsedLate: boolean };
+  readonly #pendingReads = new Set<Promise<unknown>>();
+  readonly #state: { isClosed: boolean; wasUsedAfterReturn: boolean };
   #hasReturned = false;
   /** The first keys that were read, and whether more was, for the message about a lasting conflict. */
   readonly #keysRead: BytesLike[] = [];
   #hasUnlistedReads = false;
 
   constructor(tx: TransactionScope) {
-    const state = { isClosed: false, isUsedLate: false };
+    const state = { isClosed: false, wasUsedAfterReturn: false };
     super(() => {
       if (!state.isClosed) return tx;
-      state.isUsedLate = true;
+      state.wasUsedAfterReturn = true;
       throw unawaitedCallError();
     });
     this.#state = state;
   }
 
   /** Whether the handler used its `tx` after `close`, so that some of its writes may be missing. */
-  get isUsedLate(): boolean {
-    return this.#state.isUsedLate;
+  get wasUsedAfterReturn(): boolean {
+    return this.#state.wasUsedAfterReturn;
   }
 
   get isReading(): boolean {
-    return this.#reads.size > 0;
+    return this.#pendingReads.size > 0;
   }
 
   describeReads(): string {
@@ -58,9 +58,9 @@ export class HandlerScope extends ForwardingScope {
   async close(hasReturned: boolean): Promise<void> {
     this.#state.isClosed = true;
     this.#hasReturned = hasReturned;
-    if (this.#reads.size === 0) return;
-    this.#state.isUsedLate = true;
-    await Promise.allSettled(this.#reads);
+    if (this.#pendingReads.size === 0) return;
+    this.#state.wasUsedAfterReturn = true;
+    await Promise.allSettled(this.#pendingReads);
   }
 
   /**
@@ -69,9 +69,9 @@ export class HandlerScope extends ForwardingScope {
    */
   async #trackRead<T>(start: () => Promise<T>): Promise<T> {
     const read = new Promise<T>((resolve) => resolve(start()));
-    this.#reads.add(read);
+    this.#pendingReads.add(read);
     await Promise.allSettled([read]);
-    this.#reads.delete(read);
+    this.#pendingReads.delete(read);
     return this.#hasReturned ? neverSettles() : read;
   }
 }

@@ -34,9 +34,9 @@ export async function* listEvents(
   { stream, after = '', before, reverse, pageSize, ...call }: EventSelection = {},
 ): AsyncGenerator<StoredEvent, void> {
   const keys = new LogKeys(prefix);
-  const floor = await readFloor(kv, keys, call);
+  const floor = await readTrimFloor(kv, keys, call);
   const range =
-    stream === undefined ? keys.eventsAfter(after > floor ? after : floor) : { prefix: keys.streamPrefix(stream) };
+    stream === undefined ? keys.eventRangeAfter(after > floor ? after : floor) : { prefix: keys.streamPrefix(stream) };
   const lastKey = before && (stream === undefined ? keys.eventsPrefix : keys.streamPrefix(stream)) + before;
   for await (const page of readPages(kv, { ...range, after: lastKey, reverse, limit: pageSize, ...call })) {
     for (const entry of page) {
@@ -67,15 +67,15 @@ export async function readFollowerReport(
   { kind, position, types, blocked }: Cursor & Pick<FollowerReport, 'kind'>,
   call: CallOptions = {},
 ): Promise<FollowerReport> {
-  const after = position === '' ? await readFloor(kv, keys, call) : position;
+  const after = position === '' ? await readTrimFloor(kv, keys, call) : position;
   const [lag, contenders] = await Promise.all([
-    kv.count({ ...keys.eventsAfter(after), ...call }),
+    kv.count({ ...keys.eventRangeAfter(after), ...call }),
     kv.count({ prefix: `${keys.lockName(name)}/`, ...call }),
   ]);
   return { name, kind, position, lag, types, isActive: contenders > 0, blocked };
 }
 
-async function readFloor(kv: Kvorum, keys: LogKeys, call: CallOptions): Promise<string> {
+async function readTrimFloor(kv: Kvorum, keys: LogKeys, call: CallOptions): Promise<string> {
   const entry = await kv.get(keys.settingsKey, call);
   return entry === undefined ? '' : parseLogSettings(entry).floor;
 }

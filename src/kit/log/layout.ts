@@ -27,7 +27,7 @@ export class LogKeys {
   }
 
   /** The events after a position, or all for the empty position. */
-  eventsAfter(position: string): { readonly start: string; readonly end: string } {
+  eventRangeAfter(position: string): { readonly start: string; readonly end: string } {
     return { start: `${this.eventsPrefix}${position}\0`, end: `${this.prefix}e0` };
   }
 
@@ -94,7 +94,7 @@ export interface EventRecord {
   readonly body: Uint8Array;
 }
 
-const newline = 10;
+const newlineByte = 10;
 const encoder = new TextEncoder();
 
 /** A record is its header as one line of JSON, followed by its body. */
@@ -107,7 +107,7 @@ export function encodeEvent(header: EventHeader, body: Uint8Array = new Uint8Arr
 }
 
 export function parseEvent({ keyText, value }: RawEntry): EventRecord {
-  const end = value.indexOf(newline);
+  const end = value.indexOf(newlineByte);
   const line = { keyText, value: value.subarray(0, Math.max(end, 0)) };
   const header = parseRecord<EventHeader>(line, 'an event', {
     id: 'string',

@@ -12,7 +12,7 @@ import { LogKeys } from './layout.js';
 import { checkFollowerName, createFollowerSettings } from './plan.js';
 import { LogStore } from './store.js';
 import { eraseStream, readStream } from './streams.js';
-import { eventTasks, LogSubscription } from './subscription.js';
+import { createEventTasksApi, LogSubscription } from './subscription.js';
 import type { EventSchemas, EventTasks, Follower, FollowOptions, Log, LogOptions, Recorded } from './types.js';
 import { append, appendInScope, publish, publishInScope } from './writes.js';
 
@@ -60,13 +60,13 @@ export function createLog<Schemas extends EventSchemas>(store: LogStore): Log<Sc
       publish: (event) => publishInScope(store, tx, event),
       append: (stream, events, given) => appendInScope(store, tx, stream, events, given),
     }),
-    follow: (name, handlers, given = {}) => follow(store, name, handlers, given),
+    follow: (name, handlers, given = {}) => startFollower(store, name, handlers, given),
     on: (name, handlers, given = {}) => new LogSubscription(store, name, handlers, given),
-    tasks: <Result>(name: string) => eventTasks(store, name) as EventTasks<Result>,
+    tasks: <Result>(name: string) => createEventTasksApi(store, name) as EventTasks<Result>,
   };
 }
 
-function follow(store: LogStore, name: string, given: unknown, options: FollowOptions): Follower {
+function startFollower(store: LogStore, name: string, given: unknown, options: FollowOptions): Follower {
   const { kv, keys, formats } = store;
   const idPrefix = keys.followerPrefix(checkFollowerName(name));
   const handlers = formats.checkHandlers<HandlerContext>(given);

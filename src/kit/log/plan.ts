@@ -2,7 +2,7 @@
 // settings.
 
 import { KvorumError } from '../../base/errors.js';
-import { describeArgument, invalid, checkTtl } from '../../client/internal.js';
+import { describeArgument, invalidArgumentError, checkTtl } from '../../client/internal.js';
 import { checkInteger, checkName } from '../common/arguments.js';
 import type { BatchHandler } from './batch.js';
 import type { PageEvent } from './event-reader.js';
@@ -25,14 +25,14 @@ export interface FollowerSettings {
   readonly droppedTypes: readonly string[];
   readonly batchSize: number;
   readonly ttlMs: number;
-  readonly work: BatchHandler;
+  readonly handler: BatchHandler;
 }
 
 /**
  * The types that a cursor should list while this software follows. Those of other releases stay unless they are dropped,
  * so that their events are not passed over.
  */
-export function wantedTypes({ types, droppedTypes }: FollowerSettings, cursor: Cursor): string[] {
+export function subscribedTypes({ types, droppedTypes }: FollowerSettings, cursor: Cursor): string[] {
   return [...new Set([...cursor.types.filter((type) => !droppedTypes.includes(type)), ...types])].sort();
 }
 
@@ -54,7 +54,7 @@ export function incompatibleEventError(
 export function checkFollowerName(name: unknown): string {
   const checked = checkName(name, "a follower's name");
   if (!checked.includes('/')) return checked;
-  throw invalid(`a follower's name must not contain a slash, but it is ${describeArgument(name)}`);
+  throw invalidArgumentError(`a follower's name must not contain a slash, but it is ${describeArgument(name)}`);
 }
 
 export function createFollowerSettings(
@@ -63,9 +63,10 @@ export function createFollowerSettings(
   name: string,
   handlers: ReadonlyMap<string, unknown>,
   { from = 'first', batch = batchEventsMax, ttlMs = ttlMsDefault }: FollowOptions,
-  work: BatchHandler,
+  handler: BatchHandler,
 ): FollowerSettings {
-  if (from !== 'first' && from !== 'now') throw invalid(`from must be 'first' or 'now', not ${describeArgument(from)}`);
+  if (from !== 'first' && from !== 'now')
+    throw invalidArgumentError(`from must be 'first' or 'now', not ${describeArgument(from)}`);
   const named = [...handlers.keys()].sort();
   return {
     store,
@@ -76,6 +77,6 @@ export function createFollowerSettings(
     droppedTypes: named.filter((type) => handlers.get(type) === undefined),
     batchSize: checkInteger(batch, 'batch', 1, batchEventsMax),
     ttlMs: checkTtl(ttlMs),
-    work,
+    handler,
   };
 }

@@ -4,10 +4,10 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum } from '../../client/index.js';
-import { pause } from '../common/backoff.js';
+import { sleepUnlessAborted } from '../common/backoff.js';
 import { ClusterClock } from '../common/cluster-clock.js';
 import { readPages } from '../common/pages.js';
-import { stampAfter, extractStamp } from '../common/stamps.js';
+import { stampAfterRevision, extractStamp } from '../common/stamps.js';
 import { listCursors } from './cursors.js';
 import { parseLogSettings, parseEvent, type LogSettings, type LogKeys } from './layout.js';
 import type { LogStore } from './store.js';
@@ -29,12 +29,12 @@ export function startTrimming(store: LogStore): void {
   trimmingPrefixesByClient.set(kv, logs);
   const isRunning = logs.has(keys.prefix);
   logs.set(keys.prefix, true);
-  if (!isRunning) void keepTrimming(store, logs);
+  if (!isRunning) void runTrimLoop(store, logs);
 }
 
-async function keepTrimming(store: LogStore, logs: Map<string, boolean>): Promise<void> {
+async function runTrimLoop(store: LogStore, logs: Map<string, boolean>): Promise<void> {
   const { kv, keys, keepMs = Infinity } = store;
-  while (await pause(kv.clock, Math.min(keepMs, intervalMsMax) * (0.5 + kv.clock.random() / 2))) {
+  while (await sleepUnlessAborted(kv.clock, Math.min(keepMs, intervalMsMax) * (0.5 + kv.clock.random() / 2))) {
     logs.set(keys.prefix, false);
     try {
       let outcome = await trim(kv, keys);
@@ -59,18 +59,18 @@ type TrimOutcome = 'trimmed' | 'waiting' | 'empty' | 'unconfigured';
 export async function trim(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
   const { entry, revision } = await kv.getWithRevision(keys.settingsKey);
   const about = entry && parseLogSettings(entry);
-  const range = keys.eventsAfter(about?.floor ?? '');
+  const range = keys.eventRangeAfter(about?.floor ?? '');
   const [oldest] = await kv.range({ ...range, limit: 1 }).all();
   if (oldest === undefined) return 'empty';
   if (entry === undefined) return 'unconfigured';
   if (about?.keepMs === undefined) return 'empty';
-  const clock = ClusterClock.for(kv);
+  const clock = ClusterClock.forClient(kv);
   await clock.sync();
   const nowMs = clock.wallMs();
   const oldMs = nowMs - about.keepMs;
   const oldestMs = readEventTime(oldest, about) ?? -Infinity;
   if (oldestMs > nowMs + clockSkewMsMax) {
-    const seen = { position: stampAfter(revision), timeMs: nowMs };
+    const seen = { position: stampAfterRevision(revision), timeMs: nowMs };
     const value = JSON.stringify({ ...about, seen } satisfies LogSettings);
     await kv.txn({
       compare: [{ key: entry.key, modRevision: entry.modRevision }],
@@ -78,24 +78,29 @@ export async function trim(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
     });
   }
   if (oldestMs > oldMs) return 'waiting';
-  let bound = stampAfter(revision);
+  let bound = stampAfterRevision(revision);
   for (const { kind, position } of (await listCursors(kv, keys)).values()) {
     if (kind !== 'forgotten' && position < bound) bound = position;
   }
   if (bound <= about.floor) return 'waiting';
-  const floor = await lastOlderThan(kv, { start: range.start, end: keys.eventsAfter(bound).start }, about, oldMs);
+  const floor = await findLastOlderThan(
+    kv,
+    { start: range.start, end: keys.eventRangeAfter(bound).start },
+    about,
+    oldMs,
+  );
   if (floor === undefined) return 'waiting';
   const { succeeded } = await kv.txn({
     compare: [{ key: keys.settingsKey, modRevision: entry.modRevision }],
     success: [
-      { delete: { start: range.start, end: keys.eventsAfter(floor).start } },
+      { delete: { start: range.start, end: keys.eventRangeAfter(floor).start } },
       { put: keys.settingsKey, value: JSON.stringify({ ...about, floor } satisfies LogSettings) },
     ],
   });
   return succeeded ? 'trimmed' : 'waiting';
 }
 
-async function lastOlderThan(
+async function findLastOlderThan(
   kv: Kvorum,
   range: { readonly start: string; readonly end: string },
   about: LogSettings,

@@ -17,7 +17,7 @@ export class LogStore {
    * The pending first attempts to register the consumers (followers) that were started through this object.
    */
   readonly #pendingRegistrations = new Set<Promise<unknown>>();
-  #writable: Promise<void> | undefined;
+  #writableCheck: Promise<void> | undefined;
 
   constructor(kv: Kvorum, keys: LogKeys, formats: EventFormats, keepMs: number | undefined) {
     this.kv = kv;
@@ -33,7 +33,7 @@ export class LogStore {
     const about = entry === undefined ? undefined : parseLogSettings(entry);
     if (about !== undefined) this.checkKeepMs(about);
     const floor = about?.floor ?? '';
-    const range = kv.range({ ...keys.eventsAfter(floor), reverse: true, limit: 1, keysOnly: true, signal });
+    const range = kv.range({ ...keys.eventRangeAfter(floor), reverse: true, limit: 1, keysOnly: true, signal });
     const [last] = await range.all();
     checkStampNotInFuture(
       `the log ${keys.prefix}`,
@@ -54,17 +54,17 @@ export class LogStore {
    * Resolves once events may be written. It waits for this object's new followers, so that one with `from: 'now'`
    * receives what is published right after the call of `follow`.
    */
-  writable(): Promise<unknown> {
-    this.#writable ??= this.createSettingsIfMissing().catch((error: unknown) => {
-      this.#writable = undefined;
+  ensureWritable(): Promise<unknown> {
+    this.#writableCheck ??= this.createSettingsIfMissing().catch((error: unknown) => {
+      this.#writableCheck = undefined;
       // The caller's event has not been sent, so its outcome is `none` even if the write of the settings has
       // an unknown outcome.
       if (!KvorumError.is(error) || error.outcome === 'none') throw error;
       throw new KvorumError(error.code, `cannot open the log ${this.keys.prefix}`, { cause: error });
     });
     return this.#pendingRegistrations.size === 0
-      ? this.#writable
-      : Promise.all([this.#writable, ...this.#pendingRegistrations]);
+      ? this.#writableCheck
+      : Promise.all([this.#writableCheck, ...this.#pendingRegistrations]);
   }
 
   /** `attempt` must not reject. */

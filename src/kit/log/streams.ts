@@ -11,7 +11,7 @@ import type { ReadStreamOptions, Recorded } from './types.js';
  * The most events that one transaction erases. This keeps it below its size limit even with the longest
  * names.
  */
-const erasePageMax = 100;
+const erasePageEventsMax = 100;
 
 export function readStream(store: LogStore, stream: string, options: ReadStreamOptions): AsyncIterable<Recorded> {
   const { kv, keys, formats } = store;
@@ -35,7 +35,7 @@ export function readStream(store: LogStore, stream: string, options: ReadStreamO
 }
 
 export async function eraseStream({ kv, keys }: LogStore, stream: string): Promise<number> {
-  const range = { prefix: keys.streamPrefix(checkName(stream, 'stream')), limit: erasePageMax };
+  const range = { prefix: keys.streamPrefix(checkName(stream, 'stream')), limit: erasePageEventsMax };
   let count = 0;
   for (let isDone = false; !isDone;) {
     isDone = true;
@@ -50,8 +50,8 @@ export async function eraseStream({ kv, keys }: LogStore, stream: string): Promi
           value: encodeEvent({ ...parseEvent(entry).header, erased: true }),
         })),
       };
-      const { response, isRepeat } = await retryUntilResponse(kv, () => kv.txn(erase));
-      if (response.succeeded || isRepeat) count += entries.length;
+      const { response, wasRetried } = await retryUntilResponse(kv, () => kv.txn(erase));
+      if (response.succeeded || wasRetried) count += entries.length;
       isDone &&= response.succeeded;
     }
   }

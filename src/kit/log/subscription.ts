@@ -6,7 +6,7 @@
 import { checkOptions } from '../common/arguments.js';
 import { parseGraceMs, type CloseOptions, type Running } from '../common/running.js';
 import { schemalessFormat, type ValueSerializer } from '../common/values.js';
-import { Layout } from '../task/layout.js';
+import { TaskKeys } from '../task/layout.js';
 import { retryOptionNames, parseRetryOptions } from '../task/settings.js';
 import { TaskQueueClient } from '../task/task.js';
 import type { RetryOptions, TaskContext, WorkerStatus } from '../task/types.js';
@@ -37,7 +37,7 @@ function openEventTask(
 ): EventTask {
   const { kv, keys, formats } = store;
   const prefix = keys.followerPrefix(checkFollowerName(name));
-  const input: ValueSerializer = {
+  const inputFormat: ValueSerializer = {
     encode: () => {
       throw new TypeError('the tasks of log.on are started by its events');
     },
@@ -45,15 +45,21 @@ function openEventTask(
       const record = parseEvent({ keyText, value });
       return formats.decodeEvent(record, (record.header as TaskInputEventHeader).position);
     },
-    isNewer(value) {
+    hasNewerVersion(value) {
       const record = parseEvent({ keyText: prefix, value });
       return !isKnown(record.header.type) || formats.hasNewerSchemaVersion(record);
     },
   };
-  return new TaskQueueClient(kv, prefix, { input, output: schemalessFormat }, parseRetryOptions(options), code);
+  return new TaskQueueClient(
+    kv,
+    prefix,
+    { inputFormat, outputFormat: schemalessFormat },
+    parseRetryOptions(options),
+    code,
+  );
 }
 
-export function eventTasks(store: LogStore, name: string): EventTasks {
+export function createEventTasksApi(store: LogStore, name: string): EventTasks {
   const tasks = openEventTask(store, name, {}, () => false);
   return {
     prefix: tasks.prefix,
@@ -76,8 +82,8 @@ export function eventTasks(store: LogStore, name: string): EventTasks {
  * event's task then gets the event's position as a suffix. Only the active follower creates these tasks, so
  * the lookup needs no compare.
  */
-function createTaskPerEventWork({ kv }: LogStore, tasks: EventTask): BatchHandler {
-  const { recordPrefix } = new Layout(tasks.prefix);
+function createTaskPerEventHandler({ kv }: LogStore, tasks: EventTask): BatchHandler {
+  const { recordPrefix } = new TaskKeys(tasks.prefix);
   let taken = new Set<string>();
   return {
     kv,
@@ -121,7 +127,7 @@ export class LogSubscription implements Subscription {
       name,
       handlers,
       { from, ttlMs },
-      createTaskPerEventWork(store, tasks),
+      createTaskPerEventHandler(store, tasks),
     );
     this.#worker = tasks.work((event, context) => handlers.get(event.type)?.(event, context), {
       parallel,

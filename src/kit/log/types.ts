@@ -11,7 +11,7 @@ import type { Blocked } from './layout.js';
 /** The schema of each event type, alone or as `{ schema, codec, version, upgrade }`. */
 export type EventSchemas = Readonly<Record<string, ValueSpec>>;
 
-type TypeOf<Schemas> = keyof Schemas & string;
+type EventTypeName<Schemas> = keyof Schemas & string;
 
 /** The options of `log`. */
 export interface LogOptions {
@@ -26,8 +26,8 @@ export interface LogOptions {
 
 /** An event to publish or append. */
 export type NewEvent<Schemas extends EventSchemas = EventSchemas> = {
-  [Type in TypeOf<Schemas>]: { readonly type: Type; readonly data: SpecInput<Schemas[Type]> };
-}[TypeOf<Schemas>];
+  [Type in EventTypeName<Schemas>]: { readonly type: Type; readonly data: SpecInput<Schemas[Type]> };
+}[EventTypeName<Schemas>];
 
 /** An event of a stream, as `read` returns it. An erased event has neither `type` nor `data`. */
 export type Recorded<Schemas extends EventSchemas = EventSchemas> = {
@@ -39,12 +39,12 @@ export type Recorded<Schemas extends EventSchemas = EventSchemas> = {
   readonly timeMs: number;
 } & (
   | {
-      [Type in TypeOf<Schemas>]: {
+      [Type in EventTypeName<Schemas>]: {
         readonly type: Type;
         readonly data: SpecValue<Schemas[Type]>;
         readonly erased?: undefined;
       };
-    }[TypeOf<Schemas>]
+    }[EventTypeName<Schemas>]
   | { readonly type: undefined; readonly data: undefined; readonly erased: true }
 );
 
@@ -67,7 +67,7 @@ export interface LogEvent<Type extends string = string, Data = unknown> {
  * this one does not.
  */
 export type EventHandlers<Schemas extends EventSchemas, Context = HandlerContext> = {
-  readonly [Type in TypeOf<Schemas>]?:
+  readonly [Type in EventTypeName<Schemas>]?:
     ((event: LogEvent<Type, SpecValue<Schemas[Type]>>, context: Context) => unknown) | undefined;
 };
 

@@ -1,15 +1,15 @@
 // Writes events to an event log, alone or inside a transaction. An event gets its position at the commit, so
 // it can never appear before one that a consumer has already seen.
 
-import { defined } from '../../base/assert.js';
+import { assertDefined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import type { CompareOptions, TransactionScope } from '../../client/index.js';
-import { requireScopeControl, describeArgument, invalid, isArray } from '../../client/internal.js';
+import { requireScopeControl, describeArgument, invalidArgumentError, isArray } from '../../client/internal.js';
 import { checkInteger, checkName, checkOptions } from '../common/arguments.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { newId } from '../common/ids.js';
 import { readPages } from '../common/pages.js';
-import { stampAfter, extractStamp } from '../common/stamps.js';
+import { stampAfterRevision, extractStamp } from '../common/stamps.js';
 import { encodeEvent, parseEvent, streamVersionMax, parseStreamVersion } from './layout.js';
 import { startTrimming } from './retention.js';
 import type { LogStore } from './store.js';
@@ -19,16 +19,16 @@ const appendEventsMax = 1_000;
 
 export async function publish(store: LogStore, event: unknown): ReturnType<Log['publish']> {
   const { id, value } = preparePublish(store, event);
-  await store.writable();
+  await store.ensureWritable();
   startTrimming(store);
   const { results } = await store.kv.txn({ success: [{ putStamped: store.keys.eventsPrefix, value }] });
-  return { id, position: extractStamp(defined(results[0]?.entry, 'the published event').keyText) };
+  return { id, position: extractStamp(assertDefined(results[0]?.entry, 'the published event').keyText) };
 }
 
 export function publishInScope(store: LogStore, tx: TransactionScope, event: unknown): ReturnType<LogScope['publish']> {
   const { id, value } = preparePublish(store, event, tx);
   tx.putStamped(store.keys.eventsPrefix, value);
-  requireScopeControl(tx).waitFor(store.writable().then(() => startTrimming(store)));
+  requireScopeControl(tx).delayCommitUntil(store.ensureWritable().then(() => startTrimming(store)));
   return { id };
 }
 
@@ -47,9 +47,9 @@ type AppendArguments = readonly [stream: string, events: readonly unknown[], opt
 
 export interface PreparedAppend {
   readonly stream: string;
-  readonly expected: number;
+  readonly expectedVersion: number;
   /** The stream's version afterwards. */
-  readonly version: number;
+  readonly newVersion: number;
   readonly ids: readonly string[];
   /** The key of the expected version, which must exist; `undefined` for a new stream. */
   readonly lastKey: string | undefined;
@@ -69,13 +69,15 @@ export function prepareAppend(
 ): PreparedAppend {
   const { kv, keys, formats } = store;
   if (store.keepMs !== undefined) {
-    throw invalid(`the log ${keys.prefix} has keepMs, so it has no streams; use publish, or a log without keepMs`);
+    throw invalidArgumentError(
+      `the log ${keys.prefix} has keepMs, so it has no streams; use publish, or a log without keepMs`,
+    );
   }
   checkName(stream, 'stream');
   const given = checkOptions(options ?? {}, 'append', ['expected']);
-  const expected = checkInteger(given.expected, 'expected', 0, streamVersionMax - appendEventsMax);
+  const expectedVersion = checkInteger(given.expected, 'expected', 0, streamVersionMax - appendEventsMax);
   if (!isArray(events) || events.length === 0) {
-    throw invalid(`append takes an array of at least one event, not ${describeArgument(events)}`);
+    throw invalidArgumentError(`append takes an array of at least one event, not ${describeArgument(events)}`);
   }
   if (events.length > appendEventsMax) {
     const message = `append was given ${events.length} events, but the limit is ${appendEventsMax}; append them in parts`;
@@ -84,17 +86,17 @@ export function prepareAppend(
   const timeMs = Math.floor(kv.clock.wallMs());
   const records = Array.from(events, (event, at) => {
     const { type, body } = formats.encode('append', event);
-    const header = { id: newId(kv, tx), type, timeMs, stream, version: expected + at + 1 };
+    const header = { id: newId(kv, tx), type, timeMs, stream, version: expectedVersion + at + 1 };
     const key = keys.streamEventKey(stream, header.version);
     return { id: header.id, key, value: encodeEvent(header, body), header: encodeEvent(header) };
   });
   return {
     stream,
-    expected,
-    version: expected + records.length,
+    expectedVersion,
+    newVersion: expectedVersion + records.length,
     ids: records.map(({ id }) => id),
-    lastKey: expected === 0 ? undefined : keys.streamEventKey(stream, expected),
-    nextKey: keys.streamEventKey(stream, expected + 1),
+    lastKey: expectedVersion === 0 ? undefined : keys.streamEventKey(stream, expectedVersion),
+    nextKey: keys.streamEventKey(stream, expectedVersion + 1),
     records,
   };
 }
@@ -105,32 +107,36 @@ export async function append(store: LogStore, ...given: AppendArguments): Return
 
 export async function commitAppend(store: LogStore, prepared: PreparedAppend): ReturnType<Log['append']> {
   const { kv, keys } = store;
-  const { version, ids, lastKey, nextKey, records } = prepared;
-  await store.writable();
+  const { newVersion, ids, lastKey, nextKey, records } = prepared;
+  await store.ensureWritable();
   const compare: CompareOptions[] = [{ key: nextKey, exists: false }];
   if (lastKey !== undefined) compare.push({ key: lastKey, exists: true });
   const success = records.flatMap(({ key, value, header }) => [
     { put: key, value },
     { putStamped: keys.eventsPrefix, value: header },
   ]);
-  const { response, isRepeat } = await retryUntilResponse(kv, () => kv.txn({ compare, success }));
+  const { response, wasRetried } = await retryUntilResponse(kv, () => kv.txn({ compare, success }));
   const position = response.succeeded
-    ? extractStamp(defined(response.results.at(-1)?.entry, 'the appended event').keyText)
-    : isRepeat && (await findAppliedAppendPosition(store, prepared).catch(throwUnknownOutcome));
-  if (typeof position === 'string') return { version, position, ids };
+    ? extractStamp(assertDefined(response.results.at(-1)?.entry, 'the appended event').keyText)
+    : wasRetried && (await findAppliedAppendPosition(store, prepared).catch(throwUnknownOutcome));
+  if (typeof position === 'string') return { version: newVersion, position, ids };
   const newest = { prefix: keys.streamPrefix(prepared.stream), reverse: true, limit: 1, keysOnly: true };
   const [last] = await kv.range(newest).all();
-  throw versionConflict(prepared, last?.keyText);
+  throw versionConflictError(prepared, last?.keyText);
 }
 
 /** Finds the last event of an append whose response was lost; `undefined` if that append was not applied. */
 async function findAppliedAppendPosition({ kv, keys }: LogStore, sent: PreparedAppend): Promise<string | undefined> {
   const id = sent.ids.at(-1);
-  const entry = await kv.get(keys.streamEventKey(sent.stream, sent.version));
+  const entry = await kv.get(keys.streamEventKey(sent.stream, sent.newVersion));
   if (entry === undefined || parseEvent(entry).header.id !== id) return undefined;
   // An event's position starts with the revision of its commit. That is normally `createRevision`, but a
   // restore renumbers the key to a higher revision, so search backwards from there.
-  const range = { start: keys.eventsPrefix, end: keys.eventsPrefix + stampAfter(entry.createRevision), reverse: true };
+  const range = {
+    start: keys.eventsPrefix,
+    end: keys.eventsPrefix + stampAfterRevision(entry.createRevision),
+    reverse: true,
+  };
   for await (const page of readPages(kv, range)) {
     const found = page.find((stored) => parseEvent(stored).header.id === id);
     if (found !== undefined) return extractStamp(found.keyText);
@@ -152,8 +158,8 @@ export async function appendInScope(
   ...given: AppendArguments
 ): ReturnType<LogScope['append']> {
   const prepared = prepareAppend(store, given, tx);
-  const { stream, version, ids, lastKey, nextKey, records } = prepared;
-  requireScopeControl(tx).waitFor(store.writable());
+  const { stream, newVersion, ids, lastKey, nextKey, records } = prepared;
+  requireScopeControl(tx).delayCommitUntil(store.ensureWritable());
   const [next, last] = await Promise.all([tx.get(nextKey), lastKey === undefined ? true : tx.get(lastKey)]);
   // A concurrent append in the same transaction may have buffered this version during the reads.
   if (next !== undefined || last === undefined || requireScopeControl(tx).hasWritten(nextKey)) {
@@ -163,17 +169,17 @@ export async function appendInScope(
       limit: 1,
       keysOnly: true,
     });
-    throw versionConflict(prepared, newest?.keyText);
+    throw versionConflictError(prepared, newest?.keyText);
   }
   for (const { key, value, header } of records) {
     tx.put(key, value);
     tx.putStamped(store.keys.eventsPrefix, header);
   }
-  return { version, ids };
+  return { version: newVersion, ids };
 }
 
-function versionConflict({ stream, expected }: PreparedAppend, newestKey: string | undefined): KvorumError {
+function versionConflictError({ stream, expectedVersion }: PreparedAppend, newestKey: string | undefined): KvorumError {
   const version = newestKey === undefined ? 0 : parseStreamVersion(newestKey);
-  const message = `append: the stream ${JSON.stringify(stream)} is at version ${version}, but ${expected} was expected; read it again and retry`;
-  return new KvorumError('CONFLICT', message, { details: { stream, expected, version } });
+  const message = `append: the stream ${JSON.stringify(stream)} is at version ${version}, but ${expectedVersion} was expected; read it again and retry`;
+  return new KvorumError('CONFLICT', message, { details: { stream, expected: expectedVersion, version } });
 }

@@ -6,13 +6,13 @@ import type { Kvorum, Lock } from '../../client/index.js';
 import {
   describeArgument,
   checkBooleanOption,
-  invalid,
+  invalidArgumentError,
   isArray,
   checkSignal,
   checkTtl,
 } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
-import { pause } from '../common/backoff.js';
+import { sleepUnlessAborted } from '../common/backoff.js';
 import { singleKeyRange, waitForChange } from '../common/changes.js';
 import { toErrorRecord } from '../common/errors.js';
 import { MigrationKeys, migrationStatus, type MigrationFailure, type MigrationStatus } from './layout.js';
@@ -94,7 +94,7 @@ async function lockUnlessApplied(
   signal?.addEventListener('abort', onAbort);
   if (signal?.aborted === true) onAbort();
   let isRecorded = false;
-  void untilExists(kv, keys.appliedKey(list.length - 1), waiting.signal).then((exists) => {
+  void waitUntilKeyExists(kv, keys.appliedKey(list.length - 1), waiting.signal).then((exists) => {
     isRecorded = exists;
     if (exists) waiting.abort();
   });
@@ -111,7 +111,7 @@ async function lockUnlessApplied(
 }
 
 /** Returns false if `signal` aborts or the client is closed first. */
-async function untilExists(kv: Kvorum, key: string, signal: AbortSignal): Promise<boolean> {
+async function waitUntilKeyExists(kv: Kvorum, key: string, signal: AbortSignal): Promise<boolean> {
   for (;;) {
     try {
       const { entry, revision } = await kv.getWithRevision(key, { signal });
@@ -119,7 +119,7 @@ async function untilExists(kv: Kvorum, key: string, signal: AbortSignal): Promis
       await waitForChange(kv, [singleKeyRange(key)], revision, signal);
     } catch {
       // The wait for the lock reports whatever is wrong with the cluster.
-      if (!(await pause(kv.clock, 1_000, signal))) return false;
+      if (!(await sleepUnlessAborted(kv.clock, 1_000, signal))) return false;
     }
   }
 }
@@ -200,16 +200,20 @@ function countApplied({ applied, progress }: MigrationStatus, list: readonly Mig
 }
 
 function checkMigrations(given: readonly Migration[]): Migration[] {
-  if (!isArray(given)) throw invalid(`migrate takes an array of migrations, not ${describeArgument(given)}`);
+  if (!isArray(given))
+    throw invalidArgumentError(`migrate takes an array of migrations, not ${describeArgument(given)}`);
   const ids = new Set<string>();
   return Array.from(given as readonly Migration[], (migration, index) => {
     const known = ['id', 'up', 'checksum', 'ifChanged'] as const;
     const { id, up, checksum, ifChanged = 'refuse' } = checkOptions(migration, `migration ${index + 1}`, known);
-    if (ids.has(checkName(id, `the id of migration ${index + 1}`))) throw invalid(`two migrations have the id ${id}`);
+    if (ids.has(checkName(id, `the id of migration ${index + 1}`)))
+      throw invalidArgumentError(`two migrations have the id ${id}`);
     ids.add(id);
     if (checksum !== undefined) checkName(checksum, `the checksum of ${id}`);
     if (!['refuse', 'resume', 'restart'].includes(ifChanged)) {
-      throw invalid(`ifChanged of ${id} must be 'refuse', 'resume' or 'restart', not ${describeArgument(ifChanged)}`);
+      throw invalidArgumentError(
+        `ifChanged of ${id} must be 'refuse', 'resume' or 'restart', not ${describeArgument(ifChanged)}`,
+      );
     }
     return { id, checksum, ifChanged, up: checkFunction(up, `up of ${id}`).bind(migration) };
   });

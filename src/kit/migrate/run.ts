@@ -5,7 +5,7 @@
 import { fromByteString, toByteString, toHex } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum, Lock, RangeSelection, TransactionScope, TransactOptions } from '../../client/index.js';
-import { requireScopeControl, invalid, parseRangeStep, remainingRange } from '../../client/internal.js';
+import { requireScopeControl, invalidArgumentError, parseRangeStep, remainingRange } from '../../client/internal.js';
 import { checkFunction, checkOptions } from '../common/arguments.js';
 import { ForwardingScope } from '../common/forwarding-scope.js';
 import { deriveIdsFrom } from '../common/ids.js';
@@ -39,14 +39,14 @@ export class MigrationRun {
   readonly #keys: MigrationKeys;
   readonly #migration: Migration;
   readonly #options: TransactOptions & { readonly signal: AbortSignal };
-  #attempt = 0;
+  #attemptCount = 0;
   /** The scope of the page that `each` is working on. */
   #pageScope: TransactionScope | undefined;
   #isInEach = false;
   /** The latest call of `each` in this run of `up`. */
   #lastCall: EachCallIdentity | undefined;
   /** The stored progress, if it made the latest call of `each` return without any work. */
-  #progressThatSkippedCall: Progress | undefined;
+  #skippedCallProgress: Progress | undefined;
   /** Whether the stored progress was found to belong to other code. */
   #hasCodeChanged = false;
   /** Whether `up` has returned, so that a later error is one of the final commit. */
@@ -63,17 +63,17 @@ export class MigrationRun {
   /** Applies the migration as the one at `index`. */
   async apply(index: number): Promise<void> {
     try {
-      await this.#apply(index);
+      await this.#applyOnce(index);
     } catch (error) {
       if (!this.#hasCodeChanged || this.#migration.ifChanged !== 'restart') throw error;
       const { guard, signal } = this.#options;
       await this.#kv.delete(this.#keys.progressKey, { guard, signal });
       this.#hasCodeChanged = false;
-      await this.#apply(index);
+      await this.#applyOnce(index);
     }
   }
 
-  async #apply(index: number): Promise<void> {
+  async #applyOnce(index: number): Promise<void> {
     const { id, checksum } = this.#migration;
     const keys = this.#keys;
     const key = keys.appliedKey(index);
@@ -97,21 +97,21 @@ export class MigrationRun {
     const tx = new ForwardingScope(() => this.#pageScope ?? own);
     deriveIdsFrom(tx, id);
     this.#lastCall = undefined;
-    this.#progressThatSkippedCall = undefined;
+    this.#skippedCallProgress = undefined;
     let failure: { readonly error: unknown } | undefined;
     const each: MigrationContext['each'] = async (range, fn) => {
       // The stored cursor is that of the call that failed, so no later call may run.
       if (failure !== undefined) throw failure.error;
       try {
-        await this.#each(range, fn, tx);
+        await this.#runEachCall(range, fn, tx);
       } catch (error) {
         failure ??= { error };
         throw error;
       }
     };
-    await this.#migration.up({ tx, id, attempt: ++this.#attempt, signal: this.#options.signal, each });
+    await this.#migration.up({ tx, id, attempt: ++this.#attemptCount, signal: this.#options.signal, each });
     if (this.#isInEach)
-      throw invalid(
+      throw invalidArgumentError(
         `the migration ${this.#migration.id} returned while each() was still running; await the call to each()`,
       );
     // A migration with a half-done range is not applied, even if `up` caught the error.
@@ -121,7 +121,7 @@ export class MigrationRun {
 
   /** A call that does work verifies the calls before it. This covers a run that ends with skipped calls. */
   #verifySkippedCalls(): void {
-    const [progress, call] = [this.#progressThatSkippedCall, this.#lastCall];
+    const [progress, call] = [this.#skippedCallProgress, this.#lastCall];
     if (progress === undefined || call === undefined) return;
     if (progress.calls !== call.index + 1 || !hasSameFinishedCalls(progress, call.rangesHashAfter))
       this.#throwChangedRangesError();
@@ -132,12 +132,13 @@ export class MigrationRun {
     throw changedRangesError(this.#migration.id);
   }
 
-  async #each(range: RangeSelection, fn: EachFunction, outer: TransactionScope): Promise<void> {
+  async #runEachCall(range: RangeSelection, fn: EachFunction, outer: TransactionScope): Promise<void> {
     const call: EachCall = {
       ...identifyEachCall(checkOptions(range, 'each', ['prefix', 'start', 'end']), this.#lastCall),
       fn: checkFunction(fn, 'the second argument of each'),
     };
-    if (this.#isInEach) throw invalid('each() was called while another each() was running; await one before the next');
+    if (this.#isInEach)
+      throw invalidArgumentError('each() was called while another each() was running; await one before the next');
     this.#isInEach = true;
     this.#lastCall = call;
     try {
@@ -165,7 +166,7 @@ export class MigrationRun {
     const stored = await tx.get(keys.progressKey);
     const progress: Progress = stored === undefined ? { id, calls: 0, entries: 0 } : parseProgress(stored);
     if (ifChanged === 'restart' && hasOtherChecksum(progress, this.#migration)) this.#throwChangedRangesError();
-    this.#progressThatSkippedCall = progress.calls > call.index ? progress : undefined;
+    this.#skippedCallProgress = progress.calls > call.index ? progress : undefined;
     if (progress.calls > call.index) return true;
     if (!canContinue(progress, call)) this.#throwChangedRangesError();
     const rest = rangeAfter(call.range, progress.after);
@@ -178,7 +179,7 @@ export class MigrationRun {
         if (last.keyText.startsWith(keys.prefix)) continue;
         const entryId = `${keys.prefix}${id}/${call.index}/${toHex(last.key)}`;
         deriveIdsFrom(outer, entryId);
-        await call.fn(last, { tx: outer, id: entryId, attempt: this.#attempt, signal: this.#options.signal });
+        await call.fn(last, { tx: outer, id: entryId, attempt: this.#attemptCount, signal: this.#options.signal });
         entries++;
         const { operationCount, bytes, expectationCount } = requireScopeControl(tx).size();
         if (operationCount >= pageOperationsMax || bytes >= pageBytesMax || expectationCount > 0) break;

@@ -18,7 +18,7 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
   readonly #cancelRemovalByKey = new Map<string, () => void>();
   #instances: readonly Instance<Meta>[] = [];
   #roundRobinIndex: number;
-  #end: { readonly error: unknown } | undefined;
+  #endReason: { readonly error: unknown } | undefined;
   /** The readers of `changes` that are waiting. */
   readonly #waiters = new Set<() => void>();
 
@@ -31,7 +31,7 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
     for (const entry of entries) this.#updateInstance(entry.keyText, entry);
     this.#publishInstances();
     this.#watch = kv.watch({ prefix, startRevision: revision + 1 });
-    void this.#follow();
+    void this.#consumeWatch();
   }
 
   get instances(): readonly Instance<Meta>[] {
@@ -55,11 +55,11 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
   }
 
   async *changes(): AsyncGenerator<readonly Instance<Meta>[], void> {
-    for (let seen: readonly Instance<Meta>[] | undefined; this.#end === undefined;) {
+    for (let seen: readonly Instance<Meta>[] | undefined; this.#endReason === undefined;) {
       if (seen === this.#instances) await new Promise<void>((resolve) => this.#waiters.add(resolve));
       else yield (seen = this.#instances);
     }
-    if (this.#end.error !== undefined) throw this.#end.error as Error;
+    if (this.#endReason.error !== undefined) throw this.#endReason.error as Error;
   }
 
   close(): void {
@@ -72,9 +72,9 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
     return Promise.resolve();
   }
 
-  async #follow(): Promise<void> {
+  async #consumeWatch(): Promise<void> {
     try {
-      for await (const batch of this.#watch) if (this.#end === undefined) this.#apply(batch);
+      for await (const batch of this.#watch) if (this.#endReason === undefined) this.#apply(batch);
       this.#finish(undefined);
     } catch (error) {
       this.#finish(error);
@@ -117,17 +117,17 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
     const instances = [...this.#instancesByKey.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
     if (instances.length === this.size && instances.every((one, at) => one === this.#instances[at])) return;
     this.#instances = Object.freeze(instances);
-    this.#wake();
+    this.#wakeWaiters();
   }
 
   #finish(error: unknown): void {
-    this.#end ??= { error };
+    this.#endReason ??= { error };
     for (const cancel of this.#cancelRemovalByKey.values()) cancel();
     this.#cancelRemovalByKey.clear();
-    this.#wake();
+    this.#wakeWaiters();
   }
 
-  #wake(): void {
+  #wakeWaiters(): void {
     for (const wake of this.#waiters) wake();
     this.#waiters.clear();
   }

@@ -6,7 +6,7 @@ import { tryParseRecord } from '../common/json-record.js';
 import { readPages } from '../common/pages.js';
 import type { Instance } from './types.js';
 
-const instanceKey = /^(.+)([0-9a-f]{32})$/s;
+const instanceKeyPattern = /^(.+)([0-9a-f]{32})$/s;
 
 export interface ListedInstance extends Instance {
   /** The prefix of its service. */
@@ -22,7 +22,7 @@ export function parseInstance({
   value,
   leaseId,
 }: Pick<Entry, 'keyText' | 'value' | 'leaseId'>): ListedInstance | undefined {
-  const [, service, id] = instanceKey.exec(keyText) ?? [];
+  const [, service, id] = instanceKeyPattern.exec(keyText) ?? [];
   if (service === undefined || id === undefined || leaseId === 0) return undefined;
   const stored = tryParseRecord<Omit<Instance, 'id'>>(value, { address: 'string', ttlMs: 'number' });
   return stored && { service, id, address: stored.address, meta: stored.meta, ttlMs: stored.ttlMs };

@@ -2,7 +2,7 @@
 // while the instance's health check fails.
 
 import type { CallOptions, Kvorum, Registration } from '../../client/index.js';
-import { pause } from '../common/backoff.js';
+import { sleepUnlessAborted } from '../common/backoff.js';
 import type { RegisterOptions, ServiceRegistration } from './types.js';
 
 const checkIntervalMsMax = 5_000;
@@ -12,7 +12,7 @@ export interface InstanceRecord {
   readonly key: string;
   readonly value: string;
   readonly ttlMs: number;
-  readonly healthy: RegisterOptions['healthy'];
+  readonly healthCheck: RegisterOptions['healthy'];
 }
 
 export class InstanceRegistration implements ServiceRegistration {
@@ -36,13 +36,13 @@ export class InstanceRegistration implements ServiceRegistration {
   }
 
   async start(call: CallOptions): Promise<void> {
-    const { key, value, ttlMs, healthy } = this.#record;
+    const { key, value, ttlMs, healthCheck } = this.#record;
     this.#isHealthy = await this.#checkHealth();
     this.#registration = await this.#kv.keepAlive(
       (lease) => (this.#isHealthy ? this.#kv.put(key, value, { lease }) : undefined),
       { ttlMs, ...call },
     );
-    if (healthy !== undefined) void this.#runHealthCheckLoop();
+    if (healthCheck !== undefined) void this.#runHealthCheckLoop();
   }
 
   async close(): Promise<void> {
@@ -55,7 +55,7 @@ export class InstanceRegistration implements ServiceRegistration {
   }
 
   async #runHealthCheckLoop(): Promise<void> {
-    while (await pause(this.#kv.clock, this.#intervalMs, this.#stopController.signal)) {
+    while (await sleepUnlessAborted(this.#kv.clock, this.#intervalMs, this.#stopController.signal)) {
       this.#isHealthy = await this.#checkHealth();
       // A failed write is repeated after the next check.
       await this.#reconcile().catch(() => undefined);
@@ -73,15 +73,15 @@ export class InstanceRegistration implements ServiceRegistration {
   }
 
   async #checkHealth(): Promise<boolean> {
-    const { healthy } = this.#record;
-    if (healthy === undefined) return true;
+    const { healthCheck } = this.#record;
+    if (healthCheck === undefined) return true;
     const answered = new AbortController();
     try {
       const late = this.#kv.clock.sleep(this.#intervalMs, { signal: answered.signal }).then(
         () => false,
         () => false,
       );
-      const result = await Promise.race([healthy(), late]);
+      const result = await Promise.race([healthCheck(), late]);
       return result === undefined || Boolean(result);
     } catch {
       return false;

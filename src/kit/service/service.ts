@@ -2,7 +2,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
-import { invalid, checkTtl } from '../../client/internal.js';
+import { invalidArgumentError, checkTtl } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import { toErrorRecord } from '../common/errors.js';
 import { randomId } from '../common/ids.js';
@@ -37,7 +37,7 @@ export function service<Meta = unknown>(kv: Kvorum, prefix: string): Service<Met
       if (healthy !== undefined) checkFunction(healthy, 'healthy');
       const value = encodeInstance(instance, checkTtl(ttlMs));
       const id = randomId(kv.clock);
-      const registration = new InstanceRegistration(kv, { id, key: prefix + id, value, ttlMs, healthy });
+      const registration = new InstanceRegistration(kv, { id, key: prefix + id, value, ttlMs, healthCheck: healthy });
       await registration.start(call);
       return registration;
     },
@@ -56,7 +56,7 @@ function encodeInstance(instance: InstanceDescription, ttlMs: number): string {
   try {
     bytes = meta === undefined ? 0 : Buffer.byteLength(JSON.stringify(meta));
   } catch (cause) {
-    throw invalid(`meta must be a JSON value: ${toErrorRecord(cause).message}`, cause);
+    throw invalidArgumentError(`meta must be a JSON value: ${toErrorRecord(cause).message}`, cause);
   }
   if (bytes <= metaBytesMax) return JSON.stringify({ address, meta, ttlMs });
   throw new KvorumError('TOO_LARGE', `meta has ${bytes} bytes as JSON, but the limit is ${metaBytesMax}`, {

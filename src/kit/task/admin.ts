@@ -3,20 +3,27 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum, Step } from '../../client/index.js';
-import { describeArgument, invalid } from '../../client/internal.js';
+import { describeArgument, invalidArgumentError } from '../../client/internal.js';
 import { checkOptions } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
 import { retryUntilResponse } from '../common/commit.js';
-import { buildOutcome, noReport, planReportToParent } from './child-report.js';
+import { buildOutcome, noParentReport, planReportToParent } from './child-report.js';
 import { changeDeadLetters, readDeadLetters, selectionNames } from './dead-letters.js';
 import { inspectTask } from './details.js';
 import { unwrapEnvelope } from './envelope.js';
 import { hasNeverRun } from './first-run.js';
-import { currentHistory } from './history.js';
+import { readCurrentHistory } from './history.js';
 import { firstDependentStep } from './journal.js';
-import { Layout, parseTimedKey, taskStates, timedKey } from './layout.js';
+import { TaskKeys, parseTimedKey, taskStates, timedKey } from './layout.js';
 import { pauseQueue, readLimits, resumeQueue, setLimits } from './limits.js';
-import { locate, findLocation, buildStatus, type LocatedTask, type TaskLocation, type TaskReader } from './locate.js';
+import {
+  locateTask,
+  findLocation,
+  buildStatus,
+  type LocatedTask,
+  type TaskLocation,
+  type TaskReader,
+} from './locate.js';
 import { Mailbox } from './mailbox.js';
 import {
   planOrderingKeyRelease,
@@ -25,7 +32,7 @@ import {
   buildMoveToReady,
   type TaskTransition,
 } from './moves.js';
-import { encodeStored, noPayload, parseHistoryEntry, parseRecord, type HistoryEntry } from './records.js';
+import { encodeStoredRecord, noPayload, parseHistoryEntry, parseTaskRecord, type HistoryEntry } from './records.js';
 import { prepareMessage, send } from './send.js';
 import { checkTime } from './settings.js';
 import type {
@@ -51,7 +58,7 @@ export type TaskStore = TaskReader & Pick<Kvorum, 'txn' | 'getMany' | 'count' | 
  * The next step of a retry, cancel or discard: either its result, or a transaction to commit (`TaskTransition`).
  * `isLast` is set if that transaction completes the operation.
  */
-type AdminStep = boolean | (TaskTransition & { readonly isLast: boolean });
+type StateChangePlan = boolean | (TaskTransition & { readonly isLast: boolean });
 
 interface ListedTask {
   /** Its key in the index of its state. */
@@ -73,15 +80,15 @@ const conflictRetriesMax = 100;
 
 export class TaskAdmin {
   readonly #kv: TaskStore;
-  readonly #layout: Layout;
+  readonly #layout: TaskKeys;
 
   constructor(kv: TaskStore, prefix: string) {
     this.#kv = kv;
-    this.#layout = new Layout(prefix);
+    this.#layout = new TaskKeys(prefix);
   }
 
   async status(id: string): Promise<TaskStatus | undefined> {
-    const found = await locate(this.#kv, this.#layout, id);
+    const found = await locateTask(this.#kv, this.#layout, id);
     return found && buildStatus(id, found.record, found.location);
   }
 
@@ -135,7 +142,7 @@ export class TaskAdmin {
       const given = typeof state === 'string' ? JSON.stringify(state.slice(0, 80)) : typeof state;
       throw new KvorumError('INVALID_ARGUMENT', `state must be one of ${taskStates.join(', ')}, not ${given}`);
     }
-    const listTasks = (): AsyncGenerator<ListedTask> => this.#list(state, { keysMax: Infinity });
+    const listTasks = (): AsyncGenerator<ListedTask> => this.#scanIndexes(state, { keysMax: Infinity });
     return {
       async *[Symbol.asyncIterator]() {
         for await (const { status } of listTasks()) yield status;
@@ -153,7 +160,7 @@ export class TaskAdmin {
    * others. This reads at most `scannedMax` keys of each index; `more` is true if either limit cut the list short.
    * `lastKey` is then the `afterKey` of the next call.
    */
-  async listFirst(
+  async listBounded(
     state: TaskState,
     limit: number,
     scannedMax: number,
@@ -161,7 +168,7 @@ export class TaskAdmin {
   ): Promise<{ tasks: TaskStatus[]; more: boolean; lastKey: string | undefined }> {
     const found: ListedTask[] = [];
     const scan: IndexScan = { keysMax: scannedMax, afterKey };
-    for await (const listed of this.#list(state, scan)) if (found.push(listed) > limit) break;
+    for await (const listed of this.#scanIndexes(state, scan)) if (found.push(listed) > limit) break;
     const [lastKey] = [scan.truncatedAfterKey, found.length > limit ? found[limit - 1]?.key : undefined].sort();
     return { tasks: found.slice(0, limit).map(({ status }) => status), more: lastKey !== undefined, lastKey };
   }
@@ -178,8 +185,8 @@ export class TaskAdmin {
       if (location === undefined) return record.header.outcome === 'cancelled';
       if (location.state === 'dead' || record.header.decision === 'confirm') return false;
       if (location.state === 'running') return { compare: [], success: [request], isLast: true };
-      const hasJournal = (await this.#kv.get(layout.journalEntry(id, 0))) !== undefined;
-      if (!hasJournal) return this.#end(record, location, 'cancelled', [request]);
+      const hasJournal = (await this.#kv.get(layout.journalEntryKey(id, 0))) !== undefined;
+      if (!hasJournal) return this.#planTaskEnd(record, location, 'cancelled', [request]);
       // Only a worker can undo the steps.
       const makeReady =
         location.state === 'delayed' ? [{ delete: location.key }, buildMoveToReady(layout, location.ticket)] : [];
@@ -198,7 +205,7 @@ export class TaskAdmin {
   async reschedule(id: string, at: Date | number): Promise<boolean> {
     const layout = this.#layout;
     const dueMs = checkTime(at);
-    const plan = ({ record, location }: LocatedTask): AdminStep => {
+    const plan = ({ record, location }: LocatedTask): StateChangePlan => {
       if (location?.state !== 'delayed' || !hasNeverRun(location.ticket, record.header)) return false;
       if (location.key === timedKey(layout.delayed, dueMs, id)) return true;
       const success = [{ delete: location.key }, ...buildMoveToDelayed(layout, location.ticket, record, dueMs)];
@@ -208,7 +215,7 @@ export class TaskAdmin {
   }
 
   #retry(id: string, steps: RetryTaskOptions['steps'], applies: (place: TaskLocation) => boolean): Promise<boolean> {
-    const plan = ({ record, location }: LocatedTask): AdminStep | Promise<AdminStep> => {
+    const plan = ({ record, location }: LocatedTask): StateChangePlan | Promise<StateChangePlan> => {
       if (location === undefined || !applies(location)) return false;
       if (location.state === 'dead') return this.#planRetry(record, location, steps);
       if (location.state !== 'delayed') return true;
@@ -223,19 +230,19 @@ export class TaskAdmin {
     record: LocatedTask['record'],
     place: TaskLocation,
     steps: RetryTaskOptions['steps'],
-  ): Promise<AdminStep> {
+  ): Promise<StateChangePlan> {
     const layout = this.#layout;
     const { id, holdsKey, waitedAt, code } = place.ticket;
     const { hash, key, createdMs, decision, round = 0 } = record.header;
     const { envelope } = unwrapEnvelope(record);
-    const history = currentHistory(layout, id, record.header, envelope);
+    const history = readCurrentHistory(layout, id, record.header, envelope);
     const isKept = history !== undefined && envelope?.history !== undefined;
     const repeatFrom = isKept ? await this.#firstRepeatedStep(id, history, steps) : undefined;
     const header = { hash, key, createdMs, round: decision === 'undo' ? round + 1 : round, repeatFrom };
     const success = [
       { delete: place.key },
       ...(history === undefined || isKept ? [] : [{ delete: { prefix: history } }]),
-      { put: layout.recordPrefix + id, value: encodeStored(header, record.payload) },
+      { put: layout.recordPrefix + id, value: encodeStoredRecord(header, record.payload) },
       buildMoveToReady(layout, { id, key, holdsKey, waitedAt, code, isResumed: true }),
     ];
     return { compare: [], success, isLast: true };
@@ -262,7 +269,7 @@ export class TaskAdmin {
     return this.#commitStateChange(
       id,
       ({ record, location }) =>
-        location !== undefined && applies(location) && this.#end(record, location, 'discarded', []),
+        location !== undefined && applies(location) && this.#planTaskEnd(record, location, 'discarded', []),
       ({ record }) => record.header.outcome === 'discarded',
     );
   }
@@ -271,14 +278,14 @@ export class TaskAdmin {
    * Plans the transaction that ends a task. If that takes two transactions, it plans the first, and adds the
    * steps `ifDeferred` to it.
    */
-  async #end(
+  async #planTaskEnd(
     record: LocatedTask['record'],
     { state, key, ticket }: TaskLocation,
     outcome: 'cancelled' | 'discarded',
     ifDeferred: readonly Step[],
-  ): Promise<AdminStep> {
+  ): Promise<StateChangePlan> {
     const layout = this.#layout;
-    const clock = ClusterClock.for(this.#kv);
+    const clock = ClusterClock.forClient(this.#kv);
     await clock.sync();
     const nowMs = clock.wallMs();
     const { envelope } = unwrapEnvelope(record);
@@ -291,7 +298,7 @@ export class TaskAdmin {
     }
     const release = await planOrderingKeyRelease(this.#kv, layout, ticket);
     const ended = { header: buildOutcome(outcome, record.header.error), payload: noPayload };
-    const report = parent === undefined ? noReport : await planReportToParent(this.#kv, parent, ticket.id, ended);
+    const report = parent === undefined ? noParentReport : await planReportToParent(this.#kv, parent, ticket.id, ended);
     const success: Step[] = [
       { delete: key },
       { delete: { prefix: new Mailbox(layout, ticket.id, record.header.createdMs).prefix } },
@@ -302,7 +309,7 @@ export class TaskAdmin {
     ];
     if (state === 'waiting') success.push({ increment: `${layout.orderingKeyPrefix}${ticket.key}`, by: -1 });
     if (ticket.stuckAt !== undefined) success.push({ delete: { prefix: layout.journalPrefix(ticket.id) } });
-    if (currentHistory(layout, ticket.id, record.header, envelope) !== undefined) {
+    if (readCurrentHistory(layout, ticket.id, record.header, envelope) !== undefined) {
       success.push({ delete: { prefix: layout.historiesPrefix(ticket.id) } });
     }
     return { compare: [...release.compare, ...report.compare], success, isLast: true };
@@ -315,12 +322,12 @@ export class TaskAdmin {
    */
   async #commitStateChange(
     id: string,
-    plan: (found: LocatedTask) => AdminStep | Promise<AdminStep>,
+    plan: (found: LocatedTask) => StateChangePlan | Promise<StateChangePlan>,
     showsEffect: (found: LocatedTask) => boolean = () => false,
   ): Promise<boolean> {
     let isUncertain = false;
     for (let races = 0; races < conflictRetriesMax; races++) {
-      const found = await locate(this.#kv, this.#layout, id);
+      const found = await locateTask(this.#kv, this.#layout, id);
       if (found === undefined) return false;
       if (isUncertain && showsEffect(found)) return true;
       const move = await plan(found);
@@ -331,15 +338,15 @@ export class TaskAdmin {
         ...move.compare,
       ];
       const transaction = { compare, success: move.success };
-      const { response, isRepeat } = await retryUntilResponse(this.#kv, () => this.#kv.txn(transaction));
+      const { response, wasRetried } = await retryUntilResponse(this.#kv, () => this.#kv.txn(transaction));
       if (response.succeeded && move.isLast) return true;
-      isUncertain ||= isRepeat;
+      isUncertain ||= wasRetried;
     }
     const message = `task ${this.#layout.prefix}${id} changed state ${conflictRetriesMax} times during the call; retry the call`;
     throw new KvorumError('CONFLICT', message);
   }
 
-  async *#list(state: TaskState, scan: IndexScan): AsyncGenerator<ListedTask> {
+  async *#scanIndexes(state: TaskState, scan: IndexScan): AsyncGenerator<ListedTask> {
     for (const source of indexesForState(state)) {
       let page: Entry[] = [];
       let scanned = 0;
@@ -351,21 +358,23 @@ export class TaskAdmin {
         }
         lastKey = entry.keyText;
         if (page.push(entry) < pageSize) continue;
-        yield* await this.#describe(page, source, state);
+        yield* await this.#describePage(page, source, state);
         page = [];
       }
-      yield* await this.#describe(page, source, state);
+      yield* await this.#describePage(page, source, state);
     }
   }
 
-  async #describe(page: readonly Entry[], source: TaskIndexName, state: TaskState): Promise<ListedTask[]> {
+  async #describePage(page: readonly Entry[], source: TaskIndexName, state: TaskState): Promise<ListedTask[]> {
     const layout = this.#layout;
     const describe = async (entry: Entry): Promise<ListedTask[]> => {
       const place = source === 'ended' ? undefined : await findLocation(this.#kv, layout, source, entry);
       if (state !== (place === undefined ? entry.text() : place.isStuck ? 'stuck' : source)) return [];
       const id = place?.ticket.id ?? parseTimedKey(layout.ended, entry.keyText).id;
       const record = await this.#kv.get(layout.recordPrefix + id);
-      return record === undefined ? [] : [{ key: entry.keyText, status: buildStatus(id, parseRecord(record), place) }];
+      return record === undefined
+        ? []
+        : [{ key: entry.keyText, status: buildStatus(id, parseTaskRecord(record), place) }];
     };
     return (await Promise.all(page.map(describe))).flat();
   }
@@ -376,7 +385,7 @@ const isDeadOrStuck = (place: TaskLocation): boolean => isDead(place) || place.i
 
 function checkSteps(steps: unknown): RetryTaskOptions['steps'] {
   if (steps === undefined || steps === 'keep' || steps === 'repeat') return steps;
-  throw invalid(`steps must be 'keep' or 'repeat', not ${describeArgument(steps)}`);
+  throw invalidArgumentError(`steps must be 'keep' or 'repeat', not ${describeArgument(steps)}`);
 }
 
 type TaskIndexName = TaskLocation['state'] | 'ended';

@@ -6,10 +6,10 @@ import type { Kvorum, Step } from '../../client/index.js';
 import { summarizeError, type ErrorRecord } from '../common/errors.js';
 import { parseRecord } from '../common/json-record.js';
 import type { ParentLink } from './envelope.js';
-import { Layout } from './layout.js';
+import { TaskKeys } from './layout.js';
 import { Mailbox } from './mailbox.js';
 import { buildMoveToReady, type OrderingKeyRelease } from './moves.js';
-import { encodeStored, type StoredOutcome, type StoredRecord, type Ticket } from './records.js';
+import { encodeStoredRecord, type StoredOutcome, type StoredRecord, type Ticket } from './records.js';
 
 /** The value of c/wake. Each suspension rewrites it, so that a child need not read its parent's record. */
 export interface ParentWakeRecord {
@@ -23,7 +23,7 @@ export interface ParentWakeRecord {
 /** The errors of 500 children must fit into the result of one step. */
 const errorCharactersMax = 200;
 
-export const noReport: OrderingKeyRelease = { compare: [], success: [], expectedState: '' };
+export const noParentReport: OrderingKeyRelease = { compare: [], success: [], expectedState: '' };
 
 export function buildOutcome(state: StoredOutcome['state'], error: ErrorRecord | undefined): StoredOutcome {
   const message = error?.message.slice(0, errorCharactersMax).replace(/\p{Surrogate}$/u, '') ?? '';
@@ -42,7 +42,7 @@ export function buildStoreOutcomeStep(
     transaction: {
       compare: [{ key, exists: false }],
       success: [
-        { put: key, value: encodeStored(header, payload) },
+        { put: key, value: encodeStoredRecord(header, payload) },
         { increment: mailbox.openChildrenKey, by: -1 },
         ...ifStored,
       ],
@@ -57,17 +57,17 @@ export async function planReportToParent(
   childId: string,
   outcome: StoredRecord<StoredOutcome>,
 ): Promise<OrderingKeyRelease> {
-  const layout = new Layout(parent.prefix);
+  const layout = new TaskKeys(parent.prefix);
   const mailbox = new Mailbox(layout, parent.id, parent.createdMs);
   const entry = await kv.get(mailbox.wakeKey).catch((error: unknown) => {
     // The child can still end, and the parent finds that out at its next check.
     if (KvorumError.is(error, 'DENIED')) return undefined;
     throw error;
   });
-  if (entry === undefined) return noReport;
+  if (entry === undefined) return noParentReport;
   const required = { idPrefix: 'string', key: 'string', ticket: 'string' } as const;
   const { idPrefix, key, ticket } = parseRecord<ParentWakeRecord>(entry, 'the state of a waiting task', required);
-  if (!childId.startsWith(idPrefix)) return noReport;
+  if (!childId.startsWith(idPrefix)) return noParentReport;
   const wake = {
     compare: [
       { key: mailbox.openChildrenKey, value: '1' },

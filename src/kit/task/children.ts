@@ -4,7 +4,7 @@
 import { toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Step } from '../../client/index.js';
-import { describeArgument, invalid } from '../../client/internal.js';
+import { describeArgument, invalidArgumentError } from '../../client/internal.js';
 import { checkFunction, checkOptions } from '../common/arguments.js';
 import { fingerprint } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
@@ -12,12 +12,12 @@ import { schemalessFormat } from '../common/values.js';
 import { TaskAdmin } from './admin.js';
 import { buildOutcome, buildStoreOutcomeStep, type ParentWakeRecord } from './child-report.js';
 import type { Claim } from './claim.js';
-import { taskFormat, wrapInEnvelope } from './envelope.js';
-import { checkOrFatal, JournalMismatch } from './errors.js';
-import { Layout, timedKey } from './layout.js';
+import { taskFormatVersion, wrapInEnvelope } from './envelope.js';
+import { rethrowAsFatal, JournalMismatch } from './errors.js';
+import { TaskKeys, timedKey } from './layout.js';
 import { parseCounter } from './mailbox.js';
-import { encodeTicket, noPayload, parseOutcome, parseRecord, type StoredOutcome } from './records.js';
-import type { Queue } from './settings.js';
+import { encodeTicket, noPayload, parseOutcome, parseTaskRecord, type StoredOutcome } from './records.js';
+import type { QueueContext } from './settings.js';
 import { startersByTask, type NewTask, type TaskStarter } from './starter.js';
 import type { ChildrenOptions, ChildTasks, TaskWait } from './types.js';
 import type { StepEnvironment, WaitDefinition } from './waits.js';
@@ -30,12 +30,12 @@ const inputBytesMax = 1_024 * 1_024;
  * parent still finds the child's record.
  */
 const recheckIntervalMs = 300_000;
-const concurrency = 32;
+const concurrentRequestsMax = 32;
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-type ParentStepEnvironment = Pick<StepEnvironment, 'queue' | 'claim' | 'index'>;
+type ParentStepEnvironment = Pick<StepEnvironment, 'queue' | 'claim' | 'stepIndex'>;
 type ChildWait = TaskWait & { readonly children: ChildTasks };
-type Options = ChildrenOptions<unknown, unknown>;
+type AnyChildrenOptions = ChildrenOptions<unknown, unknown>;
 
 /** An element of the step's result. An encoded result is kept as text if it is text, so that tools can show it. */
 interface RecordedOutcome extends StoredOutcome {
@@ -46,11 +46,13 @@ interface RecordedOutcome extends StoredOutcome {
 export function defineChildrenStep(
   task: object,
   inputs: unknown,
-  options: Options = {},
-): WaitDefinition & Pick<Options, 'undo'> {
+  options: AnyChildrenOptions = {},
+): WaitDefinition & Pick<AnyChildrenOptions, 'undo'> {
   const starter = startersByTask.get(task);
-  if (starter === undefined) throw invalid(`children takes a queue from task(), not ${describeArgument(task)}`);
-  if (!Array.isArray(inputs)) throw invalid(`children takes an array of inputs, not ${describeArgument(inputs)}`);
+  if (starter === undefined)
+    throw invalidArgumentError(`children takes a queue from task(), not ${describeArgument(task)}`);
+  if (!Array.isArray(inputs))
+    throw invalidArgumentError(`children takes an array of inputs, not ${describeArgument(inputs)}`);
   if (inputs.length > childrenMax) {
     const message = `children was given ${inputs.length} inputs, but the limit is ${childrenMax}; use several steps`;
     throw new KvorumError('TOO_LARGE', message);
@@ -62,7 +64,7 @@ export function defineChildrenStep(
     undo: undo === undefined ? undefined : checkFunction(undo, 'undo'),
     decode: (id, result) => decodeOutcomes(starter.queue, id, result),
     async execute(site) {
-      const wait = site.claim.journal.unfinishedWaitAt(site.index);
+      const wait = site.claim.journal.unfinishedWaitAt(site.stepIndex);
       if (wait?.children === undefined) return startChildren(site, starter, inputs, key);
       if (await collectOutcomes(site, { ...wait, children: wait.children }, () => Promise.resolve())) return;
       const message = `the outcomes of the children exceed the limit of ${kitLimits.valueBytesMax} bytes; store large results under their own keys and return those keys`;
@@ -72,28 +74,30 @@ export function defineChildrenStep(
 }
 
 /** Cancels the children that a task is waiting for. It suspends the task unless all of them have ended. */
-export async function cancelChildren(queue: Queue, claim: Claim): Promise<void> {
-  const index = claim.journal.all().findIndex((_, at) => claim.journal.unfinishedWaitAt(at)?.children !== undefined);
-  const wait = claim.journal.unfinishedWaitAt(index);
+export async function cancelChildren(queue: QueueContext, claim: Claim): Promise<void> {
+  const stepIndex = claim.journal
+    .allSteps()
+    .findIndex((_, at) => claim.journal.unfinishedWaitAt(at)?.children !== undefined);
+  const wait = claim.journal.unfinishedWaitAt(stepIndex);
   if (wait?.children === undefined) return;
   const admin = new TaskAdmin(queue.kv, wait.children.prefix);
   const cancel = (ids: readonly string[]): Promise<void> => forEachInBatches(ids, (id) => admin.cancel(id));
-  await collectOutcomes({ queue, claim, index }, { ...wait, children: wait.children }, cancel);
+  await collectOutcomes({ queue, claim, stepIndex }, { ...wait, children: wait.children }, cancel);
 }
 
 async function startChildren(
   site: StepEnvironment,
   starter: TaskStarter,
   inputs: unknown[],
-  key: Options['key'],
+  key: AnyChildrenOptions['key'],
 ): Promise<void> {
-  const { queue, claim, index, name } = site;
+  const { queue, claim, stepIndex, stepName } = site;
   const { prefix } = starter.queue.layout;
   const { createdMs, round = 0 } = claim.record;
   const parent = { prefix: queue.layout.prefix, id: claim.ticket.id, createdMs };
   // The journal lets each step of a round start its children once, so these ids are free.
-  const children = { prefix, idPrefix: `${fingerprint([parent, round, index])}.`, count: inputs.length };
-  const tasks = checkOrFatal(() => {
+  const children = { prefix, idPrefix: `${fingerprint([parent, round, stepIndex])}.`, count: inputs.length };
+  const tasks = rethrowAsFatal(() => {
     const prepared = inputs.map((input, at) =>
       starter.prepare(input, { id: children.idPrefix + at, key: key?.(input, at) }),
     );
@@ -101,19 +105,20 @@ async function startChildren(
     return prepared;
   });
   const wrapped = tasks.map((task) => {
-    const record = { header: { hash: task.hash, createdMs }, payload: task.input };
-    return { ...task, input: wrapInEnvelope(record, { format: taskFormat, parent }) };
+    const record = { header: { hash: task.inputHash, createdMs }, payload: task.input };
+    return { ...task, input: wrapInEnvelope(record, { format: taskFormatVersion, parent }) };
   });
   const starts = await claim.withRetries(() => starter.planStarts(wrapped));
-  const wait = { kind: 'children', name, sinceMs: queue.clusterClock.wallMs(), children } as const;
-  site.run.throwIfAborted();
-  if (tasks.length === 0) await claim.append({ kind: 'run', step: index, name, wait }, encodeOutcomes([]));
-  else await suspend(site, wait, [...starts, { put: claim.mailbox.openChildrenKey, value: `${tasks.length}` }]);
+  const wait = { kind: 'children', name: stepName, sinceMs: queue.clusterClock.wallMs(), children } as const;
+  site.handlerRun.throwIfAborted();
+  if (tasks.length === 0)
+    await claim.appendToJournal({ kind: 'run', step: stepIndex, name: stepName, wait }, encodeOutcomes([]));
+  else await suspendParent(site, wait, [...starts, { put: claim.mailbox.openChildrenKey, value: `${tasks.length}` }]);
 }
 
 function checkChildren(tasks: readonly NewTask[], parentKey: string | undefined): void {
   if (parentKey !== undefined && tasks.some(({ key }) => key === parentKey)) {
-    throw invalid(
+    throw invalidArgumentError(
       `a child in its parent's queue cannot have the parent's key ${JSON.stringify(parentKey)}, because each would wait for the other`,
     );
   }
@@ -124,8 +129,8 @@ function checkChildren(tasks: readonly NewTask[], parentKey: string | undefined)
 }
 
 /** `starts` is given by the first suspension of a step. Returns false if the last child has ended meanwhile. */
-function suspend(
-  { queue, claim, index }: ParentStepEnvironment,
+function suspendParent(
+  { queue, claim, stepIndex }: ParentStepEnvironment,
   wait: ChildWait,
   starts?: readonly Step[],
 ): Promise<boolean> {
@@ -138,7 +143,7 @@ function suspend(
   };
   const compare = starts === undefined ? [{ key: mailbox.openChildrenKey, value: { '!=': '0' } }] : [];
   const success = [...(starts ?? []), { put: mailbox.wakeKey, value: JSON.stringify(plan) }];
-  return claim.suspend({ step: index, wait, dueMs, compare, success });
+  return claim.suspend({ stepIndex, wait, dueMs, compare, success });
 }
 
 /**
@@ -150,7 +155,7 @@ async function collectOutcomes(
   wait: ChildWait,
   onOpen: (ids: readonly string[]) => Promise<void>,
 ): Promise<boolean> {
-  const { queue, claim, index } = parent;
+  const { queue, claim, stepIndex } = parent;
   const { mailbox } = claim;
   const ids = Array.from({ length: wait.children.count }, (_, at) => wait.children.idPrefix + at);
   if (parseCounter(await claim.withRetries(() => queue.kv.get(mailbox.openChildrenKey))) > 0) {
@@ -160,25 +165,25 @@ async function collectOutcomes(
     const keys = new Set(stored.map(({ keyText }) => keyText));
     const open = ids.filter((id) => !keys.has(mailbox.outcomeKey(id)));
     await onOpen(open);
-    await forEachInBatches(open, (id) => reportIfEnded(parent, new Layout(wait.children.prefix), id));
+    await forEachInBatches(open, (id) => reportIfEnded(parent, new TaskKeys(wait.children.prefix), id));
     await claim.withRetries(() => queue.clusterClock.sync());
-    if (await suspend(parent, wait)) return true;
+    if (await suspendParent(parent, wait)) return true;
   }
   const result = await claim.withRetries(() => readOutcomes(parent, wait.children.idPrefix, ids));
   const cleanUp = { compare: [], success: [{ delete: { prefix: mailbox.childrenPrefix } }] };
   if (result === undefined) return false;
-  return claim.append({ kind: 'run', step: index, name: wait.name }, result, undefined, cleanUp);
+  return claim.appendToJournal({ kind: 'run', step: stepIndex, name: wait.name }, result, undefined, cleanUp);
 }
 
 /** Stores the outcome of a child that has ended, or is gone, without reporting. */
-async function reportIfEnded({ queue, claim }: ParentStepEnvironment, layout: Layout, id: string): Promise<void> {
+async function reportIfEnded({ queue, claim }: ParentStepEnvironment, layout: TaskKeys, id: string): Promise<void> {
   const entry = await claim.withRetries(() => queue.kv.get(layout.recordPrefix + id));
-  const record = entry && parseRecord(entry);
+  const record = entry && parseTaskRecord(entry);
   const state = record === undefined ? 'missing' : record.header.outcome;
   if (state === undefined) return;
   const payload = (state === 'succeeded' ? record?.payload : undefined) ?? noPayload;
   const outcome = { header: buildOutcome(state, record?.header.error), payload };
-  await claim.write({ compare: [], success: [buildStoreOutcomeStep(claim.mailbox, id, outcome, [])] });
+  await claim.commitTransition({ compare: [], success: [buildStoreOutcomeStep(claim.mailbox, id, outcome, [])] });
 }
 
 /** Returns the result of the step, or `undefined` if it would be too large. */
@@ -214,11 +219,11 @@ function encodeOutcomes(outcomes: readonly RecordedOutcome[]): Uint8Array {
   return schemalessFormat.encode('children', 'the outcomes', outcomes);
 }
 
-function decodeOutcomes({ layout, output }: Queue, stepId: string, recorded: Uint8Array): unknown[] {
+function decodeOutcomes({ layout, outputFormat }: QueueContext, stepId: string, recorded: Uint8Array): unknown[] {
   try {
     return (schemalessFormat.decode(stepId, recorded) as RecordedOutcome[]).map(({ result = noPayload, ...outcome }) =>
       outcome.state === 'succeeded'
-        ? { ...outcome, result: output.decode(layout.prefix + outcome.id, toBytes(result)) }
+        ? { ...outcome, result: outputFormat.decode(layout.prefix + outcome.id, toBytes(result)) }
         : outcome,
     );
   } catch (error) {
@@ -227,5 +232,6 @@ function decodeOutcomes({ layout, output }: Queue, stepId: string, recorded: Uin
 }
 
 async function forEachInBatches(ids: readonly string[], action: (id: string) => Promise<unknown>): Promise<void> {
-  for (let at = 0; at < ids.length; at += concurrency) await Promise.all(ids.slice(at, at + concurrency).map(action));
+  for (let at = 0; at < ids.length; at += concurrentRequestsMax)
+    await Promise.all(ids.slice(at, at + concurrentRequestsMax).map(action));
 }

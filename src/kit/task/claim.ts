@@ -6,14 +6,14 @@ import { isSameBytes, toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Step } from '../../client/index.js';
 import type { DetachedCommit } from '../../client/internal.js';
-import { backoffMs, pause } from '../common/backoff.js';
+import { backoffMs, sleepUnlessAborted } from '../common/backoff.js';
 import { isTransient } from '../common/commit.js';
 import { wasGeneratedAt } from '../common/ids.js';
-import { buildOutcome, noReport, planReportToParent } from './child-report.js';
-import { taskFormat, unwrapEnvelope, wrapInEnvelope, type Envelope, type ParentLink } from './envelope.js';
+import { buildOutcome, noParentReport, planReportToParent } from './child-report.js';
+import { taskFormatVersion, unwrapEnvelope, wrapInEnvelope, type Envelope, type ParentLink } from './envelope.js';
 import { interruptedError } from './errors.js';
 import { needsOtherCodeVersion } from './first-run.js';
-import { currentHistory, historyWrites } from './history.js';
+import { readCurrentHistory, buildHistoryWrites } from './history.js';
 import { Journal, type StepState } from './journal.js';
 import { Mailbox } from './mailbox.js';
 import type { QueueWorkers } from './members.js';
@@ -27,25 +27,25 @@ import {
   type TaskTransition,
 } from './moves.js';
 import {
-  encodeStored,
+  encodeStoredRecord,
   noPayload,
   parseHistoryEntry,
   parseJournalEntry,
-  type Failure,
+  type TaskFailure,
   type JournalEntry,
   type Outcome,
   type StoredRecord,
   type TaskRecord,
   type Ticket,
 } from './records.js';
-import type { Queue } from './settings.js';
+import type { QueueContext } from './settings.js';
 import type { TaskWait } from './types.js';
 
 /**
  * The most entries of a journal (a task's recorded steps) that are deleted key by key. A longer journal is
  * deleted as a range, which costs a scan, because its keys might not fit into one transaction.
  */
-const singleDeletesMax = 64;
+const individualDeletesMax = 64;
 /** How long a task waits when no worker can run it, before one of them checks again. */
 const incompatibleDelayMs = 5_000;
 /** A cluster that does not serve a read within this time counts as unreachable. */
@@ -65,26 +65,26 @@ export interface ClaimedTask {
   /** No handler has been called for the task. */
   readonly isFirstRun: boolean;
   /** Why the record could not be read, in which case `record` is a placeholder. */
-  readonly corruption?: unknown;
+  readonly corruptionError?: unknown;
 }
 
 /** What `suspend` commits, besides the move of the task. */
 interface Suspension extends Partial<TaskTransition> {
-  readonly step: number;
+  readonly stepIndex: number;
   readonly wait: TaskWait;
   /** When the task is woken at the latest. */
   readonly dueMs: number;
   /** Replaces the error of an earlier attempt. */
-  readonly error?: Failure | undefined;
+  readonly error?: TaskFailure | undefined;
 }
 
 interface ClaimWrite extends TaskTransition {
   /** The reads and writes of a handler or step, to commit in the same transaction. */
-  readonly draft?: DetachedCommit | undefined;
+  readonly draftCommit?: DetachedCommit | undefined;
   /** Fail if a cancellation request exists. */
-  readonly unlessCancelled: boolean;
+  readonly failsIfCancelled: boolean;
   /** A key that the write creates, which shows afterwards whether it was applied. */
-  readonly marker?: { readonly put: string; readonly value: string | Uint8Array };
+  readonly commitMarker?: { readonly put: string; readonly value: string | Uint8Array };
 }
 
 /**
@@ -96,15 +96,15 @@ export class Claim {
   readonly revision: number;
   /** The input without its envelope. */
   readonly input: Uint8Array;
-  readonly corruption: unknown;
+  readonly corruptionError: unknown;
   readonly journal: Journal;
   record: TaskRecord;
   isCancelled: boolean;
   isLost = false;
   /** The task has left this worker to wait. */
   isSuspended = false;
-  readonly #queue: Queue;
-  readonly #members: QueueWorkers;
+  readonly #queue: QueueContext;
+  readonly #workers: QueueWorkers;
   /** Ends the retries when the worker's session is over. */
   readonly #signal: AbortSignal;
   readonly #isFirstRun: boolean;
@@ -115,16 +115,16 @@ export class Claim {
   /** The write of the envelope while it is under way. Other writes wait for it. */
   #envelopeWrite: Promise<void> | undefined;
 
-  constructor(queue: Queue, members: QueueWorkers, claimed: ClaimedTask, signal: AbortSignal) {
+  constructor(queue: QueueContext, members: QueueWorkers, claimed: ClaimedTask, signal: AbortSignal) {
     const { ticket, record, revision, isCancelled } = claimed;
     const { envelope: stored, input } = unwrapEnvelope(record);
     // A child's first envelope only names its parent. The child gets its code and nonce like any other task.
-    const isLinkOnly = stored?.format === taskFormat && stored.parent !== undefined && stored.code === undefined;
+    const isLinkOnly = stored?.format === taskFormatVersion && stored.parent !== undefined && stored.code === undefined;
     const envelope = isLinkOnly ? undefined : stored;
     this.#parent = stored?.parent;
-    this.corruption = claimed.corruption;
+    this.corruptionError = claimed.corruptionError;
     this.#queue = queue;
-    this.#members = members;
+    this.#workers = members;
     this.#signal = signal;
     this.#isFirstRun = claimed.isFirstRun && envelope === undefined;
     this.#envelope = envelope;
@@ -147,7 +147,7 @@ export class Claim {
     if (this.#envelope !== undefined) return this.#envelope.code ?? 1;
     // A task with a higher code gets its envelope before it runs, so these steps were recorded under code 1.
     if (this.journal.length > 0) return 1;
-    return this.#isFirstRun ? this.#queue.code : (this.ticket.code ?? 1);
+    return this.#isFirstRun ? this.#queue.codeVersion : (this.ticket.code ?? 1);
   }
 
   /**
@@ -161,7 +161,7 @@ export class Claim {
   }
 
   get hasNewerFormat(): boolean {
-    return (this.#envelope?.format ?? 0) > taskFormat || this.journal.hasUnknownEntry;
+    return (this.#envelope?.format ?? 0) > taskFormatVersion || this.journal.hasUnknownEntry;
   }
 
   get hasParent(): boolean {
@@ -192,10 +192,10 @@ export class Claim {
     const read = (prefix: string | undefined): Promise<Entry[]> =>
       prefix === undefined ? Promise.resolve([]) : this.withRetries(() => kv.range({ prefix }).all());
     const [history, entries] = await Promise.all([
-      read(currentHistory(layout, this.ticket.id, this.record, this.#envelope)),
+      read(readCurrentHistory(layout, this.ticket.id, this.record, this.#envelope)),
       read(layout.journalPrefix(this.ticket.id)),
     ]);
-    for (const { header, payload } of history.map(parseHistoryEntry)) this.journal.inherit(header, payload);
+    for (const { header, payload } of history.map(parseHistoryEntry)) this.journal.addHistoryEntry(header, payload);
     for (const { header, payload } of entries.map(parseJournalEntry)) this.journal.add(header, payload);
   }
 
@@ -207,9 +207,9 @@ export class Claim {
     this.#setEnvelope(undefined);
     const written = this.#commit({
       // A copy of this write that arrives late must not overwrite the record's decision.
-      compare: [{ key: layout.journalEntry(id, this.journal.length), exists: false }],
-      success: [{ put: layout.recordPrefix + id, value: encodeStored(this.record, this.#payload) }],
-      unlessCancelled: false,
+      compare: [{ key: layout.journalEntryKey(id, this.journal.length), exists: false }],
+      success: [{ put: layout.recordPrefix + id, value: encodeStoredRecord(this.record, this.#payload) }],
+      failsIfCancelled: false,
     });
     const wrapping = written.then(() => void (this.#envelopeWrite = undefined));
     // The next write reports the failure.
@@ -227,20 +227,20 @@ export class Claim {
   }
 
   /** Records that a step is about to run, or that its `run`, `undo` or `confirm` has finished. */
-  async append(
+  async appendToJournal(
     entry: Omit<JournalEntry, 'attempt'>,
     payload: Uint8Array,
-    draft?: DetachedCommit,
+    draftCommit?: DetachedCommit,
     extra: TaskTransition = { compare: [], success: [] },
-    unlessCancelled = this.record.decision === undefined,
+    failsIfCancelled = this.record.decision === undefined,
   ): Promise<boolean> {
     const attempt = entry.kind === 'begin' || entry.kind === 'wait' ? this.journal.firstAttempt : this.ticket.attempt;
     const header = { ...entry, attempt, atMs: this.#queue.clusterClock.wallMs() };
-    const key = this.#queue.layout.journalEntry(this.ticket.id, this.journal.length);
-    const marker = { put: key, value: encodeStored(header, payload) };
+    const key = this.#queue.layout.journalEntryKey(this.ticket.id, this.journal.length);
+    const commitMarker = { put: key, value: encodeStoredRecord(header, payload) };
     const compare = [{ key, exists: false }];
-    const write = { compare: [...compare, ...extra.compare], success: [marker, ...extra.success] };
-    if (!(await this.#commit({ ...write, draft, unlessCancelled, marker }))) return false;
+    const write = { compare: [...compare, ...extra.compare], success: [commitMarker, ...extra.success] };
+    if (!(await this.#commit({ ...write, draftCommit, failsIfCancelled, commitMarker }))) return false;
     this.journal.add(header, payload);
     return true;
   }
@@ -249,7 +249,7 @@ export class Claim {
    * Delays the task without counting the attempt, and journals the wait if it is new. Returns false if one of the
    * given compares does not hold.
    */
-  async suspend({ step, wait, dueMs, compare = [], success = [], error }: Suspension): Promise<boolean> {
+  async suspend({ stepIndex, wait, dueMs, compare = [], success = [], error }: Suspension): Promise<boolean> {
     const { layout } = this.#queue;
     const isUndoing = this.record.decision !== undefined;
     // An error that asks for other code would make `DeferredTasks` claim the task again at once.
@@ -258,9 +258,9 @@ export class Claim {
     const delayed = buildMoveToDelayed(layout, this.suspendedTicket, { header, payload: this.#payload }, dueMs);
     const move = { compare, success: [{ delete: layout.running + this.ticket.id }, ...delayed, ...success] };
     const committed =
-      this.journal.unfinishedWaitAt(step) === undefined
-        ? this.append({ kind: 'wait', step, name: wait.name, wait }, noPayload, undefined, move)
-        : this.#commit({ ...move, unlessCancelled: !isUndoing });
+      this.journal.unfinishedWaitAt(stepIndex) === undefined
+        ? this.appendToJournal({ kind: 'wait', step: stepIndex, name: wait.name, wait }, noPayload, undefined, move)
+        : this.#commit({ ...move, failsIfCancelled: !isUndoing });
     // After a lost response, the repeated commit finds that its first attempt has ended the claim.
     return (this.isSuspended = await committed.catch((cause: unknown) => {
       if (this.isLost) return true;
@@ -269,18 +269,22 @@ export class Claim {
   }
 
   /** Commits steps that leave the task in its state. They must be safe to repeat. */
-  async write(transition: TaskTransition): Promise<void> {
-    await this.#commit({ ...transition, unlessCancelled: false });
+  async commitTransition(transition: TaskTransition): Promise<void> {
+    await this.#commit({ ...transition, failsIfCancelled: false });
   }
 
   /** Writes the decision of a saga. It comes before the first confirm or undo, and is never changed. */
-  async recordDecision(decision: 'confirm' | 'undo', payload: Uint8Array, error: Failure | undefined): Promise<void> {
+  async recordDecision(
+    decision: 'confirm' | 'undo',
+    payload: Uint8Array,
+    error: TaskFailure | undefined,
+  ): Promise<void> {
     const record = { ...this.record, decision, error };
     const write = {
       put: this.#queue.layout.recordPrefix + this.ticket.id,
-      value: encodeStored(record, this.#payload),
+      value: encodeStoredRecord(record, this.#payload),
     };
-    await this.append(
+    await this.appendToJournal(
       { kind: 'decision' },
       payload,
       undefined,
@@ -291,22 +295,22 @@ export class Claim {
   }
 
   succeed(result: Uint8Array, draft?: DetachedCommit): Promise<boolean> {
-    return this.#end('succeeded', { header: { ...this.record, error: undefined }, payload: result }, draft);
+    return this.#endTask('succeeded', { header: { ...this.record, error: undefined }, payload: result }, draft);
   }
 
-  async endCancelled(error: Failure | undefined): Promise<void> {
-    await this.#end('cancelled', { header: { ...this.record, error }, payload: noPayload });
+  async endCancelled(error: TaskFailure | undefined): Promise<void> {
+    await this.#endTask('cancelled', { header: { ...this.record, error }, payload: noPayload });
   }
 
   /** Makes the task a dead letter, which keeps its input and its ordering key, and `steps` as its history. */
-  async moveToDeadLetters(error: Failure | undefined, steps: readonly StepState[]): Promise<void> {
+  async moveToDeadLetters(error: TaskFailure | undefined, steps: readonly StepState[]): Promise<void> {
     const { layout, clusterClock } = this.#queue;
     const { id } = this.ticket;
     const { createdMs, round = 0 } = this.record;
-    const batches = historyWrites(layout, layout.history(id, createdMs, round), steps);
+    const batches = buildHistoryWrites(layout, layout.historyPrefix(id, createdMs, round), steps);
     const success: Step[] = [...(batches.pop() ?? []), ...this.#journalDeletes()];
-    for (const batch of batches) await this.#commit({ compare: [], success: batch, unlessCancelled: false });
-    const previous = currentHistory(layout, id, this.record, this.#envelope);
+    for (const batch of batches) await this.#commit({ compare: [], success: batch, failsIfCancelled: false });
+    const previous = readCurrentHistory(layout, id, this.record, this.#envelope);
     const isKept = steps.some(({ state }) => state !== 'undone');
     // A `retry` of 0.2.0 would run kept steps again. The envelope leaves the task to a worker that knows them.
     if (isKept || previous !== undefined) this.#setEnvelope(isKept ? round : undefined);
@@ -319,14 +323,14 @@ export class Claim {
     );
     for (let isDone = false; !isDone;) {
       const report = await this.#planParentReport('dead', error, noPayload);
-      isDone = await this.#commitTaskEnd({ compare: [], success, unlessCancelled: true }, report);
+      isDone = await this.#commitTaskEnd({ compare: [], success, failsIfCancelled: true }, report);
     }
   }
 
   /** Schedules the next attempt. The task keeps its ordering key. */
-  async delay(
+  async retryLater(
     delayMs: number,
-    error: Failure,
+    error: TaskFailure,
     { isCounted, isStuck }: { readonly isCounted: boolean; readonly isStuck: boolean },
   ): Promise<void> {
     await this.#retryAfterError(
@@ -337,16 +341,16 @@ export class Claim {
   }
 
   /** Leaves a task that this worker cannot run to the others, without counting the attempt. */
-  async decline(error: Failure, isStuck: boolean): Promise<void> {
+  async decline(error: TaskFailure, isStuck: boolean): Promise<void> {
     const next = this.#nextTicket(false);
     // A task that has not run gets the code of the worker that can run it.
     const ticket = { ...next, code: this.#isFirstRun && !isStuck ? undefined : next.code };
-    const { declinedBy, isHandedOn } = this.#members.decline({
+    const { declinedBy, hasOtherEligibleWorker } = this.#workers.decline({
       ...ticket,
       declinedBy: this.ticket.declinedBy,
     });
     const declined = { ...ticket, declinedBy, stuckAt: this.#stuckJournalIndex(isStuck) };
-    await this.#retryAfterError(declined, error, isHandedOn ? undefined : incompatibleDelayMs);
+    await this.#retryAfterError(declined, error, hasOtherEligibleWorker ? undefined : incompatibleDelayMs);
   }
 
   /** Returns the task to the ready queue without counting the attempt. */
@@ -355,13 +359,13 @@ export class Claim {
   }
 
   /** Records the error, and delays the task or, without `delayMs`, makes it ready. */
-  async #retryAfterError(ticket: Ticket, error: Failure, delayMs: number | undefined): Promise<void> {
+  async #retryAfterError(ticket: Ticket, error: TaskFailure, delayMs: number | undefined): Promise<void> {
     const { layout, clusterClock } = this.#queue;
     const [header, payload] = [{ ...this.record, error }, this.#payload];
     const steps =
       delayMs === undefined
         ? [
-            { put: layout.recordPrefix + ticket.id, value: encodeStored(header, payload) },
+            { put: layout.recordPrefix + ticket.id, value: encodeStoredRecord(header, payload) },
             buildMoveToReady(layout, ticket),
           ]
         : buildMoveToDelayed(layout, ticket, { header, payload }, clusterClock.wallMs() + 1 + delayMs);
@@ -379,17 +383,23 @@ export class Claim {
   }
 
   #setEnvelope(history: number | undefined): void {
-    this.#envelope = { format: taskFormat, nonce: this.nonce, code: this.codeVersion, history, parent: this.#parent };
+    this.#envelope = {
+      format: taskFormatVersion,
+      nonce: this.nonce,
+      code: this.codeVersion,
+      history,
+      parent: this.#parent,
+    };
     this.#payload = wrapInEnvelope({ header: this.record, payload: this.input }, this.#envelope);
   }
 
   async #planParentReport(
     state: Outcome,
-    error: Failure | undefined,
+    error: TaskFailure | undefined,
     payload: Uint8Array,
   ): Promise<OrderingKeyRelease> {
     const parent = this.#parent;
-    if (parent === undefined) return noReport;
+    if (parent === undefined) return noParentReport;
     const outcome = { header: buildOutcome(state, error), payload };
     return this.withRetries(() => planReportToParent(this.#queue.kv, parent, this.ticket.id, outcome));
   }
@@ -397,19 +407,19 @@ export class Claim {
   #journalDeletes(): Step[] {
     const { layout } = this.#queue;
     const { id } = this.ticket;
-    if (this.journal.length > singleDeletesMax) return [{ delete: { prefix: layout.journalPrefix(id) } }];
-    return Array.from({ length: this.journal.length }, (_, at) => ({ delete: layout.journalEntry(id, at) }));
+    if (this.journal.length > individualDeletesMax) return [{ delete: { prefix: layout.journalPrefix(id) } }];
+    return Array.from({ length: this.journal.length }, (_, at) => ({ delete: layout.journalEntryKey(id, at) }));
   }
 
-  async #commitWithKeyRelease(steps: readonly Step[], unlessCancelled: boolean): Promise<void> {
+  async #commitWithKeyRelease(steps: readonly Step[], failsIfCancelled: boolean): Promise<void> {
     const success = [{ delete: this.#queue.layout.running + this.ticket.id }, ...steps];
-    await this.#commit({ compare: [], success, unlessCancelled });
+    await this.#commit({ compare: [], success, failsIfCancelled });
   }
 
-  async #end(
+  async #endTask(
     outcome: 'succeeded' | 'cancelled',
     { header, payload }: StoredRecord<TaskRecord>,
-    draft?: DetachedCommit,
+    draftCommit?: DetachedCommit,
   ): Promise<boolean> {
     const { kv, layout, clusterClock, keepMs } = this.#queue;
     const { ticket } = this;
@@ -427,21 +437,23 @@ export class Claim {
     // If this task had to wait for its ordering key, others probably wait too, so read the waiters first.
     let release = ticket.waitedAt === undefined ? releaseIfNoWaiters(layout, ticket) : await plan();
     // A task without a parent sends its commit in this tick, ahead of the next claim.
-    let report = this.#parent === undefined ? noReport : await this.#planParentReport(outcome, header.error, payload);
+    let report =
+      this.#parent === undefined ? noParentReport : await this.#planParentReport(outcome, header.error, payload);
     for (;;) {
       const { compare, success } = release;
       const expectedState = `${release.expectedState} ${report.expectedState}`;
-      const unlessCancelled = outcome === 'succeeded';
-      const write = { compare, success: [...steps, ...success], draft, unlessCancelled };
+      const failsIfCancelled = outcome === 'succeeded';
+      const write = { compare, success: [...steps, ...success], draftCommit, failsIfCancelled };
       if (await this.#commitTaskEnd(write, report)) return true;
       [release, report] = await Promise.all([plan(), this.#planParentReport(outcome, header.error, payload)]);
-      if (draft !== undefined && `${release.expectedState} ${report.expectedState}` === expectedState) return false;
+      if (draftCommit !== undefined && `${release.expectedState} ${report.expectedState}` === expectedState)
+        return false;
     }
   }
 
   /** A child whose worker may not write its parent's keys ends without the report. The parent's next check finds it. */
   #commitTaskEnd(write: ClaimWrite, report: TaskTransition): Promise<boolean> {
-    if (report === noReport) return this.#commit(write);
+    if (report === noParentReport) return this.#commit(write);
     const compare = [...write.compare, ...report.compare];
     return this.#commit({ ...write, compare, success: [...write.success, ...report.success] }).catch(
       (error: unknown) => {
@@ -451,28 +463,30 @@ export class Claim {
     );
   }
 
-  async #commit({ compare, success, draft, unlessCancelled, marker }: ClaimWrite): Promise<boolean> {
+  async #commit({ compare, success, draftCommit, failsIfCancelled, commitMarker }: ClaimWrite): Promise<boolean> {
     const { kv, layout } = this.#queue;
     if (this.#envelopeWrite !== undefined) await this.#envelopeWrite;
     const [claimKey, cancelKey] = [layout.running + this.ticket.id, layout.cancelPrefix + this.ticket.id];
     const transaction = {
       compare: [
         { key: claimKey, modRevision: this.revision },
-        ...(unlessCancelled ? [{ key: cancelKey, exists: false }] : []),
+        ...(failsIfCancelled ? [{ key: cancelKey, exists: false }] : []),
         ...compare,
       ],
       success,
     };
-    const response = await this.withRetries(() => (draft === undefined ? kv.txn(transaction) : draft(transaction)));
+    const response = await this.withRetries(() =>
+      draftCommit === undefined ? kv.txn(transaction) : draftCommit(transaction),
+    );
     if (response.succeeded) return true;
-    const keys = [claimKey, cancelKey, ...(marker === undefined ? [] : [marker.put])];
+    const keys = [claimKey, cancelKey, ...(commitMarker === undefined ? [] : [commitMarker.put])];
     const [claim, cancel, written] = await this.withRetries(() => kv.getMany(keys));
     if (claim?.modRevision !== this.revision) throw this.#markLost();
-    if (marker !== undefined && written !== undefined) {
-      if (isSameBytes(written.value, toBytes(marker.value))) return true;
+    if (commitMarker !== undefined && written !== undefined) {
+      if (isSameBytes(written.value, toBytes(commitMarker.value))) return true;
       throw new KvorumError('INTERNAL', `the journal of task ${layout.prefix}${this.ticket.id} grew unexpectedly`);
     }
-    if (unlessCancelled && cancel !== undefined) {
+    if (failsIfCancelled && cancel !== undefined) {
       this.isCancelled = true;
       throw interruptedError('the task was cancelled');
     }
@@ -494,7 +508,8 @@ export class Claim {
         if (KvorumError.is(error, 'CLOSED')) throw this.#markLost();
         if (!isTransient(error)) throw error;
       }
-      if (!(await pause(clock, backoffMs(clock, failures, 20, 1_000), this.#signal))) throw this.#markLost();
+      if (!(await sleepUnlessAborted(clock, backoffMs(clock, failures, 20, 1_000), this.#signal)))
+        throw this.#markLost();
     }
   }
 

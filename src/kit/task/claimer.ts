@@ -9,11 +9,11 @@ import { DeferredTasks } from './deferred.js';
 import { leaseLostError } from './errors.js';
 import { hasNeverRun, isUnclaimed } from './first-run.js';
 import type { ClaimLimiter, ClaimPermit } from './gate.js';
-import { allLanes, ReadyLanes, needsOrderingKey, type ClaimableTask } from './lanes.js';
+import { allLaneIndexes, ReadyLanes, needsOrderingKey, type ClaimableTask } from './lanes.js';
 import type { QueueWorkers } from './members.js';
 import { tasksPerTransactionMax } from './moves.js';
-import { encodeTicket, noPayload, parseRecord, type Ticket } from './records.js';
-import type { Queue } from './settings.js';
+import { encodeTicket, noPayload, parseTaskRecord, type Ticket } from './records.js';
+import type { QueueContext } from './settings.js';
 import type { ExecutionSlots } from './slots.js';
 
 /**
@@ -24,14 +24,14 @@ const stealDelayMs = 50;
 /** How often a busy worker considers all lanes, so that those of a stalled worker do not starve. */
 const allLanesScanIntervalMs = 1_000;
 /** The most claim transactions that a worker sends at once. */
-const transactionsMax = 8;
+const concurrentClaimsMax = 8;
 
 export interface ClaimerHost {
-  readonly queue: Queue;
-  readonly gate: ClaimLimiter;
-  readonly members: QueueWorkers;
+  readonly queue: QueueContext;
+  readonly limiter: ClaimLimiter;
+  readonly workers: QueueWorkers;
   readonly slots: ExecutionSlots;
-  readonly report: (error: unknown) => void;
+  readonly reportError: (error: unknown) => void;
   readonly onClaimed: (claimed: ClaimedTask, isAlone: boolean) => void;
   /** Ends the worker's session (its lease). */
   readonly fail: (error: unknown) => void;
@@ -43,49 +43,49 @@ export class Claimer {
   /** The ids of claims with an unknown outcome. The session ends, and gives back those that were applied. */
   readonly uncertainTaskIds = new Set<string>();
   readonly #host: ClaimerHost;
-  #ownLanes = allLanes;
+  #ownLanes = allLaneIndexes;
   /** The most tasks in one transaction. It is lowered while their inputs are large. */
   #tasksPerClaimMax = tasksPerTransactionMax;
   #idleSinceMs: number | undefined;
   #nextScanAtMs = 0;
-  #haveMembersChanged = false;
+  #haveWorkersChanged = false;
   /** The cancellation requests that arrive during a claim, which the claim itself may not have seen. */
   #cancelRevisionsById: Map<string, number> | undefined;
 
   constructor(host: ClaimerHost) {
     this.#host = host;
-    this.lanes = new ReadyLanes(host.queue, host.report, (ticket) => host.members.accepts(ticket));
-    this.deferredTasks = new DeferredTasks(host.queue, host.members);
+    this.lanes = new ReadyLanes(host.queue, host.reportError, (ticket) => host.workers.acceptsTicket(ticket));
+    this.deferredTasks = new DeferredTasks(host.queue, host.workers);
   }
 
-  onMembersChanged(): void {
-    const [rank, workers] = this.#host.members.rank;
-    this.#haveMembersChanged = true;
-    const workerCount = Math.min(workers, allLanes.length);
-    this.#ownLanes = allLanes.filter((lane) => lane % workerCount === rank % workerCount);
+  onWorkersChanged(): void {
+    const [rank, workers] = this.#host.workers.rank;
+    this.#haveWorkersChanged = true;
+    const workerCount = Math.min(workers, allLaneIndexes.length);
+    this.#ownLanes = allLaneIndexes.filter((lane) => lane % workerCount === rank % workerCount);
   }
 
-  noteCancel(id: string, revision: number): void {
+  recordCancellation(id: string, revision: number): void {
     this.#cancelRevisionsById?.set(id, revision);
   }
 
   /** Claims one batch. Returns how long to wait before the next call, or `undefined` to wait for an event. */
   async claimNext(): Promise<number | undefined> {
-    const { slots, queue, gate } = this.#host;
-    if (slots.freeCount <= 0) return undefined;
-    if (gate.areLimitsStale) await gate.refreshLimits();
-    if (this.#haveMembersChanged) this.lanes.rewind();
-    this.#haveMembersChanged = false;
-    if (gate.isLimited) return this.#claimWithinLimits();
+    const { slots, queue, limiter } = this.#host;
+    if (slots.freeSlotCount <= 0) return undefined;
+    if (limiter.areLimitsStale) await limiter.refreshLimits();
+    if (this.#haveWorkersChanged) this.lanes.rewind();
+    this.#haveWorkersChanged = false;
+    if (limiter.isLimited) return this.#claimWithinLimits();
     if (!this.deferredTasks.isEmpty) await this.#claimDeferred();
-    const waitMs = slots.freeCount > 0 ? await this.#claimReady(queue.kv.clock.nowMs()) : undefined;
+    const waitMs = slots.freeSlotCount > 0 ? await this.#claimReady(queue.kv.clock.nowMs()) : undefined;
     return this.deferredTasks.isEmpty ? waitMs : 0;
   }
 
   async #claimWithinLimits(): Promise<number | undefined> {
-    const { queue, gate } = this.#host;
-    if (this.deferredTasks.isEmpty && !this.lanes.mayHaveWork(allLanes)) return (this.#idleSinceMs = undefined);
-    const permit = await gate.requestPermit();
+    const { queue, limiter } = this.#host;
+    if (this.deferredTasks.isEmpty && !this.lanes.mayHaveWork(allLaneIndexes)) return (this.#idleSinceMs = undefined);
+    const permit = await limiter.requestPermit();
     if (typeof permit !== 'object') return permit;
     if (this.deferredTasks.isEmpty) return this.#claimReady(queue.kv.clock.nowMs(), permit);
     await this.#claimDeferred(permit);
@@ -93,7 +93,9 @@ export class Claimer {
   }
 
   async #claimDeferred(permit?: ClaimPermit): Promise<void> {
-    const deferred = await this.deferredTasks.take(Math.min(this.#host.slots.freeCount, permit?.count ?? Infinity));
+    const deferred = await this.deferredTasks.take(
+      Math.min(this.#host.slots.freeSlotCount, permit?.taskCount ?? Infinity),
+    );
     await this.#claimAll(
       deferred.filter(({ ticket }) => !this.#mustRunAlone(ticket)),
       false,
@@ -106,24 +108,28 @@ export class Claimer {
     let lanes = this.#ownLanes;
     if (this.lanes.mayHaveWork(lanes)) {
       this.#idleSinceMs = undefined;
-      if (nowMs >= this.#nextScanAtMs) [lanes, this.#nextScanAtMs] = [allLanes, nowMs + allLanesScanIntervalMs];
-    } else if (this.lanes.mayHaveWork(allLanes)) {
+      if (nowMs >= this.#nextScanAtMs) [lanes, this.#nextScanAtMs] = [allLaneIndexes, nowMs + allLanesScanIntervalMs];
+    } else if (this.lanes.mayHaveWork(allLaneIndexes)) {
       const waitMs = (this.#idleSinceMs ??= nowMs) + stealDelayMs - nowMs;
       if (waitMs > 0) return waitMs;
-      lanes = allLanes;
+      lanes = allLaneIndexes;
     } else {
       this.#idleSinceMs = undefined;
       return undefined;
     }
     await this.lanes.refill(lanes);
-    const countMax = Math.min(slots.freeCount, transactionsMax * this.#tasksPerClaimMax, permit?.count ?? Infinity);
+    const countMax = Math.min(
+      slots.freeSlotCount,
+      concurrentClaimsMax * this.#tasksPerClaimMax,
+      permit?.taskCount ?? Infinity,
+    );
     const batch = this.lanes.peek(lanes, countMax);
     const [first] = batch;
     if (first === undefined) return 0;
     // The owners of other lanes may be unable to run these tasks, so keep serving those lanes too.
     const isSelective = ({ ticket }: ClaimableTask): boolean =>
-      ticket.declinedBy !== undefined || (ticket.code ?? 1) > this.#host.members.lowestCodeVersion;
-    if (lanes === allLanes && batch.some(isSelective)) this.#nextScanAtMs = 0;
+      ticket.declinedBy !== undefined || (ticket.code ?? 1) > this.#host.workers.lowestCodeVersion;
+    if (lanes === allLaneIndexes && batch.some(isSelective)) this.#nextScanAtMs = 0;
     const suspectAt = batch.findIndex(({ ticket }) => this.#mustRunAlone(ticket));
     if (suspectAt === 0 && slots.activeExecutions.size > 0) {
       this.lanes.reread(first);
@@ -158,9 +164,9 @@ export class Claimer {
     isAlone: boolean,
     permit: ClaimPermit | undefined,
   ): Promise<ClaimableTask[]> {
-    const { queue, gate, members, fail } = this.#host;
-    const registration = queue.layout.workers + members.ownId;
-    const limits = gate.buildClaimTransition(permit, batch.length);
+    const { queue, limiter, workers, fail } = this.#host;
+    const registration = queue.layout.workers + workers.ownId;
+    const limits = limiter.buildClaimTransition(permit, batch.length);
     const followers = batch.map((entry) => this.lanes.tasksQueuedBehind(entry));
     try {
       const { succeeded, results, revision } = await queue.kv.txn({
@@ -170,7 +176,7 @@ export class Claimer {
       });
       if (!succeeded) {
         if (results[0]?.entry === undefined) fail(leaseLostError());
-        gate.areLimitsStale = true;
+        limiter.areLimitsStale = true;
         return [];
       }
       this.#tasksPerClaimMax = Math.min(tasksPerTransactionMax, this.#tasksPerClaimMax + 1);
@@ -187,7 +193,7 @@ export class Claimer {
       });
       const claimedCount = results.filter(({ transaction }) => transaction?.succeeded === true).length;
       if (permit !== undefined && claimedCount < batch.length)
-        await gate.refundUnusedStarts(permit, claimedCount, revision);
+        await limiter.refundUnusedStarts(permit, claimedCount, revision);
       return lost;
     } catch (error) {
       if (!KvorumError.is(error) || error.outcome !== 'none') {
@@ -208,7 +214,7 @@ export class Claimer {
    * `followers`, so that a long run of one key leaves its lane in a few round trips.
    */
   #buildClaimStep({ key, ticket }: ClaimableTask, followers: readonly ClaimableTask[]): Step {
-    const { queue, members } = this.#host;
+    const { queue, workers } = this.#host;
     const { layout } = queue;
     const isQueued = { key, exists: true };
     const claim = [
@@ -219,7 +225,7 @@ export class Claimer {
       { delete: key },
       {
         put: layout.running + ticket.id,
-        value: encodeTicket({ ...claimedTicket(ticket, queue.code), worker: members.ownId }),
+        value: encodeTicket({ ...claimedTicket(ticket, queue.codeVersion), worker: workers.ownId }),
       },
     ];
     if (!needsOrderingKey(ticket)) return { transaction: { compare: [isQueued], success: claim } };
@@ -240,18 +246,18 @@ export class Claimer {
   }
 
   #toClaimedTask(ticket: Ticket, [stored, cancel]: readonly StepResult[], revision: number): ClaimedTask {
-    const { code, layout } = this.#host.queue;
+    const { codeVersion, layout } = this.#host.queue;
     const claimed = {
-      ticket: claimedTicket(ticket, code),
+      ticket: claimedTicket(ticket, codeVersion),
       revision,
       isCancelled: cancel?.entry !== undefined,
     };
     try {
-      const record = parseRecord(stored?.entry ?? { keyText: layout.recordPrefix + ticket.id, value: noPayload });
+      const record = parseTaskRecord(stored?.entry ?? { keyText: layout.recordPrefix + ticket.id, value: noPayload });
       return { ...claimed, record, isFirstRun: hasNeverRun(ticket, record.header) };
-    } catch (corruption) {
+    } catch (corruptionError) {
       const header = { hash: '', key: ticket.key, createdMs: 0 };
-      return { ...claimed, record: { header, payload: noPayload }, isFirstRun: false, corruption };
+      return { ...claimed, record: { header, payload: noPayload }, isFirstRun: false, corruptionError };
     }
   }
 }

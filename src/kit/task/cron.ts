@@ -1,7 +1,7 @@
 // Computes the times of a schedule from a cron expression and a time zone, or from an interval. It reads no clock.
 
 import { Cron } from 'croner';
-import { describeArgument, invalid } from '../../client/internal.js';
+import { describeArgument, invalidArgumentError } from '../../client/internal.js';
 import { checkInteger } from '../common/arguments.js';
 import type { ScheduleTiming } from './schedule-types.js';
 
@@ -12,13 +12,14 @@ const timeZonePattern = /^[A-Za-z][\w+/-]{0,63}$/;
 
 /** Validates the timing, and returns it in the form that is stored. Throws INVALID_ARGUMENT. */
 export function parseTiming({ cron, timeZone, everyMs }: ScheduleTiming): ScheduleTiming {
-  if ((cron === undefined) === (everyMs === undefined)) throw invalid('a schedule needs either cron or everyMs');
+  if ((cron === undefined) === (everyMs === undefined))
+    throw invalidArgumentError('a schedule needs either cron or everyMs');
   if (everyMs === undefined)
     return {
       cron: checkCron(cron),
       timeZone: checkTimeZone(timeZone ?? 'UTC'),
     };
-  if (timeZone !== undefined) throw invalid('timeZone applies only to cron, not to everyMs');
+  if (timeZone !== undefined) throw invalidArgumentError('timeZone applies only to cron, not to everyMs');
   return { everyMs: checkInteger(everyMs, 'everyMs', 1_000, 366 * dayMs) };
 }
 
@@ -26,7 +27,7 @@ function checkCron(value: unknown): string {
   const fields = typeof value === 'string' && value.length <= cronCharactersMax ? value.trim().split(/\s+/) : [];
   // Croner takes text with a colon for a date.
   if (fields.length !== 5 || fields.some((field) => field.includes(':'))) {
-    throw invalid(
+    throw invalidArgumentError(
       `cron must have five fields (minute, hour, day, month, weekday) and at most ${cronCharactersMax} characters, such as '0 9 * * MON-FRI', not ${describeArgument(value)}`,
     );
   }
@@ -35,18 +36,18 @@ function checkCron(value: unknown): string {
     findMatchAfter(cron, 0);
   } catch (cause) {
     const reason = cause instanceof Error ? cause.message.replace(/^CronPattern: /, '') : String(cause);
-    throw invalid(`cron ${describeArgument(cron)} is invalid: ${reason}`, cause);
+    throw invalidArgumentError(`cron ${describeArgument(cron)} is invalid: ${reason}`, cause);
   }
   return cron;
 }
 
 function checkTimeZone(value: unknown): string {
   const message = `timeZone must be an IANA name such as 'Europe/Oslo', not ${describeArgument(value)}`;
-  if (typeof value !== 'string' || !timeZonePattern.test(value)) throw invalid(message);
+  if (typeof value !== 'string' || !timeZonePattern.test(value)) throw invalidArgumentError(message);
   try {
     createLocalClock(value);
   } catch (cause) {
-    throw invalid(message, cause);
+    throw invalidArgumentError(message, cause);
   }
   return value;
 }
@@ -64,7 +65,7 @@ export function nextTimeMs({ cron = '', timeZone = 'UTC', everyMs }: ScheduleTim
   const toLocalMs = createLocalClock(timeZone);
   for (let localMs = toLocalMs(afterMs); ;) {
     localMs = findMatchAfter(cron, localMs);
-    const timeMs = firstTimeAt(localMs, toLocalMs);
+    const timeMs = localToEpochMs(localMs, toLocalMs);
     if (timeMs > afterMs) return timeMs;
   }
 }
@@ -90,7 +91,7 @@ function createLocalClock(timeZone: string): LocalClock {
 }
 
 /** The first time at which the local clock shows `localMs` or has passed it. */
-function firstTimeAt(localMs: number, toLocalMs: LocalClock): number {
+function localToEpochMs(localMs: number, toLocalMs: LocalClock): number {
   const withOffsetAt = (timeMs: number): number => localMs - (toLocalMs(timeMs) - timeMs);
   const candidates = [withOffsetAt(localMs - dayMs), withOffsetAt(localMs + dayMs)];
   let timeMs = Math.min(...candidates);

@@ -3,20 +3,20 @@
 
 import { KvorumError } from '../../base/errors.js';
 import { checkFunction, checkInteger, checkName, checkOptions } from '../common/arguments.js';
-import type { Layout } from './layout.js';
+import type { TaskKeys } from './layout.js';
 import { findLocation, buildStatus, type TaskReader } from './locate.js';
-import { parseRecord } from './records.js';
+import { parseTaskRecord } from './records.js';
 import type { DeadLetterChanges, DeadLetterOptions, DeadLetterPage, DeadLetterSelection, TaskStatus } from './types.js';
 
 /** How many tasks are read or changed at once. */
-const concurrency = 32;
+const concurrentRequestsMax = 32;
 const refusalsMax = 100;
 
 export const selectionNames = ['after', 'limit', 'where'] as const;
 
 export async function readDeadLetters(
   kv: TaskReader,
-  layout: Layout,
+  layout: TaskKeys,
   options: DeadLetterOptions,
 ): Promise<DeadLetterPage> {
   const given = checkOptions(options, 'deadLetters', ['after', 'limit']);
@@ -25,11 +25,11 @@ export async function readDeadLetters(
   const entries = await kv.range({ prefix: layout.dead, after, limit: limit + 1 }).all();
   const page = entries.slice(0, limit);
   const tasks: TaskStatus[] = [];
-  for (let at = 0; at < page.length; at += concurrency) {
-    const described = page.slice(at, at + concurrency).map(async (entry) => {
+  for (let at = 0; at < page.length; at += concurrentRequestsMax) {
+    const described = page.slice(at, at + concurrentRequestsMax).map(async (entry) => {
       const place = await findLocation(kv, layout, 'dead', entry);
       const stored = await kv.get(layout.recordPrefix + place.ticket.id);
-      const record = stored && parseRecord(stored);
+      const record = stored && parseTaskRecord(stored);
       return record?.header.outcome === 'dead' ? [buildStatus(place.ticket.id, record, place)] : [];
     });
     tasks.push(...(await Promise.all(described)).flat());
@@ -40,7 +40,7 @@ export async function readDeadLetters(
 /** `change` returns whether it changed the task. If it fails with CONFLICT, that task counts as refused. */
 export async function changeDeadLetters(
   kv: TaskReader,
-  layout: Layout,
+  layout: TaskKeys,
   { after, limit = Number.MAX_SAFE_INTEGER, where = () => true }: DeadLetterSelection,
   change: (id: string) => Promise<boolean>,
 ): Promise<DeadLetterChanges> {
@@ -56,8 +56,8 @@ export async function changeDeadLetters(
       if (refused++ < refusalsMax) refusals.push({ id, message: error.message });
     }
   };
-  for (let left = limit; left > 0; left -= concurrency) {
-    const page = await readDeadLetters(kv, layout, { after: next, limit: Math.min(left, concurrency) });
+  for (let left = limit; left > 0; left -= concurrentRequestsMax) {
+    const page = await readDeadLetters(kv, layout, { after: next, limit: Math.min(left, concurrentRequestsMax) });
     const selected: TaskStatus[] = [];
     for (const task of page.tasks) if (await where(task)) selected.push(task);
     // Every change settles before an error is thrown, so that none takes effect after the call has ended.

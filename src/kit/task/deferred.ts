@@ -4,21 +4,21 @@
 import { needsOtherCodeVersion } from './first-run.js';
 import type { ClaimableTask } from './lanes.js';
 import type { QueueWorkers } from './members.js';
-import { parseRecord, parseTicket } from './records.js';
-import type { Queue } from './settings.js';
+import { parseTaskRecord, parseTicket } from './records.js';
+import type { QueueContext } from './settings.js';
 
 /** A task that is not noted is delayed again within seconds, so nothing is lost above this limit. */
-const keysMax = 1_024;
-const readsMax = 32;
+const deferredKeysMax = 1_024;
+const readsPerTakeMax = 32;
 
 export class DeferredTasks {
-  readonly #queue: Queue;
-  readonly #members: QueueWorkers;
+  readonly #queue: QueueContext;
+  readonly #workers: QueueWorkers;
   readonly #deferredKeys = new Set<string>();
 
-  constructor(queue: Queue, members: QueueWorkers) {
+  constructor(queue: QueueContext, members: QueueWorkers) {
     this.#queue = queue;
-    this.#members = members;
+    this.#workers = members;
   }
 
   get isEmpty(): boolean {
@@ -26,20 +26,20 @@ export class DeferredTasks {
   }
 
   onDelayed(key: string): void {
-    if (this.#members.hasLegacyWorker && this.#deferredKeys.size < keysMax) this.#deferredKeys.add(key);
+    if (this.#workers.hasLegacyWorker && this.#deferredKeys.size < deferredKeysMax) this.#deferredKeys.add(key);
   }
 
   /** Examines up to `countMax` of the noted keys, and returns those that this worker should claim. */
   async take(countMax: number): Promise<ClaimableTask[]> {
     const { kv, layout } = this.#queue;
-    const keys = [...this.#deferredKeys].slice(0, Math.min(countMax, readsMax));
+    const keys = [...this.#deferredKeys].slice(0, Math.min(countMax, readsPerTakeMax));
     for (const key of keys) this.#deferredKeys.delete(key);
     const examined = (await kv.getMany(keys)).map(async (entry): Promise<ClaimableTask[]> => {
       if (entry === undefined) return [];
       const ticket = parseTicket(entry);
-      if (ticket.isResumed !== true || ticket.declinedBy?.includes(this.#members.ownId) === true) return [];
-      const record = this.#members.accepts(ticket) ? await kv.get(layout.recordPrefix + ticket.id) : undefined;
-      return record && needsOtherCodeVersion(parseRecord(record).header) ? [{ key: entry.keyText, ticket }] : [];
+      if (ticket.isResumed !== true || ticket.declinedBy?.includes(this.#workers.ownId) === true) return [];
+      const record = this.#workers.acceptsTicket(ticket) ? await kv.get(layout.recordPrefix + ticket.id) : undefined;
+      return record && needsOtherCodeVersion(parseTaskRecord(record).header) ? [{ key: entry.keyText, ticket }] : [];
     });
     return (await Promise.all(examined)).flat();
   }

@@ -5,10 +5,10 @@ import { checkInteger, checkOptions } from '../common/arguments.js';
 import { tryParseRecord } from '../common/json-record.js';
 import { msgpackTag, splitVersion } from '../common/values.js';
 import { unwrapEnvelope, valueOffset } from './envelope.js';
-import { currentHistory } from './history.js';
+import { readCurrentHistory } from './history.js';
 import { Journal, stepId } from './journal.js';
-import type { Layout } from './layout.js';
-import { locate, buildStatus, type LocatedTask, type TaskReader } from './locate.js';
+import type { TaskKeys } from './layout.js';
+import { locateTask, buildStatus, type LocatedTask, type TaskReader } from './locate.js';
 import { parseHistoryEntry, parseJournalEntry, type StepTimes } from './records.js';
 import type { InspectOptions, StepReport, TaskDetails, ValuePreview } from './types.js';
 
@@ -17,13 +17,13 @@ const decoder = new TextDecoder('utf-8', { fatal: true });
 
 export async function inspectTask(
   kv: TaskReader,
-  layout: Layout,
+  layout: TaskKeys,
   id: string,
   options: InspectOptions,
 ): Promise<TaskDetails | undefined> {
   const { charactersMax = 16_384 } = checkOptions(options, 'inspect', ['charactersMax']);
   checkInteger(charactersMax, 'charactersMax', 0, 4 * 1_024 * 1_024);
-  const found = await locate(kv, layout, id);
+  const found = await locateTask(kv, layout, id);
   if (found === undefined) return undefined;
   const { header, payload } = found.record;
   const { step: _, ...error } = header.error ?? { name: '', message: '' };
@@ -45,23 +45,23 @@ export async function inspectTask(
 /** Holds only a preview of each result, because the results of one saga can add up to 500 MiB. */
 async function readSteps(
   kv: TaskReader,
-  layout: Layout,
+  layout: TaskKeys,
   id: string,
   { record, revision }: LocatedTask,
 ): Promise<StepReport[]> {
   const journal = new Journal<ValuePreview | undefined>(record.header);
   const shorten = (bytes: Uint8Array): ValuePreview | undefined =>
     bytes.length === 0 ? undefined : previewValue(bytes, stepCharactersMax);
-  const history = currentHistory(layout, id, record.header, unwrapEnvelope(record).envelope);
+  const history = readCurrentHistory(layout, id, record.header, unwrapEnvelope(record).envelope);
   for await (const entry of history === undefined ? [] : kv.range({ prefix: history, revision })) {
     const { header, payload } = parseHistoryEntry(entry);
-    journal.inherit(header, shorten(payload));
+    journal.addHistoryEntry(header, shorten(payload));
   }
   for await (const entry of kv.range({ prefix: layout.journalPrefix(id), revision })) {
     const { header, payload } = parseJournalEntry(entry);
     journal.add(header, shorten(payload));
   }
-  return journal.all().map((step, index) => ({
+  return journal.allSteps().map((step, index) => ({
     name: step.name,
     id: stepId(layout.prefix + id, index, step),
     state: step.state,

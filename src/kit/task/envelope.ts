@@ -7,7 +7,7 @@ import { tryParseRecord } from '../common/json-record.js';
 import type { StoredRecord, TaskRecord } from './records.js';
 
 /** The highest format of envelopes and journals that this release can run. */
-export const taskFormat = 1;
+export const taskFormatVersion = 1;
 
 /** The task that waits for a child. */
 export interface ParentLink {
@@ -33,14 +33,14 @@ export interface EnvelopeContent {
 }
 
 const envelopeMarker = Uint8Array.of(0, 0x6b, 0x76, 0xff);
-const newline = 10;
+const newlineByte = 10;
 
 /**
  * Where the encoded value begins. A task of `log.on`, which has no fingerprint, stores the event's header line
  * first, and 0.2.0 looks for the version after that line.
  */
 export function valueOffset({ header, payload }: StoredRecord<TaskRecord>): number {
-  return header.hash === '' ? payload.indexOf(newline) + 1 : 0;
+  return header.hash === '' ? payload.indexOf(newlineByte) + 1 : 0;
 }
 
 /** An envelope that cannot be parsed counts as one of a later format. */
@@ -48,7 +48,7 @@ export function unwrapEnvelope(record: StoredRecord<TaskRecord>): EnvelopeConten
   const { payload } = record;
   const start = valueOffset(record);
   if (envelopeMarker.some((byte, at) => payload[start + at] !== byte)) return { envelope: undefined, input: payload };
-  const end = payload.indexOf(newline, start);
+  const end = payload.indexOf(newlineByte, start);
   const line = payload.subarray(start + envelopeMarker.length, Math.max(end, 0));
   const envelope = tryParseRecord<Envelope>(line, { format: 'number' });
   if (envelope === undefined) return { envelope: { format: Infinity }, input: payload };

@@ -22,7 +22,7 @@ export class TaskError extends Error {
   }
 }
 
-const retryBrand = Symbol.for('kvorum.retry');
+const retryBrandSymbol = Symbol.for('kvorum.retry');
 const yearMs = 365 * 86_400_000;
 
 /** The options of `Retry`. */
@@ -52,13 +52,13 @@ export class Retry extends Error {
     const { afterMs, message, cause } = checkOptions(options, 'Retry', ['afterMs', 'message', 'cause']);
     super(message ?? `the handler asked for a retry after ${afterMs} ms`, cause === undefined ? {} : { cause });
     this.afterMs = checkInteger(afterMs, 'afterMs', 0, yearMs);
-    Object.defineProperty(this, retryBrand, { value: true });
+    Object.defineProperty(this, retryBrandSymbol, { value: true });
   }
 }
 
 /** The delay that a `Retry` asks for, also one from another copy of the package. */
 export function requestedDelayMs(error: unknown): number | undefined {
-  return error instanceof Error && retryBrand in error ? (error as unknown as Retry).afterMs : undefined;
+  return error instanceof Error && retryBrandSymbol in error ? (error as unknown as Retry).afterMs : undefined;
 }
 
 const mismatchAdvice = 'run the code that began this task until it ends, and use the option code to change steps';
@@ -89,7 +89,7 @@ export class JournalMismatch extends Error {
 }
 
 /** Turns the error of a check into one that is not retried, because the same code would fail it again. */
-export function checkOrFatal<T>(check: () => T): T {
+export function rethrowAsFatal<T>(check: () => T): T {
   try {
     return check();
   } catch (cause) {

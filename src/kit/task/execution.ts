@@ -10,12 +10,12 @@ import { describeError } from '../common/errors.js';
 import { schemalessFormat } from '../common/values.js';
 import { cancelChildren } from './children.js';
 import type { Claim } from './claim.js';
-import { checkOrFatal, interruptedError, isRetriable, JournalMismatch, requestedDelayMs } from './errors.js';
+import { rethrowAsFatal, interruptedError, isRetriable, JournalMismatch, requestedDelayMs } from './errors.js';
 import { newerInputMessage } from './first-run.js';
 import type { StepState } from './journal.js';
-import { noPayload, type Failure } from './records.js';
+import { noPayload, type TaskFailure } from './records.js';
 import { HandlerRun, type UserCallCounter } from './run.js';
-import type { Queue } from './settings.js';
+import type { QueueContext } from './settings.js';
 import { StepRunner, type ReachedStep } from './steps.js';
 import type { TaskHandler, UndoContext } from './types.js';
 
@@ -23,17 +23,17 @@ const backoffMsMax = 60_000;
 
 /** What an execution needs from its worker. */
 export interface ExecutionHost {
-  readonly queue: Queue;
+  readonly queue: QueueContext;
   readonly handler: TaskHandler<unknown, unknown>;
-  readonly report: (error: unknown) => void;
+  readonly reportError: (error: unknown) => void;
 }
 
 export class TaskExecution {
   readonly claim: Claim;
   readonly #host: ExecutionHost;
-  readonly #calls: UserCallCounter;
+  readonly #callCounter: UserCallCounter;
   readonly #id: string;
-  #run: HandlerRun | undefined;
+  #handlerRun: HandlerRun | undefined;
   /** The steps to confirm or undo, if a run of the handler has reached all of them. */
   #steps: readonly ReachedStep[] | undefined;
   /** No further step, undo or confirm begins. */
@@ -43,14 +43,14 @@ export class TaskExecution {
   constructor(host: ExecutionHost, claim: Claim, calls: UserCallCounter) {
     this.claim = claim;
     this.#host = host;
-    this.#calls = calls;
+    this.#callCounter = calls;
     this.#id = host.queue.layout.prefix + claim.ticket.id;
   }
 
   /** Has no effect on an undo, which must finish. */
   cancel(): void {
     this.claim.isCancelled = true;
-    if (this.claim.record.decision === undefined) this.#run?.abort(interruptedError('the task was cancelled'));
+    if (this.claim.record.decision === undefined) this.#handlerRun?.abort(interruptedError('the task was cancelled'));
   }
 
   /** Lets the running handler or step finish. If the task has more to do then, it is given back. */
@@ -61,7 +61,7 @@ export class TaskExecution {
   /** Aborts the handler. The task is given back, unless its claim is lost. */
   stop(reason = 'the worker is stopping'): void {
     this.#isStopping = true;
-    this.#run?.abort(interruptedError(reason));
+    this.#handlerRun?.abort(interruptedError(reason));
   }
 
   /** Resolves when the task has left this worker. Fails only if the store refuses to move it. */
@@ -69,9 +69,10 @@ export class TaskExecution {
     const { claim } = this;
     try {
       if (claim.mayHaveSteps) await claim.loadJournal();
-      if (claim.hasNewerFormat || claim.codeVersion > this.#host.queue.code) return await this.#declineNewerTask();
+      if (claim.hasNewerFormat || claim.codeVersion > this.#host.queue.codeVersion)
+        return await this.#declineNewerTask();
       if (claim.record.decision === undefined && !(await this.#runHandlerIfAllowed())) return;
-      await this.#applyDecision();
+      await this.#confirmOrUndoSteps();
     } catch (error) {
       if (!claim.isLost) throw error;
     }
@@ -81,16 +82,17 @@ export class TaskExecution {
   async #runHandlerIfAllowed(): Promise<boolean> {
     const { claim } = this;
     try {
-      if (claim.isCancelled) return await this.#giveUp(claim.record.error);
-      if (claim.corruption !== undefined) return await this.#giveUp(this.#report(claim.corruption));
+      if (claim.isCancelled) return await this.#failPermanently(claim.record.error);
+      if (claim.corruptionError !== undefined)
+        return await this.#failPermanently(this.#reportFailure(claim.corruptionError));
       if (this.#hasNewerInput()) return await this.#declineNewerInput().then(() => false);
-      if (claim.attempt > this.#host.queue.attempts) return await this.#giveUp(this.#attemptsExhaustedError());
+      if (claim.attempt > this.#host.queue.attempts) return await this.#failPermanently(this.#attemptsExhaustedError());
       // Workers of 0.2.0 know no `code`, so only the envelope keeps them from continuing the task.
       if (claim.codeVersion > 1) await claim.ensureEnvelope();
       return await this.#runHandler().catch((error: unknown) => this.#handleFailure(error));
     } catch (error) {
       // The last transaction found a cancellation request.
-      if (claim.isCancelled && !claim.isLost) return this.#giveUp(claim.record.error);
+      if (claim.isCancelled && !claim.isLost) return this.#failPermanently(claim.record.error);
       throw error;
     }
   }
@@ -107,7 +109,7 @@ export class TaskExecution {
         const succeeded = claim.succeed(result, draft);
         // Free the worker's capacity early, unless more work may follow: after a conflict the handler runs
         // again, and handing over an ordering key or notifying a parent may take a read first.
-        if (!canConflict && claim.ticket.key === undefined && !claim.hasParent) this.#calls.finish();
+        if (!canConflict && claim.ticket.key === undefined && !claim.hasParent) this.#callCounter.markFinishing();
         return succeeded;
       }
       this.#steps = steps.reachedSteps;
@@ -116,7 +118,7 @@ export class TaskExecution {
       return true;
     };
     try {
-      await run.untilCommitted(this.#id, (tx) => this.#callHandler(tx, run, steps), commit);
+      await run.retryUntilCommitted(this.#id, (tx) => this.#callHandler(tx, run, steps), commit);
       return claim.record.decision !== undefined;
     } catch (error) {
       // Keep the steps that this run reached only if they are all that may need an undo. If the handler threw
@@ -125,7 +127,7 @@ export class TaskExecution {
       run.abort(error);
       await steps.close();
       // Code that fits a saga passes its recorded steps, so a failure before that is no reason to undo them.
-      if (!steps.hasReachedRequiredSteps) throw mismatchUnlessRetry(error);
+      if (!steps.hasReachedRequiredSteps) throw toMismatchUnlessRetry(error);
       if (error instanceof JournalMismatch) this.#steps = undefined;
       else if (hasNoNextStep || steps.endsInUnfinishedStep) this.#steps = steps.reachedSteps;
       throw error;
@@ -135,14 +137,15 @@ export class TaskExecution {
     }
   }
 
-  /** `isContinued`: steps were recorded before this claim, perhaps by a release with another `output` schema. */
+  /** `isContinued`: steps were recorded before this claim, perhaps by a release with another `outputFormat` schema. */
   #encodeResult(value: unknown, isContinued: boolean): Uint8Array {
-    const { output } = this.#host.queue;
-    return checkOrFatal(() => {
+    const { outputFormat } = this.#host.queue;
+    return rethrowAsFatal(() => {
       try {
-        return output.encode('the result of task', this.#id, value);
+        return outputFormat.encode('the result of task', this.#id, value);
       } catch (error) {
-        const isMismatch = isContinued && output !== schemalessFormat && KvorumError.is(error, 'INVALID_ARGUMENT');
+        const isMismatch =
+          isContinued && outputFormat !== schemalessFormat && KvorumError.is(error, 'INVALID_ARGUMENT');
         throw isMismatch ? JournalMismatch.causedBy(error) : error;
       }
     });
@@ -150,13 +153,16 @@ export class TaskExecution {
 
   #createSteps(run: HandlerRun): StepRunner {
     const beforeStep = (): void => this.#throwIfStopping();
-    const report = (error: unknown): void => void this.#report(error);
-    return new StepRunner({ queue: this.#host.queue, claim: this.claim, taskId: this.#id, beforeStep, report }, run);
+    const report = (error: unknown): void => void this.#reportFailure(error);
+    return new StepRunner(
+      { queue: this.#host.queue, claim: this.claim, taskId: this.#id, beforeStep, reportError: report },
+      run,
+    );
   }
 
   #callHandler(tx: TransactionScope, run: HandlerRun, steps: StepRunner): unknown {
     const { queue, handler } = this.#host;
-    const input = checkOrFatal(() => queue.input.decode(this.#id, this.claim.input));
+    const input = rethrowAsFatal(() => queue.inputFormat.decode(this.#id, this.claim.input));
     const { codeVersion, ticket } = this.claim;
     return handler(input, {
       tx,
@@ -170,15 +176,15 @@ export class TaskExecution {
 
   async #handleFailure(error: unknown): Promise<boolean> {
     const { claim } = this;
-    if (claim.isSuspended || (await this.#leaveIfInterrupted(error))) return false;
-    if (claim.isCancelled) return this.#giveUp(claim.record.error);
+    if (claim.isSuspended || (await this.#handleInterruption(error))) return false;
+    if (claim.isCancelled) return this.#failPermanently(claim.record.error);
     if (error instanceof JournalMismatch) {
-      await claim.decline(this.#report(error), true);
+      await claim.decline(this.#reportFailure(error), true);
       return false;
     }
-    const reason = this.#report(error, claim.journal.unfinishedStepName);
-    if (!isRetriable(error) || claim.attempt >= this.#host.queue.attempts) return this.#giveUp(reason);
-    await claim.delay(requestedDelayMs(error) ?? this.#backoffMs(), reason, {
+    const reason = this.#reportFailure(error, claim.journal.unfinishedStepName);
+    if (!isRetriable(error) || claim.attempt >= this.#host.queue.attempts) return this.#failPermanently(reason);
+    await claim.retryLater(requestedDelayMs(error) ?? this.#backoffMs(), reason, {
       isCounted: true,
       isStuck: false,
     });
@@ -186,7 +192,7 @@ export class TaskExecution {
   }
 
   /** Ends a task that will not succeed. For a saga it decides to undo, and returns true. */
-  async #giveUp(error: Failure | undefined): Promise<boolean> {
+  async #failPermanently(error: TaskFailure | undefined): Promise<boolean> {
     const { claim } = this;
     if (!claim.journal.hasSteps) {
       await this.#endWithoutResult(error, []);
@@ -196,7 +202,7 @@ export class TaskExecution {
     return true;
   }
 
-  async #endWithoutResult(error: Failure | undefined, steps: readonly StepState[]): Promise<void> {
+  async #endWithoutResult(error: TaskFailure | undefined, steps: readonly StepState[]): Promise<void> {
     const { claim } = this;
     try {
       if (!claim.isCancelled) return await claim.moveToDeadLetters(error, steps);
@@ -207,14 +213,14 @@ export class TaskExecution {
   }
 
   /** Carries out the decision of a saga. A failure only delays it. */
-  async #applyDecision(): Promise<void> {
+  async #confirmOrUndoSteps(): Promise<void> {
     const { claim } = this;
     const { attempts } = this.#host.queue;
     if (this.#hasNewerInput()) return this.#declineNewerInput();
     if (claim.ticket.isOrphan === true && claim.attempt > attempts) {
       // The worker died during the last attempt. Back off, so that an undo that kills its process does not
       // cause a tight crash loop.
-      return claim.delay(this.#backoffMs(), this.#attemptsExhaustedError(), { isCounted: false, isStuck: true });
+      return claim.retryLater(this.#backoffMs(), this.#attemptsExhaustedError(), { isCounted: false, isStuck: true });
     }
     const kind = claim.record.decision ?? 'undo';
     const settled = kind === 'undo' ? 'undone' : 'confirmed';
@@ -224,26 +230,26 @@ export class TaskExecution {
       if (claim.isSuspended) return;
       const steps = [...(this.#steps ??= await this.#replay()).entries()];
       for (const [index, step] of kind === 'undo' ? steps.reverse() : steps) {
-        if (step[kind] === undefined || claim.journal.step(index)?.state === settled) continue;
+        if (step[kind] === undefined || claim.journal.stepAt(index)?.state === settled) continue;
         current = step;
         await this.#confirmOrUndoStep(kind, index, step);
       }
     } catch (error) {
-      if (await this.#leaveIfInterrupted(error)) return;
-      if (error instanceof JournalMismatch) return claim.decline(this.#report(error), true);
+      if (await this.#handleInterruption(error)) return;
+      if (error instanceof JournalMismatch) return claim.decline(this.#reportFailure(error), true);
       const isStuck = !isRetriable(error) || claim.attempt >= attempts;
       const delayMs = requestedDelayMs(error) ?? this.#backoffMs();
-      return claim.delay(delayMs, this.#report(error, current?.name), { isCounted: true, isStuck });
+      return claim.retryLater(delayMs, this.#reportFailure(error, current?.name), { isCounted: true, isStuck });
     }
-    const { decision = noPayload } = claim.journal;
-    if (kind === 'confirm') await claim.succeed(decision);
-    else await this.#endWithoutResult(decodeUndoCause(decision), this.#buildHistory(this.#steps));
+    const { decisionPayload = noPayload } = claim.journal;
+    if (kind === 'confirm') await claim.succeed(decisionPayload);
+    else await this.#endWithoutResult(decodeUndoCause(decisionPayload), this.#buildHistory(this.#steps));
   }
 
   /** The steps that the dead letter of an undone saga keeps. */
   #buildHistory(reached: readonly ReachedStep[]): StepState[] {
     const { journal, ticket } = this.claim;
-    const steps = journal.all();
+    const steps = journal.allSteps();
     // A worker of 0.2.0 may have begun the next step without recording that.
     const next = ticket.isResumed === true ? reached[steps.length] : undefined;
     if (next === undefined) return steps;
@@ -260,7 +266,7 @@ export class TaskExecution {
     } catch (error) {
       run.abort(error);
       if (this.#isStopping) throw error;
-      if (error instanceof JournalMismatch || !steps.hasReachedRequiredSteps) throw mismatchUnlessRetry(error);
+      if (error instanceof JournalMismatch || !steps.hasReachedRequiredSteps) throw toMismatchUnlessRetry(error);
     } finally {
       run.stopTimer();
       await steps.close();
@@ -271,7 +277,7 @@ export class TaskExecution {
   async #confirmOrUndoStep(kind: 'undo' | 'confirm', index: number, step: ReachedStep): Promise<void> {
     const { claim } = this;
     const { id, name } = step;
-    const recorded = claim.journal.step(index)?.result;
+    const recorded = claim.journal.stepAt(index)?.result;
     const done = recorded !== undefined;
     const run = this.#beginRun(`the ${kind} of step ${JSON.stringify(name)}`);
     const call = (tx: TransactionScope): unknown => {
@@ -280,8 +286,8 @@ export class TaskExecution {
       return step[kind]?.(context as UndoContext<unknown>);
     };
     try {
-      await run.untilCommitted(`${id}#${kind}`, call, (_, draft) =>
-        claim.append({ kind, step: index, name }, noPayload, done ? draft : undefined),
+      await run.retryUntilCommitted(`${id}#${kind}`, call, (_, draft) =>
+        claim.appendToJournal({ kind, step: index, name }, noPayload, done ? draft : undefined),
       );
     } catch (error) {
       run.abort(error);
@@ -293,9 +299,9 @@ export class TaskExecution {
 
   #beginRun(what: string): HandlerRun {
     this.#throwIfStopping();
-    this.#run = new HandlerRun(this.#host.queue, this.#calls, this.claim);
-    this.#run.startTimer(what);
-    return this.#run;
+    this.#handlerRun = new HandlerRun(this.#host.queue, this.#callCounter, this.claim);
+    this.#handlerRun.startTimer(what);
+    return this.#handlerRun;
   }
 
   #throwIfStopping(): void {
@@ -304,7 +310,7 @@ export class TaskExecution {
   }
 
   /** Returns true if the failure is the worker's or the cluster's, and not the task's. */
-  async #leaveIfInterrupted(error: unknown): Promise<boolean> {
+  async #handleInterruption(error: unknown): Promise<boolean> {
     const { claim } = this;
     if (claim.isLost) return true;
     // Handlers wrap errors and call services that use the cluster, so an ordinary error can come from an outage too.
@@ -317,19 +323,19 @@ export class TaskExecution {
   }
 
   #hasNewerInput(): boolean {
-    return this.#host.queue.input.isNewer(this.claim.input);
+    return this.#host.queue.inputFormat.hasNewerVersion(this.claim.input);
   }
 
   #declineNewerInput(): Promise<void> {
-    return this.claim.decline(this.#report(new KvorumError('INVALID_VALUE', newerInputMessage)), false);
+    return this.claim.decline(this.#reportFailure(new KvorumError('INVALID_VALUE', newerInputMessage)), false);
   }
 
   async #declineNewerTask(): Promise<void> {
     const { claim } = this;
     const message = claim.hasNewerFormat
       ? 'the task was written by a later release of kvorum; it waits for a worker of that release'
-      : `the task needs code ${claim.codeVersion}, but this worker has ${this.#host.queue.code}; it waits for a newer worker`;
-    const reason = this.#report(new KvorumError('INVALID_VALUE', message));
+      : `the task needs code ${claim.codeVersion}, but this worker has ${this.#host.queue.codeVersion}; it waits for a newer worker`;
+    const reason = this.#reportFailure(new KvorumError('INVALID_VALUE', message));
     await claim.decline(reason, false).catch((error: unknown) => {
       // The write found a cancellation request, which is left to the newer worker too.
       if (claim.isLost || !claim.isCancelled) throw error;
@@ -338,15 +344,15 @@ export class TaskExecution {
   }
 
   /** The error to record for a task that has no attempts left, and whose last attempt recorded no error. */
-  #attemptsExhaustedError(): Failure {
+  #attemptsExhaustedError(): TaskFailure {
     const { deaths = 0, attempt } = this.claim.ticket;
     const message = `no attempts are left: its worker died or lost its lease in ${deaths} of ${attempt - 1} attempts`;
-    return this.#report(new Error(message), this.claim.journal.unfinishedStepName);
+    return this.#reportFailure(new Error(message), this.claim.journal.unfinishedStepName);
   }
 
-  #report(cause: unknown, step?: string): Failure {
+  #reportFailure(cause: unknown, step?: string): TaskFailure {
     const record = { ...describeError(cause), ...(step === undefined ? {} : { step }) };
-    this.#host.report(new Error(`task ${this.#id}, attempt ${this.claim.attempt}: ${record.message}`, { cause }));
+    this.#host.reportError(new Error(`task ${this.#id}, attempt ${this.claim.attempt}: ${record.message}`, { cause }));
     return record;
   }
 
@@ -357,11 +363,11 @@ export class TaskExecution {
 }
 
 /** For a handler that failed before it had passed its recorded steps. A `Retry` says nothing about whether it fits. */
-function mismatchUnlessRetry(error: unknown): unknown {
+function toMismatchUnlessRetry(error: unknown): unknown {
   return requestedDelayMs(error) === undefined ? JournalMismatch.causedBy(error) : error;
 }
 
 /** The error that caused an undo. The record's own error may be that of a later, failed undo. */
-function decodeUndoCause(payload: Uint8Array): Failure | undefined {
-  return schemalessFormat.decode('', payload) as Failure | undefined;
+function decodeUndoCause(payload: Uint8Array): TaskFailure | undefined {
+  return schemalessFormat.decode('', payload) as TaskFailure | undefined;
 }

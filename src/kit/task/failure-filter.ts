@@ -8,7 +8,7 @@ export interface FailureFilter {
 }
 
 /** A task matches if it meets every condition that is given. */
-export function matchingFailure({ failedStep, errorContains }: FailureFilter): (task: TaskStatus) => boolean {
+export function createFailurePredicate({ failedStep, errorContains }: FailureFilter): (task: TaskStatus) => boolean {
   return (task) =>
     (failedStep === undefined || task.failedStep === failedStep) &&
     (errorContains === undefined || task.error?.message.includes(errorContains) === true);

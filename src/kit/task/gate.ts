@@ -7,7 +7,7 @@ import { parseRecord } from '../common/json-record.js';
 import { isLimited, isPaused, parseLimits, type StoredLimits } from './limits.js';
 import type { TaskTransition } from './moves.js';
 import { watchKeys } from './notifications.js';
-import type { Queue } from './settings.js';
+import type { QueueContext } from './settings.js';
 import { addStarts, countStarts, trimStarts, type StartLog } from './start-log.js';
 
 /** The longest wait for the rate. It limits how late a claim is if the wall clock jumps forward. */
@@ -15,17 +15,17 @@ const recheckMsMax = 10_000;
 
 /** Allows one transaction to claim up to `count` tasks of a limited queue. */
 export interface ClaimPermit {
-  readonly count: number;
+  readonly taskCount: number;
   readonly gateRevision: number;
-  readonly starts: StartLog;
+  readonly startLog: StartLog;
 }
 
 export interface ClaimLimiterHost {
-  readonly queue: Queue;
+  readonly queue: QueueContext;
   /** Aborts when the worker's session ends. */
   readonly signal: AbortSignal;
   /** A claim that was refused may be allowed now. */
-  readonly onOpen: () => void;
+  readonly onCapacityAvailable: () => void;
   readonly fail: (error: unknown) => void;
 }
 
@@ -36,9 +36,9 @@ export class ClaimLimiter {
   #limits: StoredLimits = {};
   #limitsRevision = 0;
   /** run/ was full, and no key has left it since. */
-  #isFull = false;
+  #isAtRunningLimit = false;
   /** The monotonic time before which the rate allows no claim. */
-  #opensAtMs = 0;
+  #rateLimitedUntilMs = 0;
   #runningWatch: AbortController | undefined;
 
   constructor(host: ClaimLimiterHost) {
@@ -55,45 +55,48 @@ export class ClaimLimiter {
     // Reset it before the await, so that a change during the read is not missed.
     this.areLimitsStale = false;
     try {
-      const entry = await kv.get(layout.limits);
+      const entry = await kv.get(layout.limitsKey);
       [this.#limits, this.#limitsRevision] = [parseLimits(entry), entry?.modRevision ?? 0];
     } catch (error) {
       this.areLimitsStale = true;
       throw error;
     }
-    [this.#isFull, this.#opensAtMs] = [false, 0];
-    this.#watchRunning(this.#limits.running !== undefined && !this.#host.signal.aborted);
+    [this.#isAtRunningLimit, this.#rateLimitedUntilMs] = [false, 0];
+    this.#setRunningWatch(this.#limits.running !== undefined && !this.#host.signal.aborted);
   }
 
-  /** Returns a permit, or how long to wait for one; `undefined` waits for `onOpen` or for new limits. */
+  /** Returns a permit, or how long to wait for one; `undefined` waits for `onCapacityAvailable` or for new limits. */
   async requestPermit(): Promise<ClaimPermit | number | undefined> {
     const { kv, layout, clusterClock } = this.#host.queue;
     const { running, starts: startsMax = Infinity, perMs = 0 } = this.#limits;
-    if (isPaused(this.#limits) || this.#isFull) return undefined;
-    if (this.#opensAtMs > kv.clock.nowMs()) return this.#opensAtMs - kv.clock.nowMs();
-    const [gate] = await Promise.all([kv.get(layout.gate), clusterClock.sync()]);
+    if (isPaused(this.#limits) || this.#isAtRunningLimit) return undefined;
+    if (this.#rateLimitedUntilMs > kv.clock.nowMs()) return this.#rateLimitedUntilMs - kv.clock.nowMs();
+    const [gate] = await Promise.all([kv.get(layout.claimGateKey), clusterClock.sync()]);
     const nowMs = clusterClock.wallMs();
-    const starts = perMs === 0 ? [] : trimStarts(parseStarts(gate), perMs, nowMs);
-    const startsLeft = startsMax - countStarts(starts);
+    const startLog = perMs === 0 ? [] : trimStarts(parseStarts(gate), perMs, nowMs);
+    const startsLeft = startsMax - countStarts(startLog);
     if (startsLeft <= 0) {
-      const waitMs = Math.min((starts[0]?.[0] ?? nowMs) + perMs - nowMs, recheckMsMax);
-      this.#opensAtMs = kv.clock.nowMs() + waitMs;
+      const waitMs = Math.min((startLog[0]?.[0] ?? nowMs) + perMs - nowMs, recheckMsMax);
+      this.#rateLimitedUntilMs = kv.clock.nowMs() + waitMs;
       return waitMs;
     }
-    const count = Math.min(startsLeft, running === undefined ? Infinity : await this.#countFreeRunningSlots(running));
-    return count > 0 ? { count, gateRevision: gate?.modRevision ?? 0, starts } : undefined;
+    const taskCount = Math.min(
+      startsLeft,
+      running === undefined ? Infinity : await this.#countFreeRunningSlots(running),
+    );
+    return taskCount > 0 ? { taskCount, gateRevision: gate?.modRevision ?? 0, startLog } : undefined;
   }
 
   /** What the transaction that claims `count` tasks must add. Every claim compares the limits that it has followed. */
   buildClaimTransition(permit: ClaimPermit | undefined, count: number): TaskTransition {
     const { layout, clusterClock } = this.#host.queue;
-    const limits = { key: layout.limits, modRevision: this.#limitsRevision };
+    const limits = { key: layout.limitsKey, modRevision: this.#limitsRevision };
     if (permit === undefined) return { compare: [limits], success: [] };
     const { perMs } = this.#limits;
-    const starts = perMs === undefined ? [] : addStarts(permit.starts, count, perMs, clusterClock.wallMs());
+    const starts = perMs === undefined ? [] : addStarts(permit.startLog, count, perMs, clusterClock.wallMs());
     return {
-      compare: [limits, { key: layout.gate, modRevision: permit.gateRevision }],
-      success: [{ put: layout.gate, value: JSON.stringify({ starts }) }],
+      compare: [limits, { key: layout.claimGateKey, modRevision: permit.gateRevision }],
+      success: [{ put: layout.claimGateKey, value: JSON.stringify({ starts }) }],
     };
   }
 
@@ -111,25 +114,25 @@ export class ClaimLimiter {
   async #countFreeRunningSlots(runningMax: number): Promise<number> {
     const { kv, layout } = this.#host.queue;
     // Set before the count, so that a task that leaves meanwhile resets it.
-    this.#isFull = true;
+    this.#isAtRunningLimit = true;
     let freeCount = 1;
     try {
       return (freeCount = runningMax - (await kv.count({ prefix: layout.running })));
     } finally {
-      if (freeCount > 0) this.#isFull = false;
+      if (freeCount > 0) this.#isAtRunningLimit = false;
     }
   }
 
-  #watchRunning(isWanted: boolean): void {
+  #setRunningWatch(isWanted: boolean): void {
     if (!isWanted) {
       this.#runningWatch?.abort();
       this.#runningWatch = undefined;
     }
     if (!isWanted || this.#runningWatch !== undefined) return;
-    const { queue, onOpen, fail } = this.#host;
+    const { queue, onCapacityAvailable, fail } = this.#host;
     const onEvent = (): void => {
-      this.#isFull = false;
-      onOpen();
+      this.#isAtRunningLimit = false;
+      onCapacityAvailable();
     };
     const wanted = { prefixes: [queue.layout.running], filter: 'deletes', onStart: onEvent, onEvent } as const;
     this.#runningWatch = new AbortController();

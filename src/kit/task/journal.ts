@@ -31,11 +31,11 @@ export class Journal<Result = Uint8Array> {
   /** The ticket's `attempt` from which the attempts of the current step count. */
   firstAttempt = 1;
   /** The payload of the decision. */
-  decision: Result | undefined;
+  decisionPayload: Result | undefined;
   /** A later release has written to it. */
   hasUnknownEntry = false;
   readonly #round: number;
-  readonly #repeatFrom: number;
+  readonly #repeatFromIndex: number;
   readonly #history: StepState<Result>[] = [];
   /** The steps that count in this round. It has gaps where steps of the history must run again. */
   readonly #steps: (StepState<Result> | undefined)[] = [];
@@ -44,15 +44,15 @@ export class Journal<Result = Uint8Array> {
 
   constructor({ round = 0, repeatFrom = Infinity }: TaskRecord) {
     this.#round = round;
-    this.#repeatFrom = repeatFrom;
+    this.#repeatFromIndex = repeatFrom;
   }
 
   /** Adds the next step of the history. The history comes before the journal. */
-  inherit(entry: HistoryEntry, result: Result): void {
+  addHistoryEntry(entry: HistoryEntry, result: Result): void {
     const { state } = entry;
     const step = { ...entry, result: state === 'done' ? result : undefined, isInherited: true };
     const index = this.#history.push(step) - 1;
-    if (state === 'undone' || (state === 'done' && index >= this.#repeatFrom)) return;
+    if (state === 'undone' || (state === 'done' && index >= this.#repeatFromIndex)) return;
     this.#steps[index] = step;
     this.#inheritedLength = index + 1;
   }
@@ -69,7 +69,7 @@ export class Journal<Result = Uint8Array> {
       wait: wait ?? before?.wait,
       isInherited: false,
     };
-    if (kind === 'decision') this.decision = payload;
+    if (kind === 'decision') this.decisionPayload = payload;
     else if (kind === 'begin' || kind === 'wait')
       this.#steps[index] = { ...step, state: 'begun', startedMs: atMs, wait };
     else if (kind === 'run') this.#steps[index] = { ...step, state: 'done', result: payload, endedMs: atMs };
@@ -96,10 +96,10 @@ export class Journal<Result = Uint8Array> {
 
   /** Whether a step has used the task's mailbox. */
   get usesMailbox(): boolean {
-    return this.all().some(({ wait }) => wait !== undefined && wait.kind !== 'sleep');
+    return this.allSteps().some(({ wait }) => wait !== undefined && wait.kind !== 'sleep');
   }
 
-  step(index: number): StepState<Result> | undefined {
+  stepAt(index: number): StepState<Result> | undefined {
     return this.#steps[index];
   }
 
@@ -128,7 +128,7 @@ export class Journal<Result = Uint8Array> {
   }
 
   /** Every step of this round, and of the history where this round has not replaced it. */
-  all(): StepState<Result>[] {
+  allSteps(): StepState<Result>[] {
     const length = Math.max(this.#steps.length, this.#history.length);
     return Array.from({ length }, (_, index) => this.#steps[index] ?? this.#history[index] ?? []).flat();
   }

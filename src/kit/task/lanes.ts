@@ -4,7 +4,7 @@
 
 import { prefixRangeEnd, laneCount, stampDigits } from './layout.js';
 import { parseTicket, type Ticket } from './records.js';
-import type { Queue } from './settings.js';
+import type { QueueContext } from './settings.js';
 
 const pageSize = 64;
 /** With this many buffered tasks behind its first, an ordering key is busy. */
@@ -14,7 +14,7 @@ interface Lane {
   readonly prefix: string;
   /** The first key that has not been read. */
   nextReadKey: string;
-  buffer: ReadyTask[];
+  bufferedTasks: ReadyTask[];
   /** The lane may have entries from `from` on. */
   mayHaveMore: boolean;
   /** The first key that was passed over because its task is left to other workers. */
@@ -34,7 +34,7 @@ export interface ReadyTask extends ClaimableTask {
   readonly lane: Lane;
 }
 
-export const allLanes: readonly number[] = Array.from({ length: laneCount }, (_, index) => index);
+export const allLaneIndexes: readonly number[] = Array.from({ length: laneCount }, (_, index) => index);
 
 /** Whether claiming the task means taking its ordering key, or waiting for it. */
 export function needsOrderingKey(ticket: Ticket): ticket is Ticket & { readonly key: string } {
@@ -42,30 +42,30 @@ export function needsOrderingKey(ticket: Ticket): ticket is Ticket & { readonly 
 }
 
 export class ReadyLanes {
-  readonly #queue: Queue;
-  readonly #report: (error: unknown) => void;
-  readonly #accepts: (ticket: Ticket) => boolean;
+  readonly #queue: QueueContext;
+  readonly #reportError: (error: unknown) => void;
+  readonly #acceptsTicket: (ticket: Ticket) => boolean;
   readonly #lanes: readonly Lane[];
 
-  constructor(queue: Queue, report: (error: unknown) => void, accepts: (ticket: Ticket) => boolean) {
-    this.#accepts = accepts;
+  constructor(queue: QueueContext, report: (error: unknown) => void, accepts: (ticket: Ticket) => boolean) {
+    this.#acceptsTicket = accepts;
     this.#queue = queue;
-    this.#report = report;
-    this.#lanes = allLanes.map((index) => {
-      const prefix = queue.layout.lane(index);
-      return { prefix, nextReadKey: prefix, buffer: [], mayHaveMore: true };
+    this.#reportError = report;
+    this.#lanes = allLaneIndexes.map((index) => {
+      const prefix = queue.layout.lanePrefix(index);
+      return { prefix, nextReadKey: prefix, bufferedTasks: [], mayHaveMore: true };
     });
   }
 
   /** Notes that a key was added to a lane or, without a key, that any may have been. */
-  noteAdded(key?: string): void {
+  onTaskAdded(key?: string): void {
     for (const lane of this.#lanes) {
       if (key === undefined || (key.startsWith(lane.prefix) && key >= lane.nextReadKey)) lane.mayHaveMore = true;
     }
   }
 
   mayHaveWork(indexes: readonly number[]): boolean {
-    return this.#select(indexes).some(({ buffer, mayHaveMore }) => buffer.length > 0 || mayHaveMore);
+    return this.#lanesAt(indexes).some(({ bufferedTasks, mayHaveMore }) => bufferedTasks.length > 0 || mayHaveMore);
   }
 
   /**
@@ -73,9 +73,11 @@ export class ReadyLanes {
    * same round trip.
    */
   async refill(indexes: readonly number[]): Promise<void> {
-    const low = this.#select(indexes).filter(({ buffer, mayHaveMore }) => buffer.length < pageSize && mayHaveMore);
-    if (!low.some(({ buffer }) => buffer.length === 0)) return;
-    for (const read of await Promise.allSettled(low.map((lane) => this.#read(lane)))) {
+    const low = this.#lanesAt(indexes).filter(
+      ({ bufferedTasks, mayHaveMore }) => bufferedTasks.length < pageSize && mayHaveMore,
+    );
+    if (!low.some(({ bufferedTasks }) => bufferedTasks.length === 0)) return;
+    for (const read of await Promise.allSettled(low.map((lane) => this.#readLane(lane)))) {
       if (read.status === 'rejected') throw read.reason;
     }
   }
@@ -86,7 +88,7 @@ export class ReadyLanes {
    * another worker has claimed and given back can be buffered twice.
    */
   peek(indexes: readonly number[], countMax: number): ReadyTask[] {
-    const heads = this.#select(indexes).map(({ buffer }) => ({ buffer, at: 0 }));
+    const heads = this.#lanesAt(indexes).map(({ bufferedTasks }) => ({ buffer: bufferedTasks, position: 0 }));
     const [batch, keys]: [ReadyTask[], Set<string>] = [[], new Set()];
     const ids = new Set<string>();
     while (batch.length < countMax) {
@@ -106,7 +108,7 @@ export class ReadyLanes {
   /** The buffered entries that wait behind `entry` for its ordering key, if that key is busy. */
   tasksQueuedBehind({ key, ticket, lane }: ClaimableTask): ReadyTask[] {
     if (lane === undefined || !needsOrderingKey(ticket)) return [];
-    const later = lane.buffer.filter(
+    const later = lane.bufferedTasks.filter(
       (other) => other.ticket.key === ticket.key && needsOrderingKey(other.ticket) && other.key > key,
     );
     return later.length < busyKeyBacklogMin ? [] : later;
@@ -114,17 +116,17 @@ export class ReadyLanes {
 
   /** Forgets an entry that has left its lane. */
   remove({ key, lane }: ClaimableTask): void {
-    const at = lane?.buffer.findIndex((entry) => entry.key === key) ?? -1;
-    if (at >= 0) lane?.buffer.splice(at, 1);
+    const at = lane?.bufferedTasks.findIndex((entry) => entry.key === key) ?? -1;
+    if (at >= 0) lane?.bufferedTasks.splice(at, 1);
   }
 
   /** Reads the entries again that were passed over. It must not be called during a read or a claim. */
   rewind(): void {
     for (const lane of this.#lanes) {
       if (lane.firstSkippedKey === undefined) continue;
-      const first = lane.buffer[0]?.key ?? lane.nextReadKey;
+      const first = lane.bufferedTasks[0]?.key ?? lane.nextReadKey;
       lane.nextReadKey = first < lane.firstSkippedKey ? first : lane.firstSkippedKey;
-      lane.buffer = [];
+      lane.bufferedTasks = [];
       lane.mayHaveMore = true;
       lane.firstSkippedKey = undefined;
     }
@@ -133,18 +135,18 @@ export class ReadyLanes {
   /** Drops the buffer of an entry's lane because another worker takes from it, and reads that part again. */
   reread({ lane }: ClaimableTask): void {
     if (lane === undefined) return;
-    const [first] = lane.buffer;
+    const [first] = lane.bufferedTasks;
     if (first === undefined) return;
     lane.nextReadKey = first.key;
-    lane.buffer = [];
+    lane.bufferedTasks = [];
     lane.mayHaveMore = true;
   }
 
-  #select(indexes: readonly number[]): Lane[] {
+  #lanesAt(indexes: readonly number[]): Lane[] {
     return this.#lanes.filter((_, index) => indexes.includes(index));
   }
 
-  async #read(lane: Lane): Promise<void> {
+  async #readLane(lane: Lane): Promise<void> {
     lane.mayHaveMore = false;
     const range = this.#queue.kv.range({ start: lane.nextReadKey, end: prefixRangeEnd(lane.prefix), limit: pageSize });
     const entries = await range.all().catch((error: unknown) => {
@@ -159,11 +161,11 @@ export class ReadyLanes {
       const key = entry.keyText;
       try {
         const ticket = parseTicket(entry);
-        if (this.#accepts(ticket)) lane.buffer.push({ key, stamp: key.slice(-stampDigits), ticket, lane });
+        if (this.#acceptsTicket(ticket)) lane.bufferedTasks.push({ key, stamp: key.slice(-stampDigits), ticket, lane });
         else lane.firstSkippedKey ??= key;
         last = key;
       } catch (error) {
-        this.#report(error);
+        this.#reportError(error);
       }
     }
     if (last !== undefined) lane.nextReadKey = `${last}\0`;
@@ -174,14 +176,16 @@ export class ReadyLanes {
  * One step of merging the lanes' buffers in commit order (by `stamp`). Returns the oldest next entry of any
  * buffer, and advances that buffer's index `at`.
  */
-function takeOldest(heads: readonly { readonly buffer: readonly ReadyTask[]; at: number }[]): ReadyTask | undefined {
-  let [oldest, source]: [ReadyTask?, { at: number }?] = [];
+function takeOldest(
+  heads: readonly { readonly buffer: readonly ReadyTask[]; position: number }[],
+): ReadyTask | undefined {
+  let [oldest, source]: [ReadyTask?, { position: number }?] = [];
   for (const head of heads) {
-    const entry = head.buffer[head.at];
+    const entry = head.buffer[head.position];
     if (entry === undefined || (oldest !== undefined && oldest.stamp < entry.stamp)) continue;
     oldest = entry;
     source = head;
   }
-  if (source !== undefined) source.at++;
+  if (source !== undefined) source.position++;
   return oldest;
 }

@@ -70,7 +70,7 @@ export function parseTimedKey(directory: string, key: string): { timeMs: number;
 }
 
 /** The fields are directories: an id, key or worker id completes them. */
-export class Layout {
+export class TaskKeys {
   readonly prefix: string;
   readonly recordPrefix: string;
   readonly ready: string;
@@ -80,15 +80,15 @@ export class Layout {
   readonly dead: string;
   readonly ended: string;
   readonly allHistoriesPrefix: string;
-  readonly mailboxes: string;
+  readonly mailboxesPrefix: string;
   readonly cancelPrefix: string;
   readonly orderingKeyPrefix: string;
-  readonly schedules: string;
-  readonly scheduleTimers: string;
+  readonly schedulesPrefix: string;
+  readonly scheduleTimersPrefix: string;
   readonly workers: string;
   /** These two are single keys. */
-  readonly limits: string;
-  readonly gate: string;
+  readonly limitsKey: string;
+  readonly claimGateKey: string;
 
   constructor(prefix: string) {
     this.prefix = prefix;
@@ -100,17 +100,17 @@ export class Layout {
     this.dead = `${prefix}dead/`;
     this.ended = `${prefix}x/`;
     this.allHistoriesPrefix = `${prefix}h/`;
-    this.mailboxes = `${prefix}m/`;
+    this.mailboxesPrefix = `${prefix}m/`;
     this.cancelPrefix = `${prefix}cancel/`;
     this.orderingKeyPrefix = `${prefix}k/`;
-    this.schedules = `${prefix}cron/`;
-    this.scheduleTimers = `${prefix}ct/`;
+    this.schedulesPrefix = `${prefix}cron/`;
+    this.scheduleTimersPrefix = `${prefix}ct/`;
     this.workers = `${prefix}w/`;
-    this.limits = `${prefix}limits`;
-    this.gate = `${prefix}gate`;
+    this.limitsKey = `${prefix}limits`;
+    this.claimGateKey = `${prefix}gate`;
   }
 
-  lane(index: number): string {
+  lanePrefix(index: number): string {
     return `${this.ready}${toPaddedHex(index, 1)}/`;
   }
 
@@ -119,7 +119,7 @@ export class Layout {
    * keeps them in order.
    */
   lanePrefixFor({ id, key }: { readonly id: string; readonly key?: string | undefined }): string {
-    return this.lane(new Hash64().text(key ?? id).lowWord() & (laneCount - 1));
+    return this.lanePrefix(new Hash64().addText(key ?? id).lowWord() & (laneCount - 1));
   }
 
   waitersPrefix(key: string): string {
@@ -130,7 +130,7 @@ export class Layout {
     return `${this.prefix}j/${id}\0`;
   }
 
-  journalEntry(id: string, index: number): string {
+  journalEntryKey(id: string, index: number): string {
     return this.journalPrefix(id) + toPaddedHex(index, 4);
   }
 
@@ -140,11 +140,11 @@ export class Layout {
   }
 
   /** The prefix of one round's history. The creation time separates tasks that have had the same id. */
-  history(id: string, createdMs: number, round: number): string {
+  historyPrefix(id: string, createdMs: number, round: number): string {
     return `${this.historiesPrefix(id)}${createdMs}.${round}/`;
   }
 
-  historyEntry(history: string, index: number): string {
+  historyEntryKey(history: string, index: number): string {
     return history + toPaddedHex(index, 4);
   }
 }

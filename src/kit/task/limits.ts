@@ -3,11 +3,11 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum } from '../../client/index.js';
-import { invalid } from '../../client/internal.js';
+import { invalidArgumentError } from '../../client/internal.js';
 import { checkInteger, checkOptions } from '../common/arguments.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { parseRecord } from '../common/json-record.js';
-import type { Layout } from './layout.js';
+import type { TaskKeys } from './layout.js';
 import { readWorkers } from './members.js';
 import type { QueueLimits, QueueLimitStatus } from './types.js';
 
@@ -32,8 +32,8 @@ export function isLimited({ isPaused, running, starts }: StoredLimits): boolean 
   return (isPaused ?? running ?? starts) !== undefined;
 }
 
-export async function readLimits(kv: Store, layout: Layout): Promise<QueueLimitStatus> {
-  const limits = parseLimits(await kv.get(layout.limits));
+export async function readLimits(kv: Store, layout: TaskKeys): Promise<QueueLimitStatus> {
+  const limits = parseLimits(await kv.get(layout.limitsKey));
   return {
     ...limits,
     isPaused: isPaused(limits),
@@ -41,10 +41,10 @@ export async function readLimits(kv: Store, layout: Layout): Promise<QueueLimitS
   };
 }
 
-export async function setLimits(kv: Store, layout: Layout, limits: QueueLimits): Promise<void> {
+export async function setLimits(kv: Store, layout: TaskKeys, limits: QueueLimits): Promise<void> {
   const { running, starts, perMs } = checkOptions(limits, 'limit', ['running', 'starts', 'perMs']);
   if ((starts === undefined) !== (perMs === undefined))
-    throw invalid('limit takes starts and perMs together, or neither');
+    throw invalidArgumentError('limit takes starts and perMs together, or neither');
   if (running !== undefined) checkInteger(running, 'running', 0, 1_000_000);
   if (starts !== undefined) checkInteger(starts, 'starts', 1, 1_000_000_000);
   if (perMs !== undefined) checkInteger(perMs, 'perMs', 1, 31 * 86_400_000);
@@ -56,11 +56,11 @@ export async function setLimits(kv: Store, layout: Layout, limits: QueueLimits):
   );
 }
 
-export function pauseQueue(kv: Store, layout: Layout): Promise<void> {
+export function pauseQueue(kv: Store, layout: TaskKeys): Promise<void> {
   return updateLimits(kv, layout, (stored) => ({ ...stored, isPaused: true }), true);
 }
 
-export function resumeQueue(kv: Store, layout: Layout): Promise<void> {
+export function resumeQueue(kv: Store, layout: TaskKeys): Promise<void> {
   const resume = (stored: StoredLimits): StoredLimits => ({
     ...stored,
     running: stored.running === 0 ? undefined : stored.running,
@@ -72,11 +72,11 @@ export function resumeQueue(kv: Store, layout: Layout): Promise<void> {
 /** `mustBeFollowed`: refuse the change if a worker would ignore it. */
 async function updateLimits(
   kv: Store,
-  layout: Layout,
+  layout: TaskKeys,
   change: (stored: StoredLimits) => StoredLimits,
   mustBeFollowed: boolean,
 ): Promise<void> {
-  const key = layout.limits;
+  const key = layout.limitsKey;
   for (let races = 0; races < conflictRetriesMax; races++) {
     const entry = await kv.get(key);
     const limits = change(parseLimits(entry));
@@ -87,7 +87,7 @@ async function updateLimits(
       throw new KvorumError('CONFLICT', describeIgnoredLimits(layout.prefix, ignoredBy), { details: { ignoredBy } });
     const transaction = {
       compare: [{ key, modRevision: entry?.modRevision ?? 0 }],
-      success: value === undefined ? [{ delete: key }, { delete: layout.gate }] : [{ put: key, value }],
+      success: value === undefined ? [{ delete: key }, { delete: layout.claimGateKey }] : [{ put: key, value }],
     };
     if ((await retryUntilResponse(kv, () => kv.txn(transaction))).response.succeeded) return;
   }
@@ -99,6 +99,6 @@ export function describeIgnoredLimits(prefix: string, ignoredBy: number): string
   return `workers of kvorum 0.2.0 ignore limits and pauses, and ${prefix} has ${ignoredBy} of them; upgrade or stop them`;
 }
 
-async function countLegacyWorkers(kv: Store, layout: Layout): Promise<number> {
+async function countLegacyWorkers(kv: Store, layout: TaskKeys): Promise<number> {
   return (await readWorkers(kv, layout)).filter(({ registration }) => registration === undefined).length;
 }

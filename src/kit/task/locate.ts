@@ -5,8 +5,8 @@ import type { Entry, Kvorum } from '../../client/index.js';
 import { summarizeError } from '../common/errors.js';
 import { unwrapEnvelope } from './envelope.js';
 import { hasNeverRun } from './first-run.js';
-import { prefixRangeEnd, firstStampAt, timedKey, type Layout } from './layout.js';
-import { parseRecord, parseTicket, type StoredRecord, type TaskRecord, type Ticket } from './records.js';
+import { prefixRangeEnd, firstStampAt, timedKey, type TaskKeys } from './layout.js';
+import { parseTaskRecord, parseTicket, type StoredRecord, type TaskRecord, type Ticket } from './records.js';
 import type { TaskStatus } from './types.js';
 
 export type TaskReader = Pick<Kvorum, 'get' | 'getWithRevision' | 'range'>;
@@ -30,10 +30,10 @@ export interface LocatedTask {
 }
 
 /** Reads the record and the place at one revision. Returns `undefined` for an unknown id. */
-export async function locate(kv: TaskReader, layout: Layout, id: string): Promise<LocatedTask | undefined> {
+export async function locateTask(kv: TaskReader, layout: TaskKeys, id: string): Promise<LocatedTask | undefined> {
   const { entry, revision } = await kv.getWithRevision(layout.recordPrefix + id);
   if (entry === undefined) return undefined;
-  const record = parseRecord(entry);
+  const record = parseTaskRecord(entry);
   const { outcome, dueMs, key } = record.header;
   const found = { record, recordRevision: entry.modRevision, revision };
   if (outcome !== undefined && outcome !== 'dead') return { ...found, location: undefined };
@@ -60,7 +60,7 @@ export async function locate(kv: TaskReader, layout: Layout, id: string): Promis
  * was written, that is the record's `revision`, unless a restore has renumbered the record.
  */
 function spansToSearch(
-  layout: Layout,
+  layout: TaskKeys,
   id: string,
   key: string | undefined,
   revision: number,
@@ -78,13 +78,13 @@ function spansToSearch(
 
 export async function findLocation(
   kv: TaskReader,
-  layout: Layout,
+  layout: TaskKeys,
   state: TaskLocation['state'],
   entry: Entry,
 ): Promise<TaskLocation> {
   const ticket = parseTicket(entry);
   const { id, stuckAt } = ticket;
-  const isStuck = stuckAt !== undefined && (await kv.get(layout.journalEntry(id, stuckAt))) === undefined;
+  const isStuck = stuckAt !== undefined && (await kv.get(layout.journalEntryKey(id, stuckAt))) === undefined;
   return { state, key: entry.keyText, modRevision: entry.modRevision, ticket, isStuck };
 }
 

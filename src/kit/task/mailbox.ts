@@ -10,8 +10,8 @@
 
 import type { Entry, Kvorum } from '../../client/index.js';
 import { readPages } from '../common/pages.js';
-import { prefixRangeEnd, type Layout } from './layout.js';
-import { parseRecord } from './records.js';
+import { prefixRangeEnd, type TaskKeys } from './layout.js';
+import { parseTaskRecord } from './records.js';
 
 export class Mailbox {
   readonly prefix: string;
@@ -23,8 +23,8 @@ export class Mailbox {
   readonly outcomesPrefix: string;
 
   /** The creation time separates tasks that have had the same id. */
-  constructor(layout: Layout, id: string, createdMs: number) {
-    this.prefix = `${layout.mailboxes}${id}\0${createdMs}/`;
+  constructor(layout: TaskKeys, id: string, createdMs: number) {
+    this.prefix = `${layout.mailboxesPrefix}${id}\0${createdMs}/`;
     this.sentCountKey = `${this.prefix}sent`;
     this.receivedCountKey = `${this.prefix}taken`;
     this.childrenPrefix = `${this.prefix}c/`;
@@ -54,13 +54,19 @@ export function parseCounter(entry: Entry | undefined): number {
  * Deletes the mailboxes of tasks that have ended or are gone. They are left by a task that was sent messages but
  * never waited, and by 0.2.0.
  */
-export async function sweepMailboxes(kv: Kvorum, layout: Layout, signal: AbortSignal): Promise<void> {
-  const range = { start: layout.mailboxes, end: prefixRangeEnd(layout.mailboxes), keysOnly: true, limit: 64, signal };
+export async function sweepMailboxes(kv: Kvorum, layout: TaskKeys, signal: AbortSignal): Promise<void> {
+  const range = {
+    start: layout.mailboxesPrefix,
+    end: prefixRangeEnd(layout.mailboxesPrefix),
+    keysOnly: true,
+    limit: 64,
+    signal,
+  };
   const sweep = async (owner: string): Promise<void> => {
     const [id = '', createdMs] = owner.split('\0');
     const key = layout.recordPrefix + id;
     const entry = await kv.get(key);
-    const record = entry && parseRecord(entry).header;
+    const record = entry && parseTaskRecord(entry).header;
     if (record?.createdMs === Number(createdMs) && (record.outcome ?? 'dead') === 'dead') return;
     await kv.txn({
       compare: [{ key, modRevision: entry?.modRevision ?? 0 }],
@@ -68,7 +74,9 @@ export async function sweepMailboxes(kv: Kvorum, layout: Layout, signal: AbortSi
     });
   };
   for await (const page of readPages(kv, range)) {
-    const owners = page.flatMap(({ keyText }) => /^[^\0]+\0\d+/.exec(keyText.slice(layout.mailboxes.length)) ?? []);
+    const owners = page.flatMap(
+      ({ keyText }) => /^[^\0]+\0\d+/.exec(keyText.slice(layout.mailboxesPrefix.length)) ?? [],
+    );
     await Promise.all([...new Set(owners)].map(sweep));
   }
 }

@@ -3,11 +3,11 @@
 
 import type { Kvorum } from '../../client/index.js';
 import { tryParseRecord } from '../common/json-record.js';
-import type { Layout } from './layout.js';
+import type { TaskKeys } from './layout.js';
 import type { Ticket } from './records.js';
 
 /** The value of w/<id>. */
-export interface Registration {
+export interface WorkerRegistration {
   readonly format: number;
   readonly code: number;
   readonly keepMs: number;
@@ -18,13 +18,13 @@ export interface Registration {
 export interface QueueWorker {
   readonly id: string;
   /** `undefined` for a worker of 0.2.0, which registers with an empty value. */
-  readonly registration: Registration | undefined;
+  readonly registration: WorkerRegistration | undefined;
 }
 
 /** The most workers that a ticket lists as unable to run its task. */
 const declinesMax = 64;
 
-export async function readWorkers(kv: Pick<Kvorum, 'range'>, layout: Layout): Promise<QueueWorker[]> {
+export async function readWorkers(kv: Pick<Kvorum, 'range'>, layout: TaskKeys): Promise<QueueWorker[]> {
   return (await kv.range({ prefix: layout.workers }).all()).map(({ keyText, value }) => ({
     id: keyText.slice(layout.workers.length),
     registration: tryParseRecord(value, { format: 'number', code: 'number', keepMs: 'number' }),
@@ -42,7 +42,7 @@ export class QueueWorkers {
   #lowestCodeVersion = 1;
   #all: readonly QueueWorker[] = [];
   /** Those that claim tasks. */
-  #claimingMembers: readonly QueueWorker[] = [];
+  #claimingWorkers: readonly QueueWorker[] = [];
 
   constructor(ownId: string, ownCodeVersion: number) {
     this.ownId = ownId;
@@ -51,15 +51,15 @@ export class QueueWorkers {
 
   update(workers: readonly QueueWorker[]): void {
     this.#all = workers;
-    this.#claimingMembers = workers.filter(({ registration }) => registration?.isClosing !== true);
-    const codes = this.#claimingMembers.map(({ registration }) => registration?.code ?? 1);
+    this.#claimingWorkers = workers.filter(({ registration }) => registration?.isClosing !== true);
+    const codes = this.#claimingWorkers.map(({ registration }) => registration?.code ?? 1);
     this.#lowestCodeVersion = codes.reduce((a, b) => Math.min(a, b), this.#ownCodeVersion);
   }
 
   /** This worker's position among those that claim tasks, and their number. */
   get rank(): readonly [rank: number, workers: number] {
-    const rank = this.#claimingMembers.findIndex(({ id }) => id === this.ownId);
-    return rank < 0 ? [0, 1] : [rank, this.#claimingMembers.length];
+    const rank = this.#claimingWorkers.findIndex(({ id }) => id === this.ownId);
+    return rank < 0 ? [0, 1] : [rank, this.#claimingWorkers.length];
   }
 
   /**
@@ -87,21 +87,21 @@ export class QueueWorkers {
    * worker has declined it too. A task that a worker passes over has been claimed before, so it holds its
    * ordering key and cannot be overtaken.
    */
-  accepts({ code = 1, declinedBy }: Ticket): boolean {
+  acceptsTicket({ code = 1, declinedBy }: Ticket): boolean {
     if (code > this.#ownCodeVersion) return false;
     return declinedBy?.includes(this.ownId) !== true || !this.#hasEligibleWorker(code, declinedBy);
   }
 
   /** Returns the ticket's new `declinedBy`, and whether another worker should try the task at once. */
-  decline({ code = 1, declinedBy = [] }: Ticket): { declinedBy: string[]; isHandedOn: boolean } {
+  decline({ code = 1, declinedBy = [] }: Ticket): { declinedBy: string[]; hasOtherEligibleWorker: boolean } {
     const others = declinedBy.filter((id) => id !== this.ownId && this.#all.some((live) => live.id === id));
     const all = [...others, this.ownId];
-    const isHandedOn = all.length <= declinesMax && this.#hasEligibleWorker(code, all);
-    return { declinedBy: all.slice(-declinesMax), isHandedOn };
+    const hasOtherEligibleWorker = all.length <= declinesMax && this.#hasEligibleWorker(code, all);
+    return { declinedBy: all.slice(-declinesMax), hasOtherEligibleWorker };
   }
 
   #hasEligibleWorker(code: number, declinedBy: readonly string[]): boolean {
-    return this.#claimingMembers.some(
+    return this.#claimingWorkers.some(
       ({ id, registration }) => (registration?.code ?? 1) >= code && !declinedBy.includes(id),
     );
   }

@@ -3,9 +3,9 @@
 // imports.
 
 import type { CompareOptions, Kvorum, PutStampedStep, PutStep, Step } from '../../client/index.js';
-import { prefixRangeEnd, stampDigits, timedKey, type Layout } from './layout.js';
+import { prefixRangeEnd, stampDigits, timedKey, type TaskKeys } from './layout.js';
 import {
-  encodeStored,
+  encodeStoredRecord,
   encodeTicket,
   parseTicket,
   type Outcome,
@@ -24,19 +24,19 @@ export interface TaskTransition {
   readonly success: readonly Step[];
 }
 
-export function buildMoveToReady(layout: Layout, ticket: Ticket): PutStampedStep {
+export function buildMoveToReady(layout: TaskKeys, ticket: Ticket): PutStampedStep {
   return { putStamped: layout.lanePrefixFor(ticket), value: encodeTicket({ ...ticket, worker: undefined }) };
 }
 
 /** The record keeps `dueMs`, so that the key of a delayed task can be found from its id. */
 export function buildMoveToDelayed(
-  layout: Layout,
+  layout: TaskKeys,
   ticket: Ticket,
   { header, payload }: StoredRecord<TaskRecord>,
   dueMs: number,
 ): PutStep[] {
   return [
-    { put: layout.recordPrefix + ticket.id, value: encodeStored({ ...header, dueMs }, payload) },
+    { put: layout.recordPrefix + ticket.id, value: encodeStoredRecord({ ...header, dueMs }, payload) },
     {
       put: timedKey(layout.delayed, dueMs, ticket.id),
       value: encodeTicket({ ...ticket, worker: undefined }),
@@ -46,14 +46,14 @@ export function buildMoveToDelayed(
 
 /** Ends a task, or makes it a dead letter. Does not release its ordering key. */
 export function buildMoveToEnd(
-  layout: Layout,
+  layout: TaskKeys,
   ticket: Ticket,
   { header, payload }: StoredRecord<TaskRecord>,
   outcome: Outcome,
   endedMs: number,
 ): PutStep[] {
   const { id, attempt: attempts } = ticket;
-  const record = encodeStored(
+  const record = encodeStoredRecord(
     { ...header, dueMs: undefined, waitingFor: undefined, outcome, endedMs, attempts },
     payload,
   );
@@ -70,7 +70,7 @@ export interface OrderingKeyRelease extends TaskTransition {
 }
 
 /** Releases the task's ordering key without a read. The compare fails if another task waits for that key. */
-export function releaseIfNoWaiters(layout: Layout, { key, holdsKey }: Ticket): OrderingKeyRelease {
+export function releaseIfNoWaiters(layout: TaskKeys, { key, holdsKey }: Ticket): OrderingKeyRelease {
   if (key === undefined || holdsKey !== true) return { compare: [], success: [], expectedState: '' };
   const counter = layout.orderingKeyPrefix + key;
   return { compare: [{ key: counter, value: '1' }], success: [{ delete: counter }], expectedState: '' };
@@ -82,7 +82,7 @@ export function releaseIfNoWaiters(layout: Layout, { key, holdsKey }: Ticket): O
  */
 export async function planOrderingKeyRelease(
   kv: Pick<Kvorum, 'txn'>,
-  layout: Layout,
+  layout: TaskKeys,
   ticket: Ticket,
 ): Promise<OrderingKeyRelease> {
   const { key, holdsKey, waitedAt = '' } = ticket;

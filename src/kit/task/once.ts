@@ -9,9 +9,9 @@ import { retryUntilResponse } from '../common/commit.js';
 import { fingerprint } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
 import { schemalessFormat } from '../common/values.js';
-import { Layout } from './layout.js';
+import { TaskKeys } from './layout.js';
 import { buildMoveToEnd } from './moves.js';
-import { parseRecord } from './records.js';
+import { parseTaskRecord } from './records.js';
 import { expiredIndexKey, Sweeper } from './sweeper.js';
 
 /** The options of `once`. */
@@ -51,9 +51,9 @@ export type Once = <Result>(
  */
 export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Once {
   checkClient(kv, 'once');
-  const layout = new Layout(checkPrefix(prefix));
+  const layout = new TaskKeys(checkPrefix(prefix));
   const keepMs = checkKeepMs(checkOptions(options, 'once', ['keepMs']).keepMs ?? kitLimits.keepMsDefault);
-  const time = ClusterClock.for(kv);
+  const time = ClusterClock.forClient(kv);
   const sweepIfDue = createBackgroundSweeper(kv, new Sweeper(kv, layout, () => keepMs));
 
   async function apply(
@@ -65,7 +65,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     // The deadline and signal of the transaction end this wait too.
     const [entry] = await Promise.all([tx.get(layout.recordPrefix + id), time.sync()]);
     if (entry !== undefined) {
-      const { header, payload } = parseRecord(entry);
+      const { header, payload } = parseTaskRecord(entry);
       const expiredKey = expiredIndexKey(layout, id, header, time.wallMs() - keepMs);
       if (expiredKey !== undefined) tx.delete(expiredKey);
       else if (header.hash === hash) return payload;

@@ -38,7 +38,7 @@ export interface Ticket {
 }
 
 /** An error as a task stores it. */
-export interface Failure extends ErrorDetails {
+export interface TaskFailure extends ErrorDetails {
   /** The name of the step in which it occurred. */
   readonly step?: string | undefined;
 }
@@ -63,7 +63,7 @@ export interface TaskRecord {
   readonly decision?: 'confirm' | 'undo' | undefined;
   /** From this index on, the finished steps in its history run again. */
   readonly repeatFrom?: number | undefined;
-  readonly error?: Failure | undefined;
+  readonly error?: TaskFailure | undefined;
   readonly outcome?: Outcome | undefined;
   readonly endedMs?: number | undefined;
   readonly attempts?: number | undefined;
@@ -140,13 +140,13 @@ export const noPayload: Uint8Array = new Uint8Array(0);
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
-const newline = 10;
+const newlineByte = 10;
 
 export function encodeTicket(ticket: Ticket): string {
   return JSON.stringify(ticket);
 }
 
-export function encodeStored(
+export function encodeStoredRecord(
   header: TaskRecord | JournalEntry | HistoryEntry | ScheduleRecord | StoredOutcome,
   payload: Uint8Array,
 ): string | Uint8Array {
@@ -161,31 +161,31 @@ export function encodeStored(
 
 /** This and the other parsers throw INVALID_VALUE. */
 export function parseTicket(entry: StoredEntry): Ticket {
-  return parse<Ticket>(entry, 'id').header;
+  return parseStoredRecord<Ticket>(entry, 'id').header;
 }
 
-export function parseRecord(entry: StoredEntry): StoredRecord<TaskRecord> {
-  return parse(entry, 'hash');
+export function parseTaskRecord(entry: StoredEntry): StoredRecord<TaskRecord> {
+  return parseStoredRecord(entry, 'hash');
 }
 
 export function parseJournalEntry(entry: StoredEntry): StoredRecord<JournalEntry> {
-  return parse(entry, 'kind');
+  return parseStoredRecord(entry, 'kind');
 }
 
 export function parseHistoryEntry(entry: StoredEntry): StoredRecord<HistoryEntry> {
-  return parse(entry, 'state');
+  return parseStoredRecord(entry, 'state');
 }
 
 export function parseSchedule(entry: StoredEntry): StoredRecord<ScheduleRecord> {
-  return parse(entry, 'hash');
+  return parseStoredRecord(entry, 'hash');
 }
 
 export function parseOutcome(entry: StoredEntry): StoredRecord<StoredOutcome> {
-  return parse(entry, 'state');
+  return parseStoredRecord(entry, 'state');
 }
 
-function parse<Header>({ keyText, value }: StoredEntry, textField: keyof Header): StoredRecord<Header> {
-  const end = value.indexOf(newline);
+function parseStoredRecord<Header>({ keyText, value }: StoredEntry, textField: keyof Header): StoredRecord<Header> {
+  const end = value.indexOf(newlineByte);
   let cause: unknown;
   try {
     const header = JSON.parse(decoder.decode(end < 0 ? value : value.subarray(0, end))) as Header;

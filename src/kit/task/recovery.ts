@@ -4,9 +4,9 @@
 import type { Step } from '../../client/index.js';
 import { tasksPerTransactionMax, buildMoveToReady } from './moves.js';
 import { parseTicket, type Ticket } from './records.js';
-import type { Queue } from './settings.js';
+import type { QueueContext } from './settings.js';
 
-export async function requeueOrphans({ kv, layout }: Queue, report: (error: unknown) => void): Promise<void> {
+export async function requeueOrphans({ kv, layout }: QueueContext, report: (error: unknown) => void): Promise<void> {
   const claims = await kv.range({ prefix: layout.running }).all();
   // Read after the claims, so that the owner of each is listed if it is alive.
   const workers = await kv.range({ prefix: layout.workers, keysOnly: true }).all();
@@ -32,7 +32,7 @@ export async function requeueOrphans({ kv, layout }: Queue, report: (error: unkn
 
 /** Gives back those of `ids` that a worker has claimed without learning it. They never ran, so no attempt counts. */
 export async function releaseUnknownClaims(
-  { kv, layout }: Queue,
+  { kv, layout }: QueueContext,
   workerId: string,
   ids: ReadonlySet<string>,
 ): Promise<void> {

@@ -10,8 +10,8 @@ import { Wakeup } from '../common/wakeup.js';
 import { TaskError } from './errors.js';
 import { parseTimedKey } from './layout.js';
 import { watchKeys } from './notifications.js';
-import { parseRecord } from './records.js';
-import type { Queue } from './settings.js';
+import { parseTaskRecord } from './records.js';
+import type { QueueContext } from './settings.js';
 
 interface Waiter {
   readonly wakeup: Wakeup;
@@ -21,11 +21,11 @@ interface Waiter {
 const retryDelayMs = 500;
 
 export class ResultWaiters {
-  readonly #queue: Queue;
-  readonly #waiters = new Map<string, Set<Waiter>>();
+  readonly #queue: QueueContext;
+  readonly #waitersByTaskId = new Map<string, Set<Waiter>>();
   #watch: AbortController | undefined;
 
-  constructor(queue: Queue) {
+  constructor(queue: QueueContext) {
     this.#queue = queue;
   }
 
@@ -58,7 +58,7 @@ export class ResultWaiters {
   }
 
   async #poll(id: string, { wakeup, scope }: Waiter): Promise<unknown> {
-    const { kv, layout, output } = this.#queue;
+    const { kv, layout, outputFormat } = this.#queue;
     for (;;) {
       const entry = await scope.race(
         kv.get(layout.recordPrefix + id).catch((error: unknown) => {
@@ -67,8 +67,8 @@ export class ResultWaiters {
         }),
       );
       if (typeof entry === 'object') {
-        const { header, payload } = parseRecord(entry);
-        if (header.outcome === 'succeeded') return output.decode(entry.keyText, payload);
+        const { header, payload } = parseTaskRecord(entry);
+        if (header.outcome === 'succeeded') return outputFormat.decode(entry.keyText, payload);
         if (header.outcome !== undefined)
           throw new TaskError(layout.prefix, id, header.outcome, header.error && summarizeError(header.error));
       }
@@ -77,11 +77,11 @@ export class ResultWaiters {
   }
 
   #add(id: string, waiter: Waiter): void {
-    this.#waiters.set(id, (this.#waiters.get(id) ?? new Set()).add(waiter));
+    this.#waitersByTaskId.set(id, (this.#waitersByTaskId.get(id) ?? new Set()).add(waiter));
     if (this.#watch !== undefined) return;
     const { kv, layout } = this.#queue;
     const watch = (this.#watch = new AbortController());
-    const all = (): Waiter[] => [...this.#waiters.values()].flatMap((waiters) => [...waiters]);
+    const all = (): Waiter[] => [...this.#waitersByTaskId.values()].flatMap((waiters) => [...waiters]);
     const wake = (waiters: Iterable<Waiter> = []): void => {
       for (const { wakeup } of waiters) wakeup.notify();
     };
@@ -93,7 +93,7 @@ export class ResultWaiters {
         prefixes: [layout.ended, layout.dead],
         filter: 'puts',
         onStart: () => wake(all()),
-        onEvent: ({ keyText }) => wake(this.#waiters.get(idOf(keyText))),
+        onEvent: ({ keyText }) => wake(this.#waitersByTaskId.get(idOf(keyText))),
       },
       watch.signal,
     ).catch((error: unknown) => {
@@ -104,10 +104,10 @@ export class ResultWaiters {
   }
 
   #remove(id: string, waiter: Waiter): void {
-    const waiters = this.#waiters.get(id);
+    const waiters = this.#waitersByTaskId.get(id);
     waiters?.delete(waiter);
-    if (waiters?.size === 0) this.#waiters.delete(id);
-    if (this.#waiters.size > 0) return;
+    if (waiters?.size === 0) this.#waitersByTaskId.delete(id);
+    if (this.#waitersByTaskId.size > 0) return;
     this.#watch?.abort();
     this.#watch = undefined;
   }

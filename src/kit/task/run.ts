@@ -5,11 +5,11 @@
 import { KvorumError } from '../../base/errors.js';
 import type { TransactionScope } from '../../client/index.js';
 import { requireScopeControl, type DetachedCommit } from '../../client/internal.js';
-import { backoffMs, pause } from '../common/backoff.js';
+import { backoffMs, sleepUnlessAborted } from '../common/backoff.js';
 import { deriveIdsFrom } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
 import { interruptedError } from './errors.js';
-import type { Queue } from './settings.js';
+import type { QueueContext } from './settings.js';
 
 /**
  * Counts the calls of user code that have not returned. While there are any, the task counts against the
@@ -19,7 +19,7 @@ export interface UserCallCounter {
   begin(): void;
   end(): void;
   /** No further call will begin, and the task's last commit has been sent. */
-  finish(): void;
+  markFinishing(): void;
 }
 
 /** What the ids that user code generates depend on, besides the id of that code. */
@@ -31,28 +31,28 @@ export interface GeneratedIdSeed {
 
 interface DraftedCommit<T> {
   readonly result: T;
-  readonly draft: DetachedCommit;
+  readonly draftCommit: DetachedCommit;
   /** The function has read keys, so its commit fails if one of them has changed. */
   readonly canConflict: boolean;
 }
 
 export class HandlerRun {
-  readonly #queue: Queue;
-  readonly #calls: UserCallCounter;
-  readonly #ids: GeneratedIdSeed;
+  readonly #queue: QueueContext;
+  readonly #callCounter: UserCallCounter;
+  readonly #idSeed: GeneratedIdSeed;
   readonly #controller = new AbortController();
   /** The calls of user code that count as running. */
-  readonly #openCalls = new Set<TransactionScope>();
+  readonly #openScopes = new Set<TransactionScope>();
   #label = 'the handler';
   #deadlineMs = 0;
   #cancelTimer: (() => void) | undefined;
   /** The first reason to abort. */
   failure: { readonly error: unknown } | undefined;
 
-  constructor(queue: Queue, calls: UserCallCounter, ids: GeneratedIdSeed) {
-    this.#ids = ids;
+  constructor(queue: QueueContext, calls: UserCallCounter, ids: GeneratedIdSeed) {
+    this.#idSeed = ids;
     this.#queue = queue;
-    this.#calls = calls;
+    this.#callCounter = calls;
   }
 
   get signal(): AbortSignal {
@@ -68,7 +68,7 @@ export class HandlerRun {
 
   /** Ends the run of a task that is suspended. Its handler never returns, and so does not keep a slot. */
   abandon(): void {
-    for (const tx of this.#openCalls) this.#endCall(tx);
+    for (const tx of this.#openScopes) this.#endCall(tx);
     this.abort(interruptedError('the task is suspended'));
   }
 
@@ -91,16 +91,16 @@ export class HandlerRun {
   /** Calls `fn` with a new scope. Fails as soon as the run is aborted, even if `fn` has not returned. */
   async callAndDraftCommit<T>(id: string, fn: (tx: TransactionScope) => T | Promise<T>): Promise<DraftedCommit<T>> {
     const call = async (tx: TransactionScope): Promise<DraftedCommit<T>> => {
-      const { nonce } = this.#ids;
+      const { nonce } = this.#idSeed;
       if (nonce === undefined) deriveIdsFrom(tx, id);
-      else deriveIdsFrom(tx, `${id}\0${nonce}`, () => (this.failure ? undefined : this.#ids.ensureEnvelope()));
+      else deriveIdsFrom(tx, `${id}\0${nonce}`, () => (this.failure ? undefined : this.#idSeed.ensureEnvelope()));
       const control = requireScopeControl(tx);
-      const draft = control.detach();
-      this.#calls.begin();
-      this.#openCalls.add(tx);
+      const draftCommit = control.detach();
+      this.#callCounter.begin();
+      this.#openScopes.add(tx);
       try {
         const result = await fn(tx);
-        return { result, draft, canConflict: control.size().readCount > 0 };
+        return { result, draftCommit, canConflict: control.size().readCount > 0 };
       } finally {
         this.#endCall(tx);
       }
@@ -118,24 +118,24 @@ export class HandlerRun {
    * Calls `fn` and commits its draft, repeatedly until `commit` returns true. Conflicts are not attempts: only
    * the timeout ends them. The timer is paused during a commit, so a run that committed is never late.
    */
-  async untilCommitted<T>(
+  async retryUntilCommitted<T>(
     id: string,
     fn: (tx: TransactionScope) => T | Promise<T>,
     commit: (result: T, draft: DetachedCommit, canConflict: boolean) => Promise<boolean>,
   ): Promise<void> {
     const { clock } = this.#queue.kv;
     for (let conflicts = 1; ; conflicts++) {
-      const { result, draft, canConflict } = await this.callAndDraftCommit(id, fn);
+      const { result, draftCommit, canConflict } = await this.callAndDraftCommit(id, fn);
       this.throwIfAborted();
       this.stopTimer();
-      if (await commit(result, draft, canConflict)) return;
+      if (await commit(result, draftCommit, canConflict)) return;
       this.#resumeTimer(`; keys that it read through tx were changed by others ${conflicts} times`);
-      await pause(clock, clock.random() * backoffMs(clock, conflicts, 2, 200), this.signal);
+      await sleepUnlessAborted(clock, clock.random() * backoffMs(clock, conflicts, 2, 200), this.signal);
     }
   }
 
   #endCall(tx: TransactionScope): void {
-    if (this.#openCalls.delete(tx)) this.#calls.end();
+    if (this.#openScopes.delete(tx)) this.#callCounter.end();
   }
 
   #resumeTimer(hint = ''): void {

@@ -2,10 +2,10 @@
 // earliest time that can have a key, so it does not scan those that it has already deleted.
 
 import type { Entry, Step } from '../../client/index.js';
-import { prefixRangeEnd, parseTimedKey, timedKey, type Layout } from './layout.js';
+import { prefixRangeEnd, parseTimedKey, timedKey, type TaskKeys } from './layout.js';
 import { tasksPerTransactionMax } from './moves.js';
 import { parseTicket } from './records.js';
-import type { Queue } from './settings.js';
+import type { QueueContext } from './settings.js';
 
 /** The longest wait between two checks. It limits how late a task is if the wall clock jumps forward. */
 const waitMsMax = 10_000;
@@ -14,43 +14,43 @@ const waitMsMax = 10_000;
 type DueHandler = (due: readonly Entry[], nowMs: number) => Promise<void>;
 
 export class Scheduler {
-  readonly #queue: Queue;
+  readonly #queue: QueueContext;
   readonly #timedKeyPrefix: string;
   readonly #onDue: DueHandler;
   /** No entry is due before this time. Infinity if there is none. */
-  #earliestMs = 0;
+  #earliestDueMs = 0;
 
-  constructor(queue: Queue, directory: string, onDue: DueHandler) {
+  constructor(queue: QueueContext, directory: string, onDue: DueHandler) {
     this.#queue = queue;
     this.#timedKeyPrefix = directory;
     this.#onDue = onDue;
   }
 
   /** Notes that a key was added or, without a key, that any may have been. */
-  noteAdded(key?: string): void {
+  onKeyAdded(key?: string): void {
     const dueMs = key === undefined ? 0 : parseTimedKey(this.#timedKeyPrefix, key).timeMs;
-    this.#earliestMs = Math.min(this.#earliestMs, dueMs);
+    this.#earliestDueMs = Math.min(this.#earliestDueMs, dueMs);
   }
 
   /** Moves one batch. Returns how long to wait before the next call. */
-  async moveDue(): Promise<number> {
+  async processDueEntries(): Promise<number> {
     await this.#queue.clusterClock.sync();
-    const fromMs = this.#earliestMs;
+    const fromMs = this.#earliestDueMs;
     const nowMs = this.#queue.clusterClock.wallMs();
     if (fromMs > nowMs) return Math.min(fromMs - nowMs, waitMsMax);
-    // Reset it before the await, so that `noteAdded` can lower it for keys that are added meanwhile.
-    this.#earliestMs = Infinity;
+    // Reset it before the await, so that `onKeyAdded` can lower it for keys that are added meanwhile.
+    this.#earliestDueMs = Infinity;
     let nextMs = fromMs;
     try {
-      nextMs = await this.#move(fromMs, nowMs);
+      nextMs = await this.#processDuePage(fromMs, nowMs);
     } finally {
-      this.#earliestMs = Math.min(this.#earliestMs, nextMs);
+      this.#earliestDueMs = Math.min(this.#earliestDueMs, nextMs);
     }
     return 0;
   }
 
   /** Returns the earliest time at which an entry may remain. */
-  async #move(fromMs: number, nowMs: number): Promise<number> {
+  async #processDuePage(fromMs: number, nowMs: number): Promise<number> {
     const { kv } = this.#queue;
     const start = timedKey(this.#timedKeyPrefix, fromMs);
     const entries = await kv
@@ -64,7 +64,7 @@ export class Scheduler {
 }
 
 /** Moves delayed tasks to the ready queue. */
-export async function makeReady({ kv, layout }: Queue, due: readonly Entry[]): Promise<void> {
+export async function moveToReady({ kv, layout }: QueueContext, due: readonly Entry[]): Promise<void> {
   const buildMoveStep = (entry: Entry): Step => {
     const { keyText: key, modRevision, value } = entry;
     const success = [{ delete: key }, { putStamped: findLane(layout, entry), value }];
@@ -73,12 +73,12 @@ export async function makeReady({ kv, layout }: Queue, due: readonly Entry[]): P
   await kv.txn({ success: due.map(buildMoveStep) });
 }
 
-function findLane(layout: Layout, entry: Entry): string {
+function findLane(layout: TaskKeys, entry: Entry): string {
   try {
     return layout.lanePrefixFor(parseTicket(entry));
   } catch {
     // An entry that cannot be parsed must not block those after it, so it goes to the first partition
     // (lane) of the ready queue. Workers report it when they read that lane.
-    return layout.lane(0);
+    return layout.lanePrefix(0);
   }
 }

@@ -10,11 +10,17 @@ import { splitVersion } from '../common/values.js';
 import { nextTimeMs, parseTiming } from './cron.js';
 import { parseTimedKey, timedKey } from './layout.js';
 import { buildMoveToReady, type TaskTransition } from './moves.js';
-import { encodeStored, parseRecord, parseSchedule, type ScheduleRecord, type StoredRecord } from './records.js';
-import { buildScheduleSteps, checkScheduleName, scheduleFormat } from './schedule-records.js';
+import {
+  encodeStoredRecord,
+  parseTaskRecord,
+  parseSchedule,
+  type ScheduleRecord,
+  type StoredRecord,
+} from './records.js';
+import { buildScheduleSteps, checkScheduleName, scheduleFormatVersion } from './schedule-records.js';
 import type { ScheduleOptions } from './schedule-types.js';
-import type { Queue } from './settings.js';
-import { checkStamps } from './stamps.js';
+import type { QueueContext } from './settings.js';
+import { checkNoFutureStamps } from './stamps.js';
 
 type Schedule = StoredRecord<ScheduleRecord>;
 
@@ -22,27 +28,27 @@ type Schedule = StoredRecord<ScheduleRecord>;
 const retryDelayMs = 60_000;
 
 /** Creates or replaces a schedule. Returns whether that changed anything. */
-export async function defineSchedule(queue: Queue, name: string, options: ScheduleOptions): Promise<boolean> {
-  const { kv, layout, code, clusterClock } = queue;
-  const key = layout.schedules + checkScheduleName(name);
+export async function defineSchedule(queue: QueueContext, name: string, options: ScheduleOptions): Promise<boolean> {
+  const { kv, layout, codeVersion, clusterClock } = queue;
+  const key = layout.schedulesPrefix + checkScheduleName(name);
   const given = checkOptions(options, 'schedule', ['cron', 'timeZone', 'everyMs', 'input']);
   const timing = parseTiming(given);
-  const payload = queue.input.encode('schedule', key, given.input);
+  const payload = queue.inputFormat.encode('schedule', key, given.input);
   const definition = {
-    format: scheduleFormat,
+    format: scheduleFormatVersion,
     timing,
     hash: fingerprint(given.input),
-    code,
+    code: codeVersion,
   };
-  await Promise.all([checkStamps(queue), clusterClock.sync()]);
+  await Promise.all([checkNoFutureStamps(queue), clusterClock.sync()]);
   for (let mayHaveChanged = false; ;) {
     const entry = await kv.get(key);
     const stored = entry && parseSchedule(entry);
     const old = stored?.header;
-    if (old !== undefined && (old.code > code || old.format > scheduleFormat)) return false;
+    if (old !== undefined && (old.code > codeVersion || old.format > scheduleFormatVersion)) return false;
     const keepsTiming = old !== undefined && fingerprint(old.timing) === fingerprint(timing);
     const keepsInput = old?.hash === definition.hash && hasSameVersion(stored?.payload, payload);
-    if (keepsTiming && keepsInput && old.code === code) return mayHaveChanged;
+    if (keepsTiming && keepsInput && old.code === codeVersion) return mayHaveChanged;
     // A deployment that only changes the input must not skip a time that is due.
     const nextMs = keepsTiming ? old.nextMs : nextTimeMs(timing, clusterClock.wallMs());
     const header = {
@@ -55,13 +61,13 @@ export async function defineSchedule(queue: Queue, name: string, options: Schedu
     const transaction = {
       compare: [{ key, modRevision: entry?.modRevision ?? 0 }],
       success: [
-        ...(isTimerMoved ? [{ delete: timedKey(layout.scheduleTimers, old.nextMs, name) }] : []),
+        ...(isTimerMoved ? [{ delete: timedKey(layout.scheduleTimersPrefix, old.nextMs, name) }] : []),
         ...buildScheduleSteps(layout, name, { header, payload }),
       ],
     };
-    const { response, isRepeat } = await retryUntilResponse(kv, () => kv.txn(transaction));
+    const { response, wasRetried } = await retryUntilResponse(kv, () => kv.txn(transaction));
     if (response.succeeded) return true;
-    mayHaveChanged ||= isRepeat;
+    mayHaveChanged ||= wasRetried;
   }
 }
 
@@ -71,14 +77,14 @@ function hasSameVersion(stored: Uint8Array | undefined, given: Uint8Array): bool
 
 /** Removes these due timers, and fires their schedules. One that fails is reported and delays no other. */
 export async function fireSchedules(
-  queue: Queue,
+  queue: QueueContext,
   timers: readonly Entry[],
   nowMs: number,
   report: (error: unknown) => void,
 ): Promise<void> {
   const { kv, layout } = queue;
   const fireOrPostpone = async ({ keyText: timer }: Entry): Promise<void> => {
-    const name = parseTimedKey(layout.scheduleTimers, timer).id;
+    const name = parseTimedKey(layout.scheduleTimersPrefix, timer).id;
     try {
       await fireSchedule(queue, name, timer, nowMs);
     } catch (cause) {
@@ -87,7 +93,7 @@ export async function fireSchedules(
       report(
         new Error(`schedule ${layout.prefix}${name} cannot fire, and is retried in a minute: ${reason}`, { cause }),
       );
-      const later = timedKey(layout.scheduleTimers, nowMs + retryDelayMs, name);
+      const later = timedKey(layout.scheduleTimersPrefix, nowMs + retryDelayMs, name);
       await kv.txn({
         compare: [{ key: timer, exists: true }],
         success: [{ delete: timer }, { put: later, value: '' }],
@@ -98,9 +104,9 @@ export async function fireSchedules(
 }
 
 /** A timer is only a hint: the schedule's own `nextMs` decides. */
-async function fireSchedule(queue: Queue, name: string, timer: string, nowMs: number): Promise<void> {
+async function fireSchedule(queue: QueueContext, name: string, timer: string, nowMs: number): Promise<void> {
   const { kv, layout } = queue;
-  const key = layout.schedules + name;
+  const key = layout.schedulesPrefix + name;
   for (;;) {
     const entry = await kv.get(key);
     const schedule = entry && parseSchedule(entry);
@@ -116,14 +122,14 @@ async function fireSchedule(queue: Queue, name: string, timer: string, nowMs: nu
 
 /** Plans one run for all the times that are due, or skips them while the previous run is unfinished. */
 async function planScheduledRun(
-  queue: Queue,
+  queue: QueueContext,
   name: string,
   schedule: Schedule,
   nowMs: number,
 ): Promise<TaskTransition> {
   const { kv, layout } = queue;
   const { header, payload } = schedule;
-  if (header.format > scheduleFormat) throw new Error(`it has format ${header.format}; upgrade the workers`);
+  if (header.format > scheduleFormatVersion) throw new Error(`it has format ${header.format}; upgrade the workers`);
   const nextMs = nextTimeMs(header.timing, nowMs);
   const advance = (changes: Partial<ScheduleRecord>): TaskTransition['success'] =>
     buildScheduleSteps(layout, name, {
@@ -138,10 +144,10 @@ async function planScheduledRun(
   ]);
   // This time has fired before if the schedule was defined again after the leader's clock went back.
   if (existing !== undefined) return { compare: [], success: advance({ lastTaskId: id }) };
-  if (previous !== undefined && parseRecord(previous).header.outcome === undefined) {
+  if (previous !== undefined && parseTaskRecord(previous).header.outcome === undefined) {
     return { compare: [], success: advance({ skipped: header.skipped + 1 }) };
   }
-  const record = encodeStored({ hash: header.hash, createdMs: nowMs }, payload);
+  const record = encodeStoredRecord({ hash: header.hash, createdMs: nowMs }, payload);
   return {
     compare: [{ key: recordKey, exists: false }],
     success: [...advance({ lastTaskId: id }), { put: recordKey, value: record }, buildMoveToReady(layout, { id })],

@@ -10,10 +10,10 @@ import { checkName, checkOptions } from '../common/arguments.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { newId } from '../common/ids.js';
 import { schemalessFormat } from '../common/values.js';
-import { timedKey, type Layout } from './layout.js';
+import { timedKey, type TaskKeys } from './layout.js';
 import { Mailbox, parseCounter } from './mailbox.js';
 import { buildMoveToReady } from './moves.js';
-import { parseRecord, parseTicket, type TaskRecord } from './records.js';
+import { parseTaskRecord, parseTicket, type TaskRecord } from './records.js';
 import type { SendOptions } from './types.js';
 
 const unreadMessagesMax = 1_000;
@@ -33,12 +33,12 @@ type KeysReader = (keys: string[]) => Promise<(Entry | undefined)[]>;
 /** What a send has read. */
 interface RecipientState {
   readonly mailbox: Mailbox;
-  readonly record: Entry;
-  readonly sent: Entry | undefined;
+  readonly recordEntry: Entry;
+  readonly sentCountEntry: Entry | undefined;
   /** How many more messages fit. */
-  readonly freeMessageCount: number;
+  readonly freeMessageSlots: number;
   /** The task's key in at/, if it waits for this message. */
-  readonly suspended: Entry | undefined;
+  readonly suspendedEntry: Entry | undefined;
 }
 
 /** The last send of each transaction. The next one must read what it has written. */
@@ -59,7 +59,7 @@ export function prepareMessage(taskId: string, name: string, data: unknown, opti
 /** Returns false if a message with this id was stored before. */
 export async function send(
   kv: Pick<Kvorum, 'txn' | 'getMany' | 'clock'>,
-  layout: Layout,
+  layout: TaskKeys,
   given: Message,
 ): Promise<boolean> {
   // The id makes it safe to repeat the commit.
@@ -68,29 +68,29 @@ export async function send(
   for (let races = 0; races < conflictRetriesMax; races++) {
     const delivery = await readRecipientState((keys) => kv.getMany(keys), layout, message, isUncertain);
     if (delivery === undefined) return isUncertain;
-    const { mailbox, record, sent, freeMessageCount, suspended } = delivery;
+    const { mailbox, recordEntry, sentCountEntry, freeMessageSlots, suspendedEntry } = delivery;
     const compare = [
-      { key: record.keyText, modRevision: record.modRevision },
+      { key: recordEntry.keyText, modRevision: recordEntry.modRevision },
       { key: mailbox.messageIdKey(message.id), exists: false },
       // Each send adds one version, so concurrent senders conflict only when the mailbox is about to be full.
-      { key: mailbox.sentCountKey, version: { '<': (sent?.version ?? 0) + freeMessageCount } },
+      { key: mailbox.sentCountKey, version: { '<': (sentCountEntry?.version ?? 0) + freeMessageSlots } },
     ];
     const success: Step[] = [
       { putStamped: mailbox.messagesPrefix(message.name), value: message.data },
       { put: mailbox.messageIdKey(message.id), value: '' },
       { increment: mailbox.sentCountKey },
-      ...(suspended === undefined ? [] : [buildWakeStep(layout, suspended)]),
+      ...(suspendedEntry === undefined ? [] : [buildWakeStep(layout, suspendedEntry)]),
     ];
-    const { response, isRepeat } = await retryUntilResponse(kv, () => kv.txn({ compare, success }));
+    const { response, wasRetried } = await retryUntilResponse(kv, () => kv.txn({ compare, success }));
     if (response.succeeded) return true;
-    isUncertain ||= isRepeat;
+    isUncertain ||= wasRetried;
   }
   const text = `task ${layout.prefix}${message.taskId} changed state ${conflictRetriesMax} times during the call; retry the call`;
   throw new KvorumError('CONFLICT', text);
 }
 
 /** Like `send`. The transaction compares every key that it reads. */
-export function sendIn(tx: TransactionScope, layout: Layout, message: Message): Promise<boolean> {
+export function sendInScope(tx: TransactionScope, layout: TaskKeys, message: Message): Promise<boolean> {
   const write = async (): Promise<boolean> => {
     const delivery = await readRecipientState(
       (keys) => Promise.all(keys.map((key) => tx.get(key))),
@@ -99,13 +99,13 @@ export function sendIn(tx: TransactionScope, layout: Layout, message: Message): 
       false,
     );
     if (delivery === undefined) return false;
-    const { mailbox, sent, suspended } = delivery;
+    const { mailbox, sentCountEntry, suspendedEntry } = delivery;
     tx.putStamped(mailbox.messagesPrefix(message.name), message.data);
     if (message.id !== undefined) tx.put(mailbox.messageIdKey(message.id), '');
-    tx.put(mailbox.sentCountKey, `${parseCounter(sent) + 1}`);
-    if (suspended === undefined) return true;
-    const ready = buildMoveToReady(layout, parseTicket(suspended));
-    tx.delete(suspended.keyText);
+    tx.put(mailbox.sentCountKey, `${parseCounter(sentCountEntry) + 1}`);
+    if (suspendedEntry === undefined) return true;
+    const ready = buildMoveToReady(layout, parseTicket(suspendedEntry));
+    tx.delete(suspendedEntry.keyText);
     tx.putStamped(ready.putStamped, ready.value);
     return true;
   };
@@ -118,7 +118,7 @@ export function sendIn(tx: TransactionScope, layout: Layout, message: Message): 
 }
 
 /** A timer or another message may have made the task ready meanwhile. */
-function buildWakeStep(layout: Layout, suspended: Entry): Step {
+function buildWakeStep(layout: TaskKeys, suspended: Entry): Step {
   const { keyText: key, modRevision } = suspended;
   const success = [{ delete: key }, buildMoveToReady(layout, parseTicket(suspended))];
   return { transaction: { compare: [{ key, modRevision }], success } };
@@ -127,30 +127,30 @@ function buildWakeStep(layout: Layout, suspended: Entry): Step {
 /** Returns `undefined` if the message's id is known. Throws if the task cannot take the message. */
 async function readRecipientState(
   read: KeysReader,
-  layout: Layout,
+  layout: TaskKeys,
   { taskId, name, id }: Message,
   isUncertain: boolean,
 ): Promise<RecipientState | undefined> {
-  const [record] = await read([layout.recordPrefix + taskId]);
-  if (record === undefined) throw refusalError(layout, taskId, undefined, isUncertain);
-  const { header } = parseRecord(record);
+  const [recordEntry] = await read([layout.recordPrefix + taskId]);
+  if (recordEntry === undefined) throw sendRejectedError(layout, taskId, undefined, isUncertain);
+  const { header } = parseTaskRecord(recordEntry);
   const mailbox = new Mailbox(layout, taskId, header.createdMs);
   const { waitingFor, dueMs = 0 } = header;
   const isAwaited = waitingFor?.kind === 'receive' && waitingFor.name === name;
-  const [sent, taken, known, suspended] = await read([
+  const [sentCountEntry, taken, known, suspendedEntry] = await read([
     mailbox.sentCountKey,
     mailbox.receivedCountKey,
     mailbox.messageIdKey(id ?? ''),
     ...(isAwaited ? [timedKey(layout.delayed, dueMs, taskId)] : []),
   ]);
   if (known !== undefined) return undefined;
-  if ((header.outcome ?? header.decision) !== undefined) throw refusalError(layout, taskId, header, isUncertain);
-  const sentCount = parseCounter(sent);
-  const freeMessageCount = Math.min(
+  if ((header.outcome ?? header.decision) !== undefined) throw sendRejectedError(layout, taskId, header, isUncertain);
+  const sentCount = parseCounter(sentCountEntry);
+  const freeMessageSlots = Math.min(
     unreadMessagesMax - sentCount + parseCounter(taken),
     lifetimeMessagesMax - sentCount,
   );
-  if (freeMessageCount > 0) return { mailbox, record, sent, freeMessageCount, suspended };
+  if (freeMessageSlots > 0) return { mailbox, recordEntry, sentCountEntry, freeMessageSlots, suspendedEntry };
   const cause =
     sentCount < lifetimeMessagesMax
       ? `${unreadMessagesMax} messages wait, which is the limit; send again once it has received some`
@@ -161,7 +161,12 @@ async function readRecipientState(
 }
 
 /** `isUncertain`: an earlier attempt of this call may have been applied, and the task's end has deleted its id. */
-function refusalError(layout: Layout, id: string, record: TaskRecord | undefined, isUncertain: boolean): KvorumError {
+function sendRejectedError(
+  layout: TaskKeys,
+  id: string,
+  record: TaskRecord | undefined,
+  isUncertain: boolean,
+): KvorumError {
   const state = record === undefined ? 'unknown' : (record.outcome ?? 'ending');
   const cause = {
     unknown: 'it was never started, or was deleted after keepMs',

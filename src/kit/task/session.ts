@@ -4,23 +4,23 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Lease, WatchEvent } from '../../client/index.js';
-import { revokeAfter } from '../../client/internal.js';
-import { backoffMs, pause } from '../common/backoff.js';
+import { deferRevokeUntil } from '../../client/internal.js';
+import { backoffMs, sleepUnlessAborted } from '../common/backoff.js';
 import { isTransient } from '../common/commit.js';
 import { newId } from '../common/ids.js';
 import { Wakeup } from '../common/wakeup.js';
 import { Claim } from './claim.js';
 import { Claimer } from './claimer.js';
-import { taskFormat } from './envelope.js';
+import { taskFormatVersion } from './envelope.js';
 import { leaseLostError } from './errors.js';
 import type { ExecutionHost } from './execution.js';
 import { ClaimLimiter } from './gate.js';
 import { sweepHistories } from './history.js';
 import { sweepMailboxes } from './mailbox.js';
-import { QueueWorkers, readWorkers, type Registration } from './members.js';
+import { QueueWorkers, readWorkers, type WorkerRegistration } from './members.js';
 import { watchKeys } from './notifications.js';
 import { releaseUnknownClaims, requeueOrphans } from './recovery.js';
-import { makeReady, Scheduler } from './scheduler.js';
+import { moveToReady, Scheduler } from './scheduler.js';
 import { fireSchedules } from './schedules.js';
 import type { ExecutionSlots } from './slots.js';
 import { StallDetector } from './stalls.js';
@@ -41,11 +41,11 @@ export class WorkerSession {
   readonly #host: ExecutionHost;
   readonly #slots: ExecutionSlots;
   readonly #lease: Lease;
-  readonly #members: QueueWorkers;
+  readonly #workers: QueueWorkers;
   readonly #claimer: Claimer;
-  readonly #gate: ClaimLimiter;
-  readonly #delayedTasks: Scheduler;
-  readonly #scheduleTimers: Scheduler;
+  readonly #limiter: ClaimLimiter;
+  readonly #delayedTaskScheduler: Scheduler;
+  readonly #cronScheduler: Scheduler;
   readonly #wakeups: Readonly<
     Record<'claim' | 'members' | 'delayed' | 'schedules' | 'sweep' | 'histories' | 'clock', Wakeup>
   >;
@@ -67,15 +67,15 @@ export class WorkerSession {
   #checkedWatchStartCount = 0;
 
   constructor(host: ExecutionHost, slots: ExecutionSlots, lease: Lease, recoveryDelayMs: number) {
-    const { queue, report } = host;
-    const members = new QueueWorkers(newId(queue.kv), queue.code);
+    const { queue, reportError: report } = host;
+    const workers = new QueueWorkers(newId(queue.kv), queue.codeVersion);
     this.#host = host;
     this.#slots = slots;
     this.#lease = lease;
-    this.#members = members;
+    this.#workers = workers;
     this.#recoverAtMs = queue.kv.clock.nowMs() + recoveryDelayMs;
-    this.#delayedTasks = new Scheduler(queue, queue.layout.delayed, (due) => makeReady(queue, due));
-    this.#scheduleTimers = new Scheduler(queue, queue.layout.scheduleTimers, (due, nowMs) =>
+    this.#delayedTaskScheduler = new Scheduler(queue, queue.layout.delayed, (due) => moveToReady(queue, due));
+    this.#cronScheduler = new Scheduler(queue, queue.layout.scheduleTimersPrefix, (due, nowMs) =>
       fireSchedules(queue, due, nowMs, report),
     );
     const wakeup = (): Wakeup => new Wakeup(queue.kv.clock);
@@ -89,17 +89,17 @@ export class WorkerSession {
       clock: wakeup(),
     };
     const fail = (error: unknown): void => this.end(error);
-    const onOpen = (): void => this.#wakeups.claim.notify();
-    this.#gate = new ClaimLimiter({ queue, signal: this.#endingController.signal, onOpen, fail });
+    const onCapacityAvailable = (): void => this.#wakeups.claim.notify();
+    this.#limiter = new ClaimLimiter({ queue, signal: this.#endingController.signal, onCapacityAvailable, fail });
     this.#claimer = new Claimer({
       queue,
-      gate: this.#gate,
-      members,
+      limiter: this.#limiter,
+      workers,
       slots,
-      report,
+      reportError: report,
       fail,
       onClaimed: (claimed, isAlone) => {
-        const claim = new Claim(queue, members, claimed, this.#endedController.signal);
+        const claim = new Claim(queue, workers, claimed, this.#endedController.signal);
         slots.start(claim, { isAlone, isStopped: this.#drainController.signal.aborted }, fail);
       },
     });
@@ -113,8 +113,8 @@ export class WorkerSession {
     this.#wakeups.claim.notify();
     for (const execution of this.#slots.activeExecutions.keys()) execution.drain();
     // The other workers take over its lanes. Without this write they only do so a little later.
-    if (this.#slots.takenCount > 0) this.#register(true).catch(() => undefined);
-    void this.#untilIdle().then(() => this.end(reason));
+    if (this.#slots.usedSlotCount > 0) this.#register(true).catch(() => undefined);
+    void this.#waitUntilIdle().then(() => this.end(reason));
   }
 
   /** Ends the session, and aborts its handlers. The first reason becomes the result of `run`. */
@@ -130,16 +130,16 @@ export class WorkerSession {
   async run(onWorking: () => void): Promise<unknown> {
     const lease = this.#lease;
     const stalls = new StallDetector(this.#host.queue.kv.clock, lease.ttlMs);
-    void untilAborted(lease.signal).then(() =>
+    void waitForAbort(lease.signal).then(() =>
       this.end(KvorumError.is(lease.signal.reason, 'CLOSED') ? lease.signal.reason : leaseLostError()),
     );
-    revokeAfter(lease, untilAborted(this.#endedController.signal));
+    deferRevokeUntil(lease, waitForAbort(this.#endedController.signal));
     this.#slots.onChange = () => this.#wakeups.claim.notify();
     try {
       await this.#register(false);
       onWorking();
       this.#startLoops();
-      await untilAborted(this.#endingController.signal);
+      await waitForAbort(this.#endingController.signal);
     } catch (error) {
       this.end(error);
     }
@@ -159,10 +159,10 @@ export class WorkerSession {
   }
 
   async #register(isClosing: boolean): Promise<void> {
-    const { kv, layout, code, keepMs } = this.#host.queue;
-    const registration: Registration = {
-      format: taskFormat,
-      code,
+    const { kv, layout, codeVersion, keepMs } = this.#host.queue;
+    const registration: WorkerRegistration = {
+      format: taskFormatVersion,
+      code: codeVersion,
       keepMs,
       isClosing: isClosing || undefined,
     };
@@ -170,7 +170,7 @@ export class WorkerSession {
       lease: this.#lease,
       signal: this.#endingController.signal,
     };
-    await kv.put(layout.workers + this.#members.ownId, JSON.stringify(registration), options);
+    await kv.put(layout.workers + this.#workers.ownId, JSON.stringify(registration), options);
   }
 
   #startLoops(): void {
@@ -178,13 +178,13 @@ export class WorkerSession {
     const { claim, members, delayed, schedules, sweep, histories, clock } = this.#wakeups;
     const watches = [
       {
-        prefixes: [layout.ready, layout.delayed, layout.scheduleTimers, layout.cancelPrefix],
+        prefixes: [layout.ready, layout.delayed, layout.scheduleTimersPrefix, layout.cancelPrefix],
         filter: 'puts' as const,
         onStart: () => this.#onQueueWatchStart(),
         onEvent: (event: WatchEvent) => this.#onQueueEvent(event),
       },
       {
-        prefixes: [layout.workers, layout.limits],
+        prefixes: [layout.workers, layout.limitsKey],
         onStart: () => this.#onWorkersChanged(true),
         onEvent: ({ kind }: WatchEvent) => this.#onWorkersChanged(kind === 'delete'),
       },
@@ -192,20 +192,20 @@ export class WorkerSession {
     for (const wanted of watches) {
       watchKeys(kv, wanted, this.#endingController.signal).catch((error: unknown) => this.end(error));
     }
-    const sweeper = new Sweeper(kv, layout, () => this.#members.keepMs ?? keepMs);
+    const sweeper = new Sweeper(kv, layout, () => this.#workers.keepMs ?? keepMs);
     const ifFirst =
       (job: LoopIteration): LoopIteration =>
       () =>
-        this.#members.runsTimers ? job() : undefined;
-    void this.#runLoop(members, () => this.#updateMembers());
+        this.#workers.runsTimers ? job() : undefined;
+    void this.#runLoop(members, () => this.#updateWorkers());
     void this.#runLoop(clock, () => clusterClock.sync().then(() => clockSyncIntervalMs));
     void this.#runLoop(
       delayed,
-      ifFirst(() => this.#delayedTasks.moveDue()),
+      ifFirst(() => this.#delayedTaskScheduler.processDueEntries()),
     );
     void this.#runLoop(
       schedules,
-      ifFirst(() => this.#scheduleTimers.moveDue()),
+      ifFirst(() => this.#cronScheduler.processDueEntries()),
     );
     void this.#runLoop(
       sweep,
@@ -232,34 +232,34 @@ export class WorkerSession {
         if (waitMs !== 0) await wakeup.wait(waitMs);
       } catch (error) {
         if (KvorumError.is(error, 'CLOSED')) this.end(error);
-        if (!signal.aborted) this.#host.report(error);
-        await pause(clock, backoffMs(clock, ++failures, 100, 5_000), signal);
+        if (!signal.aborted) this.#host.reportError(error);
+        await sleepUnlessAborted(clock, backoffMs(clock, ++failures, 100, 5_000), signal);
       }
     }
   }
 
   #onQueueWatchStart(): void {
     this.#watchStartCount++;
-    this.#claimer.lanes.noteAdded();
-    this.#delayedTasks.noteAdded();
-    this.#scheduleTimers.noteAdded();
+    this.#claimer.lanes.onTaskAdded();
+    this.#delayedTaskScheduler.onKeyAdded();
+    this.#cronScheduler.onKeyAdded();
     this.#wakeups.claim.notify();
     this.#wakeups.delayed.notify();
     this.#wakeups.schedules.notify();
   }
 
   #onQueueEvent({ keyText, revision }: WatchEvent): void {
-    const { ready, delayed, scheduleTimers, cancelPrefix } = this.#host.queue.layout;
+    const { ready, delayed, scheduleTimersPrefix, cancelPrefix } = this.#host.queue.layout;
     if (keyText.startsWith(ready)) {
-      this.#claimer.lanes.noteAdded(keyText);
+      this.#claimer.lanes.onTaskAdded(keyText);
       this.#wakeups.claim.notify();
     } else if (keyText.startsWith(delayed)) {
-      this.#delayedTasks.noteAdded(keyText);
+      this.#delayedTaskScheduler.onKeyAdded(keyText);
       this.#wakeups.delayed.notify();
       this.#claimer.deferredTasks.onDelayed(keyText);
       if (!this.#claimer.deferredTasks.isEmpty) this.#wakeups.claim.notify();
-    } else if (keyText.startsWith(scheduleTimers)) {
-      this.#scheduleTimers.noteAdded(keyText);
+    } else if (keyText.startsWith(scheduleTimersPrefix)) {
+      this.#cronScheduler.onKeyAdded(keyText);
       this.#wakeups.schedules.notify();
     } else {
       this.#onCancel(keyText.slice(cancelPrefix.length), revision);
@@ -267,7 +267,7 @@ export class WorkerSession {
   }
 
   #onCancel(id: string, revision: number): void {
-    this.#claimer.noteCancel(id, revision);
+    this.#claimer.recordCancellation(id, revision);
     for (const execution of this.#slots.activeExecutions.keys()) {
       // An older request was seen by the claim, or was meant for an earlier task with this id.
       if (execution.claim.ticket.id === id && revision > execution.claim.revision) execution.cancel();
@@ -276,7 +276,7 @@ export class WorkerSession {
 
   /** Also called when the limits have changed. */
   #onWorkersChanged(mayHaveDied: boolean): void {
-    this.#gate.areLimitsStale = true;
+    this.#limiter.areLimitsStale = true;
     this.#wakeups.claim.notify();
     this.#needsRecovery ||= mayHaveDied;
     this.#wakeups.members.notify();
@@ -295,16 +295,16 @@ export class WorkerSession {
     return this.#claimer.claimNext();
   }
 
-  async #updateMembers(): Promise<number | undefined> {
-    const { queue, report } = this.#host;
+  async #updateWorkers(): Promise<number | undefined> {
+    const { queue, reportError: report } = this.#host;
     const workers = await readWorkers(queue.kv, queue.layout);
-    if (!workers.some(({ id }) => id === this.#members.ownId)) {
+    if (!workers.some(({ id }) => id === this.#workers.ownId)) {
       this.end(leaseLostError());
       return undefined;
     }
-    const wasFirst = this.#members.runsTimers;
-    this.#members.update(workers);
-    this.#claimer.onMembersChanged();
+    const wasFirst = this.#workers.runsTimers;
+    this.#workers.update(workers);
+    this.#claimer.onWorkersChanged();
     for (const name of ['claim', 'delayed', 'schedules', 'sweep'] as const) this.#wakeups[name].notify();
     if (!wasFirst) this.#wakeups.histories.notify();
     if (!this.#needsRecovery) return undefined;
@@ -318,7 +318,7 @@ export class WorkerSession {
     return undefined;
   }
 
-  async #untilIdle(): Promise<void> {
+  async #waitUntilIdle(): Promise<void> {
     await this.#claimLoop;
     await Promise.all(this.#slots.activeExecutions.values());
   }
@@ -328,13 +328,13 @@ export class WorkerSession {
    * hardly counts time without a leader against a lease, so the claims are normally still there when it returns.
    */
   async #requeue(reason: unknown): Promise<void> {
-    const { queue, report } = this.#host;
+    const { queue, reportError: report } = this.#host;
     const { signal } = this.#endedController;
-    const requeued = this.#untilIdle().then(() => this.#releaseUnknownClaims());
+    const requeued = this.#waitUntilIdle().then(() => this.#releaseUnknownClaims());
     const cancelReport = queue.kv.clock.setTimer(requeueTimeoutMs, (isClosed) => {
       if (!isClosed && !this.#closeController.signal.aborted) report(reason);
     });
-    const timeUp = untilAborted(this.#closeController.signal).then(() =>
+    const timeUp = waitForAbort(this.#closeController.signal).then(() =>
       queue.kv.clock.sleep(requeueTimeoutMs, { signal }),
     );
     await Promise.race([requeued, timeUp.catch(() => undefined)]);
@@ -346,15 +346,15 @@ export class WorkerSession {
     const { queue } = this.#host;
     do {
       try {
-        return await releaseUnknownClaims(queue, this.#members.ownId, this.#claimer.uncertainTaskIds);
+        return await releaseUnknownClaims(queue, this.#workers.ownId, this.#claimer.uncertainTaskIds);
       } catch (error) {
         if (!isTransient(error)) return;
       }
-    } while (await pause(queue.kv.clock, 100, this.#endedController.signal));
+    } while (await sleepUnlessAborted(queue.kv.clock, 100, this.#endedController.signal));
   }
 }
 
-function untilAborted(signal: AbortSignal): Promise<unknown> {
+function waitForAbort(signal: AbortSignal): Promise<unknown> {
   if (signal.aborted) return Promise.resolve();
   return new Promise((resolve) => signal.addEventListener('abort', resolve));
 }

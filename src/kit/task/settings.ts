@@ -1,26 +1,26 @@
 // Validates the options of a task, and bundles what all parts of one queue share.
 
 import type { Kvorum } from '../../client/index.js';
-import { describeArgument, invalid } from '../../client/internal.js';
+import { describeArgument, invalidArgumentError } from '../../client/internal.js';
 import { checkInteger, checkKeepMs } from '../common/arguments.js';
 import type { ClusterClock } from '../common/cluster-clock.js';
 import { kitLimits } from '../common/limits.js';
 import type { ValueSerializer } from '../common/values.js';
-import { timeMsMax, type Layout } from './layout.js';
+import { timeMsMax, type TaskKeys } from './layout.js';
 import type { RetryOptions, WorkOptions } from './types.js';
 
 export type RetrySettings = Readonly<Record<keyof RetryOptions, number>>;
 export type WorkSettings = Readonly<Record<keyof WorkOptions, number>>;
 
-export interface Formats {
-  readonly input: ValueSerializer;
-  readonly output: ValueSerializer;
+export interface TaskFormats {
+  readonly inputFormat: ValueSerializer;
+  readonly outputFormat: ValueSerializer;
 }
 
-export interface Queue extends Formats, RetrySettings {
+export interface QueueContext extends TaskFormats, RetrySettings {
   readonly kv: Kvorum;
-  readonly layout: Layout;
-  readonly code: number;
+  readonly layout: TaskKeys;
+  readonly codeVersion: number;
   /** The clock of every time that is stored or compared with a stored one. */
   readonly clusterClock: ClusterClock;
 }
@@ -53,5 +53,7 @@ export function checkCodeVersion(code: unknown = 1): number {
 export function checkTime(at: unknown): number {
   const timeMs = at instanceof Date ? at.getTime() : at;
   if (typeof timeMs === 'number' && timeMs >= 0 && timeMs <= timeMsMax) return Math.ceil(timeMs);
-  throw invalid(`at must be a date or Unix milliseconds, 0 .. ${timeMsMax}, not ${describeArgument(timeMs)}`);
+  throw invalidArgumentError(
+    `at must be a date or Unix milliseconds, 0 .. ${timeMsMax}, not ${describeArgument(timeMs)}`,
+  );
 }

@@ -19,7 +19,7 @@ export class ExecutionSlots {
   readonly #host: ExecutionHost;
   readonly #capacity: number;
   /** Tasks that have left while their user code still runs, and since when. */
-  readonly #overdue = new Map<TaskExecution, number>();
+  readonly #overdueSinceMsByExecution = new Map<TaskExecution, number>();
   /** Active tasks that have freed their slot early. At most `parallel`. */
   readonly #finishingExecutions = new Set<TaskExecution>();
   #exclusiveExecution: TaskExecution | undefined;
@@ -29,16 +29,16 @@ export class ExecutionSlots {
     this.#capacity = parallel;
   }
 
-  get takenCount(): number {
-    return this.activeExecutions.size - this.#finishingExecutions.size + this.#overdue.size;
+  get usedSlotCount(): number {
+    return this.activeExecutions.size - this.#finishingExecutions.size + this.#overdueSinceMsByExecution.size;
   }
 
-  get freeCount(): number {
-    return this.#exclusiveExecution === undefined ? this.#capacity - this.takenCount : 0;
+  get freeSlotCount(): number {
+    return this.#exclusiveExecution === undefined ? this.#capacity - this.usedSlotCount : 0;
   }
 
   get overdue(): WorkerStatus['overdue'] {
-    return [...this.#overdue].map(([{ claim }, sinceMs]) => ({ id: claim.ticket.id, sinceMs }));
+    return [...this.#overdueSinceMsByExecution].map(([{ claim }, sinceMs]) => ({ id: claim.ticket.id, sinceMs }));
   }
 
   /** Executes a claim. `onError` is called if the task could not be moved and is still claimed. */
@@ -52,11 +52,11 @@ export class ExecutionSlots {
     const execution: TaskExecution = new TaskExecution(this.#host, claim, {
       begin: () => calls++,
       end: () => {
-        if (--calls > 0 || !this.#overdue.delete(execution)) return;
+        if (--calls > 0 || !this.#overdueSinceMsByExecution.delete(execution)) return;
         cancelReport?.();
         this.onChange();
       },
-      finish: () => {
+      markFinishing: () => {
         if (this.#finishingExecutions.size >= this.#capacity) return;
         this.#finishingExecutions.add(execution);
         this.onChange();
@@ -75,8 +75,8 @@ export class ExecutionSlots {
   }
 
   #markOverdue(execution: TaskExecution): () => void {
-    const { queue, report } = this.#host;
-    this.#overdue.set(execution, Math.floor(queue.kv.clock.wallMs()));
+    const { queue, reportError: report } = this.#host;
+    this.#overdueSinceMsByExecution.set(execution, Math.floor(queue.kv.clock.wallMs()));
     return queue.kv.clock.setTimer(overdueReportMs, (isClosed) => {
       const id = queue.layout.prefix + execution.claim.ticket.id;
       const message = `task ${id}: the handler still runs ${overdueReportMs} ms after its signal aborted, and keeps its slot; pass ctx.signal to what it awaits`;

@@ -9,25 +9,25 @@ export class StallDetector {
   readonly #ttlMs: number;
   #lastTickAtMs: number;
   #lastStallAtMs = -Infinity;
-  #cancel: () => void;
+  #cancelTimer: () => void;
 
   constructor(clock: Kvorum['clock'], ttlMs: number) {
     this.#clock = clock;
     this.#ttlMs = ttlMs;
     this.#lastTickAtMs = clock.nowMs();
-    this.#cancel = this.#schedule();
+    this.#cancelTimer = this.#schedule();
   }
 
   /** Whether a stall within the last TTL was long enough to endanger the lease. */
   get hasStalled(): boolean {
-    return this.#observe() - this.#lastStallAtMs < this.#ttlMs;
+    return this.#recordTick() - this.#lastStallAtMs < this.#ttlMs;
   }
 
   stop(): void {
-    this.#cancel();
+    this.#cancelTimer();
   }
 
-  #observe(): number {
+  #recordTick(): number {
     const nowMs = this.#clock.nowMs();
     if (nowMs - this.#lastTickAtMs > this.#ttlMs / 2) this.#lastStallAtMs = nowMs;
     return (this.#lastTickAtMs = nowMs);
@@ -35,8 +35,8 @@ export class StallDetector {
 
   #schedule(): () => void {
     return this.#clock.setTimer(this.#ttlMs / 5, (isClosed) => {
-      this.#observe();
-      if (!isClosed) this.#cancel = this.#schedule();
+      this.#recordTick();
+      if (!isClosed) this.#cancelTimer = this.#schedule();
     });
   }
 }

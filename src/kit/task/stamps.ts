@@ -2,15 +2,15 @@
 // that created them, so new ones would sort before the workers' read positions and never run.
 
 import { checkStampNotInFuture, extractStamp } from '../common/stamps.js';
-import { allLanes } from './lanes.js';
+import { allLaneIndexes } from './lanes.js';
 import { prefixRangeEnd, firstStampAt } from './layout.js';
-import type { Queue } from './settings.js';
+import type { QueueContext } from './settings.js';
 
 /** Fails with FUTURE_REVISION. */
-export async function checkStamps({ kv, layout }: Queue, signal?: AbortSignal): Promise<void> {
+export async function checkNoFutureStamps({ kv, layout }: QueueContext, signal?: AbortSignal): Promise<void> {
   const before = await kv.getWithRevision(layout.ready, { signal });
-  const newest = allLanes.map((index) => {
-    const lane = layout.lane(index);
+  const newest = allLaneIndexes.map((index) => {
+    const lane = layout.lanePrefix(index);
     const start = lane + firstStampAt(before.revision + 1);
     // Skip keys that are not tasks. A task's key in a partition (lane) of the ready queue starts with a zero,
     // because it starts with a revision, which has at most 53 bits.

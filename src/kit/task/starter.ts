@@ -5,13 +5,13 @@ import { KvorumError } from '../../base/errors.js';
 import type { Entry, PutStampedStep, PutStep, TransactionScope } from '../../client/index.js';
 import { checkName, checkOptions } from '../common/arguments.js';
 import { retryUntilResponse } from '../common/commit.js';
-import { fingerprint, newId, untilIdsAreStable } from '../common/ids.js';
+import { fingerprint, newId, waitForStableIds } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
 import { longestKeepMs, readWorkers } from './members.js';
 import { buildMoveToDelayed, buildMoveToReady } from './moves.js';
-import { encodeStored, parseRecord } from './records.js';
-import { checkTime, type Queue } from './settings.js';
-import { checkStamps } from './stamps.js';
+import { encodeStoredRecord, parseTaskRecord } from './records.js';
+import { checkTime, type QueueContext } from './settings.js';
+import { checkNoFutureStamps } from './stamps.js';
 import { expiredIndexKey } from './sweeper.js';
 import type { StartOptions } from './types.js';
 
@@ -21,38 +21,38 @@ export interface NewTask {
   readonly dueMs: number | undefined;
   readonly input: Uint8Array;
   /** The fingerprint of the input. */
-  readonly hash: string;
+  readonly inputHash: string;
 }
 
 /** For each transaction, the tasks that it starts. The calls read concurrently, but write in call order. */
-const startsInScope = new WeakMap<TransactionScope, { readonly keys: Set<string>; last: Promise<unknown> }>();
+const startsInScope = new WeakMap<TransactionScope, { readonly keys: Set<string>; lastStart: Promise<unknown> }>();
 
 /** The starter of each object that `task` has returned, for `ctx.children`. */
 export const startersByTask = new WeakMap<object, TaskStarter>();
 
 export class TaskStarter {
-  readonly #queue: Queue;
+  readonly #queue: QueueContext;
   #stampCheck: Promise<void> | undefined;
 
-  constructor(queue: Queue) {
+  constructor(queue: QueueContext) {
     this.#queue = queue;
   }
 
-  get queue(): Queue {
+  get queue(): QueueContext {
     return this.#queue;
   }
 
   /** Validates the arguments of `start`. */
   prepare(value: unknown, options: StartOptions, tx?: TransactionScope): NewTask {
-    const { kv, layout, input } = this.#queue;
+    const { kv, layout, inputFormat } = this.#queue;
     const given = checkOptions(options, 'start', ['id', 'key', 'at']);
     const id = given.id === undefined ? newId(kv, tx) : checkName(given.id, 'id');
     return {
       id,
       key: given.key === undefined ? undefined : checkName(given.key, 'key'),
       dueMs: given.at === undefined ? undefined : checkTime(given.at),
-      input: input.encode('start', layout.prefix + id, value),
-      hash: fingerprint(value),
+      input: inputFormat.encode('start', layout.prefix + id, value),
+      inputHash: fingerprint(value),
     };
   }
 
@@ -70,40 +70,40 @@ export class TaskStarter {
         success: [...(replaced === undefined ? [] : [{ delete: replaced.endedKey }]), ...steps],
         failure: [{ get: key }],
       };
-      const { response, isRepeat } = await retryUntilResponse(kv, () => kv.txn(transaction));
+      const { response, wasRetried } = await retryUntilResponse(kv, () => kv.txn(transaction));
       if (response.succeeded) return true;
       const existing = response.results[0]?.entry;
       const endedKey = existing && (await this.#expiredIndexKey(task, existing));
       if (existing !== undefined && endedKey === undefined) {
         // After a lost response, the record may be the one that this call wrote.
-        return isRepeat && parseRecord(existing).header.createdMs === createdMs;
+        return wasRetried && parseTaskRecord(existing).header.createdMs === createdMs;
       }
       replaced = existing && endedKey !== undefined ? { modRevision: existing.modRevision, endedKey } : undefined;
     }
   }
 
-  startIn(tx: TransactionScope, task: NewTask): Promise<boolean> {
+  startInScope(tx: TransactionScope, task: NewTask): Promise<boolean> {
     const key = this.#queue.layout.recordPrefix + task.id;
-    const starts = startsInScope.get(tx) ?? { keys: new Set(), last: Promise.resolve() };
+    const starts = startsInScope.get(tx) ?? { keys: new Set(), lastStart: Promise.resolve() };
     startsInScope.set(tx, starts);
     // A second start of the same id must read after the first has written.
     const isRepeat = starts.keys.has(key);
     starts.keys.add(key);
     const ready = Promise.all([
       isRepeat ? undefined : tx.get(key),
-      starts.last,
+      starts.lastStart,
       this.#prepareStart(task),
-      untilIdsAreStable(tx),
+      waitForStableIds(tx),
     ]);
     const started = ready.then(async ([early]) => {
       const existing = isRepeat ? await tx.get(key) : early;
       const endedKey = existing && (await this.#expiredIndexKey(task, existing));
       if (existing !== undefined && endedKey === undefined) return false;
       if (endedKey !== undefined) tx.delete(endedKey);
-      this.write(tx, task);
+      this.writeInScope(tx, task);
       return true;
     });
-    starts.last = started.catch(() => undefined);
+    starts.lastStart = started.catch(() => undefined);
     return started;
   }
 
@@ -115,7 +115,7 @@ export class TaskStarter {
   }
 
   /** Writes a task whose id the caller knows to be free. */
-  write(tx: TransactionScope, task: NewTask): void {
+  writeInScope(tx: TransactionScope, task: NewTask): void {
     for (const step of this.#buildStartSteps(task, Math.floor(this.#queue.kv.clock.wallMs()))) {
       if ('put' in step) tx.put(step.put, step.value);
       else tx.putStamped(step.putStamped, step.value);
@@ -126,9 +126,9 @@ export class TaskStarter {
    * If the record has expired, returns the task's key in the index of ended tasks. Throws CONFLICT if the
    * record is live and has other input.
    */
-  async #expiredIndexKey({ id, hash }: NewTask, existing: Entry): Promise<string | undefined> {
+  async #expiredIndexKey({ id, inputHash }: NewTask, existing: Entry): Promise<string | undefined> {
     const { kv, layout, clusterClock } = this.#queue;
-    const { header } = parseRecord(existing);
+    const { header } = parseTaskRecord(existing);
     if (header.endedMs !== undefined) await clusterClock.sync();
     const expiredKeyAfter = (keepMs: number): string | undefined =>
       expiredIndexKey(layout, id, header, clusterClock.wallMs() - keepMs);
@@ -138,19 +138,19 @@ export class TaskStarter {
       const expiredKey = expiredKeyAfter(keepMs);
       if (expiredKey !== undefined) return expiredKey;
     }
-    if (header.hash === hash) return undefined;
+    if (header.hash === inputHash) return undefined;
     const message = `task ${layout.prefix}${id} was started with other input; use a new id for new work`;
     throw new KvorumError('CONFLICT', message, { details: { id } });
   }
 
-  #buildStartSteps({ id, key, dueMs, input, hash }: NewTask, createdMs: number): (PutStep | PutStampedStep)[] {
+  #buildStartSteps({ id, key, dueMs, input, inputHash }: NewTask, createdMs: number): (PutStep | PutStampedStep)[] {
     const { layout, clusterClock } = this.#queue;
-    const header = { hash, key, createdMs };
+    const header = { hash: inputHash, key, createdMs };
     if (dueMs !== undefined && dueMs > clusterClock.wallMs()) {
       return buildMoveToDelayed(layout, { id, key }, { header, payload: input }, dueMs);
     }
     return [
-      { put: layout.recordPrefix + id, value: encodeStored(header, input) },
+      { put: layout.recordPrefix + id, value: encodeStoredRecord(header, input) },
       buildMoveToReady(layout, { id, key }),
     ];
   }
@@ -161,7 +161,7 @@ export class TaskStarter {
   }
 
   #checkStamps(): Promise<void> {
-    return (this.#stampCheck ??= checkStamps(this.#queue).catch((error: unknown) => {
+    return (this.#stampCheck ??= checkNoFutureStamps(this.#queue).catch((error: unknown) => {
       this.#stampCheck = undefined;
       throw error;
     }));

@@ -9,11 +9,11 @@ import { Fatal } from '../common/errors.js';
 import { schemalessFormat } from '../common/values.js';
 import { defineChildrenStep } from './children.js';
 import type { Claim } from './claim.js';
-import { checkOrFatal, interruptedError, JournalMismatch } from './errors.js';
+import { rethrowAsFatal, interruptedError, JournalMismatch } from './errors.js';
 import { stepId } from './journal.js';
 import { noPayload } from './records.js';
 import type { HandlerRun } from './run.js';
-import type { Queue } from './settings.js';
+import type { QueueContext } from './settings.js';
 import type { ChildrenOptions, StepDefinition, TaskContext } from './types.js';
 import { defineReceive, defineSleep, type WaitDefinition } from './waits.js';
 
@@ -27,13 +27,13 @@ type StepFunctions = Pick<TaskContext, 'step' | 'sleep' | 'receive' | 'children'
 
 /** What the steps of a run need from its execution. */
 export interface StepHost {
-  readonly queue: Queue;
+  readonly queue: QueueContext;
   readonly claim: Claim;
   /** The `id` of the handler's context. */
   readonly taskId: string;
   /** Throws if no further step may run. */
   readonly beforeStep: () => void;
-  readonly report: (error: unknown) => void;
+  readonly reportError: (error: unknown) => void;
 }
 
 /** A step that the handler has reached. */
@@ -62,7 +62,7 @@ export class StepRunner {
   createStepFunctions(tx: TransactionScope): StepFunctions {
     this.#handlerTx = tx;
     const call = (name: string, define: () => StepOrWaitDefinition): Promise<never> => {
-      const result = this.#step(name, define);
+      const result = this.#runOrReplayStep(name, define);
       // The task reports the failure, even if the handler does not await the step.
       result.catch(() => undefined);
       return result as Promise<never>;
@@ -104,7 +104,7 @@ export class StepRunner {
     await this.#runningStep?.catch(() => undefined);
   }
 
-  async #step(name: string, define: () => StepOrWaitDefinition): Promise<unknown> {
+  async #runOrReplayStep(name: string, define: () => StepOrWaitDefinition): Promise<unknown> {
     this.#run.throwIfAborted();
     if (this.#isClosed) throw new Fatal('step() was called after the handler had returned; await every step');
     try {
@@ -115,7 +115,7 @@ export class StepRunner {
         this.#host.beforeStep();
         // Set before `run` is called, so that a step inside it is rejected.
         this.#runningStep = Promise.resolve().then(() =>
-          step.kind === undefined ? this.#execute(index, step) : this.#wait(index, step),
+          step.kind === undefined ? this.#executeStep(index, step) : this.#executeWait(index, step),
         );
         await this.#runningStep;
         // An error would run the handler's `catch` and `finally` blocks, although the task goes on later.
@@ -137,8 +137,8 @@ export class StepRunner {
     }
     if (index >= stepsMax) throw new Fatal(`a task may have ${stepsMax} steps; split the work into several tasks`);
     this.#checkHandlerTx();
-    checkOrFatal(() => checkName(name, 'the name of a step'));
-    const checked = checkOrFatal(define);
+    rethrowAsFatal(() => checkName(name, 'the name of a step'));
+    const checked = rethrowAsFatal(define);
     const { journal, record } = this.#claim;
     const recorded = journal.nameAt(index);
     if (recorded !== name && (recorded !== undefined || record.decision === 'confirm')) {
@@ -147,7 +147,7 @@ export class StepRunner {
         throw interruptedError('the task is being undone');
       throw JournalMismatch.forStepNames(index, recorded, name);
     }
-    const { wait, state, isInherited } = journal.step(index) ?? {};
+    const { wait, state, isInherited } = journal.stepAt(index) ?? {};
     // A step that was undone without having begun has no kind in the journal.
     if (wait?.kind !== checked.kind && (state === 'done' || (state === 'begun' && isInherited !== true))) {
       throw JournalMismatch.forStepKinds(index, wait?.kind, checked.kind);
@@ -161,40 +161,40 @@ export class StepRunner {
     return step;
   }
 
-  async #wait(index: number, { name, execute }: ReachedStep & WaitDefinition): Promise<void> {
-    const { queue, claim, report } = this.#host;
-    const run = this.#run;
-    run.stopTimer();
+  async #executeWait(stepIndex: number, { name, execute }: ReachedStep & WaitDefinition): Promise<void> {
+    const { queue, claim, reportError: report } = this.#host;
+    const handlerRun = this.#run;
+    handlerRun.stopTimer();
     // A worker of 0.2.0 would skip the wait.
     await claim.ensureEnvelope();
-    run.throwIfAborted();
-    await execute({ queue, claim, run, index, name, report });
-    run.startTimer('the handler');
+    handlerRun.throwIfAborted();
+    await execute({ queue, claim, handlerRun, stepIndex, stepName: name, reportError: report });
+    handlerRun.startTimer('the handler');
   }
 
-  async #execute(index: number, { name, id, run }: ReachedStep & StepDefinition<unknown>): Promise<void> {
+  async #executeStep(index: number, { name, id, run }: ReachedStep & StepDefinition<unknown>): Promise<void> {
     const claim = this.#claim;
     this.#run.throwIfAborted();
     // The next worker must know that this step may have taken effect, to undo it or to repeat it under this id.
-    const begun = claim.journal.step(index);
+    const begun = claim.journal.stepAt(index);
     if (begun === undefined || begun.isInherited === true) {
       this.#run.stopTimer();
-      await claim.append({ kind: 'begin', step: index, name }, noPayload);
+      await claim.appendToJournal({ kind: 'begin', step: index, name }, noPayload);
     }
     this.#run.startTimer(`step ${JSON.stringify(name)}`);
-    await this.#run.untilCommitted(
+    await this.#run.retryUntilCommitted(
       id,
       (tx) => run({ tx, id, attempt: claim.attempt, signal: this.#run.signal }),
       (result, draft) => {
-        const payload = checkOrFatal(() => schemalessFormat.encode('the result of step', id, result));
-        return claim.append({ kind: 'run', step: index, name }, payload, draft);
+        const payload = rethrowAsFatal(() => schemalessFormat.encode('the result of step', id, result));
+        return claim.appendToJournal({ kind: 'run', step: index, name }, payload, draft);
       },
     );
     this.#run.startTimer('the handler');
   }
 
   #resultAt(index: number): Uint8Array | undefined {
-    return this.#claim.journal.step(index)?.result;
+    return this.#claim.journal.stepAt(index)?.result;
   }
 
   #checkHandlerTx(): void {

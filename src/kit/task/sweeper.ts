@@ -2,7 +2,7 @@
 
 import type { Kvorum } from '../../client/index.js';
 import { ClusterClock } from '../common/cluster-clock.js';
-import { prefixRangeEnd, parseTimedKey, timedKey, type Layout } from './layout.js';
+import { prefixRangeEnd, parseTimedKey, timedKey, type TaskKeys } from './layout.js';
 import type { TaskRecord } from './records.js';
 
 const batchSize = 500;
@@ -14,7 +14,7 @@ const restartIntervalMs = 3_600_000;
 
 /** Returns the task's key in the index of ended tasks if its retention has passed, or else `undefined`. */
 export function expiredIndexKey(
-  layout: Layout,
+  layout: TaskKeys,
   id: string,
   { outcome, endedMs }: TaskRecord,
   expiredAtMs: number,
@@ -25,12 +25,12 @@ export function expiredIndexKey(
 
 export class Sweeper {
   readonly #kv: Kvorum;
-  readonly #layout: Layout;
+  readonly #layout: TaskKeys;
   readonly #keepMs: () => number;
-  #fromMs = 0;
+  #scanFromMs = 0;
   #restartAtMs = 0;
 
-  constructor(kv: Kvorum, layout: Layout, keepMs: () => number) {
+  constructor(kv: Kvorum, layout: TaskKeys, keepMs: () => number) {
     this.#kv = kv;
     this.#layout = layout;
     this.#keepMs = keepMs;
@@ -40,12 +40,13 @@ export class Sweeper {
   async sweep(): Promise<number> {
     const { ended, recordPrefix } = this.#layout;
     const { clock } = this.#kv;
-    if (clock.nowMs() >= this.#restartAtMs) [this.#fromMs, this.#restartAtMs] = [0, clock.nowMs() + restartIntervalMs];
-    const time = ClusterClock.for(this.#kv);
+    if (clock.nowMs() >= this.#restartAtMs)
+      [this.#scanFromMs, this.#restartAtMs] = [0, clock.nowMs() + restartIntervalMs];
+    const time = ClusterClock.forClient(this.#kv);
     await time.sync();
     const expiredAtMs = time.wallMs() - this.#keepMs();
     const page = {
-      start: timedKey(ended, this.#fromMs),
+      start: timedKey(ended, this.#scanFromMs),
       end: prefixRangeEnd(ended),
       limit: batchSize,
       keysOnly: true,
@@ -66,7 +67,7 @@ export class Sweeper {
         success: expired.flatMap(({ key, id }) => [{ delete: key }, { delete: recordPrefix + id }]),
       });
       if (!succeeded) return waitMsMin;
-      this.#fromMs = expired.at(-1)?.timeMs ?? 0;
+      this.#scanFromMs = expired.at(-1)?.timeMs ?? 0;
     }
     const nextMs = entries[Math.min(expired.length, batchSize - 1)]?.timeMs ?? Infinity;
     if (nextMs <= expiredAtMs) return 0;

@@ -7,21 +7,21 @@ import type { Running } from '../common/running.js';
 import { createFormat, schemalessFormat, type SpecInput, type SpecValue, type ValueSpec } from '../common/values.js';
 import { TaskAdmin } from './admin.js';
 import { unwrapEnvelope } from './envelope.js';
-import { Layout } from './layout.js';
-import { parseRecord } from './records.js';
+import { TaskKeys } from './layout.js';
+import { parseTaskRecord } from './records.js';
 import { ResultWaiters } from './results.js';
 import { readSchedules, removeSchedule } from './schedule-records.js';
 import type { ScheduleOptions, SchedulePage, SchedulePageOptions } from './schedule-types.js';
 import { defineSchedule } from './schedules.js';
-import { prepareMessage, sendIn } from './send.js';
+import { prepareMessage, sendInScope } from './send.js';
 import {
   checkCodeVersion,
   retryOptionNames,
   parseRetryOptions,
   workOptionNames,
   parseWorkOptions,
-  type Formats,
-  type Queue,
+  type TaskFormats,
+  type QueueContext,
   type RetrySettings,
 } from './settings.js';
 import { TaskStarter, startersByTask } from './starter.js';
@@ -78,8 +78,8 @@ export function task<Input extends ValueSpec, Output extends ValueSpec | undefin
   const names = ['input', 'output', 'codec', 'version', 'upgrade', 'code', ...retryOptionNames] as const;
   const { input, output, codec, version, upgrade, code, ...retries } = checkOptions(options, 'task', names);
   const formats = {
-    input: createFormat(input, 'input', { codec, version, upgrade }),
-    output: output === undefined ? schemalessFormat : createFormat(output, 'output', { codec }),
+    inputFormat: createFormat(input, 'input', { codec, version, upgrade }),
+    outputFormat: output === undefined ? schemalessFormat : createFormat(output, 'output', { codec }),
   };
   return new TaskQueueClient(checkClient(kv, 'task'), checkPrefix(prefix), formats, parseRetryOptions(retries), code);
 }
@@ -91,18 +91,18 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
   Output
 > {
   readonly prefix: string;
-  readonly #queue: Queue;
+  readonly #queue: QueueContext;
   readonly #admin: TaskAdmin;
   readonly #starter: TaskStarter;
   readonly #results: ResultWaiters;
 
-  constructor(kv: Kvorum, prefix: string, formats: Formats, settings: RetrySettings, code?: number) {
+  constructor(kv: Kvorum, prefix: string, formats: TaskFormats, settings: RetrySettings, code?: number) {
     this.prefix = prefix;
     this.#queue = {
       kv,
-      layout: new Layout(prefix),
-      code: checkCodeVersion(code),
-      clusterClock: ClusterClock.for(kv),
+      layout: new TaskKeys(prefix),
+      codeVersion: checkCodeVersion(code),
+      clusterClock: ClusterClock.forClient(kv),
       ...formats,
       ...settings,
     };
@@ -122,10 +122,11 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
     return {
       start: async (input, options = {}) => {
         const prepared = this.#starter.prepare(input, options, tx);
-        const isNew = await this.#starter.startIn(tx, prepared);
+        const isNew = await this.#starter.startInScope(tx, prepared);
         return Object.assign(this.handle(prepared.id), { isNew });
       },
-      send: async (id, name, data, options) => sendIn(tx, this.#queue.layout, prepareMessage(id, name, data, options)),
+      send: async (id, name, data, options) =>
+        sendInScope(tx, this.#queue.layout, prepareMessage(id, name, data, options)),
     };
   }
 
@@ -138,7 +139,7 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
     input: Uint8Array,
     { id, key }: { readonly id: string; readonly key?: string | undefined },
   ): void {
-    this.#starter.write(tx, { id, key, dueMs: undefined, input, hash: '' });
+    this.#starter.writeInScope(tx, { id, key, dueMs: undefined, input, inputHash: '' });
   }
 
   handle(id: string): Handle<Result, Value> {
@@ -211,10 +212,10 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
   }
 
   async #readInput(id: string): Promise<Value | undefined> {
-    const { kv, layout, input } = this.#queue;
+    const { kv, layout, inputFormat } = this.#queue;
     const entry = await kv.get(layout.recordPrefix + id);
-    const record = entry && parseRecord(entry);
+    const record = entry && parseTaskRecord(entry);
     if (record === undefined || (record.header.outcome ?? 'dead') !== 'dead') return undefined;
-    return input.decode(layout.prefix + id, unwrapEnvelope(record).input) as Value;
+    return inputFormat.decode(layout.prefix + id, unwrapEnvelope(record).input) as Value;
   }
 }

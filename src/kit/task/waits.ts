@@ -2,16 +2,16 @@
 // or suspends the task. Being woken proves nothing: the handler is replayed, and the condition is checked again.
 
 import type { StandardSchema } from '../../client/index.js';
-import { describeArgument, invalid } from '../../client/internal.js';
-import { pause } from '../common/backoff.js';
+import { describeArgument, invalidArgumentError } from '../../client/internal.js';
+import { sleepUnlessAborted } from '../common/backoff.js';
 import { checkInteger, checkOptions } from '../common/arguments.js';
 import { toErrorRecord } from '../common/errors.js';
 import { schemalessFormat } from '../common/values.js';
 import type { Claim } from './claim.js';
 import { JournalMismatch } from './errors.js';
-import { noPayload, type Failure } from './records.js';
+import { noPayload, type TaskFailure } from './records.js';
 import type { HandlerRun } from './run.js';
-import { checkTime, type Queue } from './settings.js';
+import { checkTime, type QueueContext } from './settings.js';
 import type { ReceiveOptions, TaskWait } from './types.js';
 
 const waitMsMax = 36_500 * 86_400_000;
@@ -20,12 +20,12 @@ const clockErrorMsMax = 2_000;
 
 /** The step that a handler has reached, and what it needs to run. */
 export interface StepEnvironment {
-  readonly queue: Queue;
+  readonly queue: QueueContext;
   readonly claim: Claim;
-  readonly run: HandlerRun;
-  readonly index: number;
-  readonly name: string;
-  readonly report: (error: unknown) => void;
+  readonly handlerRun: HandlerRun;
+  readonly stepIndex: number;
+  readonly stepName: string;
+  readonly reportError: (error: unknown) => void;
 }
 
 /** A step that waits. */
@@ -43,10 +43,11 @@ export function defineSleep(duration: unknown): WaitDefinition {
     kind: 'sleep',
     decode: () => undefined,
     async execute(site) {
-      const { claim, index: step, name } = site;
+      const { claim, stepIndex, stepName } = site;
       const wait = await resumeOrCreateWait(site, 'sleep', (nowMs) => (duration instanceof Date ? ms : nowMs + ms));
-      if (await hasExpired(site, wait)) await claim.append({ kind: 'run', step, name, wait }, noPayload);
-      else await claim.suspend({ step, wait, dueMs: wait.untilMs });
+      if (await hasExpired(site, wait))
+        await claim.appendToJournal({ kind: 'run', step: stepIndex, name: stepName, wait }, noPayload);
+      else await claim.suspend({ stepIndex, wait, dueMs: wait.untilMs });
     },
   };
 }
@@ -58,7 +59,7 @@ export function defineReceive(options: ReceiveOptions): WaitDefinition {
     schema !== undefined &&
     typeof (schema as Partial<StandardSchema> | null)?.['~standard']?.validate !== 'function'
   ) {
-    throw invalid(`schema must be a Standard Schema, such as one of zod, not ${describeArgument(schema)}`);
+    throw invalidArgumentError(`schema must be a Standard Schema, such as one of zod, not ${describeArgument(schema)}`);
   }
   return {
     kind: 'receive',
@@ -73,38 +74,38 @@ export function defineReceive(options: ReceiveOptions): WaitDefinition {
 }
 
 async function receive(site: StepEnvironment, schema: StandardSchema | undefined, timeoutMs: number): Promise<void> {
-  const { queue, claim, run, index: step, name } = site;
+  const { queue, claim, handlerRun, stepIndex, stepName } = site;
   const { mailbox } = claim;
   const wait = await resumeOrCreateWait(site, 'receive', (nowMs) => nowMs + timeoutMs);
-  const entry = { kind: 'run', step, name, wait } as const;
+  const entry = { kind: 'run', step: stepIndex, name: stepName, wait } as const;
   const read = {
-    success: [{ get: mailbox.sentCountKey }, { range: { prefix: mailbox.messagesPrefix(name), limit: 1 } }],
+    success: [{ get: mailbox.sentCountKey }, { range: { prefix: mailbox.messagesPrefix(stepName), limit: 1 } }],
   };
-  let error: Failure | undefined;
+  let error: TaskFailure | undefined;
   for (let isDone = false; !isDone;) {
     const { results } = await claim.withRetries(() => queue.kv.txn(read));
     const message = results[1]?.entries?.[0];
-    run.throwIfAborted();
+    handlerRun.throwIfAborted();
     if (message === undefined) {
       const compare = [{ key: mailbox.sentCountKey, modRevision: results[0]?.entry?.modRevision ?? 0 }];
       isDone = (await hasExpired(site, wait))
-        ? await claim.append(entry, noPayload, undefined, { compare, success: [] })
-        : await claim.suspend({ step, wait, dueMs: wait.untilMs, compare, error });
+        ? await claim.appendToJournal(entry, noPayload, undefined, { compare, success: [] })
+        : await claim.suspend({ stepIndex, wait, dueMs: wait.untilMs, compare, error });
       continue;
     }
     const success = [{ delete: message.keyText }, { increment: mailbox.receivedCountKey }];
-    const parsed = await parseMessage(schema, name, message.value);
+    const parsed = await parseMessage(schema, stepName, message.value);
     if ('value' in parsed) {
-      isDone = await claim.append(entry, message.value, undefined, { compare: [], success });
+      isDone = await claim.appendToJournal(entry, message.value, undefined, { compare: [], success });
       continue;
     }
     // Senders do not know the schema, so one bad message must not fail the task.
-    await claim.write({ compare: [{ key: message.keyText, exists: true }], success });
+    await claim.commitTransition({ compare: [{ key: message.keyText, exists: true }], success });
     const cause = new Error(
-      `a message ${JSON.stringify(name)} was dropped, because the schema rejects it: ${parsed.issue}`,
+      `a message ${JSON.stringify(stepName)} was dropped, because the schema rejects it: ${parsed.issue}`,
     );
-    error = { ...toErrorRecord(cause), step: name };
-    site.report(cause);
+    error = { ...toErrorRecord(cause), step: stepName };
+    site.reportError(cause);
   }
 }
 
@@ -123,23 +124,26 @@ async function parseMessage(
 
 /** Returns the wait that the journal has for this step, or else a new one. */
 async function resumeOrCreateWait(
-  { queue, claim, index, name }: StepEnvironment,
+  { queue, claim, stepIndex, stepName }: StepEnvironment,
   kind: TaskWait['kind'],
   deadline: (nowMs: number) => number,
 ): Promise<TaskWait & { readonly untilMs: number }> {
   await claim.withRetries(() => queue.clusterClock.sync());
   const { sinceMs = queue.clusterClock.wallMs(), untilMs = deadline(sinceMs) } =
-    claim.journal.unfinishedWaitAt(index) ?? {};
-  return { kind, name, sinceMs, untilMs };
+    claim.journal.unfinishedWaitAt(stepIndex) ?? {};
+  return { kind, name: stepName, sinceMs, untilMs };
 }
 
-async function hasExpired({ queue, claim, run, index }: StepEnvironment, { untilMs = 0 }: TaskWait): Promise<boolean> {
+async function hasExpired(
+  { queue, claim, handlerRun, stepIndex }: StepEnvironment,
+  { untilMs = 0 }: TaskWait,
+): Promise<boolean> {
   const leftMs = untilMs - queue.clusterClock.wallMs();
   if (leftMs <= 0) return true;
-  if (leftMs > clockErrorMsMax || claim.journal.unfinishedWaitAt(index) === undefined) return false;
+  if (leftMs > clockErrorMsMax || claim.journal.unfinishedWaitAt(stepIndex) === undefined) return false;
   // The worker that runs the timers is ahead of this one, and would wake the task again at once.
-  await pause(queue.kv.clock, leftMs, run.signal);
-  run.throwIfAborted();
+  await sleepUnlessAborted(queue.kv.clock, leftMs, handlerRun.signal);
+  handlerRun.throwIfAborted();
   return true;
 }
 

@@ -2,15 +2,15 @@
 // another, until it or its client is closed.
 
 import { KvorumError } from '../../base/errors.js';
-import { backoffMs, pause } from '../common/backoff.js';
+import { backoffMs, sleepUnlessAborted } from '../common/backoff.js';
 import { toErrorRecord } from '../common/errors.js';
 import { parseGraceMs, ErrorListeners, type CloseOptions, type Running } from '../common/running.js';
 import type { ExecutionHost } from './execution.js';
 import { describeIgnoredLimits, readLimits } from './limits.js';
 import { WorkerSession } from './session.js';
-import type { Queue, WorkSettings } from './settings.js';
+import type { QueueContext, WorkSettings } from './settings.js';
 import { ExecutionSlots } from './slots.js';
-import { checkStamps } from './stamps.js';
+import { checkNoFutureStamps } from './stamps.js';
 import type { TaskHandler, WorkerStatus } from './types.js';
 
 /** After an outage, other workers have this long to give their tasks back before they are taken for dead. */
@@ -22,16 +22,16 @@ export class Worker implements Running<WorkerStatus> {
   readonly #errors: ErrorListeners;
   readonly #closeController = new AbortController();
   readonly #closeRequested = new Promise((resolve) => this.#closeController.signal.addEventListener('abort', resolve));
-  readonly #done: Promise<void>;
+  readonly #runPromise: Promise<void>;
   #session: WorkerSession | undefined;
   #state: WorkerStatus['state'] = 'connecting';
-  #blocked: WorkerStatus['blocked'];
+  #blockedStatus: WorkerStatus['blocked'];
 
-  constructor(queue: Queue, handler: TaskHandler<unknown, unknown>, { parallel, ttlMs }: WorkSettings) {
+  constructor(queue: QueueContext, handler: TaskHandler<unknown, unknown>, { parallel, ttlMs }: WorkSettings) {
     this.#errors = new ErrorListeners(`worker of ${queue.layout.prefix}`);
-    this.#host = { queue, handler, report: (error) => this.#errors.emit(error) };
+    this.#host = { queue, handler, reportError: (error) => this.#errors.emit(error) };
     this.#slots = new ExecutionSlots(this.#host, parallel);
-    this.#done = this.#run(ttlMs);
+    this.#runPromise = this.#run(ttlMs);
   }
 
   async status(): Promise<WorkerStatus> {
@@ -47,8 +47,8 @@ export class Worker implements Running<WorkerStatus> {
       ...(isPaused && { isPaused }),
       ...(ignoredBy > 0 && { warning: describeIgnoredLimits(layout.prefix, ignoredBy) }),
     };
-    const { takenCount: running, overdue } = this.#slots;
-    const blocked = this.#blocked === undefined ? {} : { blocked: this.#blocked };
+    const { usedSlotCount: running, overdue } = this.#slots;
+    const blocked = this.#blockedStatus === undefined ? {} : { blocked: this.#blockedStatus };
     return { state: this.#state, lag: ready + waiting, dead, running, overdue, ...blocked, ...limits };
   }
 
@@ -70,7 +70,7 @@ export class Worker implements Running<WorkerStatus> {
     this.#closeController.abort();
     this.#session?.drain(reason);
     this.#host.queue.kv.clock.sleep(graceMs, { signal: grace.signal }).then(end, end);
-    await this.#done;
+    await this.#runPromise;
     grace.abort();
   }
 
@@ -86,10 +86,11 @@ export class Worker implements Running<WorkerStatus> {
       this.#state = 'connecting';
       if (clock.nowMs() - startedMs > 60_000) failures = 1;
       // Closing the client revokes the lease first, so the reason is reported only if the client stays open.
-      if (!(await pause(clock, backoffMs(clock, failures, 100, 5_000), this.#closeController.signal))) break;
+      if (!(await sleepUnlessAborted(clock, backoffMs(clock, failures, 100, 5_000), this.#closeController.signal)))
+        break;
       if (KvorumError.is(reason, 'CLOSED')) break;
-      const sinceMs = this.#blocked?.sinceMs ?? Math.floor(clock.wallMs());
-      this.#blocked = { error: toErrorRecord(reason), sinceMs };
+      const sinceMs = this.#blockedStatus?.sinceMs ?? Math.floor(clock.wallMs());
+      this.#blockedStatus = { error: toErrorRecord(reason), sinceMs };
       this.#errors.emit(reason);
     }
     this.#state = 'closed';
@@ -98,7 +99,7 @@ export class Worker implements Running<WorkerStatus> {
   async #runSession(ttlMs: number): Promise<unknown> {
     const { queue } = this.#host;
     const { signal } = this.#closeController;
-    await checkStamps(queue, signal);
+    await checkNoFutureStamps(queue, signal);
     await Promise.race([queue.clusterClock.sync(), this.#closeRequested]);
     const lease = await queue.kv.lease({ ttlMs, signal });
     if (signal.aborted) return lease[Symbol.asyncDispose]();
@@ -106,7 +107,7 @@ export class Worker implements Running<WorkerStatus> {
     this.#session = new WorkerSession(this.#host, this.#slots, lease, recoveryDelayMs);
     return this.#session.run(() => {
       this.#state = 'working';
-      this.#blocked = undefined;
+      this.#blockedStatus = undefined;
     });
   }
 }

@@ -22,7 +22,7 @@ import {
   type Role,
   type Token,
   type User,
-  type Verb,
+  type AdminVerb,
 } from './model.js';
 import { checkAccessChange, checkRole, checkToken, checkUser } from './validation.js';
 
@@ -42,7 +42,7 @@ const changeKindCodes: Readonly<Record<AccessChange['kind'], number>> = {
 const changeKinds = namesByCode(changeKindCodes);
 const grantForms: readonly Grant['form'][] = ['key', 'prefix', 'range'];
 /** A verb's bit is 2 to the power of its position. */
-const verbs: readonly Verb[] = ['backup', 'operate'];
+const adminVerbs: readonly AdminVerb[] = ['backup', 'operate'];
 
 /** Collects the fields of valid values. */
 export class AccessWriter {
@@ -77,7 +77,7 @@ export class AccessWriter {
   }
 
   writeRole(role: Role): this {
-    const verbBits = verbs.reduce((bits, verb, at) => bits + (role.verbs.includes(verb) ? 2 ** at : 0), 0);
+    const verbBits = adminVerbs.reduce((bits, verb, at) => bits + (role.verbs.includes(verb) ? 2 ** at : 0), 0);
     this.writeLengthPrefixed(role.name, 1).writeUint(verbBits, 1).writeUint(role.grants.length, 1);
     for (const { form, start, end, read, write } of role.grants) {
       const bits = (read ? 1 : 0) | (write ? 2 : 0) | (end === undefined ? 0 : 4);
@@ -141,17 +141,17 @@ export class AccessReader {
   }
 
   readUint(width: 1 | 2 | 8, max: number = Number.MAX_SAFE_INTEGER): number {
-    const first = this.take(width);
+    const first = this.consumeBytes(width);
     let value = 0;
     for (let at = first + width - 1; at >= first; at--) value = value * 256 + (this.bytes[at] as number);
-    return value <= max ? value : malformedError(`the number at byte ${first} is above ${max}`);
+    return value <= max ? value : throwMalformed(`the number at byte ${first} is above ${max}`);
   }
 
   readFixed(length: number): ByteString {
-    return this.bytes.toString('latin1', this.take(length), this.offset);
+    return this.bytes.toString('latin1', this.consumeBytes(length), this.offset);
   }
 
-  user(): Omit<User, 'passwordHash'> {
+  readUser(): Omit<User, 'passwordHash'> {
     const name = this.readLengthPrefixed(1);
     const roles = Array.from({ length: this.readUint(2) }, () => this.readLengthPrefixed(1));
     const limits: Record<string, number> = {};
@@ -169,9 +169,9 @@ export class AccessReader {
 
   readRole(): Role {
     const name = this.readLengthPrefixed(1);
-    const verbBits = this.readUint(1, 2 ** verbs.length - 1);
+    const verbBits = this.readUint(1, 2 ** adminVerbs.length - 1);
     const grants = Array.from({ length: this.readUint(1) }, () => this.readGrant());
-    const role = { name, grants, verbs: verbs.filter((_, at) => (verbBits & (2 ** at)) !== 0) };
+    const role = { name, grants, verbs: adminVerbs.filter((_, at) => (verbBits & (2 ** at)) !== 0) };
     checkRole(role);
     return role;
   }
@@ -185,7 +185,7 @@ export class AccessReader {
       expiresMs: this.readUint(8),
     };
     const kind = this.readUint(1, 2);
-    const token = { ...fields, isLogin: kind > 0, note: this.note() };
+    const token = { ...fields, isLogin: kind > 0, note: this.readNote() };
     checkToken(token);
     return kind === 2 ? { ...token, isSliding: true } : token;
   }
@@ -202,7 +202,7 @@ export class AccessReader {
       case 'disable':
         return { kind };
       case 'putUser':
-        return { kind, ...this.user() };
+        return { kind, ...this.readUser() };
       case 'removeUser':
       case 'removeRole':
         return { kind, name: this.readLengthPrefixed(1) };
@@ -230,10 +230,10 @@ export class AccessReader {
     return { form, start, end, read: (bits & 1) !== 0, write: (bits & 2) !== 0 };
   }
 
-  private note(): string {
+  private readNote(): string {
     const bytes = Buffer.from(this.readLengthPrefixed(1), 'latin1');
     const note = bytes.toString();
-    return bytes.equals(Buffer.from(note)) ? note : malformedError('the note of a token is not UTF-8');
+    return bytes.equals(Buffer.from(note)) ? note : throwMalformed('the note of a token is not UTF-8');
   }
 
   private readLengthPrefixed(lengthWidth: 1 | 2): ByteString {
@@ -241,13 +241,13 @@ export class AccessReader {
   }
 
   /** Returns the offset of the taken bytes. */
-  private take(length: number): number {
-    if (this.offset + length > this.end) malformedError('it ends too early');
+  private consumeBytes(length: number): number {
+    if (this.offset + length > this.end) throwMalformed('it ends too early');
     this.offset += length;
     return this.offset - length;
   }
 }
 
-function malformedError(what: string): never {
+function throwMalformed(what: string): never {
   throw new KvorumError('PROTOCOL', `malformed access data: ${what}`);
 }

@@ -38,7 +38,7 @@ function grantEnd({ form, start }: Grant): ByteString | undefined {
 }
 
 /** A union of key ranges. */
-export class Intervals {
+export class IntervalSet {
   /** Sorted. No interval overlaps or touches the next. */
   private readonly starts: ByteString[] = [];
   private readonly ends: (ByteString | undefined)[] = [];

@@ -9,7 +9,7 @@ export const rootRole = 'root';
 export const anonymousUser = 'anonymous';
 
 /** A right that is not tied to keys. */
-export type Verb = 'backup' | 'operate';
+export type AdminVerb = 'backup' | 'operate';
 
 /** Rights on a key, a prefix or a range. Grants are stored as given, and merged only for checking. */
 export interface Grant {
@@ -25,7 +25,7 @@ export interface Grant {
 export interface Role {
   readonly name: string;
   readonly grants: readonly Grant[];
-  readonly verbs: readonly Verb[];
+  readonly verbs: readonly AdminVerb[];
 }
 
 /** The limits of a user, in the order of their encoding. The first two hold per cluster, the others per node. */
@@ -125,15 +125,15 @@ export const accessRejections = [
 ] as const;
 export type AccessRejection = (typeof accessRejections)[number];
 
-const rejectionsMax = 32;
+const rejectionCodesMax = 32;
 
 /** Packs a rejection and the position of the rejected change into the `count` of a result. */
 export function packRejection(rejection: AccessRejection, position: number): number {
-  return position * rejectionsMax + accessRejections.indexOf(rejection);
+  return position * rejectionCodesMax + accessRejections.indexOf(rejection);
 }
 
 export function unpackRejection(count: number): { rejection: AccessRejection | undefined; position: number } {
-  return { rejection: accessRejections[count % rejectionsMax], position: Math.floor(count / rejectionsMax) };
+  return { rejection: accessRejections[count % rejectionCodesMax], position: Math.floor(count / rejectionCodesMax) };
 }
 
 /** The limits of the access table. They are part of the format, so all nodes agree on them. */

@@ -2,7 +2,7 @@
 // affects a result.
 
 import type { KeySpan, PrincipalName } from '../commands.js';
-import { Intervals, idempotencyRecordSpan, coveredSpans } from './intervals.js';
+import { IntervalSet, idempotencyRecordSpan, coveredSpans } from './intervals.js';
 import {
   accessLimits,
   rootRole,
@@ -10,16 +10,16 @@ import {
   type AccessView,
   type Role,
   type User,
-  type Verb,
+  type AdminVerb,
 } from './model.js';
 
 /** The union of a user's roles. */
 export interface UserPermissions {
   readonly user: User;
   readonly isRoot: boolean;
-  readonly verbs: ReadonlySet<Verb>;
-  readonly read: Intervals;
-  readonly write: Intervals;
+  readonly verbs: ReadonlySet<AdminVerb>;
+  readonly read: IntervalSet;
+  readonly write: IntervalSet;
 }
 
 interface CompiledPermissions extends UserPermissions {
@@ -34,7 +34,7 @@ const cachedIntervalsMax = 2_000_000;
 
 /** The principal with which a node removes old request records. No certificate or token yields it. */
 const requestSweeperPrincipal = 'kvorum://system/requests';
-const requestRecordIntervals = new Intervals([{ start: 'kvorum/requests/', end: 'kvorum/requests0' }]);
+const requestRecordIntervals = new IntervalSet([{ start: 'kvorum/requests/', end: 'kvorum/requests0' }]);
 const sweeperPermissions: UserPermissions = {
   user: { name: requestSweeperPrincipal, roles: [], passwordHash: undefined, limits: {} },
   isRoot: false,
@@ -49,7 +49,7 @@ const sweeperPermissions: UserPermissions = {
  * is recorded in the log, so nodes that do not know this name apply its commands in the same way.
  */
 export const gatewayPrincipalName = 'kvorum://system/gateway';
-const allKeys = new Intervals([{ start: '', end: undefined }]);
+const allKeys = new IntervalSet([{ start: '', end: undefined }]);
 const gatewayPermissions: UserPermissions = {
   user: { name: gatewayPrincipalName, roles: [rootRole], passwordHash: undefined, limits: {} },
   isRoot: true,
@@ -58,7 +58,7 @@ const gatewayPermissions: UserPermissions = {
   write: allKeys,
 };
 
-export class Permissions {
+export class PermissionsCache {
   private readonly table: AccessView;
   private readonly cache = new Map<PrincipalName | undefined, CompiledPermissions>();
   private cachedIntervalCount = 0;
@@ -99,10 +99,10 @@ export class Permissions {
   private compile(user: User): CompiledPermissions {
     const roles = user.roles.flatMap((name) => this.table.roles.get(name) ?? []);
     const isRoot = user.roles.includes(rootRole);
-    const intervalsOf = (right: 'read' | 'write'): Intervals => {
+    const intervalsOf = (right: 'read' | 'write'): IntervalSet => {
       const granted = (role: Role): KeySpan[] => role.grants.filter((grant) => grant[right]).flatMap(coveredSpans);
       const implicit = right === 'read' ? [idempotencyRecordSpan(user.name)] : [];
-      return new Intervals(isRoot ? [{ start: '', end: undefined }] : [...implicit, ...roles.flatMap(granted)]);
+      return new IntervalSet(isRoot ? [{ start: '', end: undefined }] : [...implicit, ...roles.flatMap(granted)]);
     };
     const verbs = new Set(roles.flatMap((role) => role.verbs));
     const { version } = this.table.state;

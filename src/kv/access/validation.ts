@@ -18,16 +18,16 @@ import {
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 const tokenIdPattern = /^[0-9a-f]{16}$/;
 
-export function isAccessName(name: string): boolean {
+export function isValidAccessName(name: string): boolean {
   return namePattern.test(name);
 }
 
 /** Throws `INVALID_ARGUMENT`. */
 export function checkAccessName(name: string, what: 'user' | 'role'): void {
-  if (isAccessName(name)) return;
-  if (/kvt_[0-9a-f]{16}_/.test(name)) invalidAccessError(`the ${what} name is an access token; give a name instead`);
+  if (isValidAccessName(name)) return;
+  if (/kvt_[0-9a-f]{16}_/.test(name)) throwInvalidAccess(`the ${what} name is an access token; give a name instead`);
   const shown = JSON.stringify(name.slice(0, 80));
-  invalidAccessError(
+  throwInvalidAccess(
     `the ${what} name ${shown} must be 1 to ${accessLimits.nameLengthMax} letters, digits, ".", "_" or "-", the first one a letter or a digit`,
   );
 }
@@ -43,13 +43,13 @@ export function checkAccessChange(change: AccessChange): void {
     case 'removeUser':
       return checkAccessName(change.name, 'user');
     case 'setPassword':
-      return checkCredentialHolder(change.name);
+      return checkUserMayHaveCredentials(change.name);
     case 'putRole':
       return checkRole(change);
     case 'removeRole':
       return checkStoredRoleName(change.name);
     case 'createToken':
-      if (change.token.isLogin) invalidAccessError('a login token can only be created by logging in');
+      if (change.token.isLogin) throwInvalidAccess('a login token can only be created by logging in');
       return checkToken(change.token);
     case 'revokeToken':
     case 'logout':
@@ -64,17 +64,17 @@ export function checkUser({ name, roles }: Pick<User, 'name' | 'roles'>): void {
   checkAccessName(name, 'user');
   const { userRolesMax } = accessLimits;
   if (roles.length > userRolesMax) {
-    invalidAccessError(`the user "${name}" has ${roles.length} roles; the limit is ${userRolesMax}`);
+    throwInvalidAccess(`the user "${name}" has ${roles.length} roles; the limit is ${userRolesMax}`);
   }
   for (const role of roles) checkAccessName(role, 'role');
-  if (new Set(roles).size < roles.length) invalidAccessError(`the user "${name}" lists a role twice`);
+  if (new Set(roles).size < roles.length) throwInvalidAccess(`the user "${name}" lists a role twice`);
 }
 
 export function checkRole({ name, grants }: Role): void {
   checkStoredRoleName(name);
   const { roleGrantsMax } = accessLimits;
   if (grants.length > roleGrantsMax) {
-    invalidAccessError(
+    throwInvalidAccess(
       `the role "${name}" has ${grants.length} grants; the limit is ${roleGrantsMax}, so split the role`,
     );
   }
@@ -83,32 +83,32 @@ export function checkRole({ name, grants }: Role): void {
 
 export function checkToken({ id, user, note }: Token): void {
   checkTokenId(id);
-  checkCredentialHolder(user);
+  checkUserMayHaveCredentials(user);
   const bytes = Buffer.byteLength(note);
   const { noteBytesMax } = accessLimits;
-  if (bytes > noteBytesMax) invalidAccessError(`the note of a token has ${bytes} bytes; the limit is ${noteBytesMax}`);
+  if (bytes > noteBytesMax) throwInvalidAccess(`the note of a token has ${bytes} bytes; the limit is ${noteBytesMax}`);
 }
 
 function checkGrant({ form, start, end, read, write }: Grant, what: string): void {
   const { boundBytesMax } = accessLimits;
   const bytes = Math.max(start.length, end?.length ?? 0);
-  if (!read && !write) invalidAccessError(`${what} allows nothing; set read, write or both`);
-  if (bytes > boundBytesMax) invalidAccessError(`${what} has a bound of ${bytes} bytes; the limit is ${boundBytesMax}`);
-  if (form === 'key' && start === '') invalidAccessError(`${what} has an empty key; for all keys, use an empty prefix`);
+  if (!read && !write) throwInvalidAccess(`${what} allows nothing; set read, write or both`);
+  if (bytes > boundBytesMax) throwInvalidAccess(`${what} has a bound of ${bytes} bytes; the limit is ${boundBytesMax}`);
+  if (form === 'key' && start === '') throwInvalidAccess(`${what} has an empty key; for all keys, use an empty prefix`);
   if (end === undefined) return;
-  if (form !== 'range') invalidAccessError(`${what} has an end, which only a range may have`);
-  if (end <= start) invalidAccessError(`${what} is an empty range; its end must be after its start`);
+  if (form !== 'range') throwInvalidAccess(`${what} has an end, which only a range may have`);
+  if (end <= start) throwInvalidAccess(`${what} is an empty range; its end must be after its start`);
 }
 
 function checkStoredRoleName(name: string): void {
   checkAccessName(name, 'role');
-  if (name === rootRole) invalidAccessError(`the role "${rootRole}" is built in and cannot be changed or removed`);
+  if (name === rootRole) throwInvalidAccess(`the role "${rootRole}" is built in and cannot be changed or removed`);
 }
 
-function checkCredentialHolder(name: string): void {
+function checkUserMayHaveCredentials(name: string): void {
   checkAccessName(name, 'user');
   if (name !== anonymousUser) return;
-  invalidAccessError(
+  throwInvalidAccess(
     `the user "${anonymousUser}" stands for callers without credentials, so it has no password or token`,
   );
 }
@@ -116,9 +116,9 @@ function checkCredentialHolder(name: string): void {
 /** The message omits the value, which may be a whole token given by mistake. */
 function checkTokenId(id: string): void {
   if (tokenIdPattern.test(id)) return;
-  invalidAccessError(`a token id must be ${accessLimits.tokenIdDigits} hexadecimal digits: the part after "kvt_"`);
+  throwInvalidAccess(`a token id must be ${accessLimits.tokenIdDigits} hexadecimal digits: the part after "kvt_"`);
 }
 
-function invalidAccessError(message: string): never {
+function throwInvalidAccess(message: string): never {
   throw new KvorumError('INVALID_ARGUMENT', message);
 }

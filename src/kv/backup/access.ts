@@ -17,8 +17,8 @@ export interface SavedAccess {
   readonly pages: SavedAccessItem[][];
 }
 
-const pageRecords = 1_024;
-const pageBytes = 262_144;
+const pageRecordsMax = 1_024;
+const pageBytesMax = 262_144;
 
 /** Reads and verifies the whole table, which is bounded. Fails with `CORRUPT` or a store error. */
 export function readSavedAccess(
@@ -35,7 +35,7 @@ export function readSavedAccess(
     if (item.kind === 'state') isEnabled = item.state.isEnabled;
     else hasDefinitions = true;
     lastPageBytes += value.length;
-    if (lastPageBytes > pageBytes) {
+    if (lastPageBytes > pageBytesMax) {
       pages.push([]);
       lastPageBytes = value.length;
     }
@@ -43,17 +43,20 @@ export function readSavedAccess(
     pages.at(-1)?.push({ name: key.slice(accessPrefix.length), bytes });
   };
   const readAfter = (after: ByteString): void =>
-    view.fetchRange({ ...prefixRange(accessPrefix, after, pageRecords), bytesMax: pageBytes }, (error, records) => {
-      const failure = error ?? catchKvorumError(() => records.forEach(take));
-      const last = records.at(-1);
-      if (failure === undefined && last !== undefined) readAfter(last.key);
-      else done(failure, { isEnabled, pages: hasDefinitions ? pages : [] });
-    });
+    view.fetchRange(
+      { ...prefixRange(accessPrefix, after, pageRecordsMax), bytesMax: pageBytesMax },
+      (error, records) => {
+        const failure = error ?? catchKvorumError(() => records.forEach(take));
+        const last = records.at(-1);
+        if (failure === undefined && last !== undefined) readAfter(last.key);
+        else done(failure, { isEnabled, pages: hasDefinitions ? pages : [] });
+      },
+    );
   readAfter('');
 }
 
 /** The store record of an item. `after` is the key of the previous record. Throws `CORRUPT`. */
-export function restoredAccessRecord({ name, bytes }: SavedAccessItem, after: ByteString): StoreRecord {
+export function toRestoredAccessRecord({ name, bytes }: SavedAccessItem, after: ByteString): StoreRecord {
   const key = accessPrefix + name;
   const value = writeChecksum(Buffer.from(concatBytes([bytes, new Uint8Array(checksumBytes)])));
   if (accessRecord.decode(key, value).kind !== 'token' && key > after) return { key, value };

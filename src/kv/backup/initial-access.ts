@@ -11,7 +11,7 @@ import { AccessTable } from '../tables/access.js';
 /** All records of the resulting table. An empty table must accept `changes`. */
 export function withInitialAccess(saved: readonly StoreRecord[], changes: readonly AccessChange[]): StoreRecord[] {
   const table = new AccessTable();
-  for (const { key, value } of saved) table.restore(key, value);
+  for (const { key, value } of saved) table.loadRecord(key, value);
   const rejection = initializeAccess(table, changes, new Hash64(0, 0));
   assert(rejection === undefined, () => `the initial access of the restore was rejected: ${rejection}`);
   const items: AccessItem[] = [

@@ -5,7 +5,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../commands.js';
 import { revisionMarginMin, mayFollowGap } from '../revision-gaps.js';
-import { hashHex, hashRecord, type ContentHash } from '../state-hash.js';
+import { formatHashHex, hashRecord, type ContentHash } from '../state-hash.js';
 import type { SavedState } from './state.js';
 import type { SavedVersion } from './types.js';
 
@@ -26,7 +26,7 @@ export function hashSavedVersion(saved: SavedVersion): readonly [high: number, l
 }
 
 /** Whether the version directly follows `replaced`, the previous version of its key in the backup. */
-export function followsVersion(
+export function isValidNextVersion(
   { deleted, revision, createRevision, version }: VersionLink & { readonly revision: Revision },
   replaced: VersionLink | undefined,
   compactedRevision: Revision,
@@ -45,7 +45,7 @@ export function checkContentMatchesHeader(saved: SavedState, lastRevision: Revis
   if (lastRevision !== revision && revision > compactedRevision && !mayFollowGap(revision)) {
     throw incompleteBackupError(`it ends at revision ${lastRevision}, expected ${revision}`);
   }
-  const found = hashHex(content.high, content.low);
+  const found = formatHashHex(content.high, content.low);
   if (found !== contentHash) {
     throw incompleteBackupError(`its keys have content hash ${found}, expected ${contentHash}`);
   }

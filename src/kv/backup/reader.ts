@@ -5,7 +5,7 @@
 import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
-import { accessLevel, etcdLevel } from '../format-level.js';
+import { accessControlLevel, etcdApiLevel } from '../format-level.js';
 import { catchKvorumError } from '../records/failure.js';
 import { recordKinds } from '../record-kinds.js';
 import {
@@ -20,10 +20,10 @@ import {
   type Version,
 } from '../records/schema.js';
 import { readStoreViewMetadata } from '../snapshot/reader.js';
-import { hashHex } from '../state-hash.js';
+import { formatHashHex } from '../state-hash.js';
 import type { StoreRecord, StoreView } from '../store.js';
 import { revisionTimeRecord } from '../tables/revision-times.js';
-import { CurrentVersions } from '../snapshot/current-versions.js';
+import { CurrentVersionFilter } from '../snapshot/current-versions.js';
 import { readSavedAccess, type SavedAccess } from './access.js';
 import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
@@ -32,11 +32,11 @@ import type { SavedPart, SavedVersion } from './types.js';
  * The page size when only current versions are wanted. Checking this many versions takes about two
  * milliseconds, as long as decoding a history page.
  */
-const currentPageRecords = 256;
+const currentOnlyPageRecordsMax = 256;
 const revisionTimePageRecords = 1_024;
 
 /** The tables that a `BackupStateReader` needs in its view. */
-export const backupTables: readonly ByteString[] = [accessPrefix, revisionTimePrefix];
+export const backupTablePrefixes: readonly ByteString[] = [accessPrefix, revisionTimePrefix];
 
 type PartCallback = (error: Error | undefined, part: SavedPart | undefined) => void;
 
@@ -45,10 +45,10 @@ export class BackupStateReader {
   private readonly currentOnly: boolean;
   private revision: number | undefined;
   /** Set once the revision is known, if only current versions are wanted. */
-  private currentVersions: CurrentVersions | undefined;
+  private currentVersions: CurrentVersionFilter | undefined;
   /** The access items that have not been returned yet. */
   private accessPages: SavedAccess['pages'] = [];
-  private part: 'versions' | 'revisionTimes' | 'done' = 'versions';
+  private phase: 'versions' | 'revisionTimes' | 'done' = 'versions';
   private position: HistoryPosition = { revision: 0, sub: 0 };
   private lastRevisionTimeKey: ByteString = '';
 
@@ -66,7 +66,7 @@ export class BackupStateReader {
     readStoreViewMetadata(this.view, (error, found) => {
       if (found === undefined) return done(error, undefined);
       this.revision = found.applied.revision;
-      if (this.currentOnly) this.currentVersions = new CurrentVersions(this.view, this.revision);
+      if (this.currentOnly) this.currentVersions = new CurrentVersionFilter(this.view, this.revision);
       let state: SavedState | undefined;
       const failure = catchKvorumError(() => {
         state = toSavedState(
@@ -75,16 +75,16 @@ export class BackupStateReader {
           this.currentOnly,
         );
       });
-      if (state === undefined || state.formatLevel < accessLevel) done(failure, state);
+      if (state === undefined || state.formatLevel < accessControlLevel) done(failure, state);
       else this.readAccess(state, done);
     });
   }
 
   /** Reads the next part, which may be empty. `undefined` marks the end. Fails like `readState`. */
   next(done: PartCallback): void {
-    const { part, revision, view } = this;
+    const { phase, revision, view } = this;
     assert(
-      revision !== undefined && part !== 'done',
+      revision !== undefined && phase !== 'done',
       'the backup reader was used before its header was read, or after it finished',
     );
     const items = this.accessPages.shift();
@@ -95,13 +95,13 @@ export class BackupStateReader {
       );
     }
     const range =
-      part === 'versions'
+      phase === 'versions'
         ? historyPageRange(this.position, revision)
         : prefixRange(revisionTimePrefix, this.lastRevisionTimeKey, revisionTimePageRecords);
-    const limit = this.currentOnly ? currentPageRecords : range.limit;
+    const limit = this.currentOnly ? currentOnlyPageRecordsMax : range.limit;
     view.fetchRange({ ...range, limit }, (error, records) => {
       if (error !== undefined) return done(error, undefined);
-      if (part === 'versions') return this.readVersions(records, done);
+      if (phase === 'versions') return this.readVersions(records, done);
       let found: SavedPart | undefined;
       const failure = catchKvorumError(() => {
         found = this.decodeRevisionTimes(records);
@@ -121,7 +121,7 @@ export class BackupStateReader {
    */
   private compactedRevisionToSave(applied: AppliedRecord, gcProgress: GcProgress): Revision {
     const compacted = Math.max(applied.compactedRevision, gcProgress.startedThroughRevision);
-    if (compacted > 0 || applied.revision === 0 || applied.formatLevel < etcdLevel) return compacted;
+    if (compacted > 0 || applied.revision === 0 || applied.formatLevel < etcdApiLevel) return compacted;
     return this.view.getLatest(versionKey(1, 0)) === undefined ? 1 : 0;
   }
 
@@ -141,9 +141,9 @@ export class BackupStateReader {
     });
     if (failure !== undefined) return done(failure, undefined);
     const last = versions.at(-1);
-    if (last === undefined) this.part = this.currentOnly ? 'done' : 'revisionTimes';
+    if (last === undefined) this.phase = this.currentOnly ? 'done' : 'revisionTimes';
     else this.position = { revision: last.modRevision, sub: last.sub };
-    if (this.part === 'done') return done(undefined, undefined);
+    if (this.phase === 'done') return done(undefined, undefined);
     const deliver = (error: Error | undefined, kept: readonly Version[]): void =>
       done(error, error === undefined ? { kind: 'versions', versions: kept.map(toSavedVersion) } : undefined);
     if (this.currentVersions === undefined) deliver(undefined, versions);
@@ -153,7 +153,7 @@ export class BackupStateReader {
   private decodeRevisionTimes(records: readonly StoreRecord[]): SavedPart | undefined {
     const last = records.at(-1);
     if (last === undefined) {
-      this.part = 'done';
+      this.phase = 'done';
       return undefined;
     }
     this.lastRevisionTimeKey = last.key;
@@ -175,7 +175,7 @@ function toSavedState(applied: AppliedRecord, compacted: Revision, currentOnly: 
     formatLevel,
     clusterTimeMs,
     wallTimeMs,
-    contentHash: hashHex(contentHashHigh, contentHashLow),
+    contentHash: formatHashHex(contentHashHigh, contentHashLow),
     supersededBytes,
     ...(applied.hasLargeValues === true ? { hasLargeValues: true } : {}),
   };

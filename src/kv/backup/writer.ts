@@ -11,9 +11,9 @@ import { Hash64 } from '../../base/hash.js';
 import type { AccessChange } from '../access/model.js';
 import { kvLimits, type LeaseId, type Revision } from '../commands.js';
 import { dataGrowthBytes } from '../data-size.js';
-import { checkKnownLevel, type FormatSupport } from '../format-level.js';
-import { putSize } from '../records/size-record.js';
-import { noSkipLinks, skipLinksFor } from '../records/skip-list.js';
+import { checkSupportedLevel, type FormatSupport } from '../format-level.js';
+import { putSizeOperation } from '../records/size-record.js';
+import { noSkipLinks, selectSkipLinks } from '../records/skip-list.js';
 import {
   appliedKey,
   decodeLive,
@@ -34,12 +34,12 @@ import { ContentHash, hashDeletion, hashRecord } from '../state-hash.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from '../store.js';
 import { revisionTimeKey, revisionTimeRecord, type RevisionTime } from '../tables/revision-times.js';
 import { hashTableRecord } from '../tables/table.js';
-import { restoredAccessRecord } from './access.js';
+import { toRestoredAccessRecord } from './access.js';
 import { withInitialAccess } from './initial-access.js';
 import {
   checkContentMatchesHeader,
   checkRestorableState,
-  followsVersion,
+  isValidNextVersion,
   hashSavedVersion,
   incompleteBackupError,
 } from './integrity.js';
@@ -77,7 +77,7 @@ interface RestoredChange extends KeyChange {
  */
 export class RestoreWriter {
   private readonly store: Pick<OrderedStore, 'getSync'>;
-  private readonly saved: SavedState;
+  private readonly savedState: SavedState;
   private readonly formatLevel: number;
   private readonly compactedRevision: Revision;
   private readonly clusterTimeMs: number;
@@ -95,12 +95,12 @@ export class RestoreWriter {
   private lastAccessKey: ByteString = '';
   private readonly initialAccess: readonly AccessChange[] | undefined;
   /** With `initialAccess`, the backup's access table is held back until it is complete. */
-  private readonly savedAccess: StoreRecord[] = [];
+  private readonly savedAccessRecords: StoreRecord[] = [];
   private isComplete = false;
   private hasTombstones = false;
   private operations: StoreOperation[] = [];
-  private readonly changes = new Map<ByteString, RestoredChange>();
-  private bytes = 0;
+  private readonly changesByKey = new Map<ByteString, RestoredChange>();
+  private pendingBytes = 0;
   /** The size of the live keys and values. */
   private dataBytes = 0;
 
@@ -110,47 +110,47 @@ export class RestoreWriter {
    */
   constructor(
     store: Pick<OrderedStore, 'getSync'>,
-    saved: SavedState,
+    savedState: SavedState,
     wallTimeMs: number,
     software: FormatSupport,
     initialAccess?: readonly AccessChange[],
   ) {
-    checkKnownLevel(saved.formatLevel, software, 'the backup has');
+    checkSupportedLevel(savedState.formatLevel, software, 'the backup has');
     this.store = store;
-    this.saved = saved;
+    this.savedState = savedState;
     this.initialAccess = initialAccess;
-    const isMigration = saved.keepsRevisions === true;
-    this.revisionOffset = isMigration ? 0 : revisionMarginAfterLoss(saved.revision, wallTimeMs);
+    const isMigration = savedState.keepsRevisions === true;
+    this.revisionOffset = isMigration ? 0 : revisionMarginAfterLoss(savedState.revision, wallTimeMs);
     // A restore compacts history, so it needs at least the format level that introduced compaction. A
     // migrated cluster has no older nodes, so it starts at the highest level, like a new cluster.
     const levelMin = isMigration ? software.formatLevelMax : software.commandLevels.compact;
     this.formatLevel = Math.max(
-      saved.formatLevel,
+      savedState.formatLevel,
       levelMin,
       initialAccess === undefined ? 0 : software.commandLevels.changeAccess,
     );
-    this.compactedRevision = saved.compactedRevision + this.revisionOffset;
-    this.clusterTimeMs = saved.clusterTimeMs + clusterTimeJumpMs;
-    this.wallTimeMs = Math.max(saved.wallTimeMs, wallTimeMs);
-    this.revision = saved.revision + this.revisionOffset;
-    this.supersededBytes = saved.supersededBytes;
-    checkRestorableState(saved, this.revisionOffset);
+    this.compactedRevision = savedState.compactedRevision + this.revisionOffset;
+    this.clusterTimeMs = savedState.clusterTimeMs + clusterTimeJumpMs;
+    this.wallTimeMs = Math.max(savedState.wallTimeMs, wallTimeMs);
+    this.revision = savedState.revision + this.revisionOffset;
+    this.supersededBytes = savedState.supersededBytes;
+    checkRestorableState(savedState, this.revisionOffset);
   }
 
   /** The estimated size of the pending batch. */
   get batchBytes(): number {
-    return this.bytes;
+    return this.pendingBytes;
   }
 
   takeBatch(): StoreOperation[] {
     const { operations } = this;
-    for (const [key, change] of this.changes) {
+    for (const [key, change] of this.changesByKey) {
       pushHeadOperations(operations, key, change);
       this.hasTombstones ||= change.head.deleted;
     }
     this.operations = [];
-    this.changes.clear();
-    this.bytes = 0;
+    this.changesByKey.clear();
+    this.pendingBytes = 0;
     return operations;
   }
 
@@ -161,10 +161,10 @@ export class RestoreWriter {
         return;
       case 'access':
         for (const item of part.items) {
-          const { key, value } = restoredAccessRecord(item, this.lastAccessKey);
+          const { key, value } = toRestoredAccessRecord(item, this.lastAccessKey);
           this.lastAccessKey = key;
           if (this.initialAccess === undefined) this.addTableRecord(key, value);
-          else this.savedAccess.push({ key, value });
+          else this.savedAccessRecords.push({ key, value });
         }
         return;
       case 'revisionTimes':
@@ -192,10 +192,10 @@ export class RestoreWriter {
 
   /** Finishes the restore. Once the last batch is written, a node can start on the store. */
   end(): RestoredState {
-    const { index, term } = this.saved;
+    const { index, term } = this.savedState;
     const { revision, formatLevel, clusterTimeMs, wallTimeMs, compactedRevision } = this;
     const { contentHash, tablesHash, supersededBytes } = this;
-    const state = new Hash64(contentHash.high, contentHash.low).number(revision).number(index).words();
+    const state = new Hash64(contentHash.high, contentHash.low).addNumber(revision).addNumber(index).toWords();
     const applied = encodeApplied({
       appliedIndex: index,
       term,
@@ -211,12 +211,12 @@ export class RestoreWriter {
       tablesHashLow: tablesHash.low,
       compactedRevision,
       supersededBytes,
-      hasLargeValues: this.saved.hasLargeValues === true,
+      hasLargeValues: this.savedState.hasLargeValues === true,
     });
     // Some compacted history may still be present. The node's normal garbage collection removes it.
     const gcProgress = encodeGcProgress({ startedThroughRevision: compactedRevision, doneThroughRevision: 0 });
     this.operations.push({ type: 'put', key: gcProgressKey, value: gcProgress });
-    this.operations.push(putSize(this.dataBytes, contentHash));
+    this.operations.push(putSizeOperation(this.dataBytes, contentHash));
     this.operations.push({ type: 'put', key: appliedKey, value: applied });
     return { index, term, revision, formatLevel, clusterTimeMs };
   }
@@ -245,10 +245,10 @@ export class RestoreWriter {
    */
   private writeAsHead(saved: SavedVersion, savedHash: RestoredChange['savedHash'] = zeroHash): void {
     const { key, deleted, value, revision, sub, createRevision, version, leaseId } = saved;
-    const known = this.changes.get(key);
-    const previousHead = known === undefined ? this.storedHead(saved) : known.previousHead;
+    const known = this.changesByKey.get(key);
+    const previousHead = known === undefined ? this.readStoredHead(saved) : known.previousHead;
     const replaced = known === undefined ? previousHead : known.head;
-    if (!followsVersion(saved, replaced, this.compactedRevision))
+    if (!isValidNextVersion(saved, replaced, this.compactedRevision))
       throw incompleteBackupError(`a version of key ${formatKey(key)} is missing`);
     if (replaced?.deleted === false) this.removeSupersededHead(key, replaced, known?.savedHash);
     const historyLength = (replaced?.historyLength ?? 0) + 1;
@@ -273,7 +273,7 @@ export class RestoreWriter {
       previousRevision: replaced?.modRevision ?? 0,
       previousSub: replaced?.sub ?? 0,
       previousValueBytes: replaced?.valueBytes ?? 0,
-      skipLinks: skipLinksFor(historyLength, headLinks),
+      skipLinks: selectSkipLinks(historyLength, headLinks),
     };
     if (!deleted) {
       this.contentHash.add(hashHigh, hashLow);
@@ -283,8 +283,8 @@ export class RestoreWriter {
     this.dataBytes += dataGrowthBytes(key, replaced, next);
     const record = encodeVersion(next);
     this.operations.push({ type: 'put', key: versionKey(revision, sub), value: record });
-    this.bytes += record.length + key.length;
-    this.changes.set(key, { previousHead, head: withHeadLinks(next, headLinks), savedHash });
+    this.pendingBytes += record.length + key.length;
+    this.changesByKey.set(key, { previousHead, head: withHeadLinks(next, headLinks), savedHash });
   }
 
   /** Removes a superseded head from the content hashes and from its lease. */
@@ -319,7 +319,7 @@ export class RestoreWriter {
   }
 
   /** The state of a key before the batch. */
-  private storedHead({ key, deleted, version }: SavedVersion): KeyHead | undefined {
+  private readStoredHead({ key, deleted, version }: SavedVersion): KeyHead | undefined {
     // A key that is being created has no live record, so only its tombstone needs to be looked up.
     if (deleted || version > 1) {
       const live = this.store.getSync(liveKey(key));
@@ -337,15 +337,16 @@ export class RestoreWriter {
   private addTableRecord(key: ByteString, value: Uint8Array): void {
     this.tablesHash.add(...hashTableRecord(key, value));
     this.operations.push({ type: 'put', key, value });
-    this.bytes += key.length + value.length;
+    this.pendingBytes += key.length + value.length;
   }
 
   /** Verifies the backup's revision and content hash after its last part. */
   private verifyRevisionAndHash(): void {
-    const { saved, savedContentHash, lastRevision, revision, clusterTimeMs, wallTimeMs, supersededBytes } = this;
-    checkContentMatchesHeader(saved, lastRevision, savedContentHash);
+    const { savedState, savedContentHash, lastRevision, revision, clusterTimeMs, wallTimeMs, supersededBytes } = this;
+    checkContentMatchesHeader(savedState, lastRevision, savedContentHash);
     this.isComplete = true;
-    const access = this.initialAccess === undefined ? [] : withInitialAccess(this.savedAccess, this.initialAccess);
+    const access =
+      this.initialAccess === undefined ? [] : withInitialAccess(this.savedAccessRecords, this.initialAccess);
     for (const { key, value } of access) this.addTableRecord(key, value);
     // The revisions that delete leased keys get the time of the restore.
     if (this.keysByLease.size > 0) this.addRevisionTime({ revision, clusterTimeMs, wallTimeMs, supersededBytes });

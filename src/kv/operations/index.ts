@@ -8,14 +8,14 @@ import { login } from './access/login.js';
 import { expireTables } from './cluster/expire-tables.js';
 import { beginRevisions } from './cluster/begin-revisions.js';
 import { compact, compactHistory } from './cluster/compact.js';
-import { raiseFormat } from './cluster/raise-format.js';
-import { raiseRevision } from './cluster/raise-revision.js';
+import { upgradeFormat } from './cluster/raise-format.js';
+import { bumpRevision } from './cluster/raise-revision.js';
 import { deleteKey } from './keys/delete.js';
 import { deleteRange } from './keys/delete-range.js';
 import { put } from './keys/put.js';
 import { expireLeases } from './leases/expire-leases.js';
 import { grantLease } from './leases/grant-lease.js';
-import { keepLeases } from './leases/renew-leases.js';
+import { renewLeases } from './leases/renew-leases.js';
 import { revokeLease } from './leases/revoke-lease.js';
 import type { LeaderCommandRule, OperationRule, TouchedKeyVisitor } from './rule.js';
 import { closeSession } from './sessions/close-session.js';
@@ -31,17 +31,17 @@ const operations = {
   closeSession,
   transaction,
   compact,
-  raiseRevision,
+  raiseRevision: bumpRevision,
   beginRevisions,
   grantLease,
-  keepLeases,
+  keepLeases: renewLeases,
   revokeLease,
   changeAccess,
 } satisfies {
   [K in OperationKind]: OperationRule<Extract<ClientOperation, { kind: K }>>;
 };
 
-const leaderCommands = { expireTables, raiseFormat, compactHistory, expireLeases, login } satisfies {
+const leaderCommands = { expireTables, raiseFormat: upgradeFormat, compactHistory, expireLeases, login } satisfies {
   [K in LeaderCommandKind]: LeaderCommandRule<Extract<LeaderCommand, { kind: K }>>;
 };
 
@@ -56,15 +56,15 @@ export function visitTouchedKeys(operation: ClientOperation, visitor: TouchedKey
 }
 
 /** The one key that an operation touches; `undefined` when it touches more, a range, or nothing. */
-export function findSoleKey(operation: ClientOperation): ByteString | undefined {
+export function findSingleKey(operation: ClientOperation): ByteString | undefined {
   let onlyKey: ByteString | undefined;
   let touched = 0;
   visitTouchedKeys(operation, {
-    key: (_access, key) => {
+    visitKey: (_access, key) => {
       onlyKey = key;
       touched++;
     },
-    range: () => {
+    visitRange: () => {
       touched = Infinity;
     },
   });

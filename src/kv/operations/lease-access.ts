@@ -3,12 +3,12 @@
 // because revoking it deletes them.
 
 import type { ByteString } from '../../base/bytes.js';
-import { idempotencyRecordSpan, type Intervals } from '../access/intervals.js';
+import { idempotencyRecordSpan, type IntervalSet } from '../access/intervals.js';
 import type { ApplyContext } from '../apply-context.js';
 import type { LeaseId, PrincipalName } from '../commands.js';
 import type { Tables } from '../tables/index.js';
 import type { Lease, LeaseTable } from '../tables/leases.js';
-import { isOwner, isSharedOwner, mayUse } from '../tables/owner.js';
+import { isOwner, isSharedOwner, mayUseOwned } from '../tables/owner.js';
 
 /**
  * Returns the lease check that one command uses to attach keys. While access control is on, it also checks
@@ -31,7 +31,7 @@ export function createAttachCheck(tables: Tables): Pick<LeaseTable, 'checkAttach
 }
 
 export function mayRevoke(tables: Tables, lease: Lease, { principal, isRoot }: ApplyContext): boolean {
-  if (!tables.access.state.isEnabled) return mayUse(lease.owner, principal);
+  if (!tables.access.state.isEnabled) return mayUseOwned(lease.owner, principal);
   return isRoot || mayControlLease(tables, lease, principal);
 }
 
@@ -45,11 +45,11 @@ export function mayRenew(
   principal: PrincipalName | undefined,
   checksKeys: boolean,
 ): boolean {
-  if (!mayUse(lease.owner, principal)) return false;
+  if (!mayUseOwned(lease.owner, principal)) return false;
   return !checksKeys || !tables.access.state.isEnabled || mayWriteKeys(tables, lease, principal);
 }
 
-export function coversKeys(granted: Intervals | undefined, keys: Iterable<ByteString>): boolean {
+export function coversKeys(granted: IntervalSet | undefined, keys: Iterable<ByteString>): boolean {
   if (granted === undefined) return false;
   if (granted.covers({ start: '', end: undefined })) return true;
   for (const key of keys) if (!granted.has(key)) return false;

@@ -7,7 +7,7 @@ import type { Memtables } from '../memtables.js';
 import { prefetchedValueBytesMax, type Lookup } from '../point-reader.js';
 import { operationRules } from './index.js';
 import { liveHead } from './keys/condition.js';
-import type { Access, TouchedKeyVisitor } from './rule.js';
+import type { KeyAccessMode, TouchedKeyVisitor } from './rule.js';
 
 export function commandLookups(memtables: Memtables, commands: readonly Command[]): Lookup[] {
   const list = new LookupList(memtables);
@@ -15,7 +15,7 @@ export function commandLookups(memtables: Memtables, commands: readonly Command[
     if (command.kind !== 'client') continue;
     const { operation, guard } = command;
     const rule = operationRules[operation.kind];
-    if (guard !== undefined) list.key('read', guard.key);
+    if (guard !== undefined) list.visitKey('read', guard.key);
     rule.visitKeys(operation, list);
     rule.visitValueReads?.(operation, (key) => list.addValue(key));
   }
@@ -24,7 +24,7 @@ export function commandLookups(memtables: Memtables, commands: readonly Command[
 
 export function writeLookups(memtables: Memtables, keys: readonly ByteString[]): Lookup[] {
   const list = new LookupList(memtables);
-  for (const key of keys) list.key('write', key);
+  for (const key of keys) list.visitKey('write', key);
   return list.lookups;
 }
 
@@ -37,14 +37,14 @@ class LookupList implements TouchedKeyVisitor {
     this.memtables = memtables;
   }
 
-  key(access: Access, key: ByteString): void {
+  visitKey(access: KeyAccessMode, key: ByteString): void {
     const { reader } = this.memtables;
     // Watchers read the replaced value just after the write. The prefetch brings it into the page cache.
     if (access === 'write' && reader.areVersionsSlow && reader.previousDemand.takeCredit(key)) this.addValue(key);
     else if (reader.areHeadsSlow) this.lookups.push(() => this.memtables.head(key));
   }
 
-  range(): void {
+  visitRange(): void {
     // A command fetches its ranges itself.
   }
 
@@ -54,7 +54,7 @@ class LookupList implements TouchedKeyVisitor {
       const head = liveHead(this.memtables.head(key));
       if (head === undefined) return;
       fits ??= (this.valueBytes += head.valueBytes) <= prefetchedValueBytesMax;
-      if (fits) this.memtables.version(key, head.modRevision, head.sub);
+      if (fits) this.memtables.readVersion(key, head.modRevision, head.sub);
     });
   }
 }

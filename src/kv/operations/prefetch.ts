@@ -8,9 +8,9 @@ export type PendingFetch = StoreRange | 'nextTick';
 
 /** Fetches a command's data in slices before the command is applied. Has no side effects. */
 export interface Prefetch {
-  neededRange(): PendingFetch | undefined;
-  /** Accepts the records of the range that `neededRange` returned. Throws CORRUPT. */
-  provide(range: StoreRange, records: readonly StoreRecord[]): void;
+  nextFetch(): PendingFetch | undefined;
+  /** Accepts the records of the range that `nextFetch` returned. Throws CORRUPT. */
+  provideRecords(range: StoreRange, records: readonly StoreRecord[]): void;
   /** The keys that a command which has yielded looks up next, if it knows them. */
   upcomingKeys?(): readonly ByteString[];
   /** Releases resources when the command is done. */

@@ -17,16 +17,16 @@ export interface OperationState {
   /** Already started for the current command. */
   readonly txn: WriteTxn;
   readonly tables: Tables;
-  readonly software: FormatSupport;
+  readonly formatSupport: FormatSupport;
 }
 
-export type Access = 'read' | 'write';
+export type KeyAccessMode = 'read' | 'write';
 
 /** Receives the keys and ranges that an operation touches, in order. */
 export interface TouchedKeyVisitor {
-  key(access: Access, key: ByteString): void;
+  visitKey(access: KeyAccessMode, key: ByteString): void;
   /** `start` (inclusive) .. `end` (exclusive; `undefined`: to the last key). */
-  range(access: Access, start: ByteString, end: ByteString | undefined): void;
+  visitRange(access: KeyAccessMode, start: ByteString, end: ByteString | undefined): void;
 }
 
 export interface OperationRule<O extends ClientOperation> {
@@ -48,7 +48,7 @@ export interface OperationRule<O extends ClientOperation> {
    * fetch or tick. Changes only `context.load`. Operations that read only single keys need no fetch and omit
    * this method.
    */
-  neededRange?(scope: OperationState, context: ApplyContext, operation: O): PendingFetch | undefined;
+  nextFetch?(scope: OperationState, context: ApplyContext, operation: O): PendingFetch | undefined;
   /**
    * Applies the operation, writing only through `scope.txn`. Returns `undefined` to yield; it is then
    * called again on a later tick, and its writes stay invisible meanwhile.

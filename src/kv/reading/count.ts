@@ -3,15 +3,15 @@
 // since then, and a scan for them reads keys only. An older revision has counts of its own.
 
 import type { ByteString } from '../../base/bytes.js';
-import type { Done } from '../../base/env.js';
+import type { DoneCallback } from '../../base/env.js';
 import type { KeySpan, Revision } from '../commands.js';
 import type { CountCache } from '../counts/count-cache.js';
 import { afterAllKeys, type KeyInterval } from '../counts/interval-counts.js';
 import { compareKeys } from '../memtable.js';
 import { liveRange, withoutPrefix } from '../records/schema.js';
-import { recordsBytes, type StoreRecord } from '../store.js';
+import { totalRecordBytes, type StoreRecord } from '../store.js';
 import { wasCompactedDuringRead, sliceKeysMax } from './pages.js';
-import { revisionError } from './reads.js';
+import { findRevisionError } from './reads.js';
 import { isOneKey, scan, type Throttle, type ScanSource } from './scan.js';
 
 export interface CountQuery {
@@ -60,12 +60,12 @@ class KeyCounter {
   private readonly cache: CountCache;
   private readonly revision: Revision;
   private readonly throttle: Throttle;
-  private readonly done: Done;
+  private readonly done: DoneCallback;
   private readonly sliceKeys: number;
   /** The part of the span that is not counted yet. */
   private rest: KeyInterval;
 
-  constructor(source: ScanSource, revision: Revision, span: KeySpan, pace: Throttle, done: Done) {
+  constructor(source: ScanSource, revision: Revision, span: KeySpan, pace: Throttle, done: DoneCallback) {
     this.source = source;
     this.cache = source.memtables.countCache;
     this.revision = revision;
@@ -90,13 +90,13 @@ class KeyCounter {
   /** Adds the cached intervals with which the rest begins, then scans one slice. */
   private countRest(): void {
     const { source, cache, revision } = this;
-    const rejection = revisionError(revision, source.newestRevision(), source.compactedRevision());
+    const rejection = findRevisionError(revision, source.newestRevision(), source.compactedRevision());
     if (rejection !== undefined) return this.done(rejection);
     const isRecent = this.isRecent();
     const counts = isRecent ? cache.current : cache.past(revision);
     const counted = counts.countedPart(this.rest);
     if (isRecent) this.addCurrent(counted, counted.count);
-    else this.add(counted, counted.count);
+    else this.countSpan(counted, counted.count);
     if (this.rest.start >= this.rest.end) return this.done(undefined);
     const part = counts.partToScan(this.rest);
     if (isRecent) this.countCurrentSlice(part);
@@ -107,7 +107,7 @@ class KeyCounter {
     const { store, memtables } = this.source;
     const { start, end } = toKeySpan(part);
     const range = { ...liveRange(start, end, this.sliceKeys, false), bytesMax: bytesPerSliceMax, keysOnly: true };
-    const hold = memtables.openHold();
+    const hold = memtables.acquirePin();
     store.fetchRange(range, (error, stored) => {
       if (error === undefined) {
         // No write may come between the merge and the caching, because it would be missing from the counts.
@@ -116,7 +116,7 @@ class KeyCounter {
         // If the journal has moved past the revision during the fetch, the slice is counted again.
         if (this.isRecent()) this.addCurrent(slice, slice.keys.length);
       }
-      memtables.closeHold(hold);
+      memtables.releasePin(hold);
       if (error === undefined) this.countRestLater();
       else this.done(error);
     });
@@ -127,7 +127,7 @@ class KeyCounter {
     const { memtables } = this.source;
     const { start } = part;
     const storedKeys = stored.map(({ key }) => withoutPrefix(key));
-    const isFull = stored.length >= this.sliceKeys || recordsBytes(stored) >= bytesPerSliceMax;
+    const isFull = stored.length >= this.sliceKeys || totalRecordBytes(stored) >= bytesPerSliceMax;
     let end = isFull ? `${storedKeys.at(-1)}\x00` : part.end;
     const written = memtables.keysInMemory({ start, end }, this.sliceKeys, false);
     if (written.length === 0) return { start, end, keys: storedKeys };
@@ -142,7 +142,7 @@ class KeyCounter {
     this.scanAtRevision(part, (error, slice) => {
       if (error !== undefined) return this.done(error);
       this.cache.recordPast(this.revision, slice, slice.keys);
-      this.add(slice, slice.keys.length);
+      this.countSpan(slice, slice.keys.length);
       this.countRestLater();
     });
   }
@@ -161,7 +161,7 @@ class KeyCounter {
       return !isFull;
     };
     const plan = { span: toKeySpan(part), reverse: false, revision, requiredData: 'nothing', throttle } as const;
-    const limits = { sliceKeys: sliceKeysMax, batchBytes: scanBatchBytes };
+    const limits = { sliceKeysMax, batchBytesMax: scanBatchBytes };
     scan(source, { ...plan, ...limits }, visit, (error) => done(error, { start: part.start, end, keys }));
   }
 
@@ -171,10 +171,10 @@ class KeyCounter {
 
   /** Counts the first part of the rest, given the number of its keys after the last write. */
   private addCurrent(part: KeyInterval, currentCount: number): void {
-    this.add(part, currentCount - this.cache.journal.growthSince(this.revision, part));
+    this.countSpan(part, currentCount - this.cache.journal.growthSince(this.revision, part));
   }
 
-  private add(part: KeyInterval, count: number): void {
+  private countSpan(part: KeyInterval, count: number): void {
     this.count += count;
     this.rest = { start: part.end, end: this.rest.end };
   }

@@ -9,8 +9,8 @@ import { isInSpan } from '../operations/transactions/walk.js';
 import { catchKvorumError } from '../records/failure.js';
 import { oldestLinkAfter, type SkipLink } from '../records/skip-list.js';
 import { subRevisionMax, type HistoryPosition, type Version } from '../records/schema.js';
-import { firstLinkBack, toKeyRecord } from '../records/version-record.js';
-import { revisionError } from './reads.js';
+import { firstLinkToward, toKeyRecord } from '../records/version-record.js';
+import { findRevisionError } from './reads.js';
 import { readSlice } from './revisions.js';
 import type { Throttle, ScanSource } from './scan.js';
 
@@ -47,7 +47,7 @@ type ChangesPageCallback = (error: Error | undefined, page: ChangesPage) => void
  * allowed.
  */
 const sliceVersionsMax = 16;
-const sliceBytes = 65_536;
+const sliceBytesMax = 65_536;
 
 /** The changes of one key, the newest first. `done` is never called before this returns. */
 export function readKeyHistory(
@@ -68,7 +68,7 @@ export function readKeyHistory(
       : positionBefore(last, page.revision, source.compactedRevision());
   const lookUpNext = (): void => {
     const { revision, sub } = nextPosition();
-    if (revision !== 0) memtables.version(query.key, revision, sub);
+    if (revision !== 0) memtables.readVersion(query.key, revision, sub);
   };
   // It may stop at any version that is slow to read, and then continues after `last`.
   const read = (): void => {
@@ -77,8 +77,8 @@ export function readKeyHistory(
     for (let steps = 0; position.revision !== 0; steps++) {
       bytes += position.valueBytes;
       nextBytes = position.valueBytes;
-      if (steps === sliceVersionsMax || (steps > 0 && bytes > sliceBytes)) return;
-      last = memtables.version(query.key, position.revision, position.sub);
+      if (steps === sliceVersionsMax || (steps > 0 && bytes > sliceBytesMax)) return;
+      last = memtables.readVersion(query.key, position.revision, position.sub);
       if (last.modRevision <= page.revision && !page.add(last)) return;
       position = nextPosition();
     }
@@ -109,7 +109,7 @@ const noVersion: SkipLink = { revision: 0, sub: 0, valueBytes: 0 };
 function firstPosition(source: ScanSource, key: ByteString, revision: Revision): SkipLink {
   const head = source.memtables.head(key);
   if (head === undefined || (head.deleted && head.modRevision <= source.compactedRevision())) return noVersion;
-  return firstLinkBack(head, revision);
+  return firstLinkToward(head, revision);
 }
 
 /**
@@ -193,7 +193,7 @@ class ChangesPageBuilder {
   findRevisionError(from: Revision = this.revision): KvorumError | undefined {
     const { source, revision } = this;
     const newest = source.newestRevision();
-    return revisionError(revision, newest, 0) ?? revisionError(from, newest, source.compactedRevision());
+    return findRevisionError(revision, newest, 0) ?? findRevisionError(from, newest, source.compactedRevision());
   }
 
   /**

@@ -4,7 +4,7 @@
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../commands.js';
-import { toKeyOnly } from './reads.js';
+import { toKeyOnlyRecord } from './reads.js';
 import { toKeyRecord } from '../records/version-record.js';
 import { scan, type Throttle, type ScanPlan, type ScanSource, type RecordVisitor } from './scan.js';
 import type { KeyHead, Version } from '../records/schema.js';
@@ -86,9 +86,9 @@ class RangePageBuilder {
       revision: this.revision,
       requiredData: keysOnly ? 'heads' : 'values',
       // One extra key shows whether there are more.
-      sliceKeys: Math.min(this.recordsMax + 1, sliceKeysMax),
+      sliceKeysMax: Math.min(this.recordsMax + 1, sliceKeysMax),
       visitsExpected: this.recordsMax + 1,
-      batchBytes: pageBytesMax,
+      batchBytesMax: pageBytesMax,
       throttle,
     };
   }
@@ -103,7 +103,7 @@ class RangePageBuilder {
       return false;
     }
     this.bytes += recordBytes;
-    this.records.push(keysOnly || version === undefined ? toKeyOnly(key, head) : toKeyRecord(version));
+    this.records.push(keysOnly || version === undefined ? toKeyOnlyRecord(key, head) : toKeyRecord(version));
     return true;
   };
 

@@ -8,7 +8,7 @@ import type { KeyRecord, Revision } from '../commands.js';
 import type { Memtables } from '../memtables.js';
 import type { SlowRead } from '../point-reader.js';
 import type { KeyHead } from '../records/schema.js';
-import { firstLinkBack, nextLinkBack, toKeyRecord } from '../records/version-record.js';
+import { firstLinkToward, nextLinkToward, toKeyRecord } from '../records/version-record.js';
 
 const emptyBytes = new Uint8Array(0);
 
@@ -16,12 +16,12 @@ const emptyBytes = new Uint8Array(0);
 export function readAt(memtables: Memtables, key: ByteString, revision: Revision): KeyRecord | undefined {
   const head = memtables.head(key);
   if (head === undefined) return undefined;
-  if (head.modRevision <= revision) return head.deleted ? undefined : memtables.recordForHead(key, head);
-  let position = firstLinkBack(head, revision);
+  if (head.modRevision <= revision) return head.deleted ? undefined : memtables.readRecordForHead(key, head);
+  let position = firstLinkToward(head, revision);
   while (position.revision !== 0) {
-    const version = memtables.version(key, position.revision, position.sub);
+    const version = memtables.readVersion(key, position.revision, position.sub);
     if (version.modRevision <= revision) return version.deleted ? undefined : toKeyRecord(version);
-    position = nextLinkBack(version, revision);
+    position = nextLinkToward(version, revision);
   }
   return undefined;
 }
@@ -56,23 +56,23 @@ function lookUpWithinBudget(
   if (head === undefined) return undefined;
   if (head.modRevision <= revision) {
     if (head.deleted) return undefined;
-    return head.valueBytes > bytesMax ? 'heavy' : memtables.recordForHead(key, head);
+    return head.valueBytes > bytesMax ? 'heavy' : memtables.readRecordForHead(key, head);
   }
   let bytes = 0;
-  let position = firstLinkBack(head, revision);
+  let position = firstLinkToward(head, revision);
   for (let steps = 0; steps < syncVersionsVisitedMax; steps++) {
     if (position.revision === 0) return undefined;
     bytes += position.valueBytes;
     if (bytes > bytesMax) return 'heavy';
-    const version = memtables.version(key, position.revision, position.sub);
+    const version = memtables.readVersion(key, position.revision, position.sub);
     if (version.modRevision <= revision) return version.deleted ? undefined : toKeyRecord(version);
-    position = nextLinkBack(version, revision);
+    position = nextLinkToward(version, revision);
   }
   return 'heavy';
 }
 
 /** A record without its value. */
-export function toKeyOnly(key: ByteString, head: KeyHead): KeyRecord {
+export function toKeyOnlyRecord(key: ByteString, head: KeyHead): KeyRecord {
   return {
     key,
     value: emptyBytes,
@@ -84,7 +84,7 @@ export function toKeyOnly(key: ByteString, head: KeyHead): KeyRecord {
 }
 
 /** The error for a future or compacted revision, or `undefined` if the revision is readable. */
-export function revisionError(revision: Revision, newest: Revision, compacted: Revision): KvorumError | undefined {
+export function findRevisionError(revision: Revision, newest: Revision, compacted: Revision): KvorumError | undefined {
   if (revision > newest) return futureRevisionError(revision, newest);
   return revision < compacted ? compactedError(revision, compacted) : undefined;
 }

@@ -14,7 +14,7 @@ import {
 import { decodeVersion, toKeyRecord } from '../records/version-record.js';
 import type { Memtables } from '../memtables.js';
 import { prefetchedValueBytesMax, type Lookup } from '../point-reader.js';
-import { revisionError } from './reads.js';
+import { findRevisionError } from './reads.js';
 import type { ScanSource } from './scan.js';
 
 /** All versions after some position, through revision `through`. */
@@ -30,7 +30,7 @@ export interface HistorySlice {
 }
 
 /** The number of in-memory versions read per slice. */
-const sliceRecords = 512;
+const sliceRecordsMax = 512;
 
 /**
  * Reads the next slice of versions after `position`, through revision `through`. `done` is never called before
@@ -45,8 +45,9 @@ export function readSlice(
   // The memtables start at a revision boundary, and all earlier revisions are durable in the store.
   const inStore = Math.min(through, (memtables.oldestRevisionInMemory ?? Infinity) - 1);
   if (position.revision > inStore || (position.revision === inStore && position.sub === subRevisionMax)) {
-    const versions = memtables.versionsAfterPosition(position, through, sliceRecords);
-    const endPosition = versions.length < sliceRecords ? revisionEnd(through) : lastPosition(versions, position);
+    const versions = memtables.versionsAfterPosition(position, through, sliceRecordsMax);
+    const endPosition =
+      versions.length < sliceRecordsMax ? endOfRevisionPosition(through) : lastPosition(versions, position);
     store.fetchMany([], (error) => done(error, { versions, endPosition }));
     return;
   }
@@ -58,7 +59,7 @@ export function readSlice(
         return decodeVersion(value, undefined, revision, sub);
       });
     });
-    const endPosition = records.length === 0 ? revisionEnd(inStore) : lastPosition(versions, position);
+    const endPosition = records.length === 0 ? endOfRevisionPosition(inStore) : lastPosition(versions, position);
     done(error ?? corruption, { versions, endPosition });
   });
 }
@@ -98,9 +99,10 @@ export function readRevisions(
 /** The next revisions after `after`, up to about one slice, or `undefined` if they are not in memory. */
 export function revisionsInMemory(memtables: Memtables, after: Revision, through: Revision): RevisionBatch | undefined {
   if (after < through && after + 1 < (memtables.oldestRevisionInMemory ?? Infinity)) return undefined;
-  for (let limit = sliceRecords; ; limit *= 2) {
-    const versions = memtables.versionsAfterPosition(revisionEnd(after), through, limit);
-    const reached = versions.length < limit ? revisionEnd(through) : lastPosition(versions, revisionEnd(after));
+  for (let limit = sliceRecordsMax; ; limit *= 2) {
+    const versions = memtables.versionsAfterPosition(endOfRevisionPosition(after), through, limit);
+    const reached =
+      versions.length < limit ? endOfRevisionPosition(through) : lastPosition(versions, endOfRevisionPosition(after));
     const complete = dropIncompleteRevision(versions, reached);
     if (complete !== undefined) return complete;
   }
@@ -111,7 +113,7 @@ export function previousRecord(memtables: Memtables, version: Version): KeyRecor
   if (isCreation(version)) return undefined;
   const { key, previousRevision, previousSub } = version;
   if (memtables.reader.areVersionsSlow) memtables.reader.previousDemand.recordRequest(key);
-  return toKeyRecord(memtables.version(key, previousRevision, previousSub));
+  return toKeyRecord(memtables.readVersion(key, previousRevision, previousSub));
 }
 
 /** A creation is preceded by nothing, or by a tombstone that may be gone. */
@@ -129,7 +131,7 @@ function previousValueLookups(memtables: Memtables, versions: readonly Version[]
     if (isCreation(version) || !memtables.reader.previousDemand.takeCredit(key)) continue;
     bytes += previousValueBytes;
     if (bytes > prefetchedValueBytesMax) break;
-    lookups.push(() => memtables.version(key, previousRevision, previousSub));
+    lookups.push(() => memtables.readVersion(key, previousRevision, previousSub));
   }
   return lookups;
 }
@@ -148,10 +150,10 @@ function dropIncompleteRevision(versions: readonly Version[], reached: HistoryPo
  */
 function findCompactedError(source: ScanSource, { revision, sub }: HistoryPosition): Error | undefined {
   const from = sub === subRevisionMax ? revision : revision - 1;
-  return revisionError(from, source.newestRevision(), source.prunedRevision());
+  return findRevisionError(from, source.newestRevision(), source.prunedRevision());
 }
 
-function revisionEnd(revision: Revision): HistoryPosition {
+function endOfRevisionPosition(revision: Revision): HistoryPosition {
   return { revision, sub: subRevisionMax };
 }
 

@@ -6,22 +6,22 @@
 // only when its `Throttle` callback allows.
 
 import type { ByteString } from '../../base/bytes.js';
-import type { Done } from '../../base/env.js';
+import type { DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KeySpan, Revision } from '../commands.js';
 import type { KeyWithHead, Memtables } from '../memtables.js';
 import type { SkipLink } from '../records/skip-list.js';
 import { liveRange, tombstoneRange, versionKey, type KeyHead, type Version } from '../records/schema.js';
 import type { OrderedStore, StoreRecord } from '../store.js';
-import { decodeVersion, firstLinkBack, nextLinkBack, verifyAgainstHead } from '../records/version-record.js';
-import { revisionError } from './reads.js';
+import { decodeVersion, firstLinkToward, nextLinkToward, verifyAgainstHead } from '../records/version-record.js';
+import { findRevisionError } from './reads.js';
 
 /**
  * Paces a read. Called between slices and before any large read; `bytes` is the size of the versions that the
  * next slice reads. It must call `proceed` exactly once and asynchronously: without an error to continue, or
  * with one to abort the read.
  */
-export type Throttle = (proceed: Done, bytes: number) => void;
+export type Throttle = (proceed: DoneCallback, bytes: number) => void;
 
 export interface ScanPlan {
   readonly span: KeySpan;
@@ -30,11 +30,11 @@ export interface ScanPlan {
   /** The data that `visit` needs besides the key. The scan reads nothing else. */
   readonly requiredData: 'nothing' | 'heads' | 'values';
   /** Keys to examine per slice; 1 or more. */
-  readonly sliceKeys: number;
+  readonly sliceKeysMax: number;
   /** The number of records after which `visit` ends the scan, if known. Few values are read beyond them. */
   readonly visitsExpected?: number;
   /** Key and value bytes to read per slice. A single larger version is allowed. */
-  readonly batchBytes: number;
+  readonly batchBytesMax: number;
   readonly throttle: Throttle;
 }
 
@@ -88,7 +88,7 @@ const unthrottledBytesMax = 65_536;
  * Visits the records of a span at a revision. `done` is never called before this returns. It gets
  * FUTURE_REVISION or COMPACTED if the revision is unreadable; a compaction during the scan also stops it.
  */
-export function scan(source: ScanSource, plan: ScanPlan, visit: RecordVisitor, done: Done): void {
+export function scan(source: ScanSource, plan: ScanPlan, visit: RecordVisitor, done: DoneCallback): void {
   new Scan(source, plan, visit, done).beginScan();
 }
 
@@ -96,15 +96,15 @@ class Scan {
   private readonly source: ScanSource;
   private readonly plan: ScanPlan;
   private readonly visit: RecordVisitor;
-  private readonly done: Done;
+  private readonly done: DoneCallback;
   /** The part of the span that remains to be fetched. */
   private remainingSpan: KeySpan;
   private candidates: readonly KeyWithHead[] = [];
   private position = 0;
   private visitCount = 0;
-  private finished = false;
+  private isFinished = false;
 
-  constructor(source: ScanSource, plan: ScanPlan, visit: RecordVisitor, done: Done) {
+  constructor(source: ScanSource, plan: ScanPlan, visit: RecordVisitor, done: DoneCallback) {
     this.source = source;
     this.plan = plan;
     this.visit = visit;
@@ -145,9 +145,9 @@ class Scan {
 
   private fetchSlice(): void {
     const { store, memtables } = this.source;
-    const { sliceKeys, reverse, revision } = this.plan;
+    const { sliceKeysMax, reverse, revision } = this.plan;
     const { start, end } = this.remainingSpan;
-    const hold = memtables.openHold();
+    const hold = memtables.acquirePin();
     // A key that existed at the scan's revision may have been deleted since, so that the store has only its
     // tombstone. Deletions that are not flushed yet, and future ones, stay in the memtables while the hold is
     // open. If every write after the revision is still unflushed, the stored tombstones are therefore not
@@ -158,24 +158,24 @@ class Scan {
       this.catchStoreErrors(() => {
         if (error === undefined) this.merge(live, deleted);
       });
-      memtables.closeHold(hold);
-      if (this.finished) return;
+      memtables.releasePin(hold);
+      if (this.isFinished) return;
       if (error !== undefined) this.finish(error);
       else this.resume(() => this.resolveBatch());
     };
-    store.fetchRange(liveRange(start, end, sliceKeys, reverse), (error, live) => {
+    store.fetchRange(liveRange(start, end, sliceKeysMax, reverse), (error, live) => {
       if (error !== undefined || !tombstonesToo) return merged(error, live, []);
-      const range = tombstoneRange(start, end, sliceKeys, reverse);
+      const range = tombstoneRange(start, end, sliceKeysMax, reverse);
       store.fetchRange(range, (failure, deleted) => merged(failure, live, deleted));
     });
   }
 
   private merge(live: readonly StoreRecord[], tombstones: readonly StoreRecord[]): void {
-    const { sliceKeys, reverse } = this.plan;
+    const { sliceKeysMax, reverse } = this.plan;
     const { remainingSpan } = this;
     const { coveredSpan, candidates } = this.source.memtables.merge(
       remainingSpan,
-      sliceKeys,
+      sliceKeysMax,
       reverse,
       live,
       tombstones,
@@ -210,7 +210,7 @@ class Scan {
       isAbsent: false,
     };
     if (head.modRevision > this.plan.revision) {
-      const first = firstLinkBack(head, this.plan.revision);
+      const first = firstLinkToward(head, this.plan.revision);
       if (version === undefined || first.revision !== head.modRevision) setNextRead(step, first);
       else this.visitResolved(step, version);
     } else if (head.deleted) {
@@ -226,7 +226,7 @@ class Scan {
   /** Handles a version of the step's key: it is either the wanted one or points to an older one. */
   private visitResolved(step: KeyResolution, version: Version): void {
     if (version.modRevision > this.plan.revision) {
-      setNextRead(step, nextLinkBack(version, this.plan.revision));
+      setNextRead(step, nextLinkToward(version, this.plan.revision));
       step.isAbsent = step.nextRevision === 0;
       return;
     }
@@ -255,7 +255,7 @@ class Scan {
     let bytes = 0;
     for (const [at, step] of steps.entries()) {
       bytes += step.nextValueBytes + step.key.length;
-      if (at > 0 && bytes > this.plan.batchBytes) return at;
+      if (at > 0 && bytes > this.plan.batchBytesMax) return at;
     }
     return steps.length;
   }
@@ -270,7 +270,7 @@ class Scan {
         bytes += nextValueBytes + key.length;
         if (reads > 0 && (reads >= syncReadsMax || bytes > bytesMax || memtables.reader.areVersionsSlow)) return;
         reads++;
-        this.accept(step, memtables.version(key, nextRevision, nextSub));
+        this.onVersionRead(step, memtables.readVersion(key, nextRevision, nextSub));
       }
     }
   }
@@ -281,14 +281,14 @@ class Scan {
     for (const step of steps) {
       const version = memtables.versionAtInMemory(step.nextRevision, step.nextSub);
       if (version === undefined) missing.push(step);
-      else this.accept(step, version);
+      else this.onVersionRead(step, version);
     }
     const keys = missing.map((step) => versionKey(step.nextRevision, step.nextSub));
     store.fetchMany(keys, (error, values) => {
       if (error !== undefined) return this.finish(error);
       this.resume(() => {
         missing.forEach((step, i) => {
-          this.accept(step, decodeVersion(values[i], step.key, step.nextRevision, step.nextSub));
+          this.onVersionRead(step, decodeVersion(values[i], step.key, step.nextRevision, step.nextSub));
         });
         proceed();
       });
@@ -296,7 +296,7 @@ class Scan {
   }
 
   /** Only the current version can be verified against the head. Tombstones and older versions cannot. */
-  private accept(step: KeyResolution, version: Version): void {
+  private onVersionRead(step: KeyResolution, version: Version): void {
     const isCurrent = !step.head.deleted && version.modRevision === step.head.modRevision;
     this.visitResolved(step, isCurrent ? verifyAgainstHead(step.head, version) : version);
     // Range reads do not fill the cache, because one large scan would evict the working set.
@@ -312,7 +312,7 @@ class Scan {
       const step = batch[to] as KeyResolution;
       if (!this.mustRead(step)) continue;
       bytes += step.nextValueBytes + step.key.length;
-      if (wanted.length > 0 && bytes > this.plan.batchBytes) break;
+      if (wanted.length > 0 && bytes > this.plan.batchBytesMax) break;
       wanted.push(step);
     }
     if (wanted.length === 0) return this.deliver(batch, from, to);
@@ -353,7 +353,7 @@ class Scan {
 
   private findRevisionError(): KvorumError | undefined {
     const { source, plan } = this;
-    return revisionError(plan.revision, source.newestRevision(), source.compactedRevision());
+    return findRevisionError(plan.revision, source.newestRevision(), source.compactedRevision());
   }
 
   /**
@@ -375,13 +375,13 @@ class Scan {
       work();
     } catch (error) {
       const isStoreError = KvorumError.is(error, 'CORRUPT') || KvorumError.is(error, 'DISK');
-      if (this.finished || !isStoreError) throw error;
+      if (this.isFinished || !isStoreError) throw error;
       this.finish(error);
     }
   }
 
   private finish(error: Error | undefined): void {
-    this.finished = true;
+    this.isFinished = true;
     this.candidates = [];
     this.done(error);
   }

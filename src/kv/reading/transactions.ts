@@ -94,7 +94,7 @@ function* evaluate(reader: TransactionReader, compare: Compare, revision: Revisi
   const keysOnly = kind !== 'value';
   const records = isSpan(of)
     ? (yield* reader.readSpan({ ...of, limit: Infinity, reverse: false, keysOnly }, revision, () => true)).records
-    : yield* reader.key(of, revision);
+    : yield* reader.readKey(of, revision);
   if (records.length === 0) return keysOnly && numberCompareHolds(compare, undefined);
   for (const record of records) {
     const holds =
@@ -111,17 +111,17 @@ type RangeStepOptions = Omit<RangeStep, 'kind'>;
  * during planning (operations/transactions/plan.ts) instead.
  */
 class ReadBudget {
-  private readonly count = new TransactionKeyCounter(true);
+  private readonly keyCounter = new TransactionKeyCounter(true);
   /** Set once the compares are done. All further reads go into the response. */
   isReadingResults = false;
   private bytes = 0;
 
   charge(record: KeyRecord): void {
-    this.count.countKey(record.key);
-    if (this.isReadingResults) this.count.addReturned(1);
+    this.keyCounter.countKey(record.key);
+    if (this.isReadingResults) this.keyCounter.countReturnedEntries(1);
     this.bytes += record.key.length + record.value.length;
     const { commandKeysMax, transactionKeyUsesMax, transactionReadBytesMax } = kvLimits;
-    if (!this.count.isOverLimit && this.bytes <= transactionReadBytesMax) return;
+    if (!this.keyCounter.isOverLimit && this.bytes <= transactionReadBytesMax) return;
     throw new KvorumError(
       'TOO_LARGE',
       `the transaction reads more than its limits of ${commandKeysMax} keys, ${transactionKeyUsesMax} uses of keys and ${transactionReadBytesMax} bytes; read less`,
@@ -130,18 +130,18 @@ class ReadBudget {
 }
 
 class TransactionReader {
-  private readonly readNow: SyncRead;
+  private readonly readSync: SyncRead;
   private readonly budget: ReadBudget | undefined;
 
   /** Omit `budget` if the reads were already counted when the transaction was planned. */
-  constructor(readNow: SyncRead, budget?: ReadBudget) {
-    this.readNow = readNow;
+  constructor(readSync: SyncRead, budget?: ReadBudget) {
+    this.readSync = readSync;
     this.budget = budget;
   }
 
   /** Returns the key's record in an array, which is empty if the key did not exist. */
-  *key(key: ByteString, revision: Revision, keysOnly = false): ReadCoroutine<KeyRecord[]> {
-    const record = revision === 0 ? undefined : this.readNow(key, revision);
+  *readKey(key: ByteString, revision: Revision, keysOnly = false): ReadCoroutine<KeyRecord[]> {
+    const record = revision === 0 ? undefined : this.readSync(key, revision);
     if (record === undefined) return [];
     if (typeof record !== 'string') {
       this.budget?.charge(record);
@@ -217,13 +217,14 @@ class StepResultReader {
         return undefined;
       case 'mutate':
         this.putKeys.add(step.key);
-        return { count: 0, more: false, records: yield* this.reader.key(step.key, this.commitRevision) };
+        return { count: 0, more: false, records: yield* this.reader.readKey(step.key, this.commitRevision) };
       case 'putStamped':
-        return { count: 0, more: false, records: [this.stampedRecord(step)] };
+        return { count: 0, more: false, records: [this.sequentialRecord(step)] };
       case 'delete': {
         const { key } = step;
-        let count = this.isDeleted(key) ? 0 : (yield* this.reader.key(key, this.previousRevision, true)).length;
-        if (count > 0 && this.verifiesDeletes) count -= (yield* this.reader.key(key, this.commitRevision, true)).length;
+        let count = this.isDeleted(key) ? 0 : (yield* this.reader.readKey(key, this.previousRevision, true)).length;
+        if (count > 0 && this.verifiesDeletes)
+          count -= (yield* this.reader.readKey(key, this.commitRevision, true)).length;
         this.deletedKeys.add(key);
         return { count, more: false, records: [] };
       }
@@ -235,11 +236,11 @@ class StepResultReader {
       }
       case 'get': {
         const revision = this.putKeys.has(step.key) ? this.commitRevision : this.previousRevision;
-        const records = this.isDeleted(step.key) ? [] : yield* this.reader.key(step.key, revision);
+        const records = this.isDeleted(step.key) ? [] : yield* this.reader.readKey(step.key, revision);
         return { count: 0, more: false, records };
       }
       case 'range':
-        return { count: 0, ...(yield* this.range(step)) };
+        return { count: 0, ...(yield* this.readRangeStep(step)) };
       case 'readable':
         return undefined;
       default:
@@ -262,21 +263,21 @@ class StepResultReader {
    * The record that a `putStamped` step created under its sequential key. It follows from the revision and
    * the earlier steps, without a read.
    */
-  private stampedRecord({ prefix, value, leaseId = 0 }: Extract<LeafStep, { kind: 'putStamped' }>): KeyRecord {
+  private sequentialRecord({ prefix, value, leaseId = 0 }: Extract<LeafStep, { kind: 'putStamped' }>): KeyRecord {
     const key = sequentialKey(prefix, this.commitRevision, this.changedCount);
     this.putKeys.add(key);
     return { key, value, createRevision: this.commitRevision, modRevision: this.commitRevision, version: 1, leaseId };
   }
 
   /** Merges the prior records that earlier steps did not touch with the records that they put. */
-  private *range(step: RangeStep): ReadCoroutine<{ records: KeyRecord[]; more: boolean }> {
+  private *readRangeStep(step: RangeStep): ReadCoroutine<{ records: KeyRecord[]; more: boolean }> {
     const { limit, reverse, keysOnly } = step;
     const isOld = (key: ByteString) => !this.putKeys.has(key) && !this.isDeleted(key);
     const { records, more } = yield* this.reader.readSpan(step, this.previousRevision, isOld);
     const own = [...this.putKeys].filter((key) => isInSpan(key, step));
     if (own.length === 0) return { records, more };
     for (const key of own) {
-      for (const record of yield* this.reader.key(key, this.commitRevision)) {
+      for (const record of yield* this.reader.readKey(key, this.commitRevision)) {
         records.push(keysOnly ? { ...record, value: record.value.subarray(0, 0) } : record);
       }
     }

@@ -64,7 +64,7 @@ function readItem(from: AccessReader, letter: string | undefined): AccessItem | 
   if (letter === keyLetterByKind.role) return { kind: 'role', role: from.readRole() };
   if (letter === keyLetterByKind.token) return { kind: 'token', token: from.readToken() };
   if (letter === keyLetterByKind.user) {
-    return { kind: 'user', user: { ...from.user(), passwordHash: from.readPasswordHash() } };
+    return { kind: 'user', user: { ...from.readUser(), passwordHash: from.readPasswordHash() } };
   }
   if (letter !== keyLetterByKind.state) return undefined;
   const isEnabled = from.readUint(1, 1) === 1;

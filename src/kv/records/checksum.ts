@@ -37,16 +37,16 @@ interface ChecksumInput {
 }
 
 /** The checksum of a version, as a signed word. */
-export function checksumOfVersion(version: ChecksumInput): number {
+export function computeVersionChecksum(version: ChecksumInput): number {
   const { key, deleted, hashHigh, hashLow, historyLength, skipLinks } = version;
   const { previousRevision, previousSub, previousValueBytes } = version;
-  const hash = new Hash64(hashHigh, hashLow).number(previousRevision).number(previousSub);
-  hash.number(previousValueBytes).number(historyLength);
-  for (const { revision, sub, valueBytes } of skipLinks) hash.number(revision).number(sub).number(valueBytes);
+  const hash = new Hash64(hashHigh, hashLow).addNumber(previousRevision).addNumber(previousSub);
+  hash.addNumber(previousValueBytes).addNumber(historyLength);
+  for (const { revision, sub, valueBytes } of skipLinks) hash.addNumber(revision).addNumber(sub).addNumber(valueBytes);
   // The key length marks where the value starts. It is negative for a deletion, even with an empty key.
-  return hash.number(deleted ? -key.length - 1 : key.length).lowWord();
+  return hash.addNumber(deleted ? -key.length - 1 : key.length).lowWord();
 }
 
 function computeChecksum(bytes: Uint8Array, end: number): number {
-  return new Hash64().bytes(bytes, 0, end).lowWord();
+  return new Hash64().addBytes(bytes, 0, end).lowWord();
 }

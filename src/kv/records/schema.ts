@@ -17,12 +17,12 @@
 // Numbers are big endian, so V sorts in history order. Decoding is strict: an invalid length, kind or number
 // is CORRUPT.
 
-import { defined } from '../../base/assert.js';
+import { assertDefined } from '../../base/assert.js';
 import {
   asBuffer,
   joinUint32s,
   uint64At,
-  pooledBytes,
+  allocatePooled,
   int32At,
   uint32At,
   putUint64,
@@ -46,7 +46,7 @@ const storeFormatVersion = 6;
  */
 const preCompactionFormatVersion = 5;
 /** The version of an applied record with flags. It is written only while a flag is set. */
-const flaggedFormatVersion = 7;
+const formatVersionWithFlags = 7;
 const keepsCompactedChangesFlag = 1;
 const hasLargeValuesFlag = 2;
 
@@ -166,10 +166,10 @@ export const configurationPrefix = 'C/';
 export const accessPrefix = 'A/';
 export const supersededPrefix = 'G/';
 /** The exclusive end of the `G/` key range. */
-export const supersededEnd = 'G0';
+export const supersededPrefixEnd = 'G0';
 // '0' follows '/', so these are the exclusive ends of the prefixes.
-const liveEnd = 'L0';
-const tombstoneEnd = 'T0';
+const livePrefixEnd = 'L0';
+const tombstonePrefixEnd = 'T0';
 
 const prefixLength = 2;
 // Sizes without head links and checksum.
@@ -181,7 +181,7 @@ export const skipLinkBytes = 16;
 const appliedRecordBytesByVersion: Readonly<Record<number, number | undefined>> = {
   [preCompactionFormatVersion]: 72 + checksumBytes,
   [storeFormatVersion]: 88 + checksumBytes,
-  [flaggedFormatVersion]: 92 + checksumBytes,
+  [formatVersionWithFlags]: 92 + checksumBytes,
 };
 const stagingRecordBytes = 48 + checksumBytes;
 const gcProgressBytes = 16 + checksumBytes;
@@ -241,7 +241,7 @@ export function withoutPrefix(storeKey: ByteString): ByteString {
 
 /** The store range of the live keys in `start` .. `end`. An undefined `end` means no upper bound. */
 export function liveRange(start: ByteString, end: ByteString | undefined, limit: number, reverse: boolean): StoreRange {
-  return { start: livePrefix + start, end: end === undefined ? liveEnd : livePrefix + end, limit, reverse };
+  return { start: livePrefix + start, end: end === undefined ? livePrefixEnd : livePrefix + end, limit, reverse };
 }
 
 /** Like `liveRange`, for tombstones. */
@@ -251,7 +251,7 @@ export function tombstoneRange(
   limit: number,
   reverse: boolean,
 ): StoreRange {
-  const last = end === undefined ? tombstoneEnd : tombstonePrefix + end;
+  const last = end === undefined ? tombstonePrefixEnd : tombstonePrefix + end;
   return { start: tombstonePrefix + start, end: last, limit, reverse };
 }
 
@@ -271,12 +271,12 @@ export function historyRangeAfter({ revision, sub }: HistoryPosition, through: R
 
 /** Like `historyRangeAfter`, with a byte limit per page. Only an empty page marks the end. */
 export function historyPageRange(position: HistoryPosition, through: Revision): StoreRange {
-  return { ...historyRangeAfter(position, through, historyPageRecords), bytesMax: historyPageBytes };
+  return { ...historyRangeAfter(position, through, historyPageRecordsMax), bytesMax: historyPageBytesMax };
 }
 
 /** Decoding one page takes about two milliseconds. */
-const historyPageRecords = 512;
-const historyPageBytes = 262_144;
+const historyPageRecordsMax = 512;
+const historyPageBytesMax = 262_144;
 
 /** The last history record, or the last one at or before a position. */
 export function lastHistoryRecordRange(through: HistoryPosition | undefined): StoreRange {
@@ -294,7 +294,7 @@ export const firstStateRecordRange: StoreRange = { start: 'L/', end: 'V/', limit
  * historyLength, head links.
  */
 export function encodeLive(head: KeyHead): Uint8Array {
-  const bytes = pooledBytes(headBytes(head) + checksumBytes);
+  const bytes = allocatePooled(headBytes(head) + checksumBytes);
   writeHead(bytes, head, 0);
   return writeChecksum(bytes);
 }
@@ -507,8 +507,10 @@ export function encodeApplied(record: AppliedRecord): Uint8Array {
     (record.keepsCompactedChanges === true ? keepsCompactedChangesFlag : 0) |
     (record.hasLargeValues === true ? hasLargeValuesFlag : 0);
   const isPlain = record.compactedRevision === 0 && record.supersededBytes === 0 && flags === 0;
-  const version = isPlain ? preCompactionFormatVersion : flags === 0 ? storeFormatVersion : flaggedFormatVersion;
-  const bytes = Buffer.allocUnsafe(defined(appliedRecordBytesByVersion[version], 'the length of an applied record'));
+  const version = isPlain ? preCompactionFormatVersion : flags === 0 ? storeFormatVersion : formatVersionWithFlags;
+  const bytes = Buffer.allocUnsafe(
+    assertDefined(appliedRecordBytesByVersion[version], 'the length of an applied record'),
+  );
   bytes.writeUInt32BE(version, 0);
   putUint64(bytes, record.appliedIndex, 4);
   putUint64(bytes, record.term, 12);
@@ -536,10 +538,10 @@ export function decodeApplied(record: Uint8Array): AppliedRecord {
   if (bytes.length < 4) throw corruptRecordError(appliedKey, `has only ${bytes.length} bytes`);
   const version = bytes.readUInt32BE(0);
   // Newer versions use the same checksum. If it does not match, the version number itself is corrupt.
-  if (version > flaggedFormatVersion && hasValidChecksum(bytes)) {
+  if (version > formatVersionWithFlags && hasValidChecksum(bytes)) {
     throw new KvorumError(
       'CORRUPT',
-      `the store has store format ${version}; this version of kvorum reads ${flaggedFormatVersion}: use a newer kvorum`,
+      `the store has store format ${version}; this version of kvorum reads ${formatVersionWithFlags}: use a newer kvorum`,
       {
         details: { record: appliedKey, newerFormat: true },
       },
@@ -552,7 +554,7 @@ export function decodeApplied(record: Uint8Array): AppliedRecord {
   if (bytes.length !== bytesExpected) {
     throw corruptRecordError(appliedKey, `has format ${version} and ${bytes.length} bytes, not ${bytesExpected}`);
   }
-  const flags = version === flaggedFormatVersion ? bytes.readUInt32BE(88) : 0;
+  const flags = version === formatVersionWithFlags ? bytes.readUInt32BE(88) : 0;
   return {
     appliedIndex: readNumber(bytes, 4, appliedKey),
     term: readNumber(bytes, 12, appliedKey),

@@ -41,7 +41,7 @@ export const sizeRecord: RecordKind<SizeRecord> = {
 };
 
 /** `content` is the content hash of the keys that take `dataBytes`. */
-export function putSize(dataBytes: number, content: { high: number; low: number }): StoreOperation {
+export function putSizeOperation(dataBytes: number, content: { high: number; low: number }): StoreOperation {
   const value = sizeRecord.encode({ dataBytes, contentHashHigh: content.high, contentHashLow: content.low });
   return { type: 'put', key: sizeKey, value };
 }

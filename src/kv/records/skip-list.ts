@@ -40,19 +40,19 @@ export function clearCompactedLinks(headLinks: readonly SkipLink[], compactedRev
 }
 
 /** Cleared head links for a key with `historyLength` versions and tombstones, none of which is available. */
-export function unknownHeadLinks(historyLength: number): readonly SkipLink[] {
+export function placeholderHeadLinks(historyLength: number): readonly SkipLink[] {
   const count = headLinkCount(historyLength);
   return count === 0 ? noSkipLinks : Array.from({ length: count }, () => compactedLink);
 }
 
 /** The number of skip links in a key's version `number`. */
 export function skipLinkCount(number: number): number {
-  return number % skipStride === 0 ? Math.min(skipLevels(number), headLinkCount(number - 1)) : 0;
+  return number % skipStride === 0 ? Math.min(skipLevelCount(number), headLinkCount(number - 1)) : 0;
 }
 
 /** The skip links of version `number`, given the key's head links before it. */
-export function skipLinksFor(number: number, headLinks: readonly SkipLink[]): readonly SkipLink[] {
-  return number % skipStride === 0 ? headLinks.slice(0, skipLevels(number)) : noSkipLinks;
+export function selectSkipLinks(number: number, headLinks: readonly SkipLink[]): readonly SkipLink[] {
+  return number % skipStride === 0 ? headLinks.slice(0, skipLevelCount(number)) : noSkipLinks;
 }
 
 /** The key's head links after version `number` is written at (`revision`, `sub`). */
@@ -64,7 +64,7 @@ export function headLinksAfter(
   valueBytes: number,
 ): readonly SkipLink[] {
   if (number % skipStride !== 0) return headLinks;
-  const ranks = skipLevels(number);
+  const ranks = skipLevelCount(number);
   const link = { revision, sub, valueBytes };
   const after = headLinks.slice();
   for (let rank = 0; rank < ranks; rank++) after[rank] = link;
@@ -81,7 +81,7 @@ export function oldestLinkAfter(headLinks: readonly SkipLink[], revision: Revisi
 }
 
 /** The number of times that `skipStride` divides `number`. */
-function skipLevels(number: number): number {
+function skipLevelCount(number: number): number {
   let ranks = 0;
   for (let left = number; left > 0 && left % skipStride === 0; left /= skipStride) ranks++;
   return ranks;

@@ -4,8 +4,8 @@
 import {
   asBuffer,
   uint64At,
-  pooledBytes,
-  pooledCopy,
+  allocatePooled,
+  copyToPooled,
   int32At,
   uint32At,
   writeByteString,
@@ -15,7 +15,7 @@ import {
 } from '../../base/bytes.js';
 import type { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../commands.js';
-import { checksumBytes, checksumOfVersion } from './checksum.js';
+import { checksumBytes, computeVersionChecksum } from './checksum.js';
 import { oldestLinkAfter, headLinksAfter, noSkipLinks, skipLinkCount, type SkipLink } from './skip-list.js';
 import {
   corruptRecordError,
@@ -28,7 +28,7 @@ import {
   type Version,
 } from './schema.js';
 import type { PredecessorLink } from './superseded.js';
-import { hashDeletion, hashHex, hashRecord } from '../state-hash.js';
+import { hashDeletion, formatHashHex, hashRecord } from '../state-hash.js';
 
 // Record layout (offset, length, field), big endian. A deletion has zeros in bytes 13 to 36 and no value.
 //    0  1  kind               21  8  version
@@ -46,7 +46,7 @@ const emptyBytes = Buffer.alloc(0);
 
 /** The key has at most 65,535 bytes, which `kvLimits` guarantees. The value is copied. */
 export function encodeVersion(version: Version): Uint8Array {
-  const bytes = pooledBytes(versionRecordBytes(version));
+  const bytes = allocatePooled(versionRecordBytes(version));
   writeVersion(bytes, version, 0);
   return bytes;
 }
@@ -67,7 +67,7 @@ export function writeVersion(target: Buffer, version: Version, at: number): void
   target.writeUInt16BE(key.length, at + 37);
   putUint32(target, version.previousValueBytes, at + 39);
   putUint64(target, version.historyLength, at + 43);
-  putUint32(target, checksumOfVersion(version), at + versionChecksumOffset);
+  putUint32(target, computeVersionChecksum(version), at + versionChecksumOffset);
   const skipsAt = writeByteString(target, at + versionHeaderBytes, key);
   writeSkipLinks(target, skipLinks, skipsAt);
   if (value.length > 0) target.set(value, skipsAt + skipLinkBytes * skipLinks.length);
@@ -95,7 +95,7 @@ export function readVersion(source: Buffer, at: number, head: KeyHead): Version 
     historyLength,
     headLinks: head.headLinks,
     key: source.toString('latin1', at + versionHeaderBytes, skipsAt),
-    value: valueBytes === 0 ? emptyBytes : pooledCopy(source.subarray(valueAt, valueAt + valueBytes)),
+    value: valueBytes === 0 ? emptyBytes : copyToPooled(source.subarray(valueAt, valueAt + valueBytes)),
     previousRevision: uint64At(source, at + 1),
     previousSub: uint32At(source, at + 9),
     previousValueBytes: uint32At(source, at + 39),
@@ -169,7 +169,7 @@ export function decodeVersion(
     skipLinks,
   };
   const isEmpty = createRevision + version + leaseId + value.length === 0;
-  if (int32At(bytes, versionChecksumOffset) !== checksumOfVersion(found) || (deleted && !isEmpty)) {
+  if (int32At(bytes, versionChecksumOffset) !== computeVersionChecksum(found) || (deleted && !isEmpty)) {
     const name = JSON.stringify(key.slice(0, 100));
     throw corruptRecordError(versionKey(revision, sub), `of key ${name} does not match its checksum`);
   }
@@ -188,7 +188,7 @@ export function verifyAgainstHead(head: KeyHead, version: Version): Version {
   const name = JSON.stringify(key.slice(0, 100));
   throw corruptRecordError(
     versionKey(modRevision, version.sub),
-    `has hash ${hashHex(hashHigh, hashLow)}, but key ${name} was written with ${hashHex(head.hashHigh, head.hashLow)}`,
+    `has hash ${formatHashHex(hashHigh, hashLow)}, but key ${name} was written with ${formatHashHex(head.hashHigh, head.hashLow)}`,
   );
 }
 
@@ -206,7 +206,7 @@ export function withHeadLinks(version: Version, headLinks: readonly SkipLink[]):
  * The first position to read when looking for a key's version at `revision`, given a newer head. A link with
  * value length 0 may be a tombstone.
  */
-export function firstLinkBack(head: KeyHead, revision: Revision): SkipLink {
+export function firstLinkToward(head: KeyHead, revision: Revision): SkipLink {
   const { modRevision, sub, valueBytes } = head;
   return oldestLinkAfter(head.headLinks, revision) ?? { revision: modRevision, sub, valueBytes };
 }
@@ -215,7 +215,7 @@ export function firstLinkBack(head: KeyHead, revision: Revision): SkipLink {
  * The next position to read after `version`, which is newer than `revision`. Revision 0 means that the key
  * did not exist then. The tombstone before a creation is not read, because compaction may have removed it.
  */
-export function nextLinkBack(version: Version, revision: Revision): SkipLink {
+export function nextLinkToward(version: Version, revision: Revision): SkipLink {
   const { previousRevision, previousSub, previousValueBytes } = version;
   const skip = oldestLinkAfter(version.skipLinks, revision);
   if (skip !== undefined) return skip;

@@ -2,14 +2,14 @@
 // derives the live records and tombstones from history, and verifies the result against the hashes in the
 // applied record (the store's metadata, `M/applied`).
 
-import { defined } from '../../base/assert.js';
-import type { Done } from '../../base/env.js';
-import { checkKnownLevel, type FormatSupport } from '../format-level.js';
+import { assertDefined } from '../../base/assert.js';
+import type { DoneCallback } from '../../base/env.js';
+import { checkSupportedLevel, type FormatSupport } from '../format-level.js';
 import { tablePrefixes, openIdleStoreView } from '../pinned-view.js';
 import { catchKvorumError } from '../records/failure.js';
 import { recordKinds } from '../record-kinds.js';
 import { computePrunedRevision, versionKey, type GcProgress, type Version } from '../records/schema.js';
-import { CurrentVersions } from './current-versions.js';
+import { CurrentVersionFilter } from './current-versions.js';
 import type { OrderedStore, StoreOperation, StoreRecord, StoreView } from '../store.js';
 import type { TableKinds } from '../tables/index.js';
 import { SnapshotReader, type StoreViewMetadata } from './reader.js';
@@ -19,7 +19,7 @@ import type { SnapshotWriter } from './writer.js';
 export interface StoreCopyOptions {
   readonly source: OrderedStore;
   readonly target: OrderedStore;
-  readonly software: FormatSupport;
+  readonly formatSupport: FormatSupport;
   readonly tableKinds: TableKinds;
   /**
    * If true, the copy omits compacted history, including records that reappeared after they were deleted. The
@@ -37,38 +37,40 @@ const chunkLimits = { bytesMax: 4 * 1_048_576, recordsMax: 8_192 };
  * applied record is written last, and only if the hashes match. `done` gets `CORRUPT` or `PROTOCOL` if the
  * source is inconsistent, `FORMAT` if its format level is unsupported, or a store error.
  */
-export function copyVerified(plan: StoreCopyOptions, done: Done): void {
+export function copyVerified(plan: StoreCopyOptions, done: DoneCallback): void {
   new StoreCopier(plan, done).start();
 }
 
 class StoreCopier {
-  private readonly plan: StoreCopyOptions;
+  private readonly options: StoreCopyOptions;
   private readonly view: StoreView;
   private readonly reader: SnapshotReader;
-  private readonly done: Done;
+  private readonly done: DoneCallback;
   private writer: SnapshotWriter | undefined;
-  private state: StoreViewMetadata | undefined;
-  private part: 'history' | 'tables' = 'history';
+  private metadata: StoreViewMetadata | undefined;
+  private phase: 'history' | 'tables' = 'history';
   /** Absent if all history is copied. */
-  private compactedHistory: { readonly end: string; readonly current: CurrentVersions } | undefined;
+  private compactedHistory: { readonly end: string; readonly current: CurrentVersionFilter } | undefined;
 
-  constructor(plan: StoreCopyOptions, done: Done) {
-    this.plan = plan;
-    this.view = openIdleStoreView(plan.source, tablePrefixes(plan.tableKinds));
-    this.reader = new SnapshotReader(this.view, chunkLimits, plan.tableKinds);
+  constructor(options: StoreCopyOptions, done: DoneCallback) {
+    this.options = options;
+    this.view = openIdleStoreView(options.source, tablePrefixes(options.tableKinds));
+    this.reader = new SnapshotReader(this.view, chunkLimits, options.tableKinds);
     this.done = done;
   }
 
   start(): void {
-    const { target, software, tableKinds } = this.plan;
-    this.reader.readApplied((error, state) => {
-      if (state === undefined) return this.finish(error);
-      const tooNew = catchKvorumError(() => checkKnownLevel(state.applied.formatLevel, software, 'the store has'));
+    const { target, formatSupport, tableKinds } = this.options;
+    this.reader.readApplied((error, metadata) => {
+      if (metadata === undefined) return this.finish(error);
+      const tooNew = catchKvorumError(() =>
+        checkSupportedLevel(metadata.applied.formatLevel, formatSupport, 'the store has'),
+      );
       if (tooNew !== undefined) return this.finish(tooNew);
-      this.state = state;
+      this.metadata = metadata;
       prepareStaging(
         target,
-        { gcProgress: this.planGcProgress(state), software, kinds: tableKinds },
+        { gcProgress: this.planGcProgress(metadata), formatSupport, tableKinds },
         (failure, writer) => {
           this.writer = writer;
           this.copyNextChunk(failure);
@@ -80,26 +82,26 @@ class StoreCopier {
   /** Decides which compacted history the copy omits, and returns the target's garbage collection progress. */
   private planGcProgress({ applied, gcProgress }: StoreViewMetadata): GcProgress {
     const pruned = computePrunedRevision(applied);
-    if (!this.plan.dropsCompacted || pruned === 0) return gcProgress;
-    const current = new CurrentVersions(this.view, pruned);
+    if (!this.options.dropsCompacted || pruned === 0) return gcProgress;
+    const current = new CurrentVersionFilter(this.view, pruned);
     this.compactedHistory = { end: versionKey(pruned + 1, 0), current };
     return { startedThroughRevision: pruned, doneThroughRevision: pruned };
   }
 
-  private readonly copyNextChunk: Done = (error) => {
+  private readonly copyNextChunk: DoneCallback = (error) => {
     if (error !== undefined) return this.finish(error);
     const chunk = this.reader.takeChunk();
     if (chunk === 'fill') return this.reader.fillBuffer(this.copyNextChunk);
-    if (chunk !== 'end' && this.part === 'history') return this.copyHistory(chunk);
+    if (chunk !== 'end' && this.phase === 'history') return this.copyHistory(chunk);
     if (chunk !== 'end') return this.write((writer) => writer.addTables(chunk), this.copyNextChunk);
-    if (this.part === 'history') {
-      this.part = 'tables';
+    if (this.phase === 'history') {
+      this.phase = 'tables';
       this.reader.beginTables();
       return this.copyNextChunk(undefined);
     }
-    const { record } = defined(this.state, 'the state of the source');
+    const { appliedStoreRecord } = assertDefined(this.metadata, 'the state of the source');
     this.write(
-      (writer) => writer.addEnd([record]).operations,
+      (writer) => writer.addEnd([appliedStoreRecord]).operations,
       (failure) => this.finish(failure),
     );
   };
@@ -120,12 +122,12 @@ class StoreCopier {
     });
   }
 
-  private write(operationsOf: (writer: SnapshotWriter) => readonly StoreOperation[], done: Done): void {
+  private write(operationsOf: (writer: SnapshotWriter) => readonly StoreOperation[], done: DoneCallback): void {
     let operations: readonly StoreOperation[] = [];
     const failure = catchKvorumError(() => {
-      operations = operationsOf(defined(this.writer, 'the writer of an empty store'));
+      operations = operationsOf(assertDefined(this.writer, 'the writer of an empty store'));
     });
-    if (failure === undefined) this.plan.target.writeBatch(operations, done, true);
+    if (failure === undefined) this.options.target.writeBatch(operations, done, true);
     else done(failure);
   }
 

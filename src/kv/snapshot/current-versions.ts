@@ -5,7 +5,7 @@
 // because garbage collection is suspended.
 
 import type { ByteString } from '../../base/bytes.js';
-import type { Done } from '../../base/env.js';
+import type { DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../commands.js';
 import { catchKvorumError } from '../records/failure.js';
@@ -25,7 +25,7 @@ import {
   type HistoryPosition,
   type Version,
 } from '../records/schema.js';
-import { decodeVersion, firstLinkBack } from '../records/version-record.js';
+import { decodeVersion, firstLinkToward } from '../records/version-record.js';
 import { recordKinds } from '../record-kinds.js';
 import type { StoreView } from '../store.js';
 
@@ -39,7 +39,7 @@ const readCostBytes = 512;
 /** Bounds `laterDeletedVersionKeys` to about 200 MB. */
 const laterDeletedVersionsMax = 4_000_000;
 
-export class CurrentVersions {
+export class CurrentVersionFilter {
   private readonly view: StoreView;
   private readonly revision: Revision;
   /**
@@ -48,7 +48,7 @@ export class CurrentVersions {
    */
   private readonly laterDeletedVersionKeys = new Set<ByteString>();
   private scannedPosition: HistoryPosition;
-  private tickBytes = 0;
+  private bytesThisTick = 0;
 
   /** All history after `revision` must stay in the store. */
   constructor(view: StoreView, revision: Revision) {
@@ -72,12 +72,13 @@ export class CurrentVersions {
       return found === 'cut' ? this.laterDeletedVersionKeys.has(versionKey(modRevision, sub)) : found === modRevision;
     };
     const values = versions.filter(({ deleted }) => !deleted);
-    const finish: Done = (error) => done(error, error === undefined ? values.filter(isCurrent) : []);
-    const resolved: Done = (error) => {
+    const finish: DoneCallback = (error) => done(error, error === undefined ? values.filter(isCurrent) : []);
+    const resolved: DoneCallback = (error) => {
       if (error === undefined && [...revisions.values()].includes('cut')) this.scanDeletions(finish);
       else finish(error);
     };
-    const resolveAll: Done = (error) => (error === undefined ? this.forEach(values, resolve, resolved) : finish(error));
+    const resolveAll: DoneCallback = (error) =>
+      error === undefined ? this.forEachWithYield(values, resolve, resolved) : finish(error);
     const headKeys = values.map(({ key }) => liveKey(key));
     if (this.view.warmPageCache === undefined) resolveAll(undefined);
     else this.view.warmPageCache(headKeys, resolveAll);
@@ -91,7 +92,7 @@ export class CurrentVersions {
     const head = this.readHead(key);
     if (head === undefined) return 0;
     if (head.modRevision <= this.revision) return head.modRevision;
-    const { revision } = this.walkBack(key, firstLinkBack(head, this.revision));
+    const { revision } = this.findVersionAtRevision(key, firstLinkToward(head, this.revision));
     return revision === 0 ? 'cut' : revision;
   }
 
@@ -113,12 +114,12 @@ export class CurrentVersions {
    * Follows a key's chain backwards to the first position at or below the pinned revision. The result has
    * revision 0 if the chain ends before that.
    */
-  private walkBack(key: ByteString, from: HistoryPosition): HistoryPosition {
+  private findVersionAtRevision(key: ByteString, from: HistoryPosition): HistoryPosition {
     let position = from;
     while (position.revision > this.revision) {
       const record = this.view.getLatest(versionKey(position.revision, position.sub));
       const version = decodeVersion(record, key, position.revision, position.sub);
-      this.tickBytes += readCostBytes + key.length + version.valueBytes;
+      this.bytesThisTick += readCostBytes + key.length + version.valueBytes;
       position = oldestLinkAfter(version.skipLinks, this.revision) ?? previousPosition(version);
     }
     return position;
@@ -128,7 +129,7 @@ export class CurrentVersions {
    * Scans history for deletions, up to the store's compacted revision. Later deletions cannot have cut a
    * chain.
    */
-  private scanDeletions(done: Done): void {
+  private scanDeletions(done: DoneCallback): void {
     let compacted = 0;
     const failure = catchKvorumError(() => {
       const record = this.view.getLatest(appliedKey);
@@ -139,11 +140,11 @@ export class CurrentVersions {
     else done(failure);
   }
 
-  private scanThrough(through: Revision, done: Done): void {
+  private scanThrough(through: Revision, done: DoneCallback): void {
     if (through < this.scannedPosition.revision) return done(undefined);
     this.view.fetchRange(historyPageRange(this.scannedPosition, through), (error, records) => {
       if (error !== undefined || records.length === 0) return done(error);
-      this.forEach(
+      this.forEachWithYield(
         records,
         ({ key, value }) => this.trackDeletion(recordKinds.version.decode(key, value)),
         (failure) => (failure === undefined ? this.scanThrough(through, done) : done(failure)),
@@ -154,7 +155,7 @@ export class CurrentVersions {
   private trackDeletion(version: Version): void {
     this.scannedPosition = { revision: version.modRevision, sub: version.sub };
     if (!version.deleted) return;
-    const { revision, sub } = this.walkBack(version.key, previousPosition(version));
+    const { revision, sub } = this.findVersionAtRevision(version.key, previousPosition(version));
     if (revision !== 0) this.laterDeletedVersionKeys.add(versionKey(revision, sub));
     if (this.laterDeletedVersionKeys.size <= laterDeletedVersionsMax) return;
     const message = `more than ${laterDeletedVersionsMax} keys were deleted and compacted during the backup; retry it`;
@@ -162,15 +163,15 @@ export class CurrentVersions {
   }
 
   /** Yields to the event loop whenever the walks have read `tickBytesMax`. */
-  private forEach<T>(items: readonly T[], visit: (item: T) => void, done: Done): void {
+  private forEachWithYield<T>(items: readonly T[], visit: (item: T) => void, done: DoneCallback): void {
     let next = 0;
-    this.tickBytes = 0;
+    this.bytesThisTick = 0;
     const failure = catchKvorumError(() => {
-      while (next < items.length && this.tickBytes < tickBytesMax) visit(items[next++] as T);
+      while (next < items.length && this.bytesThisTick < tickBytesMax) visit(items[next++] as T);
     });
     if (failure !== undefined || next === items.length) return done(failure);
     this.view.fetchRange({ start: '', end: '', limit: 1, reverse: false }, (error) => {
-      if (error === undefined) this.forEach(items.slice(next), visit, done);
+      if (error === undefined) this.forEachWithYield(items.slice(next), visit, done);
       else done(error);
     });
   }

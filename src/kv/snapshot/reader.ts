@@ -2,9 +2,9 @@
 // history after a position, then the tables. It reads only on demand and holds at most one page beyond the
 // chunk being filled.
 
-import { assert, defined } from '../../base/assert.js';
+import { assert, assertDefined } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
-import type { Done } from '../../base/env.js';
+import type { DoneCallback } from '../../base/env.js';
 import type { Revision } from '../commands.js';
 import {
   appliedKey,
@@ -31,7 +31,7 @@ export interface StoreViewMetadata {
   /**
    * The encoded applied record (`M/applied`: the store's applied index, revision and hashes), as it is sent.
    */
-  readonly record: StoreRecord;
+  readonly appliedStoreRecord: StoreRecord;
   /** The garbage collection progress of the view's history. */
   readonly gcProgress: GcProgress;
 }
@@ -54,22 +54,22 @@ export class SnapshotReader {
   private position: HistoryPosition = { revision: 0, sub: 0 };
   /** The view's revision. Later history is not part of the snapshot. */
   private revision: Revision | undefined;
-  private part: 'history' | 'tables' = 'history';
-  private readonly kinds: readonly TableKind[];
+  private phase: 'history' | 'tables' = 'history';
+  private readonly tableKinds: readonly TableKind[];
   /** The index of the table being read, and the last key read from it. */
   private tableIndex = 0;
   private lastKey: ByteString = '';
-  private atEnd = false;
-  private fetching = false;
+  private isAtEnd = false;
+  private isFetching = false;
 
   constructor(view: StoreView, limits: ChunkLimits, kinds: TableKinds) {
     this.view = view;
     this.limits = limits;
-    this.kinds = orderedKinds(kinds);
+    this.tableKinds = orderedKinds(kinds);
   }
 
   /** Bytes of keys and values read and not yet taken. */
-  get bytesHeld(): number {
+  get retainedBytes(): number {
     return this.bufferedBytes;
   }
 
@@ -88,21 +88,21 @@ export class SnapshotReader {
 
   /** Starts reading the tables. History must have ended. */
   beginTables(): void {
-    assert(this.part === 'history' && this.takeChunk() === 'end', 'tables are read before the end of history');
-    this.part = 'tables';
-    this.atEnd = false;
+    assert(this.phase === 'history' && this.takeChunk() === 'end', 'tables are read before the end of history');
+    this.phase = 'tables';
+    this.isAtEnd = false;
   }
 
   /** Returns the next chunk of the current part, `'fill'` if more must be read first, or `'end'`. */
   takeChunk(): readonly StoreRecord[] | 'fill' | 'end' {
     const { bytesMax, recordsMax } = this.limits;
     const isFull = this.bufferedBytes >= bytesMax || this.bufferedRecords.length >= recordsMax;
-    if (!isFull && !this.atEnd) return 'fill';
+    if (!isFull && !this.isAtEnd) return 'fill';
     if (this.bufferedRecords.length === 0) return 'end';
     let count = 0;
     let bytes = 0;
     for (const record of this.bufferedRecords) {
-      const next = bytes + recordSize(record);
+      const next = bytes + recordBytes(record);
       if (count > 0 && (next > bytesMax || count >= recordsMax)) break;
       bytes = next;
       count++;
@@ -115,15 +115,15 @@ export class SnapshotReader {
    * Reads one page. Call only after `takeChunk` returned `'fill'`, and never concurrently. Fails with `CORRUPT` on
    * a bad checksum: otherwise the receiver would reject the record and this node would never notice.
    */
-  fillBuffer(done: Done): void {
-    assert(!this.fetching, 'a snapshot page was requested while another read was in progress');
-    this.fetching = true;
+  fillBuffer(done: DoneCallback): void {
+    assert(!this.isFetching, 'a snapshot page was requested while another read was in progress');
+    this.isFetching = true;
     this.view.fetchRange(this.nextRange(), (error, records) => {
-      this.fetching = false;
+      this.isFetching = false;
       if (error !== undefined) return done(error);
       const corruption = catchKvorumError(() => this.verifyRecords(records));
       if (corruption !== undefined) return done(corruption);
-      this.buffer(records);
+      this.bufferRecords(records);
       this.advance(records);
       done(undefined);
     });
@@ -139,27 +139,27 @@ export class SnapshotReader {
   private nextRange(): StoreRange {
     const limit = this.limits.recordsMax - this.bufferedRecords.length;
     const bytesMax = Math.min(this.limits.bytesMax - this.bufferedBytes, pageBytesMax);
-    if (this.part === 'tables') {
-      return { ...prefixRange(this.kind().record.keyOrPrefix, this.lastKey, limit), bytesMax };
+    if (this.phase === 'tables') {
+      return { ...prefixRange(this.currentTableKind().recordKind.keyOrPrefix, this.lastKey, limit), bytesMax };
     }
-    const through = defined(this.revision, 'the revision of the view');
+    const through = assertDefined(this.revision, 'the revision of the view');
     return { ...historyRangeAfter(this.position, through, limit), bytesMax };
   }
 
-  private kind(): TableKind {
-    return defined(this.kinds[this.tableIndex], 'the table that a snapshot reads');
+  private currentTableKind(): TableKind {
+    return assertDefined(this.tableKinds[this.tableIndex], 'the table that a snapshot reads');
   }
 
   /** Advances the read position past a page. */
   private advance(records: readonly StoreRecord[]): void {
     const last = records.at(-1);
-    if (this.part === 'history') {
-      if (last === undefined) this.atEnd = true;
-      else this.position = defined(parseHistoryKey(last.key), 'the position of a history record');
+    if (this.phase === 'history') {
+      if (last === undefined) this.isAtEnd = true;
+      else this.position = assertDefined(parseHistoryKey(last.key), 'the position of a history record');
     } else if (last === undefined) {
       this.tableIndex++;
       this.lastKey = '';
-      this.atEnd = this.tableIndex === this.kinds.length;
+      this.isAtEnd = this.tableIndex === this.tableKinds.length;
     } else {
       this.lastKey = last.key;
     }
@@ -167,16 +167,16 @@ export class SnapshotReader {
 
   /** Throws CORRUPT for the first record that fails its checksum or is of the wrong kind. */
   private verifyRecords(records: readonly StoreRecord[]): void {
-    const kind = this.part === 'history' ? recordKinds.version : this.kind().record;
+    const kind = this.phase === 'history' ? recordKinds.version : this.currentTableKind().recordKind;
     for (const { key, value } of records) {
       kind.decode(key, value);
     }
   }
 
-  private buffer(records: readonly StoreRecord[]): void {
+  private bufferRecords(records: readonly StoreRecord[]): void {
     for (const record of records) {
       this.bufferedRecords.push(record);
-      this.bufferedBytes += recordSize(record);
+      this.bufferedBytes += recordBytes(record);
     }
   }
 }
@@ -188,18 +188,18 @@ export function readStoreViewMetadata(
 ): void {
   const range: StoreRange = { start: appliedKey, end: `${gcProgressKey}\x00`, limit: 2, reverse: false };
   view.fetchRange(range, (error, records) => {
-    const record = records.find(({ key }) => key === appliedKey);
+    const appliedStoreRecord = records.find(({ key }) => key === appliedKey);
     if (error !== undefined) return done(error, undefined);
-    if (record === undefined) return done(corruptRecordError(appliedKey, 'is missing'), undefined);
+    if (appliedStoreRecord === undefined) return done(corruptRecordError(appliedKey, 'is missing'), undefined);
     let found: StoreViewMetadata | undefined;
     const failure = catchKvorumError(() => {
       const gcProgress = decodeGcProgress(records.find(({ key }) => key === gcProgressKey)?.value);
-      found = { applied: decodeApplied(record.value), record, gcProgress };
+      found = { applied: decodeApplied(appliedStoreRecord.value), appliedStoreRecord, gcProgress };
     });
     done(failure, found);
   });
 }
 
-function recordSize({ key, value }: StoreRecord): number {
+function recordBytes({ key, value }: StoreRecord): number {
   return key.length + value.length;
 }

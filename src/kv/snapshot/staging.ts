@@ -5,7 +5,7 @@
 // The recorded position is trusted only if the store's last history record confirms it. A transfer is not
 // resumed if the new sender has garbage-collected different records than the previous one.
 
-import type { Done } from '../../base/env.js';
+import type { DoneCallback } from '../../base/env.js';
 import type { FormatSupport } from '../format-level.js';
 import { catchKvorumError } from '../records/failure.js';
 import {
@@ -35,14 +35,14 @@ import type { TableKind } from '../tables/table.js';
 const startPosition: HistoryPosition = { revision: 0, sub: 0 };
 
 /** Records deleted per batch. A session record can be 61 KB, and range reads include the values. */
-const pageRecords = 64;
+const pageRecordsMax = 64;
 
 /** Describes the snapshot that the store will receive. */
 export interface StagingOptions {
   /** The garbage collection progress of the incoming history. */
   readonly gcProgress: GcProgress;
-  readonly software: FormatSupport;
-  readonly kinds: TableKinds;
+  readonly formatSupport: FormatSupport;
+  readonly tableKinds: TableKinds;
 }
 
 /**
@@ -95,7 +95,7 @@ function canResume(
 function beginStaging(
   store: OrderedStore,
   staging: StagingRecord,
-  { software, kinds }: StagingOptions,
+  { formatSupport, tableKinds }: StagingOptions,
   done: (error: Error | undefined, writer: SnapshotWriter | undefined) => void,
 ): void {
   // Delete the applied record first, so that a crash cannot leave it with incomplete tables.
@@ -108,12 +108,12 @@ function beginStaging(
     if (error !== undefined) return done(error, undefined);
     removeHistoryAfter(store, staging, (leftError) => {
       if (leftError !== undefined) return done(leftError, undefined);
-      removeTables(store, [...orderedKinds(kinds)], (failure) => {
+      removeTables(store, [...orderedKinds(tableKinds)], (failure) => {
         if (failure !== undefined) return done(failure, undefined);
         store.fetchRange(tombstoneRange('', undefined, 1, false), (readError, { length }) => {
           let writer: SnapshotWriter | undefined;
           const create = (): void => {
-            writer = new SnapshotWriter(store, staging, length > 0, software, kinds);
+            writer = new SnapshotWriter(store, staging, length > 0, formatSupport, tableKinds);
           };
           const writerError = readError ?? catchKvorumError(create);
           done(writerError, writer);
@@ -185,7 +185,7 @@ function verifyProgress(
  * Deletes the history records that an interrupted batch left behind. If the next sender has garbage-collected
  * those records, nothing would overwrite or remove them.
  */
-function removeHistoryAfter(store: OrderedStore, position: HistoryPosition, done: Done): void {
+function removeHistoryAfter(store: OrderedStore, position: HistoryPosition, done: DoneCallback): void {
   store.fetchRange(historyPageRange(position, Number.MAX_SAFE_INTEGER - 1), (error, records) => {
     if (error !== undefined || records.length === 0) return done(error);
     const operations = records.map(({ key }): StoreOperation => ({ type: 'delete', key }));
@@ -197,10 +197,10 @@ function removeHistoryAfter(store: OrderedStore, position: HistoryPosition, done
 }
 
 /** Deletes all table records, so that tables from different views never mix. */
-function removeTables(store: OrderedStore, left: TableKind[], done: Done): void {
+function removeTables(store: OrderedStore, left: TableKind[], done: DoneCallback): void {
   const [kind] = left;
   if (kind === undefined) return done(undefined);
-  store.fetchRange(prefixRange(kind.record.keyOrPrefix, '', pageRecords), (error, records) => {
+  store.fetchRange(prefixRange(kind.recordKind.keyOrPrefix, '', pageRecordsMax), (error, records) => {
     if (error !== undefined) return done(error);
     if (records.length === 0) {
       left.shift();

@@ -12,8 +12,8 @@ import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { kvLimits, type Revision } from '../commands.js';
 import { dataGrowthBytes } from '../data-size.js';
-import { checkKnownLevel, type FormatSupport } from '../format-level.js';
-import { noSkipLinks, skipLinksFor, unknownHeadLinks, type SkipLink } from '../records/skip-list.js';
+import { checkSupportedLevel, type FormatSupport } from '../format-level.js';
+import { noSkipLinks, selectSkipLinks, placeholderHeadLinks, type SkipLink } from '../records/skip-list.js';
 import {
   appliedKey,
   decodeApplied,
@@ -35,9 +35,9 @@ import {
   type StagingRecord,
   type Version,
 } from '../records/schema.js';
-import { putSize, readSavedSize, sizeKey } from '../records/size-record.js';
+import { putSizeOperation, readSavedSize, sizeKey } from '../records/size-record.js';
 import { isNextPosition, mayFollowGap } from '../revision-gaps.js';
-import { ContentHash, hashHex } from '../state-hash.js';
+import { ContentHash, formatHashHex } from '../state-hash.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from '../store.js';
 import { findTableKind, orderedKinds, type TableKinds } from '../tables/index.js';
 import { hashTableRecord, type TableKind } from '../tables/table.js';
@@ -69,8 +69,8 @@ export interface KeyChange {
  */
 export class SnapshotWriter {
   private readonly store: Pick<OrderedStore, 'getSync'>;
-  private readonly software: FormatSupport;
-  private readonly kinds: readonly TableKind[];
+  private readonly formatSupport: FormatSupport;
+  private readonly tableKinds: readonly TableKind[];
   private readonly contentHash = new ContentHash();
   private readonly tablesHash = new ContentHash();
   private historyPosition: HistoryPosition;
@@ -83,22 +83,22 @@ export class SnapshotWriter {
   private lastTableKey: ByteString | undefined;
   /** The size of the live keys and values so far; `undefined` if an older release began the transfer. */
   private dataBytes: number | undefined;
-  private ended = false;
+  private hasEnded = false;
 
   /** `staging` describes the store, which must hold no table records. */
   constructor(
     store: Pick<OrderedStore, 'getSync'>,
     staging: StagingRecord,
     hasTombstones: boolean,
-    software: FormatSupport,
+    formatSupport: FormatSupport,
     kinds: TableKinds,
   ) {
     const saved = readSavedSize(store.getSync(sizeKey), staging);
     if (staging.revision === 0) this.dataBytes = 0;
     else if (saved?.isCurrent === true) this.dataBytes = saved.dataBytes;
     this.store = store;
-    this.software = software;
-    this.kinds = orderedKinds(kinds);
+    this.formatSupport = formatSupport;
+    this.tableKinds = orderedKinds(kinds);
     this.historyPosition = { revision: staging.revision, sub: staging.sub };
     this.gcProgress = staging.gcProgress;
     this.compactedRevision = staging.compactedRevision;
@@ -113,7 +113,7 @@ export class SnapshotWriter {
 
   /** Accepts `V/` records in ascending order, starting directly after `position`. */
   addHistory(records: readonly StoreRecord[]): StoreOperation[] {
-    assert(!this.ended, 'history records arrived after the end of the snapshot');
+    assert(!this.hasEnded, 'history records arrived after the end of the snapshot');
     if (this.lastTableKey !== undefined)
       throw unexpectedRecordError(
         records[0]?.key ?? '',
@@ -138,22 +138,22 @@ export class SnapshotWriter {
     this.historyPosition = position;
     this.compactedRevision = pending.compactedRevision;
     this.contentHash.set(contentHash.high, contentHash.low);
-    if (this.dataBytes !== undefined) operations.push(putSize(this.dataBytes, contentHash));
+    if (this.dataBytes !== undefined) operations.push(putSizeOperation(this.dataBytes, contentHash));
     operations.push({ type: 'put', key: stagingKey, value: encodeStaging(this.stagingRecord()) });
     return operations;
   }
 
   /** Accepts table records in ascending order. All must come from the same state of the sender's store. */
   addTables(records: readonly StoreRecord[]): StoreOperation[] {
-    assert(!this.ended, 'table records arrived after the end of the snapshot');
+    assert(!this.hasEnded, 'table records arrived after the end of the snapshot');
     const operations: StoreOperation[] = [];
     const sum = new ContentHash();
     let last = this.lastTableKey ?? '';
     for (const { key, value } of records) {
-      const kind = findTableKind(this.kinds, key);
+      const kind = findTableKind(this.tableKinds, key);
       if (kind === undefined) throw unexpectedRecordError(key, 'belongs to no table that this version knows');
       if (key <= last) throw unexpectedRecordError(key, 'is out of order: table records must be ascending');
-      decodeReceived(key, () => kind.record.decode(key, value));
+      decodeReceived(key, () => kind.recordKind.decode(key, value));
       sum.add(...hashTableRecord(key, value));
       operations.push({ type: 'put', key, value });
       last = key;
@@ -174,18 +174,18 @@ export class SnapshotWriter {
       throw unexpectedRecordError(record?.key ?? '', 'cannot end a snapshot: expected exactly one applied record');
     }
     const applied = decodeReceived(appliedKey, () => decodeApplied(record.value));
-    checkKnownLevel(applied.formatLevel, this.software, 'the snapshot has');
+    checkSupportedLevel(applied.formatLevel, this.formatSupport, 'the snapshot has');
     let what = 'content hash';
-    let expected = hashHex(applied.contentHashHigh, applied.contentHashLow);
-    let found = hashHex(this.contentHash.high, this.contentHash.low);
+    let expected = formatHashHex(applied.contentHashHigh, applied.contentHashLow);
+    let found = formatHashHex(this.contentHash.high, this.contentHash.low);
     if (expected === found) {
       what = 'table hash';
-      expected = hashHex(applied.tablesHashHigh, applied.tablesHashLow);
-      found = hashHex(this.tablesHash.high, this.tablesHash.low);
+      expected = formatHashHex(applied.tablesHashHigh, applied.tablesHashLow);
+      found = formatHashHex(this.tablesHash.high, this.tablesHash.low);
     }
     const { revision } = this.historyPosition;
     const isRaised = applied.revision > revision && mayFollowGap(applied.revision);
-    const isComplete = applied.revision === revision || this.isRemovedThrough(applied.revision) || isRaised;
+    const isComplete = applied.revision === revision || this.isCollectedThrough(applied.revision) || isRaised;
     if (!isComplete || expected !== found) {
       throw new KvorumError(
         'CORRUPT',
@@ -204,7 +204,7 @@ export class SnapshotWriter {
         `is compacted through ${applied.compactedRevision}, but the history already received is compacted through ${compacted}`,
       );
     }
-    this.ended = true;
+    this.hasEnded = true;
     const operations: StoreOperation[] = [
       { type: 'delete', key: stagingKey },
       { type: 'put', key: appliedKey, value: record.value },
@@ -227,7 +227,7 @@ export class SnapshotWriter {
   }
 
   /** Whether the sender may have garbage-collected all remaining history through `revision`. */
-  private isRemovedThrough(revision: Revision): boolean {
+  private isCollectedThrough(revision: Revision): boolean {
     return revision > this.historyPosition.revision && revision <= this.gcProgress.startedThroughRevision;
   }
 
@@ -236,12 +236,12 @@ export class SnapshotWriter {
     const { changesByKey, contentHash } = pending;
     const { key, deleted, historyLength } = version;
     const known = changesByKey.get(key);
-    const previousHead = known === undefined ? this.storedHead(version) : known.previousHead;
+    const previousHead = known === undefined ? this.readStoredHead(version) : known.previousHead;
     const replaced = known === undefined ? previousHead : known.head;
     const headLinks = this.headLinksBefore(pending, version, replaced);
     const isContinued =
       headLinks !== undefined &&
-      this.hasSameLinks(version.skipLinks, skipLinksFor(historyLength, headLinks)) &&
+      this.hasSameLinks(version.skipLinks, selectSkipLinks(historyLength, headLinks)) &&
       !(deleted && (replaced === undefined || replaced.deleted));
     if (!isContinued) {
       const from = `${version.previousRevision}.${version.previousSub}`;
@@ -281,7 +281,7 @@ export class SnapshotWriter {
       const { startedThroughRevision } = this.gcProgress;
       const isRemoved =
         version.modRevision <= startedThroughRevision || (isCreation && previousRevision <= startedThroughRevision);
-      return isRemoved ? unknownHeadLinks(historyLength - 1) : undefined;
+      return isRemoved ? placeholderHeadLinks(historyLength - 1) : undefined;
     }
     const isNext =
       previousRevision === replaced.modRevision &&
@@ -304,7 +304,7 @@ export class SnapshotWriter {
   }
 
   /** The state of a key before the batch. */
-  private storedHead({ key, previousRevision }: Version): KeyHead | undefined {
+  private readStoredHead({ key, previousRevision }: Version): KeyHead | undefined {
     // A version without a predecessor creates its key, so the store can hold at most a compacted tombstone
     // for that key.
     if (previousRevision !== 0) {

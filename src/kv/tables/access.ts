@@ -14,7 +14,7 @@ import {
   type Token,
   type User,
 } from '../access/model.js';
-import { Permissions } from '../access/permissions.js';
+import { PermissionsCache } from '../access/permissions.js';
 import { kvLimits, type PrincipalName } from '../commands.js';
 import { accessKey, accessRecord, itemStoreKey, type AccessItem } from '../records/access-record.js';
 import { ContentHash } from '../state-hash.js';
@@ -44,7 +44,7 @@ export class AccessTable implements ReplicatedTable, AccessView {
   readonly users = new Map<string, User>();
   readonly roles = new Map<string, Role>();
   readonly tokens = new Map<string, Token>();
-  readonly permissions: Permissions = new Permissions(this);
+  readonly permissions: PermissionsCache = new PermissionsCache(this);
   /** The encoded size of all users and roles. */
   definitionBytes = 0;
   flushBytes = 0;
@@ -75,12 +75,12 @@ export class AccessTable implements ReplicatedTable, AccessView {
   /** Adds or replaces an item. `commit` or `rollBack` must follow within the same command. */
   put(item: AccessItem): void {
     const key = itemStoreKey(item);
-    this.change(key, toStoredItem(key, item, accessRecord.encode(item)));
+    this.stageChange(key, toStoredItem(key, item, accessRecord.encode(item)));
   }
 
   /** As `put`. */
   remove(kind: 'user' | 'role' | 'token', name: string): void {
-    this.change(accessKey(kind, name), undefined);
+    this.stageChange(accessKey(kind, name), undefined);
   }
 
   /** Keeps the changes of the current command and adds them to `effects`. */
@@ -88,7 +88,7 @@ export class AccessTable implements ReplicatedTable, AccessView {
     for (const key of [...this.itemsBeforeCommand.keys()].sort()) {
       const now = this.itemsByStoreKey.get(key);
       const [high, low] = now?.hash ?? [0, 0];
-      effects.text(key).number(high).number(low);
+      effects.addText(key).addNumber(high).addNumber(low);
       this.flushBytes += key.length + (now?.recordBytes ?? 0);
       if (!this.itemsBeforeFlush.has(key)) this.itemsBeforeFlush.set(key, this.itemsBeforeCommand.get(key));
     }
@@ -101,7 +101,7 @@ export class AccessTable implements ReplicatedTable, AccessView {
     this.itemsBeforeCommand.clear();
   }
 
-  restore(storeKey: ByteString, record: Uint8Array): void {
+  loadRecord(storeKey: ByteString, record: Uint8Array): void {
     const stored = toStoredItem(storeKey, accessRecord.decode(storeKey, record), record);
     this.set(storeKey, stored);
     this.hash.add(...stored.hash);
@@ -111,7 +111,7 @@ export class AccessTable implements ReplicatedTable, AccessView {
     // Expired tokens are removed when new ones are made.
   }
 
-  takeOperations(operations: StoreOperation[]): void {
+  drainFlushOperations(operations: StoreOperation[]): void {
     for (const [key, before] of this.itemsBeforeFlush) {
       const now = this.itemsByStoreKey.get(key);
       if (before !== undefined) this.hash.subtract(...before.hash);
@@ -126,7 +126,7 @@ export class AccessTable implements ReplicatedTable, AccessView {
     this.flushBytes = 0;
   }
 
-  private change(key: ByteString, stored: StoredItem | undefined): void {
+  private stageChange(key: ByteString, stored: StoredItem | undefined): void {
     if (!this.itemsBeforeCommand.has(key)) this.itemsBeforeCommand.set(key, this.itemsByStoreKey.get(key));
     this.set(key, stored);
   }
@@ -182,6 +182,6 @@ function setOrDelete<T>(map: Map<string, T>, name: string, value: T | undefined)
 }
 
 export const accessTable: TableKind<AccessTable> = {
-  record: accessRecord,
+  recordKind: accessRecord,
   create: () => new AccessTable(),
 };

@@ -25,7 +25,7 @@ export class ConfigurationTable implements ReplicatedTable {
   readonly hash = new ContentHash();
   readonly nextDeadlineMs = undefined;
   private newestConfiguration: AppliedConfiguration | undefined;
-  /** The configuration as of the last `takeOperations`. */
+  /** The configuration as of the last `drainFlushOperations`. */
   private flushedConfiguration: AppliedConfiguration | undefined;
 
   get size(): number {
@@ -42,10 +42,10 @@ export class ConfigurationTable implements ReplicatedTable {
 
   change(configuration: AppliedConfiguration, effects: Hash64): void {
     this.newestConfiguration = configuration;
-    effects.bytes(configuration.payload);
+    effects.addBytes(configuration.payload);
   }
 
-  restore(key: ByteString, record: Uint8Array): void {
+  loadRecord(key: ByteString, record: Uint8Array): void {
     this.newestConfiguration = decodeConfiguration(key, record);
     this.flushedConfiguration = this.newestConfiguration;
     this.hash.add(...hashTableRecord(key, record));
@@ -55,7 +55,7 @@ export class ConfigurationTable implements ReplicatedTable {
     // A configuration never expires; it is only replaced.
   }
 
-  takeOperations(operations: StoreOperation[]): void {
+  drainFlushOperations(operations: StoreOperation[]): void {
     const { newestConfiguration, flushedConfiguration } = this;
     if (newestConfiguration === undefined || newestConfiguration === flushedConfiguration) return;
     const value = encodeConfiguration(newestConfiguration);
@@ -94,6 +94,6 @@ export const configurationRecord: RecordKind<AppliedConfiguration> = {
 };
 
 export const configurationTable: TableKind<ConfigurationTable> = {
-  record: configurationRecord,
+  recordKind: configurationRecord,
   create: () => new ConfigurationTable(),
 };

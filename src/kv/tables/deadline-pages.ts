@@ -11,19 +11,19 @@ import type { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { hashTableRecord } from './table.js';
 
-export interface Deadline {
+export interface LeaseDeadline {
   readonly id: LeaseId;
   readonly deadlineMs: number;
 }
 
 /** The fields of a lease that pages use. */
-export interface PagedLease extends Deadline {
+export interface PagedLease extends LeaseDeadline {
   deadlineMs: number;
   /** The page that holds the lease's deadline. It overrides the deadline in the lease's own record. */
-  page: Page | undefined;
+  page: DeadlinePage | undefined;
 }
 
-export interface Page {
+export interface DeadlinePage {
   readonly storeKey: ByteString;
   /** Sorted by id. */
   readonly leases: PagedLease[];
@@ -45,8 +45,8 @@ const deadlineBytes = 16;
 
 export class DeadlinePages {
   private readonly hash: ContentHash;
-  private readonly pages = new Map<number, Page>();
-  private dirtyPages: Page[] = [];
+  private readonly pagesByNumber = new Map<number, DeadlinePage>();
+  private dirtyPages: DeadlinePage[] = [];
   private dirtyBytes = 0;
 
   /** `hash` is the hash of the lease table, which owns the page records. */
@@ -110,24 +110,24 @@ export class DeadlinePages {
     this.markStored(page, record);
   }
 
-  private getOrCreatePage(number: number): Page {
-    let page = this.pages.get(number);
+  private getOrCreatePage(number: number): DeadlinePage {
+    let page = this.pagesByNumber.get(number);
     if (page === undefined) {
       const storeKey = pagePrefix + String.fromCharCode(number >> 8, number & 0xff);
       page = { storeKey, leases: [], isDirty: false, flushedHash: undefined };
-      this.pages.set(number, page);
+      this.pagesByNumber.set(number, page);
     }
     return page;
   }
 
-  private markDirty(page: Page): void {
+  private markDirty(page: DeadlinePage): void {
     if (page.isDirty) return;
     page.isDirty = true;
     this.dirtyPages.push(page);
     this.dirtyBytes += page.storeKey.length + page.leases.length * deadlineBytes + checksumBytes;
   }
 
-  private markStored(page: Page, record: Uint8Array): void {
+  private markStored(page: DeadlinePage, record: Uint8Array): void {
     page.flushedHash = hashTableRecord(page.storeKey, record);
     this.hash.add(...page.flushedHash);
   }
@@ -144,7 +144,7 @@ function parsePageNumber(storeKey: ByteString): number {
   return (storeKey.charCodeAt(pagePrefix.length) << 8) | storeKey.charCodeAt(pagePrefix.length + 1);
 }
 
-export function encodePage(deadlines: readonly Deadline[]): Uint8Array {
+export function encodePage(deadlines: readonly LeaseDeadline[]): Uint8Array {
   const bytes = Buffer.allocUnsafe(deadlines.length * deadlineBytes + checksumBytes);
   let at = 0;
   for (const { id, deadlineMs } of deadlines) {
@@ -156,7 +156,7 @@ export function encodePage(deadlines: readonly Deadline[]): Uint8Array {
 }
 
 /** Throws CORRUPT. */
-export function decodePage(storeKey: ByteString, record: Uint8Array): readonly Deadline[] {
+export function decodePage(storeKey: ByteString, record: Uint8Array): readonly LeaseDeadline[] {
   const number = parsePageNumber(storeKey);
   const bytes = asBuffer(record);
   const count = (bytes.length - checksumBytes) / deadlineBytes;
@@ -164,7 +164,7 @@ export function decodePage(storeKey: ByteString, record: Uint8Array): readonly D
     throw corruptRecordError(storeKey, `has ${bytes.length} bytes, which are not 1 .. ${pageLeasesMax} deadlines`);
   }
   if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
-  const deadlines: Deadline[] = [];
+  const deadlines: LeaseDeadline[] = [];
   for (let at = 0; deadlines.length < count; at += deadlineBytes) {
     const id = readNumber(bytes, at, storeKey);
     const isInPlace = id % pageCount === number && id > (deadlines.at(-1)?.id ?? 0);

@@ -25,12 +25,12 @@ export type TableKinds = typeof tableKinds & Readonly<Record<string, TableKind>>
 
 /** The kinds sorted by key prefix, which is the order in which their records are read and sent. */
 export function orderedKinds(kinds: TableKinds): readonly TableKind[] {
-  return Object.values<TableKind>(kinds).sort((a, b) => (a.record.keyOrPrefix < b.record.keyOrPrefix ? -1 : 1));
+  return Object.values<TableKind>(kinds).sort((a, b) => (a.recordKind.keyOrPrefix < b.recordKind.keyOrPrefix ? -1 : 1));
 }
 
 /** The table kind of a store key, or `undefined` if it belongs to no table. */
 export function findTableKind(kinds: readonly TableKind[], storeKey: ByteString): TableKind | undefined {
-  return kinds.find(({ record }) => isRecordOfKind(record, storeKey));
+  return kinds.find(({ recordKind }) => isRecordOfKind(recordKind, storeKey));
 }
 
 /** The tables of one replica. */
@@ -41,11 +41,11 @@ export class Tables {
   readonly configuration: ConfigurationTable;
   readonly access: AccessTable;
   /** All tables, in the order of `kinds`. */
-  readonly all: readonly ReplicatedTable[];
+  readonly allTables: readonly ReplicatedTable[];
   readonly kinds: readonly TableKind[];
   private readonly indexByKind: ReadonlyMap<TableKind, number>;
   /** The size of each table after the last fully applied entry. */
-  private readonly visibleSizes: number[];
+  private readonly publishedSizes: number[];
 
   constructor(kinds: TableKinds) {
     const { sessions, revisionTimes, leases, configuration, access } = kinds;
@@ -62,26 +62,26 @@ export class Tables {
       [configuration, this.configuration],
       [access, this.access],
     ]);
-    this.all = this.kinds.map((kind) => known.get(kind) ?? kind.create());
+    this.allTables = this.kinds.map((kind) => known.get(kind) ?? kind.create());
     this.indexByKind = new Map(this.kinds.map((kind, position) => [kind, position]));
-    this.visibleSizes = this.kinds.map(() => 0);
+    this.publishedSizes = this.kinds.map(() => 0);
   }
 
   /** A table's size as readers see it, excluding any partly applied entry. */
-  visibleSize(name: TableName): number {
-    return this.visibleSizes[this.indexByKind.get(tableKinds[name]) ?? -1] ?? 0;
+  publishedSize(name: TableName): number {
+    return this.publishedSizes[this.indexByKind.get(tableKinds[name]) ?? -1] ?? 0;
   }
 
   /** Publishes the sizes after an entry is fully applied or the tables are loaded. */
   publishSizes(): void {
-    for (let position = 0; position < this.all.length; position++) {
-      this.visibleSizes[position] = (this.all[position] as ReplicatedTable).size;
+    for (let position = 0; position < this.allTables.length; position++) {
+      this.publishedSizes[position] = (this.allTables[position] as ReplicatedTable).size;
     }
   }
 
   get nextDeadlineMs(): number | undefined {
     let earliest: number | undefined;
-    for (const { nextDeadlineMs } of this.all) {
+    for (const { nextDeadlineMs } of this.allTables) {
       if (nextDeadlineMs === undefined) continue;
       earliest = earliest === undefined ? nextDeadlineMs : Math.min(earliest, nextDeadlineMs);
     }
@@ -90,14 +90,14 @@ export class Tables {
 
   get flushBytes(): number {
     let bytes = 0;
-    for (const table of this.all) bytes += table.flushBytes;
+    for (const table of this.allTables) bytes += table.flushBytes;
     return bytes;
   }
 
   /** The sum of the hashes of all table records as of the last flush. */
   hash(): ContentHash {
     const sum = new ContentHash();
-    for (const { hash } of this.all) sum.add(hash.high, hash.low);
+    for (const { hash } of this.allTables) sum.add(hash.high, hash.low);
     return sum;
   }
 }

@@ -6,16 +6,23 @@
 // never be deleted. Only the owner may renew a lease, revoke it or attach keys.
 
 import { countBelow } from '../../base/collections.js';
-import { defined } from '../../base/assert.js';
-import { asBuffer, pooledBytes, putUint64, type ByteString } from '../../base/bytes.js';
+import { assertDefined } from '../../base/assert.js';
+import { asBuffer, allocatePooled, putUint64, type ByteString } from '../../base/bytes.js';
 import { kvLimits, type ExecutedResultCode, type LeaseId, type PrincipalName } from '../commands.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
 import type { RecordKind } from '../records/record-kind.js';
 import { corruptRecordError, leasePrefix, readNumber, checksumError } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
-import { DeadlinePages, decodePage, encodePage, isPageKey, type Deadline, type PagedLease } from './deadline-pages.js';
-import { mayUse, ownerBytes, OwnerCounts, readOwner, writeOwner } from './owner.js';
+import {
+  DeadlinePages,
+  decodePage,
+  encodePage,
+  isPageKey,
+  type LeaseDeadline,
+  type PagedLease,
+} from './deadline-pages.js';
+import { mayUseOwned, ownerBytes, OwnerCounts, readOwner, writeOwner } from './owner.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
 export interface Lease {
@@ -49,7 +56,7 @@ interface LeaseState extends Lease, PagedLease {
 export type LeaseRecord =
   | ({ readonly kind: 'lease' } & Pick<Lease, 'ttlMs' | 'deadlineMs' | 'owner'>)
   | { readonly kind: 'key' }
-  | { readonly kind: 'page'; readonly deadlines: readonly Deadline[] };
+  | { readonly kind: 'page'; readonly deadlines: readonly LeaseDeadline[] };
 
 /** Why a lease cannot be used. */
 export type LeaseRejection = Extract<ExecutedResultCode, 'LEASE_NOT_FOUND' | 'LEASE_LIMIT' | 'DENIED'>;
@@ -58,7 +65,7 @@ export type LeaseRejection = Extract<ExecutedResultCode, 'LEASE_NOT_FOUND' | 'LE
 const leaseOverheadBytes = 256;
 const keyOverheadBytes = 96;
 
-const uncachedKeysMax = 8;
+const uncachedCheckKeysMax = 8;
 
 const idBytes = 8;
 const storeKeyLength = leasePrefix.length + idBytes;
@@ -71,7 +78,7 @@ export class LeaseTable implements ReplicatedTable {
   /** Leases expire through their own command, which also deletes their keys. */
   readonly nextDeadlineMs = undefined;
   private readonly leases = new Map<LeaseId, LeaseState>();
-  private readonly pages = new DeadlinePages(this.hash);
+  private readonly deadlinePages = new DeadlinePages(this.hash);
   private readonly countsByOwner = new OwnerCounts();
   /** The ids of all leases, in ascending order. */
   private readonly sortedIds: LeaseId[] = [];
@@ -86,7 +93,7 @@ export class LeaseTable implements ReplicatedTable {
   private readonly keyCheckCache = new WeakMap<Lease, { readonly subject: object; readonly result: boolean }>();
   private dirtyBytes = 0;
   /** The estimated size of all leases and their keys. */
-  private bytes = 0;
+  private memoryBytes = 0;
   /** A lower bound of the earliest lease deadline. */
   private deadlineLowerBoundMs = Infinity;
 
@@ -95,7 +102,7 @@ export class LeaseTable implements ReplicatedTable {
   }
 
   get flushBytes(): number {
-    return this.dirtyBytes + this.pages.flushBytes;
+    return this.dirtyBytes + this.deadlinePages.flushBytes;
   }
 
   get(id: LeaseId): Lease | undefined {
@@ -116,7 +123,7 @@ export class LeaseTable implements ReplicatedTable {
    * A lower bound of the earliest deadline, or `undefined` without leases. Rescans all leases once `nowMs`
    * reaches the bound.
    */
-  nextDeadlineAt(nowMs: number): number | undefined {
+  earliestDeadlineMs(nowMs: number): number | undefined {
     if (this.leases.size === 0) return undefined;
     if (this.deadlineLowerBoundMs <= nowMs) this.recomputeDeadlineBound();
     return this.deadlineLowerBoundMs;
@@ -125,7 +132,7 @@ export class LeaseTable implements ReplicatedTable {
   /** Grants a lease. Returns CONFLICT if the id is in use. */
   grant(id: LeaseId, ttlMs: number, nowMs: number, owner: PrincipalName | undefined): ExecutedResultCode {
     if (this.leases.has(id)) return 'CONFLICT';
-    const isFull = this.leases.size >= kvLimits.leasesMax || this.bytes >= kvLimits.leaseTableBytesMax;
+    const isFull = this.leases.size >= kvLimits.leasesMax || this.memoryBytes >= kvLimits.leaseTableBytesMax;
     if (isFull) return 'LEASE_LIMIT';
     const lease = newLease(id, { ttlMs, deadlineMs: nowMs + ttlMs, owner });
     this.add(lease);
@@ -138,7 +145,7 @@ export class LeaseTable implements ReplicatedTable {
    * thousands of keys is renewed much more often than it changes.
    */
   memoizeKeyCheck(lease: Lease, subject: object, check: () => boolean): boolean {
-    if (lease.keys.size <= uncachedKeysMax) return check();
+    if (lease.keys.size <= uncachedCheckKeysMax) return check();
     const cached = this.keyCheckCache.get(lease);
     if (cached?.subject === subject) return cached.result;
     const result = check();
@@ -150,7 +157,7 @@ export class LeaseTable implements ReplicatedTable {
   renew(id: LeaseId, nowMs: number, hasPages: boolean): void {
     const lease = this.mustGet(id);
     lease.deadlineMs = Math.max(lease.deadlineMs, nowMs + lease.ttlMs);
-    if (hasPages && this.pages.update(lease)) return;
+    if (hasPages && this.deadlinePages.update(lease)) return;
     lease.recordDeadlineMs = lease.deadlineMs;
     this.markDirty(lease);
   }
@@ -167,12 +174,12 @@ export class LeaseTable implements ReplicatedTable {
   ): LeaseRejection | undefined {
     const lease = this.leases.get(id);
     if (lease === undefined) return 'LEASE_NOT_FOUND';
-    if (!mayUse(lease.owner, principal)) return 'DENIED';
+    if (!mayUseOwned(lease.owner, principal)) return 'DENIED';
     if (lease.keys.has(key)) return undefined;
     const isFull =
       lease.keys.size + others >= kvLimits.leaseKeysMax ||
       lease.keyBytes >= kvLimits.leaseKeyBytesMax ||
-      this.bytes >= kvLimits.leaseTableBytesMax;
+      this.memoryBytes >= kvLimits.leaseTableBytesMax;
     return isFull ? 'LEASE_LIMIT' : undefined;
   }
 
@@ -181,7 +188,7 @@ export class LeaseTable implements ReplicatedTable {
     const lease = this.mustGet(id);
     lease.keys.add(key);
     this.keyCheckCache.delete(lease);
-    this.accountForKey(lease, key, 1);
+    this.adjustKeyBytes(lease, key, 1);
     this.markKeyDirty(lease, key, false);
   }
 
@@ -190,7 +197,7 @@ export class LeaseTable implements ReplicatedTable {
     const lease = this.mustGet(id);
     lease.keys.delete(key);
     this.keyCheckCache.delete(lease);
-    this.accountForKey(lease, key, -1);
+    this.adjustKeyBytes(lease, key, -1);
     this.markKeyDirty(lease, key, true);
   }
 
@@ -206,9 +213,9 @@ export class LeaseTable implements ReplicatedTable {
     const lease = this.mustGet(id);
     this.leases.delete(id);
     this.countsByOwner.add(lease.owner, -1);
-    this.pages.remove(lease);
+    this.deadlinePages.remove(lease);
     this.sortedIds.splice(countBelow(this.sortedIds, id), 1);
-    this.bytes -= leaseOverheadBytes + ownerBytes(lease.owner);
+    this.memoryBytes -= leaseOverheadBytes + ownerBytes(lease.owner);
     this.markDirty(lease);
   }
 
@@ -216,7 +223,7 @@ export class LeaseTable implements ReplicatedTable {
     // Leases expire through their own command, so there is nothing to do here.
   }
 
-  takeOperations(operations: StoreOperation[]): void {
+  drainFlushOperations(operations: StoreOperation[]): void {
     for (const lease of this.dirtyLeases) {
       const { id, storeKey } = lease;
       lease.isDirty = false;
@@ -240,14 +247,14 @@ export class LeaseTable implements ReplicatedTable {
         this.hash.subtract(...hashTableRecord(storeKey, attachedKeyRecord));
       }
     }
-    this.pages.takeOperations(operations);
+    this.deadlinePages.takeOperations(operations);
     this.dirtyLeases = [];
     this.dirtyKeys.clear();
     this.dirtyBytes = 0;
   }
 
-  restore(storeKey: ByteString, record: Uint8Array): void {
-    if (isPageKey(storeKey)) return this.pages.restore(storeKey, record, this.leases);
+  loadRecord(storeKey: ByteString, record: Uint8Array): void {
+    if (isPageKey(storeKey)) return this.deadlinePages.restore(storeKey, record, this.leases);
     const id = parseLeaseKey(storeKey);
     const content = decodeLease(storeKey, record);
     if (content.kind === 'lease') {
@@ -260,25 +267,25 @@ export class LeaseTable implements ReplicatedTable {
     if (lease === undefined) throw corruptRecordError(storeKey, 'attaches a key to a lease that does not exist');
     const key = storeKey.slice(storeKeyLength);
     lease.keys.add(key);
-    this.accountForKey(lease, key, 1);
+    this.adjustKeyBytes(lease, key, 1);
     this.hash.add(...hashTableRecord(storeKey, record));
   }
 
   private mustGet(id: LeaseId): LeaseState {
-    return defined(this.leases.get(id), `the lease ${id} of a key`);
+    return assertDefined(this.leases.get(id), `the lease ${id} of a key`);
   }
 
   private add(lease: LeaseState): void {
     this.leases.set(lease.id, lease);
     this.countsByOwner.add(lease.owner, 1);
     this.sortedIds.splice(countBelow(this.sortedIds, lease.id), 0, lease.id);
-    this.bytes += leaseOverheadBytes + ownerBytes(lease.owner);
+    this.memoryBytes += leaseOverheadBytes + ownerBytes(lease.owner);
     this.deadlineLowerBoundMs = Math.min(this.deadlineLowerBoundMs, lease.deadlineMs);
   }
 
-  private accountForKey(lease: LeaseState, key: ByteString, by: 1 | -1): void {
+  private adjustKeyBytes(lease: LeaseState, key: ByteString, by: 1 | -1): void {
     lease.keyBytes += by * key.length;
-    this.bytes += by * (key.length + keyOverheadBytes);
+    this.memoryBytes += by * (key.length + keyOverheadBytes);
   }
 
   private markDirty(lease: LeaseState): void {
@@ -333,7 +340,7 @@ function newLease(
 }
 
 function leaseStoreKey(id: LeaseId): ByteString {
-  const bytes = pooledBytes(idBytes);
+  const bytes = allocatePooled(idBytes);
   putUint64(bytes, id, 0);
   return leasePrefix + bytes.toString('latin1');
 }
@@ -350,7 +357,7 @@ function encodeLease(record: LeaseRecord): Uint8Array {
 
 /** u64 ttlMs, u64 deadlineMs, then the owner, if any. The record of an attached key has only a checksum. */
 function encodeLeaseFields({ ttlMs, owner }: Pick<Lease, 'ttlMs' | 'owner'>, deadlineMs: number): Uint8Array {
-  const bytes = pooledBytes(unownedRecordBytes + ownerBytes(owner));
+  const bytes = allocatePooled(unownedRecordBytes + ownerBytes(owner));
   putUint64(bytes, ttlMs, 0);
   putUint64(bytes, deadlineMs, 8);
   writeOwner(bytes, ownerOffset, owner);
@@ -389,6 +396,6 @@ export const leaseRecord: RecordKind<LeaseRecord> = {
 };
 
 export const leaseTable: TableKind<LeaseTable> = {
-  record: leaseRecord,
+  recordKind: leaseRecord,
   create: () => new LeaseTable(),
 };

@@ -37,26 +37,26 @@ export function isOwner(owner: PrincipalName | undefined, principal: PrincipalNa
 }
 
 /** An undefined `owner` allows all principals. An undefined `principal` is anonymous. */
-export function mayUse(owner: PrincipalName | undefined, principal: PrincipalName | undefined): boolean {
+export function mayUseOwned(owner: PrincipalName | undefined, principal: PrincipalName | undefined): boolean {
   return owner === undefined || isOwner(owner, principal) || isSharedOwner(owner);
 }
 
 /** Counts sessions or leases by the user that they count against. */
 export class OwnerCounts {
-  private readonly counts = new Map<string | undefined, number>();
+  private readonly countsByQuotaKey = new Map<string | undefined, number>();
 
   countFor(owner: PrincipalName | undefined): number {
-    return this.counts.get(quotaAccount(owner)) ?? 0;
+    return this.countsByQuotaKey.get(quotaKey(owner)) ?? 0;
   }
 
   add(owner: PrincipalName | undefined, by: 1 | -1): void {
     const count = this.countFor(owner) + by;
-    if (count === 0) this.counts.delete(quotaAccount(owner));
-    else this.counts.set(quotaAccount(owner), count);
+    if (count === 0) this.countsByQuotaKey.delete(quotaKey(owner));
+    else this.countsByQuotaKey.set(quotaKey(owner), count);
   }
 }
 
-function quotaAccount(owner: PrincipalName | undefined): string | undefined {
+function quotaKey(owner: PrincipalName | undefined): string | undefined {
   return principalToUserName(owner === sharedOwnerPrefix ? undefined : owner) ?? owner;
 }
 

@@ -20,8 +20,8 @@ export interface RevisionTime {
   readonly supersededBytes: number;
 }
 
-const intervalMs = 1_000;
-const timesMax = 8_192;
+const sampleIntervalMs = 1_000;
+const recordsMax = 8_192;
 /**
  * Thinning keeps timestamps about 1/`downsamplingResolution` of their age apart. At this resolution, a hundred years of
  * timestamps fit in the table.
@@ -53,13 +53,13 @@ export class RevisionTimeTable implements ReplicatedTable {
     const last = this.times.at(-1);
     const isSoon =
       last !== undefined &&
-      clusterTimeMs < last.clusterTimeMs + intervalMs &&
-      wallTimeMs < last.wallTimeMs + intervalMs;
+      clusterTimeMs < last.clusterTimeMs + sampleIntervalMs &&
+      wallTimeMs < last.wallTimeMs + sampleIntervalMs;
     if (isSoon) return;
     const time = { revision, clusterTimeMs, wallTimeMs, supersededBytes };
     this.times.push(time);
     this.addedSinceFlush.add(time);
-    if (this.times.length > timesMax) this.downsample();
+    if (this.times.length > recordsMax) this.downsample();
   }
 
   /** Drops the timestamps of compacted history. */
@@ -96,7 +96,7 @@ export class RevisionTimeTable implements ReplicatedTable {
     return this.times.findLast((time) => time.clusterTimeMs <= clusterTimeMs && time.revision <= revision);
   }
 
-  restore(storeKey: ByteString, record: Uint8Array): void {
+  loadRecord(storeKey: ByteString, record: Uint8Array): void {
     const time = decodeRevisionTime(storeKey, record);
     this.times.push(time);
     this.hash.add(...hashTableRecord(storeKey, record));
@@ -106,7 +106,7 @@ export class RevisionTimeTable implements ReplicatedTable {
     // Timestamps do not expire. Only compaction and thinning remove them.
   }
 
-  takeOperations(operations: StoreOperation[]): void {
+  drainFlushOperations(operations: StoreOperation[]): void {
     for (const time of this.removedSinceFlush) {
       const key = revisionTimeKey(time);
       this.hash.subtract(...hashTableRecord(key, encodeRevisionTime(time)));
@@ -134,7 +134,7 @@ export class RevisionTimeTable implements ReplicatedTable {
     }
     // If only the wall clock advanced, thinning by cluster time frees nothing, so keep every second entry
     // instead.
-    const isEnough = kept.size < timesMax;
+    const isEnough = kept.size < recordsMax;
     // Always keep the first entry, which marks where coverage starts.
     this.retainWhere((time, at) => at === 0 || (isEnough ? kept.has(time) : at % 2 === 0));
   }
@@ -191,6 +191,6 @@ export const revisionTimeRecord: RecordKind<RevisionTime> = {
 };
 
 export const revisionTimeTable: TableKind<RevisionTimeTable> = {
-  record: revisionTimeRecord,
+  recordKind: revisionTimeRecord,
   create: () => new RevisionTimeTable(),
 };

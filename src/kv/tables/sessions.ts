@@ -36,7 +36,7 @@ import {
 } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
-import { mayUse, ownerBytes, OwnerCounts, readOwner, writeOwner } from './owner.js';
+import { mayUseOwned, ownerBytes, OwnerCounts, readOwner, writeOwner } from './owner.js';
 import { isSameClaim, SessionSlots } from './slots.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
@@ -53,7 +53,7 @@ export interface Session {
    * The session's slot while it is open. Sessions opened before the format level that introduced slots have
    * none.
    */
-  claim: SlotClaim | undefined;
+  slotClaim: SlotClaim | undefined;
   /** The cluster time at which the client claims to have chosen the id. */
   readonly createdMs: number;
   /**
@@ -64,11 +64,11 @@ export interface Session {
   /** The client has received all results through this sequence. Never decreases. */
   acknowledgedThrough: number;
   /** Closed by the client. The session stays until its deadline only to reject late duplicates. */
-  closed: boolean;
+  isClosed: boolean;
   /** Cached results by sequence. All are above `acknowledgedThrough` and within the window. */
-  readonly outcomesBySequence: Map<number, CachedResult>;
+  readonly resultsBySequence: Map<number, CachedResult>;
   /** The encoded size of the transaction paths in the cached results. */
-  pathsBytes: number;
+  branchPathBytes: number;
   /** Changed since the last flush. */
   isDirty: boolean;
   /** The hash of the session's record as of the last flush; (0, 0) if it has none. */
@@ -79,7 +79,7 @@ export interface Session {
 // The bytes charged against the table's limit per session and per result. Part of the format: replicas must
 // agree.
 const sessionOverheadBytes = 256;
-const outcomeBytes = 96;
+const cachedResultBytes = 96;
 
 const storedHeaderBytes = 29;
 /** The bits of the flags byte in a session record. */
@@ -87,7 +87,7 @@ const sessionFlags = { closed: 1, owned: 2, slotted: 4 } as const;
 /** u32 slot, u32 position and u64 index of the epoch. */
 const storedSlotBytes = 16;
 /** The size of one result in a session record, without a transaction path. */
-const storedOutcomeBytes = 15;
+const storedResultBytes = 15;
 /** Set in the code byte if a u8 length and a transaction path follow. */
 const hasPathFlag = 0x80;
 /** These numbers are stored in session records and must never change. */
@@ -113,7 +113,7 @@ export class SessionTable implements ReplicatedTable {
   private dirtySessions: Session[] = [];
   private dirtyBytes = 0;
   /** The estimated size of all sessions and their cached results. */
-  private bytes = 0;
+  private memoryBytes = 0;
   private openCount = 0;
   private readonly openCountsByOwner = new OwnerCounts();
   /** A lower bound of the earliest session deadline. */
@@ -145,12 +145,12 @@ export class SessionTable implements ReplicatedTable {
 
   /** Whether the result of the command with this header is cached. */
   hasResult(header: SessionHeader): boolean {
-    return this.find(header)?.outcomesBySequence.has(header.sequence) === true;
+    return this.find(header)?.resultsBySequence.has(header.sequence) === true;
   }
 
   /** Returns `undefined` if the session does not exist or has no slot. */
   findSlot(id: SessionId): SessionSlot | undefined {
-    const claim = this.sessions.get(id)?.claim;
+    const claim = this.sessions.get(id)?.slotClaim;
     return claim && { slot: claim.slot, epochIndex: claim.epochIndex, epochPosition: claim.epochPosition };
   }
 
@@ -158,26 +158,26 @@ export class SessionTable implements ReplicatedTable {
    * Decides how to handle a command with a valid session header, without changing anything. `closes` is true
    * if the command closes its session.
    */
-  check(header: SessionHeader, nowMs: number, closes: boolean, principal?: PrincipalName): SessionCheckResult {
+  checkCommand(header: SessionHeader, nowMs: number, closes: boolean, principal?: PrincipalName): SessionCheckResult {
     const session = this.find(header);
     if (session === undefined) return this.checkNewSession(header, nowMs, principal);
-    if (!mayUse(session.owner, principal)) return 'DENIED';
-    if (session.closed) return 'SESSION_EXPIRED';
+    if (!mayUseOwned(session.owner, principal)) return 'DENIED';
+    if (session.isClosed) return 'SESSION_EXPIRED';
     const { sequence } = header;
     if (sequence <= session.acknowledgedThrough) return 'STALE';
-    const outcome = session.outcomesBySequence.get(sequence);
+    const outcome = session.resultsBySequence.get(sequence);
     if (outcome !== undefined) return outcome;
     const acknowledged = Math.max(session.acknowledgedThrough, acknowledgedSequence(header));
     if (sequence > acknowledged + kvLimits.sessionWindow) return 'SESSION_LIMIT';
     // Closing caches no result and frees space. A full table rejects only the sessions that fill it, so
     // clients that never acknowledge cannot stall a client with few cached results.
-    const isFull = this.bytes + outcomeBytes > kvLimits.sessionTableBytesMax;
-    const isRejected = isFull && !closes && session.outcomesBySequence.size >= kvLimits.sessionOutcomesGuaranteed;
+    const isFull = this.memoryBytes + cachedResultBytes > kvLimits.sessionTableBytesMax;
+    const isRejected = isFull && !closes && session.resultsBySequence.size >= kvLimits.sessionOutcomesGuaranteed;
     return isRejected ? 'SESSION_LIMIT' : 'execute';
   }
 
   /**
-   * Records a command's arrival after `check`, whatever the verdict: opens or refreshes the session and drops
+   * Records a command's arrival after `checkCommand`, whatever the verdict: opens or refreshes the session and drops
    * acknowledged results. Returns the session, or `undefined` if there is none or it belongs to another
    * principal. A new session gets a slot only if `epoch` is given.
    */
@@ -193,30 +193,30 @@ export class SessionTable implements ReplicatedTable {
     if (session === undefined) {
       if (verdict !== 'execute' || usesSlot(header)) return undefined;
       session = newSession(header.sessionId, principal, header.createdClusterTimeMs, nowMs);
-      if (epoch !== undefined) session.claim = createSlotClaim(session.id, this.slots.lowestFree, epoch);
+      if (epoch !== undefined) session.slotClaim = createSlotClaim(session.id, this.slots.lowestFreeSlot, epoch);
       this.add(session);
       return session;
     }
-    if (session.closed) return session;
-    session.deadlineMs = deadlineAfter(session.createdMs, nowMs);
+    if (session.isClosed) return session;
+    session.deadlineMs = sessionDeadlineMs(session.createdMs, nowMs);
     this.acknowledge(session, acknowledgedSequence(header));
     return session;
   }
 
   /** Caches the result of an executed command. */
   cacheResult(session: Session, sequence: number, result: CachedResult): void {
-    session.outcomesBySequence.set(sequence, result);
+    session.resultsBySequence.set(sequence, result);
     const bytes = storedPathBytes(result);
-    session.pathsBytes += bytes;
-    this.bytes += outcomeBytes + bytes;
+    session.branchPathBytes += bytes;
+    this.memoryBytes += cachedResultBytes + bytes;
   }
 
   /** Closes a session at the client's request. None of its commands is executed afterwards. */
   close(session: Session, nowMs: number): void {
-    this.bytes -= outcomesSizeBytes(session);
-    session.outcomesBySequence.clear();
-    session.pathsBytes = 0;
-    session.closed = true;
+    this.memoryBytes -= cachedResultsBytes(session);
+    session.resultsBySequence.clear();
+    session.branchPathBytes = 0;
+    session.isClosed = true;
     this.freeSlot(session);
     this.adjustOpenCount(session, -1);
     session.deadlineMs = session.createdMs + kvLimits.sessionTtlMs;
@@ -227,14 +227,15 @@ export class SessionTable implements ReplicatedTable {
   /** Adds the session's state after a command to the state hash. */
   hashState(session: Session, sequence: number, effects: Hash64): void {
     effects
-      .number(session.idHigh)
-      .number(session.idLow)
-      .number(sequence)
-      .number(session.acknowledgedThrough)
-      .number(session.deadlineMs)
-      .number(session.closed ? 1 : 0);
-    const { claim } = session;
-    if (claim !== undefined) effects.number(claim.slot).number(claim.epochIndex).number(claim.epochPosition);
+      .addNumber(session.idHigh)
+      .addNumber(session.idLow)
+      .addNumber(sequence)
+      .addNumber(session.acknowledgedThrough)
+      .addNumber(session.deadlineMs)
+      .addNumber(session.isClosed ? 1 : 0);
+    const { slotClaim } = session;
+    if (slotClaim !== undefined)
+      effects.addNumber(slotClaim.slot).addNumber(slotClaim.epochIndex).addNumber(slotClaim.epochPosition);
     this.markDirty(session, storedSessionBytes(session));
   }
 
@@ -247,8 +248,8 @@ export class SessionTable implements ReplicatedTable {
       else if (session.deadlineMs < earliest) earliest = session.deadlineMs;
     }
     for (const session of expired) {
-      this.bytes -= outcomesSizeBytes(session);
-      if (!session.closed) this.adjustOpenCount(session, -1);
+      this.memoryBytes -= cachedResultsBytes(session);
+      if (!session.isClosed) this.adjustOpenCount(session, -1);
       this.freeSlot(session);
       this.remove(session);
     }
@@ -256,12 +257,12 @@ export class SessionTable implements ReplicatedTable {
     // Sort for determinism: the map is in opening order, but in id order after a restart.
     expired.sort((a, b) => (a.id < b.id ? -1 : 1));
     for (const session of expired) {
-      effects.number(session.idHigh).number(session.idLow);
-      this.markDirty(session, storedOutcomeBytes);
+      effects.addNumber(session.idHigh).addNumber(session.idLow);
+      this.markDirty(session, storedResultBytes);
     }
   }
 
-  takeOperations(operations: StoreOperation[]): void {
+  drainFlushOperations(operations: StoreOperation[]): void {
     for (const session of this.dirtySessions) {
       session.isDirty = false;
       const key = sessionKey(session.id);
@@ -278,16 +279,16 @@ export class SessionTable implements ReplicatedTable {
     this.dirtyBytes = 0;
   }
 
-  restore(storeKey: ByteString, record: Uint8Array): void {
+  loadRecord(storeKey: ByteString, record: Uint8Array): void {
     const session = decodeSession(withoutPrefix(storeKey), record);
-    const slot = session.claim?.slot;
+    const slot = session.slotClaim?.slot;
     if (slot !== undefined && this.slots.findHolder(slot) !== undefined) {
       throw corruptRecordError(storeKey, `uses session slot ${slot}, which is already assigned to another session`);
     }
     this.markStored(session, storeKey, record);
     this.add(session);
-    this.bytes += outcomesSizeBytes(session);
-    if (session.closed) this.adjustOpenCount(session, -1);
+    this.memoryBytes += cachedResultsBytes(session);
+    if (session.isClosed) this.adjustOpenCount(session, -1);
   }
 
   /**
@@ -297,7 +298,7 @@ export class SessionTable implements ReplicatedTable {
   private find(header: SessionHeader): Session | undefined {
     if (!usesSlot(header)) return this.sessions.get(header.sessionId);
     const holder = this.slots.findHolder(header.slot);
-    return holder?.claim !== undefined && isSameClaim(holder.claim, header) ? holder : undefined;
+    return holder?.slotClaim !== undefined && isSameClaim(holder.slotClaim, header) ? holder : undefined;
   }
 
   private markStored(session: Session, storeKey: ByteString, record: Uint8Array): void {
@@ -313,7 +314,7 @@ export class SessionTable implements ReplicatedTable {
    */
   private markDirty(session: Session, recordBytes: number): void {
     if (session.isDirty) {
-      this.dirtyBytes += storedOutcomeBytes;
+      this.dirtyBytes += storedResultBytes;
       return;
     }
     session.isDirty = true;
@@ -331,7 +332,7 @@ export class SessionTable implements ReplicatedTable {
     // At exactly the TTL, this same entry may already have removed a session with this id.
     if (ageMs >= kvLimits.sessionTtlMs || ageMs < -kvLimits.sessionAheadMsMax) return 'SESSION_EXPIRED';
     if (this.openCount >= kvLimits.sessionsMax) return 'SESSION_LIMIT';
-    const bytes = this.bytes + sessionOverheadBytes + ownerBytes(principal) + outcomeBytes;
+    const bytes = this.memoryBytes + sessionOverheadBytes + ownerBytes(principal) + cachedResultBytes;
     return bytes > kvLimits.sessionTableBytesMax ? 'SESSION_LIMIT' : 'execute';
   }
 
@@ -339,20 +340,20 @@ export class SessionTable implements ReplicatedTable {
     const before = session.acknowledgedThrough;
     if (through <= before) return;
     session.acknowledgedThrough = through;
-    const { outcomesBySequence } = session;
-    const bytesBefore = outcomesSizeBytes(session);
-    if (through - before <= outcomesBySequence.size) {
-      for (let sequence = before + 1; sequence <= through; sequence++) forgetOutcome(session, sequence);
+    const { resultsBySequence } = session;
+    const bytesBefore = cachedResultsBytes(session);
+    if (through - before <= resultsBySequence.size) {
+      for (let sequence = before + 1; sequence <= through; sequence++) dropCachedResult(session, sequence);
     } else {
-      for (const sequence of outcomesBySequence.keys()) if (sequence <= through) forgetOutcome(session, sequence);
+      for (const sequence of resultsBySequence.keys()) if (sequence <= through) dropCachedResult(session, sequence);
     }
-    this.bytes -= bytesBefore - outcomesSizeBytes(session);
+    this.memoryBytes -= bytesBefore - cachedResultsBytes(session);
   }
 
   private add(session: Session): void {
     this.sessions.set(session.id, session);
-    if (session.claim !== undefined) this.slots.take(session.claim.slot, session);
-    this.bytes += sessionOverheadBytes + ownerBytes(session.owner);
+    if (session.slotClaim !== undefined) this.slots.take(session.slotClaim.slot, session);
+    this.memoryBytes += sessionOverheadBytes + ownerBytes(session.owner);
     this.adjustOpenCount(session, 1);
     this.deadlineLowerBoundMs = Math.min(this.deadlineLowerBoundMs, session.deadlineMs);
   }
@@ -363,13 +364,13 @@ export class SessionTable implements ReplicatedTable {
   }
 
   private freeSlot(session: Session): void {
-    if (session.claim !== undefined) this.slots.free(session.claim.slot);
-    session.claim = undefined;
+    if (session.slotClaim !== undefined) this.slots.free(session.slotClaim.slot);
+    session.slotClaim = undefined;
   }
 
   private remove(session: Session): void {
     this.sessions.delete(session.id);
-    this.bytes -= sessionOverheadBytes + ownerBytes(session.owner);
+    this.memoryBytes -= sessionOverheadBytes + ownerBytes(session.owner);
   }
 }
 
@@ -395,41 +396,41 @@ function acknowledgedSequence(header: SessionHeader): number {
  * client may have learned a cluster time that a new leader has not reached yet. The TTL then runs from
  * `createdMs`; otherwise the session could be removed while its first sequence can still reopen it.
  */
-function deadlineAfter(createdMs: number, nowMs: number): number {
+function sessionDeadlineMs(createdMs: number, nowMs: number): number {
   return Math.max(createdMs, nowMs) + kvLimits.sessionTtlMs;
 }
 
 function newSession(id: SessionId, owner: PrincipalName | undefined, createdMs: number, nowMs: number): Session {
-  const hash = new Hash64().text(id);
-  if (owner !== undefined) hash.text(owner);
-  const [idHigh, idLow] = hash.words();
+  const hash = new Hash64().addText(id);
+  if (owner !== undefined) hash.addText(owner);
+  const [idHigh, idLow] = hash.toWords();
   return {
     id,
     owner,
     idHigh,
     idLow,
-    claim: undefined,
+    slotClaim: undefined,
     createdMs,
-    deadlineMs: deadlineAfter(createdMs, nowMs),
+    deadlineMs: sessionDeadlineMs(createdMs, nowMs),
     acknowledgedThrough: 0,
-    closed: false,
-    outcomesBySequence: new Map(),
-    pathsBytes: 0,
+    isClosed: false,
+    resultsBySequence: new Map(),
+    branchPathBytes: 0,
     isDirty: false,
     flushedHashHigh: 0,
     flushedHashLow: 0,
   };
 }
 
-function forgetOutcome(session: Session, sequence: number): void {
-  const outcome = session.pathsBytes === 0 ? undefined : session.outcomesBySequence.get(sequence);
-  if (outcome !== undefined) session.pathsBytes -= storedPathBytes(outcome);
-  session.outcomesBySequence.delete(sequence);
+function dropCachedResult(session: Session, sequence: number): void {
+  const outcome = session.branchPathBytes === 0 ? undefined : session.resultsBySequence.get(sequence);
+  if (outcome !== undefined) session.branchPathBytes -= storedPathBytes(outcome);
+  session.resultsBySequence.delete(sequence);
 }
 
 /** The bytes that a session's cached results count against the table's limit. */
-function outcomesSizeBytes({ outcomesBySequence, pathsBytes }: Session): number {
-  return outcomeBytes * outcomesBySequence.size + pathsBytes;
+function cachedResultsBytes({ resultsBySequence, branchPathBytes }: Session): number {
+  return cachedResultBytes * resultsBySequence.size + branchPathBytes;
 }
 
 function storedPathBytes({ path }: CachedResult): number {
@@ -437,9 +438,9 @@ function storedPathBytes({ path }: CachedResult): number {
 }
 
 /** Length of the session's record, bytes. */
-function storedSessionBytes({ owner, claim, outcomesBySequence, pathsBytes }: Session): number {
-  const headBytes = storedHeaderBytes + ownerBytes(owner) + (claim === undefined ? 0 : storedSlotBytes);
-  return headBytes + storedOutcomeBytes * outcomesBySequence.size + pathsBytes + checksumBytes;
+function storedSessionBytes({ owner, slotClaim, resultsBySequence, branchPathBytes }: Session): number {
+  const headBytes = storedHeaderBytes + ownerBytes(owner) + (slotClaim === undefined ? 0 : storedSlotBytes);
+  return headBytes + storedResultBytes * resultsBySequence.size + branchPathBytes + checksumBytes;
 }
 
 /**
@@ -452,19 +453,19 @@ function encodeSession(session: Session): Uint8Array {
   putUint64(bytes, session.deadlineMs, 8);
   putUint64(bytes, session.acknowledgedThrough, 16);
   bytes[24] =
-    (session.closed ? sessionFlags.closed : 0) |
+    (session.isClosed ? sessionFlags.closed : 0) |
     (session.owner === undefined ? 0 : sessionFlags.owned) |
-    (session.claim === undefined ? 0 : sessionFlags.slotted);
-  bytes.writeUInt32BE(session.outcomesBySequence.size, 25);
+    (session.slotClaim === undefined ? 0 : sessionFlags.slotted);
+  bytes.writeUInt32BE(session.resultsBySequence.size, 25);
   let offset = writeOwner(bytes, storedHeaderBytes, session.owner);
-  if (session.claim !== undefined) offset = writeSlot(bytes, offset, session.claim);
-  for (const [sequence, outcome] of session.outcomesBySequence) {
+  if (session.slotClaim !== undefined) offset = writeSlot(bytes, offset, session.slotClaim);
+  for (const [sequence, outcome] of session.resultsBySequence) {
     bytes.writeUInt16BE(sequence - session.acknowledgedThrough, offset);
     const { path } = outcome;
     bytes[offset + 2] = numbersByCode[outcome.code] | (path === undefined ? 0 : hasPathFlag);
     putUint64(bytes, outcome.revision, offset + 3);
     bytes.writeUInt32BE(outcome.count, offset + 11);
-    offset += storedOutcomeBytes;
+    offset += storedResultBytes;
     if (path === undefined) continue;
     bytes[offset] = path.length;
     offset += 1 + bytes.write(path, offset + 1, 'latin1');
@@ -485,15 +486,15 @@ function decodeSession(id: ByteString, record: Uint8Array): Session {
   const session = newSession(id, owner, createdMs, createdMs);
   session.deadlineMs = readNumber(bytes, 8, storeKey);
   session.acknowledgedThrough = readNumber(bytes, 16, storeKey);
-  session.closed = ((bytes[24] as number) & sessionFlags.closed) !== 0;
+  session.isClosed = ((bytes[24] as number) & sessionFlags.closed) !== 0;
   let offset = storedHeaderBytes + ownerBytes(owner);
   if (((bytes[24] as number) & sessionFlags.slotted) !== 0) {
-    if (session.closed) throw corruptRecordError(storeKey, 'is a closed session but still has a session slot');
-    session.claim = readSlot(bytes, offset, end, id);
+    if (session.isClosed) throw corruptRecordError(storeKey, 'is a closed session but still has a session slot');
+    session.slotClaim = readSlot(bytes, offset, end, id);
     offset += storedSlotBytes;
   }
   for (let i = 0; i < count; i++) {
-    if (offset + storedOutcomeBytes > end) throw lengthMismatchError(storeKey, bytes.length, count);
+    if (offset + storedResultBytes > end) throw lengthMismatchError(storeKey, bytes.length, count);
     const number = bytes[offset + 2] as number;
     const code = codesByNumber[number & ~hasPathFlag];
     if (code === undefined)
@@ -501,17 +502,17 @@ function decodeSession(id: ByteString, record: Uint8Array): Session {
     const sequence = session.acknowledgedThrough + bytes.readUInt16BE(offset);
     const revision = readNumber(bytes, offset + 3, storeKey);
     const keys = bytes.readUInt32BE(offset + 11);
-    offset += storedOutcomeBytes;
+    offset += storedResultBytes;
     const outcome = { code, revision, count: keys };
     if ((number & hasPathFlag) === 0) {
-      session.outcomesBySequence.set(sequence, outcome);
+      session.resultsBySequence.set(sequence, outcome);
       continue;
     }
     const pathEnd = offset + 1 + (bytes[offset] as number);
     if (pathEnd > end) throw lengthMismatchError(storeKey, bytes.length, count);
     const path = bytes.toString('latin1', offset + 1, pathEnd);
-    session.outcomesBySequence.set(sequence, { ...outcome, path });
-    session.pathsBytes += pathEnd - offset;
+    session.resultsBySequence.set(sequence, { ...outcome, path });
+    session.branchPathBytes += pathEnd - offset;
     offset = pathEnd;
   }
   if (offset !== end) throw lengthMismatchError(storeKey, bytes.length, count);
@@ -550,6 +551,6 @@ export const sessionRecord: RecordKind<Session> = {
 };
 
 export const sessionTable: TableKind<SessionTable> = {
-  record: sessionRecord,
+  recordKind: sessionRecord,
   create: () => new SessionTable(),
 };

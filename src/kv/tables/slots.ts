@@ -22,7 +22,7 @@ export class SessionSlots<Holder> {
   }
 
   /** A free slot exists whenever a session may be opened. */
-  get lowestFree(): number {
+  get lowestFreeSlot(): number {
     const group = this.fullWordBitmap.findIndex((bits) => bits !== allBits);
     const word = group * wordBits + lowestClearBit(this.fullWordBitmap[group] as number);
     const slot = word * wordBits + lowestClearBit(this.takenBitmap[word] as number);

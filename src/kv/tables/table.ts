@@ -15,16 +15,16 @@ export interface ReplicatedTable {
   readonly size: number;
   /** A lower bound of the next expiry, in cluster time; `undefined` if nothing expires. */
   readonly nextDeadlineMs: number | undefined;
-  /** Estimated bytes of what `takeOperations` would add now. */
+  /** Estimated bytes of what `drainFlushOperations` would add now. */
   readonly flushBytes: number;
-  /** The sum of the hashes (`hashTableRecord`) of the table's records, as of the last `takeOperations`. */
+  /** The sum of the hashes (`hashTableRecord`) of the table's records, as of the last `drainFlushOperations`. */
   readonly hash: ContentHash;
   /** Adds a record read from the store. Throws CORRUPT. */
-  restore(storeKey: ByteString, record: Uint8Array): void;
+  loadRecord(storeKey: ByteString, record: Uint8Array): void;
   /** Removes expired items and adds them to `effects`. */
   expire(clusterTimeMs: number, effects: Hash64): void;
   /** Appends the operations that store all changes since the last call. */
-  takeOperations(operations: StoreOperation[]): void;
+  drainFlushOperations(operations: StoreOperation[]): void;
 }
 
 /**
@@ -33,12 +33,12 @@ export interface ReplicatedTable {
  */
 export function hashTableRecord(storeKey: ByteString, record: Uint8Array): [high: number, low: number] {
   const check = asBuffer(record).readUInt32BE(record.length - checksumBytes);
-  return new Hash64().text(storeKey).number(check).words();
+  return new Hash64().addText(storeKey).addNumber(check).toWords();
 }
 
 /** Describes a type of table. */
 export interface TableKind<T extends ReplicatedTable = ReplicatedTable> {
   /** The table's records, which have their own key prefix. */
-  readonly record: RecordKind<unknown>;
+  readonly recordKind: RecordKind<unknown>;
   create(): T;
 }

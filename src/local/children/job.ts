@@ -2,7 +2,7 @@
 // command has started. A process that starts its own session (a daemon) is no longer part of the job,
 // unless the job `includesDaemons`.
 
-import { hasVariable, processTable, type ProcessInfo } from './process-table.js';
+import { hasEnvVariable, readProcessTable, type ProcessInfo } from './process-table.js';
 
 /**
  * Identifies the processes of one job. It must be plain JSON, because the watchdog receives it through a
@@ -35,9 +35,9 @@ export function runningJobs(jobs: readonly Job[]): readonly Job[] {
 
 function finishedJobs(jobs: readonly Job[]): readonly Job[] {
   if (jobs.length === 0) return [];
-  const table = processTable();
+  const table = readProcessTable();
   return jobs.filter((job) => {
-    const mayBeMarked = ({ pid }: ProcessInfo): boolean => hasVariable(pid, job.marker) !== false;
+    const mayBeMarked = ({ pid }: ProcessInfo): boolean => hasEnvVariable(pid, job.marker) !== false;
     const isRunning = (scope: Job): boolean =>
       findKillTargets(scope, table, mayBeMarked).some((target) => sendSignal(target, 0));
     // The search for daemons reads every process's environment, so it comes last.
@@ -48,8 +48,8 @@ function finishedJobs(jobs: readonly Job[]): readonly Job[] {
 
 /** Signals the processes that are known to belong to the job. */
 export function signalJob(job: Job, signal: NodeJS.Signals): void {
-  const isMarked = ({ pid }: ProcessInfo): boolean => hasVariable(pid, job.marker) === true;
-  for (const target of findKillTargets(job, processTable(), isMarked)) sendSignal(target, signal);
+  const isMarked = ({ pid }: ProcessInfo): boolean => hasEnvVariable(pid, job.marker) === true;
+  for (const target of findKillTargets(job, readProcessTable(), isMarked)) sendSignal(target, signal);
 }
 
 /** Returns the kill(2) targets that cover the job: pids, and negated process group IDs. */

@@ -21,7 +21,7 @@ export interface ProcessInfo {
  * Reads a process's entry in /proc. Returns `undefined` if the system has no /proc or the process has exited.
  * A zombie counts as exited, because many containers never reap zombies.
  */
-export function processInfo(pid: number): ProcessInfo | undefined {
+export function readProcessInfo(pid: number): ProcessInfo | undefined {
   const stat = readProcFile(pid, 'stat');
   if (stat === undefined) return undefined;
   // The fields follow the program's name, which may contain spaces and parentheses.
@@ -44,9 +44,9 @@ export function processInfo(pid: number): ProcessInfo | undefined {
 }
 
 /** All running processes; `undefined` on a system without /proc. */
-export function processTable(): readonly ProcessInfo[] | undefined {
-  if (processInfo(process.pid) === undefined) return undefined;
-  return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) && processInfo(Number(name))) || []);
+export function readProcessTable(): readonly ProcessInfo[] | undefined {
+  if (readProcessInfo(process.pid) === undefined) return undefined;
+  return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) && readProcessInfo(Number(name))) || []);
 }
 
 /** Enough attempts to outlast an execve(2), unless it is descheduled or blocked on I/O. */
@@ -56,19 +56,19 @@ const attemptsMax = 20;
  * Whether the process has the environment variable `name`; false if its environment cannot be read. Returns
  * `undefined` if the process stays in execve(2), during which its environment appears empty or truncated.
  */
-export function hasVariable(pid: number, name: string): boolean | undefined {
+export function hasEnvVariable(pid: number, name: string): boolean | undefined {
   let wasLoading = false;
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const environment = readProcFile(pid, 'environ');
     if (environment === undefined) return false;
     if (environment.includes(`${name}=`)) return true;
-    const info = processInfo(pid);
+    const info = readProcessInfo(pid);
     if (info === undefined || info.environmentBytes === environment.length) return false;
     wasLoading ||= info.environmentBytes === undefined;
   }
   // A size that never matches counts as unreadable, so that it cannot delay a lock's release forever.
   // A sandbox that emulates /proc may report no addresses, so that every process appears to be loading.
-  return wasLoading && processInfo(process.pid)?.environmentBytes !== undefined ? undefined : false;
+  return wasLoading && readProcessInfo(process.pid)?.environmentBytes !== undefined ? undefined : false;
 }
 
 /** Reads a process's file in /proc. Returns `undefined` if it is unavailable. */

@@ -8,17 +8,17 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isatty } from 'node:tty';
 import { hasSignals } from '../../base/platform.js';
 import { runningJobs, signalJob, type Job } from './job.js';
-import { processInfo } from './process-table.js';
+import { readProcessInfo } from './process-table.js';
 import { Watchdog } from './watchdog.js';
 
 /** How long the remaining processes get to clean up after a signal, before a stronger signal is sent. */
-const cleanupMs = 10_000;
+const cleanupTimeoutMs = 10_000;
 const pollMs = 25;
 /**
  * Finished jobs are removed from the list this often, so that no signal goes to a pid that the system has
  * reused.
  */
-const pruneMs = 1_000;
+const pruneIntervalMs = 1_000;
 
 /** A terminal sends these signals to every process in its foreground group. */
 const keyboardSignals: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT'];
@@ -38,7 +38,7 @@ export class Supervisor implements AsyncDisposable {
   readonly #includesDaemons: boolean;
   readonly #jobByChild = new WeakMap<ChildProcess, Job>();
   readonly #watchdog = new Watchdog();
-  readonly #pruneTimer = setInterval(() => this.#prune(), pruneMs).unref();
+  readonly #pruneTimer = setInterval(() => this.#pruneFinishedJobs(), pruneIntervalMs).unref();
   /** The signals that the jobs have received. */
   readonly #receivedSignals = new Set<NodeJS.Signals>();
   #jobs: readonly Job[] = [];
@@ -56,7 +56,7 @@ export class Supervisor implements AsyncDisposable {
     this.#setJobs([]);
   }
 
-  /** Starts a command like Node's `spawn`, and tracks it as a job. Await `ready` before starting another. */
+  /** Starts a command like Node's `spawn`, and tracks it as a job. Await `waitForWatchdog` before starting another. */
   spawn(program: string, args: readonly string[], options: SpawnOptions): ChildProcess {
     const env = { ...(options.env ?? process.env), [this.#nextJob.marker]: '1' };
     const child = spawn(program, args, { ...options, env, detached: !this.#sharesGroup });
@@ -73,20 +73,20 @@ export class Supervisor implements AsyncDisposable {
   }
 
   /** Resolves when the next job is in the watchdog's pipe, or the watchdog has exited. */
-  ready(): Promise<void> {
-    return this.#watchdog.flushed();
+  waitForWatchdog(): Promise<void> {
+    return this.#watchdog.waitForFlush();
   }
 
   /** Passes on a signal that kvorum has received. */
-  forward(signal: NodeJS.Signals): void {
-    const isFromKeyboard = keyboardSignals.includes(signal) && processInfo(process.pid)?.isForeground !== false;
+  forwardSignal(signal: NodeJS.Signals): void {
+    const isFromKeyboard = keyboardSignals.includes(signal) && readProcessInfo(process.pid)?.isForeground !== false;
     if (this.#sharesGroup && isFromKeyboard) this.#receivedSignals.add(signal);
-    else this.#send(signal);
+    else this.#signalJobs(signal);
   }
 
   /** Sends SIGTERM, and SIGKILL after `graceMs`. Resolves when no process is left. */
   async terminate(graceMs: number): Promise<void> {
-    this.#send('SIGTERM');
+    this.#signalJobs('SIGTERM');
     await this.#killAfter(graceMs);
   }
 
@@ -103,15 +103,16 @@ export class Supervisor implements AsyncDisposable {
   async terminateCommand(child: ChildProcess, graceMs: number): Promise<void> {
     const deadlineMs = performance.now() + graceMs;
     if (graceMs > 0) this.signalCommand(child, 'SIGTERM');
-    for (this.#prune(); this.#runningJob(child) !== undefined; this.#prune()) {
+    for (this.#pruneFinishedJobs(); this.#runningJob(child) !== undefined; this.#pruneFinishedJobs()) {
       if (performance.now() >= deadlineMs) this.signalCommand(child, 'SIGKILL');
       await sleep(pollMs);
     }
   }
 
   /** Resolves when no process of the command is left. */
-  async untilCommandEnds(child: ChildProcess): Promise<void> {
-    for (this.#prune(); this.#runningJob(child) !== undefined; this.#prune()) await sleep(pollMs);
+  async waitForCommandExit(child: ChildProcess): Promise<void> {
+    for (this.#pruneFinishedJobs(); this.#runningJob(child) !== undefined; this.#pruneFinishedJobs())
+      await sleep(pollMs);
   }
 
   #runningJob(child: ChildProcess): Job | undefined {
@@ -123,29 +124,30 @@ export class Supervisor implements AsyncDisposable {
     // If the jobs have already received a signal, give them time to clean up. Another signal would interrupt
     // that cleanup.
     if (!this.#receivedSignals.has('SIGTERM')) {
-      if (terminatingSignals.some((signal) => this.#receivedSignals.has(signal))) await this.#waitForExit(cleanupMs);
-      this.#send('SIGTERM');
+      if (terminatingSignals.some((signal) => this.#receivedSignals.has(signal)))
+        await this.#waitForExit(cleanupTimeoutMs);
+      this.#signalJobs('SIGTERM');
     }
-    await this.#killAfter(cleanupMs);
+    await this.#killAfter(cleanupTimeoutMs);
     clearInterval(this.#pruneTimer);
     this.#watchdog.close();
   }
 
   async #killAfter(graceMs: number): Promise<void> {
-    for (let waitMs = graceMs; !(await this.#waitForExit(waitMs)); waitMs = pollMs) this.#send('SIGKILL');
+    for (let waitMs = graceMs; !(await this.#waitForExit(waitMs)); waitMs = pollMs) this.#signalJobs('SIGKILL');
   }
 
   /** Returns whether all processes exited in time. */
   async #waitForExit(timeMs: number): Promise<boolean> {
     const deadlineMs = performance.now() + timeMs;
-    for (this.#prune(); this.#jobs.length > 0; this.#prune()) {
+    for (this.#pruneFinishedJobs(); this.#jobs.length > 0; this.#pruneFinishedJobs()) {
       if (performance.now() >= deadlineMs) return false;
       await sleep(pollMs);
     }
     return true;
   }
 
-  #send(signal: NodeJS.Signals): void {
+  #signalJobs(signal: NodeJS.Signals): void {
     this.#receivedSignals.add(signal);
     for (const job of this.#jobs) {
       signalJob(job, signal);
@@ -154,7 +156,7 @@ export class Supervisor implements AsyncDisposable {
     }
   }
 
-  #prune(): void {
+  #pruneFinishedJobs(): void {
     if (!this.#jobs.some(({ hasExited }) => hasExited)) return;
     const running = runningJobs(this.#jobs);
     if (running.length < this.#jobs.length) this.#setJobs(running);
@@ -170,7 +172,7 @@ export class Supervisor implements AsyncDisposable {
       marker: `KVORUM_JOB_${randomBytes(8).toString('hex')}`,
       sharesGroup: this.#sharesGroup,
       includesDaemons: this.#includesDaemons,
-      session: processInfo(process.pid)?.sessionId,
+      session: readProcessInfo(process.pid)?.sessionId,
       hasExited: false,
     };
   }

@@ -13,7 +13,7 @@ import type { Job } from './job.js';
 const watchdogScriptPath = fileURLToPath(new URL('../../../dist/local/children/watchdog-process.js', import.meta.url));
 
 export class Watchdog {
-  readonly #input: Socket;
+  readonly #stdin: Socket;
   #lastWrite = Promise.resolve();
 
   constructor() {
@@ -28,7 +28,7 @@ export class Watchdog {
       process.emitWarning(`cannot start the watchdog, so child processes would survive a SIGKILL: ${message}`);
     });
     child.unref();
-    this.#input = (child.stdin as Socket).on('error', () => undefined).unref();
+    this.#stdin = (child.stdin as Socket).on('error', () => undefined).unref();
   }
 
   /**
@@ -36,19 +36,19 @@ export class Watchdog {
    * started yet.
    */
   setJobs(jobs: readonly Job[]): void {
-    this.#lastWrite = new Promise((resolve) => this.#input.write(`${JSON.stringify(jobs)}\n`, () => resolve()));
+    this.#lastWrite = new Promise((resolve) => this.#stdin.write(`${JSON.stringify(jobs)}\n`, () => resolve()));
   }
 
   /**
    * Resolves when the latest list is in the pipe, or the watchdog has exited. While the pipe is full, lists wait
    * in this process and would be lost with it.
    */
-  flushed(): Promise<void> {
+  waitForFlush(): Promise<void> {
     return this.#lastWrite;
   }
 
   /** Lets the watchdog exit without killing anything. */
   close(): void {
-    this.#input.end('[]\n');
+    this.#stdin.end('[]\n');
   }
 }

@@ -5,7 +5,7 @@
 // recorded principals.
 
 import { toByteString } from '../../base/bytes.js';
-import type { Disk, Entropy, Report, TimerHandle, Timers } from '../../base/env.js';
+import type { Disk, Entropy, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import type { ClientOperation, LeaseId } from '../../kv/commands.js';
 import { commandLevels } from '../../kv/format-level.js';
 import type { StateMachine } from '../../kv/state-machine.js';
@@ -22,11 +22,11 @@ import type { ServerNode } from '../node.js';
 export interface AnonymousLeaseRevokerOptions {
   readonly timers: Timers;
   readonly entropy: Entropy;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   /** The data directory. */
   readonly disk: Disk;
   readonly node: Pick<ServerNode, 'raft' | 'stateMachine'> & {
-    readonly local: Pick<ServerNode['local'], 'request'>;
+    readonly localRequests: Pick<ServerNode['localRequests'], 'handleRequest'>;
   };
   /** Clients may connect without a certificate. */
   readonly allowsAnonymous: boolean;
@@ -34,7 +34,7 @@ export interface AnonymousLeaseRevokerOptions {
 
 const checkIntervalMs = 5_000;
 /** The number of leases revoked per check, and read per page. */
-const batchSize = 1_000;
+const leasesPerRevokeMax = 1_000;
 const writeTimeoutMs = 10_000;
 
 /** A caller that discards responses. The next check finds any leases that remain. */
@@ -102,7 +102,7 @@ export class AnonymousLeaseRevoker {
     // Only a leader that has applied an entry of its own term knows all leases.
     if (raft.role !== 'leader' || stateMachine.appliedTerm !== raft.currentTerm) return;
     if (ids.length === 0) clearAnonymousMarker(disk);
-    else this.revoke(ids.slice(0, batchSize), stateMachine.clusterTimeMs);
+    else this.revoke(ids.slice(0, leasesPerRevokeMax), stateMachine.clusterTimeMs);
   }
 
   private revoke(leaseIds: readonly LeaseId[], createdClusterTimeMs: number): void {
@@ -113,7 +113,7 @@ export class AnonymousLeaseRevoker {
     operations.forEach((operation, before) => {
       const session = { sessionId, createdClusterTimeMs, sequence: before + 1, acknowledgedThrough: before };
       const command = encodeCommand({ kind: 'client', session, operation });
-      node.local.request(discardingCaller, {
+      node.localRequests.handleRequest(discardingCaller, {
         kind: 'write',
         requestId: before + 1,
         timeoutMs: writeTimeoutMs,
@@ -127,7 +127,7 @@ export class AnonymousLeaseRevoker {
 function anonymousLeaseIds(state: StateMachine | undefined): LeaseId[] | undefined {
   const ids: LeaseId[] = [];
   for (let after = 0; ;) {
-    const found = state?.leasesAfter(after, batchSize);
+    const found = state?.leasesAfter(after, leasesPerRevokeMax);
     if (found === undefined) return undefined;
     for (const { id, owner } of found) if (owner === undefined) ids.push(id);
     const last = found.at(-1);

@@ -4,11 +4,11 @@
 
 import type { ClientKind, Clock } from '../../base/env.js';
 import { principalToUserName, type AccessView } from '../../kv/access/model.js';
-import type { Permissions } from '../../kv/access/permissions.js';
+import type { PermissionsCache } from '../../kv/access/permissions.js';
 import type { Authorization, ClientCommand, CommandResult } from '../../kv/commands.js';
 import { coversKeys } from '../../kv/operations/lease-access.js';
 import type { Lease } from '../../kv/tables/leases.js';
-import { isOwner, isSharedOwner, mayUse } from '../../kv/tables/owner.js';
+import { isOwner, isSharedOwner, mayUseOwned } from '../../kv/tables/owner.js';
 import { anonymousPrincipal, type Caller, type Principal } from '../api/caller.js';
 import { badTokenDenial, hasValidToken, findMissingRight, unknownUserDenial, type Denial } from './denials.js';
 import type { Rights } from './rights.js';
@@ -50,7 +50,7 @@ export interface AccessObserver {
 }
 
 export interface AuthorizerOptions {
-  readonly table: AccessView & { readonly permissions: Permissions };
+  readonly table: AccessView & { readonly permissions: PermissionsCache };
   readonly clock: Pick<Clock, 'wallMs'>;
   readonly observer: AccessObserver | undefined;
 }
@@ -60,7 +60,7 @@ export class Authorizer {
   readonly observer: AccessObserver | undefined;
   private readonly wallMs: () => number;
   /** The two results of `authorizationFor` for the current access revision, cached so that all writes share them. */
-  private authorizations: readonly [user: Authorization, root: Authorization] | undefined;
+  private cachedAuthorizations: readonly [user: Authorization, root: Authorization] | undefined;
 
   constructor({ table, clock, observer }: AuthorizerOptions) {
     this.table = table;
@@ -69,7 +69,7 @@ export class Authorizer {
   }
 
   /** Whether requests of this principal need a check. A token is checked even while access control is off. */
-  appliesTo(principal: Principal): boolean {
+  isEnforcedFor(principal: Principal): boolean {
     return this.table.state.isEnabled || principal.tokenId !== undefined;
   }
 
@@ -78,7 +78,7 @@ export class Authorizer {
   }
 
   /** While access control is off, every caller counts as a user. */
-  classify(principal: Principal): ClientKind {
+  classifyClient(principal: Principal): ClientKind {
     const { state, permissions } = this.table;
     if (!state.isEnabled) return 'user';
     if (!this.hasValidToken(principal) || permissions.forPrincipal(principal.name) === undefined) return 'none';
@@ -101,22 +101,22 @@ export class Authorizer {
   authorizationFor(principal: Principal): Authorization | undefined {
     const { isEnabled, accessRevision } = this.table.state;
     if (!isEnabled) return undefined;
-    if (this.authorizations?.[0].accessRevision !== accessRevision) {
-      this.authorizations = [
+    if (this.cachedAuthorizations?.[0].accessRevision !== accessRevision) {
+      this.cachedAuthorizations = [
         { accessRevision, isRoot: false },
         { accessRevision, isRoot: true },
       ];
     }
-    return this.authorizations[this.table.permissions.forPrincipal(principal.name)?.isRoot === true ? 1 : 0];
+    return this.cachedAuthorizations[this.table.permissions.forPrincipal(principal.name)?.isRoot === true ? 1 : 0];
   }
 
   /**
    * Whether the principal may see a lease or its keys. This is the read-side counterpart of the rules in
    * kv/operations/lease-access.ts.
    */
-  maySee(principal: Principal, { owner, keys }: Lease, what: 'lease' | 'keys'): boolean {
+  maySeeLease(principal: Principal, { owner, keys }: Lease, what: 'lease' | 'keys'): boolean {
     const name = principal === anonymousPrincipal ? undefined : principal.name;
-    if (!this.table.state.isEnabled) return mayUse(owner, name);
+    if (!this.table.state.isEnabled) return mayUseOwned(owner, name);
     const permissions = this.table.permissions.forPrincipal(name);
     if (isSharedOwner(owner))
       return coversKeys(permissions?.read, keys) || (what === 'lease' && coversKeys(permissions?.write, keys));

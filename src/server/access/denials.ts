@@ -6,7 +6,7 @@ import { escapeHiddenInJson } from '../../base/text.js';
 import { anonymousUser, isExpired, principalToUserName, type AccessView, type Token } from '../../kv/access/model.js';
 import type { UserPermissions } from '../../kv/access/permissions.js';
 import type { KeySpan, PrincipalName } from '../../kv/commands.js';
-import { hasJwtEnded, type Principal } from '../api/caller.js';
+import { isJwtNoLongerValid, type Principal } from '../api/caller.js';
 import { isOwnRecordWrite } from './request-records.js';
 import type { Rights } from './rights.js';
 
@@ -34,7 +34,7 @@ const decoder = new TextDecoder();
 export function hasValidToken(table: AccessView, principal: Principal, wallMs: () => number): boolean {
   const { name, tokenId } = principal;
   if (tokenId === undefined) return true;
-  if (principal.jwt !== undefined) return !hasJwtEnded(principal, wallMs());
+  if (principal.jwt !== undefined) return !isJwtNoLongerValid(principal, wallMs());
   const token = table.tokens.get(tokenId);
   // Every request passes here, so a token that never expires does not read the clock.
   return token !== undefined && tokenBelongsTo(token, name) && (token.expiresMs === 0 || !isExpired(token, wallMs()));

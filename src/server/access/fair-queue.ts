@@ -1,15 +1,15 @@
 // A queue that serves its groups round-robin, so that a group with many items does not delay the others.
 
 export class FairQueue<Item> {
-  private count = 0;
+  private itemCount = 0;
   /** In the order in which the groups are served. No list is empty. */
   private readonly itemsByGroup = new Map<string, Item[]>();
 
   get size(): number {
-    return this.count;
+    return this.itemCount;
   }
 
-  countIn(group: string): number {
+  countInGroup(group: string): number {
     return this.itemsByGroup.get(group)?.length ?? 0;
   }
 
@@ -17,7 +17,7 @@ export class FairQueue<Item> {
     const items = this.itemsByGroup.get(group) ?? [];
     items.push(item);
     this.itemsByGroup.set(group, items);
-    this.count++;
+    this.itemCount++;
   }
 
   /** Removes and returns up to `countMax` items. */
@@ -30,7 +30,7 @@ export class FairQueue<Item> {
       this.itemsByGroup.delete(group);
       if (items.length > 0) this.itemsByGroup.set(group, items);
     }
-    this.count -= taken.length;
+    this.itemCount -= taken.length;
     return taken;
   }
 }

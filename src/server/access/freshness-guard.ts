@@ -99,5 +99,5 @@ export class FreshnessGuard {
   }
 }
 
-export const unconfirmedMessage =
+export const staleAccessTableMessage =
   'this node cannot confirm with a majority that its access rules are current; try another node';

@@ -13,20 +13,20 @@ import { errorResponse, loggedName, type Caller, type Principal } from '../api/c
 import type { RequestFrame, PendingStreamOpen } from '../api/dispatcher.js';
 import type { StreamSource } from '../api/streams.js';
 import { Authorizer, type AuthorizerOptions, type Requester } from './authorizer.js';
-import { FreshnessGuard, unconfirmedMessage, type FreshnessGuardOptions } from './freshness-guard.js';
+import { FreshnessGuard, staleAccessTableMessage, type FreshnessGuardOptions } from './freshness-guard.js';
 import { GuardedStreams } from './guarded-streams.js';
 import { LoginActivity } from './login-activity.js';
-import { accessResponse } from './queries.js';
+import { buildAccessResponse } from './queries.js';
 import { RecentCallers } from './recent-callers.js';
 import type { Denial } from './denials.js';
 import { requiredRights, type Rights } from './rights.js';
-import { Tokens, type JwtAuthenticator } from './tokens.js';
+import { TokenAuthenticator, type JwtAuthenticator } from './tokens.js';
 
 export interface AccessGateOptions extends AuthorizerOptions, FreshnessGuardOptions {
   readonly clock: Clock;
   /** The cluster name that certificates carry; `undefined` without TLS. */
   readonly certifiedCluster: string | undefined;
-  readonly jwts?: JwtAuthenticator | undefined;
+  readonly jwtAuthenticator?: JwtAuthenticator | undefined;
   readonly accessMarker: Pick<AccessControlMarker, 'isSet' | 'update'>;
   /** Whether the node is replaying a log that it had lost, so that its table may predate `enable`. */
   mayHaveMissedEnable(): boolean;
@@ -41,35 +41,35 @@ export interface AccessGateOptions extends AuthorizerOptions, FreshnessGuardOpti
 /** The key that clients read to find a leader when they connect. */
 const leaderProbeKey = '\0';
 /** How often tokens in use are checked for expiry. */
-const expiryCheckMs = 250;
+const expiryCheckIntervalMs = 250;
 
 export class AccessGate implements AccessChecks {
   readonly authorizer: Authorizer;
-  readonly freshness: FreshnessGuard;
-  readonly tokens: Tokens;
+  readonly freshnessGuard: FreshnessGuard;
+  readonly tokens: TokenAuthenticator;
   readonly loginActivity: LoginActivity;
   private readonly options: AccessGateOptions;
   private readonly streams: GuardedStreams;
   private readonly recentCallers: RecentCallers;
   /** The access revision by which connections and streams were last reviewed. */
   private reauthorizedRevision: number;
-  private expiryCheckedMs = -Infinity;
+  private lastExpiryCheckMs = -Infinity;
   /** The last tick at which access control was off. */
   private lastDisabledMs: Millis;
 
   constructor(options: AccessGateOptions) {
     this.options = options;
     const authorizer = (this.authorizer = new Authorizer(options));
-    const freshness = (this.freshness = new FreshnessGuard(options));
+    const freshnessGuard = (this.freshnessGuard = new FreshnessGuard(options));
     this.loginActivity = new LoginActivity(options.table, () => options.clock.wallMs());
-    const { certifiedCluster, jwts, timers } = options;
-    this.tokens = new Tokens({ authorizer, freshness, certifiedCluster, jwts, timers });
+    const { certifiedCluster, jwtAuthenticator, timers } = options;
+    this.tokens = new TokenAuthenticator({ authorizer, freshnessGuard, certifiedCluster, jwtAuthenticator, timers });
     const needsFreshTable = (): boolean => this.needsFreshTable;
     const isEnabledStateUnknown = (): boolean => this.isEnabledStateUnknown;
     const closeIfTokenInvalid = (principal: Principal): void => this.closeIfTokenInvalid(principal);
     this.streams = new GuardedStreams({
       authorizer,
-      freshness,
+      freshnessGuard,
       needsFreshTable,
       isEnabledStateUnknown,
       closeIfTokenInvalid,
@@ -92,9 +92,10 @@ export class AccessGate implements AccessChecks {
   request(caller: Caller, frame: RequestFrame): void {
     // A login and a join need no user.
     if (frame.kind !== 'login' && frame.kind !== 'join') this.recentCallers.record(caller.principal.name);
-    if (this.isEnabledStateUnknown || (changesCluster(frame) && this.options.isLaggingLeader()))
+    if (this.isEnabledStateUnknown || (isClusterMutation(frame) && this.options.isLaggingLeader()))
       this.serveWhenFresh(caller, frame);
-    else if (this.needsFreshTable || caller.principal.tokenId !== undefined) this.check(caller, frame, false);
+    else if (this.needsFreshTable || caller.principal.tokenId !== undefined)
+      this.authorizeAndServe(caller, frame, false);
     else this.options.serve(caller, frame, undefined);
   }
 
@@ -112,9 +113,9 @@ export class AccessGate implements AccessChecks {
     };
   }
 
-  allows({ principal }: Caller, frame: RequestFrame): boolean {
+  isAllowed({ principal }: Caller, frame: RequestFrame): boolean {
     const { authorizer } = this;
-    if (!authorizer.appliesTo(principal)) return true;
+    if (!authorizer.isEnforcedFor(principal)) return true;
     try {
       return authorizer.findDenial(principal, requiredRights(frame)) === undefined;
     } catch (error) {
@@ -130,16 +131,16 @@ export class AccessGate implements AccessChecks {
   authorize(requester: Requester, rights: Rights, done: (error: KvorumError | undefined) => void): void {
     if (rights.privilege !== 'anyone') this.recentCallers.record(requester.principal.name);
     const decide = (): void => {
-      if (this.isEnabledStateUnknown) return done(new KvorumError('UNAVAILABLE', unconfirmedMessage));
+      if (this.isEnabledStateUnknown) return done(new KvorumError('UNAVAILABLE', staleAccessTableMessage));
       const denial = this.authorizer.findDenial(requester.principal, rights);
       this.authorizer.reportDecision(requester, rights, denial);
       done(denial && new KvorumError('DENIED', denial.message, { details: { reason: denial.reason } }));
     };
     if (!this.isEnabledStateUnknown && this.authorizer.findDenial(requester.principal, rights) === undefined) decide();
-    else this.freshness.awaitFresh(Infinity, 0, decide);
+    else this.freshnessGuard.awaitFresh(Infinity, 0, decide);
   }
 
-  writeApplied(caller: Caller, command: ClientCommand, result: CommandResult): void {
+  onWriteApplied(caller: Caller, command: ClientCommand, result: CommandResult): void {
     const { observer } = this.authorizer;
     if (observer === undefined) return;
     const isIgnored =
@@ -148,20 +149,20 @@ export class AccessGate implements AccessChecks {
     this.authorizer.reportApplied(caller, requiredRights(command), command, result);
   }
 
-  maySee(principal: Principal, lease: Lease, what: 'lease' | 'keys'): boolean {
-    return this.authorizer.maySee(principal, lease, what);
+  maySeeLease(principal: Principal, lease: Lease, what: 'lease' | 'keys'): boolean {
+    return this.authorizer.maySeeLease(principal, lease, what);
   }
 
   query(frame: AccessQuery, principal: Principal): AccessQueryResponse {
     const { table, clock } = this.options;
-    return accessResponse(table, frame, principal, Math.floor(clock.wallMs()), () => {
+    return buildAccessResponse(table, frame, principal, Math.floor(clock.wallMs()), () => {
       for (const name of this.streams.principals()) this.recentCallers.record(name);
       return this.recentCallers.list();
     });
   }
 
   /** Called after entries were applied, and before any stream is given their changes. */
-  stateAdvanced(): void {
+  onStateAdvanced(): void {
     if (this.accessRevision === this.reauthorizedRevision) return;
     this.reauthorizedRevision = this.accessRevision;
     this.updateAccessMarker();
@@ -175,16 +176,16 @@ export class AccessGate implements AccessChecks {
     const { table, clock } = this.options;
     const nowMs = clock.nowMs();
     this.recentCallers.tick(nowMs);
-    this.freshness.tick(this.isEnabled);
+    this.freshnessGuard.tick(this.isEnabled);
     this.updateAccessMarker();
     if (!table.state.isEnabled) this.lastDisabledMs = nowMs;
     // The first ReadIndex round after `enable` needs time too, so streams get one confirmation window before
     // they are ended.
-    const isOverdue = nowMs - this.lastDisabledMs > this.freshness.windowMs;
-    if (isOverdue && !this.freshness.isFresh) this.streams.endStreamsExposingKeys();
-    const mayHaveTokens = table.tokens.size > 0 || this.options.jwts !== undefined;
-    if (!mayHaveTokens || nowMs - this.expiryCheckedMs < expiryCheckMs) return;
-    this.expiryCheckedMs = nowMs;
+    const isOverdue = nowMs - this.lastDisabledMs > this.freshnessGuard.windowMs;
+    if (isOverdue && !this.freshnessGuard.isFresh) this.streams.endStreamsExposingKeys();
+    const mayHaveTokens = table.tokens.size > 0 || this.options.jwtAuthenticator !== undefined;
+    if (!mayHaveTokens || nowMs - this.lastExpiryCheckMs < expiryCheckIntervalMs) return;
+    this.lastExpiryCheckMs = nowMs;
     this.tokens.reauthorizeAll();
     this.streams.reauthorize(true);
     const extensions = this.loginActivity.findDueExtensions();
@@ -192,7 +193,7 @@ export class AccessGate implements AccessChecks {
   }
 
   halt(): void {
-    this.freshness.halt();
+    this.freshnessGuard.halt();
   }
 
   /**
@@ -202,7 +203,7 @@ export class AccessGate implements AccessChecks {
    */
   private get isEnabledStateUnknown(): boolean {
     const { accessMarker, table } = this.options;
-    return accessMarker.isSet && !table.state.isEnabled && !this.freshness.isFresh;
+    return accessMarker.isSet && !table.state.isEnabled && !this.freshnessGuard.isFresh;
   }
 
   private updateAccessMarker(): void {
@@ -213,7 +214,7 @@ export class AccessGate implements AccessChecks {
     return this.options.table.state.isEnabled || this.options.mayHaveMissedEnable();
   }
 
-  private check(caller: Caller, frame: RequestFrame, isConfirmed: boolean): void {
+  private authorizeAndServe(caller: Caller, frame: RequestFrame, isConfirmed: boolean): void {
     const { authorizer } = this;
     this.loginActivity.recordUse(caller.principal.tokenId);
     let command: ClientCommand | undefined;
@@ -258,19 +259,19 @@ export class AccessGate implements AccessChecks {
     if (!('consistency' in frame)) return false;
     const { kind } = frame.consistency;
     if (kind === 'linearizable' || kind === 'leaderLease') return false;
-    return this.needsFreshTable && !this.freshness.isFresh;
+    return this.needsFreshTable && !this.freshnessGuard.isFresh;
   }
 
   private serveWhenFresh(caller: Caller, frame: RequestFrame): void {
     // Half of the timeout is left for another node.
-    this.freshness.awaitFresh(frame.timeoutMs / 2, writeSize(frame), (isConfirmed) => {
+    this.freshnessGuard.awaitFresh(frame.timeoutMs / 2, writeSizeBytes(frame), (isConfirmed) => {
       if (caller.isGone || caller.isCancelled(frame.requestId)) {
         return caller.respond(errorResponse(frame.requestId, 'ABORTED', 'the client cancelled the request'));
       }
       // No other node can report this node's status, so the local table decides that request.
       if (isConfirmed || (frame.kind === 'status' && !this.isEnabledStateUnknown))
-        return this.check(caller, frame, true);
-      caller.respond(errorResponse(frame.requestId, 'UNAVAILABLE', unconfirmedMessage));
+        return this.authorizeAndServe(caller, frame, true);
+      caller.respond(errorResponse(frame.requestId, 'UNAVAILABLE', staleAccessTableMessage));
     });
   }
 
@@ -293,11 +294,11 @@ export class AccessGate implements AccessChecks {
  * Whether the request changes the membership or the format level. Unlike writes, these requests do not record
  * the access revision at which they were authorized, so nothing checks them again when they are applied.
  */
-function changesCluster({ kind }: RequestFrame): boolean {
+function isClusterMutation({ kind }: RequestFrame): boolean {
   return kind === 'changeMember' || kind === 'raiseFormat';
 }
 
-function writeSize(frame: RequestFrame): number {
+function writeSizeBytes(frame: RequestFrame): number {
   if (frame.kind === 'write') return frame.command.length;
   return frame.kind === 'readTransaction' ? frame.transaction.length : 0;
 }

@@ -8,13 +8,13 @@ import type { PendingStreamOpen } from '../api/dispatcher.js';
 import type { StreamSource } from '../api/streams.js';
 import type { Authorizer } from './authorizer.js';
 import type { Denial } from './denials.js';
-import { unconfirmedMessage, type FreshnessGuard } from './freshness-guard.js';
+import { staleAccessTableMessage, type FreshnessGuard } from './freshness-guard.js';
 import { requiredRights, type Rights } from './rights.js';
 import { UserCountLimiter } from './user-limits.js';
 
 export interface GuardedStreamsOptions {
   readonly authorizer: Authorizer;
-  readonly freshness: FreshnessGuard;
+  readonly freshnessGuard: FreshnessGuard;
   /**
    * Whether keys may be served only if a recent ReadIndex round has confirmed that the access table is
    * current.
@@ -36,11 +36,11 @@ interface GuardedStream extends PendingStreamOpen {
 export class GuardedStreams {
   private readonly options: GuardedStreamsOptions;
   private readonly streams = new Set<GuardedStream>();
-  private readonly slots: UserCountLimiter;
+  private readonly streamLimiter: UserCountLimiter;
 
   constructor(options: GuardedStreamsOptions) {
     this.options = options;
-    this.slots = new UserCountLimiter('streams', () => options.authorizer.table);
+    this.streamLimiter = new UserCountLimiter('streams', () => options.authorizer.table);
   }
 
   /**
@@ -49,14 +49,14 @@ export class GuardedStreams {
    */
   open(opening: PendingStreamOpen): StreamSource {
     const stream: GuardedStream = { ...opening, source: undefined, rights: undefined };
-    const freeSlot = this.slots.take(stream.caller.principal);
+    const freeSlot = this.streamLimiter.acquireSlot(stream.caller.principal);
     if (freeSlot instanceof KvorumError) throw freeSlot;
     try {
       if (this.isAllowedNow(stream)) {
         stream.source = stream.open();
       } else {
         const bytes = stream.argument.length;
-        this.options.freshness.awaitFresh(Infinity, bytes, (isConfirmed) =>
+        this.options.freshnessGuard.awaitFresh(Infinity, bytes, (isConfirmed) =>
           this.authorizeAndStart(stream, isConfirmed),
         );
       }
@@ -87,9 +87,9 @@ export class GuardedStreams {
     const { authorizer } = this.options;
     for (const stream of this.streams) {
       const { principal } = stream.caller;
-      if (stream.source === undefined || !authorizer.appliesTo(principal)) continue;
+      if (stream.source === undefined || !authorizer.isEnforcedFor(principal)) continue;
       if (tokensOnly && authorizer.hasValidToken(principal)) continue;
-      const rights = rightsOfStream(stream);
+      const rights = cachedStreamRights(stream);
       const denial = authorizer.findDenial(principal, rights);
       if (denial === undefined) continue;
       authorizer.reportDecision(stream.caller, rights, denial);
@@ -100,8 +100,8 @@ export class GuardedStreams {
   /** Ends the running streams that carry keys. Their readers resume on another node. */
   endStreamsExposingKeys(): void {
     for (const stream of this.streams) {
-      if (stream.source === undefined || !exposesKeys(rightsOfStream(stream))) continue;
-      stream.sink.end('UNAVAILABLE', unconfirmedMessage);
+      if (stream.source === undefined || !exposesKeys(cachedStreamRights(stream))) continue;
+      stream.sink.end('UNAVAILABLE', staleAccessTableMessage);
     }
   }
 
@@ -112,13 +112,13 @@ export class GuardedStreams {
   }
 
   private isAllowedNow(stream: GuardedStream): boolean {
-    const { authorizer, freshness, needsFreshTable, isEnabledStateUnknown } = this.options;
+    const { authorizer, freshnessGuard, needsFreshTable, isEnabledStateUnknown } = this.options;
     const { caller } = stream;
     if (isEnabledStateUnknown()) return false;
-    if (!authorizer.appliesTo(caller.principal) && !needsFreshTable()) return true;
-    const rights = rightsOfStream(stream);
+    if (!authorizer.isEnforcedFor(caller.principal) && !needsFreshTable()) return true;
+    const rights = cachedStreamRights(stream);
     if (authorizer.findDenial(caller.principal, rights) !== undefined) return false;
-    if (exposesKeys(rights) && needsFreshTable() && !freshness.isFresh) return false;
+    if (exposesKeys(rights) && needsFreshTable() && !freshnessGuard.isFresh) return false;
     authorizer.reportDecision(caller, rights, undefined);
     return true;
   }
@@ -127,8 +127,8 @@ export class GuardedStreams {
     const { authorizer } = this.options;
     const { caller, sink } = stream;
     if (!this.streams.has(stream)) return;
-    if (!isConfirmed) return sink.end('UNAVAILABLE', unconfirmedMessage);
-    const rights = rightsOfStream(stream);
+    if (!isConfirmed) return sink.end('UNAVAILABLE', staleAccessTableMessage);
+    const rights = cachedStreamRights(stream);
     const denial = authorizer.findDenial(caller.principal, rights);
     authorizer.reportDecision(caller, rights, denial);
     if (denial !== undefined) return this.deny(stream, denial);
@@ -145,7 +145,7 @@ export class GuardedStreams {
   }
 }
 
-function rightsOfStream(stream: GuardedStream): Rights {
+function cachedStreamRights(stream: GuardedStream): Rights {
   return (stream.rights ??= requiredRights(stream));
 }
 

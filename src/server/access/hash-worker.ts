@@ -11,11 +11,11 @@ export interface HashRequest {
 
 /** The thread yields to the event loop, but still gets about a tenth of a core that it shares with it. */
 const niceIncrement = 10;
-const idleMs = 5_000;
+const idleTimeoutMs = 5_000;
 
 // On Linux, a priority belongs to the calling thread.
 setPriority(Math.min(constants.priority.PRIORITY_LOW, getPriority() + niceIncrement));
-const idleTimer = setTimeout(() => parentPort?.close(), idleMs);
+const idleTimer = setTimeout(() => parentPort?.close(), idleTimeoutMs);
 parentPort?.on('message', ({ password, salt }: HashRequest) => {
   parentPort?.postMessage(hashPasswordSync(password, salt));
   idleTimer.refresh();

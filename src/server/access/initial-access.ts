@@ -19,17 +19,19 @@ export function checkInitialAccess(
   { tls, jwt }: Pick<ClusterConfig, 'tls' | 'jwt'>,
 ): void {
   if (changes.length > accessLimits.changesMax)
-    reject(`has more than ${accessLimits.changesMax} users, roles and tokens`);
+    throwInvalidAccess(`has more than ${accessLimits.changesMax} users, roles and tokens`);
   const table = new AccessTable();
   const rejection = initializeAccess(table, changes, new Hash64(0, 0));
-  if (rejection === 'senderNotRoot') reject(`has no user with the role "${rootRole}"`);
-  if (rejection === 'tokenExists') reject('lists a token twice');
-  if (rejection !== undefined) reject(`exceeds a limit of the access table (${rejection})`);
+  if (rejection === 'senderNotRoot') throwInvalidAccess(`has no user with the role "${rootRole}"`);
+  if (rejection === 'tokenExists') throwInvalidAccess('lists a token twice');
+  if (rejection !== undefined) throwInvalidAccess(`exceeds a limit of the access table (${rejection})`);
   const jwtUsers = new Set(Object.values(jwt?.subjects ?? {}));
   const hasCredentials = (name: string): boolean =>
     tls !== undefined || jwtUsers.has(name) || table.listTokens(name).length > 0;
   if ([...table.users.values()].some(({ name, roles }) => roles.includes(rootRole) && hasCredentials(name))) return;
-  reject('gives no root user a way to authenticate: add a hash from kvorum access token generate to its tokenHashes');
+  throwInvalidAccess(
+    'gives no root user a way to authenticate: add a hash from kvorum access token generate to its tokenHashes',
+  );
 }
 
 /** Throws `CONFIG` if `nodeId` founds the cluster and the changes do not fit its bootstrap entry. */
@@ -41,7 +43,7 @@ export function checkFitsBootstrap(
   const { initialAccessBytesMax } = entryLimits;
   const bytes = Buffer.byteLength(encodeInitialAccess(changes), 'base64');
   if (bytes <= initialAccessBytesMax || members.some((member) => member.nodeId < nodeId)) return;
-  reject(
+  throwInvalidAccess(
     `takes ${bytes} bytes when encoded, and the limit is ${initialAccessBytesMax}: list fewer users, and add the others with kvorum access apply`,
   );
 }
@@ -51,6 +53,6 @@ export function denyAccessUntilMember(disk: Disk): void {
   if (readClusterRecord(disk) === undefined) writeAccessMarker(disk);
 }
 
-function reject(reason: string): never {
+function throwInvalidAccess(reason: string): never {
   throw new KvorumError('CONFIG', `the initial access ${reason}`);
 }

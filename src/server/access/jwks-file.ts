@@ -4,7 +4,7 @@
 import { createPublicKey, type KeyObject } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { z } from 'zod';
-import type { Report } from '../../base/env.js';
+import type { EventReporter } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { decodeFileText } from '../../base/text.js';
 import { computeKeyFingerprint, findKeyWeakness } from '../../certificates/verify.js';
@@ -24,9 +24,11 @@ const fileBytesMax = 1_048_576;
 /** A token without `kid` is checked against every key. */
 const keysMax = 64;
 
-const optionalText = z.string().optional();
+const optionalStringSchema = z.string().optional();
 const keySetSchema = z.object({
-  keys: z.array(z.looseObject({ kty: z.string(), kid: optionalText, alg: optionalText, use: optionalText })),
+  keys: z.array(
+    z.looseObject({ kty: z.string(), kid: optionalStringSchema, alg: optionalStringSchema, use: optionalStringSchema }),
+  ),
 });
 type Jwk = z.infer<typeof keySetSchema>['keys'][number];
 
@@ -34,15 +36,15 @@ export class JwksFile {
   keys: readonly SigningKey[] = [];
   private fingerprints: ReadonlySet<string> = new Set();
   private readonly path: string;
-  private readonly report: Report<NodeEvent>;
-  private version: string;
+  private readonly report: EventReporter<NodeEvent>;
+  private fileVersion: string;
   private loadError: string | undefined;
 
   /** Throws `CONFIG`, because there are no earlier keys to keep. */
-  constructor(path: string, report: Report<NodeEvent>) {
+  constructor(path: string, report: EventReporter<NodeEvent>) {
     this.path = path;
     this.report = report;
-    this.version = fileVersion(path);
+    this.fileVersion = fileVersion(path);
     this.load();
   }
 
@@ -58,9 +60,9 @@ export class JwksFile {
   /** Reads the file if it has changed. With `retries`, also if the last attempt failed. */
   refresh(retries: boolean): void {
     const version = fileVersion(this.path);
-    const isChanged = version !== this.version;
+    const isChanged = version !== this.fileVersion;
     if (!isChanged && !(retries && this.loadError !== undefined)) return;
-    this.version = version;
+    this.fileVersion = version;
     try {
       this.load();
       this.loadError = undefined;

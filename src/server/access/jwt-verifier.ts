@@ -3,12 +3,12 @@
 
 import { createHash } from 'node:crypto';
 import type * as Jose from 'jose';
-import type { Clock, Report, TimerHandle, Timers } from '../../base/env.js';
+import type { Clock, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { tokenUri } from '../../certificates/identity.js';
 import { accessLimits } from '../../kv/access/model.js';
-import { hasJwtEnded, type Principal } from '../api/caller.js';
-import { defaultJwtAlgorithms, jwtFields, type JwtConfig } from '../config/jwt.js';
+import { isJwtNoLongerValid, type Principal } from '../api/caller.js';
+import { defaultJwtAlgorithms, jwtSchema, type JwtConfig } from '../config/jwt.js';
 import type { NodeEvent } from '../events.js';
 import { JwksFile, type SigningKey } from './jwks-file.js';
 import type { AuthenticateCallback, JwtAuthenticator } from './tokens.js';
@@ -18,7 +18,7 @@ export interface JwtVerifierOptions {
   /** The cluster name that certificates carry; `undefined` without TLS. */
   readonly certifiedCluster: string | undefined;
   readonly clock: Clock;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
 }
 
 const tokenBytesMax = 8_192;
@@ -26,13 +26,13 @@ const tokenBytesMax = 8_192;
 const clockSkewSeconds = 60;
 const pollIntervalMs = 1_000;
 const verifiedCacheEntriesMax = 10_000;
-const pendingMax = 1_024;
-const shownLengthMax = 200;
+const pendingVerificationsMax = 1_024;
+const shownClaimLengthMax = 200;
 
 /** Loads `jose` and the keys. Rejects with `CONFIG`. */
 export async function createJwtVerifier(options: JwtVerifierOptions): Promise<JwtVerifier> {
   // A configuration that a program built has not passed the cluster file's checks.
-  const [issue] = jwtFields.safeParse(options.config).error?.issues ?? [];
+  const [issue] = jwtSchema.safeParse(options.config).error?.issues ?? [];
   if (issue !== undefined) throw new KvorumError('CONFIG', `${['jwt', ...issue.path].join('.')}: ${issue.message}`);
   return new JwtVerifier(options, await import('jose'));
 }
@@ -44,7 +44,7 @@ export class JwtVerifier implements JwtAuthenticator {
   private readonly algorithms: string[];
   private readonly userBySubject: ReadonlyMap<string, string>;
   /** By the token's SHA-256, oldest first. HTTP and etcd clients send their token with every call. */
-  private readonly verified = new Map<string, Principal>();
+  private readonly principalByTokenHash = new Map<string, Principal>();
   private pendingCount = 0;
   private polling: { readonly timers: Timers; readonly timer: TimerHandle } | undefined;
 
@@ -72,18 +72,23 @@ export class JwtVerifier implements JwtAuthenticator {
   }
 
   findVerified(text: string): Principal | undefined {
-    const principal = this.verified.get(hashToken(text));
-    return principal === undefined || hasJwtEnded(principal, this.options.clock.wallMs()) ? undefined : principal;
+    const principal = this.principalByTokenHash.get(hashToken(text));
+    return principal === undefined || isJwtNoLongerValid(principal, this.options.clock.wallMs())
+      ? undefined
+      : principal;
   }
 
   verify(text: string, done: AuthenticateCallback): void {
-    if (this.pendingCount >= pendingMax) {
+    if (this.pendingCount >= pendingVerificationsMax) {
       return done(
-        new KvorumError('OVERLOADED', `this node is verifying ${pendingMax} JWTs, which is its limit; retry`),
+        new KvorumError(
+          'OVERLOADED',
+          `this node is verifying ${pendingVerificationsMax} JWTs, which is its limit; retry`,
+        ),
       );
     }
     this.pendingCount++;
-    void this.identify(text)
+    void this.verifyAndMapToUser(text)
       .catch((error: unknown) => (KvorumError.is(error) ? error : invalidJwtError(this.describeVerifyError(error))))
       .then((result) => {
         this.pendingCount--;
@@ -91,7 +96,7 @@ export class JwtVerifier implements JwtAuthenticator {
       });
   }
 
-  private async identify(text: string): Promise<Principal> {
+  private async verifyAndMapToUser(text: string): Promise<Principal> {
     const { certifiedCluster, clock } = this.options;
     if (text.length > tokenBytesMax)
       throw invalidJwtError(`it has ${text.length} bytes, and the limit is ${tokenBytesMax}`);
@@ -99,16 +104,18 @@ export class JwtVerifier implements JwtAuthenticator {
     const expiresMs = Math.min(Math.floor((claims.exp ?? 0) * 1_000), Number.MAX_SAFE_INTEGER);
     if (expiresMs <= clock.wallMs()) throw invalidJwtError(expiredReason);
     const user = typeof claims.sub === 'string' ? this.userBySubject.get(claims.sub) : undefined;
-    if (user === undefined) throw invalidJwtError(`its subject ${quote(claims.sub)} is not listed in jwt.subjects`);
+    if (user === undefined)
+      throw invalidJwtError(`its subject ${quoteClaim(claims.sub)} is not listed in jwt.subjects`);
     const hash = hashToken(text);
     const principal = {
       name: tokenUri(certifiedCluster, user),
       tokenId: hash.slice(0, accessLimits.tokenIdDigits),
       jwt: { expiresMs, isKeyTrusted: () => this.jwks.has(key) },
     };
-    const [oldest] = this.verified.keys();
-    if (oldest !== undefined && this.verified.size >= verifiedCacheEntriesMax) this.verified.delete(oldest);
-    this.verified.set(hash, principal);
+    const [oldest] = this.principalByTokenHash.keys();
+    if (oldest !== undefined && this.principalByTokenHash.size >= verifiedCacheEntriesMax)
+      this.principalByTokenHash.delete(oldest);
+    this.principalByTokenHash.set(hash, principal);
     return principal;
   }
 
@@ -147,8 +154,8 @@ export class JwtVerifier implements JwtAuthenticator {
     if (!(error instanceof JWTClaimValidationFailed)) return 'it is malformed';
     const { claim, reason, payload } = error;
     if (reason === 'missing') return `it lacks the claim "${claim}"`;
-    if (claim === 'iss') return `its issuer ${quote(payload.iss)} is not the one in jwt.issuer`;
-    if (claim === 'aud') return `its audience ${quote(payload.aud)} is not the one in jwt.audience`;
+    if (claim === 'iss') return `its issuer ${quoteClaim(payload.iss)} is not the one in jwt.issuer`;
+    if (claim === 'aud') return `its audience ${quoteClaim(payload.aud)} is not the one in jwt.audience`;
     if (claim !== 'nbf' || reason === 'invalid') return `its claim "${claim}" is malformed`;
     return `it is not valid for more than ${clockSkewSeconds} s yet; check the clocks of the issuer and this node`;
   }
@@ -160,8 +167,8 @@ function invalidJwtError(reason: string): KvorumError {
   return new KvorumError('DENIED', `the JWT is not valid: ${reason}`, { details: { reason: 'token', isJwt: true } });
 }
 
-function quote(claim: unknown): string {
-  return JSON.stringify(claim ?? null).slice(0, shownLengthMax);
+function quoteClaim(claim: unknown): string {
+  return JSON.stringify(claim ?? null).slice(0, shownClaimLengthMax);
 }
 
 function hashToken(text: string): string {

@@ -9,7 +9,7 @@ const failuresBeforeDelay = 4;
 const delayMsMin = 1_000;
 const delayMsMax = 60_000;
 const forgetAfterMs = 15 * 60_000;
-const entriesMax = 10_000;
+const failureEntriesMax = 10_000;
 
 interface LoginFailures {
   readonly count: number;
@@ -19,15 +19,15 @@ interface LoginFailures {
 export class LoginBackOff {
   private readonly clock: Pick<Clock, 'nowMs'>;
   /** In the order of their last failure. */
-  private readonly failures = new Map<string, LoginFailures>();
+  private readonly failuresByKey = new Map<string, LoginFailures>();
 
   constructor(clock: Pick<Clock, 'nowMs'>) {
     this.clock = clock;
   }
 
   /** `OVERLOADED` while the next attempt must wait, otherwise `undefined`. */
-  errorFor(address: string, user: string): KvorumError | undefined {
-    const found = this.failures.get(failureKey(address, user));
+  findBackOffError(address: string, user: string): KvorumError | undefined {
+    const found = this.failuresByKey.get(failureKey(address, user));
     if (found === undefined || found.count <= failuresBeforeDelay) return undefined;
     const delayMs = Math.min(delayMsMax, delayMsMin * 2 ** (found.count - failuresBeforeDelay - 1));
     const leftMs = found.lastFailureMs + delayMs - this.clock.nowMs();
@@ -39,16 +39,16 @@ export class LoginBackOff {
   recordFailure(address: string, user: string): void {
     const key = failureKey(address, user);
     const lastFailureMs = this.clock.nowMs();
-    const before = this.failures.get(key);
+    const before = this.failuresByKey.get(key);
     const count = before === undefined || lastFailureMs - before.lastFailureMs > forgetAfterMs ? 1 : before.count + 1;
-    this.failures.delete(key);
-    this.failures.set(key, { count, lastFailureMs });
-    const [oldest = key] = this.failures.keys();
-    if (this.failures.size > entriesMax) this.failures.delete(oldest);
+    this.failuresByKey.delete(key);
+    this.failuresByKey.set(key, { count, lastFailureMs });
+    const [oldest = key] = this.failuresByKey.keys();
+    if (this.failuresByKey.size > failureEntriesMax) this.failuresByKey.delete(oldest);
   }
 
   recordSuccess(address: string, user: string): void {
-    this.failures.delete(failureKey(address, user));
+    this.failuresByKey.delete(failureKey(address, user));
   }
 }
 

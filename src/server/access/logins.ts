@@ -14,7 +14,7 @@ import { errorResponse, type Caller } from '../api/caller.js';
 import { unsupportedError } from '../api/level-check.js';
 import type { ReplicaHandle } from '../replica/services.js';
 import { FairQueue } from './fair-queue.js';
-import { unconfirmedMessage } from './freshness-guard.js';
+import { staleAccessTableMessage } from './freshness-guard.js';
 import type { AccessGate } from './gate.js';
 import { PasswordChecks } from './password-checks.js';
 import type { PasswordHasher } from './password-hashers.js';
@@ -63,9 +63,9 @@ export class Logins {
   private readonly gate: AccessGate;
   private readonly passwords: PasswordChecks;
   /** By user. */
-  private readonly waiting = new FairQueue<VerifiedLogin>();
+  private readonly waitingLogins = new FairQueue<VerifiedLogin>();
   /** Only one entry is in flight at a time. */
-  private entry: ProposedLoginBatch | undefined;
+  private proposedBatch: ProposedLoginBatch | undefined;
   private isScheduled = false;
   private isHalted = false;
   /** The access revision after the last entry of logins. */
@@ -78,17 +78,18 @@ export class Logins {
     this.accessRevision = gate.accessRevision;
   }
 
-  request(caller: Caller, frame: LoginRequest): void {
+  handleRequest(caller: Caller, frame: LoginRequest): void {
     const { context } = this.replica;
     const { clock } = context.env;
     const { address } = caller;
     const deadlineMs = clock.nowMs() + frame.timeoutMs;
     const login = { caller, frame, address };
-    if (!this.replica.acceptsWrites()) return fail(login, this.replica.notLeader());
+    if (!this.replica.acceptsWrites()) return fail(login, this.replica.notLeaderError());
     // The ReadIndex round ensures that this node has applied any recent password change or format upgrade.
-    this.gate.freshness.awaitFresh(frame.timeoutMs / 2, frame.password.length, (isConfirmed) => {
-      if (!isConfirmed) return fail(login, new KvorumError('UNAVAILABLE', unconfirmedMessage));
-      if (context.formatLevel < context.software.commandLevels.login) return fail(login, unsupportedError('login'));
+    this.gate.freshnessGuard.awaitFresh(frame.timeoutMs / 2, frame.password.length, (isConfirmed) => {
+      if (!isConfirmed) return fail(login, new KvorumError('UNAVAILABLE', staleAccessTableMessage));
+      if (context.formatLevel < context.formatSupport.commandLevels.login)
+        return fail(login, unsupportedError('login'));
       this.passwords.verify({
         user: frame.user,
         password: frame.password,
@@ -103,15 +104,15 @@ export class Logins {
     });
   }
 
-  applied(index: LogIndex, term: Term, results: readonly CommandResult[]): void {
-    const { entry } = this;
-    if (entry?.index !== index) return;
-    this.entry = undefined;
-    for (const [at, login] of entry.logins.entries()) {
-      if (term === entry.term) this.respond(login, results[at]);
-      else fail(login, this.replica.notLeader());
+  onEntryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void {
+    const { proposedBatch } = this;
+    if (proposedBatch?.index !== index) return;
+    this.proposedBatch = undefined;
+    for (const [at, login] of proposedBatch.logins.entries()) {
+      if (term === proposedBatch.term) this.respond(login, results[at]);
+      else fail(login, this.replica.notLeaderError());
     }
-    const latencyMs = this.replica.context.env.clock.nowMs() - entry.proposedMs;
+    const latencyMs = this.replica.context.env.clock.nowMs() - proposedBatch.proposedMs;
     const pauseMs = Math.min(pauseMsMax, Math.max(pauseMsMin, pauseLatencyMultiplier * latencyMs));
     this.schedule(this.gate.accessRevision === this.accessRevision ? 0 : pauseMs);
     this.accessRevision = this.gate.accessRevision;
@@ -121,10 +122,10 @@ export class Logins {
    * Fails the pending logins. A token that was already proposed may still be committed, but no client ever
    * receives it, and it expires.
    */
-  leadershipEnded(): void {
-    const error = this.replica.notLeader();
-    const logins = [...this.waiting.take(Infinity), ...(this.entry?.logins ?? [])];
-    this.entry = undefined;
+  onLeadershipEnded(): void {
+    const error = this.replica.notLeaderError();
+    const logins = [...this.waitingLogins.take(Infinity), ...(this.proposedBatch?.logins ?? [])];
+    this.proposedBatch = undefined;
     this.passwords.failQueued(error);
     for (const login of logins) fail(login, error);
   }
@@ -136,35 +137,35 @@ export class Logins {
 
   private enqueue(login: VerifiedLogin): void {
     const { user } = login.frame;
-    if (this.waiting.size >= waitingLoginsMax || this.waiting.countIn(user) >= userWaitingLoginsMax) {
+    if (this.waitingLogins.size >= waitingLoginsMax || this.waitingLogins.countInGroup(user) >= userWaitingLoginsMax) {
       const message = `too many logins are waiting for the log (the limit is ${waitingLoginsMax}, and ${userWaitingLoginsMax} per user); retry later, and reuse tokens`;
       return fail(login, new KvorumError('OVERLOADED', message));
     }
-    this.waiting.add(user, login);
+    this.waitingLogins.add(user, login);
     this.schedule(0);
   }
 
   private schedule(delayMs: number): void {
-    if (this.isScheduled || this.entry !== undefined) return;
+    if (this.isScheduled || this.proposedBatch !== undefined) return;
     this.isScheduled = true;
     const { timers } = this.replica.context.env;
     const run = (): void => {
       this.isScheduled = false;
-      if (!this.isHalted && this.waiting.size > 0) this.propose();
+      if (!this.isHalted && this.waitingLogins.size > 0) this.propose();
     };
     if (delayMs > 0) timers.set(delayMs, run);
     else timers.defer(run);
   }
 
   private propose(): void {
-    if (!this.replica.acceptsWrites()) return this.leadershipEnded();
+    if (!this.replica.acceptsWrites()) return this.onLeadershipEnded();
     const { env, loop, formatLevel } = this.replica.context;
-    const logins = this.waiting.take(loginsPerLogEntryMax).map((login) => this.addToken(login));
+    const logins = this.waitingLogins.take(loginsPerLogEntryMax).map((login) => this.issueToken(login));
     const commands = logins.map(({ token, passwordHash }) => encodeCommand({ kind: 'login', token, passwordHash }));
     const payload = encodeEntryPayload(this.replica.clusterClock.nextEntryTimes(), formatLevel, commands);
-    const result = loop.step({ kind: 'propose', proposals: [{ kind: 'command', payload }] })?.proposal;
+    const result = loop.step({ kind: 'propose', proposals: [{ kind: 'command', payload }] })?.proposalResult;
     if (result?.accepted === true) {
-      this.entry = { index: result.firstIndex, term: result.term, proposedMs: env.clock.nowMs(), logins };
+      this.proposedBatch = { index: result.firstIndex, term: result.term, proposedMs: env.clock.nowMs(), logins };
       return;
     }
     const error = new KvorumError('OVERLOADED', "the leader's log is not accepting entries now; retry");
@@ -172,13 +173,13 @@ export class Logins {
     this.schedule(pauseMsMin);
   }
 
-  private addToken(login: VerifiedLogin): ProposedLogin {
-    const { env, formatLevel, software } = this.replica.context;
+  private issueToken(login: VerifiedLogin): ProposedLogin {
+    const { env, formatLevel, formatSupport } = this.replica.context;
     const { id, sha256, text: tokenText } = mintToken(env.entropy);
     const createdMs = Math.floor(env.clock.wallMs());
     const expiresMs = createdMs + accessLimits.loginTtlMs;
     const token = { id, user: login.frame.user, sha256, createdMs, expiresMs, note: '', isLogin: true };
-    const isSliding = login.frame.isSliding === true && formatLevel >= software.commandLevels.slidingLogin;
+    const isSliding = login.frame.isSliding === true && formatLevel >= formatSupport.commandLevels.slidingLogin;
     return { ...login, tokenText, token: isSliding ? { ...token, isSliding } : token };
   }
 

@@ -23,7 +23,7 @@ class LowPriorityHasher {
   /** On other systems, a thread cannot lower its priority without lowering that of the process. */
   private isAvailable = process.platform === 'linux';
   private worker: Worker | undefined;
-  private resolve: ((hash: ByteString | undefined) => void) | undefined;
+  private resolvePendingHash: ((hash: ByteString | undefined) => void) | undefined;
   private readonly report: Report;
 
   constructor(report: Report) {
@@ -32,7 +32,8 @@ class LowPriorityHasher {
 
   /** Resolves with `undefined` if the worker is busy, cannot run, or exits first. */
   hash(password: Uint8Array, salt: Uint8Array): Promise<ByteString | undefined> {
-    const worker = this.isAvailable && this.resolve === undefined ? (this.worker ??= this.start()) : undefined;
+    const worker =
+      this.isAvailable && this.resolvePendingHash === undefined ? (this.worker ??= this.startWorker()) : undefined;
     if (worker === undefined) return Promise.resolve(undefined);
     // Posting a view would copy its whole buffer, which holds other requests.
     worker.postMessage({
@@ -40,17 +41,17 @@ class LowPriorityHasher {
       salt: new Uint8Array(salt),
     } satisfies HashRequest);
     worker.ref();
-    return new Promise((resolve) => (this.resolve = resolve));
+    return new Promise((resolvePendingHash) => (this.resolvePendingHash = resolvePendingHash));
   }
 
-  private start(): Worker | undefined {
+  private startWorker(): Worker | undefined {
     try {
       return new Worker(new URL('./hash-worker.js', import.meta.url))
-        .on('message', (hash: ByteString) => this.settle(hash))
+        .on('message', (hash: ByteString) => this.settlePendingHash(hash))
         .on('error', (error) => this.disable(error))
         .on('exit', () => {
           this.worker = undefined;
-          this.settle(undefined);
+          this.settlePendingHash(undefined);
         });
     } catch (error) {
       // Node's permission model can forbid workers.
@@ -64,9 +65,9 @@ class LowPriorityHasher {
     this.report({ kind: 'passwordWorkerFailed', error: String(error) });
   }
 
-  private settle(hash: ByteString | undefined): void {
+  private settlePendingHash(hash: ByteString | undefined): void {
     this.worker?.unref();
-    this.resolve?.(hash);
-    this.resolve = undefined;
+    this.resolvePendingHash?.(hash);
+    this.resolvePendingHash = undefined;
   }
 }

@@ -34,15 +34,15 @@ interface PendingHash {
   readonly digest: ByteString;
   readonly user: string;
   readonly password: Uint8Array;
-  readonly stored: ByteString | undefined;
+  readonly storedHash: ByteString | undefined;
   /** Another password is known to be right, so the attempts have counted as failures already. */
   readonly isKnownWrong: boolean;
   attempts: PasswordAttempt[];
 }
 
 /** A password that was right. It holds only while the user's hash is `stored`. */
-interface VerifiedPassword extends Pick<PendingHash, 'digest' | 'stored'> {
-  wrongGuesses: number;
+interface VerifiedPassword extends Pick<PendingHash, 'digest' | 'storedHash'> {
+  wrongGuessCount: number;
 }
 
 /**
@@ -77,21 +77,21 @@ export class PasswordChecks {
   verify(attempt: PasswordAttempt): void {
     const { user, password, address } = attempt;
     // The back-off also refuses the right password, or guessing could continue at full speed.
-    const delayed = this.backOff.errorFor(address, user);
+    const delayed = this.backOff.findBackOffError(address, user);
     if (delayed !== undefined) return attempt.done(delayed);
-    const stored = this.options.table.users.get(user)?.passwordHash;
-    const digest = this.digest(attempt, stored);
+    const storedHash = this.options.table.users.get(user)?.passwordHash;
+    const digest = this.digestAttempt(attempt, storedHash);
     const verified = this.verifiedByUser.get(user);
-    const isKnown = verified !== undefined && verified.stored === stored;
-    if (isKnown && isSameHash(verified.digest, digest)) return this.succeed(attempt, stored);
+    const isKnown = verified !== undefined && verified.storedHash === storedHash;
+    if (isKnown && isSameHash(verified.digest, digest)) return this.succeed(attempt, storedHash);
     // The missing quick response already shows that this guess is wrong, so it counts even if it is never hashed.
     if (isKnown) this.backOff.recordFailure(address, user);
-    if (isKnown && ++verified.wrongGuesses >= cachedWrongGuessesMax) this.verifiedByUser.delete(user);
+    if (isKnown && ++verified.wrongGuessCount >= cachedWrongGuessesMax) this.verifiedByUser.delete(user);
     const shared = this.checksByDigest.get(digest);
     if (this.isFull(address, shared)) return attempt.done(queueFullError());
     this.attemptCount++;
     if (shared !== undefined) return void shared.attempts.push(attempt);
-    const check = { digest, user, password, stored, isKnownWrong: isKnown, attempts: [attempt] };
+    const check = { digest, user, password, storedHash, isKnownWrong: isKnown, attempts: [attempt] };
     this.checksByDigest.set(digest, check);
     this.queue.add(address, check);
     this.hashNext();
@@ -106,7 +106,7 @@ export class PasswordChecks {
     this.isHalted = true;
   }
 
-  private digest({ user, password }: PasswordAttempt, stored: ByteString | undefined): ByteString {
+  private digestAttempt({ user, password }: PasswordAttempt, stored: ByteString | undefined): ByteString {
     this.digestKey ??= this.options.env.entropy.bytes(32);
     const hmac = createHmac('sha256', this.digestKey).update(JSON.stringify([user, stored]));
     return hmac.update(password).digest().toString('latin1');
@@ -115,7 +115,7 @@ export class PasswordChecks {
   private isFull(address: string, shared: PendingHash | undefined): boolean {
     const { checksMax, addressChecksMax, attemptsMax } = passwordCheckLimits;
     if (shared !== undefined) return this.attemptCount >= attemptsMax;
-    return this.queue.size >= checksMax || (address !== '' && this.queue.countIn(address) >= addressChecksMax);
+    return this.queue.size >= checksMax || (address !== '' && this.queue.countInGroup(address) >= addressChecksMax);
   }
 
   private hashNext(): void {
@@ -130,13 +130,13 @@ export class PasswordChecks {
       this.checksByDigest.set(check.digest, check);
       this.isHashing = true;
       const done = (hash: ByteString | undefined): void => env.timers.defer(() => this.onHashed(check, hash));
-      hasher(check.password, extractSalt(check.stored), done, this.queue.size > 0);
+      hasher(check.password, extractSalt(check.storedHash), done, this.queue.size > 0);
     }
   }
 
   /** Fails the attempt if it is not. The back-off is checked again, or guesses that queued together would all be tried. */
   private admitOrFailAttempt({ isKnownWrong }: PendingHash, attempt: PasswordAttempt): boolean {
-    let error = isKnownWrong ? undefined : this.backOff.errorFor(attempt.address, attempt.user);
+    let error = isKnownWrong ? undefined : this.backOff.findBackOffError(attempt.address, attempt.user);
     if (attempt.isAbandoned())
       error = new KvorumError('OVERLOADED', 'the login timed out while waiting behind other logins; retry later');
     if (error !== undefined) attempt.done(error);
@@ -146,12 +146,12 @@ export class PasswordChecks {
   private onHashed(check: PendingHash, hash: ByteString | undefined): void {
     this.isHashing = false;
     if (this.isHalted) return;
-    const { user, digest, stored, isKnownWrong } = check;
-    const isRight = hash !== undefined && stored !== undefined && isSameHash(stored, hash);
-    if (isRight) this.cacheVerified(user, { digest, stored, wrongGuesses: 0 });
+    const { user, digest, storedHash, isKnownWrong } = check;
+    const isRight = hash !== undefined && storedHash !== undefined && isSameHash(storedHash, hash);
+    if (isRight) this.cacheVerified(user, { digest, storedHash, wrongGuessCount: 0 });
     for (const attempt of this.finish(check)) {
       if (hash === undefined) attempt.done(new KvorumError('UNAVAILABLE', 'cannot hash the password; retry'));
-      else if (isRight) this.succeed(attempt, stored);
+      else if (isRight) this.succeed(attempt, storedHash);
       else if (this.admitOrFailAttempt(check, attempt)) {
         if (!isKnownWrong) this.backOff.recordFailure(attempt.address, user);
         attempt.done(undefined);

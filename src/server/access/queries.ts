@@ -1,4 +1,4 @@
-// Builds the responses that read the access table: its pages, `whoami` and `explain`.
+// Builds the responses that read the access table: its pages, `whoami` and `explainAccess`.
 
 import { assertNever } from '../../base/assert.js';
 import { overlaps, idempotencyRecordSpan, coveredSpans } from '../../kv/access/intervals.js';
@@ -21,7 +21,7 @@ type AccessTableView = AuthorizerOptions['table'];
  */
 const encodedValueEstimateBytes = 32;
 
-export function accessResponse(
+export function buildAccessResponse(
   table: AccessTableView,
   frame: AccessQuery,
   principal: Principal,
@@ -32,7 +32,7 @@ export function accessResponse(
     case 'listAccess':
       return buildPage(table, frame, callers);
     case 'explainAccess':
-      return { kind: 'accessExplained', requestId: frame.requestId, ...explain(table, frame, principal) };
+      return { kind: 'accessExplained', requestId: frame.requestId, ...explainAccess(table, frame, principal) };
     case 'whoami':
       return { ...describeIdentity(table, frame, principal), wallTimeMs };
     default:
@@ -140,7 +140,7 @@ function describeIdentity(
 type Explanation = Omit<AccessExplanation, 'kind' | 'requestId'>;
 
 /** Explains what the table decides while access control is on, even if it is off now. */
-function explain(table: AccessTableView, frame: ExplainAccessRequest, principal: Principal): Explanation {
+function explainAccess(table: AccessTableView, frame: ExplainAccessRequest, principal: Principal): Explanation {
   const name = frame.user ?? principalToUserName(principal.name) ?? principal.name;
   const user = table.users.get(name);
   const nothing = { roles: [], grants: [] };

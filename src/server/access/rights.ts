@@ -4,7 +4,7 @@
 
 import { assertNever } from '../../base/assert.js';
 import { prefixEnd, type ByteString } from '../../base/bytes.js';
-import type { Verb } from '../../kv/access/model.js';
+import type { AdminVerb } from '../../kv/access/model.js';
 import type { ClientCommand, ClientOperation, KeySpan, TransactionStep } from '../../kv/commands.js';
 import { backupTopic } from '../../wire/clients/backups.js';
 import type { OpenStream } from '../../wire/clients/requests.js';
@@ -23,7 +23,7 @@ export interface KeyRight extends WrittenSpan {
 }
 
 /** `anyone` includes callers without credentials or without a matching user. `user` is any existing user. */
-export type Privilege = 'anyone' | 'user' | Verb | 'root';
+export type Privilege = 'anyone' | 'user' | AdminVerb | 'root';
 
 export interface Rights {
   /** The kind of frame or operation, or the topic of a stream. */
@@ -44,11 +44,11 @@ export function requiredRights(request: AccessRequest): Rights {
   const operation = request.kind;
   switch (request.kind) {
     case 'client':
-      return rightsOfCommand(request);
+      return requiredCommandRights(request);
     case 'write':
-      return rightsOfCommand(decodeClientCommand(request.command));
+      return requiredCommandRights(decodeClientCommand(request.command));
     case 'openStream':
-      return rightsOfStream(request);
+      return requiredStreamRights(request);
     case 'get':
     case 'history':
       return { operation, privilege: 'user', keys: [keyRight('read', request.key)] };
@@ -57,7 +57,7 @@ export function requiredRights(request: AccessRequest): Rights {
     case 'changes':
       return { operation, privilege: 'user', keys: [spanRight('read', request)] };
     case 'readTransaction':
-      return { operation, privilege: 'user', keys: addStep([], decodeTransaction(request.transaction)) };
+      return { operation, privilege: 'user', keys: addStepRights([], decodeTransaction(request.transaction)) };
     // These need no grant on keys. Access to a lease and its keys is checked when the request is served.
     case 'status':
     case 'members':
@@ -82,7 +82,7 @@ export function requiredRights(request: AccessRequest): Rights {
   }
 }
 
-function rightsOfStream({ topic: operation, argument }: StreamRequest): Rights {
+function requiredStreamRights({ topic: operation, argument }: StreamRequest): Rights {
   if (operation === watchTopic) {
     const keys = decodeWatchRequest(argument).ranges.map((range) => spanRight('read', range));
     return { operation, privilege: 'user', keys };
@@ -92,20 +92,20 @@ function rightsOfStream({ topic: operation, argument }: StreamRequest): Rights {
   return { operation, privilege: operation === scrubTopic ? 'operate' : 'root', keys: noKeys };
 }
 
-function rightsOfCommand({ operation, guard }: ClientCommand): Rights {
+function requiredCommandRights({ operation, guard }: ClientCommand): Rights {
   const keys: KeyRight[] = [];
   if (guard !== undefined) keys.push(keyRight('read', guard.key));
-  return { operation: operation.kind, privilege: addOperation(keys, operation), keys };
+  return { operation: operation.kind, privilege: addOperationRights(keys, operation), keys };
 }
 
 /** Adds the operation's rights on keys, and returns the privilege that it needs. */
-function addOperation(keys: KeyRight[], operation: ClientOperation): Privilege {
+function addOperationRights(keys: KeyRight[], operation: ClientOperation): Privilege {
   switch (operation.kind) {
     case 'put':
     case 'delete':
     case 'deleteRange':
     case 'transaction':
-      addStep(keys, operation);
+      addStepRights(keys, operation);
       return 'user';
     // The state machine checks who owns the session or lease.
     case 'closeSession':
@@ -126,7 +126,7 @@ function addOperation(keys: KeyRight[], operation: ClientOperation): Privilege {
   }
 }
 
-function addStep(keys: KeyRight[], step: TransactionStep): KeyRight[] {
+function addStepRights(keys: KeyRight[], step: TransactionStep): KeyRight[] {
   switch (step.kind) {
     case 'put':
     case 'delete':
@@ -155,8 +155,8 @@ function addStep(keys: KeyRight[], step: TransactionStep): KeyRight[] {
     case 'transaction':
       for (const { of } of step.compare)
         keys.push(typeof of === 'string' ? keyRight('read', of) : spanRight('read', of));
-      for (const inner of step.success) addStep(keys, inner);
-      for (const inner of step.failure) addStep(keys, inner);
+      for (const inner of step.success) addStepRights(keys, inner);
+      for (const inner of step.failure) addStepRights(keys, inner);
       break;
     default:
       assertNever(step);

@@ -18,46 +18,46 @@ import { UserRateLimiter, UserCountLimiter } from './user-limits.js';
 
 /** Callbacks run inside the node, possibly before the call returns. They must not throw. */
 export class AccessService {
-  readonly connections: UserCountLimiter;
-  readonly rates: UserRateLimiter;
+  readonly connectionLimiter: UserCountLimiter;
+  readonly rateLimiter: UserRateLimiter;
   /** Set by the gateway, which replicates the extensions that logins in use need. */
   extendLogins: ((extensions: readonly LoginExtension[]) => void) | undefined;
-  private readonly gate: () => AccessGate | undefined;
+  private readonly currentGate: () => AccessGate | undefined;
   private readonly accessMarker: AccessControlMarker;
   private readonly runGuarded: ErrorBoundary;
 
   constructor(
-    gate: () => AccessGate | undefined,
+    currentGate: () => AccessGate | undefined,
     marker: AccessControlMarker,
     runGuarded: ErrorBoundary,
     clock: Clock,
   ) {
-    this.gate = gate;
+    this.currentGate = currentGate;
     this.accessMarker = marker;
     this.runGuarded = runGuarded;
-    const table = () => gate()?.authorizer.table;
-    this.connections = new UserCountLimiter('connections', table);
-    this.rates = new UserRateLimiter(table, clock);
+    const table = () => currentGate()?.authorizer.table;
+    this.connectionLimiter = new UserCountLimiter('connections', table);
+    this.rateLimiter = new UserRateLimiter(table, clock);
   }
 
   /** As this node knows it. Without a replica, it is `undefined` unless access control was on before. */
   get isEnabled(): boolean | undefined {
-    return this.gate()?.isEnabled ?? (this.accessMarker.isSet ? true : undefined);
+    return this.currentGate()?.isEnabled ?? (this.accessMarker.isSet ? true : undefined);
   }
 
   /** As this node knows them; `undefined` without a replica, and for a principal that is not a user. */
   permissionsOf({ name }: Principal): UserPermissions | undefined {
-    return this.gate()?.authorizer.table.permissions.forPrincipal(name);
+    return this.currentGate()?.authorizer.table.permissions.forPrincipal(name);
   }
 
   /** Without a replica, every caller counts as a user. */
-  classify(principal: Principal): ClientKind {
-    return this.gate()?.authorizer.classify(principal) ?? 'user';
+  classifyClient(principal: Principal): ClientKind {
+    return this.currentGate()?.authorizer.classifyClient(principal) ?? 'user';
   }
 
   /** `address` is the client's, and empty for this machine. */
   authenticate(token: string, address: string, done: AuthenticateCallback): void {
-    const gate = this.gate();
+    const gate = this.currentGate();
     if (gate === undefined) return done(new KvorumError('UNAVAILABLE', notRunningMessage));
     const onResult: AuthenticateCallback = (result) => {
       if (!(result instanceof KvorumError)) gate.loginActivity.recordUse(result.tokenId);
@@ -68,14 +68,14 @@ export class AccessService {
 
   /** See `AccessGate.authorize`. */
   authorize(requester: Requester, rights: Rights, done: (error: KvorumError | undefined) => void): void {
-    const gate = this.gate();
+    const gate = this.currentGate();
     if (gate === undefined) done(new KvorumError('UNAVAILABLE', notRunningMessage));
     else this.runGuarded(() => gate.authorize(requester, rights, done));
   }
 
   /** Reports to the observer that this node has created the principal's token to recover from a lock-out. */
   reportRecovery(principal: Principal): void {
-    this.gate()?.authorizer.observer?.({
+    this.currentGate()?.authorizer.observer?.({
       principal,
       address: '',
       user: principalToUserName(principal.name),
@@ -86,14 +86,14 @@ export class AccessService {
   }
 
   /** See `LoginActivity.markInUse`. */
-  holdLogin({ tokenId }: Principal): () => void {
-    return this.gate()?.loginActivity.markInUse(tokenId) ?? (() => undefined);
+  keepLoginAlive({ tokenId }: Principal): () => void {
+    return this.currentGate()?.loginActivity.markInUse(tokenId) ?? (() => undefined);
   }
 
   /**
    * See `Tokens.watchToken`. The registration ends with the replica, as do the holder's connections and streams.
    */
   watchToken(principal: Principal, ended: () => void): () => void {
-    return this.gate()?.tokens.watchToken(principal, ended) ?? (() => undefined);
+    return this.currentGate()?.tokens.watchToken(principal, ended) ?? (() => undefined);
   }
 }

@@ -2,13 +2,13 @@
 
 import type { Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { tokenWithoutBearer } from '../../base/http.js';
+import { nonBearerToken } from '../../base/http.js';
 import { tokenUri } from '../../certificates/identity.js';
 import { isJwt, parseTokenId, tokenMatches } from '../../certificates/tokens.js';
 import { principalToUserName, type Token } from '../../kv/access/model.js';
 import { anonymousPrincipal, type Principal } from '../api/caller.js';
 import type { Authorizer } from './authorizer.js';
-import { unconfirmedMessage, type FreshnessGuard } from './freshness-guard.js';
+import { staleAccessTableMessage, type FreshnessGuard } from './freshness-guard.js';
 import { badTokenDenial, missingBearerDenial } from './denials.js';
 
 /** Receives the token's principal, or `DENIED`, or `UNAVAILABLE` if the node cannot confirm its table. */
@@ -22,12 +22,12 @@ export interface JwtAuthenticator {
   verify(text: string, done: AuthenticateCallback): void;
 }
 
-export interface TokensOptions {
+export interface TokenAuthenticatorOptions {
   readonly timers: Pick<Timers, 'defer'>;
   /** `undefined` if the node accepts no JWTs. */
-  readonly jwts: JwtAuthenticator | undefined;
+  readonly jwtAuthenticator: JwtAuthenticator | undefined;
   readonly authorizer: Authorizer;
-  readonly freshness: FreshnessGuard;
+  readonly freshnessGuard: FreshnessGuard;
   /** The cluster name in certificates, so that a user's token and certificate give the same principal. */
   readonly certifiedCluster: string | undefined;
 }
@@ -39,8 +39,8 @@ interface TokenWatchers {
 
 const authenticateRights = { operation: 'authenticate', privilege: 'anyone', keys: [] } as const;
 
-export class Tokens {
-  private readonly options: TokensOptions;
+export class TokenAuthenticator {
+  private readonly options: TokenAuthenticatorOptions;
   /** By token id. */
   private readonly watchersByTokenId = new Map<string, TokenWatchers>();
   /**
@@ -49,16 +49,17 @@ export class Tokens {
    */
   private readonly principalByToken = new WeakMap<Token, Principal>();
 
-  constructor(options: TokensOptions) {
+  constructor(options: TokenAuthenticatorOptions) {
     this.options = options;
   }
 
   /** Calls `done` once: immediately for a known or malformed token, otherwise after a ReadIndex round. */
   authenticate(text: string, address: string, done: AuthenticateCallback): void {
-    const { authorizer, freshness, jwts } = this.options;
-    if (jwts !== undefined && isJwt(text)) return this.authenticateJwt(jwts, text, address, done);
+    const { authorizer, freshnessGuard, jwtAuthenticator } = this.options;
+    if (jwtAuthenticator !== undefined && isJwt(text))
+      return this.authenticateJwt(jwtAuthenticator, text, address, done);
     const deny = (): void => {
-      const denial = text === tokenWithoutBearer ? missingBearerDenial : badTokenDenial;
+      const denial = text === nonBearerToken ? missingBearerDenial : badTokenDenial;
       authorizer.reportDecision({ principal: anonymousPrincipal, address }, authenticateRights, denial);
       done(new KvorumError('DENIED', denial.message, { details: { reason: denial.reason } }));
     };
@@ -66,11 +67,11 @@ export class Tokens {
     if (id === undefined) return deny();
     const known = this.verifyToken(id, text);
     if (known !== undefined) return done(known);
-    freshness.awaitFresh(Infinity, 0, (isConfirmed) => {
+    freshnessGuard.awaitFresh(Infinity, 0, (isConfirmed) => {
       const principal = this.verifyToken(id, text);
       if (principal !== undefined) done(principal);
       else if (isConfirmed) deny();
-      else done(new KvorumError('UNAVAILABLE', unconfirmedMessage));
+      else done(new KvorumError('UNAVAILABLE', staleAccessTableMessage));
     });
   }
 

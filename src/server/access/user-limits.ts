@@ -12,25 +12,25 @@ import type { AuthorizerOptions } from './authorizer.js';
 type RateLimitedFrame = RequestFrame | { readonly kind: 'openStream' };
 
 /** The node's access table; `undefined` without a replica. */
-type TableSource = () => AuthorizerOptions['table'] | undefined;
+type AccessTableGetter = () => AuthorizerOptions['table'] | undefined;
 
 /** Counts the connections or streams of each user, also while access control is off, because they outlast `enable`. */
 export class UserCountLimiter {
   private readonly limitName: 'connections' | 'streams';
-  private readonly table: TableSource;
+  private readonly table: AccessTableGetter;
   /**
    * The count per user name. Zero counts are deleted, so the node's own connection and stream limits bound
    * the size of the map.
    */
   private readonly countsByUser = new Map<string | undefined, number>();
 
-  constructor(limit: 'connections' | 'streams', table: TableSource) {
+  constructor(limit: 'connections' | 'streams', table: AccessTableGetter) {
     this.limitName = limit;
     this.table = table;
   }
 
   /** Returns the function that frees the slot, which may be called repeatedly, or `OVERLOADED`. */
-  take(principal: Principal): (() => void) | KvorumError {
+  acquireSlot(principal: Principal): (() => void) | KvorumError {
     const { countsByUser, limitName } = this;
     const name = principalToUserName(principal.name);
     const count = countsByUser.get(name) ?? 0;
@@ -58,12 +58,12 @@ interface RateBuckets {
 }
 
 export class UserRateLimiter {
-  private readonly table: TableSource;
+  private readonly table: AccessTableGetter;
   private readonly clock: Clock;
   /** Stored users are immutable, so an entry ends when its user is changed or removed. */
   private readonly bucketsByUser = new WeakMap<User, RateBuckets>();
 
-  constructor(table: TableSource, clock: Clock) {
+  constructor(table: AccessTableGetter, clock: Clock) {
     this.table = table;
     this.clock = clock;
   }
@@ -104,7 +104,7 @@ export class UserRateLimiter {
   }
 }
 
-function findLimitedUser(source: TableSource, { name }: Principal): User | undefined {
+function findLimitedUser(source: AccessTableGetter, { name }: Principal): User | undefined {
   const table = source();
   return table?.state.isEnabled === true ? table.permissions.forPrincipal(name)?.user : undefined;
 }

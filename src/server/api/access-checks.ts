@@ -16,12 +16,12 @@ export interface AccessChecks {
   /** Rises whenever a right may have been taken away. */
   readonly accessRevision: number;
   /** Whether a request that was allowed earlier is still allowed. */
-  allows(caller: Caller, frame: RequestFrame): boolean;
+  isAllowed(caller: Caller, frame: RequestFrame): boolean;
   /** Authorizes a request as if it had just arrived, and then serves it or responds with an error. */
   request(caller: Caller, frame: RequestFrame): void;
   /** Called on the leader when the state machine has run a write. */
-  writeApplied(caller: Caller, command: ClientCommand, result: CommandResult): void;
+  onWriteApplied(caller: Caller, command: ClientCommand, result: CommandResult): void;
   /** Whether the principal may see a lease in a list, or see its keys. */
-  maySee(principal: Principal, lease: Lease, what: 'lease' | 'keys'): boolean;
+  maySeeLease(principal: Principal, lease: Lease, what: 'lease' | 'keys'): boolean;
   query(frame: AccessQuery, principal: Principal): AccessQueryResponse;
 }

@@ -9,7 +9,7 @@ import type { ChangeAccessOperation } from '../../kv/commands.js';
 export function accessChangeError({ changes }: ChangeAccessOperation, count: number): KvorumError {
   const { rejection, position } = unpackRejection(count);
   const change = changes[position];
-  const name = describeSubject(change);
+  const name = describeChangeTarget(change);
   const { usersMax, rolesMax, tokensMax, tableBytesMax } = accessLimits;
   switch (rejection) {
     case 'unknownUser':
@@ -48,7 +48,7 @@ export function accessChangeError({ changes }: ChangeAccessOperation, count: num
   }
 }
 
-function describeSubject(change: AccessChange | undefined): string {
+function describeChangeTarget(change: AccessChange | undefined): string {
   if (change === undefined) return '';
   if (change.kind === 'createToken') return change.token.user;
   return 'name' in change ? change.name : 'id' in change ? change.id : '';

@@ -21,7 +21,7 @@ export interface Principal {
 }
 
 /** Whether the principal's JWT has expired, or its key has left the JWKS file. False without a JWT. */
-export function hasJwtEnded({ jwt }: Principal, wallMs: number): boolean {
+export function isJwtNoLongerValid({ jwt }: Principal, wallMs: number): boolean {
   return jwt !== undefined && (jwt.expiresMs <= wallMs || !jwt.isKeyTrusted());
 }
 

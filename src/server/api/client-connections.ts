@@ -8,7 +8,7 @@ import {
   type ClientKind,
   type LinkId,
   type Network,
-  type Report,
+  type EventReporter,
   type SlotUsage,
   type Timers,
 } from '../../base/env.js';
@@ -17,9 +17,9 @@ import { sharedBytesMin } from '../../base/sharing.js';
 import { commandLevels } from '../../kv/format-level.js';
 import type { ClientFrame, OpenStream, PingRequest } from '../../wire/clients/requests.js';
 import type { LeaderNotice, ServerFrame, ServerHello, StreamData, StreamEnd } from '../../wire/clients/responses.js';
-import { isProtocol2Hello, protocol2Rejection, rejectProtocol2 } from '../../wire/clients/protocol-2.js';
+import { isProtocol2Hello, protocol2RejectionMessage, rejectProtocol2 } from '../../wire/clients/protocol-2.js';
 import { healthFieldsFormatLevel } from '../../wire/clients/status.js';
-import { agreedProtocol, largeValuesProtocol, localVersions } from '../../wire/versions.js';
+import { negotiateProtocol, largeValuesProtocol, localVersions } from '../../wire/versions.js';
 import { encodeServerMessages, encodeStreamDataPrefix } from '../../wire/clients/response-codec.js';
 import {
   errorResponse,
@@ -33,8 +33,8 @@ import {
 } from './caller.js';
 import type { NodeEvent } from '../events.js';
 import { isRequestFrame, type OpenStreams, type RequestFrame } from './dispatcher.js';
-import { delegatedCaller, type LinkRequester } from './delegated-caller.js';
-import { forProtocol3 } from './protocol-3.js';
+import { getDelegatedCaller, type LinkRequester } from './delegated-caller.js';
+import { adaptToProtocol3 } from './protocol-3.js';
 import { RequestScheduler } from './request-scheduler.js';
 import type { StreamCaller } from './streams.js';
 
@@ -46,14 +46,14 @@ export interface ClientLinks extends Omit<Network, 'dial' | 'stopDialing'> {
 
 export interface ClientConnectionsOptions {
   readonly network: ClientLinks;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   readonly timers: Timers;
   readonly limits: CallerLimits;
   /**
    * The server hello, or the reason why the node cannot serve yet. In that case the client is disconnected
    * and retries.
    */
-  hello(): ServerHello | string;
+  serverHello(): ServerHello | string;
   readonly tokens: {
     /** Calls `done` once, possibly before it returns. */
     authenticate(token: string, address: string, done: (result: Principal | KvorumError) => void): void;
@@ -61,25 +61,25 @@ export interface ClientConnectionsOptions {
     watchToken(principal: Principal, ended: () => void): () => void;
   };
   /** Default: every principal is a user. */
-  readonly classify?: (principal: Principal) => ClientKind;
+  readonly classifyClient?: (principal: Principal) => ClientKind;
   /** `charge` returns an error if the principal is over its rate limits. */
-  readonly rates?: { charge(principal: Principal, frame: RequestFrame): KvorumError | undefined };
+  readonly rateLimiter?: { charge(principal: Principal, frame: RequestFrame): KvorumError | undefined };
   /**
-   * `take` counts a connection towards the principal's limit. It returns a function that undoes this, or an
+   * `acquireSlot` counts a connection towards the principal's limit. It returns a function that undoes this, or an
    * error if the limit is reached.
    */
-  readonly connections?: { take(principal: Principal): (() => void) | KvorumError } | undefined;
-  request(caller: Caller, frame: RequestFrame): void;
+  readonly connectionLimiter?: { acquireSlot(principal: Principal): (() => void) | KvorumError } | undefined;
+  handleRequest(caller: Caller, frame: RequestFrame): void;
   /** Forwards a request that needs another node, and returns whether it did. */
-  forward(caller: Caller, frame: RequestFrame): boolean;
+  tryForward(caller: Caller, frame: RequestFrame): boolean;
   /** Gets the leader's cluster time; `undefined` if no leader can be reached. */
-  clusterTime(caller: Caller, done: (clusterTimeMs: number | undefined) => void): void;
+  fetchClusterTime(caller: Caller, done: (clusterTimeMs: number | undefined) => void): void;
   openStream(caller: StreamCaller, frame: OpenStream): void;
   readonly streams: OpenStreams;
   /** Called when a connection's send buffer has drained. */
-  drained(): void;
+  onDrained(): void;
   /** Requests a call to `flush` at the end of this tick. */
-  wake(): void;
+  scheduleFlush(): void;
 }
 
 /** Limits how long a connection can stay open without completing the handshake. */
@@ -99,7 +99,7 @@ class ClientConnection implements StreamCaller {
   /** If the client presents a token, the token's principal replaces this one during the handshake. */
   principal: Principal;
   /** Set once the hello of a client with a token has arrived. */
-  releaseToken: (() => void) | undefined = undefined;
+  stopWatchingToken: (() => void) | undefined = undefined;
   /** Set once the connection counts towards its user's limit. */
   releaseUserSlot: (() => void) | undefined = undefined;
   readonly limits: CallerLimits;
@@ -143,7 +143,8 @@ class ClientConnection implements StreamCaller {
 
   /** Queues the response. It is sent at the end of the tick. */
   respond(frame: ResponseFrame): void {
-    if (this.requests.end(frame.requestId)) this.clients.enqueue(this, this.isProtocol3 ? forProtocol3(frame) : frame);
+    if (this.requests.end(frame.requestId))
+      this.clients.enqueue(this, this.isProtocol3 ? adaptToProtocol3(frame) : frame);
   }
 
   sendFrames(frames: readonly (StreamData | StreamEnd)[]): void {
@@ -167,8 +168,8 @@ export class ClientConnections {
     const { timers, network } = options;
     this.scheduler = new RequestScheduler({
       timers,
-      handle: (client, frame) => this.dispatch(client, frame),
-      failed: (client, error) => this.onError(client, error),
+      handleFrame: (client, frame) => this.dispatch(client, frame),
+      onError: (client, error) => this.onError(client, error),
       pause: ({ link }, waitingBytes) => network.pause(link, waitingBytes),
       resume: ({ link }) => network.resume(link),
     });
@@ -185,11 +186,11 @@ export class ClientConnections {
     return bytes;
   }
 
-  accept(link: LinkId, principal = toPrincipal(this.options.network.identityOf(link))): void {
+  accept(link: LinkId, principal = toPrincipal(this.options.network.getIdentity(link))): void {
     const client = new ClientConnection(link, principal, this.options.limits, this);
     this.clientsByLink.set(link, client);
     this.options.timers.set(handshakeTimeoutMs, () => {
-      if (client.isProtocol2) this.disconnect(client, 'PROTOCOL', protocol2Rejection);
+      if (client.isProtocol2) this.disconnect(client, 'PROTOCOL', protocol2RejectionMessage);
       else if (!client.isHandshakeDone)
         this.disconnect(client, 'TIMEOUT', 'the client sent no hello before the handshake timeout');
     });
@@ -199,32 +200,32 @@ export class ClientConnections {
     return this.clientsByLink.has(link);
   }
 
-  closed(link: LinkId): void {
+  onLinkClosed(link: LinkId): void {
     const client = this.clientsByLink.get(link);
-    if (client !== undefined) this.forget(client);
+    if (client !== undefined) this.removeClient(client);
   }
 
   /** Called when the link's send buffer has drained. */
-  drained(link: LinkId): void {
+  onLinkDrained(link: LinkId): void {
     const client = this.clientsByLink.get(link);
     if (client === undefined) return;
-    this.options.streams.drained(client);
-    this.options.drained();
+    this.options.streams.onCallerDrained(client);
+    this.options.onDrained();
   }
 
   receive(link: LinkId, message: Uint8Array): void {
     const client = this.clientsByLink.get(link);
     if (client === undefined) return;
     if (!client.isHandshakeDone && (client.isProtocol2 || isProtocol2Hello(message)))
-      this.rejectOutdated(client, message);
+      this.rejectOutdatedClient(client, message);
     else this.scheduler.receive(client, message);
   }
 
-  private rejectOutdated(client: ClientConnection, message: Uint8Array): void {
+  private rejectOutdatedClient(client: ClientConnection, message: Uint8Array): void {
     client.isProtocol2 = true;
     try {
       const isSent = rejectProtocol2(message).every((response) => this.options.network.send(client.link, response));
-      if (!isSent) this.disconnect(client, 'PROTOCOL', protocol2Rejection);
+      if (!isSent) this.disconnect(client, 'PROTOCOL', protocol2RejectionMessage);
     } catch (error) {
       this.onError(client, error);
     }
@@ -239,24 +240,24 @@ export class ClientConnections {
 
   /** Resends the server hello to every client after a membership change. */
   resendHello(): void {
-    const hello = this.options.hello();
+    const hello = this.options.serverHello();
     if (typeof hello === 'string') return;
     for (const client of this.clientsByLink.values()) if (client.isHandshakeDone) this.enqueue(client, hello);
   }
 
   /** Sends the queued frames, packed into messages near the target size. */
   flush(): void {
-    this.scheduler.tickEnded();
+    this.scheduler.onTickEnded();
     if (this.clientsToFlush.length === 0) return;
     const clients = this.clientsToFlush;
     this.clientsToFlush = [];
-    for (const client of clients) this.flushOne(client);
+    for (const client of clients) this.flushClient(client);
   }
 
   closeAll(reason: string): void {
     for (const client of this.clientsByLink.values()) {
-      this.flushOne(client);
-      this.forget(client);
+      this.flushClient(client);
+      this.removeClient(client);
       this.options.network.close(client.link, reason);
     }
   }
@@ -275,10 +276,10 @@ export class ClientConnections {
     if (!client.isHandshakeDone) {
       throw new KvorumError('PROTOCOL', 'the first frame on a client connection must be a hello');
     }
-    if (isRequestFrame(frame)) return this.request(client, frame);
+    if (isRequestFrame(frame)) return this.handleRequest(client, frame);
     switch (frame.kind) {
       case 'ping':
-        this.ping(client, frame);
+        this.handlePing(client, frame);
         return;
       case 'relay':
         client.wantsForwarding = true;
@@ -300,26 +301,26 @@ export class ClientConnections {
     }
   }
 
-  private ping(client: ClientConnection, { requestId, wantsClusterTime }: PingRequest): void {
+  private handlePing(client: ClientConnection, { requestId, wantsClusterTime }: PingRequest): void {
     if (wantsClusterTime !== true || !client.requests.begin()) {
       this.enqueue(client, { kind: 'pong', requestId });
       return;
     }
-    this.options.clusterTime(client, (clusterTimeMs) => {
+    this.options.fetchClusterTime(client, (clusterTimeMs) => {
       client.requests.end(requestId);
       this.enqueue(client, { kind: 'pong', requestId, clusterTimeMs });
     });
   }
 
-  private request(client: ClientConnection, frame: RequestFrame): void {
+  private handleRequest(client: ClientConnection, frame: RequestFrame): void {
     client.isIdleCandidate = false;
     const requester = this.options.network.takeRequester?.(client.link, frame.requestId);
-    const excess = this.options.rates?.charge(client.principal, frame);
+    const excess = this.options.rateLimiter?.charge(client.principal, frame);
     if (excess !== undefined) return this.enqueue(client, errorResponse(frame.requestId, excess.code, excess.message));
     if (client.requests.begin()) {
       const mayLeave = client.wantsForwarding || frame.kind === 'status';
-      const caller = requester === undefined ? client : delegatedCaller(client, requester);
-      if (!mayLeave || !this.options.forward(caller, frame)) this.options.request(caller, frame);
+      const caller = requester === undefined ? client : getDelegatedCaller(client, requester);
+      if (!mayLeave || !this.options.tryForward(caller, frame)) this.options.handleRequest(caller, frame);
       return;
     }
     const message = `this connection has more than ${client.limits.requestsMax} pending requests; send fewer at a time or raise limits.connectionRequestsMax`;
@@ -327,12 +328,12 @@ export class ClientConnections {
   }
 
   private handleHello(client: ClientConnection, hello: Extract<ClientFrame, { kind: 'hello' }>): void {
-    if (client.isHandshakeDone || client.releaseToken !== undefined)
+    if (client.isHandshakeDone || client.stopWatchingToken !== undefined)
       throw new KvorumError('PROTOCOL', 'a second hello on one connection');
-    client.isProtocol3 = agreedProtocol(localVersions, hello, 'this node', 'the client') < largeValuesProtocol;
+    client.isProtocol3 = negotiateProtocol(localVersions, hello, 'this node', 'the client') < largeValuesProtocol;
     const token = this.options.network.takeToken?.(client.link);
     if (token === undefined) return this.completeHandshake(client, hello);
-    client.releaseToken = () => undefined;
+    client.stopWatchingToken = () => undefined;
     this.options.tokens.authenticate(token, client.address, (result) => {
       if (client.isGone) return;
       try {
@@ -348,9 +349,9 @@ export class ClientConnections {
   private acceptToken(client: ClientConnection, result: Principal | KvorumError): void {
     if (result instanceof KvorumError) this.rejectHandshake(client, result);
     client.principal = result;
-    client.releaseToken = this.options.tokens.watchToken(result, () => {
+    client.stopWatchingToken = this.options.tokens.watchToken(result, () => {
       // Flush first, so that a client whose own logout revoked the token still gets the response.
-      this.flushOne(client);
+      this.flushClient(client);
       this.disconnect(client, 'DENIED', 'the token of this connection was revoked or has expired');
     });
   }
@@ -363,13 +364,13 @@ export class ClientConnections {
   }
 
   private completeHandshake(client: ClientConnection, hello: Extract<ClientFrame, { kind: 'hello' }>): void {
-    const own = this.options.hello();
+    const own = this.options.serverHello();
     if (typeof own === 'string') throw new KvorumError('UNAVAILABLE', own);
     const ids = [undefined, own.clusterId, ...(own.earlierIds ?? [])];
     if (!ids.includes(hello.clusterId)) {
       throw new KvorumError('IDENTITY', `this node belongs to cluster ${own.clusterId}, not ${hello.clusterId}`);
     }
-    const slot = this.options.connections?.take(client.principal);
+    const slot = this.options.connectionLimiter?.acquireSlot(client.principal);
     if (slot instanceof KvorumError) this.rejectHandshake(client, slot);
     client.releaseUserSlot = slot;
     const admit = (): KvorumError | undefined =>
@@ -388,7 +389,7 @@ export class ClientConnections {
    * `evictIdle`.
    */
   private connectionUsage(client: ClientConnection): SlotUsage {
-    const kind = this.options.classify?.(client.principal) ?? 'user';
+    const kind = this.options.classifyClient?.(client.principal) ?? 'user';
     if (client.requests.count > 0 || this.options.streams.has(client)) return { client: kind, activity: 'busy' };
     return { client: kind, activity: kind === 'user' ? 'quiet' : 'idle' };
   }
@@ -423,7 +424,7 @@ export class ClientConnections {
   enqueue(client: ClientConnection, frame: ServerFrame): void {
     if (client.isGone) return;
     if (client.outbox.length === 0) {
-      if (this.clientsToFlush.length === 0) this.options.wake();
+      if (this.clientsToFlush.length === 0) this.options.scheduleFlush();
       this.clientsToFlush.push(client);
     }
     client.outbox.push(frame);
@@ -431,7 +432,7 @@ export class ClientConnections {
 
   /** The address for per-address limits. Empty for this machine, which is exempt from them. */
   remoteAddressFor({ link }: ClientConnection): string {
-    const origin = this.options.network.originOf(link);
+    const origin = this.options.network.getOrigin(link);
     return origin === undefined || origin.isLocal ? '' : origin.address;
   }
 
@@ -464,7 +465,7 @@ export class ClientConnections {
     return sendCopies(start === 0 ? frames : frames.slice(start));
   }
 
-  private flushOne(client: ClientConnection): void {
+  private flushClient(client: ClientConnection): void {
     const frames = client.outbox;
     client.outbox = [];
     if (frames.length === 0 || client.isGone) return;
@@ -503,18 +504,18 @@ export class ClientConnections {
   private disconnect(client: ClientConnection, code: string, message: string): void {
     if (client.isGone) return;
     this.options.report({ kind: 'clientClosed', link: client.link, code, message });
-    this.forget(client);
+    this.removeClient(client);
     this.options.network.close(client.link, `${code}: ${message}`.slice(0, 120));
   }
 
-  private forget(client: ClientConnection): void {
+  private removeClient(client: ClientConnection): void {
     client.isGone = true;
-    client.releaseToken?.();
+    client.stopWatchingToken?.();
     client.releaseUserSlot?.();
     client.outbox = [];
     this.clientsByLink.delete(client.link);
-    this.scheduler.forget(client);
-    this.options.streams.release(client);
+    this.scheduler.removeConnection(client);
+    this.options.streams.releaseCaller(client);
   }
 }
 

@@ -12,7 +12,7 @@ export interface LinkRequester {
 /** The node schedules and relays by caller, so all requests of one requester on one link have the same. */
 const callersByRequester = new WeakMap<LinkRequester, DelegatedCaller>();
 
-export function delegatedCaller(link: Caller, requester: LinkRequester): Caller {
+export function getDelegatedCaller(link: Caller, requester: LinkRequester): Caller {
   let caller = callersByRequester.get(requester);
   if (caller?.linkCaller !== link) callersByRequester.set(requester, (caller = new DelegatedCaller(link, requester)));
   return caller;

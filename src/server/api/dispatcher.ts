@@ -70,12 +70,12 @@ export class RequestDispatcher {
   constructor(options: RequestDispatcherOptions) {
     this.options = options;
     const ofNode = Object.entries(options.topics).map(
-      ([name, topic]) => [name, this.guardTopic(name, () => topic)] as const,
+      ([name, topic]) => [name, this.withAccessChecks(name, () => topic)] as const,
     );
     const topics = {
       ...Object.fromEntries(ofNode),
-      [watchTopic]: this.guardTopic(watchTopic, (services) => services.watches),
-      [backupTopic]: this.guardTopic(backupTopic, (services) => services.backups),
+      [watchTopic]: this.withAccessChecks(watchTopic, (services) => services.watches),
+      [backupTopic]: this.withAccessChecks(backupTopic, (services) => services.backups),
     };
     this.allStreams = new Streams({ ...options, topics });
   }
@@ -85,7 +85,7 @@ export class RequestDispatcher {
   }
 
   /** Without a replica, the response is `UNAVAILABLE`. */
-  request(caller: Caller, frame: RequestFrame): void {
+  handleRequest(caller: Caller, frame: RequestFrame): void {
     const services = this.options.services();
     if (services === undefined) caller.respond(errorResponse(frame.requestId, 'UNAVAILABLE', notRunningMessage));
     else services.access.request(caller, frame);
@@ -96,7 +96,7 @@ export class RequestDispatcher {
     this.allStreams.open(caller, frame);
   }
 
-  private guardTopic(topic: string, requireTopic: (services: DispatchTargets) => StreamTopic): StreamTopic {
+  private withAccessChecks(topic: string, requireTopic: (services: DispatchTargets) => StreamTopic): StreamTopic {
     return {
       open: (received, sink, caller) => {
         const services = this.options.services();

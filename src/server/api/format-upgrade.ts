@@ -5,14 +5,14 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { LogIndex, Term } from '../../raft/types.js';
-import type { RaiseFormatRequest } from '../../wire/clients/requests.js';
+import type { UpgradeFormatRequest } from '../../wire/clients/requests.js';
 import { encodeCommand } from '../../wire/commands/command-codec.js';
 import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
 import { errorResponse, type Caller } from './caller.js';
 import type { ClusterClock } from '../replica/cluster-clock.js';
 import type { ReplicaContext } from '../replica/context.js';
 
-export interface FormatUpgradeContext extends Pick<ReplicaContext, 'nodeId' | 'software' | 'formatLevel'> {
+export interface FormatUpgradeContext extends Pick<ReplicaContext, 'nodeId' | 'formatSupport' | 'formatLevel'> {
   readonly env: Pick<ReplicaContext['env'], 'report'>;
   readonly raft: Pick<ReplicaContext['raft'], 'role' | 'isTransferring' | 'leaderId'>;
   readonly loop: Pick<ReplicaContext['loop'], 'step'>;
@@ -32,16 +32,16 @@ export class FormatUpgrade {
   private readonly clusterClock: Pick<ClusterClock, 'nextEntryTimes'>;
   private pending: PendingUpgrade | undefined;
   /** The format level after the last applied entry. */
-  private level: number;
+  private appliedLevel: number;
 
   constructor(context: FormatUpgradeContext, clusterClock: Pick<ClusterClock, 'nextEntryTimes'>) {
     this.context = context;
     this.clusterClock = clusterClock;
-    this.level = context.formatLevel;
+    this.appliedLevel = context.formatLevel;
   }
 
   /** Proposes the upgrade, or responds with the reason for rejecting it. */
-  request(caller: Caller, { requestId, level }: RaiseFormatRequest): void {
+  handleRequest(caller: Caller, { requestId, level }: UpgradeFormatRequest): void {
     try {
       this.checkCanUpgrade(level);
       // Already at that level: this is a retry after a lost response, or another client upgraded first.
@@ -56,11 +56,11 @@ export class FormatUpgrade {
   }
 
   /** Called on every member for every applied entry, so it must be cheap when no upgrade is pending. */
-  applied(index: LogIndex, term: Term): void {
+  onEntryApplied(index: LogIndex, term: Term): void {
     const { formatLevel } = this.context;
-    if (formatLevel !== this.level) {
-      this.context.env.report({ kind: 'formatRaised', from: this.level, to: formatLevel, index });
-      this.level = formatLevel;
+    if (formatLevel !== this.appliedLevel) {
+      this.context.env.report({ kind: 'formatRaised', from: this.appliedLevel, to: formatLevel, index });
+      this.appliedLevel = formatLevel;
     }
     if (this.pending === undefined || index < this.pending.index) return;
     const { caller, requestId, index: expected, term: proposedIn } = this.pending;
@@ -75,7 +75,7 @@ export class FormatUpgrade {
   }
 
   /** Fails the pending request with an unknown outcome, since its entry may still be committed. */
-  leadershipEnded(): void {
+  onLeadershipEnded(): void {
     if (this.pending === undefined) return;
     const { caller, requestId } = this.pending;
     this.pending = undefined;
@@ -89,7 +89,7 @@ export class FormatUpgrade {
   }
 
   private checkCanUpgrade(level: number): void {
-    const { nodeId, software, formatLevel, raft } = this.context;
+    const { nodeId, formatSupport, formatLevel, raft } = this.context;
     if (raft.role !== 'leader' || raft.isTransferring) {
       const leaderHint = raft.leaderId === undefined ? 'no leader is known' : `the leader is node ${raft.leaderId}`;
       throw new KvorumError('NOT_LEADER', `node ${nodeId} is not the leader; ${leaderHint}`);
@@ -98,20 +98,20 @@ export class FormatUpgrade {
     if (level < formatLevel) {
       throw new KvorumError('UNSUPPORTED', `cannot downgrade the cluster from format level ${formatLevel} to ${level}`);
     }
-    if (level > software.formatLevelMax) {
+    if (level > formatSupport.formatLevelMax) {
       throw new KvorumError(
         'UNSUPPORTED',
-        `cannot upgrade to format level ${level}: the leader, node ${nodeId}, supports levels up to ${software.formatLevelMax}; upgrade its software first`,
+        `cannot upgrade to format level ${level}: the leader, node ${nodeId}, supports levels up to ${formatSupport.formatLevelMax}; upgrade its software first`,
       );
     }
     if (this.pending !== undefined) {
       throw new KvorumError('UNAVAILABLE', 'another format upgrade is in progress; wait for it to finish');
     }
-    this.checkMembers(level);
+    this.checkMembersSupport(level);
   }
 
   /** Checks all other members, including learners. */
-  private checkMembers(level: number): void {
+  private checkMembersSupport(level: number): void {
     const { nodeId, view, peers } = this.context;
     const missing: string[] = [];
     const tooOld: string[] = [];
@@ -139,7 +139,7 @@ export class FormatUpgrade {
     const command = encodeCommand({ kind: 'raiseFormat', level });
     const payload = encodeEntryPayload(this.clusterClock.nextEntryTimes(), level, [command]);
     const proposals = [{ kind: 'command' as const, payload }];
-    const result = this.context.loop.step({ kind: 'propose', proposals })?.proposal;
+    const result = this.context.loop.step({ kind: 'propose', proposals })?.proposalResult;
     if (result?.accepted !== true) {
       throw new KvorumError('OVERLOADED', "the leader's log is not accepting entries now; retry");
     }

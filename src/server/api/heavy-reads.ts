@@ -6,7 +6,7 @@
 // Every read gets exactly one response, and is aborted between pieces if its deadline passes or its caller
 // disconnects.
 
-import type { Clock, Done, Millis, TimerHandle, Timers } from '../../base/env.js';
+import type { Clock, DoneCallback, Millis, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Throttle } from '../../kv/state-machine.js';
 import type { Caller } from './caller.js';
@@ -48,7 +48,7 @@ const deadlineCheckIntervalMs = 50;
 interface ReadSlice {
   readonly read: HeavyRead;
   readonly bytes: number;
-  readonly resume: Done;
+  readonly resume: DoneCallback;
 }
 
 /** One caller's queued and running reads. */
@@ -78,17 +78,17 @@ export class HeavyReads {
   private isSliceScheduled = false;
   private isStartScheduled = false;
   private deadlineTimer: TimerHandle | undefined;
-  private halted = false;
+  private isHalted = false;
 
   constructor(options: HeavyReadsOptions) {
     this.options = options;
   }
 
-  get running(): number {
+  get runningReadCount(): number {
     return this.runningCount;
   }
 
-  get waiting(): number {
+  get waitingReadCount(): number {
     return this.waitingCount;
   }
 
@@ -115,7 +115,7 @@ export class HeavyReads {
   }
 
   halt(): void {
-    this.halted = true;
+    this.isHalted = true;
     if (this.deadlineTimer !== undefined) this.options.timers.clear(this.deadlineTimer);
   }
 
@@ -124,11 +124,11 @@ export class HeavyReads {
    * buffers.
    */
   private scheduleStart(): void {
-    if (this.isStartScheduled || this.halted) return;
+    if (this.isStartScheduled || this.isHalted) return;
     this.isStartScheduled = true;
     this.options.timers.defer(() => {
       this.isStartScheduled = false;
-      if (!this.halted) this.startQueuedReads();
+      if (!this.isHalted) this.startQueuedReads();
     });
   }
 
@@ -164,7 +164,7 @@ export class HeavyReads {
       this.scheduleSlice();
     };
     const pace: Throttle = (proceed, bytes) => {
-      const begin: Done = (error) => {
+      const begin: DoneCallback = (error) => {
         if (error === undefined) {
           readingBytes = bytes;
           this.inFlightReadBytes += bytes;
@@ -184,11 +184,11 @@ export class HeavyReads {
   }
 
   private scheduleSlice(): void {
-    if (this.isSliceScheduled || this.halted || this.slices.length === 0) return;
+    if (this.isSliceScheduled || this.isHalted || this.slices.length === 0) return;
     this.isSliceScheduled = true;
     this.options.timers.defer(() => {
       this.isSliceScheduled = false;
-      if (!this.halted) this.runSlice();
+      if (!this.isHalted) this.runSlice();
     });
   }
 
@@ -242,10 +242,10 @@ export class HeavyReads {
   }
 
   private armDeadlineTimer(): void {
-    if (this.deadlineTimer !== undefined || this.halted || this.waitingCount === 0) return;
+    if (this.deadlineTimer !== undefined || this.isHalted || this.waitingCount === 0) return;
     this.deadlineTimer = this.options.timers.set(deadlineCheckIntervalMs, () => {
       this.deadlineTimer = undefined;
-      if (this.halted) return;
+      if (this.isHalted) return;
       for (const queue of [...this.queuesByCaller.values()]) this.rejectExpired(queue);
       this.scheduleStart();
       this.armDeadlineTimer();

@@ -38,13 +38,13 @@ export class InProcessLinks implements ClientLinks {
   private lastId = 0;
   private readonly timers: Timers;
   private readonly runGuarded: ErrorBoundary;
-  private readonly clients: () => Pick<ClientConnections, 'accept' | 'receive' | 'closed' | 'drained'>;
+  private readonly clients: () => Pick<ClientConnections, 'accept' | 'receive' | 'onLinkClosed' | 'onLinkDrained'>;
 
   /** `timers` must keep running after the node has stopped, to report the closed links. */
   constructor(
     timers: Timers,
     runGuarded: ErrorBoundary,
-    clients: () => Pick<ClientConnections, 'accept' | 'receive' | 'closed' | 'drained'>,
+    clients: () => Pick<ClientConnections, 'accept' | 'receive' | 'onLinkClosed' | 'onLinkDrained'>,
   ) {
     this.timers = timers;
     this.runGuarded = runGuarded;
@@ -62,7 +62,7 @@ export class InProcessLinks implements ClientLinks {
         return true;
       },
       close: () => {
-        if (this.links.delete(link)) this.runGuarded(() => this.clients().closed(link));
+        if (this.links.delete(link)) this.runGuarded(() => this.clients().onLinkClosed(link));
       },
     };
   }
@@ -99,11 +99,11 @@ export class InProcessLinks implements ClientLinks {
     return this.links.get(link)?.client.takeRequester(requestId);
   }
 
-  originOf(): undefined {
+  getOrigin(): undefined {
     return undefined;
   }
 
-  identityOf(): undefined {
+  getIdentity(): undefined {
     return undefined;
   }
 
@@ -117,6 +117,6 @@ export class InProcessLinks implements ClientLinks {
     state.messages = [];
     state.bytes = 0;
     for (const message of messages) client.onMessage(message);
-    if (bytes > linkBacklogBytes) this.runGuarded(() => this.clients().drained(link));
+    if (bytes > linkBacklogBytes) this.runGuarded(() => this.clients().onLinkDrained(link));
   }
 }

@@ -3,7 +3,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { StateMachine } from '../../kv/state-machine.js';
-import { isSharedOwner, mayUse } from '../../kv/tables/owner.js';
+import { isSharedOwner, mayUseOwned } from '../../kv/tables/owner.js';
 import type { LeaseSummary, LeaseKeysResponse, LeasesResponse, Renewal } from '../../wire/clients/responses.js';
 import type { LeaseKeysRequest, LeasesRequest } from '../../wire/clients/requests.js';
 import { wireLimits } from '../../wire/limits.js';
@@ -17,10 +17,10 @@ type Lease = NonNullable<ReturnType<StateMachine['leasesAfter']>>[number];
 type LeaseFilter = (lease: Lease) => boolean;
 
 /** Leases fetched per batch, before those of other principals are filtered out. */
-const batchSize = 1_000;
+const leaseBatchSize = 1_000;
 
 /** Lists the leases that the principal may use. Returns `undefined` while an entry is partly applied. */
-export function leasesResponse(
+export function buildLeasesResponse(
   state: LeaseSource,
   frame: LeasesRequest,
   principal: Principal,
@@ -30,7 +30,7 @@ export function leasesResponse(
   const limit = Math.min(frame.limit, wireLimits.pageRecordsMax);
   const leases: LeaseSummary[] = [];
   for (let { after } = frame; ;) {
-    const found = state.leasesAfter(after, batchSize);
+    const found = state.leasesAfter(after, leaseBatchSize);
     if (found === undefined) return undefined;
     for (const lease of found) {
       if (!isVisible(lease)) continue;
@@ -47,7 +47,7 @@ export function leasesResponse(
  * Lists a lease's keys. Returns `undefined` while an entry is partly applied. Throws `LEASE_NOT_FOUND`, or
  * `DENIED` for another principal's lease.
  */
-export function leaseKeysResponse(
+export function buildLeaseKeysResponse(
   state: LeaseSource,
   frame: LeaseKeysRequest,
   principal: Principal,
@@ -88,7 +88,7 @@ export function buildRenewals(state: LeaseSource, leaseIds: readonly LeaseId[], 
 }
 
 function isAccessibleTo({ owner }: Lease, principal: Principal): boolean {
-  return mayUse(owner, loggedName(principal));
+  return mayUseOwned(owner, loggedName(principal));
 }
 
 function toLeaseSummary({ clusterTimeMs }: LeaseSource, { id, ttlMs, deadlineMs, keys }: Lease): LeaseSummary {

@@ -22,7 +22,7 @@ export interface LocalCallersOptions {
   /** Whether a replica runs and has not been halted. */
   isServing(): boolean;
   /** Resumes the reads that wait for a caller's buffer to drain. */
-  drained(): void;
+  onDrained(): void;
   readonly runGuarded: ErrorBoundary;
 }
 
@@ -91,7 +91,7 @@ export class LocalCallers {
   }
 
   /** The caller gets exactly one response, whatever state the node is in. */
-  request(caller: Caller, frame: RequestFrame): void {
+  handleRequest(caller: Caller, frame: RequestFrame): void {
     const { kind, requestId } = frame;
     if (!this.options.isServing()) {
       caller.respond(errorResponse(requestId, 'UNAVAILABLE', notRunningMessage));
@@ -105,7 +105,7 @@ export class LocalCallers {
     }
     const id = ++link.lastRequestId;
     link.pendingRequests.set(id, { kind, requestId });
-    this.options.runGuarded(() => this.options.dispatcher.request(link, { ...frame, requestId: id }));
+    this.options.runGuarded(() => this.options.dispatcher.handleRequest(link, { ...frame, requestId: id }));
   }
 
   /** The ids of a caller's streams must ascend. Unless the caller closes it, a stream ends with one `streamEnd`. */
@@ -148,12 +148,12 @@ export class LocalCallers {
   }
 
   /** The caller's `writableBytes` is positive again. */
-  drained(caller: Caller): void {
+  onCallerDrained(caller: Caller): void {
     const link = this.linksByCaller.get(caller);
     if (link === undefined) return;
     this.options.runGuarded(() => {
-      this.options.dispatcher.streams.drained(link);
-      this.options.drained();
+      this.options.dispatcher.streams.onCallerDrained(link);
+      this.options.onDrained();
     });
   }
 
@@ -164,7 +164,7 @@ export class LocalCallers {
     this.linksByCaller.delete(caller);
     link.isClosed = true;
     link.pendingRequests.clear();
-    this.options.dispatcher.streams.release(link);
+    this.options.dispatcher.streams.releaseCaller(link);
   }
 
   /** Ends all pending requests and open streams with `UNAVAILABLE`. The callers may be used again. */

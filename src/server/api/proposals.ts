@@ -4,7 +4,7 @@
 
 import { AscendingMap } from '../../base/ascending-map.js';
 import type { LogIndex, Term } from '../../raft/types.js';
-import { clientCommand, type ClientCommand, type CommandResult, type EntryTimes } from '../../kv/commands.js';
+import { createClientCommand, type ClientCommand, type CommandResult, type EntryTimes } from '../../kv/commands.js';
 import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
 import { principalTagBytes } from '../../wire/commands/principal.js';
 import { entryLimits } from '../../wire/limits.js';
@@ -14,7 +14,7 @@ import { loggedName, type Caller } from './caller.js';
 export interface PendingWrite {
   readonly caller: Caller;
   readonly requestId: number;
-  readonly bytes: Uint8Array;
+  readonly encodedCommand: Uint8Array;
   /** If access control authorized the write, this has its principal and its authorization, which are logged. */
   readonly command: ClientCommand;
   /** The most that it can add to the data that the store quota limits. Default 0. */
@@ -22,7 +22,7 @@ export interface PendingWrite {
 }
 
 /** The writes of one entry. */
-export interface Batch {
+export interface ProposalBatch {
   readonly payload: Uint8Array;
   readonly times: EntryTimes;
   readonly writes: readonly PendingWrite[];
@@ -30,7 +30,7 @@ export interface Batch {
 
 interface InFlightBatch {
   readonly term: Term;
-  readonly batch: Batch;
+  readonly batch: ProposalBatch;
 }
 
 export interface ProposalLimits {
@@ -40,8 +40,8 @@ export interface ProposalLimits {
 
 /** Follows the progress of writes, without affecting it. */
 export interface ProposalObserver {
-  writeQueued(bytes: number): void;
-  committed(index: LogIndex): void;
+  onWriteQueued(bytes: number): void;
+  onCommitted(index: LogIndex): void;
 }
 
 /** Bytes per proposal. Syncing and replicating it must take much less than an election timeout. */
@@ -53,10 +53,10 @@ export class Proposals {
   private readonly observer: ProposalObserver | undefined;
   private queuedWrites: PendingWrite[] = [];
   /** Keyed by log index. */
-  private readonly inFlight = new AscendingMap<InFlightBatch>();
+  private readonly inFlightByIndex = new AscendingMap<InFlightBatch>();
   /** Totals over all queued and in-flight writes, checked against the limits. */
   private commandCount = 0;
-  private bytes = 0;
+  private commandBytes = 0;
   private growthBytes = 0;
 
   /** `principalLevel` is the first format level at which commands carry their principal. */
@@ -66,31 +66,32 @@ export class Proposals {
     this.principalFormatLevel = principalLevel;
   }
 
-  get pendingCommands(): number {
+  get pendingCommandCount(): number {
     return this.commandCount;
   }
 
   get pendingBytes(): number {
-    return this.bytes;
+    return this.commandBytes;
   }
 
   get pendingGrowthBytes(): number {
     return this.growthBytes;
   }
 
-  get hasQueued(): boolean {
+  get hasQueuedWrites(): boolean {
     return this.queuedWrites.length > 0;
   }
 
   /** Returns false, without queuing the write, if a limit is reached. */
   add(write: PendingWrite): boolean {
     if (this.commandCount >= this.limits.pendingCommandsMax) return false;
-    if (this.commandCount > 0 && this.bytes + write.bytes.length > this.limits.pendingCommandBytesMax) return false;
+    if (this.commandCount > 0 && this.commandBytes + write.encodedCommand.length > this.limits.pendingCommandBytesMax)
+      return false;
     this.commandCount++;
-    this.bytes += write.bytes.length;
+    this.commandBytes += write.encodedCommand.length;
     this.growthBytes += write.growthBytes ?? 0;
     this.queuedWrites.push(write);
-    this.observer?.writeQueued(write.bytes.length);
+    this.observer?.onWriteQueued(write.encodedCommand.length);
     return true;
   }
 
@@ -98,8 +99,8 @@ export class Proposals {
    * Packs up to `proposalBytesMax` of the queued writes into as few entries as possible, encoded for
    * `formatLevel`. The rest stays queued.
    */
-  takeBatches(formatLevel: number, stamp: () => EntryTimes): Batch[] {
-    const batches: Batch[] = [];
+  takeBatches(formatLevel: number, stamp: () => EntryTimes): ProposalBatch[] {
+    const batches: ProposalBatch[] = [];
     let writes: PendingWrite[] = [];
     let bytes = 0;
     const close = (): void => {
@@ -109,7 +110,7 @@ export class Proposals {
       const payload = encodeEntryPayload(
         times,
         formatLevel,
-        writes.map((write) => write.bytes),
+        writes.map((write) => write.encodedCommand),
         isAuthorized || writes.some(hasPrincipal) ? writes.map((write) => write.command.principal) : undefined,
         isAuthorized ? writes.map((write) => write.command.authorization) : undefined,
       );
@@ -122,7 +123,8 @@ export class Proposals {
     let takenBytes = 0;
     for (const queued of this.queuedWrites) {
       const write = logsPrincipals ? withPrincipal(queued) : queued;
-      const writeBytes = write.bytes.length + principalTagBytes(write.command.principal, write.command.authorization);
+      const writeBytes =
+        write.encodedCommand.length + principalTagBytes(write.command.principal, write.command.authorization);
       takenBytes += writeBytes;
       if (taken > 0 && takenBytes > proposalBytesMax) break;
       taken++;
@@ -136,18 +138,18 @@ export class Proposals {
   }
 
   /** Records that the Raft core appended the batches as consecutive entries from `firstIndex`. */
-  appended(batches: readonly Batch[], term: Term, firstIndex: LogIndex): void {
-    batches.forEach((batch, offset) => this.inFlight.set(firstIndex + offset, { term, batch }));
+  onAppended(batches: readonly ProposalBatch[], term: Term, firstIndex: LogIndex): void {
+    batches.forEach((batch, offset) => this.inFlightByIndex.set(firstIndex + offset, { term, batch }));
   }
 
   /** The entries through `index` are committed, and wait to be applied. */
-  committed(index: LogIndex): void {
-    this.observer?.committed(index);
+  onCommitted(index: LogIndex): void {
+    this.observer?.onCommitted(index);
   }
 
   /** The batch of an entry that this node proposed, which saves decoding the entry. */
-  findBatch(index: LogIndex, term: Term): Batch | undefined {
-    const found = this.inFlight.get(index);
+  findBatch(index: LogIndex, term: Term): ProposalBatch | undefined {
+    const found = this.inFlightByIndex.get(index);
     return found?.term === term ? found.batch : undefined;
   }
 
@@ -155,15 +157,15 @@ export class Proposals {
    * Passes each write of an applied entry its result. The result is `undefined` if another leader's entry
    * replaced it.
    */
-  applied(
+  onEntryApplied(
     index: LogIndex,
     term: Term,
     results: readonly CommandResult[],
     respond: (write: PendingWrite, result: CommandResult | undefined) => void,
   ): void {
-    const found = this.inFlight.get(index);
+    const found = this.inFlightByIndex.get(index);
     if (found === undefined) return;
-    this.inFlight.delete(index);
+    this.inFlightByIndex.delete(index);
     found.batch.writes.forEach((write, position) => {
       this.release(write);
       respond(write, found.term === term ? results[position] : undefined);
@@ -171,7 +173,7 @@ export class Proposals {
   }
 
   /** Releases writes that were rejected, or whose outcome this node will not learn. */
-  drop(batches: readonly Batch[], respond: (write: PendingWrite) => void): void {
+  drop(batches: readonly ProposalBatch[], respond: (write: PendingWrite) => void): void {
     for (const batch of batches) {
       for (const write of batch.writes) {
         this.release(write);
@@ -184,8 +186,8 @@ export class Proposals {
   dropAll(respond: (write: PendingWrite, sent: boolean) => void): void {
     const queued = this.queuedWrites;
     this.queuedWrites = [];
-    const batches = this.inFlight.values().map((entry) => entry.batch);
-    this.inFlight.clear();
+    const batches = this.inFlightByIndex.values().map((entry) => entry.batch);
+    this.inFlightByIndex.clear();
     for (const write of queued) {
       this.release(write);
       respond(write, false);
@@ -195,7 +197,7 @@ export class Proposals {
 
   private release(write: PendingWrite): void {
     this.commandCount--;
-    this.bytes -= write.bytes.length;
+    this.commandBytes -= write.encodedCommand.length;
     this.growthBytes -= write.growthBytes ?? 0;
   }
 }
@@ -205,15 +207,15 @@ export class Proposals {
  * authorized command has it already, and an anonymous one has none.
  */
 function withPrincipal(write: PendingWrite): PendingWrite {
-  const { caller, requestId, bytes, command, growthBytes } = write;
+  const { caller, requestId, encodedCommand, command, growthBytes } = write;
   const { session, operation, guard, authorization } = command;
   const principal = loggedName(caller.principal);
   if (principal === undefined || authorization !== undefined) return write;
   return {
     caller,
     requestId,
-    bytes,
-    command: clientCommand(session, operation, guard, principal),
+    encodedCommand,
+    command: createClientCommand(session, operation, guard, principal),
     growthBytes,
   };
 }

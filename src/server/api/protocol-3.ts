@@ -3,12 +3,12 @@
 // request that read it fails.
 
 import { kvLimits, type KeyRecord } from '../../kv/commands.js';
-import { isLarge } from '../../kv/format-level.js';
+import { isLargeValue } from '../../kv/format-level.js';
 import { errorResponse, type ResponseFrame } from './caller.js';
 
 export const largeValueMessage = `a value is larger than ${kvLimits.valueBytesMax} bytes, which this client cannot read; upgrade the client`;
 
-export function forProtocol3(frame: ResponseFrame): ResponseFrame {
+export function adaptToProtocol3(frame: ResponseFrame): ResponseFrame {
   if (hasLargeValue(frame)) {
     // A plain write returns a record only on a conflict, so it wrote nothing. A transaction may have written.
     const outcome = frame.kind === 'transacted' ? 'unknown' : 'none';
@@ -26,5 +26,5 @@ function hasLargeValue(frame: ResponseFrame): boolean {
 }
 
 export function isLargeRecord(record: Pick<KeyRecord, 'value'> | undefined): boolean {
-  return record !== undefined && isLarge(record.value);
+  return record !== undefined && isLargeValue(record.value);
 }

@@ -17,7 +17,7 @@ import type { AccessChecks } from './access-checks.js';
 import { HeavyReads } from './heavy-reads.js';
 import { toHeavyRead, type DeferredGet } from './deferred-get.js';
 import { DiskGets } from './disk-gets.js';
-import { leaseKeysResponse, leasesResponse, type LeaseSource } from './lease-responses.js';
+import { buildLeaseKeysResponse, buildLeasesResponse, type LeaseSource } from './lease-responses.js';
 import { runScan, type ScanRequest } from './scans.js';
 import type { ReadIndexTimes, SlowRequests } from './slow-requests.js';
 import { TransactionResponses } from './transaction-responses.js';
@@ -35,7 +35,7 @@ interface PendingRead {
   /** The access revision at which the read was authorized. */
   readonly accessRevision: number;
   /** The phase times of the read's ReadIndex round, for the slow-request log. */
-  times: ReadIndexTimes | undefined;
+  readIndexTimes: ReadIndexTimes | undefined;
 }
 
 /** A get that waits for the disk. */
@@ -67,26 +67,26 @@ export interface ReadsOptions {
   readonly timers: NodeTimers;
   readonly pendingReadsMax: number;
   readonly sliceMs: Millis;
-  readonly slowRequests?: Pick<SlowRequests, 'nowMs' | 'readFinished'> | undefined;
+  readonly slowRequests?: Pick<SlowRequests, 'nowMs' | 'onReadFinished'> | undefined;
   /**
    * The first ReadIndex request id. It is random, so that a response meant for an earlier process of this
    * node is not mistaken for a current one.
    */
   readonly firstRequestId: number;
   /**
-   * Requests a ReadIndex from the Raft core. `confirm` or `fail` follows. With `mayUseLease`, a leader that
+   * Requests a ReadIndex from the Raft core. `confirmReads` or `failReads` follows. With `mayUseLease`, a leader that
    * holds its lease may confirm immediately.
    */
   requestReadIndex(requestId: number, mayUseLease: boolean): void;
   /** Whether this node holds the leader lease now. */
-  holdsLease(): boolean;
+  holdsLeaderLease(): boolean;
   /**
    * The running cluster time if this node leads. On other nodes, the remaining TTL of client leases is
    * measured from the cluster time of the last applied entry.
    */
   leaderTimeMs?(): Millis | undefined;
   /** Requests a call to `flush` at the end of this tick. */
-  wake(): void;
+  scheduleFlush(): void;
 }
 
 /** Size limits for values read inline, per value and per tick. Anything more becomes a heavy read. */
@@ -123,14 +123,14 @@ export class Reads {
   private readonly batchesByRequestId = new AscendingMap<ReadIndexBatch>();
   private lastRequestId: number;
   /** Confirmed rounds whose read index is not applied yet. */
-  private waitingForIndex: ConfirmedReadBatch[] = [];
-  private waitingForRevision: PendingRead[] = [];
-  private readonly revisionWaitersByCaller = new Map<Caller, number>();
+  private batchesAwaitingApply: ConfirmedReadBatch[] = [];
+  private readsAwaitingRevision: PendingRead[] = [];
+  private readonly revisionWaitCountByCaller = new Map<Caller, number>();
   private readyReads: PendingRead[] = [];
-  private readyPosition = 0;
+  private nextReadyIndex = 0;
   private readonly heavyReads: HeavyReads;
   private readonly diskGets: DiskGets<DiskGet>;
-  readonly transactions: TransactionResponses;
+  readonly transactionResponses: TransactionResponses;
   /** What remains of `tickValueBytesMax` in this tick. */
   private tickBudgetBytes = tickValueBytesMax;
   private pendingCount = 0;
@@ -140,7 +140,7 @@ export class Reads {
   private isSliceScheduled = false;
   private revisionTimer: TimerHandle | undefined;
   private deadlineTimer: TimerHandle | undefined;
-  private halted = false;
+  private isHalted = false;
 
   constructor(options: ReadsOptions) {
     this.options = options;
@@ -153,29 +153,29 @@ export class Reads {
         () =>
           options.stateMachine.getWithinBudget(frame.key, frame.revision, smallValueBytes),
       resume: ({ read, frame }, error) => {
-        if (this.halted) return;
+        if (this.isHalted) return;
         if (error === undefined) this.execute(read, true);
         else this.finish(read, errorResponseFor(frame, error));
       },
       onStoreError: (error) => {
-        if (!this.halted) throwIfFatal(error);
+        if (!this.isHalted) throwIfFatal(error);
       },
     });
-    this.transactions = new TransactionResponses({
+    this.transactionResponses = new TransactionResponses({
       stateMachine: options.stateMachine,
       clock: options.clock,
-      readNow: (key, revision) => this.readNow(key, revision),
-      addHeavy: (read) => this.heavyReads.add(read),
-      isHalted: () => this.halted,
+      tryReadSync: (key, revision) => this.tryReadSync(key, revision),
+      queueHeavyRead: (read) => this.heavyReads.add(read),
+      isHalted: () => this.isHalted,
     });
   }
 
-  get pendingReads(): number {
+  get pendingReadCount(): number {
     return this.pendingCount;
   }
 
   /** The number of reads served under the leader lease, without a quorum round. */
-  get leaseReads(): number {
+  get leaderLeaseReadCount(): number {
     return this.leaseReadCount;
   }
 
@@ -208,7 +208,7 @@ export class Reads {
       rejectAtMs,
       usesLeaderLease: false,
       accessRevision,
-      times: undefined,
+      readIndexTimes: undefined,
     };
     if (canSkipReadIndex) {
       this.readyReads.push(read);
@@ -219,7 +219,7 @@ export class Reads {
   }
 
   private enqueue(read: PendingRead, into: PendingRead[]): void {
-    if (this.nextBatchReads.length + this.nextLeaderLeaseReads.length === 0) this.options.wake();
+    if (this.nextBatchReads.length + this.nextLeaderLeaseReads.length === 0) this.options.scheduleFlush();
     into.push(read);
   }
 
@@ -227,11 +227,11 @@ export class Reads {
   flush(): void {
     this.tickBudgetBytes = tickValueBytesMax;
     this.heavyReads.retryQueued();
-    if (this.halted) return;
+    if (this.isHalted) return;
     const forLease = this.nextLeaderLeaseReads;
     if (forLease.length > 0) {
       this.nextLeaderLeaseReads = [];
-      if (this.options.holdsLease()) this.beginBatch(forLease, true);
+      if (this.options.holdsLeaderLease()) this.beginBatch(forLease, true);
       else this.nextBatchReads.push(...forLease);
     }
     if (this.nextBatchReads.length === 0) return;
@@ -243,14 +243,14 @@ export class Reads {
   private beginBatch(reads: PendingRead[], mayUseLease: boolean): void {
     const requestId = ++this.lastRequestId;
     const startedMs = this.options.clock.nowMs();
-    const times = { startedMs, confirmedMs: undefined, appliedMs: undefined };
-    for (const read of reads) read.times = times;
-    this.batchesByRequestId.set(requestId, { requestId, reads, startedMs, times });
+    const readIndexTimes = { startedMs, confirmedMs: undefined, appliedMs: undefined };
+    for (const read of reads) read.readIndexTimes = readIndexTimes;
+    this.batchesByRequestId.set(requestId, { requestId, reads, startedMs, times: readIndexTimes });
     this.options.requestReadIndex(requestId, mayUseLease);
     this.armDeadlineTimer();
   }
 
-  confirm(confirmed: readonly ConfirmedRead[]): void {
+  confirmReads(confirmed: readonly ConfirmedRead[]): void {
     for (const { requestId, readIndex, isByLease = false } of confirmed) {
       const batch = this.batchesByRequestId.get(requestId);
       if (batch === undefined) continue;
@@ -258,13 +258,13 @@ export class Reads {
       batch.times.confirmedMs = this.options.slowRequests?.nowMs();
       if (isByLease) for (const read of batch.reads) read.usesLeaderLease = true;
       if (readIndex <= this.options.stateMachine.appliedIndex) this.markBatchReady(batch);
-      else this.waitingForIndex.push({ readIndex, batch });
+      else this.batchesAwaitingApply.push({ readIndex, batch });
     }
     this.armDeadlineTimer();
     this.schedule();
   }
 
-  fail(requestIds: readonly number[]): void {
+  failReads(requestIds: readonly number[]): void {
     for (const requestId of requestIds) {
       const round = this.batchesByRequestId.get(requestId);
       if (round === undefined) continue;
@@ -280,29 +280,29 @@ export class Reads {
 
   /** Called when the state machine has applied `index`. */
   onIndexApplied(index: LogIndex): void {
-    if (this.waitingForIndex.length > 0) {
-      const waiting = this.waitingForIndex;
-      this.waitingForIndex = [];
+    if (this.batchesAwaitingApply.length > 0) {
+      const waiting = this.batchesAwaitingApply;
+      this.batchesAwaitingApply = [];
       for (const entry of waiting) {
         if (entry.readIndex <= index) this.markBatchReady(entry.batch);
-        else this.waitingForIndex.push(entry);
+        else this.batchesAwaitingApply.push(entry);
       }
     }
-    if (this.waitingForRevision.length > 0) {
-      for (const read of this.waitingForRevision) this.readyReads.push(read);
-      this.waitingForRevision = [];
-      this.revisionWaitersByCaller.clear();
+    if (this.readsAwaitingRevision.length > 0) {
+      for (const read of this.readsAwaitingRevision) this.readyReads.push(read);
+      this.readsAwaitingRevision = [];
+      this.revisionWaitCountByCaller.clear();
     }
     this.schedule();
   }
 
   /** Called when a connection's send buffer has drained. */
-  drained(): void {
+  onDrained(): void {
     this.heavyReads.retryQueued();
   }
 
   halt(): void {
-    this.halted = true;
+    this.isHalted = true;
     this.heavyReads.halt();
     this.diskGets.take(() => true);
     if (this.revisionTimer !== undefined) this.options.timers.clear(this.revisionTimer);
@@ -311,11 +311,12 @@ export class Reads {
 
   /** Keeps a timer running to expire reads, as long as any read waits for confirmation, apply or the disk. */
   private armDeadlineTimer(): void {
-    if (this.deadlineTimer !== undefined || this.halted) return;
-    if (this.batchesByRequestId.size === 0 && this.waitingForIndex.length === 0 && this.diskGets.waiting === 0) return;
+    if (this.deadlineTimer !== undefined || this.isHalted) return;
+    if (this.batchesByRequestId.size === 0 && this.batchesAwaitingApply.length === 0 && this.diskGets.waiting === 0)
+      return;
     this.deadlineTimer = this.options.timers.set(deadlineCheckIntervalMs, () => {
       this.deadlineTimer = undefined;
-      if (this.halted) return;
+      if (this.isHalted) return;
       this.rejectUnconfirmed();
       this.rejectUnapplied();
       this.rejectExpiredDiskGets();
@@ -332,7 +333,7 @@ export class Reads {
 
   private rejectUnapplied(): void {
     const { stateMachine } = this.options;
-    this.waitingForIndex = this.waitingForIndex.filter(({ readIndex, batch }) => {
+    this.batchesAwaitingApply = this.batchesAwaitingApply.filter(({ readIndex, batch }) => {
       const reason = (): string =>
         `this node has applied index ${stateMachine.appliedIndex}, but the read needs ${readIndex}`;
       return !this.rejectOverdue(batch, reason);
@@ -387,11 +388,11 @@ export class Reads {
 
   /** Runs the ready reads at the end of the tick. With `isLong`, yields to the event loop first. */
   private schedule(isLong = false): void {
-    if (this.isSliceScheduled || this.halted || this.readyPosition >= this.readyReads.length) return;
+    if (this.isSliceScheduled || this.isHalted || this.nextReadyIndex >= this.readyReads.length) return;
     this.isSliceScheduled = true;
     const run = (): void => {
       this.isSliceScheduled = false;
-      if (!this.halted) this.runSlice();
+      if (!this.isHalted) this.runSlice();
     };
     if (isLong) this.options.timers.defer(run);
     else this.options.timers.atTickEnd(run);
@@ -400,14 +401,14 @@ export class Reads {
   private runSlice(): void {
     const { clock, sliceMs } = this.options;
     const startedMs = clock.nowMs();
-    for (let count = 1; this.readyPosition < this.readyReads.length; count++) {
-      this.execute(this.readyReads[this.readyPosition++] as PendingRead);
+    for (let count = 1; this.nextReadyIndex < this.readyReads.length; count++) {
+      this.execute(this.readyReads[this.nextReadyIndex++] as PendingRead);
       // Reading the clock after every short read would cost as much as the reads.
       if (count % 16 === 0 && clock.nowMs() - startedMs >= sliceMs) break;
     }
-    if (this.readyPosition >= this.readyReads.length) {
+    if (this.nextReadyIndex >= this.readyReads.length) {
       this.readyReads = [];
-      this.readyPosition = 0;
+      this.nextReadyIndex = 0;
     }
     if (this.diskGets.waiting > 0) {
       this.diskGets.startBatches();
@@ -439,12 +440,12 @@ export class Reads {
         return;
       case 'leases':
         this.executeTableQuery(read, (state, principal) =>
-          leasesResponse(state, frame, principal, (lease) => access.maySee(principal, lease, 'lease')),
+          buildLeasesResponse(state, frame, principal, (lease) => access.maySeeLease(principal, lease, 'lease')),
         );
         return;
       case 'leaseKeys':
         this.executeTableQuery(read, (state, principal) =>
-          leaseKeysResponse(state, frame, principal, (lease) => access.maySee(principal, lease, 'keys')),
+          buildLeaseKeysResponse(state, frame, principal, (lease) => access.maySeeLease(principal, lease, 'keys')),
         );
         return;
       case 'listAccess':
@@ -475,7 +476,7 @@ export class Reads {
       deadlineMs,
       begin: (pace, ended) =>
         pace((error) => {
-          if (this.halted) return ended();
+          if (this.isHalted) return ended();
           if (error !== undefined) this.finish(read, errorResponseFor(frame, error));
           else this.finishOrWait(read, () => buildResponse(this.leaseState, caller.principal));
           ended();
@@ -506,7 +507,7 @@ export class Reads {
   }
 
   /** Reads a key inline if it fits the size limits and need not wait for the disk. Otherwise returns `'heavy'`. */
-  readNow(key: ByteString, revision: Revision): KeyRecord | undefined | HeavyRead {
+  tryReadSync(key: ByteString, revision: Revision): KeyRecord | undefined | HeavyRead {
     const record = this.readInline(key, revision);
     return record === 'slow' ? 'heavy' : record;
   }
@@ -515,14 +516,14 @@ export class Reads {
     const bytesMax = Math.min(smallValueBytes, this.tickBudgetBytes);
     const record = this.options.stateMachine.getWithinBudget(key, revision, bytesMax);
     if (typeof record !== 'object') return record;
-    if (this.tickBudgetBytes === tickValueBytesMax) this.options.wake();
+    if (this.tickBudgetBytes === tickValueBytesMax) this.options.scheduleFlush();
     this.tickBudgetBytes -= record.value.length;
     return record;
   }
 
   /** Schedules a single-key read for which `readNow` returned `'heavy'`. */
   readDeferred(request: DeferredGet): void {
-    this.heavyReads.add(toHeavyRead(request, this.options.stateMachine, () => this.halted));
+    this.heavyReads.add(toHeavyRead(request, this.options.stateMachine, () => this.isHalted));
   }
 
   private executeGet(read: PendingRead, frame: GetRequest, isPrefetched: boolean): void {
@@ -553,7 +554,7 @@ export class Reads {
   private executeTransaction(read: PendingRead, frame: ReadTransactionRequest): void {
     const { caller, deadlineMs } = read;
     try {
-      this.transactions.buildForReadOnly(
+      this.transactionResponses.buildForReadOnly(
         { caller, requestId: frame.requestId },
         deadlineMs,
         frame,
@@ -573,7 +574,7 @@ export class Reads {
       deadlineMs: read.deadlineMs,
       begin: (pace, ended) =>
         runScan(this.options.stateMachine, frame, pace, (error, response) => {
-          if (!this.halted) this.finish(read, error === undefined ? response : errorResponseFor(frame, error));
+          if (!this.isHalted) this.finish(read, error === undefined ? response : errorResponseFor(frame, error));
           ended();
         }),
       reject: (error) => this.finish(read, errorResponseFor(frame, error)),
@@ -594,13 +595,13 @@ export class Reads {
       );
       return;
     }
-    if (this.waitingForRevision.length >= revisionWaitersMax) {
+    if (this.readsAwaitingRevision.length >= revisionWaitersMax) {
       const message = `more than ${revisionWaitersMax} reads are waiting for a revision on this node; try another node`;
       this.finish(read, errorFrame(read.frame, 'OVERLOADED', message));
       return;
     }
     const { caller } = read;
-    const ofCaller = this.revisionWaitersByCaller.get(caller) ?? 0;
+    const ofCaller = this.revisionWaitCountByCaller.get(caller) ?? 0;
     if (ofCaller >= callerRevisionWaitersMax) {
       this.finish(
         read,
@@ -612,8 +613,8 @@ export class Reads {
       );
       return;
     }
-    this.revisionWaitersByCaller.set(caller, ofCaller + 1);
-    this.waitingForRevision.push(read);
+    this.revisionWaitCountByCaller.set(caller, ofCaller + 1);
+    this.readsAwaitingRevision.push(read);
     this.revisionTimer ??= this.options.timers.set(deadlineCheckIntervalMs, () => {
       this.revisionTimer = undefined;
       this.onIndexApplied(this.options.stateMachine.appliedIndex);
@@ -624,7 +625,7 @@ export class Reads {
     const { access } = this.options;
     // If a right was revoked while the read waited or ran, the newest access table decides: the read is
     // authorized again.
-    if (read.accessRevision !== access.accessRevision && !access.allows(read.caller, read.frame)) {
+    if (read.accessRevision !== access.accessRevision && !access.isAllowed(read.caller, read.frame)) {
       this.pendingCount--;
       access.request(read.caller, read.frame);
       return;
@@ -632,7 +633,7 @@ export class Reads {
     if (read.usesLeaderLease) {
       // Check the lease again after reading the state: if it still holds, the result is current however long
       // the read took. Otherwise repeat the read with a quorum round.
-      if (!this.options.holdsLease()) {
+      if (!this.options.holdsLeaderLease()) {
         read.usesLeaderLease = false;
         this.enqueue(read, this.nextBatchReads);
         return;
@@ -641,7 +642,7 @@ export class Reads {
     }
     this.pendingCount--;
     read.caller.respond(response);
-    this.options.slowRequests?.readFinished(read, isSmallGet(response));
+    this.options.slowRequests?.onReadFinished(read, isSmallGet(response));
   }
 }
 

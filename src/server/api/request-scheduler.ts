@@ -9,7 +9,7 @@ import { decodeClientMessageLazily } from '../../wire/clients/request-codec.js';
 import type { LazyMessage } from '../../wire/messages.js';
 
 /** Frames handled per tick: one or two milliseconds of work on an idle machine. */
-export const tickFramesMax = 1_024;
+export const framesPerTickMax = 1_024;
 /** Frames handled for one connection before moving on to the next. */
 const framesPerConnectionRound = 128;
 /** Decoding this many frames is charged to the tick's budget like handling one frame. */
@@ -31,9 +31,9 @@ export interface ScheduledConnection {
 
 export interface RequestSchedulerOptions<Connection extends ScheduledConnection> {
   readonly timers: Timers;
-  handle(from: Connection, frame: ClientFrame): void;
+  handleFrame(from: Connection, frame: ClientFrame): void;
   /** A message was malformed or its handler threw. Closes the connection, or stops the node. */
-  failed(from: Connection, error: unknown): void;
+  onError(from: Connection, error: unknown): void;
   /** Stops reading from the connection until `resume`. `waitingBytes` is the size of its queue. */
   pause(from: Connection, waitingBytes: number): void;
   resume(from: Connection): void;
@@ -52,11 +52,11 @@ interface Inbox {
 export class RequestScheduler<Connection extends ScheduledConnection> {
   private readonly options: RequestSchedulerOptions<Connection>;
   /** The remaining frame budget of this tick. */
-  private frameBudget = tickFramesMax;
+  private frameBudget = framesPerTickMax;
   /** The inbox of each connection, in round-robin order. */
   private readonly inboxes = new Map<Connection, Inbox>();
   private partialMessageCount = 0;
-  private isSliceDue = false;
+  private isSliceScheduled = false;
   /** Whether the next slice serves small messages before large ones. */
   private servesSmallMessagesNext = true;
 
@@ -72,12 +72,12 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
   }
 
   /** Resets the frame budget. Called when the tick's responses are flushed. */
-  tickEnded(): void {
-    this.frameBudget = tickFramesMax;
+  onTickEnded(): void {
+    this.frameBudget = framesPerTickMax;
   }
 
   /** Drops the queue of a closed connection. */
-  forget(from: Connection): void {
+  removeConnection(from: Connection): void {
     const inbox = this.inboxes.get(from);
     if (inbox === undefined) return;
     this.inboxes.delete(from);
@@ -88,11 +88,11 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
     try {
       const frames = decodeClientMessageLazily(message);
       for (let at = 0; at < frames.length && !from.isGone; at++) {
-        this.options.handle(from, frames.frameAt(at));
+        this.options.handleFrame(from, frames.frameAt(at));
       }
       this.frameBudget -= frames.length;
     } catch (error) {
-      this.options.failed(from, error);
+      this.options.onError(from, error);
     }
   }
 
@@ -114,11 +114,11 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
   }
 
   private scheduleSlice(): void {
-    if (this.isSliceDue || this.inboxes.size === 0) return;
-    this.isSliceDue = true;
+    if (this.isSliceScheduled || this.inboxes.size === 0) return;
+    this.isSliceScheduled = true;
     this.options.timers.defer(() => {
-      this.isSliceDue = false;
-      this.frameBudget = tickFramesMax;
+      this.isSliceScheduled = false;
+      this.frameBudget = framesPerTickMax;
       this.runSlice();
       this.scheduleSlice();
     });
@@ -162,7 +162,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
         inbox.bytes -= message.length;
       }
     } catch (error) {
-      this.options.failed(from, error);
+      this.options.onError(from, error);
     }
   }
 
@@ -179,9 +179,9 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
     while (inbox.nextFrameIndex < frames.length) {
       if (this.frameBudget <= budgetFloor || from.isGone) return false;
       this.frameBudget--;
-      this.options.handle(from, frames.frameAt(inbox.nextFrameIndex++));
+      this.options.handleFrame(from, frames.frameAt(inbox.nextFrameIndex++));
     }
-    // The last frame may have closed the connection, in which case `forget` has already cleaned up.
+    // The last frame may have closed the connection, in which case `removeConnection` has already cleaned up.
     if (from.isGone) return false;
     inbox.frames = undefined;
     this.partialMessageCount--;

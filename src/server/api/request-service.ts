@@ -33,13 +33,13 @@ export class RequestService {
   constructor(replica: ReplicaHandle, { handleMemberRequest, login, access, health }: RequestServiceOptions) {
     this.replica = replica;
     const { context } = replica;
-    const { env, config, software, stateMachine, status, wake } = context;
+    const { env, config, formatSupport, stateMachine, status, scheduleFlush } = context;
     const { clock, timers } = env;
     const { requestClock, report } = env;
     const thresholdMs = config.limits.slowRequestMs;
     if (requestClock !== undefined && thresholdMs > 0)
       this.slowRequests = new SlowRequests({ clock: requestClock, thresholdMs, report });
-    this.proposals = new Proposals(config.limits, software.commandLevels.principal, this.slowRequests);
+    this.proposals = new Proposals(config.limits, formatSupport.commandLevels.principal, this.slowRequests);
     this.reads = new Reads({
       access,
       stateMachine,
@@ -50,28 +50,28 @@ export class RequestService {
       slowRequests: this.slowRequests,
       firstRequestId: replica.firstReadId,
       requestReadIndex: (requestId, mayUseLease) => context.loop.step({ kind: 'readIndex', requestId, mayUseLease }),
-      holdsLease: replica.holdsLease,
+      holdsLeaderLease: replica.holdsLeaderLease,
       leaderTimeMs: () =>
         context.raft.role === 'leader' ? replica.clusterClock.nextEntryTimes().clusterTimeMs : undefined,
-      wake,
+      scheduleFlush,
     });
-    this.statusRequests = new StatusRequests({ status, health, wake });
+    this.statusRequests = new StatusRequests({ status, health, scheduleFlush });
     this.formatUpgrade = new FormatUpgrade(context, replica.clusterClock);
     this.requests = new Requests({
       proposals: this.proposals,
       reads: this.reads,
       checkWrite: (command, caller) => this.checkWrite(command, caller),
-      growthBound: (command) => replica.quota.growthBound(command),
+      growthBytesMax: (command) => replica.quota.growthBytesMax(command),
       clock,
-      statuses: this.statusRequests,
-      sessionLimiter: new SessionLimiter({ clock, addressPercent: config.limits.addressClientsPercent }),
+      statusRequests: this.statusRequests,
+      sessionLimiter: new SessionLimiter({ clock, addressSharePercent: config.limits.addressClientsPercent }),
       findSessionSlot: (sessionId) => stateMachine.findSessionSlot(sessionId),
-      upgradeFormat: (caller, frame) => this.formatUpgrade.request(caller, frame),
+      upgradeFormat: (caller, frame) => this.formatUpgrade.handleRequest(caller, frame),
       handleMemberRequest,
       login,
       access,
       onCorruption: context.fail,
-      wake,
+      scheduleFlush,
     });
   }
 
@@ -83,29 +83,29 @@ export class RequestService {
     // Group commit: writes that arrive while the log syncs become the next entry, which costs one sync, one
     // message per peer and one acknowledgement however many writes it holds. Keeping to one bounded WAL write
     // at a time also stops a busy disk from looking hung.
-    if (this.proposals.hasQueued && !this.replica.isLogBusy()) this.propose();
+    if (this.proposals.hasQueuedWrites && !this.replica.isLogBusy()) this.propose();
     this.reads.flush();
     this.statusRequests.flush();
   }
 
-  entryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void {
-    this.proposals.applied(index, term, results, (write, result) => this.requests.respondToWrite(write, result));
-    this.formatUpgrade.applied(index, term);
-    this.slowRequests?.applied(index);
+  onEntryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void {
+    this.proposals.onEntryApplied(index, term, results, (write, result) => this.requests.respondToWrite(write, result));
+    this.formatUpgrade.onEntryApplied(index, term);
+    this.slowRequests?.onEntryApplied(index);
   }
 
-  logIdle(): void {
-    this.slowRequests?.synced();
-    if (this.proposals.hasQueued) this.replica.context.wake();
+  onLogIdle(): void {
+    this.slowRequests?.onLogSynced();
+    if (this.proposals.hasQueuedWrites) this.replica.context.scheduleFlush();
   }
 
-  leadershipEnded(): void {
-    this.formatUpgrade.leadershipEnded();
+  onLeadershipEnded(): void {
+    this.formatUpgrade.onLeadershipEnded();
   }
 
   /** Fails all pending writes. Only the next leader will know their outcome. */
   dropWrites(): void {
-    this.slowRequests?.writesDropped();
+    this.slowRequests?.onWritesDropped();
     this.proposals.dropAll((write, sent) => this.requests.failLostLeadership(write, sent));
   }
 
@@ -113,28 +113,28 @@ export class RequestService {
     const { formatLevel, loop } = this.replica.context;
     const batches = this.proposals.takeBatches(formatLevel, () => this.replica.clusterClock.nextEntryTimes());
     const proposals = batches.map(({ payload }) => ({ kind: 'command' as const, payload }));
-    const result = loop.step({ kind: 'propose', proposals })?.proposal;
-    this.slowRequests?.proposed(batches, result?.accepted === true ? result.firstIndex : undefined);
+    const result = loop.step({ kind: 'propose', proposals })?.proposalResult;
+    this.slowRequests?.onProposed(batches, result?.accepted === true ? result.firstIndex : undefined);
     if (result?.accepted === true) {
-      this.proposals.appended(batches, result.term, result.firstIndex);
+      this.proposals.onAppended(batches, result.term, result.firstIndex);
       return;
     }
     const error =
       result?.reason === 'uncommittedLimit'
         ? new KvorumError('OVERLOADED', 'uncommitted writes exceed raft.uncommittedBytesMax; send fewer at a time')
-        : this.replica.notLeader();
+        : this.replica.notLeaderError();
     this.proposals.drop(batches, (write) => this.requests.failRejected(write, error));
   }
 
   private checkWrite(command: ClientCommand, caller: Caller): KvorumError | undefined {
-    if (!this.replica.acceptsWrites()) return this.replica.notLeader();
-    const { stateMachine, software, formatLevel, raft } = this.replica.context;
+    if (!this.replica.acceptsWrites()) return this.replica.notLeaderError();
+    const { stateMachine, formatSupport, formatLevel, raft } = this.replica.context;
     // Once a leader has applied an entry of its own term, it has applied everything committed in earlier
     // terms.
     const isNewest = stateMachine.appliedTerm === raft.currentTerm;
     return (
-      checkCommandLevel(command, formatLevel, isNewest, software) ??
-      checkPrincipalLevel(caller, formatLevel, isNewest, software) ??
+      checkCommandLevel(command, formatLevel, isNewest, formatSupport) ??
+      checkPrincipalLevel(caller, formatLevel, isNewest, formatSupport) ??
       this.checkSpace(command, isNewest)
     );
   }

@@ -22,7 +22,7 @@ import {
 } from '../../kv/commands.js';
 import { findNewestFeature } from '../../kv/format-level.js';
 import type { HeavyRead } from '../../kv/state-machine.js';
-import { findSoleKey } from '../../kv/operations/index.js';
+import { findSingleKey } from '../../kv/operations/index.js';
 import { executedSteps } from '../../kv/operations/transactions/walk.js';
 import { findDuplicateWrite } from '../../kv/operations/transactions/duplicate-writes.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
@@ -33,7 +33,7 @@ import {
   type JoinRequest,
   type LoginRequest,
   type MembersRequest,
-  type RaiseFormatRequest,
+  type UpgradeFormatRequest,
   type WriteRequest,
 } from '../../wire/clients/requests.js';
 import type { AccessChecks } from './access-checks.js';
@@ -53,19 +53,19 @@ export interface RequestsOptions {
   readonly reads: Reads;
   readonly access: AccessChecks;
   readonly clock: Clock;
-  readonly statuses: StatusRequests;
+  readonly statusRequests: StatusRequests;
   readonly sessionLimiter: SessionLimiter;
   /** The error that prevents this write now, or `undefined`. */
   checkWrite(command: ClientCommand, caller: Caller): KvorumError | undefined;
   /** The most that the write can add to the data that the store quota limits. */
-  growthBound?(command: ClientCommand): number;
+  growthBytesMax?(command: ClientCommand): number;
   /**
    * The session's slot (a short id that replaces the session id in later writes) as of the last applied
    * entry, or `undefined` if it has none.
    */
   findSessionSlot(sessionId: SessionId): SessionSlot | undefined;
   /** Responds once the format level is upgraded, or with an error. */
-  upgradeFormat(caller: Caller, frame: RaiseFormatRequest): void;
+  upgradeFormat(caller: Caller, frame: UpgradeFormatRequest): void;
   /** Responds with the member list, or once the membership change is done. */
   handleMemberRequest(caller: Caller, frame: MembersRequest | ChangeMemberRequest | JoinRequest): void;
   /** Responds with a token, or with an error. */
@@ -73,7 +73,7 @@ export interface RequestsOptions {
   /** Stops the node because its store is corrupt. */
   onCorruption(error: Error): void;
   /** Requests that the queued writes be proposed at the end of this tick. */
-  wake(): void;
+  scheduleFlush(): void;
 }
 
 /**
@@ -94,7 +94,7 @@ const reauthorizeTimeoutMs = 5_000;
 export class Requests {
   private readonly options: RequestsOptions;
   /** Writes refused for lack of capacity, by error code. */
-  readonly rejectedWrites = { NO_SPACE: 0, OVERLOADED: 0 };
+  readonly rejectedWriteCounts = { NO_SPACE: 0, OVERLOADED: 0 };
   private formatUpgradesInWindow = 0;
   private upgradeWindowStartMs = -Infinity;
 
@@ -113,7 +113,7 @@ export class Requests {
         this.options.login(caller, frame);
         return;
       case 'status':
-        this.options.statuses.submit(caller, frame.requestId);
+        this.options.statusRequests.submit(caller, frame.requestId);
         return;
       case 'raiseFormat':
         this.receiveUpgrade(caller, frame);
@@ -136,11 +136,11 @@ export class Requests {
     if (result?.code === 'UNAVAILABLE' && !write.caller.isGone && !write.caller.isCancelled(write.requestId)) {
       // The access rules changed between this node's check and the write's position in the log, so authorize
       // the write again.
-      const { caller, requestId, bytes: command } = write;
+      const { caller, requestId, encodedCommand: command } = write;
       this.options.access.request(caller, { kind: 'write', requestId, timeoutMs: reauthorizeTimeoutMs, command });
       return;
     }
-    if (result !== undefined) this.options.access.writeApplied(write.caller, write.command, result);
+    if (result !== undefined) this.options.access.onWriteApplied(write.caller, write.command, result);
     const response = this.buildResponse(write, result);
     if (response !== undefined) write.caller.respond(response);
   }
@@ -161,11 +161,11 @@ export class Requests {
   }
 
   private reject(caller: Caller, requestId: number, error: KvorumError): void {
-    if (error.code === 'NO_SPACE' || error.code === 'OVERLOADED') this.rejectedWrites[error.code]++;
+    if (error.code === 'NO_SPACE' || error.code === 'OVERLOADED') this.rejectedWriteCounts[error.code]++;
     caller.respond(errorToResponse(requestId, error));
   }
 
-  private receiveUpgrade(caller: Caller, frame: RaiseFormatRequest): void {
+  private receiveUpgrade(caller: Caller, frame: UpgradeFormatRequest): void {
     const nowMs = this.options.clock.nowMs();
     if (nowMs - this.upgradeWindowStartMs >= 1_000) {
       this.upgradeWindowStartMs = nowMs;
@@ -194,20 +194,20 @@ export class Requests {
       const { session } = command;
       if (session.sequence === 1 && !usesSlot(session))
         this.options.sessionLimiter.admitSession(caller, session.sessionId);
-      const growthBytes = this.options.growthBound?.(command);
-      const first = !this.options.proposals.hasQueued;
+      const growthBytes = this.options.growthBytesMax?.(command);
+      const first = !this.options.proposals.hasQueuedWrites;
       if (
         !this.options.proposals.add({
           caller,
           requestId: frame.requestId,
-          bytes: frame.command,
+          encodedCommand: frame.command,
           command,
           growthBytes,
         })
       ) {
         throw new KvorumError('OVERLOADED', 'this node has reached its limit of pending writes; send fewer at a time');
       }
-      if (first) this.options.wake();
+      if (first) this.options.scheduleFlush();
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
       this.reject(caller, frame.requestId, error);
@@ -259,7 +259,7 @@ export class Requests {
     const { operation } = command;
     // A write without a condition needs no right to read. It gets a conflict only by reusing the sequence
     // number of another write, and must then reveal nothing.
-    const key = 'condition' in operation ? findSoleKey(operation) : undefined;
+    const key = 'condition' in operation ? findSingleKey(operation) : undefined;
     // The store was empty at revision 0, and a read at 0 would mean the latest revision.
     const isAbsent = key === undefined || revision === 0;
     const current = isAbsent ? undefined : this.readKeyAt(key, revision);
@@ -290,7 +290,7 @@ export class Requests {
   /** Returns `undefined` if the revision has been compacted. */
   private readKeyAt(key: ByteString, revision: Revision): KeyRecord | undefined | HeavyRead {
     try {
-      return this.options.reads.readNow(key, revision);
+      return this.options.reads.tryReadSync(key, revision);
     } catch (error) {
       if (KvorumError.is(error, 'COMPACTED')) return undefined;
       throw error;
@@ -308,7 +308,7 @@ export class Requests {
     let now: ResponseFrame | undefined;
     const operation = command.operation as TransactionOperation;
     const outcome = result as CachedResult;
-    this.options.reads.transactions.buildForApplied(
+    this.options.reads.transactionResponses.buildForApplied(
       { caller, requestId },
       operation,
       outcome,

@@ -8,12 +8,12 @@ import { kvLimits, type SessionId } from '../../kv/commands.js';
 import type { Caller } from './caller.js';
 
 /** A client normally opens one session, and another only when that one expires or gets stuck. */
-export const connectionSessionsMax = 16;
+export const sessionsPerConnectionMax = 16;
 
 export interface SessionLimiterOptions {
   readonly clock: Clock;
   /** The percentage of the cluster's session limit that one address may open per session TTL. */
-  readonly addressPercent: number;
+  readonly addressSharePercent: number;
 }
 
 export class SessionLimiter {
@@ -22,11 +22,11 @@ export class SessionLimiter {
   /** The start of the counting window, which lasts one session TTL. */
   private windowStartMs = -Infinity;
   private sessionsByConnection = new WeakMap<Caller, Set<SessionId>>();
-  private readonly countByAddress = new Map<string, number>();
+  private readonly sessionCountByAddress = new Map<string, number>();
 
-  constructor({ clock, addressPercent }: SessionLimiterOptions) {
+  constructor({ clock, addressSharePercent }: SessionLimiterOptions) {
     this.clock = clock;
-    this.sessionsPerAddressMax = Math.max(1, Math.floor((kvLimits.sessionsMax * addressPercent) / 100));
+    this.sessionsPerAddressMax = Math.max(1, Math.floor((kvLimits.sessionsMax * addressSharePercent) / 100));
   }
 
   /**
@@ -38,19 +38,19 @@ export class SessionLimiter {
     if (nowMs - this.windowStartMs >= kvLimits.sessionTtlMs) {
       this.windowStartMs = nowMs;
       this.sessionsByConnection = new WeakMap();
-      this.countByAddress.clear();
+      this.sessionCountByAddress.clear();
     }
     const { address } = caller;
     const own = this.sessionsByConnection.get(caller) ?? new Set();
     if (own.has(sessionId)) return;
     const seconds = kvLimits.sessionTtlMs / 1_000;
-    if (own.size >= connectionSessionsMax) {
+    if (own.size >= sessionsPerConnectionMax) {
       throw new KvorumError(
         'OVERLOADED',
-        `this connection has opened ${connectionSessionsMax} sessions within ${seconds} s; reuse one session for all writes`,
+        `this connection has opened ${sessionsPerConnectionMax} sessions within ${seconds} s; reuse one session for all writes`,
       );
     }
-    const countByAddress = this.countByAddress.get(address) ?? 0;
+    const countByAddress = this.sessionCountByAddress.get(address) ?? 0;
     if (address !== '' && countByAddress >= this.sessionsPerAddressMax) {
       throw new KvorumError(
         'OVERLOADED',
@@ -58,6 +58,6 @@ export class SessionLimiter {
       );
     }
     this.sessionsByConnection.set(caller, own.add(sessionId));
-    if (address !== '') this.countByAddress.set(address, countByAddress + 1);
+    if (address !== '') this.sessionCountByAddress.set(address, countByAddress + 1);
   }
 }

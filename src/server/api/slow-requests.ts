@@ -2,22 +2,22 @@
 // of a log entry share their phases, as do the reads of a ReadIndex round, so the clock is read per entry and
 // per round rather than per request. Reports contain no keys and no values.
 
-import type { Clock, Millis, Report } from '../../base/env.js';
+import type { Clock, Millis, EventReporter } from '../../base/env.js';
 import type { LogIndex } from '../../raft/types.js';
 import type { NodeEventByKind } from '../events.js';
 import type { Caller } from './caller.js';
-import type { Batch } from './proposals.js';
+import type { ProposalBatch } from './proposals.js';
 
 export interface SlowRequestsOptions {
   readonly clock: Pick<Clock, 'nowMs'>;
   readonly thresholdMs: Millis;
-  readonly report: Report<NodeEventByKind<'slowWrite' | 'slowRead'>>;
+  readonly report: EventReporter<NodeEventByKind<'slowWrite' | 'slowRead'>>;
 }
 
 /** A log entry that this node proposed and has not applied yet. */
 interface TimedEntry {
   readonly index: LogIndex;
-  readonly batch: Batch;
+  readonly batch: ProposalBatch;
   /** The arrival of its oldest write. */
   readonly arrivedMs: Millis;
   readonly proposedMs: Millis;
@@ -43,7 +43,7 @@ export interface TimedRead {
   readonly frame: { readonly kind: string; readonly timeoutMs: Millis };
   readonly deadlineMs: Millis;
   /** `undefined` for a read that needed no ReadIndex. */
-  readonly times: ReadIndexTimes | undefined;
+  readonly readIndexTimes: ReadIndexTimes | undefined;
 }
 
 /**
@@ -63,9 +63,9 @@ export class SlowRequests {
   private dequeuedWriteCount = 0;
   private bytesSinceSample = 0;
   private syncStartedMs: Millis | undefined;
-  private lastSyncMs: Millis = 0;
+  private lastSyncDurationMs: Millis = 0;
   private lastReadIndexTimes: ReadIndexTimes | undefined;
-  private untimedGets = 0;
+  private untimedGetCount = 0;
 
   constructor(options: SlowRequestsOptions) {
     this.options = options;
@@ -75,7 +75,7 @@ export class SlowRequests {
     return this.options.clock.nowMs();
   }
 
-  writeQueued(bytes: number): void {
+  onWriteQueued(bytes: number): void {
     if (this.queuedWriteCount === this.dequeuedWriteCount || this.bytesSinceSample >= arrivalSampleBytes) {
       this.arrivals.push({ sequence: this.queuedWriteCount, atMs: this.nowMs() });
       this.bytesSinceSample = 0;
@@ -85,7 +85,7 @@ export class SlowRequests {
   }
 
   /** The batches became consecutive entries from `firstIndex`, or were rejected if that is `undefined`. */
-  proposed(batches: readonly Batch[], firstIndex: LogIndex | undefined): void {
+  onProposed(batches: readonly ProposalBatch[], firstIndex: LogIndex | undefined): void {
     const proposedMs = this.nowMs();
     if (firstIndex !== undefined) this.syncStartedMs = proposedMs;
     batches.forEach((batch, offset) => {
@@ -97,19 +97,19 @@ export class SlowRequests {
   }
 
   /** Everything proposed so far is on this node's disk. */
-  synced(): void {
+  onLogSynced(): void {
     if (this.syncStartedMs === undefined) return;
     const nowMs = this.nowMs();
-    this.lastSyncMs = nowMs - this.syncStartedMs;
+    this.lastSyncDurationMs = nowMs - this.syncStartedMs;
     this.syncStartedMs = undefined;
     this.recordStageTime('syncedMs', Infinity, nowMs);
   }
 
-  committed(index: LogIndex): void {
+  onCommitted(index: LogIndex): void {
     if (this.entries.length > 0) this.recordStageTime('committedMs', index, this.nowMs());
   }
 
-  applied(index: LogIndex): void {
+  onEntryApplied(index: LogIndex): void {
     const entry = this.entries[0];
     if (entry?.index !== index) return;
     this.entries.shift();
@@ -117,7 +117,7 @@ export class SlowRequests {
   }
 
   /** The pending writes have failed, because this node no longer leads. */
-  writesDropped(): void {
+  onWritesDropped(): void {
     const [oldest] = this.entries;
     if (oldest !== undefined) this.reportEntryIfSlow(oldest, 'unknown');
     this.entries = [];
@@ -126,16 +126,16 @@ export class SlowRequests {
   }
 
   /** `isSmallGet`: the read was a successful get that was served inline. */
-  readFinished({ caller, frame, deadlineMs, times }: TimedRead, isSmallGet: boolean): void {
-    if (isSmallGet && times === this.lastReadIndexTimes && ++this.untimedGets < getsPerSample) return;
-    this.lastReadIndexTimes = times;
-    this.untimedGets = 0;
+  onReadFinished({ caller, frame, deadlineMs, readIndexTimes }: TimedRead, isSmallGet: boolean): void {
+    if (isSmallGet && readIndexTimes === this.lastReadIndexTimes && ++this.untimedGetCount < getsPerSample) return;
+    this.lastReadIndexTimes = readIndexTimes;
+    this.untimedGetCount = 0;
     const nowMs = this.nowMs();
     const arrivedMs = deadlineMs - frame.timeoutMs;
     if (nowMs - arrivedMs < this.options.thresholdMs) return;
-    const startedMs = times?.startedMs ?? arrivedMs;
-    const confirmedMs = times === undefined ? arrivedMs : (times.confirmedMs ?? nowMs);
-    const appliedMs = times === undefined ? arrivedMs : (times.appliedMs ?? nowMs);
+    const startedMs = readIndexTimes?.startedMs ?? arrivedMs;
+    const confirmedMs = readIndexTimes === undefined ? arrivedMs : (readIndexTimes.confirmedMs ?? nowMs);
+    const appliedMs = readIndexTimes === undefined ? arrivedMs : (readIndexTimes.appliedMs ?? nowMs);
     this.options.report({
       kind: 'slowRead',
       operation: frame.kind,
@@ -182,7 +182,7 @@ export class SlowRequests {
       fsyncMs: Math.round(syncedMs - proposedMs),
       replicationMs: Math.round(committedMs - syncedMs),
       applyMs: Math.round(nowMs - committedMs),
-      lastSyncMs: Math.round(this.lastSyncMs),
+      lastSyncMs: Math.round(this.lastSyncDurationMs),
       writes: batch.writes.length,
       bytes: batch.payload.length,
     });

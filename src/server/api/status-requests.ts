@@ -5,10 +5,10 @@ import type { NodeHealth, NodeStatus } from '../../wire/clients/status.js';
 import { errorResponse, type Caller } from './caller.js';
 
 /** Pending status requests per caller. */
-const callerStatusesMax = 16;
+const requestsPerCallerMax = 16;
 
 /** Responses per tick. Encoding one takes tens of microseconds. */
-const tickStatusesMax = 32;
+const responsesPerTickMax = 32;
 
 interface PendingStatus {
   readonly caller: Caller;
@@ -19,32 +19,32 @@ export interface StatusRequestsOptions {
   status(): NodeStatus;
   health(): NodeHealth;
   /** Requests a call to `flush` at the end of this tick. */
-  wake(): void;
+  scheduleFlush(): void;
 }
 
 export class StatusRequests {
   private readonly options: StatusRequestsOptions;
   private waitingRequests: PendingStatus[] = [];
-  private readonly countByCaller = new Map<Caller, number>();
+  private readonly requestCountByCaller = new Map<Caller, number>();
 
   constructor(options: StatusRequestsOptions) {
     this.options = options;
   }
 
   submit(caller: Caller, requestId: number): void {
-    const count = this.countByCaller.get(caller) ?? 0;
-    if (count >= callerStatusesMax) {
+    const count = this.requestCountByCaller.get(caller) ?? 0;
+    if (count >= requestsPerCallerMax) {
       caller.respond(
         errorResponse(
           requestId,
           'OVERLOADED',
-          `this connection has ${callerStatusesMax} pending status requests; retry when they have completed`,
+          `this connection has ${requestsPerCallerMax} pending status requests; retry when they have completed`,
         ),
       );
       return;
     }
-    this.countByCaller.set(caller, count + 1);
-    if (this.waitingRequests.length === 0) this.options.wake();
+    this.requestCountByCaller.set(caller, count + 1);
+    if (this.waitingRequests.length === 0) this.options.scheduleFlush();
     this.waitingRequests.push({ caller, requestId });
   }
 
@@ -55,11 +55,11 @@ export class StatusRequests {
     let health: NodeHealth | undefined;
     let sent = 0;
     let taken = 0;
-    while (taken < this.waitingRequests.length && sent < tickStatusesMax) {
+    while (taken < this.waitingRequests.length && sent < responsesPerTickMax) {
       const { caller, requestId } = this.waitingRequests[taken++] as PendingStatus;
-      const count = this.countByCaller.get(caller) ?? 0;
-      if (count > 1) this.countByCaller.set(caller, count - 1);
-      else this.countByCaller.delete(caller);
+      const count = this.requestCountByCaller.get(caller) ?? 0;
+      if (count > 1) this.requestCountByCaller.set(caller, count - 1);
+      else this.requestCountByCaller.delete(caller);
       if (caller.isGone) continue;
       status ??= this.options.status();
       // Send the health field only to clients that can decode it. An older client would close its connection.
@@ -68,6 +68,6 @@ export class StatusRequests {
       sent++;
     }
     this.waitingRequests = this.waitingRequests.slice(taken);
-    if (this.waitingRequests.length > 0) this.options.wake();
+    if (this.waitingRequests.length > 0) this.options.scheduleFlush();
   }
 }

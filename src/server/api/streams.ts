@@ -3,7 +3,7 @@
 // disconnected, and does not delay others. Readers are served round-robin, as are the streams of one reader.
 // No frame is sent twice, out of order, or after the stream's end.
 
-import type { Clock, Millis, Report } from '../../base/env.js';
+import type { Clock, Millis, EventReporter } from '../../base/env.js';
 import { KvorumError, type ErrorCode } from '../../base/errors.js';
 import { wireLimits } from '../../wire/limits.js';
 import type { CloseStream, OpenStream, StreamCredit } from '../../wire/clients/requests.js';
@@ -56,17 +56,17 @@ export type StreamTopics = Readonly<Record<string, StreamTopic>>;
 export interface StreamsOptions {
   readonly topics: StreamTopics;
   readonly clock: Clock;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   readonly streamsMax: number;
   readonly sliceMs: Millis;
   /** Requests a call to `flush` at the end of this tick. */
-  wake(): void;
+  scheduleFlush(): void;
   /** Runs the callback in a later tick. */
   defer(callback: () => void): void;
 }
 
 /** Byte budgets per tick: for all readers together, for one reader, and for one stream. */
-const tickBytesMax = 1_048_576;
+const bytesPerTickMax = 1_048_576;
 const callerSliceBytes = 65_536;
 const streamSliceBytes = 16_384;
 
@@ -83,7 +83,7 @@ class Stream implements StreamSink {
   /** `undefined` before the source is opened and after it is released. */
   source: StreamSource | undefined;
   /** The source has no frames until it calls `wake`. */
-  isEmpty = false;
+  isSourceEmpty = false;
   /** A call into the source is in progress, so it must not be released now. */
   isCallingSource = false;
   pendingEnd: StreamEnd | undefined;
@@ -101,11 +101,11 @@ class Stream implements StreamSink {
 
   /** Whether a frame may be ready to send. */
   get isReady(): boolean {
-    return this.pendingEnd !== undefined || (this.source !== undefined && !this.isEmpty && this.creditBytes > 0);
+    return this.pendingEnd !== undefined || (this.source !== undefined && !this.isSourceEmpty && this.creditBytes > 0);
   }
 
   wake(): void {
-    this.isEmpty = false;
+    this.isSourceEmpty = false;
     this.onChanged(this);
   }
 
@@ -125,7 +125,7 @@ class CallerStreams {
   /** The highest stream id that the caller has opened. Ids must ascend. */
   lastId = 0;
   /** Ready streams, in round-robin order. */
-  queue: Stream[] = [];
+  readyStreams: Stream[] = [];
   isQueued = false;
 
   constructor(caller: StreamCaller) {
@@ -137,11 +137,11 @@ export class Streams {
   private readonly options: StreamsOptions;
   private readonly streamsByCaller = new Map<StreamCaller, CallerStreams>();
   /** Readers with ready streams, in round-robin order. */
-  private queue: CallerStreams[] = [];
+  private readyCallers: CallerStreams[] = [];
   private openCount = 0;
   /** What the flushes of one backlog have used of the tick's budget. */
   private budgetUsedBytes = 0;
-  private usedMs = 0;
+  private budgetUsedMs = 0;
   private isPaused = false;
 
   constructor(options: StreamsOptions) {
@@ -175,8 +175,8 @@ export class Streams {
     }
     // Closed streams leave the queue only when it is served, which never happens while the client does not
     // read.
-    if (reader.queue.length >= 4 * caller.limits.streamsMax) {
-      reader.queue = reader.queue.filter(({ id }) => reader.streams.has(id));
+    if (reader.readyStreams.length >= 4 * caller.limits.streamsMax) {
+      reader.readyStreams = reader.readyStreams.filter(({ id }) => reader.streams.has(id));
     }
     this.streamsByCaller.set(caller, reader);
     reader.lastId = requestId;
@@ -213,21 +213,21 @@ export class Streams {
   /** Closes a stream at the reader's request. Throws `PROTOCOL` if it was never opened. */
   close(caller: StreamCaller, { requestId }: CloseStream): void {
     const stream = this.find(caller, requestId);
-    if (stream !== undefined) this.forget(stream);
+    if (stream !== undefined) this.removeStream(stream);
   }
 
   /** Called when the caller's send buffer has drained. */
-  drained(caller: StreamCaller): void {
+  onCallerDrained(caller: StreamCaller): void {
     const reader = this.streamsByCaller.get(caller);
     if (reader !== undefined) this.enqueue(reader);
   }
 
   /** Closes all streams of a caller that has disconnected. */
-  release(caller: StreamCaller): void {
+  releaseCaller(caller: StreamCaller): void {
     const reader = this.streamsByCaller.get(caller);
     if (reader === undefined) return;
     this.streamsByCaller.delete(caller);
-    for (const stream of reader.streams.values()) this.forget(stream);
+    for (const stream of reader.streams.values()) this.removeStream(stream);
   }
 
   /** Called at the end of a tick, possibly several times. Does nothing once the tick's budget is spent. */
@@ -237,23 +237,23 @@ export class Streams {
 
   /** Serves readers in order, each once, until the tick's byte or time budget is spent. */
   serveCallers(): void {
-    if (this.queue.length === 0) return;
+    if (this.readyCallers.length === 0) return;
     const { clock } = this.options;
-    const startedMs = clock.nowMs() - this.usedMs;
-    const readers = this.queue;
-    this.queue = [];
+    const startedMs = clock.nowMs() - this.budgetUsedMs;
+    const readers = this.readyCallers;
+    this.readyCallers = [];
     let served = 0;
-    for (; served < readers.length && this.budgetUsedBytes < tickBytesMax; served++) {
+    for (; served < readers.length && this.budgetUsedBytes < bytesPerTickMax; served++) {
       if (served > 0 && this.isSliceOver(startedMs)) break;
-      this.budgetUsedBytes += this.serve(readers[served] as CallerStreams, startedMs);
+      this.budgetUsedBytes += this.serveCaller(readers[served] as CallerStreams, startedMs);
     }
     // Readers that were not served go first in the next tick.
-    if (served < readers.length) this.queue = [...readers.slice(served), ...this.queue];
-    this.usedMs = clock.nowMs() - startedMs;
-    if (this.queue.length > 0 && this.budgetUsedBytes < tickBytesMax && !this.isSliceOver(startedMs))
-      return this.options.wake();
-    this.budgetUsedBytes = this.usedMs = 0;
-    if (this.queue.length > 0) this.pause();
+    if (served < readers.length) this.readyCallers = [...readers.slice(served), ...this.readyCallers];
+    this.budgetUsedMs = clock.nowMs() - startedMs;
+    if (this.readyCallers.length > 0 && this.budgetUsedBytes < bytesPerTickMax && !this.isSliceOver(startedMs))
+      return this.options.scheduleFlush();
+    this.budgetUsedBytes = this.budgetUsedMs = 0;
+    if (this.readyCallers.length > 0) this.pause();
   }
 
   /** A `wake` from within a flush is served in the same tick, so a backlog would block the event loop. */
@@ -261,23 +261,23 @@ export class Streams {
     this.isPaused = true;
     this.options.defer(() => {
       this.isPaused = false;
-      this.options.wake();
+      this.options.scheduleFlush();
     });
   }
 
   /**
    * Serves a reader's streams round-robin, within its byte budget and the time slice. Returns the bytes sent.
    */
-  private serve(reader: CallerStreams, startedMs: Millis): number {
+  private serveCaller(reader: CallerStreams, startedMs: Millis): number {
     reader.isQueued = false;
     const { caller } = reader;
-    if (reader.queue.length === 0) return 0;
+    if (reader.readyStreams.length === 0) return 0;
     const writableBytes = caller.writableBytes;
     // The reader is queued again when its buffer drains or it has new frames.
     if (writableBytes <= 0) return 0;
     const sliceBytes = Math.min(callerSliceBytes, writableBytes);
-    const waiting = reader.queue;
-    reader.queue = [];
+    const waiting = reader.readyStreams;
+    reader.readyStreams = [];
     const frames: (StreamData | StreamEnd)[] = [];
     let bytes = 0;
     let served = 0;
@@ -288,7 +288,7 @@ export class Streams {
       bytes += this.pullFrames(stream, Math.min(streamSliceBytes, sliceBytes - bytes), startedMs, frames);
       this.onChanged(stream);
     }
-    if (served < waiting.length) reader.queue = [...waiting.slice(served), ...reader.queue];
+    if (served < waiting.length) reader.readyStreams = [...waiting.slice(served), ...reader.readyStreams];
     if (frames.length > 0) caller.sendFrames(frames);
     this.enqueue(reader);
     return bytes;
@@ -315,7 +315,7 @@ export class Streams {
     if (pendingEnd !== undefined) {
       frames.push(pendingEnd);
       bytes += frameOverheadBytes + pendingEnd.message.length;
-      this.forget(stream);
+      this.removeStream(stream);
     }
     return bytes;
   }
@@ -328,11 +328,11 @@ export class Streams {
   private poll(stream: Stream): Uint8Array | undefined {
     stream.isCallingSource = true;
     // Set before the call, because the source may call `wake` from within `next`.
-    stream.isEmpty = true;
+    stream.isSourceEmpty = true;
     try {
       const payload = stream.source?.next();
       if (payload === undefined) return undefined;
-      stream.isEmpty = false;
+      stream.isSourceEmpty = false;
       const { length } = payload;
       if (length >= 1 && length <= wireLimits.streamPayloadBytesMax) return payload;
       throw new Error(
@@ -405,7 +405,7 @@ export class Streams {
   }
 
   /** Removes the stream. No more frames are sent for it or pulled from its source. */
-  private forget(stream: Stream): void {
+  private removeStream(stream: Stream): void {
     stream.callerStreams.streams.delete(stream.id);
     stream.pendingEnd = undefined;
     this.releaseSource(stream);
@@ -431,14 +431,14 @@ export class Streams {
     if (stream.pendingEnd !== undefined) this.releaseSource(stream);
     if (stream.isQueued || !stream.isReady) return;
     stream.isQueued = true;
-    stream.callerStreams.queue.push(stream);
+    stream.callerStreams.readyStreams.push(stream);
     this.enqueue(stream.callerStreams);
   };
 
   private enqueue(reader: CallerStreams): void {
-    if (reader.isQueued || reader.queue.length === 0) return;
+    if (reader.isQueued || reader.readyStreams.length === 0) return;
     reader.isQueued = true;
-    this.queue.push(reader);
-    if (this.queue.length === 1) this.options.wake();
+    this.readyCallers.push(reader);
+    if (this.readyCallers.length === 1) this.options.scheduleFlush();
   }
 }

@@ -22,8 +22,8 @@ import type { HeavyRead } from './heavy-reads.js';
 export interface TransactionResponsesOptions {
   readonly stateMachine: StateMachine;
   readonly clock: Clock;
-  readonly readNow: SyncRead;
-  addHeavy(read: HeavyRead): void;
+  readonly tryReadSync: SyncRead;
+  queueHeavyRead(read: HeavyRead): void;
   /** Once halted, no responses are sent. */
   isHalted(): boolean;
 }
@@ -61,7 +61,7 @@ export class TransactionResponses {
   ): void {
     const { requestId } = requester;
     const { revision, path = '' } = outcome;
-    const reading = readStepResults(operation, outcome, this.options.readNow, verifiesDeletes);
+    const reading = readStepResults(operation, outcome, this.options.tryReadSync, verifiesDeletes);
     const deadlineMs = this.options.clock.nowMs() + responseWaitMsMax;
     const finish = (error: Error | undefined, results: readonly StepResult[] = []): void => {
       const isGone = KvorumError.is(error, 'COMPACTED');
@@ -96,7 +96,7 @@ export class TransactionResponses {
     }
     const begin = (): void => {
       const revision = frame.revision === 0 ? this.options.stateMachine.revision : frame.revision;
-      const reading = readTransaction(operation, revision, this.options.readNow);
+      const reading = readTransaction(operation, revision, this.options.tryReadSync);
       this.driveReads(requester, deadlineMs, reading, (error, done) => {
         // The client asked for the latest revision, so start over if the one picked was compacted meanwhile.
         if (frame.revision === 0 && KvorumError.is(error, 'COMPACTED')) {
@@ -154,6 +154,6 @@ export class TransactionResponses {
       };
       advance(first);
     };
-    this.options.addHeavy({ caller, requestId, deadlineMs, begin, reject: (error) => deliver(error) });
+    this.options.queueHeavyRead({ caller, requestId, deadlineMs, begin, reject: (error) => deliver(error) });
   }
 }

@@ -1,7 +1,7 @@
 // Replays a read-only log onto a store for an offline backup, with the same applier and store writer that a
 // running member uses.
 
-import type { Done } from '../../base/env.js';
+import type { DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { currentFormatSupport } from '../../kv/format-level.js';
 import type { ReadOnlyWal } from '../../storage/wal/read-only-wal.js';
@@ -24,7 +24,7 @@ export function applyLog(
   { store, stateMachine }: OpenedStore,
   log: ReadOnlyWal,
   runGuarded: ErrorBoundary,
-  done: Done,
+  done: DoneCallback,
 ): void {
   if (log.baseIndex > stateMachine.appliedIndex) {
     const message = `the log begins after entry ${log.baseIndex}, but the store ends at ${stateMachine.appliedIndex}: the entries in between are missing`;
@@ -34,7 +34,7 @@ export function applyLog(
   const context = {
     env: { clock: systemClock, timers: guardTimers(systemTimers, runGuarded) },
     config: defaultNodeConfig,
-    software: currentFormatSupport,
+    formatSupport: currentFormatSupport,
     stateMachine,
     store,
     fail: done,
@@ -47,9 +47,9 @@ export function applyLog(
   const applier: Applier = new Applier(context, {
     proposedEntries: { findBatch: () => undefined },
     isStoreBehind: () => writer.mustPauseApplying,
-    applied: () => undefined,
+    onEntryApplied: () => undefined,
     onSliceApplied: (index) => {
-      writer.noteApplied();
+      writer.onEntriesApplied();
       if (index === enqueuedIndex) applyNextPage();
     },
   });

@@ -62,11 +62,11 @@ export class BackupDirectory {
    * The newest backup that was saved by `untilMs` and is still intact. After encryption is turned on or off,
    * earlier backups do not count, so that the change takes effect at once.
    */
-  async newest(untilMs: number, step: YieldPoint): Promise<StoredBackup<BackupOrigin> | undefined> {
+  async findNewest(untilMs: number, step: YieldPoint): Promise<StoredBackup<BackupOrigin> | undefined> {
     for (const name of await this.listNamesUpTo(untilMs)) {
       if (isEncryptedName(name) !== (this.options.recipients !== undefined)) continue;
       const file = join(this.options.directory, name);
-      const header = await this.verify(file, step).catch(ignoreInvalid);
+      const header = await this.verify(file, step).catch(ignoreInvalidBackup);
       if (header !== undefined && this.isOwnBackup(name, header)) return { file, header };
     }
     return undefined;
@@ -109,7 +109,9 @@ export class BackupDirectory {
     for (const name of names) {
       const file = join(this.options.directory, name);
       await step();
-      const header = await (isEncryptedName(name) ? readEncryptedOrigin(file) : readHeader(file)).catch(ignoreInvalid);
+      const header = await (isEncryptedName(name) ? readEncryptedOrigin(file) : readHeader(file)).catch(
+        ignoreInvalidBackup,
+      );
       if (header === undefined || !this.isOwnBackup(name, header)) continue;
       if (count >= keep) await rm(file, { force: true });
       else if (file === newest.file || (await this.isRestorable(file, header, step))) count++;
@@ -118,9 +120,9 @@ export class BackupDirectory {
 
   /** Reads the file only if it has changed since it was verified, or an older release has saved it. */
   private async isRestorable(file: string, header: BackupOrigin, step: YieldPoint): Promise<boolean> {
-    const stats = await stat(file).catch(ignoreInvalid);
+    const stats = await stat(file).catch(ignoreInvalidBackup);
     if (stats?.mtimeMs === verifiedMarkerMtimeMs(header)) return true;
-    if ((await this.verify(file, step).catch(ignoreInvalid)) === undefined) return false;
+    if ((await this.verify(file, step).catch(ignoreInvalidBackup)) === undefined) return false;
     await markVerified(file, header);
     return true;
   }
@@ -171,7 +173,7 @@ export class BackupDirectory {
     };
     try {
       const digest = new FileDigest();
-      await this.write(path, digest.add(encryptBackup(verified(), recipients, this.options.clusterId)));
+      await this.write(path, digest.hashChunks(encryptBackup(verified(), recipients, this.options.clusterId)));
       const header = verifier.end();
       const name = this.nameStemFor(header.savedMs) + digest.nameSuffix(header.savedMs);
       await checkDigest(path, name, header.savedMs, step);
@@ -273,7 +275,7 @@ async function markVerified(path: string, header: BackupOrigin): Promise<void> {
 }
 
 /** A file that is corrupt, unreadable or gone is not a backup, and must not prevent the next one. */
-function ignoreInvalid(error: unknown): undefined {
+function ignoreInvalidBackup(error: unknown): undefined {
   const isSystemError = error instanceof Error && 'syscall' in error;
   if (isSystemError || KvorumError.is(error, 'CORRUPT') || KvorumError.is(error, 'FORMAT')) return undefined;
   throw error;

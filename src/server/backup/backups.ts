@@ -6,7 +6,7 @@ import type { Millis, NodeEnv, TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { BackupEncoder } from '../../backup/encoder.js';
 import type { BackupHeader } from '../../backup/header.js';
-import { BackupStateReader, backupTables } from '../../kv/backup/reader.js';
+import { BackupStateReader, backupTablePrefixes } from '../../kv/backup/reader.js';
 import type { SavedState } from '../../kv/backup/state.js';
 import type { StateMachine } from '../../kv/state-machine.js';
 import { decodeBackupRequest } from '../../wire/clients/backups.js';
@@ -23,7 +23,7 @@ export interface BackupsContext extends Pick<ReplicaContext, 'nodeId' | 'bootstr
 type BackupStoreWriter = Pick<StoreWriter, 'flushSoon' | 'openView'>;
 
 /** The limit on concurrent backups. Each backup suspends the removal of compacted history. */
-const backupsMax = 2;
+const concurrentBackupsMax = 2;
 /** Frames that may be buffered while the next page is read. */
 const readAheadFrames = 2;
 const haltMessage = 'the node is stopping or replacing its data; restart the backup';
@@ -54,12 +54,12 @@ export class Backups implements StreamTopic {
   open(argument: Uint8Array, out: StreamSink): StreamSource {
     const { currentOnly } = decodeBackupRequest(argument);
     if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltMessage);
-    if (this.openBackups.size >= backupsMax) {
-      const message = `this node is already serving ${backupsMax} backups, its limit; try another node, or wait`;
-      throw new KvorumError('OVERLOADED', message, { details: { backupsMax } });
+    if (this.openBackups.size >= concurrentBackupsMax) {
+      const message = `this node is already serving ${concurrentBackupsMax} backups, its limit; try another node, or wait`;
+      throw new KvorumError('OVERLOADED', message, { details: { backupsMax: concurrentBackupsMax } });
     }
-    const name = this.clusterName ?? null;
-    const backup = new OpenBackup(this.context, this.writer, { currentOnly, name }, out, () =>
+    const clusterName = this.clusterName ?? null;
+    const backup = new OpenBackup(this.context, this.writer, { currentOnly, clusterName }, out, () =>
       this.openBackups.delete(backup),
     );
     this.openBackups.add(backup);
@@ -82,7 +82,7 @@ export class Backups implements StreamTopic {
 interface BackupOptions {
   readonly currentOnly: boolean;
   /** The cluster name. */
-  readonly name: string | null;
+  readonly clusterName: string | null;
 }
 
 class OpenBackup implements StreamSource {
@@ -92,7 +92,7 @@ class OpenBackup implements StreamSource {
   private readonly sink: StreamSink;
   private readonly onClosed: () => void;
   private readonly encoder = new BackupEncoder();
-  private cancelStart: () => void = () => undefined;
+  private cancelReadBarrier: () => void = () => undefined;
   /** The index that must be durable before the store is read. Set only while the backup waits for it. */
   private awaitedIndex: number | undefined;
   private reader: BackupStateReader | undefined;
@@ -118,7 +118,7 @@ class OpenBackup implements StreamSource {
 
   /** Starts reading once the store contains everything committed before this call. */
   startAfterBarrier(readBarrier: Pick<ReadBarrier, 'await'>): void {
-    this.cancelStart = readBarrier.await(() => {
+    this.cancelReadBarrier = readBarrier.await(() => {
       this.awaitedIndex = this.context.stateMachine.appliedIndex;
       this.onStoreWritten();
       if (this.awaitedIndex !== undefined) this.writer.flushSoon();
@@ -134,7 +134,7 @@ class OpenBackup implements StreamSource {
 
   close(): void {
     this.state = 'done';
-    this.cancelStart();
+    this.cancelReadBarrier();
     if (this.pauseTimer !== undefined) this.context.env.timers.clear(this.pauseTimer);
     this.reader?.close();
     this.bufferedFrames = [];
@@ -153,7 +153,7 @@ class OpenBackup implements StreamSource {
   }
 
   private beginReading(): void {
-    const reader = new BackupStateReader(this.writer.openView(backupTables), this.options.currentOnly);
+    const reader = new BackupStateReader(this.writer.openView(backupTablePrefixes), this.options.currentOnly);
     this.reader = reader;
     reader.readState((error, state) => {
       if (this.state === 'done') return;
@@ -167,12 +167,12 @@ class OpenBackup implements StreamSource {
 
   private buildHeader(state: SavedState): BackupHeader {
     const { nodeId, bootstrap, env } = this.context;
-    const { currentOnly, name } = this.options;
+    const { currentOnly, clusterName } = this.options;
     const { clusterId, earlierIds = [] } = bootstrap;
     // A member's store contains only committed entries.
     const source = { source: 'member', commitIndex: state.index } as const;
     const savedMs = Math.round(env.clock.wallMs());
-    return { clusterId, earlierIds, clusterName: name, nodeId, ...source, ...state, currentOnly, savedMs };
+    return { clusterId, earlierIds, clusterName, nodeId, ...source, ...state, currentOnly, savedMs };
   }
 
   /** Reads the next page while the previous one is being sent. */
@@ -189,7 +189,7 @@ class OpenBackup implements StreamSource {
         this.state = 'atEnd';
       } else {
         this.bufferedFrames.push(...this.encoder.encodePart(part));
-        this.pauseAfter(clock.nowMs() - startedMs);
+        this.throttleAfterRead(clock.nowMs() - startedMs);
       }
       if (this.bufferedFrames.length > 0) this.sink.wake();
     });
@@ -199,7 +199,7 @@ class OpenBackup implements StreamSource {
    * Pauses for twice the measured encoding time, since decoding the page took at least as long as encoding
    * it.
    */
-  private pauseAfter(tookMs: Millis): void {
+  private throttleAfterRead(tookMs: Millis): void {
     this.pauseTimer = this.context.env.timers.set(2 * tookMs, () => {
       this.pauseTimer = undefined;
       this.state = 'idle';

@@ -3,7 +3,7 @@
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { LevelStores } from '../../storage/leveldb/stores.js';
+import { LevelStoreManager } from '../../storage/leveldb/stores.js';
 import { openStandaloneStore } from './open-store.js';
 import { restoreFirstStore } from './restore-node.js';
 import type { RestoredStore } from './restore.js';
@@ -14,7 +14,7 @@ import type { RestoredStore } from './restore.js';
  */
 export async function dryRunRestore(backup: AsyncIterable<Uint8Array>, directory: string): Promise<RestoredStore> {
   const scratch = await mkdtemp(join(directory, 'kvorum-rehearsal-'));
-  const stores = new LevelStores(scratch);
+  const stores = new LevelStoreManager(scratch);
   try {
     // A dry run loses nothing, so it accepts a salvaged backup.
     const restored = await restoreFirstStore(stores, backup, true);

@@ -21,14 +21,14 @@ export function isEncryptedName(name: string): boolean {
 export class FileDigest {
   private readonly hash: Hash = createHash('sha256');
 
-  async *add(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+  async *hashChunks(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
     for await (const chunk of chunks) {
       this.hash.update(chunk);
       yield chunk;
     }
   }
 
-  async addFile(path: string, step: () => Promise<void>): Promise<void> {
+  async hashFile(path: string, step: () => Promise<void>): Promise<void> {
     for await (const chunk of createReadStream(path, { highWaterMark: 1_048_576 }) as AsyncIterable<Buffer>) {
       this.hash.update(chunk);
       await step();
@@ -49,7 +49,7 @@ export async function checkDigest(
   step: () => Promise<void>,
 ): Promise<void> {
   const digest = new FileDigest();
-  await digest.addFile(path, step);
+  await digest.hashFile(path, step);
   if (name.endsWith(digest.nameSuffix(savedMs))) return;
   throw new KvorumError('CORRUPT', `${path} differs from the encrypted backup that was written`);
 }

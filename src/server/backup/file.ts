@@ -7,7 +7,7 @@ import { decryptBackup } from '../../backup/encryption.js';
 import { corruptBackupError, FrameReader } from '../../backup/frames.js';
 import { decodeHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
-import { checkKnownLevel, currentFormatSupport } from '../../kv/format-level.js';
+import { checkSupportedLevel, currentFormatSupport } from '../../kv/format-level.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
 import { makePrivateDirectory } from '../../storage/data-dir/permissions.js';
 import { markRestore, unmarkRestore } from './restore-marker.js';
@@ -62,9 +62,9 @@ export async function openBackupFile(
   signal: AbortSignal,
   { acceptDataLoss = false, identities = [] }: BackupFileOptions = {},
 ): Promise<BackupFile> {
-  const file = await open(path).catch(throwUnreadable(path));
+  const file = await open(path).catch(unreadableFileHandler(path));
   try {
-    const stats = await file.stat().catch(throwUnreadable(path));
+    const stats = await file.stat().catch(unreadableFileHandler(path));
     // `open` succeeds on a directory. Treating it as a file makes the first read report the error.
     const isPipe = !stats.isFile() && !stats.isDirectory();
     const chunks = (): AsyncGenerator<Uint8Array, void> =>
@@ -88,7 +88,7 @@ async function checkFrames(chunks: AsyncIterable<Uint8Array>, acceptDataLoss: bo
       if (kind !== 'header' || compression !== 'plain') continue;
       const header = decodeHeader(body);
       if (typeof header === 'string') throw corruptBackupError(offset, header);
-      checkKnownLevel(header.formatLevel, currentFormatSupport, 'the backup has');
+      checkSupportedLevel(header.formatLevel, currentFormatSupport, 'the backup has');
       checkDataLossAccepted(header, acceptDataLoss);
     }
   }
@@ -103,7 +103,7 @@ async function* readChunks(
 ): AsyncGenerator<Uint8Array, void> {
   const buffer = Buffer.allocUnsafe(chunkBytes);
   for (let at = 0; ;) {
-    const { bytesRead } = await file.read(buffer, 0, chunkBytes, isPipe ? null : at).catch(throwUnreadable(path));
+    const { bytesRead } = await file.read(buffer, 0, chunkBytes, isPipe ? null : at).catch(unreadableFileHandler(path));
     // Check this before trusting the end of the file: Ctrl-C also kills the process that writes to a pipe.
     if (signal.aborted) {
       throw new KvorumError('ABORTED', 'the restore was interrupted: run the same command to start it again');
@@ -114,7 +114,7 @@ async function* readChunks(
   }
 }
 
-function throwUnreadable(path: string): (cause: unknown) => never {
+function unreadableFileHandler(path: string): (cause: unknown) => never {
   return (cause) => {
     const message = `the backup ${path} cannot be read: ${(cause as Error).message}`;
     throw new KvorumError('CONFIG', message, { cause });

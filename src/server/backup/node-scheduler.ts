@@ -1,6 +1,6 @@
 // Connects a `BackupScheduler` to a node that runs on real files.
 
-import type { Report } from '../../base/env.js';
+import type { EventReporter } from '../../base/env.js';
 import { resolveBackupSchedule, type BackupConfig } from '../config/backup.js';
 import type { ClusterConfig } from '../config/cluster-file.js';
 import type { NodeEvent } from '../events.js';
@@ -21,17 +21,17 @@ export interface NodeSchedulerOptions {
  * The free space that scheduled backups leave on the data directory's disk, in WAL segments. It is twice the
  * threshold below which a node rejects puts (server/resources/low-disk.ts).
  */
-const reservedSegments = 8;
+const reservedWalSegments = 8;
 
 /** Returns `undefined` if scheduled backups are off. */
-export function nodeBackupScheduler(
+export function createNodeBackupScheduler(
   node: ServerNode,
   { nodeId: nodeName, dataDirectory, cluster, backup }: NodeSchedulerOptions,
-  report: Report<NodeEvent>,
+  report: EventReporter<NodeEvent>,
 ): BackupScheduler | undefined {
   const schedule = resolveBackupSchedule(backup, cluster.backup);
   if (schedule === undefined) return undefined;
-  const reservedBytes = reservedSegments * cluster.node.wal.segmentBytes;
+  const reservedBytes = reservedWalSegments * cluster.node.wal.segmentBytes;
   const { directory, recipients } = schedule;
   const options = { directory, recipients, nodeName, dataDirectory, reservedBytes };
   return new BackupScheduler({
@@ -43,6 +43,6 @@ export function nodeBackupScheduler(
       const { clusterId } = node.status();
       return clusterId === '' ? undefined : new BackupDirectory({ ...options, clusterId });
     },
-    source: (signal) => node.backups && readLocalBackup(node.backups, signal),
+    openBackupStream: (signal) => node.backups && readLocalBackup(node.backups, signal),
   });
 }

@@ -7,20 +7,20 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { BackupEncoder } from '../../backup/encoder.js';
 import type { BackupHeader } from '../../backup/header.js';
-import { defined } from '../../base/assert.js';
-import type { Done } from '../../base/env.js';
+import { assertDefined } from '../../base/assert.js';
+import type { DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { openIdleStoreView } from '../../kv/pinned-view.js';
-import { BackupStateReader, backupTables } from '../../kv/backup/reader.js';
+import { BackupStateReader, backupTablePrefixes } from '../../kv/backup/reader.js';
 import type { SavedState } from '../../kv/backup/state.js';
 import type { SavedPart } from '../../kv/backup/types.js';
 import { isLegacyDirectory, readLegacyMember } from '../../legacy/directory.js';
 import { LegacyState } from '../../legacy/state.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
 import { readOnlyDisk } from '../../storage/disk/read-only-disk.js';
-import { initialCurrentFile, readCurrent } from '../../storage/data-dir/current.js';
+import { initialCurrentFile, readCurrentFile } from '../../storage/data-dir/current.js';
 import { readIdentity } from '../../storage/data-dir/identity.js';
-import { LevelStores } from '../../storage/leveldb/stores.js';
+import { LevelStoreManager } from '../../storage/leveldb/stores.js';
 import { openReadOnlyWal, type ReadOnlyWal } from '../../storage/wal/read-only-wal.js';
 import { defaultNodeConfig } from '../config/node-config.js';
 import { guardStores } from '../error-boundary.js';
@@ -28,7 +28,7 @@ import { readClusterRecord } from '../cluster/cluster-record.js';
 import { systemClock, systemEntropy } from '../platform.js';
 import { applyLog } from './apply-log.js';
 import { openScratchStore } from './open-store.js';
-import { guardForReading, type ReadGuard } from './read-guard.js';
+import { acquireReadGuard, type ReadGuard } from './read-guard.js';
 import { copyStore, removeDirectory } from './store-copy.js';
 
 export interface OfflineBackupOptions {
@@ -47,7 +47,7 @@ export interface OfflineBackup extends AsyncIterable<Uint8Array>, AsyncDisposabl
   /**
    * The log may have lost entries to disk corruption, and the node had not recovered them from its peers yet.
    */
-  readonly isBehind: boolean;
+  readonly mayLackWrites: boolean;
 }
 
 /**
@@ -70,7 +70,7 @@ export async function openOfflineBackup(options: OfflineBackupOptions): Promise<
     };
     return {
       header,
-      isBehind,
+      mayLackWrites: isBehind,
       [Symbol.asyncIterator]: () => encodeBackup(parts, header),
       [Symbol.asyncDispose]: () => copy.close(),
     };
@@ -98,7 +98,7 @@ class DataDirCopy {
   private readonly isLegacy: boolean;
   /** Cleanup steps, run in reverse order. */
   private readonly cleanups: (() => Promise<void>)[] = [];
-  private member: BackupMemberIdentity | undefined;
+  private memberIdentity: BackupMemberIdentity | undefined;
   private guard: ReadGuard | undefined;
   private currentFile = initialCurrentFile;
 
@@ -111,15 +111,15 @@ class DataDirCopy {
 
   async lock(): Promise<{ member: BackupMemberIdentity; isBehind: boolean }> {
     const { dataDirectory } = this.options;
-    const member = this.isLegacy
+    const memberIdentity = this.isLegacy
       ? { ...readLegacyMember(dataDirectory), earlierIds: [] }
-      : readMember(this.disk, dataDirectory);
-    const guard = await guardForReading(dataDirectory);
+      : requireMemberIdentity(this.disk, dataDirectory);
+    const guard = await acquireReadGuard(dataDirectory);
     this.cleanups.push(() => guard.release());
-    this.member = member;
+    this.memberIdentity = memberIdentity;
     this.guard = guard;
-    this.currentFile = readCurrent(readOnlyDisk(this.disk)) ?? initialCurrentFile;
-    return { member, isBehind: this.currentFile.catchingUp };
+    this.currentFile = readCurrentFile(readOnlyDisk(this.disk)) ?? initialCurrentFile;
+    return { member: memberIdentity, isBehind: this.currentFile.catchingUp };
   }
 
   /** Finishes all reads of the data directory. The returned parts are read from the copy. */
@@ -140,27 +140,27 @@ class DataDirCopy {
 
   private async readCurrentFormat(): Promise<OfflineContents> {
     const { scratchDirectory, currentOnly } = this.options;
-    const stores = new LevelStores(scratchDirectory);
+    const stores = new LevelStoreManager(scratchDirectory);
     this.cleanups.push(() => stores.closeAll());
     return await replayOntoStore(stores, this.currentFile.store, currentOnly, (index) => this.openLog(index).log);
   }
 
   private async readLegacy(): Promise<OfflineContents> {
     const { dataDirectory, scratchDirectory, currentOnly } = this.options;
-    const originalStore = join(dataDirectory, this.currentFile.store);
-    const copy = join(scratchDirectory, this.currentFile.store);
-    const state = await LegacyState.open({ originalStore, copy, scratch: join(scratchDirectory, 'keys') });
+    const originalStorePath = join(dataDirectory, this.currentFile.store);
+    const copyPath = join(scratchDirectory, this.currentFile.store);
+    const state = await LegacyState.open({ originalStorePath, copyPath, scratchPath: join(scratchDirectory, 'keys') });
     this.cleanups.push(() => state.close());
-    const { log, commitIndex } = reportStoreGap(originalStore, () => this.openLog(state.appliedIndex));
+    const { log, commitIndex } = explainStoreLogGap(originalStorePath, () => this.openLog(state.appliedIndex));
     await state.replay(log);
-    return { state: state.savedState(currentOnly), commitIndex, parts: state.parts(currentOnly) };
+    return { state: state.savedState(currentOnly), commitIndex, parts: state.readBackupParts(currentOnly) };
   }
 
   private openLog(appliedIndex: number): { log: ReadOnlyWal; commitIndex: number } {
     const log = openReadOnlyWal({
       disk: this.disk,
       directory: this.currentFile.log,
-      ...defined(this.member, "the data directory's member"),
+      ...assertDefined(this.memberIdentity, "the data directory's member"),
       entropy: systemEntropy,
       segmentBytes: defaultNodeConfig.wal.segmentBytes,
       report: () => undefined,
@@ -181,12 +181,12 @@ class DataDirCopy {
  * can be iterated more than once.
  */
 export async function replayOntoStore(
-  stores: LevelStores,
+  stores: LevelStoreManager,
   name: string,
   currentOnly: boolean,
   openLog: (appliedIndex: number, appliedTerm: number) => ReadOnlyWal,
 ): Promise<OfflineContents> {
-  let settle: Done = () => undefined;
+  let settle: DoneCallback = () => undefined;
   const runGuarded = (run: () => void): void => {
     try {
       run();
@@ -202,9 +202,9 @@ export async function replayOntoStore(
     applyLog(opened, log, runGuarded, settle);
   });
   const begin = async (): Promise<[BackupStateReader, SavedState]> => {
-    const reader = new BackupStateReader(openIdleStoreView(opened.store, backupTables), currentOnly);
+    const reader = new BackupStateReader(openIdleStoreView(opened.store, backupTablePrefixes), currentOnly);
     const readState = promisify<SavedState | undefined>((done) => reader.readState(done));
-    return [reader, defined(await readState(), 'the state of the store')];
+    return [reader, assertDefined(await readState(), 'the state of the store')];
   };
   const parts = async function* (): AsyncGenerator<SavedPart, void> {
     yield* readParts((await begin())[0]);
@@ -218,7 +218,7 @@ export async function replayOntoStore(
  * Runs `openLog`, and reports a gap between the store and the log as a truncated store. LevelDB treats a
  * truncated file as a torn write and opens an older state, so the store then ends before the log begins.
  */
-function reportStoreGap<T>(store: string, openLog: () => T): T {
+function explainStoreLogGap<T>(store: string, openLog: () => T): T {
   try {
     return openLog();
   } catch (cause) {
@@ -231,7 +231,7 @@ function reportStoreGap<T>(store: string, openLog: () => T): T {
 }
 
 /** Throws `CONFIG` if the directory does not identify a member. */
-export function readMember(disk: NodeDisk, dataDirectory: string): BackupMemberIdentity {
+export function requireMemberIdentity(disk: NodeDisk, dataDirectory: string): BackupMemberIdentity {
   const directory = readOnlyDisk(disk);
   const identity = readIdentity(directory);
   const record = identity === undefined ? undefined : readClusterRecord(directory);

@@ -19,7 +19,7 @@ export interface ReadGuard extends DirectoryLock {
 const nodeFilePattern = /^(\w+\.json|db(-\d+)?|wal(-\d+)?)$/;
 
 /** Rejects with `IDENTITY` while a node runs on the directory. */
-export async function guardForReading(dataDirectory: string): Promise<ReadGuard> {
+export async function acquireReadGuard(dataDirectory: string): Promise<ReadGuard> {
   const lock = await tryLock(dataDirectory);
   if (lock !== undefined) return { release: () => lock.release(), verify: () => Promise.resolve() };
   const before = await fingerprintFiles(dataDirectory);

@@ -9,9 +9,9 @@ import { toHex } from '../../base/bytes.js';
 import type { Disk, Entropy, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { currentFormatSupport } from '../../kv/format-level.js';
-import type { Stores } from '../../kv/store.js';
+import type { StoreManager } from '../../kv/store.js';
 import { writeAccessMarker } from '../../storage/data-dir/access-marker.js';
-import { initialCurrentFile, readCurrent } from '../../storage/data-dir/current.js';
+import { initialCurrentFile, readCurrentFile } from '../../storage/data-dir/current.js';
 import { openDataDirectory } from '../../storage/data-dir/identity.js';
 import { walExists } from '../../storage/wal/wal.js';
 import { readClusterRecord, writeClusterRecord } from '../cluster/cluster-record.js';
@@ -23,12 +23,12 @@ import { restoreStore, type RestoredStore, type RestoreOptions } from './restore
 
 export interface RestoreNodeOptions extends Pick<RestoreOptions, 'initialAccess'> {
   readonly disk: Disk;
-  readonly stores: Stores;
+  readonly stores: StoreManager;
   readonly entropy: Entropy;
   readonly nodeId: NodeId;
   readonly address: string;
   /** The other nodes of the cluster file. */
-  readonly others: readonly NodeId[];
+  readonly otherMemberIds: readonly NodeId[];
   readonly backup: AsyncIterable<Uint8Array>;
   /** Allows a salvaged backup. Default `false`. */
   readonly acceptDataLoss?: boolean | undefined;
@@ -61,7 +61,7 @@ export function checkNotMemberDirectory(disk: Disk): void {
       'the data directory already belongs to a cluster member: restore into an empty directory, or omit --restore to start the node on its existing data',
     );
   }
-  if (readCurrent(disk) !== undefined || walExists(disk, initialCurrentFile.log)) {
+  if (readCurrentFile(disk) !== undefined || walExists(disk, initialCurrentFile.log)) {
     throw new KvorumError(
       'CONFIG',
       "the data directory holds a member's data, although its cluster.json is missing: restore into an empty directory, and keep this one until it is no longer needed",
@@ -74,7 +74,7 @@ export function checkNotMemberDirectory(disk: Disk): void {
  * `FORMAT` for an unusable backup, and `DISK` for I/O errors.
  */
 export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
-  const { disk, stores, entropy, nodeId, address, others, backup } = options;
+  const { disk, stores, entropy, nodeId, address, otherMemberIds, backup } = options;
   checkNotMemberDirectory(disk);
   markRestore(disk);
   const { instanceId } = openDataDirectory({ disk, entropy, nodeId });
@@ -89,13 +89,13 @@ export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
   const bootstrap = { clusterId, members: [{ nodeId, instanceId, address }], formatLevel, earlierIds };
   const secret = ClusterSecret.generate(entropy);
   if (options.initialAccess !== undefined) writeAccessMarker(disk);
-  writeClusterRecord(disk, { state: 'forming', bootstrap, secret, admittedNodes: others });
+  writeClusterRecord(disk, { state: 'forming', bootstrap, secret, admittedNodes: otherMemberIds });
   unmarkRestore(disk);
 }
 
 /** Restores the backup under the store name that a new node opens first. */
 export function restoreFirstStore(
-  stores: Stores,
+  stores: StoreManager,
   backup: AsyncIterable<Uint8Array>,
   acceptDataLoss = false,
   initialAccess?: RestoreOptions['initialAccess'],
@@ -109,7 +109,13 @@ export function restoreFirstStore(
         (error: unknown) => setImmediate(done, error as Error, undefined),
       );
     };
-    const options = { stores, storeName: initialCurrentFile.store, software: currentFormatSupport, wallTimeMs, read };
+    const options = {
+      stores,
+      storeName: initialCurrentFile.store,
+      formatSupport: currentFormatSupport,
+      wallTimeMs,
+      read,
+    };
     restoreStore({ ...options, acceptDataLoss, initialAccess }, (error, restored) => {
       if (restored === undefined) reject(error ?? new Error('nothing was restored'));
       else resolve(restored);

@@ -3,7 +3,7 @@
 import { lockDataDirectory } from '../../storage/data-dir/lock.js';
 import { makePrivateDirectory } from '../../storage/data-dir/permissions.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
-import { LevelStores } from '../../storage/leveldb/stores.js';
+import { LevelStoreManager } from '../../storage/leveldb/stores.js';
 import { systemEntropy } from '../platform.js';
 import { restoreNode, type RestoreNodeOptions } from './restore-node.js';
 
@@ -15,7 +15,7 @@ export async function restoreOffline(
   makePrivateDirectory(dataDirectory, () => undefined);
   const lock = await lockDataDirectory(dataDirectory);
   const disk = new NodeDisk(dataDirectory);
-  const stores = new LevelStores(dataDirectory);
+  const stores = new LevelStoreManager(dataDirectory);
   try {
     await restoreNode({ ...options, disk, stores, entropy: systemEntropy });
   } finally {

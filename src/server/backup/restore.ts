@@ -1,20 +1,20 @@
 // Builds a new store from a backup. A partial store is never valid, because the record that holds the applied
 // index is written last. A partial store is removed on failure, or by the next attempt.
 
-import type { Done } from '../../base/env.js';
+import type { DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { BackupDecoder, type BackupPart } from '../../backup/decoder.js';
 import type { BackupHeader } from '../../backup/header.js';
 import type { AccessChange } from '../../kv/access/model.js';
 import type { FormatSupport } from '../../kv/format-level.js';
 import { RestoreWriter, type RestoredState } from '../../kv/backup/writer.js';
-import type { ClosableStore, Stores } from '../../kv/store.js';
+import type { ClosableStore, StoreManager } from '../../kv/store.js';
 
 export interface RestoreOptions {
-  readonly stores: Stores;
+  readonly stores: StoreManager;
   /** The store to create. An existing store of this name is removed. */
   readonly storeName: string;
-  readonly software: FormatSupport;
+  readonly formatSupport: FormatSupport;
   /** The current wall-clock time on this machine. */
   readonly wallTimeMs: number;
   /** Bytes of records per write batch. Default 32 MiB. */
@@ -34,7 +34,7 @@ export interface RestoredStore extends RestoredState {
   readonly header: BackupHeader;
 }
 
-type RestoreDone = (error: Error | undefined, restored: RestoredStore | undefined) => void;
+type RestoreCallback = (error: Error | undefined, restored: RestoredStore | undefined) => void;
 
 const batchBytesDefault = 32 * 1_048_576;
 
@@ -42,13 +42,13 @@ const batchBytesDefault = 32 * 1_048_576;
  * `done` receives `CORRUPT` for a corrupt or incomplete backup, `FORMAT` for one from newer software, and any
  * error of `read` or the stores.
  */
-export function restoreStore(options: RestoreOptions, done: RestoreDone): void {
+export function restoreStore(options: RestoreOptions, done: RestoreCallback): void {
   const { stores, storeName } = options;
   stores.remove(storeName, (removeError) => {
     if (removeError !== undefined) return done(removeError, undefined);
     stores.open(storeName, (openError, store) => {
       if (store === undefined) done(openError, undefined);
-      else new Restore(options, store, done).readNext();
+      else new RestoreRun(options, store, done).readNext();
     });
   });
 }
@@ -62,15 +62,15 @@ export function checkDataLossAccepted({ salvage }: BackupHeader, acceptDataLoss 
   );
 }
 
-class Restore {
+class RestoreRun {
   private readonly options: RestoreOptions;
   private readonly store: ClosableStore;
-  private readonly done: RestoreDone;
+  private readonly done: RestoreCallback;
   private readonly decoder = new BackupDecoder();
   private header: BackupHeader | undefined;
   private writer: RestoreWriter | undefined;
 
-  constructor(options: RestoreOptions, store: ClosableStore, done: RestoreDone) {
+  constructor(options: RestoreOptions, store: ClosableStore, done: RestoreCallback) {
     this.options = options;
     this.store = store;
     this.done = done;
@@ -79,14 +79,14 @@ class Restore {
   readNext(): void {
     this.options.read((error, bytes) => {
       if (error !== undefined) this.fail(error);
-      else if (bytes === undefined) this.catchFailure(() => this.end());
+      else if (bytes === undefined) this.runOrFail(() => this.end());
       else this.applyParts(this.decoder.push(bytes));
     });
   }
 
   private applyParts(parts: Iterator<BackupPart>): void {
     const { batchBytesMax = batchBytesDefault } = this.options;
-    this.catchFailure(() => {
+    this.runOrFail(() => {
       for (let next = parts.next(); next.done !== true; next = parts.next()) {
         this.applyPart(next.value);
         if ((this.writer?.batchBytes ?? 0) < batchBytesMax) continue;
@@ -99,10 +99,10 @@ class Restore {
 
   private applyPart(part: BackupPart): void {
     if (part.kind === 'header') {
-      const { wallTimeMs, software, initialAccess } = this.options;
+      const { wallTimeMs, formatSupport, initialAccess } = this.options;
       checkDataLossAccepted(part.header, this.options.acceptDataLoss);
       this.header = part.header;
-      this.writer = new RestoreWriter(this.store, part.header, wallTimeMs, software, initialAccess);
+      this.writer = new RestoreWriter(this.store, part.header, wallTimeMs, formatSupport, initialAccess);
     } else if (part.kind !== 'end') {
       this.writer?.addPart(part);
     }
@@ -113,7 +113,7 @@ class Restore {
     const { writer, header } = this;
     if (writer === undefined || header === undefined) throw new KvorumError('INTERNAL', 'the backup has no header');
     if (writer.deleteLeasedKeys()) {
-      this.write(() => this.catchFailure(() => this.end()));
+      this.write(() => this.runOrFail(() => this.end()));
       return;
     }
     const state = writer.end();
@@ -128,14 +128,14 @@ class Restore {
 
   private write(then: () => void): void {
     const operations = this.writer?.takeBatch() ?? [];
-    const done: Done = (error) => (error === undefined ? then() : this.fail(error));
+    const done: DoneCallback = (error) => (error === undefined ? then() : this.fail(error));
     this.store.writeBatch(operations, done, true);
   }
 
   /**
    * A `KvorumError` means a bad backup and fails the restore. Any other exception is a bug and propagates.
    */
-  private catchFailure(run: () => void): void {
+  private runOrFail(run: () => void): void {
     try {
       run();
     } catch (error) {
@@ -146,7 +146,7 @@ class Restore {
 
   /** Removes the partial store and reports the original error, even if the cleanup fails too. */
   private fail(error: Error): void {
-    const removed: Done = () => this.done(error, undefined);
+    const removed: DoneCallback = () => this.done(error, undefined);
     this.store.close(() => this.options.stores.remove(this.options.storeName, removed));
   }
 }

@@ -10,7 +10,7 @@ import type { SalvagedLog } from '../../storage/wal/salvage.js';
 import { decodeEntryPayload } from '../../wire/commands/entry-codec.js';
 import type { SalvageReport } from './salvage-report.js';
 
-const pageEntries = 1_024;
+const entriesPerPage = 1_024;
 
 /**
  * The entries that follow `index` without a gap. Entries after a gap are left out: applied without the
@@ -29,12 +29,12 @@ export function contiguousLogAfter(log: SalvagedLog, index: LogIndex, term: numb
     baseIndex: index,
     lastIndex: index + entries.length,
     lastTerm,
-    entriesFrom: (first) => entries.slice(first - index - 1, first - index - 1 + pageEntries),
+    entriesFrom: (first) => entries.slice(first - index - 1, first - index - 1 + entriesPerPage),
   };
 }
 
 /** Reports the entries after `savedIndex`. Returns whether a readable one changes access control. */
-export function reportUnapplied(log: SalvagedLog, savedIndex: LogIndex, report: SalvageReport): boolean {
+export function reportUnappliedEntries(log: SalvagedLog, savedIndex: LogIndex, report: SalvageReport): boolean {
   const readable = log.entries.filter(({ index }) => index > savedIndex);
   const unreadable = Math.max(0, log.lastIndex - savedIndex - readable.length);
   const anything = 'with any writes and access changes in them';
@@ -57,8 +57,8 @@ export function reportUnapplied(log: SalvagedLog, savedIndex: LogIndex, report: 
       if (command.kind !== 'client') continue;
       changesAccess ||= command.operation.kind === 'changeAccess';
       visitTouchedKeys(command.operation, {
-        key: (access, key) => list(access, key, 'it'),
-        range: (access, start) => list(access, start, 'a range that starts with it'),
+        visitKey: (access, key) => list(access, key, 'it'),
+        visitRange: (access, start) => list(access, start, 'a range that starts with it'),
       });
     }
   }

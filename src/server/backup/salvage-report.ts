@@ -21,13 +21,13 @@ export class SalvageReport {
   readonly findings: SalvageFinding[] = [];
   private isAccessLost = false;
   private keyCount = 0;
-  private readonly losses: string[] = [];
+  private readonly lossMessages: string[] = [];
 
   /** `undefined` if the backup is complete. */
   get summary(): SalvageSummary | undefined {
-    if (this.losses.length === 0) return undefined;
+    if (this.lossMessages.length === 0) return undefined;
     const { keyCount: affectedKeys, isAccessLost } = this;
-    return { lost: this.losses.slice(0, summaryLinesMax), affectedKeys, isAccessLost };
+    return { lost: this.lossMessages.slice(0, summaryLinesMax), affectedKeys, isAccessLost };
   }
 
   addCorruptFiles(problems: readonly string[]): void {
@@ -35,7 +35,7 @@ export class SalvageReport {
   }
 
   addLoss(text: string): void {
-    this.losses.push(text);
+    this.lossMessages.push(text);
     this.findings.push({ kind: 'lost', text });
   }
 

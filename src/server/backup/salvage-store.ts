@@ -9,7 +9,7 @@ import { KvorumError } from '../../base/errors.js';
 import { readSavedAccess, type SavedAccess } from '../../kv/backup/access.js';
 import type { SavedState } from '../../kv/backup/state.js';
 import type { SavedPart, SavedVersion } from '../../kv/backup/types.js';
-import { accessLevel, checkKnownLevel, isLarge, currentFormatSupport } from '../../kv/format-level.js';
+import { accessControlLevel, checkSupportedLevel, isLargeValue, currentFormatSupport } from '../../kv/format-level.js';
 import { tablePrefixes } from '../../kv/pinned-view.js';
 import { findRecordKind, recordKinds } from '../../kv/record-kinds.js';
 import {
@@ -26,7 +26,7 @@ import {
   type AppliedRecord,
   type Version,
 } from '../../kv/records/schema.js';
-import { ContentHash, hashHex, hashRecord } from '../../kv/state-hash.js';
+import { ContentHash, formatHashHex, hashRecord } from '../../kv/state-hash.js';
 import type { StoreRecord, StoreView } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
 import { hashTableRecord } from '../../kv/tables/table.js';
@@ -63,8 +63,8 @@ export async function salvageStore(
   const ofHistory = await records.addDatabase(join(directory, 'history'));
   report.addCorruptFiles([...ofMain, ...ofHistory]);
   const appliedBytes = records.get(appliedKey);
-  const applied = appliedBytes && unlessCorrupt(() => decodeApplied(appliedBytes));
-  if (applied !== undefined) checkKnownLevel(applied.formatLevel, currentFormatSupport, 'the store has');
+  const applied = appliedBytes && tryReadUnlessCorrupt(() => decodeApplied(appliedBytes));
+  if (applied !== undefined) checkSupportedLevel(applied.formatLevel, currentFormatSupport, 'the store has');
   const { revision, isValid } = await indexNewestVersions(records, applied?.revision ?? 0);
   if (applied === undefined && revision === 0) {
     throw new KvorumError('CORRUPT', `nothing can be salvaged: the store ${directory} has no readable record`);
@@ -72,7 +72,7 @@ export async function salvageStore(
   const headsThrough = ofMain.length === 0 && isValid ? (applied?.revision ?? 0) : 0;
   const found = await selectVersions(records, report, headsThrough, ofHistory.length === 0 && isValid);
   const isExact =
-    applied !== undefined && found.contentHash === hashHex(applied.contentHashHigh, applied.contentHashLow);
+    applied !== undefined && found.contentHash === formatHashHex(applied.contentHashHigh, applied.contentHashLow);
   report.addLoss(
     isExact
       ? `history; the current keys match the store's content hash at revision ${revision}`
@@ -89,7 +89,7 @@ export async function salvageStore(
     supersededBytes: applied?.supersededBytes ?? 0,
     ...found,
   };
-  const access = applied && (await verifiedAccess(records, applied));
+  const access = applied && (await readVerifiedAccess(records, applied));
   return { state, appliedIndex: applied?.appliedIndex ?? 0, access, versions: readSelectedVersions(records) };
 }
 
@@ -106,12 +106,12 @@ async function indexNewestVersions(
   };
   for (const [prefix, kind] of Object.entries(kinds)) {
     for await (const record of records.scanPrefix(prefix)) {
-      const head = unlessCorrupt(() => kind.decode(record.key, record.value));
+      const head = tryReadUnlessCorrupt(() => kind.decode(record.key, record.value));
       found.isValid &&= head !== undefined;
       if (head === undefined) continue;
       const key = newestVersionPrefix + (prefix === versionPrefix ? (head as Version).key : withoutPrefix(record.key));
       const known = records.get(key);
-      if (known !== undefined && decodeNewest(known)[0] > head.modRevision) continue;
+      if (known !== undefined && decodeNewestVersion(known)[0] > head.modRevision) continue;
       found.revision = Math.max(found.revision, head.modRevision);
       await records.put(key, Buffer.from(JSON.stringify([head.modRevision, head.sub, head.deleted])));
     }
@@ -133,7 +133,7 @@ async function selectVersions(
   let hasLargeValues = false;
   for await (const record of records.scanPrefix(newestVersionPrefix)) {
     const key = withoutPrefix(record.key);
-    const [revision, sub, isDeleted] = decodeNewest(record.value);
+    const [revision, sub, isDeleted] = decodeNewestVersion(record.value);
     const hasHead = (records.get(liveKey(key)) ?? records.get(tombstoneKey(key))) !== undefined;
     // A key that lacks a head although none was lost has been deleted and compacted. The corruption has only
     // uncovered one of its old versions.
@@ -146,10 +146,10 @@ async function selectVersions(
     if (!hasHead && !isHistoryIntact)
       report.addKeyFinding('uncertain', key, `it may have changed after revision ${revision}`);
     content.add(...hashRecord(key, found.value, found.createRevision, revision, found.version, found.leaseId));
-    hasLargeValues ||= isLarge(found.value);
+    hasLargeValues ||= isLargeValue(found.value);
     await records.put(selectedVersionPrefix + versionKey(revision, sub), new Uint8Array(0));
   }
-  return { contentHash: hashHex(content.high, content.low), ...(hasLargeValues ? { hasLargeValues } : {}) };
+  return { contentHash: formatHashHex(content.high, content.low), ...(hasLargeValues ? { hasLargeValues } : {}) };
 }
 
 async function* readSelectedVersions(records: SalvagedRecords): AsyncGenerator<SavedPart, void> {
@@ -171,19 +171,20 @@ async function* readSelectedVersions(records: SalvagedRecords): AsyncGenerator<S
  * Reads the access table if it can be proved complete. Only the hash over all tables reveals a missing or
  * outdated record, such as the one that says whether access control is on.
  */
-async function verifiedAccess(records: SalvagedRecords, applied: AppliedRecord): Promise<SavedAccess | undefined> {
-  if (applied.formatLevel < accessLevel) return { isEnabled: false, pages: [] };
+async function readVerifiedAccess(records: SalvagedRecords, applied: AppliedRecord): Promise<SavedAccess | undefined> {
+  if (applied.formatLevel < accessControlLevel) return { isEnabled: false, pages: [] };
   const hash = new ContentHash();
   const items: StoreRecord[] = [];
   for (const prefix of tablePrefixes(tableKinds)) {
     for await (const record of records.scanPrefix(prefix.slice(0, 2))) {
       const { key, value } = record;
-      if (unlessCorrupt(() => findRecordKind(key)?.decode(key, value)) === undefined) return undefined;
+      if (tryReadUnlessCorrupt(() => findRecordKind(key)?.decode(key, value)) === undefined) return undefined;
       hash.add(...hashTableRecord(key, value));
       if (prefix === accessPrefix) items.push(record);
     }
   }
-  if (hashHex(hash.high, hash.low) !== hashHex(applied.tablesHashHigh, applied.tablesHashLow)) return undefined;
+  if (formatHashHex(hash.high, hash.low) !== formatHashHex(applied.tablesHashHigh, applied.tablesHashLow))
+    return undefined;
   const view: Pick<StoreView, 'fetchRange'> = {
     fetchRange: ({ start }, done) =>
       done(
@@ -196,15 +197,15 @@ async function verifiedAccess(records: SalvagedRecords, applied: AppliedRecord):
 
 function versionAt(records: SalvagedRecords, storeKey: ByteString): Version | undefined {
   const record = records.get(storeKey);
-  return record && unlessCorrupt(() => recordKinds.version.decode(storeKey, record));
+  return record && tryReadUnlessCorrupt(() => recordKinds.version.decode(storeKey, record));
 }
 
-function decodeNewest(bytes: Uint8Array): NewestVersion {
+function decodeNewestVersion(bytes: Uint8Array): NewestVersion {
   return JSON.parse(Buffer.from(bytes).toString()) as NewestVersion;
 }
 
 /** Returns `undefined` if `read` throws `CORRUPT`. */
-export function unlessCorrupt<T>(read: () => T): T | undefined {
+export function tryReadUnlessCorrupt<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {

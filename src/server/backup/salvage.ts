@@ -11,20 +11,20 @@ import type { BackupHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
 import type { SavedPart } from '../../kv/backup/types.js';
 import { isLegacyDirectory } from '../../legacy/directory.js';
-import { readCurrent, type CurrentFile } from '../../storage/data-dir/current.js';
+import { readCurrentFile, type CurrentFile } from '../../storage/data-dir/current.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
 import { readOnlyDisk } from '../../storage/disk/read-only-disk.js';
 import { SalvagedRecords } from '../../storage/leveldb/salvage.js';
 import { scrubStore } from '../../storage/leveldb/scrub.js';
-import { LevelStores } from '../../storage/leveldb/stores.js';
+import { LevelStoreManager } from '../../storage/leveldb/stores.js';
 import { salvageLog, type SalvagedLog } from '../../storage/wal/salvage.js';
 import { systemClock } from '../platform.js';
-import { encodeBackup, readMember, openOfflineBackup, replayOntoStore } from './offline.js';
+import { encodeBackup, requireMemberIdentity, openOfflineBackup, replayOntoStore } from './offline.js';
 import type { OfflineContents, BackupMemberIdentity, OfflineBackup, OfflineBackupOptions } from './offline.js';
-import { guardForReading } from './read-guard.js';
-import { contiguousLogAfter, reportUnapplied } from './salvage-log.js';
+import { acquireReadGuard } from './read-guard.js';
+import { contiguousLogAfter, reportUnappliedEntries } from './salvage-log.js';
 import { SalvageReport, type SalvageFinding } from './salvage-report.js';
-import { salvageStore, unlessCorrupt } from './salvage-store.js';
+import { salvageStore, tryReadUnlessCorrupt } from './salvage-store.js';
 import { copyStore, removeDirectory } from './store-copy.js';
 
 export interface SalvageOptions extends OfflineBackupOptions {
@@ -43,7 +43,7 @@ export interface SalvagedBackup extends OfflineBackup {
 export async function openSalvagedBackup(options: SalvageOptions): Promise<SalvagedBackup> {
   const problem = await findPlainBackupProblem(options);
   if (problem === undefined) return { ...(await openOfflineBackup(options)), findings: [] };
-  const salvage = new Salvage(options);
+  const salvage = new SalvageRun(options);
   try {
     return await salvage.open(problem);
   } catch (error) {
@@ -73,7 +73,7 @@ async function findPlainBackupProblem(options: SalvageOptions): Promise<KvorumEr
   }
 }
 
-class Salvage {
+class SalvageRun {
   private readonly options: SalvageOptions;
   private readonly report = new SalvageReport();
   /** Cleanup steps, run in reverse order. */
@@ -85,7 +85,7 @@ class Salvage {
 
   async open(problem: KvorumError): Promise<SalvagedBackup> {
     const { dataDirectory, scratchDirectory, currentOnly } = this.options;
-    const guard = await guardForReading(dataDirectory);
+    const guard = await acquireReadGuard(dataDirectory);
     this.cleanups.push(
       () => guard.release(),
       () => removeDirectory(scratchDirectory),
@@ -111,7 +111,7 @@ class Salvage {
     return {
       header,
       findings,
-      isBehind: names.catchingUp,
+      mayLackWrites: names.catchingUp,
       [Symbol.asyncIterator]: () => encodeBackup(parts, header),
       [Symbol.asyncDispose]: () => this.close(),
     };
@@ -128,7 +128,7 @@ class Salvage {
       (await this.replay('store', directory, log)) ??
       (hasWholeLog && log.lastIndex > 0 ? await this.replay('log', undefined, log) : undefined);
     if (replayed === undefined) return { ...(await this.readRecords(directory, log)), hasHistory: false };
-    const changesAccess = reportUnapplied(log, replayed.state.index, this.report);
+    const changesAccess = reportUnappliedEntries(log, replayed.state.index, this.report);
     if (changesAccess && replayed.state.isAccessEnabled !== true)
       this.report.recordAccessLoss(this.options.mayLoseAccess);
     return { ...replayed, hasHistory: true };
@@ -141,7 +141,7 @@ class Salvage {
     log: SalvagedLog,
   ): Promise<OfflineContents | undefined> {
     const scratch = join(this.options.scratchDirectory, name);
-    const stores = new LevelStores(scratch);
+    const stores = new LevelStoreManager(scratch);
     this.cleanups.push(() => stores.closeAll());
     try {
       await mkdir(scratch, { recursive: true, mode: 0o700 });
@@ -166,7 +166,7 @@ class Salvage {
     const records = await SalvagedRecords.create(join(this.options.scratchDirectory, 'records'));
     this.cleanups.push(() => records.close());
     const { state, appliedIndex, access, versions } = await salvageStore(directory, records, this.report);
-    const changesAccess = reportUnapplied(log, appliedIndex, this.report);
+    const changesAccess = reportUnappliedEntries(log, appliedIndex, this.report);
     if (access === undefined || (changesAccess && !access.isEnabled))
       this.report.recordAccessLoss(this.options.mayLoseAccess);
     const { pages = [], isEnabled: isAccessEnabled = false } = access ?? {};
@@ -189,7 +189,7 @@ class Salvage {
  */
 function readMemberIdentity(dataDirectory: string, { owner }: SalvagedLog): BackupMemberIdentity | undefined {
   try {
-    return readMember(new NodeDisk(dataDirectory), dataDirectory);
+    return requireMemberIdentity(new NodeDisk(dataDirectory), dataDirectory);
   } catch (error) {
     if (!KvorumError.is(error, 'CORRUPT') && !KvorumError.is(error, 'CONFIG')) throw error;
     return owner && { nodeId: owner.nodeId, clusterId: owner.clusterId, earlierIds: [] };
@@ -198,7 +198,7 @@ function readMemberIdentity(dataDirectory: string, { owner }: SalvagedLog): Back
 
 /** The store and the log in use. Without a valid current.json, there must be only one of each. */
 function findStoreAndLog(dataDirectory: string): CurrentFile {
-  const current = unlessCorrupt(() => readCurrent(readOnlyDisk(new NodeDisk(dataDirectory))));
+  const current = tryReadUnlessCorrupt(() => readCurrentFile(readOnlyDisk(new NodeDisk(dataDirectory))));
   if (current !== undefined) return current;
   const only = (first: string): string => {
     const found = readdirSync(dataDirectory).filter((name) => new RegExp(`^${first}(-\\d+)?$`).test(name));

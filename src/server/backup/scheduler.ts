@@ -1,24 +1,24 @@
 // Decides when a node saves its next scheduled backup, and tracks the outcome for the metrics and the status.
 // One attempt runs at a time. A failure is reported and retried, and never stops the node.
 
-import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
+import type { Clock, Millis, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { BackupSchedule } from '../config/backup.js';
 import type { NodeEvent } from '../events.js';
 import type { BackupDirectory, YieldPoint, StoredBackup } from './backup-directory.js';
 import type { BackupOrigin } from './encrypted-file.js';
 
-type Directory = Pick<BackupDirectory, 'newest' | 'save' | 'prune'>;
+type BackupDestination = Pick<BackupDirectory, 'findNewest' | 'save' | 'prune'>;
 
 export interface BackupSchedulerOptions {
   readonly clock: Clock;
   readonly timers: Timers;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   readonly schedule: BackupSchedule;
   /** `undefined` until the node knows its cluster. */
-  directory(): Directory | undefined;
+  directory(): BackupDestination | undefined;
   /** The bytes of a new backup, read lazily; `undefined` while no replica runs. */
-  source(signal: AbortSignal): AsyncIterable<Uint8Array> | undefined;
+  openBackupStream(signal: AbortSignal): AsyncIterable<Uint8Array> | undefined;
 }
 
 export interface BackupStats {
@@ -45,13 +45,13 @@ const clockSkewMsMax: Millis = 60_000;
 export class BackupScheduler {
   private readonly options: BackupSchedulerOptions;
   private timer: TimerHandle | undefined;
-  private attempt: { readonly aborter: AbortController; readonly ended: Promise<void> } | undefined;
+  private runningAttempt: { readonly abortController: AbortController; readonly ended: Promise<void> } | undefined;
   private hasReadDirectory = false;
-  private savedMs: number | undefined;
+  private lastSavedMs: number | undefined;
   /** On the monotonic clock: when the newest backup was saved, or else when the scheduler was created. */
   private intervalStartMs: Millis;
   private lastFailure: string | undefined;
-  private retryMs = retryMsMin;
+  private retryDelayMs = retryMsMin;
   private isStopped = false;
 
   constructor(options: BackupSchedulerOptions) {
@@ -61,11 +61,11 @@ export class BackupScheduler {
 
   get stats(): BackupStats {
     const { schedule, clock } = this.options;
-    const { savedMs, lastFailure } = this;
+    const { lastSavedMs, lastFailure } = this;
     return {
       intervalMs: schedule.intervalMs,
       ageMs: clock.nowMs() - this.intervalStartMs,
-      savedMs,
+      savedMs: lastSavedMs,
       failure: lastFailure,
     };
   }
@@ -77,30 +77,30 @@ export class BackupScheduler {
   async stop(): Promise<void> {
     this.isStopped = true;
     this.clearTimer();
-    const { attempt } = this;
-    if (attempt === undefined) return;
-    attempt.aborter.abort(new KvorumError('ABORTED', 'the node is stopping'));
+    const { runningAttempt } = this;
+    if (runningAttempt === undefined) return;
+    runningAttempt.abortController.abort(new KvorumError('ABORTED', 'the node is stopping'));
     const { timers } = this.options;
     await new Promise<void>((resolve) => {
       const deadline = timers.set(stopTimeoutMs, resolve);
-      void attempt.ended.then(() => timers.clear(deadline)).then(resolve);
+      void runningAttempt.ended.then(() => timers.clear(deadline)).then(resolve);
     });
   }
 
   private runAfter(delayMs: Millis): void {
     this.setTimer(delayMs, () => {
-      const aborter = new AbortController();
-      const ended = this.run(aborter)
+      const abortController = new AbortController();
+      const ended = this.run(abortController)
         .catch((error: unknown) => {
           // A stall was reported when it was detected, and a stop is no failure.
-          if (!aborter.signal.aborted) this.onFailure(error);
+          if (!abortController.signal.aborted) this.onFailure(error);
           return this.nextRetryMs();
         })
         .then((nextMs) => {
-          this.attempt = undefined;
+          this.runningAttempt = undefined;
           this.runAfter(nextMs);
         });
-      this.attempt = { aborter, ended };
+      this.runningAttempt = { abortController, ended };
     });
   }
 
@@ -111,19 +111,19 @@ export class BackupScheduler {
     if (directory === undefined) return pollMs;
     const step = this.watchProgress(aborter);
     if (!this.hasReadDirectory) {
-      const found = await directory.newest(clock.wallMs() + clockSkewMsMax, step);
-      if (found !== undefined) this.setNewest(found);
+      const found = await directory.findNewest(clock.wallMs() + clockSkewMsMax, step);
+      if (found !== undefined) this.recordNewestBackup(found);
       this.hasReadDirectory = true;
-      if (found !== undefined && this.dueInMs() > 0) {
+      if (found !== undefined && this.msUntilNextBackup() > 0) {
         this.onSuccess();
-        return this.dueInMs();
+        return this.msUntilNextBackup();
       }
     }
-    const source = this.options.source(aborter.signal);
+    const source = this.options.openBackupStream(aborter.signal);
     if (source === undefined) return pollMs;
     const startedMs = clock.nowMs();
     const saved = await directory.save(source, step);
-    this.setNewest(saved);
+    this.recordNewestBackup(saved);
     const tookMs = Math.round(clock.nowMs() - startedMs);
     report({ kind: 'backupSaved', file: saved.file, revision: saved.header.revision, tookMs });
     try {
@@ -136,7 +136,7 @@ export class BackupScheduler {
     }
     // If backups take longer than the interval, still pause between them, so that the node is not saving
     // backups all the time.
-    return Math.max(this.dueInMs(), Math.min(tookMs, schedule.intervalMs));
+    return Math.max(this.msUntilNextBackup(), Math.min(tookMs, schedule.intervalMs));
   }
 
   /** Aborts the attempt if it stalls. Each step restarts that timeout and yields to the event loop. */
@@ -156,19 +156,19 @@ export class BackupScheduler {
     };
   }
 
-  private setNewest({ header: { savedMs } }: StoredBackup<BackupOrigin>): void {
+  private recordNewestBackup({ header: { savedMs } }: StoredBackup<BackupOrigin>): void {
     const { clock } = this.options;
-    this.savedMs = savedMs;
+    this.lastSavedMs = savedMs;
     this.intervalStartMs = clock.nowMs() - Math.max(0, clock.wallMs() - savedMs);
   }
 
-  private dueInMs(): Millis {
+  private msUntilNextBackup(): Millis {
     return this.options.schedule.intervalMs - this.stats.ageMs;
   }
 
   private onSuccess(): void {
     this.lastFailure = undefined;
-    this.retryMs = retryMsMin;
+    this.retryDelayMs = retryMsMin;
   }
 
   private onFailure(cause: unknown, prefix = ''): void {
@@ -179,8 +179,8 @@ export class BackupScheduler {
   }
 
   private nextRetryMs(): Millis {
-    const delayMs = Math.min(this.retryMs, this.options.schedule.intervalMs);
-    this.retryMs = Math.min(2 * this.retryMs, retryMsMax);
+    const delayMs = Math.min(this.retryDelayMs, this.options.schedule.intervalMs);
+    this.retryDelayMs = Math.min(2 * this.retryDelayMs, retryMsMax);
     return delayMs;
   }
 

@@ -23,7 +23,7 @@ const formatVersion = 1;
 /** The addresses in a member's `cluster.json`. */
 export function loggedAddresses({ bootstrap, members }: ClusterRecord): LoggedAddresses {
   const applied = members === undefined ? initialMembers(bootstrap) : decodeMembers(members.payload);
-  return { index: members?.index ?? 0, members: applied.members, founders: bootstrap.members };
+  return { index: members?.index ?? 0, members: applied.members, bootstrapMembers: bootstrap.members };
 }
 
 /** The state after reading `file`. Writes nothing. Throws `CONFIG` if an address is in doubt, or `CORRUPT`. */

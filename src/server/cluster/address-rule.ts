@@ -46,7 +46,7 @@ export const noAddressState: AddressState = { listed: [], retired: [], undecided
 export interface LoggedAddresses {
   readonly index: LogIndex;
   readonly members: readonly ClusterMember[];
-  readonly founders: readonly Member[];
+  readonly bootstrapMembers: readonly Member[];
   /** The id of the node that owns the data directory. */
   readonly ownId?: NodeId | undefined;
 }
@@ -57,7 +57,7 @@ type AddressEditStatus = 'none' | 'edited' | 'unknown' | 'doubtful';
 interface ListedMember {
   readonly member: ClusterMember;
   readonly fileEntry: Member;
-  readonly edit: AddressEditStatus;
+  readonly editStatus: AddressEditStatus;
 }
 
 /** Enough for several edits of every member before the leader logs one. The oldest are dropped. */
@@ -78,27 +78,30 @@ export function applyClusterFile(
     const fileEntry = findEntry(file, member.nodeId);
     return fileEntry === undefined
       ? []
-      : [{ member, fileEntry, edit: classifyEdit(member, fileEntry, before, logged) }];
+      : [{ member, fileEntry, editStatus: classifyEdit(member, fileEntry, before, logged) }];
   });
   const unlisted = logged.members.filter(({ nodeId }) => findEntry(file, nodeId) === undefined);
-  const isAllNew = known.length > 0 ? known.every(({ edit }) => edit !== 'none') : hasOnlyNewAddresses(file, before);
-  const isDoubtful = ({ member, edit }: ListedMember): boolean =>
-    edit === 'doubtful' && isAllNew && logged.founders.some(({ nodeId }) => nodeId === member.nodeId);
+  const isAllNew =
+    known.length > 0 ? known.every(({ editStatus }) => editStatus !== 'none') : hasOnlyNewAddresses(file, before);
+  const isDoubtful = ({ member, editStatus }: ListedMember): boolean =>
+    editStatus === 'doubtful' && isAllNew && logged.bootstrapMembers.some(({ nodeId }) => nodeId === member.nodeId);
   // A file that keeps some address is not that of a copy, so a wrong guess cannot reach another cluster.
-  const isUndecided = ({ member, fileEntry, edit }: ListedMember): boolean =>
-    edit === 'none'
-      ? fileEntry.address !== member.address && includes(before.undecided ?? [], fileEntry)
-      : edit !== 'edited' && !isAllNew;
+  const isUndecided = ({ member, fileEntry, editStatus }: ListedMember): boolean =>
+    editStatus === 'none'
+      ? fileEntry.address !== member.address && includesMember(before.undecided ?? [], fileEntry)
+      : editStatus !== 'edited' && !isAllNew;
   const doubtful = known.filter(isDoubtful);
   if (isAllNew && unlisted.length > 0 && choice !== 'logged') throw unlistedMembersError(unlisted);
   if (doubtful.length > 0 && choice === undefined) throw ambiguousAddressError(doubtful);
   const keepsLogged = choice === 'logged' && (doubtful.length > 0 || unlisted.length > 0);
-  const edited = known.filter((one) => (isDoubtful(one) || isUndecided(one) ? choice === 'file' : one.edit !== 'none'));
+  const edited = known.filter((one) =>
+    isDoubtful(one) || isUndecided(one) ? choice === 'file' : one.editStatus !== 'none',
+  );
   const undecided = choice === undefined ? known.filter(isUndecided).map(({ fileEntry }) => fileEntry) : [];
   const stillNeeded = before.listed.filter(({ nodeId: name }) => unlisted.some((one) => hasNodeName(one.nodeId, name)));
   const listed = [...file, ...stillNeeded];
   const retired = [...before.retired, ...edited.flatMap((one) => earlierAddresses(one, before))]
-    .filter((old, i, all) => !includes(listed, old) && !includes(all.slice(0, i), old))
+    .filter((old, i, all) => !includesMember(listed, old) && !includesMember(all.slice(0, i), old))
     .slice(-retiredAddressesMax);
   if (edited.length === 0) return { ...before, listed, retired, undecided };
   // Without an earlier file, the founders may have moved long ago, and a leader of that release logs no move.
@@ -137,7 +140,11 @@ export function isRetired({ retired }: AddressState, { nodeId, address }: Member
 }
 
 /** Forgets the edits that an applied membership has overtaken, so that `member move` can reuse an address. */
-export function applyMembers(state: AddressState, index: LogIndex, members: readonly ClusterMember[]): AddressState {
+export function applyLoggedMembers(
+  state: AddressState,
+  index: LogIndex,
+  members: readonly ClusterMember[],
+): AddressState {
   if (index <= state.index || predatesRelocation(state, members)) return state;
   const retired = state.retired.filter(({ nodeId: name }) =>
     members.some((member) => hasNodeName(member.nodeId, name) && isRetired(state, member)),
@@ -155,13 +162,13 @@ function classifyEdit(
   member: ClusterMember,
   entry: Member,
   before: AddressState,
-  { founders }: LoggedAddresses,
+  { bootstrapMembers }: LoggedAddresses,
 ): AddressEditStatus {
   if (entry.address === member.address) return 'none';
   const earlier = findEntry(before.listed, member.nodeId);
   if (earlier !== undefined) return earlier.address === entry.address ? 'none' : 'edited';
   // Releases up to 0.2.0 did not remember the file, but the bootstrap record shows what it began with.
-  const founder = findEntry(founders, member.nodeId);
+  const founder = findEntry(bootstrapMembers, member.nodeId);
   if (founder?.address === entry.address) return 'none';
   if (!member.isMoved || founder?.address === member.address) return 'edited';
   return founder === undefined ? 'unknown' : 'doubtful';
@@ -169,7 +176,7 @@ function classifyEdit(
 
 /** For a file whose members have all been replaced under other names. */
 function hasOnlyNewAddresses(file: readonly Member[], { listed }: AddressState): boolean {
-  return file.length > 0 && listed.length > 0 && file.every((entry) => !includes(listed, entry));
+  return file.length > 0 && listed.length > 0 && file.every((entry) => !includesMember(listed, entry));
 }
 
 function earlierAddresses({ member, fileEntry }: ListedMember, before: AddressState): Member[] {
@@ -181,7 +188,7 @@ function findEntry(list: readonly Member[], nodeId: NodeId): Member | undefined 
   return list.find((entry) => entry.nodeId === nodeId) ?? list.find((entry) => hasNodeName(nodeId, entry.nodeId));
 }
 
-function includes(list: readonly Member[], { nodeId, address }: Member): boolean {
+function includesMember(list: readonly Member[], { nodeId, address }: Member): boolean {
   return list.some((entry) => entry.nodeId === nodeId && entry.address === address);
 }
 

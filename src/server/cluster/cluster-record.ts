@@ -11,7 +11,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { LogIndex } from '../../raft/types.js';
 import { writeAccessMarker } from '../../storage/data-dir/access-marker.js';
 import { readJsonFile, writeJsonFile } from '../../storage/data-dir/json-file.js';
-import type { BootstrapRecord, FoundingMember } from '../../wire/commands/entry-codec.js';
+import type { BootstrapRecord, BootstrapMember } from '../../wire/commands/entry-codec.js';
 import { isNodeId } from '../../wire/node-id.js';
 import { ClusterSecret } from '../peers/secret.js';
 
@@ -122,7 +122,7 @@ function isStoredClusterRecord(
       ['nodeId', 'instanceId', 'address'].every(
         (field) => typeof (member as Record<string, unknown>)[field] === 'string',
       ) &&
-      isNodeId((member as FoundingMember).nodeId),
+      isNodeId((member as BootstrapMember).nodeId),
   );
 }
 

@@ -3,7 +3,7 @@
 // from the cluster file until an entry sets it, and again once the file is edited (address-rule.ts). An address
 // that a peer merely reports for itself is never trusted.
 
-import { defined } from '../../base/assert.js';
+import { assertDefined } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Configuration, LogIndex } from '../../raft/types.js';
@@ -17,7 +17,7 @@ import {
   type ClusterMember,
   type ClusterMembers,
 } from '../../wire/commands/members.js';
-import { applyMembers, isRetired, noAddressState, resolveAddress, type AddressState } from './address-rule.js';
+import { applyLoggedMembers, isRetired, noAddressState, resolveAddress, type AddressState } from './address-rule.js';
 import type { IndexedMembers } from './cluster-record.js';
 
 /** A change of a member's address. */
@@ -60,11 +60,11 @@ export class ClusterView {
   /** The ids in the cluster file, sorted. Constant for the lifetime of the process. */
   readonly memberIds: readonly NodeId[];
   /** The addresses in the cluster file. */
-  private readonly addresses: Map<NodeId, string>;
+  private readonly addressesByNodeId: Map<NodeId, string>;
   private addressState: AddressState;
   private readonly addressEdits: AddressEdits;
   /** The removed members according to the data directory. A node that replays an older log does not dial them. */
-  private recordedRemovals: readonly NodeId[] = [];
+  private recordedRemovedIds: readonly NodeId[] = [];
   /** The membership in effect; `undefined` before bootstrap. */
   private effectiveMembers: ClusterMembers | undefined;
   private effectiveIndex: LogIndex = 0;
@@ -72,7 +72,7 @@ export class ClusterView {
   private appliedMembers: ClusterMembers | undefined;
   private appliedIndex: LogIndex = 0;
   /** The newest committed membership that an authenticated member has reported. */
-  private committedReport: ReportedMembers | undefined;
+  private committedPeerReport: ReportedMembers | undefined;
   /**
    * The membership that each member reported in its last handshake, if it did not know it to be committed.
    */
@@ -80,7 +80,7 @@ export class ClusterView {
   /** Members that were unreachable at the address given by an uncommitted entry of the local log. */
   private readonly unreachableIds = new Set<NodeId>();
   /** Members that have rejected this process as a duplicate, and have not connected to it since. */
-  private readonly rejectingIds = new Set<NodeId>();
+  private readonly rejectingPeerIds = new Set<NodeId>();
   /** By node name. `kvorum chaos` sets it, so that no client learns an address that bypasses the faults. */
   private readonly clientProxies: ReadonlyMap<string, string> | undefined;
   private admittedIds: readonly NodeId[] = [];
@@ -104,33 +104,34 @@ export class ClusterView {
     this.name = name;
     const listed = this.resolveListedMembers(members);
     this.memberIds = listed.map((member) => member.nodeId).sort();
-    this.addresses = new Map(listed.map((member) => [member.nodeId, member.address]));
+    this.addressesByNodeId = new Map(listed.map((member) => [member.nodeId, member.address]));
   }
 
   /** The membership in effect. Only valid once the node belongs to a cluster. */
-  get current(): ClusterMembers {
-    return defined(this.effectiveMembers, 'the members of the cluster');
+  get currentMembership(): ClusterMembers {
+    return assertDefined(this.effectiveMembers, 'the members of the cluster');
   }
 
   get members(): Member[] {
     const ids = this.effectiveMembers?.members.map((member) => member.nodeId).sort() ?? this.memberIds;
-    const logged = (nodeId: NodeId): string => defined(findMember(this.effectiveMembers, nodeId), 'member').address;
+    const logged = (nodeId: NodeId): string =>
+      assertDefined(findMember(this.effectiveMembers, nodeId), 'member').address;
     return ids.map((nodeId) => ({ nodeId, address: this.addressOf(nodeId) ?? logged(nodeId) }));
   }
 
   /** The membership in effect with the edits of the cluster file, on which the leader bases the next entry. */
   get membersWithAddressEdits(): ClusterMembers {
-    const { current, addressState } = this;
-    const members = current.members.map((member) => ({
+    const { currentMembership, addressState } = this;
+    const members = currentMembership.members.map((member) => ({
       ...member,
-      address: resolveAddress(addressState, current.members, member) ?? member.address,
+      address: resolveAddress(addressState, currentMembership.members, member) ?? member.address,
     }));
-    return { ...current, members };
+    return { ...currentMembership, members };
   }
 
   /** The members whose address in the cluster file is still to be logged. */
   get idsWithAddressEdits(): NodeId[] {
-    const { members } = this.current;
+    const { members } = this.currentMembership;
     const addresses = members.map((member) => resolveAddress(this.addressState, members, member));
     // Logging the others would make the old address of an unlisted member look current.
     if (addresses.includes(undefined)) return [];
@@ -150,22 +151,22 @@ export class ClusterView {
     const roleOf = new Map(this.effectiveMembers?.members.map(({ nodeId, role }) => [nodeId, role]));
     const serving = this.members.filter(({ nodeId }) => {
       const role = roleOf.get(nodeId);
-      const isCurrent = this.addressOf(nodeId) !== undefined && !this.recordedRemovals.includes(nodeId);
-      return isCurrent && !this.mayBeInOtherCopy(nodeId) && role !== 'newcomer' && role !== 'leaving';
+      const isCurrent = this.addressOf(nodeId) !== undefined && !this.recordedRemovedIds.includes(nodeId);
+      return isCurrent && !this.mayBeInClusterClone(nodeId) && role !== 'newcomer' && role !== 'leaving';
     });
     return serving.map(({ nodeId, address }) => ({ nodeId, address: this.proxyForClients(nodeId) ?? address }));
   }
 
   /** Whether the process at the member's address may belong to another running copy of this cluster. */
-  mayBeInOtherCopy(nodeId: NodeId): boolean {
-    return this.rejectingIds.has(nodeId) || (this.addressState.unconfirmed?.includes(nodeId) ?? false);
+  mayBeInClusterClone(nodeId: NodeId): boolean {
+    return this.rejectingPeerIds.has(nodeId) || (this.addressState.unconfirmed?.includes(nodeId) ?? false);
   }
 
   /** Describes those members for the status; empty if there are none. */
-  get otherCopyWarning(): string {
-    const doubtful = this.members.filter(({ nodeId }) => this.mayBeInOtherCopy(nodeId));
+  get clusterCloneWarning(): string {
+    const doubtful = this.members.filter(({ nodeId }) => this.mayBeInClusterClone(nodeId));
     const warnings = doubtful.map(({ nodeId, address }) =>
-      this.rejectingIds.has(nodeId) || this.addressState.rejectedBy?.includes(nodeId)
+      this.rejectingPeerIds.has(nodeId) || this.addressState.rejectedBy?.includes(nodeId)
         ? `node ${nodeId} at ${address} belongs to another running copy of this cluster: give a copy new addresses for all members`
         : `node ${nodeId} at ${address} is not advertised to clients: it has not connected since this node moved`,
     );
@@ -174,8 +175,8 @@ export class ClusterView {
 
   /** Records that a member rejected this process as a duplicate. Returns false if that was known. */
   recordDuplicateRejection(nodeId: NodeId): boolean {
-    if (this.rejectingIds.has(nodeId)) return false;
-    this.rejectingIds.add(nodeId);
+    if (this.rejectingPeerIds.has(nodeId)) return false;
+    this.rejectingPeerIds.add(nodeId);
     const { unconfirmed = [], rejectedBy = [] } = this.addressState;
     if (unconfirmed.includes(nodeId) && !rejectedBy.includes(nodeId)) {
       this.setAddressState({ ...this.addressState, rejectedBy: [...rejectedBy, nodeId] });
@@ -185,8 +186,8 @@ export class ClusterView {
 
   /** Records that a member dials this node, and so belongs to the same copy. Returns whether that was in doubt. */
   confirmMember(nodeId: NodeId): boolean {
-    if (!this.mayBeInOtherCopy(nodeId)) return false;
-    this.rejectingIds.delete(nodeId);
+    if (!this.mayBeInClusterClone(nodeId)) return false;
+    this.rejectingPeerIds.delete(nodeId);
     const without = (ids: readonly NodeId[] = []): NodeId[] => ids.filter((id) => id !== nodeId);
     const { unconfirmed, rejectedBy } = this.addressState;
     this.setAddressState({ ...this.addressState, unconfirmed: without(unconfirmed), rejectedBy: without(rejectedBy) });
@@ -198,7 +199,7 @@ export class ClusterView {
    * member's newest process, and follow the addresses that it reports.
    */
   get dialedMembers(): Member[] {
-    return this.others.filter(({ nodeId }) => !this.addressState.rejectedBy?.includes(nodeId));
+    return this.otherMembers.filter(({ nodeId }) => !this.addressState.rejectedBy?.includes(nodeId));
   }
 
   /** The address that clients are given in place of the member's own, if any. */
@@ -211,14 +212,14 @@ export class ClusterView {
    * The peers that this node dials: every member according to its log, its applied state or another member's
    * report. Any node that may request a vote must be able to get a response.
    */
-  get others(): Member[] {
+  get otherMembers(): Member[] {
     const ids = new Set(this.members.map((member) => member.nodeId));
     for (const nodeId of this.admittedIds) if (!this.isRemoved(nodeId)) ids.add(nodeId);
     for (const more of [this.appliedMembers, this.reportedMembers?.members]) {
       for (const { nodeId } of more?.members ?? []) if (!this.isRemoved(nodeId)) ids.add(nodeId);
     }
     ids.delete(this.nodeId);
-    for (const nodeId of this.recordedRemovals) ids.delete(nodeId);
+    for (const nodeId of this.recordedRemovedIds) ids.delete(nodeId);
     const others = [...ids].flatMap((nodeId) => {
       const address = this.addressOf(nodeId);
       return address === undefined ? [] : [{ nodeId, address }];
@@ -240,14 +241,14 @@ export class ClusterView {
   addressIn(membership: Pick<ClusterMembers, 'members'> | undefined, nodeId: NodeId): string | undefined {
     const member = findMember(membership, nodeId);
     const logged = member && resolveAddress(this.addressState, membership?.members ?? [], member);
-    return member?.isMoved === true ? logged : (this.addresses.get(nodeId) ?? logged);
+    return member?.isMoved === true ? logged : (this.addressesByNodeId.get(nodeId) ?? logged);
   }
 
   /** The nodes that may join a restored cluster without a token and have never been members. */
   get unjoinedIds(): NodeId[] {
-    const { members, removed } = this.current;
+    const { members, removedIds } = this.currentMembership;
     const isMember = (nodeId: NodeId): boolean => members.some((member) => member.nodeId === nodeId);
-    return this.admittedIds.filter((nodeId) => !isMember(nodeId) && !removed.includes(nodeId));
+    return this.admittedIds.filter((nodeId) => !isMember(nodeId) && !removedIds.includes(nodeId));
   }
 
   /** Sets the nodes that may join without a token (`ClusterRecord.admits`). */
@@ -282,7 +283,7 @@ export class ClusterView {
 
   /** Whether the node's removal has been applied, and is therefore final. */
   isRemoved(nodeId: NodeId): boolean {
-    return this.appliedMembers?.removed.includes(nodeId) ?? false;
+    return this.appliedMembers?.removedIds.includes(nodeId) ?? false;
   }
 
   /** Decodes a configuration entry for the Raft core. Throws `CORRUPT`. */
@@ -296,11 +297,11 @@ export class ClusterView {
   }
 
   /** Records an applied configuration entry. */
-  apply({ index, payload }: IndexedMembers): void {
+  applyMembers({ index, payload }: IndexedMembers): void {
     this.appliedMembers = decodeMembers(payload);
     this.appliedIndex = index;
     this.unreachableIds.clear();
-    this.setAddressState(applyMembers(this.addressState, index, this.appliedMembers.members));
+    this.setAddressState(applyLoggedMembers(this.addressState, index, this.appliedMembers.members));
   }
 
   /**
@@ -318,10 +319,10 @@ export class ClusterView {
       return this.reportedMembers !== before;
     }
     const reported = { index: claim.membersIndex, members: decodeMembers(claim.members), isSuspect: false };
-    if (from === this.nodeId) this.recordedRemovals = reported.members.removed;
+    if (from === this.nodeId) this.recordedRemovedIds = reported.members.removedIds;
     this.uncommittedReportsByPeer.delete(from);
     if (!claim.areMembersDecided) this.uncommittedReportsByPeer.set(from, reported);
-    else if (reported.index > (this.committedReport?.index ?? 0)) this.committedReport = reported;
+    else if (reported.index > (this.committedPeerReport?.index ?? 0)) this.committedPeerReport = reported;
     return this.reportedMembers !== before;
   }
 
@@ -341,8 +342,8 @@ export class ClusterView {
 
   private markReportSuspect(nodeId: NodeId): boolean {
     const { reportedMembers } = this;
-    if (reportedMembers === undefined || reportedMembers === this.committedReport) return false;
-    const dialedAddress = (): string | undefined => this.others.find((other) => other.nodeId === nodeId)?.address;
+    if (reportedMembers === undefined || reportedMembers === this.committedPeerReport) return false;
+    const dialedAddress = (): string | undefined => this.otherMembers.find((other) => other.nodeId === nodeId)?.address;
     const before = dialedAddress();
     reportedMembers.isSuspect = true;
     if (dialedAddress() !== before) return true;
@@ -355,7 +356,10 @@ export class ClusterView {
    * bootstrap configuration.
    */
   setConfiguration(configuration: Configuration, index: LogIndex): void {
-    this.effectiveMembers = defined(this.membersByConfiguration.get(configuration), 'the members of a configuration');
+    this.effectiveMembers = assertDefined(
+      this.membersByConfiguration.get(configuration),
+      'the members of a configuration',
+    );
     this.effectiveIndex = index;
     this.unreachableIds.clear();
   }
@@ -376,13 +380,15 @@ export class ClusterView {
    * configurations, because a deposed leader may hold an entry with a higher index that will never be
    * committed.
    */
-  get voters(): readonly (readonly NodeId[])[] {
-    const own = { index: this.effectiveIndex, members: this.current, isSuspect: false };
+  get voterSets(): readonly (readonly NodeId[])[] {
+    const own = { index: this.effectiveIndex, members: this.currentMembership, isSuspect: false };
     const committed =
-      this.committedReport === undefined || this.committedReport.index < own.index ? own : this.committedReport;
-    const { removed } = committed.members;
+      this.committedPeerReport === undefined || this.committedPeerReport.index < own.index
+        ? own
+        : this.committedPeerReport;
+    const { removedIds } = committed.members;
     const later = [...this.uncommittedReportsByPeer.values()].filter(({ index, members: { members } }) => {
-      return index > committed.index && !members.some(({ nodeId }) => removed.includes(nodeId));
+      return index > committed.index && !members.some(({ nodeId }) => removedIds.includes(nodeId));
     });
     return [committed, ...later].flatMap(({ members }) => {
       const { voters, outgoingVoters } = toRaftConfiguration(members);
@@ -406,7 +412,7 @@ export class ClusterView {
     const ids = new Set([...members, ...this.members].map(({ nodeId }) => nodeId));
     const before = [...ids].map((nodeId) => ({ nodeId, from: this.addressOf(nodeId) }));
     this.setAddressState(state);
-    for (const { nodeId, address } of members) this.addresses.set(nodeId, address);
+    for (const { nodeId, address } of members) this.addressesByNodeId.set(nodeId, address);
     return before.flatMap(({ nodeId, from }) => {
       const to = this.addressOf(nodeId);
       return from === undefined || to === undefined || to === from ? [] : [{ nodeId, from, to }];
@@ -421,7 +427,7 @@ export class ClusterView {
 
   /** The newest membership reported by a member. It may contain members that this node does not know yet. */
   private get reportedMembers(): ReportedMembers | undefined {
-    let newest = this.committedReport;
+    let newest = this.committedPeerReport;
     for (const reported of this.uncommittedReportsByPeer.values()) {
       if (!reported.isSuspect && reported.index > (newest?.index ?? 0)) newest = reported;
     }

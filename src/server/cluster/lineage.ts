@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
 
-export const lineagePath = '/lineage';
+export const lineageUrlPath = '/lineage';
 
 export type Lineage = Pick<BootstrapRecord, 'clusterId' | 'earlierIds'>;
 

@@ -1,6 +1,6 @@
 // Connects `OtherClusterDetector` to a node that runs on real sockets.
 
-import type { Report } from '../../base/env.js';
+import type { EventReporter } from '../../base/env.js';
 import type { NodeEvent } from '../events.js';
 import type { ServerNode } from '../node.js';
 import { systemTimers } from '../platform.js';
@@ -14,7 +14,7 @@ export interface NodeClusterDetectorOptions extends Pick<OtherClusterDetectorOpt
   readonly view: ClusterView;
   /** The record at startup, which names the cluster while the node is still opening its data. */
   readonly record: ClusterRecord | undefined;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
 }
 
 export function createOtherClusterDetector({
@@ -30,8 +30,8 @@ export function createOtherClusterDetector({
     unconnectedAddresses: () =>
       node().bootstrap === undefined
         ? recordedAddresses(view, record)
-        : view.others.filter(({ nodeId }) => !node().isPeerUp(nodeId)).map(({ address }) => address),
-    hasHadLeader: () => node().events.leaderChanges > 0,
+        : view.otherMembers.filter(({ nodeId }) => !node().isPeerUp(nodeId)).map(({ address }) => address),
+    hasHadLeader: () => node().events.leaderChangeCount > 0,
     fail: (error) => node().abort(error),
   });
 }

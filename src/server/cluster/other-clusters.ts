@@ -2,23 +2,23 @@
 // address where no member is connected. Only responses to this node's own requests count, so a cluster
 // elsewhere cannot affect it by dialing it.
 
-import type { Millis, Report, TimerHandle, Timers } from '../../base/env.js';
+import type { Millis, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { NodeEvent } from '../events.js';
 import {
   compareLineage,
   describeLineage,
-  lineagePath,
+  lineageUrlPath,
   mustStopForSuccessor,
   type Lineage,
   type ClusterRelation,
 } from './lineage.js';
 
-const intervalMs: Millis = 2_000;
+const checkIntervalMs: Millis = 2_000;
 
 export interface OtherClusterDetectorOptions {
   readonly timers: Pick<Timers, 'set' | 'clear'>;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   /** The operator wants this node to serve beside a cluster that was restored from its data. */
   readonly ignoresRestored: boolean;
   /** The page at a node's address, or `undefined`. With TLS, only a node of the cluster's CA can supply it. */
@@ -49,7 +49,7 @@ export class OtherClusterDetector {
   }
 
   /** This node's own page for the checks of other nodes; `undefined` while it belongs to no cluster. */
-  get description(): string | undefined {
+  get lineagePage(): string | undefined {
     const own = this.options.lineage();
     return own && describeLineage(own);
   }
@@ -71,7 +71,7 @@ export class OtherClusterDetector {
     await new Promise<void>((resolve) => {
       this.timer = this.options.timers.set(timeoutMs, resolve);
       const checks = this.options.unconnectedAddresses().map(async (address) => {
-        await this.check(address);
+        await this.checkAddress(address);
         if (this.fatalError !== undefined) resolve();
       });
       void Promise.all(checks).then(() => resolve());
@@ -92,21 +92,21 @@ export class OtherClusterDetector {
   }
 
   private schedule(): void {
-    this.timer = this.options.timers.set(intervalMs, () => {
+    this.timer = this.options.timers.set(checkIntervalMs, () => {
       const addresses = this.options.unconnectedAddresses();
       for (const address of this.relationsByAddress.keys())
         if (!addresses.includes(address)) this.relationsByAddress.delete(address);
-      for (const address of addresses) void this.check(address);
+      for (const address of addresses) void this.checkAddress(address);
       this.schedule();
     });
   }
 
-  private async check(address: string): Promise<void> {
+  private async checkAddress(address: string): Promise<void> {
     const { fetchPage, lineage, report, ignoresRestored, hasHadLeader, fail } = this.options;
     const own = lineage();
     if (own === undefined || this.pendingAddresses.has(address)) return;
     this.pendingAddresses.add(address);
-    const relation = compareLineage(own, await fetchPage(address, lineagePath));
+    const relation = compareLineage(own, await fetchPage(address, lineageUrlPath));
     this.pendingAddresses.delete(address);
     if (this.phase === 'stopped') return;
     if (relation === 'same' || relation === 'unknown') return void this.relationsByAddress.delete(address);

@@ -10,7 +10,7 @@ export interface HostAndPort {
 const addressPattern = /^([^\s:/[\]]+|\[[0-9a-fA-F:]+\]):(\d{1,5})$/;
 
 /** Describes the problem as a phrase to follow the field name; `undefined` if the address is valid. */
-export function addressProblem(text: string): string | undefined {
+export function findAddressProblem(text: string): string | undefined {
   const port = addressPattern.exec(text)?.[2];
   if (port === undefined) return 'must be host:port';
   return Number(port) >= 1 && Number(port) <= 65_535 ? undefined : `must have a port of 1 to 65535, not ${port}`;

@@ -16,7 +16,7 @@ export interface AuditConfig {
   readonly file?: string | undefined;
 }
 
-export const auditFields = z.strictObject({
+export const auditSchema = z.strictObject({
   level: z.enum(auditLevels).optional(),
   file: z
     .string()

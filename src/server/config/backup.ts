@@ -28,20 +28,20 @@ export interface BackupSchedule {
   readonly recipients?: readonly string[] | undefined;
 }
 
-function wholeNumber(min: number, max: number): z.ZodType<number> {
+function integerSchema(min: number, max: number): z.ZodType<number> {
   const range = `${min.toLocaleString('en')} to ${max.toLocaleString('en')}`;
   return z.number().refine((value) => Number.isInteger(value) && value >= min && value <= max, {
     error: ({ input }) => `must be a whole number from ${range}, not ${String(input)}`,
   });
 }
 
-export const backupFields = z.strictObject({
+export const backupSchema = z.strictObject({
   directory: z
     .string()
     .regex(/^[^\0]+$/, 'must be a path')
     .optional(),
-  intervalMs: wholeNumber(1_000, 21 * 86_400_000).optional(),
-  keep: wholeNumber(1, 10_000).optional(),
+  intervalMs: integerSchema(1_000, 21 * 86_400_000).optional(),
+  keep: integerSchema(1, 10_000).optional(),
   recipients: z
     .array(z.string().regex(/^age1[a-z0-9]+$/, 'must be an age public key (age1...), never a private key'))
     .min(1, 'must have at least one public key')
@@ -51,7 +51,7 @@ export const backupFields = z.strictObject({
 
 /** Merges the options over the cluster file. Returns `undefined` if backups are off. Throws `CONFIG`. */
 export function resolveBackupSchedule(options: BackupConfig = {}, file: BackupConfig = {}): BackupSchedule | undefined {
-  const parsed = backupFields.safeParse({
+  const parsed = backupSchema.safeParse({
     directory: options.directory ?? file.directory,
     intervalMs: options.intervalMs ?? file.intervalMs,
     keep: options.keep ?? file.keep,

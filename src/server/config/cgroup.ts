@@ -30,7 +30,7 @@ const hierarchies: readonly CgroupHierarchy[] = [
 ];
 
 /** The lowest limit of the process's cgroup and its visible ancestors, in bytes; `Infinity` if there is none. */
-export function cgroupMemoryLimit(read: ReadText = readText): number {
+export function readCgroupMemoryLimit(read: ReadText = readText): number {
   const groups = read('/proc/self/cgroup').split('\n');
   const mounts = read('/proc/self/mountinfo').split('\n');
   const limits = hierarchies

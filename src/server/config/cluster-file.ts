@@ -13,15 +13,15 @@ import { decodeFileText } from '../../base/text.js';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
 import { commonNamePrefix, parseIdentityPath, isValidIdentityName, nameRuleText } from '../../certificates/identity.js';
 import type { Member } from '../../wire/clients/responses.js';
-import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
-import { addressProblem } from './address.js';
-import { auditFields, type AuditConfig } from './audit.js';
-import { backupFields, type BackupConfig } from './backup.js';
-import { cgroupMemoryLimit } from './cgroup.js';
-import { etcdFields, type EtcdConfig } from './etcd.js';
-import { httpFields, type HttpConfig } from './http.js';
-import { jwtFields, type JwtConfig } from './jwt.js';
-import { divideMemory } from './memory-budget.js';
+import { isNodeId, nodeIdRuleText } from '../../wire/node-id.js';
+import { findAddressProblem } from './address.js';
+import { auditSchema, type AuditConfig } from './audit.js';
+import { backupSchema, type BackupConfig } from './backup.js';
+import { readCgroupMemoryLimit } from './cgroup.js';
+import { etcdSchema, type EtcdConfig } from './etcd.js';
+import { httpSchema, type HttpConfig } from './http.js';
+import { jwtSchema, type JwtConfig } from './jwt.js';
+import { splitMemoryBudget } from './memory-budget.js';
 import {
   defaultNodeConfig,
   nodeSettings,
@@ -79,7 +79,7 @@ const settingGroups = {
 } satisfies Record<SettingGroup, z.ZodType>;
 
 const addressSchema = z.string().superRefine((text, context) => {
-  const fault = addressProblem(text);
+  const fault = findAddressProblem(text);
   if (fault !== undefined) context.addIssue({ code: 'custom', message: fault });
 });
 
@@ -88,7 +88,7 @@ const addressMapSchema = z.record(
   z.string().refine((path) => parseIdentityPath('x', path) !== undefined, 'must be node/<id> or user/<name>'),
 );
 
-const tlsFields = z.strictObject({
+const tlsSchema = z.strictObject({
   folder: z.string().min(1).optional(),
   ca: z.string().min(1).optional(),
   cert: z.string().min(1).optional(),
@@ -101,11 +101,11 @@ const tlsFields = z.strictObject({
 /** The shape of the file. The Helm chart derives the schema of its `settings` value from it. */
 export const clusterFileSchema = z.strictObject({
   name: z.string().refine(isValidIdentityName, `must be ${nameRuleText}`).optional(),
-  tls: tlsFields.optional(),
+  tls: tlsSchema.optional(),
   members: z
     .array(
       z.strictObject({
-        id: z.string().refine(isNodeId, `must be ${nodeIdRule}`),
+        id: z.string().refine(isNodeId, `must be ${nodeIdRuleText}`),
         address: addressSchema,
         listen: addressSchema.optional(),
         health: addressSchema.optional(),
@@ -115,11 +115,11 @@ export const clusterFileSchema = z.strictObject({
     .max(membersMax),
   leaderLease: z.boolean().optional(),
   ...settingGroups,
-  http: httpFields.optional(),
-  etcd: etcdFields.optional(),
-  jwt: jwtFields.optional(),
-  audit: auditFields.optional(),
-  backup: backupFields.optional(),
+  http: httpSchema.optional(),
+  etcd: etcdSchema.optional(),
+  jwt: jwtSchema.optional(),
+  audit: auditSchema.optional(),
+  backup: backupSchema.optional(),
 });
 
 /**
@@ -135,7 +135,7 @@ function describeIssue(issue: z.core.$ZodRawIssue): string | undefined {
     }
     case 'unrecognized_keys': {
       const unknown = issue.keys.map((key) => JSON.stringify(key)).join(', ');
-      return `has no field ${unknown}; the fields are ${fieldsAt(issue.path ?? []).join(', ')}`;
+      return `has no field ${unknown}; the fields are ${knownFieldsAt(issue.path ?? []).join(', ')}`;
     }
     case 'too_small':
       return issue.origin === 'array' ? `must have at least ${issue.minimum} entry` : `must be above ${issue.minimum}`;
@@ -149,16 +149,16 @@ function describeIssue(issue: z.core.$ZodRawIssue): string | undefined {
 }
 
 /** The valid fields of the object at `path`. */
-function fieldsAt(path: readonly PropertyKey[]): string[] {
+function knownFieldsAt(path: readonly PropertyKey[]): string[] {
   const [part] = path;
   if (part === undefined) return Object.keys(clusterFileSchema.shape);
   if (part === 'members') return Object.keys(clusterFileSchema.shape.members.element.shape);
-  if (part === 'tls') return Object.keys(tlsFields.shape);
-  if (part === 'etcd') return Object.keys(etcdFields.shape);
-  if (part === 'jwt') return Object.keys(jwtFields.shape);
-  if (part === 'audit') return Object.keys(auditFields.shape);
-  if (part === 'backup') return Object.keys(backupFields.shape);
-  if (part === 'http') return Object.keys(httpFields.shape);
+  if (part === 'tls') return Object.keys(tlsSchema.shape);
+  if (part === 'etcd') return Object.keys(etcdSchema.shape);
+  if (part === 'jwt') return Object.keys(jwtSchema.shape);
+  if (part === 'audit') return Object.keys(auditSchema.shape);
+  if (part === 'backup') return Object.keys(backupSchema.shape);
+  if (part === 'http') return Object.keys(httpSchema.shape);
   const settings = Object.entries(nodeSettings).find(([group]) => group === part)?.[1];
   return settings === undefined ? [] : Object.keys(settings);
 }
@@ -281,14 +281,14 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
  * The cgroup's memory limit. It is read once, so that a reload does not report derived settings as changed
  * when only this limit has changed.
  */
-const memoryLimitBytes = cgroupMemoryLimit();
+const memoryLimitBytes = readCgroupMemoryLimit();
 
 /** Resolves each setting from the file, from related settings, or from its default. Throws `CONFIG`. */
 function resolveNodeConfig(file: z.infer<typeof clusterFileSchema>, memoryBudgetBytes: number | undefined): NodeConfig {
   const { leaderLease, raft, wal, limits, store, history, snapshot, memory, scrub } = file;
   const walConfig = { ...defaultNodeConfig.wal, ...wal };
   const logBytesMax = Math.min(defaultNodeConfig.snapshot.logBytesMax, Math.floor(walConfig.quotaBytes / 2));
-  const { budgetBytes, cacheBytesMax, groupBytesMax, entryCacheBytesMax } = divideMemory(
+  const { budgetBytes, cacheBytesMax, groupBytesMax, entryCacheBytesMax } = splitMemoryBudget(
     {
       budgetBytes: memoryBudgetBytes ?? memory?.budgetBytes,
       cacheBytesMax: store?.cacheBytesMax,

@@ -1,7 +1,7 @@
 // The `etcd` section of the cluster file: whether and where a node serves etcd's v3 API, and its limits.
 
 import { z } from 'zod';
-import { addressProblem } from './address.js';
+import { findAddressProblem } from './address.js';
 
 /** The settings of the etcd API. */
 export interface EtcdConfig {
@@ -23,22 +23,22 @@ export interface EtcdConfig {
 
 export const etcdDefaults = { txnOpsMax: 128, progressMs: 5_000 } as const;
 
-function wholeNumber(min: number, max: number): z.ZodType<number> {
+function integerSchema(min: number, max: number): z.ZodType<number> {
   const message = `must be a whole number from ${min.toLocaleString('en')} to ${max.toLocaleString('en')}`;
   return z.number().refine((value) => Number.isInteger(value) && value >= min && value <= max, message);
 }
 
-export const etcdFields = z.strictObject({
+export const etcdSchema = z.strictObject({
   enabled: z.boolean().optional(),
   listen: z
     .string()
     .refine(
-      (text) => addressProblem(withListenHost('localhost:1', text)) === undefined,
+      (text) => findAddressProblem(withListenHost('localhost:1', text)) === undefined,
       'must be host:port or :port, with a port of 1 to 65535',
     )
     .optional(),
-  txnOpsMax: wholeNumber(1, 4_000).optional(),
-  progressMs: wholeNumber(100, 3_600_000).optional(),
+  txnOpsMax: integerSchema(1, 4_000).optional(),
+  progressMs: integerSchema(100, 3_600_000).optional(),
 });
 
 /** The second address that a node listening on `listen` binds, if there is one. */

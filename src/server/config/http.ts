@@ -22,7 +22,7 @@ function isOrigin(text: string): boolean {
   return !text.includes('*') && URL.canParse(text) && new URL(text).origin === text.toLowerCase();
 }
 
-export const httpFields = z.strictObject({
+export const httpSchema = z.strictObject({
   enabled: z.boolean().optional(),
   hosts: z
     .array(z.string().regex(hostPattern, 'must be a host name such as kv.example.com, without scheme or *'))

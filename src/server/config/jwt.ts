@@ -34,16 +34,19 @@ export interface JwtConfig {
   readonly subjects: Readonly<Record<string, string>>;
 }
 
-const text = z.string().min(1, 'must not be empty');
-const userName = z
+const nonEmptyStringSchema = z.string().min(1, 'must not be empty');
+const userNameSchema = z
   .string()
   .refine(isValidIdentityName, `must be a user name: ${nameRuleText}`)
   .refine((name) => name !== anonymousUser, `must not be ${anonymousUser}, the user of callers without credentials`);
 
-export const jwtFields = z.strictObject({
-  issuer: text,
-  audience: text,
-  jwks: text.refine((path) => !/^https?:/i.test(path), 'must be a file, not a URL: download the keys to a file'),
+export const jwtSchema = z.strictObject({
+  issuer: nonEmptyStringSchema,
+  audience: nonEmptyStringSchema,
+  jwks: nonEmptyStringSchema.refine(
+    (path) => !/^https?:/i.test(path),
+    'must be a file, not a URL: download the keys to a file',
+  ),
   algorithms: z.array(z.enum(jwtAlgorithms)).min(1).optional(),
-  subjects: z.record(z.string(), userName),
+  subjects: z.record(z.string(), userNameSchema),
 });

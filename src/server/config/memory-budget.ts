@@ -25,7 +25,7 @@ export type MemoryOptions = { readonly [Name in keyof MemoryBounds]?: number | u
  */
 const memtableMemoryFactor = 2 * flushBacklogFactor;
 /** The minimum for a derived limit. With less, the node would read and write its disk constantly. */
-const derivedBytesMin = mebibyte;
+const partBytesMin = mebibyte;
 
 /**
  * The largest fraction of a cgroup's memory limit that the default budget takes. The rest is for Node,
@@ -44,16 +44,16 @@ const { entryCacheBytesMax: entries } = nodeSettings.raft;
  * entries help only a lagging follower), and the key cache gets the rest. Throws `CONFIG` if the budget is
  * out of bounds or the parts do not fit. A low `limitBytes`, the process's memory limit, shrinks the defaults.
  */
-export function divideMemory(options: MemoryOptions, limitBytes = Infinity): MemoryBounds {
+export function splitMemoryBudget(options: MemoryOptions, limitBytes = Infinity): MemoryBounds {
   const { budgetBytes } = options;
   if (budgetBytes !== undefined) checkSettings('memory.', { budgetBytes }, nodeSettings.memory);
   const share =
     budgetBytes === undefined ? defaultsScaleForLimit(limitBytes) : defaultsScaleForBudget(options, budgetBytes);
-  const derived = (bytes: number): number => Math.max(derivedBytesMin, Math.floor(bytes));
+  const derived = (bytes: number): number => Math.max(partBytesMin, Math.floor(bytes));
   const groupBytesMax = options.groupBytesMax ?? derived(share * group.default);
   // Memtables at their minimum size may have taken more than their share.
   const leftBytes =
-    (budgetBytes ?? Infinity) - memtableMemoryFactor * groupBytesMax - (options.cacheBytesMax ?? derivedBytesMin);
+    (budgetBytes ?? Infinity) - memtableMemoryFactor * groupBytesMax - (options.cacheBytesMax ?? partBytesMin);
   const entryCacheBytesMax = options.entryCacheBytesMax ?? derived(Math.min(share * entries.default, leftBytes));
   const otherBytes = memtableMemoryFactor * groupBytesMax + entryCacheBytesMax;
   const restBytes = budgetBytes === undefined ? share * cache.default : budgetBytes - otherBytes;
@@ -66,7 +66,7 @@ export function divideMemory(options: MemoryOptions, limitBytes = Infinity): Mem
 }
 
 /** The limit of each part of the budget. */
-export function partBytesMax({ store, raft }: NodeConfig): Record<MemoryPart, number> {
+export function bytesMaxByPart({ store, raft }: NodeConfig): Record<MemoryPart, number> {
   return {
     keys: store.cacheBytesMax,
     groups: memtableMemoryFactor * store.groupBytesMax,
@@ -83,7 +83,7 @@ function defaultsScaleForLimit(limitBytes: number): number {
  * The fraction of their defaults, at most 1, that memtables and the entry cache get when they are not set.
  */
 function defaultsScaleForBudget(options: MemoryOptions, budgetBytes: number): number {
-  const { cacheBytesMax = derivedBytesMin, groupBytesMax, entryCacheBytesMax } = options;
+  const { cacheBytesMax = partBytesMin, groupBytesMax, entryCacheBytesMax } = options;
   const takenBytes = cacheBytesMax + memtableMemoryFactor * (groupBytesMax ?? 0) + (entryCacheBytesMax ?? 0);
   const wantedBytes =
     (groupBytesMax === undefined ? memtableMemoryFactor * group.default : 0) +

@@ -15,7 +15,7 @@ import {
 } from '../../base/settings.js';
 import { raftSettings, validateRaftConfig } from '../../raft/config.js';
 
-const millisMax = 60_000;
+const durationMsMax = 60_000;
 const requestsMax = 10_000_000;
 const streamsMax = 1_000_000;
 
@@ -104,7 +104,7 @@ const limitsSettings = {
   slowRequestMs: {
     default: 500,
     min: 0,
-    max: millisMax,
+    max: durationMsMax,
     unit: 'ms',
     description: 'requests that take at least this long are logged with their phases; 0 turns that off',
   },
@@ -127,7 +127,7 @@ const storeSettings = {
   groupIntervalMs: {
     default: 2_000,
     min: 1,
-    max: millisMax,
+    max: durationMsMax,
     unit: 'ms',
     description: 'longest time that applied state waits before it is flushed to the store',
   },
@@ -239,10 +239,10 @@ export const nodeSettings = {
 
 export type SettingGroup = keyof typeof nodeSettings;
 
-const sliceMs = {
+const sliceMsSetting = {
   default: 2,
   min: 1,
-  max: millisMax,
+  max: durationMsMax,
   unit: 'ms',
   description: 'longest time spent applying or reading before yielding to the event loop',
 } as const satisfies Setting;
@@ -276,7 +276,7 @@ export const defaultNodeConfig: NodeConfig = {
   memory: defaultValues(nodeSettings.memory),
   scrub: defaultValues(nodeSettings.scrub),
   leaderLease: false,
-  sliceMs: sliceMs.default,
+  sliceMs: sliceMsSetting.default,
 };
 
 /** Throws `CONFIG` naming the first field out of its bounds. */
@@ -284,7 +284,7 @@ export function validateNodeConfig(config: NodeConfig): void {
   for (const [group, settings] of Object.entries(nodeSettings)) {
     checkSettings(`${group}.`, config[group as SettingGroup] as SettingValues<Settings>, settings);
   }
-  checkSettings('', { sliceMs: config.sliceMs }, { sliceMs });
+  checkSettings('', { sliceMs: config.sliceMs }, { sliceMs: sliceMsSetting });
   validateRaftConfig(config.raft);
   if (config.wal.quotaBytes < 4 * config.wal.segmentBytes) {
     const { quotaBytes } = config.wal;

@@ -23,7 +23,7 @@ export function resolveRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTime
     electionTimeoutMsMin: minMs ?? min.default,
     electionTimeoutMsMax: maxMs ?? max.default,
   };
-  if (areConsistent(withDefaults)) return withDefaults;
+  if (areTimeoutsConsistent(withDefaults)) return withDefaults;
   const preferredMinMs = maxMs === undefined ? min.default : Math.ceil(maxMs / 2);
   const lowestMinMs = heartbeatsPerElection * Math.ceil(heartbeatMs ?? heartbeat.min);
   // A derived timeout stays within its bounds, so that an error names the setting that was given.
@@ -46,7 +46,7 @@ export function resolveChangedRaftTimeouts(given: Partial<RaftTimeouts> = {}): R
   return resolveRaftTimeouts(Object.fromEntries(changed.map((name) => [name, given[name]])));
 }
 
-function areConsistent(timeouts: RaftTimeouts): boolean {
+function areTimeoutsConsistent(timeouts: RaftTimeouts): boolean {
   const { heartbeatIntervalMs, electionTimeoutMsMin, electionTimeoutMsMax } = timeouts;
   return (
     heartbeatsPerElection * heartbeatIntervalMs <= electionTimeoutMsMin && electionTimeoutMsMin <= electionTimeoutMsMax

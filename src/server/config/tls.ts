@@ -6,13 +6,13 @@ import { isAbsolute, join } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import type { Identity, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { Chain } from '../../certificates/chain.js';
+import type { CertificateChain } from '../../certificates/chain.js';
 import { Credentials } from '../../certificates/credentials.js';
 import { checkDenyList, parseDenyList } from '../../certificates/deny-list.js';
-import { caFilePaths, identityFiles } from '../../certificates/file-names.js';
+import { caFilePaths, identityFilePaths } from '../../certificates/file-names.js';
 import { identityUri } from '../../certificates/identity.js';
 import { verifyCertificate, type IdentityRules } from '../../certificates/verify.js';
-import { decodeText, type NamedText } from '../../certificates/pem.js';
+import { decodePemText, type NamedText } from '../../certificates/pem.js';
 import type { TlsPolicy } from '../../transport/tls-policy.js';
 
 /**
@@ -119,7 +119,7 @@ type FileField = keyof TlsFiles;
 
 function tlsFilePaths(tls: TlsConfig, nodeId: NodeId): Record<FileField, string> {
   const { caFile, denyListFile } = caFilePaths(tls.folder);
-  const { certificate, key } = identityFiles(tls.folder, { kind: 'node', name: nodeId });
+  const { certificate, key } = identityFilePaths(tls.folder, { kind: 'node', name: nodeId });
   const pathOf = (field: FileField): string | undefined => {
     const name = tls.files?.[field]?.replaceAll('{id}', nodeId);
     return name === undefined || isAbsolute(name) ? name : join(tls.folder, name);
@@ -147,7 +147,7 @@ function checkOpenSslAccepts(credentials: Credentials, path: string): void {
 }
 
 /** The identity that peers will derive from this node's certificate. */
-function checkOwnIdentity(chain: Chain, rules: IdentityRules, path: string): Identity {
+function checkOwnIdentity(chain: CertificateChain, rules: IdentityRules, path: string): Identity {
   try {
     return verifyCertificate(chain.leaf, rules, chain);
   } catch (cause) {
@@ -157,7 +157,7 @@ function checkOwnIdentity(chain: Chain, rules: IdentityRules, path: string): Ide
 
 function readTlsFile(path: string, field: FileField): NamedText {
   try {
-    return { source: path, text: decodeText(readFileSync(path)) };
+    return { source: path, text: decodePemText(readFileSync(path)) };
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     const advice = field === 'denied' ? 'create it, even if empty' : 'create it with kvorum cert';

@@ -2,18 +2,18 @@
 // and the log itself. The order of the writes (cluster/cluster-record.ts) makes every crash during
 // bootstrap recognizable; in any other state the node stops. All functions are synchronous.
 
-import type { Disk, NodeId, Report } from '../../base/env.js';
+import type { Disk, NodeId, EventReporter } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { termMax } from '../../base/term-limit.js';
-import { checkKnownLevel, type FormatSupport } from '../../kv/format-level.js';
+import { checkSupportedLevel, type FormatSupport } from '../../kv/format-level.js';
 import type { StateMachine } from '../../kv/state-machine.js';
 import type { RecoveredState } from '../../raft/types.js';
 import {
   clearLog,
   initialCurrentFile,
   nextLogName,
-  readCurrent,
-  writeCurrent,
+  readCurrentFile,
+  writeCurrentFile,
   type CurrentFile,
 } from '../../storage/data-dir/current.js';
 import {
@@ -47,7 +47,7 @@ export interface DataDirMetadata {
   readonly instanceId: string;
   /** Absent for a node that was never part of a cluster. */
   readonly record: ClusterRecord | undefined;
-  readonly current: CurrentFile;
+  readonly currentFile: CurrentFile;
   /** Corruption recorded by an earlier process of this node. */
   readonly corruption: Corruption | undefined;
 }
@@ -55,7 +55,7 @@ export interface DataDirMetadata {
 /** A member's log, opened. */
 export interface OpenedLog {
   readonly wal: Wal;
-  readonly recovered: RecoveredState;
+  readonly recoveredState: RecoveredState;
 }
 
 export interface BootOptions {
@@ -68,7 +68,7 @@ export interface BootOptions {
    */
   readonly name?: string | undefined;
   readonly config: NodeConfig;
-  readonly software: FormatSupport;
+  readonly formatSupport: FormatSupport;
   onFailure(error: Error): void;
 }
 
@@ -80,7 +80,7 @@ export const bootstrapTerm = 1;
  * log. Throws `IDENTITY` (the directory belongs to another node or cluster), `FORMAT` (the software is too
  * old), `DIVERGED`, `CORRUPT` or `DISK`.
  */
-export function openDataDir({ env, nodeId, name = nodeId, software }: BootOptions): DataDirMetadata {
+export function openDataDir({ env, nodeId, name = nodeId, formatSupport }: BootOptions): DataDirMetadata {
   const { disk, entropy } = env;
   const { instanceId } = openDataDirectory({ disk, nodeId: name, entropy });
   const record = readClusterRecord(disk);
@@ -92,22 +92,22 @@ export function openDataDir({ env, nodeId, name = nodeId, software }: BootOption
     );
   }
   if (record !== undefined) {
-    checkKnownLevel(record.bootstrap.formatLevel, software, 'the cluster was bootstrapped at');
+    checkSupportedLevel(record.bootstrap.formatLevel, formatSupport, 'the cluster was bootstrapped at');
   }
-  const inUse = readCurrent(disk);
+  const inUse = readCurrentFile(disk);
   // Without `current.json` the log in use is unknown. A wrong guess would remove the real log as unused, and
   // peers may rely on that log.
   if (inUse === undefined && record?.hasCurrentFile === true)
     throw missingDataError('current.json', 'cluster.json', undefined);
-  const current = inUse ?? initialCurrentFile;
-  const marker = readCorruptionMarker(disk, current);
+  const currentFile = inUse ?? initialCurrentFile;
+  const marker = readCorruptionMarker(disk, currentFile);
   if (marker === undefined) clearCorruptionMarker(disk);
-  const corruption = readMarkedCorruption(disk, current, marker);
-  clearLog(disk, nextLogName(current));
+  const corruption = readMarkedCorruption(disk, currentFile, marker);
+  clearLog(disk, nextLogName(currentFile));
   // Remove the spare WAL segments now, not when the log is opened: the store opens first, and on a full disk
   // it needs their space.
-  removeSpares(disk, current.log);
-  return { instanceId, record, current, corruption };
+  removeSpares(disk, currentFile.log);
+  return { instanceId, record, currentFile, corruption };
 }
 
 /**
@@ -142,20 +142,20 @@ function divergedError({ name, message }: DivergedHistory): KvorumError {
  */
 export function openDataDirLog(
   options: BootOptions,
-  { record, current }: DataDirMetadata,
+  { record, currentFile }: DataDirMetadata,
   stateMachine: StateMachine,
 ): OpenedLog | undefined {
-  const hasLog = walExists(options.env.disk, current.log);
+  const hasLog = walExists(options.env.disk, currentFile.log);
   if (record === undefined) {
     if (hasLog || stateMachine.appliedIndex > 0)
       throw missingDataError('cluster.json', 'the log or the store', undefined);
     return undefined;
   }
   if (record.state === 'forming') {
-    return finishBootstrap(options, record, current, stateMachine, hasLog);
+    return finishBootstrap(options, record, currentFile, stateMachine, hasLog);
   }
-  if (!hasLog) throw missingDataError('the log', 'cluster.json', current.log);
-  return openLog(options, record.bootstrap, current, stateMachine.appliedIndex);
+  if (!hasLog) throw missingDataError('the log', 'cluster.json', currentFile.log);
+  return openLog(options, record.bootstrap, currentFile, stateMachine.appliedIndex);
 }
 
 /** Durably initializes an empty node's data directory as that of a member. */
@@ -194,8 +194,8 @@ export function openLog(
   { log: directory }: CurrentFile,
   appliedIndexFloor: number,
 ): OpenedLog {
-  const { env, config, software, onFailure } = options;
-  const { wal, recovered } = openWal({
+  const { env, config, formatSupport, onFailure } = options;
+  const { wal, recoveredState } = openWal({
     ...segmentOptions(options, bootstrap, directory),
     clock: env.clock,
     timers: env.timers,
@@ -206,7 +206,7 @@ export function openLog(
     appliedIndexFloor,
     onFailure,
   });
-  const { currentTerm } = recovered.hardState;
+  const { currentTerm } = recoveredState.hardState;
   if (currentTerm > termMax) {
     // A term above the maximum is treated as corruption, so that the repair adopts the highest term that the
     // peers know.
@@ -214,8 +214,8 @@ export function openLog(
     const message = `the log records term ${currentTerm}, which is above the maximum of ${termMax}`;
     throw new KvorumError('CORRUPT', message, { details: { file: directory } });
   }
-  checkEntryFormatLevels(recovered.log.recentEntries, software);
-  return { wal, recovered };
+  checkEntryFormatLevels(recoveredState.log.recentEntries, formatSupport);
+  return { wal, recoveredState };
 }
 
 function finishBootstrap(
@@ -244,7 +244,7 @@ function finishBootstrap(
   // must be written after this sync, because a missing log counts as lost once that record exists.
   const opened = openLog(options, bootstrap, current, stateMachine.appliedIndex);
   try {
-    writeCurrent(options.env.disk, current);
+    writeCurrentFile(options.env.disk, current);
     writeClusterRecord(options.env.disk, { ...membership, state: 'formed', hasCurrentFile: true });
   } catch (error) {
     opened.wal.close(() => undefined);
@@ -281,7 +281,7 @@ function missingDataError(what: string, present: string, file: string | undefine
  * addresses, but it should still list the members.
  */
 export function reportMemberDifferences(
-  report: Report<NodeEvent>,
+  report: EventReporter<NodeEvent>,
   file: readonly Member[],
   { bootstrap, members, admittedNodes }: Pick<ClusterRecord, 'bootstrap' | 'members' | 'admittedNodes'>,
 ): void {

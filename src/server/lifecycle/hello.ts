@@ -12,11 +12,16 @@ import type { LocalPeerIdentity } from '../peers/local-identity.js';
 import { findFormatLevel, type RunningState } from './state.js';
 
 /** The handshake identity of a node that belongs to no cluster yet. */
-export function emptyIdentity({ nodeId, instanceId, memberIds, formatLevelMax }: LocalIdentity): LocalPeerIdentity {
+export function buildEmptyIdentity({
+  nodeId,
+  instanceId,
+  memberIds,
+  formatLevelMax,
+}: LocalIdentity): LocalPeerIdentity {
   return { kind: 'empty', nodeId, formatLevelMax, instanceId, memberIds };
 }
 
-export function memberIdentity(
+export function buildMemberIdentity(
   { nodeId, incarnation, formatLevelMax }: LocalIdentity,
   { bootstrap, secret }: Membership,
   claim: Omit<PeerClaim, 'incarnation'>,
@@ -32,7 +37,7 @@ export function memberIdentity(
 }
 
 /** The frame that gives an empty member its membership. `echoes` is described in `PeerBootstrap`. */
-export function bootstrapFrame(
+export function buildBootstrapFrame(
   { bootstrap, secret }: Membership,
   formatLevel: number,
   echoes: readonly Uint8Array[],
@@ -45,8 +50,8 @@ export function bootstrapFrame(
 
 /** `view` supplies the members' current addresses. */
 export function buildServerHello(view: ClusterView, running: RunningState): ServerHello {
-  const { localIdentity, bootstrap, replica, opened } = running;
-  const { compactedRevision } = opened.stateMachine;
+  const { localIdentity, bootstrap, replica, openedStore } = running;
+  const { compactedRevision } = openedStore.stateMachine;
   const { earlierIds } = bootstrap;
   const { leaderId, currentTerm: term } = replica.raft;
   return {

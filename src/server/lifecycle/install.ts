@@ -14,9 +14,9 @@ import { stateAfterSnapshotInstall } from '../../raft/snapshot.js';
 import type { HardState, LogIndex, NodeId, Term } from '../../raft/types.js';
 import {
   clearLog,
-  commitCurrent,
+  commitCurrentFile,
   nextLogName,
-  prepareCurrent,
+  prepareCurrentFile,
   stagingStoreName,
   type CurrentFile,
 } from '../../storage/data-dir/current.js';
@@ -32,7 +32,7 @@ import { StagingSpace } from '../snapshots/staging-space.js';
 /** The parts of the running state that an install needs. */
 export interface InstallTarget {
   readonly bootstrap: BootstrapRecord;
-  readonly current: CurrentFile;
+  readonly currentFile: CurrentFile;
   readonly replica: { readonly raft: Raft; readonly hardState: HardState };
 }
 
@@ -69,13 +69,13 @@ export class SnapshotInstaller {
     const space = new StagingSpace(options.env, options.config.wal.segmentBytes);
     this.receiver = new SnapshotReceiver({
       stores: options.stores,
-      software: options.software,
+      formatSupport: options.formatSupport,
       clock,
       timers,
       report,
       hasSpace: () => space.hasSpace(),
-      stagingName: () => stagingStoreName(host.installTarget().current),
-      isNeeded: (index, term) => this.isNeeded(index, term),
+      stagingName: () => stagingStoreName(host.installTarget().currentFile),
+      isNeeded: (index, term) => this.isSnapshotNeeded(index, term),
       send: (peer, frame) => host.send(peer, frame),
       onStaged: (snapshot, released) => this.install(snapshot, released),
     });
@@ -85,7 +85,7 @@ export class SnapshotInstaller {
    * A snapshot is not needed if its index is committed locally, or "if existing log entry has same index and
    * term as snapshot's last included entry" (Figure 13). The local log and store then cover it.
    */
-  private isNeeded(index: LogIndex, term: Term): boolean {
+  private isSnapshotNeeded(index: LogIndex, term: Term): boolean {
     const { raft } = this.host.installTarget().replica;
     return index > raft.commitIndex && raft.termAt(index) !== term;
   }
@@ -95,11 +95,11 @@ export class SnapshotInstaller {
     // The node is stopping. The staging store, which holds the received snapshot, is left for the next start.
     if (host.isStopping()) return;
     host.onStarted();
-    const { bootstrap, current, replica } = host.installTarget();
+    const { bootstrap, currentFile, replica } = host.installTarget();
     const replaced: ReplacedReplica = {
       bootstrap,
-      current,
-      isNeeded: (index: LogIndex, term: Term) => this.isNeeded(index, term),
+      currentFile,
+      isSnapshotNeeded: (index: LogIndex, term: Term) => this.isSnapshotNeeded(index, term),
       hardState: () => replica.hardState,
       end: (done: ReplicaEndCallback) => {
         this.report('snapshotInstalling', staged);
@@ -129,15 +129,15 @@ export class SnapshotInstaller {
   }
 }
 
-type InstallDone = (error: Error | undefined, outcome: InstallOutcome | undefined) => void;
+type InstallCallback = (error: Error | undefined, outcome: InstallOutcome | undefined) => void;
 type ReplicaEndCallback = (error: Error | undefined, hardState: HardState | undefined) => void;
 
 /** What an install needs of the replica that it replaces. */
 export interface ReplacedReplica {
   readonly bootstrap: BootstrapRecord;
-  readonly current: CurrentFile;
+  readonly currentFile: CurrentFile;
   /** Whether the entry with this index and term is neither in the local log nor already committed. */
-  isNeeded(index: LogIndex, term: Term): boolean;
+  isSnapshotNeeded(index: LogIndex, term: Term): boolean;
   /** The replica's current hard state. */
   hardState(): HardState;
   end(done: ReplicaEndCallback): void;
@@ -163,7 +163,7 @@ export function installSnapshot(
   options: StorageOptions,
   replaced: ReplacedReplica,
   staged: StagedSnapshot,
-  done: InstallDone,
+  done: InstallCallback,
 ): void {
   const { stores } = options;
   const { storeName, index, term } = staged;
@@ -179,7 +179,7 @@ export function installSnapshot(
     report({ kind: 'snapshotUnneeded', index });
     discard();
   };
-  if (!replaced.isNeeded(index, term)) {
+  if (!replaced.isSnapshotNeeded(index, term)) {
     discardUnneeded();
     return;
   }
@@ -203,7 +203,7 @@ export function installSnapshot(
       opened.store.close((closeError) => (closeError === undefined ? then() : done(closeError, undefined)));
     };
     // The replica kept running while the store was opened, and may have caught up.
-    if (!replaced.isNeeded(index, term)) close(discardUnneeded);
+    if (!replaced.isSnapshotNeeded(index, term)) close(discardUnneeded);
     else replaceStorage(options, replaced, staged, opened, done, () => close(() => discard('noSpace')));
   });
 }
@@ -213,21 +213,21 @@ function replaceStorage(
   options: StorageOptions,
   replaced: ReplacedReplica,
   { storeName, index, term }: StagedSnapshot,
-  opened: OpenedStore,
-  done: InstallDone,
+  openedStore: OpenedStore,
+  done: InstallCallback,
   onNoSpace: () => void,
 ): void {
-  const { bootstrap, current } = replaced;
+  const { bootstrap, currentFile } = replaced;
   const { disk, report } = options.env;
   const makeLog = (promised: HardState): string => {
     const { hardState } = stateAfterSnapshotInstall(promised, { index, term, senderTerm: term });
-    return createReplacementLog(options, bootstrap, current, hardState, { index, term });
+    return createReplacementLog(options, bootstrap, currentFile, hardState, { index, term });
   };
-  const next = { store: storeName, log: nextLogName(current), catchingUp: current.catchingUp };
+  const next = { store: storeName, log: nextLogName(currentFile), catchingUp: currentFile.catchingUp };
   const before = replaced.hardState();
   try {
     makeLog(before);
-    prepareCurrent(disk, next);
+    prepareCurrentFile(disk, next);
   } catch (error) {
     if (!isNoSpace(error)) throw error;
     clearLog(disk, next.log);
@@ -242,8 +242,8 @@ function replaceStorage(
     }
     // A stopping replica should not change its hard state. If it did, the new log must preserve the change.
     if (!isSameHardState(promised, before)) makeLog(promised);
-    commitCurrent(disk);
-    const storage = { current: next, opened, log: openLog(options, bootstrap, next, index) };
+    commitCurrentFile(disk);
+    const storage = { currentFile: next, openedStore, log: openLog(options, bootstrap, next, index) };
     done(undefined, { kind: 'installed', storage });
   });
 }

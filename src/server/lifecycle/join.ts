@@ -4,7 +4,7 @@
 
 import type { Disk, Entropy, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { initialCurrentFile, readCurrent } from '../../storage/data-dir/current.js';
+import { initialCurrentFile, readCurrentFile } from '../../storage/data-dir/current.js';
 import { openDataDirectory, readIdentity } from '../../storage/data-dir/identity.js';
 import { walExists } from '../../storage/wal/wal.js';
 import { decodeMembers, initialMembers, type MemberRole } from '../../wire/commands/members.js';
@@ -72,7 +72,7 @@ export async function joinCluster(
   { token, isLearner, replaces, isReplacementOptional = false, ask, joined }: JoinOptions,
 ): Promise<void> {
   // A new member must not inherit the votes and entries of an earlier one.
-  if (walExists(disk, (readCurrent(disk) ?? initialCurrentFile).log)) {
+  if (walExists(disk, (readCurrentFile(disk) ?? initialCurrentFile).log)) {
     throw new KvorumError(
       'CORRUPT',
       'the data directory has a log but no cluster.json: restore that file, or remove the data directory and join again',

@@ -8,8 +8,8 @@ import { toHex } from '../../base/bytes.js';
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { memberChangesLevel } from '../../kv/format-level.js';
-import type { Stores } from '../../kv/store.js';
-import { clearLog, initialCurrentFile, nextLogName, writeCurrent } from '../../storage/data-dir/current.js';
+import type { StoreManager } from '../../kv/store.js';
+import { clearLog, initialCurrentFile, nextLogName, writeCurrentFile } from '../../storage/data-dir/current.js';
 import {
   markerForError,
   readCorruptionMarker,
@@ -31,7 +31,7 @@ import type { ErrorBoundary } from '../error-boundary.js';
 import type { ServerEnv } from '../events.js';
 import type { ClientConnections } from '../api/client-connections.js';
 import { Bootstrapper, type BootstrapStep } from './bootstrap.js';
-import { bootstrapFrame, memberIdentity, emptyIdentity } from './hello.js';
+import { buildBootstrapFrame, buildMemberIdentity, buildEmptyIdentity } from './hello.js';
 import type { IndexedMembers } from '../cluster/cluster-record.js';
 import {
   outdatedSoftwareError,
@@ -60,7 +60,7 @@ import { RecoveryWait } from './recovery-wait.js';
 import { StorageSwaps } from './storage-swaps.js';
 import type { ExpectedNode } from '../members/auto-promotion.js';
 import { Replica, type ReplicaOptions } from '../replica/replica.js';
-import { reportCatchingUp, totalSent } from '../snapshots/stats.js';
+import { reportCatchingUp, totalSentStats } from '../snapshots/stats.js';
 import {
   findFormatLevel,
   findBootstrapRecord,
@@ -77,7 +77,7 @@ export interface LifecycleOptions extends ProcessInfo {
    * node.
    */
   readonly env: ServerEnv;
-  readonly stores: Stores;
+  readonly stores: StoreManager;
   /** The name in the data directory, if it differs from `nodeId`. */
   readonly name?: string | undefined;
   readonly view: ClusterView;
@@ -89,16 +89,16 @@ export interface LifecycleOptions extends ProcessInfo {
   /** Called for each new replica. */
   readonly createServices: ReplicaOptions['createServices'];
   /** A node that the cluster expects to join has connected. Called only while a replica runs. */
-  expectMember(node: ExpectedNode): void;
+  queueExpectedNode(node: ExpectedNode): void;
   fail(error: Error): void;
-  wake(): void;
+  scheduleFlush(): void;
   /** Called when the set of peers or their addresses may have changed. */
-  membersChanged(): void;
+  onMembersChanged(): void;
   /** The error boundary: an error thrown by the callback stops the node. */
   readonly runGuarded: ErrorBoundary;
 }
 
-const missingMembersReportMs = 5_000;
+const missingMembersLogIntervalMs = 5_000;
 const idBytes = 16;
 
 export class Lifecycle {
@@ -106,16 +106,16 @@ export class Lifecycle {
   private readonly env: ServerEnv;
   private readonly storageOptions: StorageOptions;
   private readonly storageSwaps = new StorageSwaps();
-  private currentState: LifecycleState = { kind: 'opening', current: initialCurrentFile };
+  private currentState: LifecycleState = { kind: 'opening', currentFile: initialCurrentFile };
   private generationCount = 0;
   private readonly recordWriter: ClusterRecordWriter;
 
   constructor(options: LifecycleOptions) {
     this.options = options;
-    const { env, nodeId, name, config, software, stores } = options;
+    const { env, nodeId, name, config, formatSupport, stores } = options;
     this.env = env;
     const onFailure = (error: Error): void => options.fail(error);
-    this.storageOptions = { env, nodeId, name, config, software, onFailure, stores };
+    this.storageOptions = { env, nodeId, name, config, formatSupport, onFailure, stores };
     const { disk, timers } = env;
     this.recordWriter = new ClusterRecordWriter({ disk, timers, isStopping: () => this.storageSwaps.isStopping });
   }
@@ -125,7 +125,7 @@ export class Lifecycle {
   }
 
   /** The lifecycle state if it is `running`; otherwise `undefined`. */
-  get running(): RunningState | undefined {
+  get stateIfRunning(): RunningState | undefined {
     return this.currentState.kind === 'running' ? this.currentState : undefined;
   }
 
@@ -143,17 +143,17 @@ export class Lifecycle {
   open(opened: () => void): void {
     const { nodeId, view } = this.options;
     const directory = openDataDir(this.storageOptions);
-    this.currentState = { kind: 'opening', current: directory.current };
+    this.currentState = { kind: 'opening', currentFile: directory.currentFile };
     const incarnation = toHex(this.env.entropy.bytes(idBytes));
-    const { formatLevelMax } = this.options.software;
+    const { formatLevelMax } = this.options.formatSupport;
     const { memberIds } = view;
     const own = { nodeId, instanceId: directory.instanceId, incarnation, formatLevelMax, memberIds };
-    removeUnusedStores(this.env, this.storageOptions.stores, directory.current, () => {
-      openStorage(this.storageOptions, directory, (error, found, current) => {
+    removeUnusedStores(this.env, this.storageOptions.stores, directory.currentFile, () => {
+      openStorage(this.storageOptions, directory, (error, found, currentFile) => {
         if (found === undefined) throw error ?? new KvorumError('INTERNAL', 'opening the storage returned no result');
         if (this.storageSwaps.isStopping) return;
-        this.currentState = { kind: 'opening', current };
-        this.begin(own, { ...directory, current }, found);
+        this.currentState = { kind: 'opening', currentFile };
+        this.startFromStorage(own, { ...directory, currentFile }, found);
         opened();
       });
     });
@@ -178,13 +178,13 @@ export class Lifecycle {
   /** Writes a corruption marker, because the next start might not detect the corruption by itself. */
   markCorruption(error: Error): void {
     const bootstrap = findBootstrapRecord(this.currentState);
-    const { current } = this.currentState;
-    const corruption = markerForError(error, current);
-    const isAlone = this.options.view.others.length === 0;
+    const { currentFile } = this.currentState;
+    const corruption = markerForError(error, currentFile);
+    const isAlone = this.options.view.otherMembers.length === 0;
     if (corruption === undefined || bootstrap === undefined || isAlone) return;
     const { disk, report } = this.env;
     try {
-      if (readCorruptionMarker(disk, current)?.message === corruption.message) return;
+      if (readCorruptionMarker(disk, currentFile)?.message === corruption.message) return;
       writeCorruptionMarker(disk, corruption);
       report({ kind: 'damageNoted', damage: corruption });
     } catch (problem) {
@@ -201,12 +201,12 @@ export class Lifecycle {
       case 'opening':
         throw stillOpeningError();
       case 'forming':
-        return emptyIdentity(state.localIdentity);
+        return buildEmptyIdentity(state.localIdentity);
       case 'recovering':
-        return this.localIdentity(state, undefined, true);
+        return this.buildLocalIdentity(state, undefined, true);
       case 'running': {
         const { currentTerm, isCatchingUp } = state.replica.raft;
-        return this.localIdentity(state, currentTerm, isCatchingUp);
+        return this.buildLocalIdentity(state, currentTerm, isCatchingUp);
       }
       default:
         return assertNever(state);
@@ -223,7 +223,7 @@ export class Lifecycle {
 
   /** Validates an authenticated member. */
   checkPeer(peer: AuthenticatedPeer): PeerRejection | undefined {
-    const state = this.memberState();
+    const state = this.requireMemberState();
     const { localIdentity } = state;
     if (this.options.view.isRemoved(peer.nodeId)) return removedRejection(peer.nodeId);
     // Once the membership has changed, peers must support membership changes. Older software would ignore
@@ -240,23 +240,23 @@ export class Lifecycle {
   }
 
   /** A member has authenticated, so what its handshake says about its term and membership is current. */
-  peerAuthenticated(peer: AuthenticatedPeer, hasLost: boolean): void {
-    const state = this.memberState();
+  onPeerAuthenticated(peer: AuthenticatedPeer, hasLost: boolean): void {
+    const state = this.requireMemberState();
     this.options.runGuarded(() => {
       const { nodeId, members, membersIndex = 0, areMembersDecided = false } = peer;
       const claim = members && { members, membersIndex, areMembersDecided };
-      if (this.options.view.recordReportedMembers(nodeId, claim)) this.options.membersChanged();
+      if (this.options.view.recordReportedMembers(nodeId, claim)) this.options.onMembersChanged();
       if (hasLost) {
         this.env.report({ kind: 'peerReset', peer: peer.nodeId });
-        if (state.kind === 'running') state.replica.peerReset(peer.nodeId);
+        if (state.kind === 'running') state.replica.onPeerReset(peer.nodeId);
       }
-      if (state.kind === 'recovering') state.recoveryWait.record(peer);
+      if (state.kind === 'recovering') state.recoveryWait.recordReport(peer);
     });
   }
 
   /** While this node is empty, a peer reported at its address that it is empty too. */
   onEmptyPeer(hello: PeerHello): void {
-    this.whileBootstrapping(({ bootstrapper: firstStart }) => firstStart.onEmptyPeer(hello));
+    this.stepIfBootstrapping(({ bootstrapper: firstStart }) => firstStart.onEmptyPeer(hello));
   }
 
   onEmptyPeerDisconnected(peer: NodeId): void {
@@ -265,7 +265,7 @@ export class Lifecycle {
 
   /** The node at a member's address rejected this empty node. */
   onRejectedByPeer(rejection: PeerRejection): void {
-    this.whileBootstrapping(() => {
+    this.stepIfBootstrapping(() => {
       const error = toFatalError(rejection);
       return error === undefined ? { kind: 'wait' } : { kind: 'stop', error };
     });
@@ -273,7 +273,7 @@ export class Lifecycle {
 
   /** A member sent this empty node its membership. */
   receiveMembership(peer: NodeId, frame: PeerBootstrap): void {
-    this.whileBootstrapping(({ bootstrapper: firstStart }) => firstStart.receiveMembership(peer, frame));
+    this.stepIfBootstrapping(({ bootstrapper: firstStart }) => firstStart.receiveMembership(peer, frame));
   }
 
   /**
@@ -281,33 +281,33 @@ export class Lifecycle {
    * join but has not been added yet is queued for that, and gets `undefined`.
    */
   bootstrapFrameFor(peer: NodeId, instanceId: string, echoes: readonly Uint8Array[]): PeerBootstrap | undefined {
-    const state = this.memberState();
+    const state = this.requireMemberState();
     const { view } = this.options;
     const level = findFormatLevel(state);
     if (state.bootstrap.members.some((member) => member.instanceId === instanceId)) {
-      return bootstrapFrame(this.recordWriter.membership, level, echoes, undefined);
+      return buildBootstrapFrame(this.recordWriter.membership, level, echoes, undefined);
     }
     if (view.hasAppliedInstance(instanceId)) {
       // The peer persists this membership and can never roll it back, so it must be committed.
       if (view.membersClaim?.areMembersDecided !== true) return undefined;
-      return bootstrapFrame(this.recordWriter.membership, level, echoes, view.membersClaim);
+      return buildBootstrapFrame(this.recordWriter.membership, level, echoes, view.membersClaim);
     }
     const address = view.addressOf(peer);
     if (state.kind === 'running' && address !== undefined) {
-      this.options.expectMember({ name: peer, instanceId, address });
+      this.options.queueExpectedNode({ name: peer, instanceId, address });
     }
     return undefined;
   }
 
-  private whileBootstrapping(next: (forming: BootstrappingState) => BootstrapStep): void {
+  private stepIfBootstrapping(next: (forming: BootstrappingState) => BootstrapStep): void {
     const forming = this.currentState;
     if (forming.kind !== 'forming') return;
     const step = next(forming);
     // A bootstrap failure must stop this node, not just close the link that triggered it.
-    this.options.runGuarded(() => this.takeBootstrapStep(forming, step));
+    this.options.runGuarded(() => this.applyBootstrapStep(forming, step));
   }
 
-  private memberState(): RecoveringState | RunningState {
+  private requireMemberState(): RecoveringState | RunningState {
     const { currentState } = this;
     assert(
       currentState.kind === 'recovering' || currentState.kind === 'running',
@@ -316,28 +316,28 @@ export class Lifecycle {
     return currentState;
   }
 
-  private localIdentity(
+  private buildLocalIdentity(
     state: RecoveringState | RunningState,
     currentTerm: number | undefined,
     catchingUp: boolean,
   ): LocalPeerIdentity {
     const { membersClaim: members } = this.options.view;
     const claim = { formatLevel: findFormatLevel(state), currentTerm, catchingUp, ...members };
-    return memberIdentity(state.localIdentity, this.recordWriter.membership, claim);
+    return buildMemberIdentity(state.localIdentity, this.recordWriter.membership, claim);
   }
 
   // ---- from the data directory to a running replica
 
-  private begin(own: LocalIdentity, { record, current }: DataDirMetadata, found: OpenedStorage): void {
+  private startFromStorage(own: LocalIdentity, { record, currentFile }: DataDirMetadata, found: OpenedStorage): void {
     const bootstrap = record?.bootstrap;
-    if (record !== undefined) this.recordWriter.begin(record);
+    if (record !== undefined) this.recordWriter.setMembership(record);
     // A node that has just joined has only this record to find its peers.
     this.useRecordedMembers(record?.members);
     this.options.view.setAdmittedNodes(record?.admittedNodes ?? []);
     if (record !== undefined) reportMemberDifferences(this.env.report, this.options.view.members, record);
     if (found.kind === 'corrupt') this.recover(own, bootstrap, found);
-    else if (bootstrap === undefined || found.log === undefined) this.beginBootstrap(own, found.opened);
-    else this.startReplica(own, bootstrap, { current, opened: found.opened, log: found.log });
+    else if (bootstrap === undefined || found.log === undefined) this.beginBootstrap(own, found.openedStore);
+    else this.startReplica(own, bootstrap, { currentFile, openedStore: found.openedStore, log: found.log });
   }
 
   private useRecordedMembers(noted: IndexedMembers | undefined): void {
@@ -346,19 +346,28 @@ export class Lifecycle {
     view.recordReportedMembers(nodeId, { members: noted.payload, membersIndex: noted.index, areMembersDecided: true });
   }
 
-  private beginBootstrap(localIdentity: LocalIdentity, opened: OpenedStore): void {
-    const { current } = this.currentState;
+  private beginBootstrap(localIdentity: LocalIdentity, openedStore: OpenedStore): void {
+    const { currentFile } = this.currentState;
     const { view, initialAccess } = this.options;
     const newClusterId = (): string => toHex(this.env.entropy.bytes(idBytes));
     const newSecret = (): ClusterSecret => ClusterSecret.generate(this.env.entropy);
     const firstStart = new Bootstrapper({ localIdentity, view, initialAccess, newClusterId, newSecret });
-    const forming: BootstrappingState = { kind: 'forming', localIdentity, current, opened, bootstrapper: firstStart };
+    const forming: BootstrappingState = {
+      kind: 'forming',
+      localIdentity,
+      currentFile,
+      openedStore,
+      bootstrapper: firstStart,
+    };
     this.currentState = forming;
-    this.takeBootstrapStep(forming, firstStart.begin());
+    this.applyBootstrapStep(forming, firstStart.begin());
     this.reportMissingMembers(forming);
   }
 
-  private takeBootstrapStep({ localIdentity, current, opened }: BootstrappingState, step: BootstrapStep): void {
+  private applyBootstrapStep(
+    { localIdentity, currentFile, openedStore }: BootstrappingState,
+    step: BootstrapStep,
+  ): void {
     if (this.storageSwaps.isStopping) return;
     switch (step.kind) {
       case 'wait':
@@ -367,10 +376,10 @@ export class Lifecycle {
         throw step.error;
       case 'join': {
         const { bootstrap } = step.membership;
-        const log = bootstrapOnDisk(this.storageOptions, step.membership, current, opened.stateMachine);
-        this.recordWriter.begin(step.membership);
+        const log = bootstrapOnDisk(this.storageOptions, step.membership, currentFile, openedStore.stateMachine);
+        this.recordWriter.setMembership(step.membership);
         this.useRecordedMembers(step.membership.members);
-        this.startReplica(localIdentity, bootstrap, { current, opened, log });
+        this.startReplica(localIdentity, bootstrap, { currentFile, openedStore, log });
         // All handshakes presented this node as empty. Repeating them also announces the cluster to the
         // peers.
         this.options.peers.reconnectAll('the cluster was bootstrapped');
@@ -382,7 +391,7 @@ export class Lifecycle {
   }
 
   private reportMissingMembers(forming: BootstrappingState): void {
-    this.env.timers.set(missingMembersReportMs, () => {
+    this.env.timers.set(missingMembersLogIntervalMs, () => {
       if (this.currentState !== forming) return;
       const { missingMembers } = forming.bootstrapper;
       this.env.report({ kind: 'formingWaits', missing: missingMembers });
@@ -393,32 +402,36 @@ export class Lifecycle {
   private recover(
     localIdentity: LocalIdentity,
     bootstrap: BootstrapRecord | undefined,
-    { corruption, opened }: Extract<OpenedStorage, { kind: 'corrupt' }>,
+    { corruption, openedStore }: Extract<OpenedStorage, { kind: 'corrupt' }>,
   ): void {
     const { nodeId, view } = this.options;
-    if (bootstrap !== undefined) this.useNewestKnownMembers(bootstrap, opened);
-    if (bootstrap === undefined || view.others.length === 0) {
+    if (bootstrap !== undefined) this.useNewestKnownMembers(bootstrap, openedStore);
+    if (bootstrap === undefined || view.otherMembers.length === 0) {
       throw unrepairableError(corruption, bootstrap !== undefined);
     }
     const { report, timers } = this.env;
-    const { current } = this.currentState;
+    const { currentFile } = this.currentState;
     const rebuild = (termFloor: number): void => {
       if (this.storageSwaps.isStopping) return;
       this.storageSwaps.begin();
-      repairStorage(this.storageOptions, { bootstrap, current, corruption, opened, termFloor }, (error, storage) => {
-        if (storage === undefined) {
-          if (!isNoSpace(error)) throw error ?? new KvorumError('INTERNAL', 'the repair returned no result');
-          report({ kind: 'repairHasNoRoom', error: error?.message ?? '', againMs: noSpacePauseMs });
-          timers.set(noSpacePauseMs, () => rebuild(termFloor));
-          this.storageSwaps.end(() => undefined);
-          return;
-        }
-        this.replaceStorage(localIdentity, bootstrap, storage, () => undefined);
-        // The earlier handshakes carried no term.
-        this.options.peers.reconnectAll('the corrupt data is being replaced');
-      });
+      repairStorage(
+        this.storageOptions,
+        { bootstrap, currentFile, corruption, openedStore, termFloor },
+        (error, storage) => {
+          if (storage === undefined) {
+            if (!isNoSpace(error)) throw error ?? new KvorumError('INTERNAL', 'the repair returned no result');
+            report({ kind: 'repairHasNoRoom', error: error?.message ?? '', againMs: noSpacePauseMs });
+            timers.set(noSpacePauseMs, () => rebuild(termFloor));
+            this.storageSwaps.end(() => undefined);
+            return;
+          }
+          this.replaceStorage(localIdentity, bootstrap, storage, () => undefined);
+          // The earlier handshakes carried no term.
+          this.options.peers.reconnectAll('the corrupt data is being replaced');
+        },
+      );
     };
-    const hasStore = opened !== undefined;
+    const hasStore = openedStore !== undefined;
     const recoveryWait = new RecoveryWait({
       nodeId,
       view,
@@ -429,7 +442,7 @@ export class Lifecycle {
       rebuild,
       repeatHandshakes: () => this.options.peers.closeInbound('this node is waiting for the current membership'),
     });
-    this.currentState = { kind: 'recovering', localIdentity, bootstrap, current, opened, recoveryWait };
+    this.currentState = { kind: 'recovering', localIdentity, bootstrap, currentFile, openedStore, recoveryWait };
   }
 
   /** Without a usable log, uses the newer of the memberships in the store and in `cluster.json`. */
@@ -438,33 +451,33 @@ export class Lifecycle {
     const stored = opened?.stateMachine.configuration;
     const noted = this.recordWriter.membership.members;
     const known = (stored?.index ?? 0) > (noted?.index ?? 0) ? stored : noted;
-    if (known !== undefined) view.apply(known);
+    if (known !== undefined) view.applyMembers(known);
     view.setConfiguration(view.firstConfiguration(bootstrap, known?.payload), known?.index ?? 0);
   }
 
   private startReplica(localIdentity: LocalIdentity, bootstrap: BootstrapRecord, storage: NewStorage): void {
-    const before = this.running;
-    const { current, opened, log } = storage;
+    const before = this.stateIfRunning;
+    const { currentFile, openedStore, log } = storage;
     const { peers } = this.options;
     this.env.report({ kind: 'replicaStarted', clusterId: bootstrap.clusterId });
     // A snapshot may have changed the membership.
-    const { configuration } = opened.stateMachine;
+    const { configuration } = openedStore.stateMachine;
     if (configuration !== undefined) this.recordWriter.update(configuration);
-    const replica = this.createReplica(bootstrap, current.catchingUp, opened, log);
+    const replica = this.createReplica(bootstrap, currentFile.catchingUp, openedStore, log);
     const running: RunningState = {
       kind: 'running',
       localIdentity,
       bootstrap,
-      current,
-      opened,
+      currentFile,
+      openedStore,
       wal: log.wal,
       replica,
       installer: before?.installer ?? this.createInstaller(),
       isInstalling: false,
-      earlierSnapshotStats: totalSent(before),
+      earlierSnapshotStats: totalSentStats(before),
     };
     this.currentState = running;
-    for (const { nodeId } of this.options.view.others) if (peers.isUp(nodeId)) replica.peerUp(nodeId);
+    for (const { nodeId } of this.options.view.otherMembers) if (peers.isUp(nodeId)) replica.onPeerUp(nodeId);
     reportCatchingUp(this.env, replica);
   }
 
@@ -472,39 +485,39 @@ export class Lifecycle {
     bootstrap: BootstrapRecord,
     isCatchingUp: boolean,
     opened: OpenedStore,
-    { wal, recovered }: OpenedLog,
+    { wal, recoveredState }: OpenedLog,
   ): Replica {
-    const { nodeId, view, config, software, clients, peers } = this.options;
+    const { nodeId, view, config, formatSupport, clients, peers } = this.options;
     return new Replica({
       env: this.env,
       nodeId,
       config,
-      software,
+      formatSupport,
       bootstrap,
       ...opened,
       wal,
-      recovered,
+      recoveredState,
       clients,
       peers,
       view,
       isCatchingUp,
       createServices: this.options.createServices,
-      caughtUp: () => this.noteCaughtUp(),
+      onCaughtUp: () => this.onCaughtUp(),
       membership: () => this.recordWriter.membership,
-      noteMembers: (members) => this.recordWriter.update(members),
-      membersChanged: () => this.options.membersChanged(),
+      persistMembers: (members) => this.recordWriter.update(members),
+      onMembersChanged: () => this.options.onMembersChanged(),
       markCorruption: (error) => this.markCorruption(error),
       status: () => this.status(),
       fail: (error) => this.options.fail(error),
-      wake: () => this.options.wake(),
+      scheduleFlush: () => this.options.scheduleFlush(),
     });
   }
 
-  private noteCaughtUp(): void {
-    const running = this.runningState();
-    const current = { ...running.current, catchingUp: false };
-    writeCurrent(this.env.disk, current);
-    running.current = current;
+  private onCaughtUp(): void {
+    const running = this.requireRunningState();
+    const currentFile = { ...running.currentFile, catchingUp: false };
+    writeCurrentFile(this.env.disk, currentFile);
+    running.currentFile = currentFile;
     this.env.report({ kind: 'votesAgain' });
     // New handshakes let the leader count this voter again in membership changes.
     this.options.peers.reconnectAll('this node has recovered and resumes voting');
@@ -516,22 +529,22 @@ export class Lifecycle {
     const { peers, clients } = this.options;
     return new SnapshotInstaller(this.storageOptions, {
       isStopping: () => this.storageSwaps.isStopping,
-      installTarget: () => this.runningState(),
+      installTarget: () => this.requireRunningState(),
       send: (peer, frame) => peers.sendSnapshot(peer, frame),
       onStarted: () => {
         this.storageSwaps.begin();
-        this.runningState().isInstalling = true;
+        this.requireRunningState().isInstalling = true;
       },
       endReplica: (done) => {
         clients.closeAll('the node is installing a snapshot');
         this.close((error) => {
           // Writes that failed on a full disk were never acknowledged, so nothing is lost.
           const isLost = error !== undefined && !KvorumError.is(error, 'NO_SPACE');
-          done(error, isLost ? undefined : this.runningState().replica.hardState);
+          done(error, isLost ? undefined : this.requireRunningState().replica.hardState);
         });
       },
       onInstallEnded: (storage, released) => {
-        const running = this.runningState();
+        const running = this.requireRunningState();
         running.isInstalling = false;
         if (storage === undefined) this.storageSwaps.end(released);
         else this.replaceStorage(running.localIdentity, running.bootstrap, storage, released);
@@ -539,7 +552,7 @@ export class Lifecycle {
     });
   }
 
-  private runningState(): RunningState {
+  private requireRunningState(): RunningState {
     assert(
       this.currentState.kind === 'running',
       `expected a running replica, but the lifecycle state is ${this.currentState.kind}`,
@@ -552,10 +565,10 @@ export class Lifecycle {
     this.generationCount++;
     this.startReplica(own, bootstrap, storage);
     // The new store and log may hold configuration changes that this node never applied.
-    this.options.membersChanged();
+    this.options.onMembersChanged();
     // Clear the old log synchronously, because the next replacement creates its log in the same directory.
-    clearLog(this.env.disk, nextLogName(storage.current));
-    removeUnusedStores(this.env, this.storageOptions.stores, storage.current, () => this.storageSwaps.end(done));
+    clearLog(this.env.disk, nextLogName(storage.currentFile));
+    removeUnusedStores(this.env, this.storageOptions.stores, storage.currentFile, () => this.storageSwaps.end(done));
   }
 }
 

@@ -4,7 +4,7 @@
 // lost log would go undetected.
 
 import type { Disk, Timers } from '../../base/env.js';
-import { defined } from '../../base/assert.js';
+import { assertDefined } from '../../base/assert.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
 import { writeClusterRecord, type IndexedMembers, type Membership } from '../cluster/cluster-record.js';
 import { noSpacePauseMs } from './install.js';
@@ -19,7 +19,7 @@ export interface ClusterRecordWriterOptions {
 export class ClusterRecordWriter {
   private readonly options: ClusterRecordWriterOptions;
   private lastMembership: Membership | undefined;
-  private waitsForSpace = false;
+  private isWaitingForSpace = false;
 
   constructor(options: ClusterRecordWriterOptions) {
     this.options = options;
@@ -27,11 +27,11 @@ export class ClusterRecordWriter {
 
   /** Only valid once the node belongs to a cluster. */
   get membership(): Membership {
-    return defined(this.lastMembership, 'the cluster record');
+    return assertDefined(this.lastMembership, 'the cluster record');
   }
 
   /** Sets the membership that is already on disk. */
-  begin({ bootstrap, secret, memberId, members, admittedNodes }: Membership): void {
+  setMembership({ bootstrap, secret, memberId, members, admittedNodes }: Membership): void {
     this.lastMembership = { bootstrap, secret, memberId, members, admittedNodes };
   }
 
@@ -40,7 +40,7 @@ export class ClusterRecordWriter {
     const { membership } = this;
     if (members.index <= (membership.members?.index ?? 0)) return;
     this.lastMembership = { ...membership, members };
-    if (!this.waitsForSpace) this.write();
+    if (!this.isWaitingForSpace) this.write();
   }
 
   private write(): void {
@@ -49,9 +49,9 @@ export class ClusterRecordWriter {
       writeClusterRecord(disk, { ...this.membership, state: 'formed', hasCurrentFile: true });
     } catch (error) {
       if (!isNoSpace(error)) throw error;
-      this.waitsForSpace = true;
+      this.isWaitingForSpace = true;
       timers.set(noSpacePauseMs, () => {
-        this.waitsForSpace = false;
+        this.isWaitingForSpace = false;
         if (!isStopping()) this.write();
       });
     }

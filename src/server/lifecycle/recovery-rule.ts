@@ -23,7 +23,7 @@ export interface RecoveryRuleOptions {
    * The voters as currently known: one list, or two in a joint configuration. The result may change, and
    * former voters then no longer count.
    */
-  voters(): readonly (readonly NodeId[])[];
+  voterSets(): readonly (readonly NodeId[])[];
 }
 
 /** `rebuild`: rejoin at term `floor`. `wait`: more members must respond. */
@@ -43,8 +43,8 @@ export class RecoveryRule {
 
   /** The members whose response is still required. */
   get missingMembers(): NodeId[] {
-    const { nodeId, voters } = this.options;
-    const open = voters().filter((all) => all.includes(nodeId) || this.termFloor(all) === undefined);
+    const { nodeId, voterSets } = this.options;
+    const open = voterSets().filter((all) => all.includes(nodeId) || this.termFloor(all) === undefined);
     return [...new Set(open.flat())].filter((id) => id !== nodeId && !this.termsByMember.has(id));
   }
 
@@ -54,7 +54,7 @@ export class RecoveryRule {
   }
 
   /** Records what an authenticated member reported. */
-  record({ nodeId, currentTerm, catchingUp = false }: MemberReport): RecoveryStep {
+  recordReport({ nodeId, currentTerm, catchingUp = false }: MemberReport): RecoveryStep {
     if (nodeId === this.options.nodeId) return this.nextStep();
     if (catchingUp) this.catchingUpMembers.add(nodeId);
     else this.catchingUpMembers.delete(nodeId);
@@ -66,7 +66,7 @@ export class RecoveryRule {
 
   private nextStep(): RecoveryStep {
     const { missingMembers } = this;
-    const floors = this.options.voters().map((voters) => this.termFloor(voters));
+    const floors = this.options.voterSets().map((voters) => this.termFloor(voters));
     const known = floors.filter((floor) => floor !== undefined);
     if (missingMembers.length > 0 || known.length < floors.length) return { kind: 'wait', missing: missingMembers };
     return { kind: 'rebuild', termFloor: Math.max(...known) };

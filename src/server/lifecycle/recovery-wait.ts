@@ -2,7 +2,7 @@
 // awaited, then starts the repair. The rule is in recovery-rule.ts and the repair in repair.ts. WAL recovery at
 // startup is unrelated (storage/wal/recovery.ts).
 
-import type { NodeId, Report, Timers } from '../../base/env.js';
+import type { NodeId, EventReporter, Timers } from '../../base/env.js';
 import type { Term } from '../../raft/types.js';
 import type { Corruption } from '../../storage/data-dir/corruption-marker.js';
 import type { NodeEvent } from '../events.js';
@@ -11,11 +11,11 @@ import { RecoveryRule, type MemberReport } from './recovery-rule.js';
 
 export interface RecoveryWaitOptions {
   readonly nodeId: NodeId;
-  readonly view: Pick<ClusterView, 'voters'>;
+  readonly view: Pick<ClusterView, 'voterSets'>;
   readonly corruption: Corruption;
   /** The store is intact, so only newer entries are needed from peers. */
   readonly hasStore: boolean;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   readonly timers: Timers;
   /** Repeats the handshakes, because peers may have added members or removed a missing one since. */
   repeatHandshakes(): void;
@@ -23,7 +23,7 @@ export interface RecoveryWaitOptions {
   rebuild(floor: Term): void;
 }
 
-const waitingReportMs = 5_000;
+const reportIntervalMs = 5_000;
 
 export class RecoveryWait {
   private readonly options: RecoveryWaitOptions;
@@ -33,16 +33,16 @@ export class RecoveryWait {
   constructor(options: RecoveryWaitOptions) {
     this.options = options;
     const { nodeId, view, corruption, hasStore, report } = options;
-    this.rule = new RecoveryRule({ nodeId, voters: () => view.voters });
+    this.rule = new RecoveryRule({ nodeId, voterSets: () => view.voterSets });
     const { missingMembers } = this.rule;
     report({ kind: 'damageFound', damage: corruption, keepsStore: hasStore, missing: missingMembers });
     this.reportWaiting();
   }
 
   /** Called when another member has authenticated or has reported a different membership. */
-  record(peer: MemberReport): void {
+  recordReport(peer: MemberReport): void {
     if (this.isFinished) return;
-    const step = this.rule.record(peer);
+    const step = this.rule.recordReport(peer);
     if (step.kind === 'wait') return;
     this.isFinished = true;
     const { termFloor } = step;
@@ -52,7 +52,7 @@ export class RecoveryWait {
   }
 
   private reportWaiting(): void {
-    this.options.timers.set(waitingReportMs, () => {
+    this.options.timers.set(reportIntervalMs, () => {
       if (this.isFinished) return;
       const { missingMembers, corruptMembers } = this.rule;
       const { report, repeatHandshakes } = this.options;

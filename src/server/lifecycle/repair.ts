@@ -4,7 +4,12 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Term } from '../../raft/types.js';
-import { commitCurrent, prepareCurrent, stagingStoreName, type CurrentFile } from '../../storage/data-dir/current.js';
+import {
+  commitCurrentFile,
+  prepareCurrentFile,
+  stagingStoreName,
+  type CurrentFile,
+} from '../../storage/data-dir/current.js';
 import { clearCorruptionMarker, type Corruption } from '../../storage/data-dir/corruption-marker.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
 import type { LogBase } from '../../storage/wal/wal.js';
@@ -14,18 +19,18 @@ import { openStore, type OpenedStore, type StorageOptions } from './storage.js';
 
 export interface RepairRequest {
   readonly bootstrap: BootstrapRecord;
-  readonly current: CurrentFile;
+  readonly currentFile: CurrentFile;
   readonly corruption: Corruption;
   /** Present when the store is intact. */
-  readonly opened: OpenedStore | undefined;
+  readonly openedStore: OpenedStore | undefined;
   /** An upper bound on the term of any forgotten vote that helped to elect a leader. */
   readonly termFloor: Term;
 }
 
 /** The store and log that are in use from now on. */
 export interface NewStorage {
-  readonly current: CurrentFile;
-  readonly opened: OpenedStore;
+  readonly currentFile: CurrentFile;
+  readonly openedStore: OpenedStore;
   readonly log: OpenedLog;
 }
 
@@ -38,15 +43,15 @@ export function repairStorage(
   request: RepairRequest,
   done: (error: Error | undefined, storage: NewStorage | undefined) => void,
 ): void {
-  const { current, opened } = request;
-  if (opened !== undefined) {
-    const next = prepareRepair(options, request, current.store, opened);
+  const { currentFile, openedStore } = request;
+  if (openedStore !== undefined) {
+    const next = prepareRepair(options, request, currentFile.store, openedStore);
     if (next instanceof KvorumError) done(next, undefined);
-    else done(undefined, commitRepair(options, request, next, opened));
+    else done(undefined, commitRepair(options, request, next, openedStore));
     return;
   }
   const { stores } = options;
-  const name = stagingStoreName(current);
+  const name = stagingStoreName(currentFile);
   // The staging store may hold a partial snapshot, and the new store must start empty.
   stores.remove(name, (removeError) => {
     if (removeError !== undefined) {
@@ -68,7 +73,7 @@ export function repairStorage(
 /** Allocates all disk space for the new storage, or returns the out-of-space error. */
 function prepareRepair(
   options: StorageOptions,
-  { bootstrap, current, termFloor }: RepairRequest,
+  { bootstrap, currentFile, termFloor }: RepairRequest,
   store: string,
   opened: OpenedStore,
 ): CurrentFile | KvorumError {
@@ -79,9 +84,9 @@ function prepareRepair(
   const currentTerm = Math.max(termFloor, base?.term ?? bootstrapTerm);
   const hardState = { currentTerm, votedFor: options.nodeId, commitIndex: base?.index ?? 1 };
   try {
-    const log = createReplacementLog(options, bootstrap, current, hardState, base);
+    const log = createReplacementLog(options, bootstrap, currentFile, hardState, base);
     const next: CurrentFile = { store, log, catchingUp: true };
-    prepareCurrent(disk, next);
+    prepareCurrentFile(disk, next);
     return next;
   } catch (error) {
     if (!KvorumError.is(error) || !isNoSpace(error)) throw error;
@@ -94,12 +99,16 @@ function commitRepair(
   options: StorageOptions,
   { bootstrap }: RepairRequest,
   next: CurrentFile,
-  opened: OpenedStore,
+  openedStore: OpenedStore,
 ): NewStorage {
   const { disk } = options.env;
-  commitCurrent(disk);
+  commitCurrentFile(disk);
   clearCorruptionMarker(disk);
-  return { current: next, opened, log: openLog(options, bootstrap, next, opened.stateMachine.appliedIndex) };
+  return {
+    currentFile: next,
+    openedStore,
+    log: openLog(options, bootstrap, next, openedStore.stateMachine.appliedIndex),
+  };
 }
 
 /** The error to stop with when no peer can supply the corrupt data. */

@@ -23,15 +23,15 @@ export type LifecycleState = OpeningState | BootstrappingState | RecoveringState
 export interface OpeningState {
   readonly kind: 'opening';
   /** The defaults of a new directory, until `current.json` has been read. */
-  readonly current: CurrentFile;
+  readonly currentFile: CurrentFile;
 }
 
 /** Not part of a cluster yet. */
 export interface BootstrappingState {
   readonly kind: 'forming';
   readonly localIdentity: LocalIdentity;
-  readonly current: CurrentFile;
-  readonly opened: OpenedStore;
+  readonly currentFile: CurrentFile;
+  readonly openedStore: OpenedStore;
   readonly bootstrapper: Bootstrapper;
 }
 
@@ -40,9 +40,9 @@ export interface RecoveringState {
   readonly kind: 'recovering';
   readonly localIdentity: LocalIdentity;
   readonly bootstrap: BootstrapRecord;
-  readonly current: CurrentFile;
+  readonly currentFile: CurrentFile;
   /** `undefined` if the store is corrupt. */
-  readonly opened: OpenedStore | undefined;
+  readonly openedStore: OpenedStore | undefined;
   readonly recoveryWait: RecoveryWait;
 }
 
@@ -52,8 +52,8 @@ export interface RunningState {
   readonly localIdentity: LocalIdentity;
   readonly bootstrap: BootstrapRecord;
   /** The names of the store and log in use. Updated when the replica has caught up after a repair. */
-  current: CurrentFile;
-  readonly opened: OpenedStore;
+  currentFile: CurrentFile;
+  readonly openedStore: OpenedStore;
   readonly wal: Wal;
   readonly replica: Replica;
   /** Created with the first replica of the process and shared by later ones. */
@@ -66,12 +66,15 @@ export interface RunningState {
 
 /** The open store; `undefined` while it is being opened or is corrupt. */
 export function findOpenStore(state: LifecycleState): OpenedStore | undefined {
-  return state.kind === 'opening' ? undefined : state.opened;
+  return state.kind === 'opening' ? undefined : state.openedStore;
 }
 
 /** The format level of this node's state, as far as it is known. */
-export function findFormatLevel({ bootstrap, opened }: Pick<RecoveringState, 'bootstrap' | 'opened'>): number {
-  return stateFormatLevel(bootstrap, opened?.stateMachine);
+export function findFormatLevel({
+  bootstrap,
+  openedStore,
+}: Pick<RecoveringState, 'bootstrap' | 'openedStore'>): number {
+  return stateFormatLevel(bootstrap, openedStore?.stateMachine);
 }
 
 /** The bootstrap configuration of the node's cluster; `undefined` if it belongs to none yet. */

@@ -15,7 +15,7 @@ const emptyStateHash = '0'.repeat(fieldLimits.hashDigits);
 export interface ProcessInfo {
   readonly nodeId: NodeId;
   /** The formats that this build supports. */
-  readonly software: FormatSupport;
+  readonly formatSupport: FormatSupport;
   readonly version: string;
   readonly pid: number;
   /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
@@ -25,7 +25,7 @@ export interface ProcessInfo {
 }
 
 export function buildStatus(info: ProcessInfo, state: LifecycleState): NodeStatus {
-  const { nodeId, software, version, pid } = info;
+  const { nodeId, formatSupport, version, pid } = info;
   const opened = findOpenStore(state);
   const stateMachine = opened?.stateMachine;
   const appliedIndex = stateMachine?.appliedIndex ?? 0;
@@ -42,7 +42,7 @@ export function buildStatus(info: ProcessInfo, state: LifecycleState): NodeStatu
     pid,
     dbBytes: opened?.store.bytesOnDisk() ?? 0,
     formatLevel: statusFormatLevel(state),
-    formatLevelMax: software.formatLevelMax,
+    formatLevelMax: formatSupport.formatLevelMax,
     protocolMax: localVersions.protocolMax,
     difference: describeHashDifference(state) ?? info.alarm?.()?.slice(0, fieldLimits.messageLengthMax),
     trouble: statusWarnings(info, state),

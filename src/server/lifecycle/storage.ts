@@ -2,10 +2,10 @@
 // snapshot install or a repair. One file names those in use (storage/data-dir/current.ts). Corruption is
 // distinguished from other errors here, but not repaired.
 
-import type { Done } from '../../base/env.js';
+import type { DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { StateMachine } from '../../kv/state-machine.js';
-import type { ClosableStore, Stores } from '../../kv/store.js';
+import type { ClosableStore, StoreManager } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
 import { stagingStoreName, type CurrentFile } from '../../storage/data-dir/current.js';
 import { corruptionFromError, type Corruption } from '../../storage/data-dir/corruption-marker.js';
@@ -20,14 +20,14 @@ export interface OpenedStore {
 }
 
 export interface StorageOptions extends BootOptions {
-  readonly stores: Stores;
+  readonly stores: StoreManager;
 }
 
 export type OpenedStorage =
   /** Without a log the node was never part of a cluster. */
-  | { readonly kind: 'open'; readonly opened: OpenedStore; readonly log: OpenedLog | undefined }
+  | { readonly kind: 'open'; readonly openedStore: OpenedStore; readonly log: OpenedLog | undefined }
   /** If the store is corrupt, it is closed and `opened` is `undefined`. */
-  | { readonly kind: 'corrupt'; readonly corruption: Corruption; readonly opened: OpenedStore | undefined };
+  | { readonly kind: 'corrupt'; readonly corruption: Corruption; readonly openedStore: OpenedStore | undefined };
 
 /**
  * Opens the store and the log. A store that an older release has opened is first rebuilt under another name,
@@ -39,25 +39,26 @@ export function openStorage(
   directory: DataDirMetadata,
   done: (error: Error | undefined, opened: OpenedStorage | undefined, current: CurrentFile) => void,
 ): void {
-  const { current, corruption } = directory;
-  const finish = (error: Error | undefined, opened: OpenedStorage | undefined): void => done(error, opened, current);
+  const { currentFile, corruption } = directory;
+  const finish = (error: Error | undefined, opened: OpenedStorage | undefined): void =>
+    done(error, opened, currentFile);
   if (corruption?.what === 'store') {
-    finish(undefined, { kind: 'corrupt', corruption, opened: undefined });
+    finish(undefined, { kind: 'corrupt', corruption, openedStore: undefined });
     return;
   }
-  const loaded = (error: Error | undefined, opened: OpenedStore | undefined): void => {
-    if (opened === undefined) classifyOpenFailure(error, current, undefined, finish);
-    else if (corruption !== undefined) finish(undefined, { kind: 'corrupt', corruption, opened });
-    else openCurrentLog(options, directory, opened, finish);
+  const loaded = (error: Error | undefined, openedStore: OpenedStore | undefined): void => {
+    if (openedStore === undefined) classifyOpenFailure(error, currentFile, undefined, finish);
+    else if (corruption !== undefined) finish(undefined, { kind: 'corrupt', corruption, openedStore });
+    else openCurrentLog(options, directory, openedStore, finish);
   };
-  options.stores.open(current.store, (openError, store) => {
-    if (store === undefined) return loaded(openError ?? notOpenedError(current.store), undefined);
+  options.stores.open(currentFile.store, (openError, store) => {
+    if (store === undefined) return loaded(openError ?? notOpenedError(currentFile.store), undefined);
     // A node that is not a member yet skips the rebuild: it serves no reads, and it has no `current.json`
     // through which to switch to a rebuilt store.
     if (directory.record?.state !== 'formed' || !mustRebuildStore(store)) return loadStore(options, store, loaded);
-    rebuildStore(options, current, store, (error, rebuilt) => {
+    rebuildStore(options, currentFile, store, (error, rebuilt) => {
       if (rebuilt === undefined) loaded(error, undefined);
-      else openStorage(options, { ...directory, current: rebuilt }, done);
+      else openStorage(options, { ...directory, currentFile: rebuilt }, done);
     });
   });
 }
@@ -67,7 +68,7 @@ export function openStorage(
  * level is too new for this software.
  */
 export function openStore(
-  options: Pick<StorageOptions, 'stores' | 'software' | 'config'>,
+  options: Pick<StorageOptions, 'stores' | 'formatSupport' | 'config'>,
   name: string,
   done: (error: Error | undefined, opened: OpenedStore | undefined) => void,
 ): void {
@@ -79,11 +80,11 @@ export function openStore(
 
 /** Like `openStore`, for a store that is already open. */
 export function loadStore(
-  { software, config }: Pick<StorageOptions, 'software' | 'config'>,
+  { formatSupport, config }: Pick<StorageOptions, 'formatSupport' | 'config'>,
   store: ClosableStore,
   done: (error: Error | undefined, opened: OpenedStore | undefined) => void,
 ): void {
-  const stateMachine = new StateMachine(store, software, tableKinds, config.store.cacheBytesMax);
+  const stateMachine = new StateMachine(store, formatSupport, tableKinds, config.store.cacheBytesMax);
   stateMachine.load((loadError) => {
     if (loadError === undefined) done(undefined, { store, stateMachine });
     else store.close(() => done(loadError, undefined));
@@ -98,7 +99,7 @@ function notOpenedError(name: string): KvorumError {
  * Removes all stores, one at a time, except the one in use and the staging store, which receives snapshots. A
  * failure is logged, and the next start retries.
  */
-export function removeUnusedStores(env: ServerEnv, stores: Stores, current: CurrentFile, done: () => void): void {
+export function removeUnusedStores(env: ServerEnv, stores: StoreManager, current: CurrentFile, done: () => void): void {
   const failed = (error: Error): void => {
     env.report({ kind: 'unusedStoreNotRemoved', error: error.message });
     done();
@@ -110,7 +111,7 @@ export function removeUnusedStores(env: ServerEnv, stores: Stores, current: Curr
     }
     const kept = [current.store, stagingStoreName(current)];
     const unused = names.filter((name) => !kept.includes(name));
-    const removed: Done = (removeError) => {
+    const removed: DoneCallback = (removeError) => {
       const next = unused.shift();
       if (removeError !== undefined) failed(removeError);
       else if (next === undefined) done();
@@ -123,27 +124,27 @@ export function removeUnusedStores(env: ServerEnv, stores: Stores, current: Curr
 function openCurrentLog(
   options: StorageOptions,
   directory: DataDirMetadata,
-  opened: OpenedStore,
+  openedStore: OpenedStore,
   done: (error: Error | undefined, opened: OpenedStorage | undefined) => void,
 ): void {
   let log: OpenedLog | undefined;
   try {
-    log = openDataDirLog(options, directory, opened.stateMachine);
+    log = openDataDirLog(options, directory, openedStore.stateMachine);
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
-    classifyOpenFailure(error, directory.current, opened, done);
+    classifyOpenFailure(error, directory.currentFile, openedStore, done);
     return;
   }
-  done(undefined, { kind: 'open', opened, log });
+  done(undefined, { kind: 'open', openedStore, log });
 }
 
 function classifyOpenFailure(
   error: Error | undefined,
   current: CurrentFile,
-  opened: OpenedStore | undefined,
+  openedStore: OpenedStore | undefined,
   done: (error: Error | undefined, opened: OpenedStorage | undefined) => void,
 ): void {
   const corruption = corruptionFromError(error, current);
   if (corruption === undefined) done(error, undefined);
-  else done(undefined, { kind: 'corrupt', corruption, opened });
+  else done(undefined, { kind: 'corrupt', corruption, openedStore });
 }

@@ -6,17 +6,17 @@
 // `current.json` is updated. A crash at any step leaves a directory that both this release and older ones can
 // start from.
 
-import type { Done } from '../../base/env.js';
+import type { DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { appliedKey } from '../../kv/records/schema.js';
 import { copyVerified } from '../../kv/snapshot/copy.js';
-import type { ClosableStore, Stores } from '../../kv/store.js';
+import type { ClosableStore, StoreManager } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
-import { stagingStoreName, writeCurrent, type CurrentFile } from '../../storage/data-dir/current.js';
+import { stagingStoreName, writeCurrentFile, type CurrentFile } from '../../storage/data-dir/current.js';
 import type { BootOptions } from './data-dir.js';
 
-type CopyOptions = Pick<BootOptions, 'software'> & { readonly stores: Stores };
+type CopyOptions = Pick<BootOptions, 'formatSupport'> & { readonly stores: StoreManager };
 type RebuildOptions = CopyOptions & Pick<BootOptions, 'env'>;
 
 /**
@@ -44,7 +44,7 @@ export function rebuildStore(
   env.report({ kind: 'storeRebuildStarted', store: current.store, bytes: source.bytesOnDisk() });
   copyOlderStore(options, source, current.store, next.store, (error) => {
     if (error !== undefined) return done(error, undefined);
-    writeCurrent(env.disk, next);
+    writeCurrentFile(env.disk, next);
     env.report({
       kind: 'storeRebuilt',
       store: next.store,
@@ -66,31 +66,31 @@ export function copyOlderStore(
   source: ClosableStore,
   sourceName: string,
   targetName: string,
-  done: Done,
+  done: DoneCallback,
 ): void {
   const bytes = source.bytesOnDisk();
-  const copied: Done = (copyError) => {
+  const copied: DoneCallback = (copyError) => {
     source.close((closeError) => {
       const error = copyError ?? closeError;
       if (error === undefined) done(undefined);
       else options.stores.remove(targetName, () => done(explainRebuildError(error, sourceName, bytes)));
     });
   };
-  copyInto(options, source, targetName, true, (error) => {
+  copyIntoNewStore(options, source, targetName, true, (error) => {
     // The first attempt leaves out compacted history, and consults the records of live keys to decide what
     // that is. The bug may have made those records stale, so after a mismatch copy again and keep that
     // history.
-    if (isInvalidDataError(error)) copyInto(options, source, targetName, false, copied);
+    if (isInvalidDataError(error)) copyIntoNewStore(options, source, targetName, false, copied);
     else copied(error);
   });
 }
 
-function copyInto(
-  { stores, software }: CopyOptions,
+function copyIntoNewStore(
+  { stores, formatSupport }: CopyOptions,
   source: ClosableStore,
   name: string,
   dropsCompacted: boolean,
-  done: Done,
+  done: DoneCallback,
 ): void {
   // The target may hold the remains of an interrupted rebuild or a partial snapshot.
   stores.remove(name, (removeError) => {
@@ -98,7 +98,7 @@ function copyInto(
     stores.open(name, (openError, target) => {
       if (target === undefined)
         return done(openError ?? new KvorumError('INTERNAL', `the store ${name} was not opened`));
-      copyVerified({ source, target, software, tableKinds, dropsCompacted }, (error) => {
+      copyVerified({ source, target, formatSupport, tableKinds, dropsCompacted }, (error) => {
         target.close((closeError) => done(error ?? closeError));
       });
     });

@@ -45,18 +45,18 @@ export class AutoPromoter {
   /** Called periodically. */
   check(): void {
     if (!isLeading(this.context)) return;
-    this.admitExpected();
-    this.promoteReady();
+    this.admitExpectedNodes();
+    this.promoteCaughtUpNodes();
     this.proposeAddressEdits();
   }
 
-  leadershipEnded(): void {
+  onLeadershipEnded(): void {
     this.catchUpRounds.retainOnly([]);
   }
 
   /** Whether a non-voter could be promoted without delaying commits. */
   hasCaughtUp(nodeId: NodeId): boolean {
-    return this.catchUpRounds.isReady(nodeId);
+    return this.catchUpRounds.hasCaughtUp(nodeId);
   }
 
   /**
@@ -65,7 +65,7 @@ export class AutoPromoter {
    */
   checkCaughtUp(nodeId: NodeId): void {
     const { raft, view } = this.context;
-    const { role } = view.current.members.find((member) => member.nodeId === nodeId) ?? {};
+    const { role } = view.currentMembership.members.find((member) => member.nodeId === nodeId) ?? {};
     if (role !== 'newcomer' && role !== 'learner') return;
     const isReachable = recentlyActivePredicate(this.context)(nodeId);
     const {
@@ -77,7 +77,7 @@ export class AutoPromoter {
       throw new KvorumError('OVERLOADED', `the change needs a recent response from ${nodeId}; retry`);
     }
     const entriesBehind = raft.lastIndex - matchIndex;
-    if (isReachable && (appliedIndex >= raft.lastIndex || this.catchUpRounds.isReady(nodeId))) return;
+    if (isReachable && (appliedIndex >= raft.lastIndex || this.catchUpRounds.hasCaughtUp(nodeId))) return;
     if (isReachable && entriesBehind === 0) {
       throw new KvorumError('OVERLOADED', `the change is waiting for ${nodeId} to apply its log; retry`);
     }
@@ -88,21 +88,21 @@ export class AutoPromoter {
     );
   }
 
-  private admitExpected(): void {
+  private admitExpectedNodes(): void {
     const [next] = this.expectedNodesByName.values();
     if (next === undefined || !isLastChangeApplied(this.context)) return;
     this.expectedNodesByName.delete(next.name);
     const { lastContactMs, ...node } = next;
     const { env, view } = this.context;
     // An old handshake must not overwrite the address of a member, which may have moved since.
-    const isMember = findByInstanceId(view.current, node.instanceId) !== undefined;
+    const isMember = findByInstanceId(view.currentMembership, node.instanceId) !== undefined;
     if (isMember || env.clock.nowMs() - lastContactMs > expectedNodeTtlMs) return;
     this.tryPropose({ kind: 'join', ...node, isLearner: false, replaces: undefined, token: undefined });
   }
 
-  private promoteReady(): void {
+  private promoteCaughtUpNodes(): void {
     const { raft, view, env } = this.context;
-    const waiting = view.current.members.filter(({ role }) => role === 'newcomer' || role === 'learner');
+    const waiting = view.currentMembership.members.filter(({ role }) => role === 'newcomer' || role === 'learner');
     this.catchUpRounds.retainOnly(waiting.map(({ nodeId }) => nodeId));
     if (waiting.length === 0 || !isLastChangeApplied(this.context)) return;
     const nowMs = env.clock.nowMs();
@@ -112,7 +112,7 @@ export class AutoPromoter {
       if (appliedIndex < raft.appliedIndex) probeAppliedIndex(this.context, peer);
     }
     const learners = waiting.filter(({ role }) => role === 'newcomer');
-    const ready = learners.filter(({ nodeId }) => this.catchUpRounds.isReady(nodeId));
+    const ready = learners.filter(({ nodeId }) => this.catchUpRounds.hasCaughtUp(nodeId));
     const nodeIds = chooseNodesToPromote(ready, raft.configuration.voters);
     if (nodeIds.length > 0) this.tryPropose({ kind: 'promote', nodeIds });
   }

@@ -7,8 +7,8 @@ import type { Millis, NodeId } from '../../base/env.js';
 import type { LogIndex } from '../../raft/types.js';
 
 interface CatchUpRound {
-  readonly throughIndex: LogIndex;
-  readonly sinceMs: Millis;
+  readonly targetIndex: LogIndex;
+  readonly startedMs: Millis;
 }
 
 export class CatchUpRounds {
@@ -23,16 +23,16 @@ export class CatchUpRounds {
   /** The node has applied through `appliedIndex`, and the leader through `leaderIndex`. */
   recordProgress(nodeId: NodeId, appliedIndex: LogIndex, leaderIndex: LogIndex, nowMs: Millis): void {
     const round = this.roundsByLearner.get(nodeId);
-    if (round !== undefined && appliedIndex < round.throughIndex) {
+    if (round !== undefined && appliedIndex < round.targetIndex) {
       // A node that was ready stops being ready when a round takes too long.
-      if (nowMs - round.sinceMs > this.roundMsMax) this.caughtUpLearners.delete(nodeId);
+      if (nowMs - round.startedMs > this.roundMsMax) this.caughtUpLearners.delete(nodeId);
       return;
     }
-    if (round !== undefined && nowMs - round.sinceMs <= this.roundMsMax) this.caughtUpLearners.add(nodeId);
-    this.roundsByLearner.set(nodeId, { throughIndex: leaderIndex, sinceMs: nowMs });
+    if (round !== undefined && nowMs - round.startedMs <= this.roundMsMax) this.caughtUpLearners.add(nodeId);
+    this.roundsByLearner.set(nodeId, { targetIndex: leaderIndex, startedMs: nowMs });
   }
 
-  isReady(nodeId: NodeId): boolean {
+  hasCaughtUp(nodeId: NodeId): boolean {
     return this.caughtUpLearners.has(nodeId);
   }
 

@@ -5,10 +5,15 @@
 import { assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { appendRemoved, type ClusterMember, type ClusterMembers, type UsedToken } from '../../wire/commands/members.js';
+import {
+  appendRemoved,
+  type ClusterMember,
+  type ClusterMembers,
+  type UsedJoinToken,
+} from '../../wire/commands/members.js';
 import { fieldLimits } from '../../wire/limits.js';
-import { suffixedId, hasNodeName } from '../../wire/node-id.js';
-import { addressProblem } from '../config/address.js';
+import { nodeIdWithSuffix, hasNodeName } from '../../wire/node-id.js';
+import { findAddressProblem } from '../config/address.js';
 import { membersMax } from '../config/node-config.js';
 import { describeJoinMismatch } from './join-retry.js';
 
@@ -29,11 +34,11 @@ export type MemberChange =
       /** The member to remove when this node is promoted. */
       readonly replaces: NodeId | undefined;
       /** `undefined` for a node that needs no token. */
-      readonly token: Pick<UsedToken, 'tokenId' | 'expiresMs'> | undefined;
+      readonly token: Pick<UsedJoinToken, 'tokenId' | 'expiresMs'> | undefined;
     }
   /** Promotes these nodes and removes the members they replace. */
   | { readonly kind: 'promote'; readonly nodeIds: readonly NodeId[] }
-  | { readonly kind: 'replace'; readonly nodeId: NodeId; readonly by: NodeId }
+  | { readonly kind: 'replace'; readonly nodeId: NodeId; readonly replacementId: NodeId }
   | { readonly kind: 'remove'; readonly nodeId: NodeId }
   | { readonly kind: 'move'; readonly nodeId: NodeId; readonly address: string }
   /** Changes nothing, but logs the addresses that the leader has from an edited cluster file. */
@@ -59,7 +64,7 @@ export interface LeaderView {
  * Returns the membership after a change, or `undefined` if it is already in effect. Throws `INVALID_ARGUMENT`
  * for an invalid change, and `CONFLICT` if a name or address is taken or no majority would be left.
  */
-export function nextMembers(
+export function applyMemberChange(
   now: ClusterMembers,
   change: MemberChange,
   leaderView: LeaderView,
@@ -68,15 +73,15 @@ export function nextMembers(
   const current = { ...now, usedTokens };
   switch (change.kind) {
     case 'join':
-      return join(current, change, leaderView);
+      return applyJoin(current, change, leaderView);
     case 'promote':
-      return promote(current, change.nodeIds, leaderView);
+      return applyPromote(current, change.nodeIds, leaderView);
     case 'replace':
-      return replace(current, change, leaderView);
+      return applyReplace(current, change, leaderView);
     case 'remove':
-      return remove(current, change.nodeId, leaderView);
+      return applyRemove(current, change.nodeId, leaderView);
     case 'move':
-      return move(current, change.nodeId, change.address, leaderView);
+      return applyMove(current, change.nodeId, change.address, leaderView);
     case 'logAddresses':
       return current;
     default:
@@ -108,7 +113,7 @@ export function displacedVoters(
   );
 }
 
-function join(now: ClusterMembers, change: JoinChange, leaderView: LeaderView): ClusterMembers | undefined {
+function applyJoin(now: ClusterMembers, change: JoinChange, leaderView: LeaderView): ClusterMembers | undefined {
   const { name, instanceId, address, isLearner, token } = change;
   const { members, usedTokens } = now;
   checkAddress(address);
@@ -129,11 +134,11 @@ function join(now: ClusterMembers, change: JoinChange, leaderView: LeaderView): 
   // A retry: the response was lost, or the node stopped before receiving it.
   if (existing !== undefined) {
     checkSameJoinOptions(existing, change);
-    const next = move(now, existing.nodeId, address, leaderView);
+    const next = applyMove(now, existing.nodeId, address, leaderView);
     if (token === undefined || used !== undefined) return next;
     return { ...(next ?? now), usedTokens: [...usedTokens, { ...token, nodeId: existing.nodeId }] };
   }
-  const replaces = change.replaces === undefined ? undefined : resolveReplaced(now, change.replaces);
+  const replaces = change.replaces === undefined ? undefined : resolveReplacedId(now, change.replaces);
   // An earlier attempt at this replacement lost its data directory before it could vote.
   const isAbandoned = (other: ClusterMember): boolean =>
     replaces !== undefined &&
@@ -149,7 +154,7 @@ function join(now: ClusterMembers, change: JoinChange, leaderView: LeaderView): 
   const next = {
     members: [...staying, member],
     usedTokens: token === undefined ? usedTokens : [...usedTokens, { ...token, nodeId }],
-    removed: appendRemoved(now.removed, abandoned),
+    removedIds: appendRemoved(now.removedIds, abandoned),
   };
   return requireReachableMajority(now, next, leaderView);
 }
@@ -158,7 +163,7 @@ function join(now: ClusterMembers, change: JoinChange, leaderView: LeaderView): 
  * Resolves `--replace name` to a member id. It prefers the member with exactly that id, then a voter that
  * joined under that name, then any member that did.
  */
-function resolveReplaced(now: ClusterMembers, name: string): NodeId {
+function resolveReplacedId(now: ClusterMembers, name: string): NodeId {
   const instances = now.members.filter(({ nodeId }) => hasNodeName(nodeId, name));
   const intended =
     instances.find(({ nodeId }) => nodeId === name) ?? instances.find(({ role }) => role === 'voter') ?? instances[0];
@@ -207,19 +212,23 @@ function checkCanAdd(members: readonly ClusterMember[], { name, address, replace
  * The member id: the name, with a prefix of the instance id appended if the name was used before. This keeps
  * the votes and acknowledgements of the two nodes apart.
  */
-function chooseMemberId(name: string, instanceId: string, { members, removed }: ClusterMembers): NodeId {
-  const isFree = !members.some((member) => member.nodeId === name) && !removed.includes(name);
+function chooseMemberId(name: string, instanceId: string, { members, removedIds }: ClusterMembers): NodeId {
+  const isFree = !members.some((member) => member.nodeId === name) && !removedIds.includes(name);
   // Once the list of removed members is full, older ids have been forgotten and any name may have been used.
-  if (isFree && removed.length < fieldLimits.removedMembersMax) return name;
-  const nodeId = suffixedId(name, instanceId);
-  if (!removed.includes(nodeId)) return nodeId;
+  if (isFree && removedIds.length < fieldLimits.removedMembersMax) return name;
+  const nodeId = nodeIdWithSuffix(name, instanceId);
+  if (!removedIds.includes(nodeId)) return nodeId;
   throw new KvorumError(
     'CONFLICT',
     `node ${nodeId} was removed from the cluster and is still using its old data: remove its data directory first`,
   );
 }
 
-function promote(now: ClusterMembers, nodeIds: readonly NodeId[], leaderView: LeaderView): ClusterMembers | undefined {
+function applyPromote(
+  now: ClusterMembers,
+  nodeIds: readonly NodeId[],
+  leaderView: LeaderView,
+): ClusterMembers | undefined {
   const joining = nodeIds.map((nodeId) => requireMember(now, nodeId)).filter(({ role }) => role !== 'voter');
   if (joining.length === 0) return undefined;
   const replacedIds = joining.map(({ replaces }) => replaces);
@@ -233,36 +242,41 @@ function promote(now: ClusterMembers, nodeIds: readonly NodeId[], leaderView: Le
     else if (member.role === 'voter') members.push({ ...member, role: 'leaving' });
   }
   const gone = [...leaving].filter((nodeId) => members.every((member) => member.nodeId !== nodeId));
-  return requireBothMajorities({ ...now, members, removed: appendRemoved(now.removed, gone) }, leaderView);
+  return requireBothMajorities({ ...now, members, removedIds: appendRemoved(now.removedIds, gone) }, leaderView);
 }
 
-function replace(
+function applyReplace(
   now: ClusterMembers,
-  { nodeId, by }: Extract<MemberChange, { kind: 'replace' }>,
+  { nodeId, replacementId }: Extract<MemberChange, { kind: 'replace' }>,
   leaderView: LeaderView,
 ): ClusterMembers | undefined {
-  const votes = requireMember(now, by).role === 'voter';
-  if (nodeId === by) {
-    throw new KvorumError('INVALID_ARGUMENT', `node ${by} cannot replace itself: name two different members`);
+  const votes = requireMember(now, replacementId).role === 'voter';
+  if (nodeId === replacementId) {
+    throw new KvorumError(
+      'INVALID_ARGUMENT',
+      `node ${replacementId} cannot replace itself: name two different members`,
+    );
   }
-  if (votes && now.removed.includes(nodeId)) return undefined;
+  if (votes && now.removedIds.includes(nodeId)) return undefined;
   const old = requireMember(now, nodeId);
   if (votes) {
     throw new KvorumError(
       'INVALID_ARGUMENT',
-      `node ${by} is already a voter: the replacement must be a non-voting member; to shrink the cluster instead, remove node ${nodeId} (kvorum member remove)`,
+      `node ${replacementId} is already a voter: the replacement must be a non-voting member; to shrink the cluster instead, remove node ${nodeId} (kvorum member remove)`,
     );
   }
-  const members = now.members.map((member) => (member.nodeId === by ? { ...member, replaces: old.nodeId } : member));
-  return promote({ ...now, members }, [by], leaderView);
+  const members = now.members.map((member) =>
+    member.nodeId === replacementId ? { ...member, replaces: old.nodeId } : member,
+  );
+  return applyPromote({ ...now, members }, [replacementId], leaderView);
 }
 
-function remove(now: ClusterMembers, nodeId: NodeId, leaderView: LeaderView): ClusterMembers | undefined {
-  if (now.removed.includes(nodeId)) return undefined;
+function applyRemove(now: ClusterMembers, nodeId: NodeId, leaderView: LeaderView): ClusterMembers | undefined {
+  if (now.removedIds.includes(nodeId)) return undefined;
   const gone = requireMember(now, nodeId);
   if (gone.role !== 'voter') {
     const members = now.members.filter((member) => member !== gone);
-    return { ...now, members, removed: appendRemoved(now.removed, [nodeId]) };
+    return { ...now, members, removedIds: appendRemoved(now.removedIds, [nodeId]) };
   }
   if (now.members.filter(({ role }) => role === 'voter').length === 1) {
     throw new KvorumError(
@@ -274,7 +288,7 @@ function remove(now: ClusterMembers, nodeId: NodeId, leaderView: LeaderView): Cl
   return requireBothMajorities({ ...now, members }, leaderView);
 }
 
-function move(
+function applyMove(
   now: ClusterMembers,
   nodeId: NodeId,
   address: string,
@@ -344,7 +358,7 @@ function requireBothMajorities(next: ClusterMembers, { isReachable, isCatchingUp
 
 /** Peers dial the address in the entry and the node restarts with it, so it must be valid. */
 function checkAddress(address: string): void {
-  const fault = addressProblem(address);
+  const fault = findAddressProblem(address);
   if (fault !== undefined) throw new KvorumError('INVALID_ARGUMENT', `the address "${address}" ${fault}`);
 }
 

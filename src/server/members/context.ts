@@ -17,7 +17,7 @@ export interface MemberChangesContext extends Pick<
 }
 
 /** A member that is silent for longer than this counts as down. */
-export function memberSilenceMsMax({ config }: Pick<MemberChangesContext, 'config'>): Millis {
+export function memberInactiveMsMax({ config }: Pick<MemberChangesContext, 'config'>): Millis {
   return config.raft.electionTimeoutMsMax;
 }
 
@@ -39,6 +39,6 @@ export function isLastChangeApplied({ raft }: Pick<MemberChangesContext, 'raft'>
 export function recentlyActivePredicate(context: MemberChangesContext): (nodeId: NodeId) => boolean {
   const { env, nodeId, raft } = context;
   const lastContacts = new Map(raft.progress().map(({ peer, lastContactMs }) => [peer, lastContactMs]));
-  const sinceMs = env.clock.nowMs() - memberSilenceMsMax(context);
+  const sinceMs = env.clock.nowMs() - memberInactiveMsMax(context);
   return (peer) => peer === nodeId || (lastContacts.get(peer) ?? -Infinity) >= sinceMs;
 }

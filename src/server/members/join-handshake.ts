@@ -14,7 +14,7 @@ import {
   timingSafeEqual,
   type KeyObject,
 } from 'node:crypto';
-import { defined } from '../../base/assert.js';
+import { assertDefined } from '../../base/assert.js';
 import type { Entropy, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { packValue, unpackArray } from '../../wire/codec.js';
@@ -58,7 +58,7 @@ export class JoinHandshake {
 
   /** Throws `IDENTITY` if the responder does not know the token's key. */
   decryptMembership({ publicKey, sealed }: Pick<JoinResponse, 'publicKey' | 'sealed'>): JoinedMembership {
-    const key = sharedKey(this.privateKey, publicKey, this.token.key);
+    const key = deriveSharedKey(this.privateKey, publicKey, this.token.key);
     const nonce = sealed.subarray(0, nonceBytes);
     const tag = sealed.subarray(sealed.length - tagBytes);
     const decipher = createDecipheriv('aes-256-gcm', key, nonce).setAuthTag(tag);
@@ -73,7 +73,7 @@ export class JoinHandshake {
         { cause },
       );
     }
-    return readMembership(bytes);
+    return decodeMembership(bytes);
   }
 }
 
@@ -93,11 +93,11 @@ export function encryptMembershipFor(
   entropy: Entropy,
 ): (membership: JoinedMembership) => Pick<JoinResponse, 'publicKey' | 'sealed'> {
   const own = privateKeyFromSeed(entropy.bytes(keyBytes));
-  const key = sharedKey(own, publicKey, tokenKey);
+  const key = deriveSharedKey(own, publicKey, tokenKey);
   const nonce = entropy.bytes(nonceBytes);
   return (membership) => {
     const cipher = createCipheriv('aes-256-gcm', key, nonce);
-    const secretPart = Buffer.concat([cipher.update(writeMembership(membership)), cipher.final()]);
+    const secretPart = Buffer.concat([cipher.update(encodeMembership(membership)), cipher.final()]);
     return {
       publicKey: exportPublicKey(own),
       sealed: new Uint8Array(Buffer.concat([nonce, secretPart, cipher.getAuthTag()])),
@@ -116,7 +116,7 @@ function computeProof(key: Uint8Array, fields: Omit<JoinFields, 'proof'>): Uint8
   );
 }
 
-function sharedKey(own: KeyObject, other: Uint8Array, tokenKey: Uint8Array): Uint8Array {
+function deriveSharedKey(own: KeyObject, other: Uint8Array, tokenKey: Uint8Array): Uint8Array {
   let shared: Buffer;
   try {
     const publicKey = createPublicKey({
@@ -143,14 +143,14 @@ function exportPublicKey(key: KeyObject): Uint8Array {
 }
 
 /** The sixth field is written only if access control is on, which implies that every member can read it. */
-function writeMembership(membership: JoinedMembership): Uint8Array {
+function encodeMembership(membership: JoinedMembership): Uint8Array {
   const { bootstrap, secret, memberId, members, isAccessEnabled } = membership;
-  const { index, payload } = defined(members, 'the membership for a joining node');
+  const { index, payload } = assertDefined(members, 'the membership for a joining node');
   const positions = [memberId, secret.toWireBytes(), encodeBootstrap(bootstrap), index, payload];
   return packValue(isAccessEnabled === true ? [...positions, true] : positions);
 }
 
-function readMembership(bytes: Uint8Array): JoinedMembership {
+function decodeMembership(bytes: Uint8Array): JoinedMembership {
   const positions = unpackArray(bytes);
   const isAccessEnabled = positions[5] === true;
   checkArity(positions, isAccessEnabled ? 6 : 5, 'membership');

@@ -11,14 +11,14 @@ import { probeAppliedIndex } from './applied-probe.js';
 import { recentlyActivePredicate, isLeading, type MemberChangesContext } from './context.js';
 
 /** Requests that wait for their target to catch up. */
-const pendingMax = 16;
+const pendingTransfersMax = 16;
 /** How long a target may take to catch up, as a multiple of `electionTimeoutMsMax`. */
 const catchUpTimeoutFactor = 5;
 
 interface Transfer {
   readonly caller: Caller;
   readonly requestId: number;
-  readonly to: NodeId;
+  readonly targetId: NodeId;
 }
 
 interface PendingTransfer extends Transfer {
@@ -32,7 +32,7 @@ interface PendingTransfer extends Transfer {
 
 export class LeadershipTransfers {
   private readonly context: MemberChangesContext;
-  private readonly awaitingCatchUp = new Set<PendingTransfer>();
+  private readonly transfersAwaitingCatchUp = new Set<PendingTransfer>();
   /** This list stays short, because a leader accepts no new requests during a transfer. */
   private readonly startedTransfers: Transfer[] = [];
 
@@ -60,31 +60,34 @@ export class LeadershipTransfers {
         `node ${nodeId} is recovering from disk corruption and cannot lead yet: wait for it, or choose another member`,
       );
     }
-    if (this.awaitingCatchUp.size >= pendingMax) {
-      throw new KvorumError('OVERLOADED', `${pendingMax} leadership transfers are already pending: try again later`);
+    if (this.transfersAwaitingCatchUp.size >= pendingTransfersMax) {
+      throw new KvorumError(
+        'OVERLOADED',
+        `${pendingTransfersMax} leadership transfers are already pending: try again later`,
+      );
     }
     const waitMs = Math.min(timeoutMs, catchUpTimeoutFactor * config.raft.electionTimeoutMsMax);
     const deadlineMs = env.clock.nowMs() + waitMs;
-    this.awaitingCatchUp.add({
+    this.transfersAwaitingCatchUp.add({
       caller,
       requestId,
-      to: nodeId,
+      targetId: nodeId,
       deadlineMs,
       catchUpRound: this.beginCatchUpRound(nodeId),
     });
   }
 
   /** The peer has applied the log through `index`. */
-  peerApplied(peer: NodeId, index: LogIndex): void {
+  onPeerApplied(peer: NodeId, index: LogIndex): void {
     const { env, config, loop } = this.context;
-    for (const transfer of this.awaitingCatchUp) {
-      if (transfer.to !== peer || index < transfer.catchUpRound.index) continue;
+    for (const transfer of this.transfersAwaitingCatchUp) {
+      if (transfer.targetId !== peer || index < transfer.catchUpRound.index) continue;
       if (!isLeading(this.context) || isAbandoned(transfer)) continue;
       if (env.clock.nowMs() - transfer.catchUpRound.sinceMs > config.raft.electionTimeoutMsMin) {
         transfer.catchUpRound = this.beginCatchUpRound(peer);
         continue;
       }
-      this.awaitingCatchUp.delete(transfer);
+      this.transfersAwaitingCatchUp.delete(transfer);
       this.startedTransfers.push(transfer);
       loop.step({ kind: 'transferLeadership', to: peer });
     }
@@ -92,33 +95,33 @@ export class LeadershipTransfers {
 
   /** Called periodically. */
   check(): void {
-    for (const transfer of this.awaitingCatchUp) this.checkPending(transfer);
+    for (const transfer of this.transfersAwaitingCatchUp) this.checkPending(transfer);
     const { leaderId, isTransferring } = this.context.raft;
     if (isTransferring || leaderId === undefined) return;
-    for (const { caller, requestId, to } of this.startedTransfers.splice(0)) {
-      const message = `node ${to} did not take over in time; the leader is node ${leaderId}: see kvorum member list`;
-      const isDone = leaderId === to;
+    for (const { caller, requestId, targetId } of this.startedTransfers.splice(0)) {
+      const message = `node ${targetId} did not take over in time; the leader is node ${leaderId}: see kvorum member list`;
+      const isDone = leaderId === targetId;
       caller.respond(isDone ? { kind: 'memberChanged', requestId } : errorResponse(requestId, 'TIMEOUT', message));
     }
   }
 
   private checkPending(transfer: PendingTransfer): void {
-    const { caller, requestId, to, deadlineMs } = transfer;
+    const { caller, requestId, targetId, deadlineMs } = transfer;
     const { env, raft } = this.context;
     if (raft.role !== 'leader') {
-      this.awaitingCatchUp.delete(transfer);
+      this.transfersAwaitingCatchUp.delete(transfer);
       caller.respond(errorResponse(requestId, 'NOT_LEADER', 'this node lost leadership before the transfer began'));
       return;
     }
-    const isReachable = recentlyActivePredicate(this.context)(to);
+    const isReachable = recentlyActivePredicate(this.context)(targetId);
     if (isReachable && env.clock.nowMs() < deadlineMs && !isAbandoned(transfer)) {
       // Probe again, because the previous probe or its response may have been lost.
-      probeAppliedIndex(this.context, to);
+      probeAppliedIndex(this.context, targetId);
       return;
     }
-    this.awaitingCatchUp.delete(transfer);
+    this.transfersAwaitingCatchUp.delete(transfer);
     const why = isReachable ? 'it is behind in applying the log' : 'it is not responding';
-    const message = `node ${to} did not take over because ${why}: wait for it, or choose another member`;
+    const message = `node ${targetId} did not take over because ${why}: wait for it, or choose another member`;
     caller.respond(errorResponse(requestId, 'TIMEOUT', message));
   }
 

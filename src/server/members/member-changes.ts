@@ -16,13 +16,13 @@ import { removedError } from '../cluster/identity.js';
 import { recentlyActivePredicate, isLeading, isLastChangeApplied, type MemberChangesContext } from './context.js';
 import { hasValidProof, encryptMembershipFor } from './join-handshake.js';
 import { LeadershipTransfers } from './leadership-transfers.js';
-import { memberList } from './member-list.js';
+import { listMembers } from './member-list.js';
 import { AutoPromoter, type ExpectedNode } from './auto-promotion.js';
-import { displacedVoters, findByInstanceId, nextMembers, type MemberChange } from './conf-change.js';
-import { tokenKey } from './token.js';
+import { displacedVoters, findByInstanceId, applyMemberChange, type MemberChange } from './conf-change.js';
+import { deriveTokenKey } from './token.js';
 
 /** The limit on membership requests waiting for a response. */
-const pendingMax = 16;
+const pendingChangesMax = 16;
 /** Before a change, each majority must have responded within this many heartbeat intervals. */
 const responsiveWithinHeartbeats = 3;
 
@@ -32,7 +32,7 @@ export type MemberRequest = MembersRequest | ChangeMemberRequest | JoinRequest;
 interface ChangeRequester {
   readonly caller: Caller;
   readonly requestId: number;
-  respond(): ResponseFrame;
+  buildResponse(): ResponseFrame;
 }
 
 interface PendingChange extends ChangeRequester {
@@ -59,19 +59,19 @@ export class MemberChanges {
     this.promoter.queueExpectedNode(node);
   }
 
-  request(caller: Caller, frame: MemberRequest): void {
+  handleRequest(caller: Caller, frame: MemberRequest): void {
     const { requestId } = frame;
     try {
       this.checkIsLeader();
       switch (frame.kind) {
         case 'members':
-          caller.respond({ kind: 'members', requestId, members: memberList(this.context, this.promoter) });
+          caller.respond({ kind: 'members', requestId, members: listMembers(this.context, this.promoter) });
           return;
         case 'changeMember':
-          this.change(caller, frame);
+          this.handleChangeRequest(caller, frame);
           return;
         case 'join':
-          this.join(caller, frame);
+          this.handleJoinRequest(caller, frame);
           return;
         default:
           assertNever(frame);
@@ -87,17 +87,17 @@ export class MemberChanges {
   }
 
   /** Called after entries are applied, so it must be cheap when no request is pending. */
-  applied(): void {
+  onEntriesApplied(): void {
     if (this.pendingChanges.length > 0) this.check();
   }
 
   /** The peer has applied the log through `index` (applied-probe.ts). */
-  peerApplied(peer: NodeId, index: LogIndex): void {
+  onPeerApplied(peer: NodeId, index: LogIndex): void {
     const { raft, loop, peers } = this.context;
     // A member that is being repaired cannot lead, whatever its applied index.
     if (raft.role !== 'leader' || peers.isCatchingUp(peer)) return;
     loop.step({ kind: 'peerApplied', peer, index });
-    this.transfers.peerApplied(peer, index);
+    this.transfers.onPeerApplied(peer, index);
   }
 
   /** Called periodically. */
@@ -106,7 +106,7 @@ export class MemberChanges {
     if (this.pendingChanges.length > 0 && isLastChangeApplied(this.context)) {
       const done = this.pendingChanges.filter(({ index }) => index <= raft.configurationIndex);
       this.pendingChanges = this.pendingChanges.filter(({ index }) => index > raft.configurationIndex);
-      for (const { caller, respond } of done) caller.respond(respond());
+      for (const { caller, buildResponse } of done) caller.respond(buildResponse());
     }
     this.transfers.check();
     this.promoter.check();
@@ -118,20 +118,20 @@ export class MemberChanges {
    * Fails the pending requests. Their entries may still be committed; a client finds out by retrying at the
    * next leader.
    */
-  leadershipEnded(): void {
+  onLeadershipEnded(): void {
     const message = 'this node lost leadership before the change was committed; retry at the new leader';
     for (const { caller, requestId } of this.pendingChanges.splice(0)) {
       caller.respond(errorResponse(requestId, 'NOT_LEADER', message));
     }
-    this.promoter.leadershipEnded();
+    this.promoter.onLeadershipEnded();
   }
 
-  private change(caller: Caller, frame: ChangeMemberRequest): void {
+  private handleChangeRequest(caller: Caller, frame: ChangeMemberRequest): void {
     const { requestId, nodeId, by = '', address = '' } = frame;
     const requester: ChangeRequester = {
       caller,
       requestId,
-      respond: () => ({ kind: 'memberChanged', requestId }),
+      buildResponse: () => ({ kind: 'memberChanged', requestId }),
     };
     switch (frame.change) {
       case 'promote':
@@ -140,7 +140,7 @@ export class MemberChanges {
         return;
       case 'replace':
         this.promoter.checkCaughtUp(by);
-        this.submit({ kind: 'replace', nodeId, by }, requester);
+        this.submit({ kind: 'replace', nodeId, replacementId: by }, requester);
         return;
       case 'remove':
         this.submit({ kind: 'remove', nodeId }, requester);
@@ -156,10 +156,10 @@ export class MemberChanges {
     }
   }
 
-  private join(caller: Caller, frame: JoinRequest): void {
+  private handleJoinRequest(caller: Caller, frame: JoinRequest): void {
     const { requestId, tokenId, expiresMs, name, instanceId, address, isLearner, replaces } = frame;
     const { env, formatLevel } = this.context;
-    const key = tokenKey(this.context.membership().secret, tokenId, expiresMs);
+    const key = deriveTokenKey(this.context.membership().secret, tokenId, expiresMs);
     if (!hasValidProof(frame, key)) {
       throw new KvorumError(
         'DENIED',
@@ -180,20 +180,23 @@ export class MemberChanges {
       );
     }
     const token = { tokenId, expiresMs };
-    const respond = (): ResponseFrame => ({
+    const buildResponse = (): ResponseFrame => ({
       kind: 'joined',
       requestId,
       ...seal(this.membershipFor(instanceId)),
     });
     const change = { kind: 'join', name, instanceId, address, isLearner, replaces, token } as const;
-    this.submit(change, { caller, requestId, respond });
+    this.submit(change, { caller, requestId, buildResponse });
   }
 
   /** Proposes the change, or throws if it is not allowed. Responds immediately if it is already in effect. */
   private submit(change: MemberChange, requester: ChangeRequester): void {
     // Checked before proposing, so that a rejected change never takes effect.
-    if (this.pendingChanges.length >= pendingMax) {
-      throw new KvorumError('OVERLOADED', `${pendingMax} membership changes are already pending: try again later`);
+    if (this.pendingChanges.length >= pendingChangesMax) {
+      throw new KvorumError(
+        'OVERLOADED',
+        `${pendingChangesMax} membership changes are already pending: try again later`,
+      );
     }
     const index = this.propose(change) ?? this.context.raft.configurationIndex;
     this.pendingChanges.push({ ...requester, index });
@@ -212,12 +215,12 @@ export class MemberChanges {
       addressOf: (peer: string) => view.addressOf(peer),
     };
     this.checkAddressNotRetired(change);
-    const next = nextMembers(view.membersWithAddressEdits, change, leaderView);
+    const next = applyMemberChange(view.membersWithAddressEdits, change, leaderView);
     if (next === undefined) return undefined;
     this.checkSoftwareSupport();
-    this.checkResponsive(next, displacedVoters(view.current, next, leaderView));
+    this.checkResponsive(next, displacedVoters(view.currentMembership, next, leaderView));
     const proposals = [{ kind: 'configuration' as const, payload: encodeMembers(next) }];
-    const result = loop.step({ kind: 'propose', proposals })?.proposal;
+    const result = loop.step({ kind: 'propose', proposals })?.proposalResult;
     if (result?.accepted === true) return result.firstIndex;
     if (result?.reason === 'notLeader' || result === undefined) this.checkIsLeader();
     throw new KvorumError(
@@ -245,7 +248,7 @@ export class MemberChanges {
    */
   private checkResponsive(next: ClusterMembers, displaced: readonly NodeId[]): void {
     const { raft, nodeId, env, config, peers, view } = this.context;
-    const dialed = view.others.map((other) => other.nodeId);
+    const dialed = view.otherMembers.map((other) => other.nodeId);
     const sinceMs = env.clock.nowMs() - responsiveWithinHeartbeats * config.raft.heartbeatIntervalMs;
     const { voters, outgoingVoters } = toRaftConfiguration(next);
     const responsive = new Set([nodeId]);
@@ -269,7 +272,7 @@ export class MemberChanges {
   private checkSoftwareSupport(): void {
     const { view, peers } = this.context;
     const isOld = (peer: string): boolean => (peers.peerFormatLevelMax(peer) ?? Infinity) < memberChangesLevel;
-    const tooOld = view.others.filter(({ nodeId }) => isOld(nodeId)).map(({ nodeId }) => nodeId);
+    const tooOld = view.otherMembers.filter(({ nodeId }) => isOld(nodeId)).map(({ nodeId }) => nodeId);
     if (tooOld.length === 0) return;
     throw new KvorumError(
       'CONFLICT',
@@ -288,8 +291,8 @@ export class MemberChanges {
   private membershipFor(instanceId: string): JoinedMembership {
     const { view, raft } = this.context;
     const { bootstrap, secret } = this.context.membership();
-    const memberId = findByInstanceId(view.current, instanceId)?.nodeId;
-    const members = { index: raft.configurationIndex, payload: encodeMembers(view.current) };
+    const memberId = findByInstanceId(view.currentMembership, instanceId)?.nodeId;
+    const members = { index: raft.configurationIndex, payload: encodeMembers(view.currentMembership) };
     return { bootstrap, secret, memberId, members, isAccessEnabled: this.isAccessEnabled() };
   }
 }

@@ -4,13 +4,13 @@
 import type { MemberSummary } from '../../wire/clients/responses.js';
 import type { PeerProgress } from '../../raft/raft.js';
 import type { ClusterMember } from '../../wire/commands/members.js';
-import { memberSilenceMsMax, type MemberChangesContext } from './context.js';
+import { memberInactiveMsMax, type MemberChangesContext } from './context.js';
 import type { AutoPromoter } from './auto-promotion.js';
 
-export function memberList(context: MemberChangesContext, promoter: AutoPromoter): MemberSummary[] {
+export function listMembers(context: MemberChangesContext, promoter: AutoPromoter): MemberSummary[] {
   const { raft, view, nodeId: own } = context;
   const progressOf = new Map(raft.progress().map((progress) => [progress.peer, progress]));
-  return view.current.members.map((member) => {
+  return view.currentMembership.members.map((member) => {
     const { nodeId, role } = member;
     const progress = progressOf.get(nodeId);
     const entriesBehind = progress === undefined ? 0 : raft.lastIndex - progress.matchIndex;
@@ -27,7 +27,7 @@ function memberWarning(
   progress: PeerProgress | undefined,
 ): string {
   const silentMs = context.env.clock.nowMs() - (progress?.lastContactMs ?? -Infinity);
-  if (silentMs > memberSilenceMsMax(context)) {
+  if (silentMs > memberInactiveMsMax(context)) {
     const since = Number.isFinite(silentMs) ? ` for ${Math.round(silentMs / 1_000)} s` : '';
     return `not responding${since}`;
   }

@@ -8,7 +8,7 @@ import { toHex } from '../../base/bytes.js';
 import type { Clock, Entropy } from '../../base/env.js';
 import type { ClusterSecret } from '../peers/secret.js';
 
-const prefix = 'kvorum-join';
+const joinTokenPrefix = 'kvorum-join';
 const idBytes = 8;
 
 /** The default and maximum TTL of a token. */
@@ -24,15 +24,15 @@ export interface JoinToken {
 }
 
 /** Creates a token in its text form. */
-export function makeToken(secret: ClusterSecret, clock: Clock, entropy: Entropy, ttlMs: number): string {
+export function createJoinToken(secret: ClusterSecret, clock: Clock, entropy: Entropy, ttlMs: number): string {
   const tokenId = toHex(entropy.bytes(idBytes));
   const expiresMs = Math.round(clock.wallMs() + ttlMs);
-  const key = Buffer.from(tokenKey(secret, tokenId, expiresMs)).toString('base64url');
-  return [prefix, tokenId, expiresMs.toString(36), key].join('.');
+  const key = Buffer.from(deriveTokenKey(secret, tokenId, expiresMs)).toString('base64url');
+  return [joinTokenPrefix, tokenId, expiresMs.toString(36), key].join('.');
 }
 
 /** Throws `INVALID_ARGUMENT` if `text` is malformed. */
-export function readToken(text: string): JoinToken {
+export function parseJoinToken(text: string): JoinToken {
   const found = /^kvorum-join\.([0-9a-f]{16})\.([0-9a-z]{1,11})\.([A-Za-z0-9_-]{43})$/.exec(text.trim());
   const [, tokenId = '', expires = '', key = ''] = found ?? [];
   const expiresMs = Number.parseInt(expires, 36);
@@ -46,6 +46,6 @@ export function readToken(text: string): JoinToken {
 }
 
 /** Derives a token's key from the cluster secret. */
-export function tokenKey(secret: ClusterSecret, tokenId: string, expiresMs: number): Uint8Array {
-  return secret.prove(packValue(['kvorum join token', tokenId, expiresMs]));
+export function deriveTokenKey(secret: ClusterSecret, tokenId: string, expiresMs: number): Uint8Array {
+  return secret.computeProof(packValue(['kvorum join token', tokenId, expiresMs]));
 }

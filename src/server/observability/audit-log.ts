@@ -17,10 +17,10 @@ export interface AuditLogOptions {
 /** How long shutdown waits for the buffer to be written. */
 const shutdownFlushMs: Millis = 1_000;
 /** Pino's numbers, so that tools for the node's log can read these lines too. */
-const levels = { info: 30, warn: 40, error: 50 } as const;
+const pinoLevels = { info: 30, warn: 40, error: 50 } as const;
 
 export class AuditLog {
-  readonly observe: AccessObserver;
+  readonly observer: AccessObserver;
   private readonly options: AuditLogOptions;
   private readonly sink: LogSink;
 
@@ -29,20 +29,20 @@ export class AuditLog {
     this.options = options;
     const onDrain = (records: number): void =>
       this.write(
-        levels.warn,
+        pinoLevels.warn,
         { event: 'auditRecordsLost', records, msg: `${records} audit records were dropped` },
         true,
       );
     this.sink = new LogSink({ output, clock, timers, onDrain });
-    this.observe = Object.assign((decision: AccessDecision) => this.record(decision), {
+    this.observer = Object.assign((decision: AccessDecision) => this.record(decision), {
       ignoresAllowed: level !== 'all',
       ignoresWrites: level === 'denied',
     });
   }
 
   /** Records dropped since the start. */
-  get lostRecords(): number {
-    return this.sink.lostLines;
+  get lostRecordCount(): number {
+    return this.sink.lostLineCount;
   }
 
   async stop(): Promise<void> {
@@ -52,7 +52,7 @@ export class AuditLog {
 
   private record(decision: AccessDecision): void {
     if (!isAudited(decision, this.options.level)) return;
-    const level = decision.outcome === 'denied' ? levels.warn : levels.info;
+    const level = decision.outcome === 'denied' ? pinoLevels.warn : pinoLevels.info;
     for (const record of toAuditRecords(decision))
       this.write(level, { event: 'audit', ...record }, isAlwaysAudited(decision));
   }
@@ -61,7 +61,7 @@ export class AuditLog {
     const { clock, nodeId: node } = this.options;
     // The sink reserves space for error lines. Records with `usesReserve` may use that space, so that a flood
     // of refusals cannot displace an access change.
-    this.sink.lastLevel = usesReserve ? levels.error : level;
+    this.sink.lastLevel = usesReserve ? pinoLevels.error : level;
     this.sink.write(`${JSON.stringify({ level, time: Math.floor(clock.wallMs()), node, ...fields })}\n`);
   }
 }

@@ -11,10 +11,10 @@ export type AuditLevel = NonNullable<AuditConfig['level']>;
 type Json = Record<string, unknown>;
 
 /** These bound the size of a record, whatever a client sends. */
-const rangesMax = 128;
+const rangesPerRecordMax = 128;
 const keyBytesMax = 256;
 const textLengthMax = 500;
-const changesMax = 128;
+const changesPerRecordMax = 128;
 
 /** Logins and access changes are recorded at every level. */
 export function isAlwaysAudited({ rights, outcome, changes }: AccessDecision): boolean {
@@ -41,16 +41,16 @@ export function toAuditRecords(decision: AccessDecision): Json[] {
     principal: principal.name,
     tokenId: principal.tokenId,
     address: address === '' ? undefined : address,
-    ranges: keys.length === 0 ? undefined : keys.slice(0, rangesMax).map(rangeToJson),
-    rangesOmitted: keys.length > rangesMax ? keys.length - rangesMax : undefined,
+    ranges: keys.length === 0 ? undefined : keys.slice(0, rangesPerRecordMax).map(rangeToJson),
+    rangesOmitted: keys.length > rangesPerRecordMax ? keys.length - rangesPerRecordMax : undefined,
     code: result?.code,
     revision: result?.revision,
     reason: denial?.reason,
     msg: denial?.message.slice(0, textLengthMax) ?? `audit: ${rights.operation.slice(0, textLengthMax)} ${outcome}`,
   };
   const records: Json[] = [];
-  for (let at = 0; at < changes.length; at += changesMax)
-    records.push({ ...record, changes: changes.slice(at, at + changesMax) });
+  for (let at = 0; at < changes.length; at += changesPerRecordMax)
+    records.push({ ...record, changes: changes.slice(at, at + changesPerRecordMax) });
   return records.length === 0 ? [record] : records;
 }
 

@@ -5,13 +5,13 @@ import type { NodeEvent, NodeEventKind } from '../events.js';
 
 export class EventCounts {
   /** How many times this node has learned of a new leader, including the first. */
-  leaderChanges = 0;
+  leaderChangeCount = 0;
   private readonly countsByKind = new Map<NodeEventKind, number>();
 
   record(event: NodeEvent): void {
     const { kind } = event;
     this.countsByKind.set(kind, this.countFor(kind) + 1);
-    if (kind === 'leaderChanged' && event.leaderId !== undefined) this.leaderChanges++;
+    if (kind === 'leaderChanged' && event.leaderId !== undefined) this.leaderChangeCount++;
   }
 
   countFor(kind: NodeEventKind): number {

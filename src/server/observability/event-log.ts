@@ -7,16 +7,16 @@ import type { NodeEvent } from '../events.js';
 import { logMessageFor, type LogMessage } from './log-messages.js';
 
 interface RateLimit {
-  readonly lines: number;
+  readonly linesMax: number;
   readonly windowMs: Millis;
 }
 
 /** The limit per event kind. */
-const limitPerKind: RateLimit = { lines: 20, windowMs: 10_000 };
+const limitPerKind: RateLimit = { linesMax: 20, windowMs: 10_000 };
 /** The limit per event kind and source. */
-const limitPerSource: RateLimit = { lines: 1, windowMs: 10_000 };
+const limitPerSource: RateLimit = { linesMax: 1, windowMs: 10_000 };
 /** The limit per kind for events that anyone who can reach the port can trigger. */
-const untrustedLimit: RateLimit = { lines: 3, windowMs: 60_000 };
+const unauthenticatedRateLimit: RateLimit = { linesMax: 3, windowMs: 60_000 };
 /**
  * The length limit for the message and each field of an event that anyone can trigger, because its text is
  * partly untrusted. The limit fits the reason, subject, issuer and expiry of a rejected certificate.
@@ -29,7 +29,7 @@ const sourcesMax = 256;
  * Maps each field name that every log line already has to the name used for an event field that would collide
  * with it.
  */
-const reservedNames = new Map([
+const reservedFieldRenames = new Map([
   ['level', 'eventLevel'],
   ['time', 'eventTime'],
   ['msg', 'eventMsg'],
@@ -57,7 +57,7 @@ export interface EventLogOptions {
 export class EventLog {
   private readonly options: EventLogOptions;
   /** By kind, or by kind and source. */
-  private readonly windows = new Map<string, RateLimitWindow>();
+  private readonly windowsByName = new Map<string, RateLimitWindow>();
 
   constructor(options: EventLogOptions) {
     this.options = options;
@@ -67,7 +67,7 @@ export class EventLog {
     const line = logMessageFor(event);
     if (line.condition !== undefined) this.dropOutdatedSummaries(event, line.condition);
     const window = this.windowFor(event, line);
-    if (window.writtenCount < window.limit.lines) {
+    if (window.writtenCount < window.limit.linesMax) {
       window.writtenCount++;
       this.emit(event, line);
     } else {
@@ -79,12 +79,12 @@ export class EventLog {
 
   /** Writes the summaries of all windows with omitted events. */
   close(): void {
-    for (const window of this.windows.values()) if (window.omittedCount > 0) this.end(window);
+    for (const window of this.windowsByName.values()) if (window.omittedCount > 0) this.endWindow(window);
   }
 
   /** The summary of an earlier state would be written after the line for the current one. */
   private dropOutdatedSummaries({ kind }: NodeEvent, condition: string): void {
-    for (const window of this.windows.values()) {
+    for (const window of this.windowsByName.values()) {
       if (window.lastOmittedEvent === undefined || window.lastOmittedEvent.kind === kind) continue;
       if (logMessageFor(window.lastOmittedEvent).condition === condition) window.lastOmittedEvent = undefined;
     }
@@ -96,16 +96,16 @@ export class EventLog {
     let name: string = source === undefined ? event.kind : `${event.kind} ${source}`;
     let window = this.currentWindow(name, nowMs);
     if (window !== undefined) return window;
-    if (source !== undefined && this.windows.size >= sourcesMax) {
-      for (const [other] of this.windows) this.currentWindow(other, nowMs);
-      if (this.windows.size >= sourcesMax) {
+    if (source !== undefined && this.windowsByName.size >= sourcesMax) {
+      for (const [other] of this.windowsByName) this.currentWindow(other, nowMs);
+      if (this.windowsByName.size >= sourcesMax) {
         name = event.kind;
         window = this.currentWindow(name, nowMs);
         if (window !== undefined) return window;
       }
     }
     const limit =
-      line.isUnauthenticated === true ? untrustedLimit : source === undefined ? limitPerKind : limitPerSource;
+      line.isUnauthenticated === true ? unauthenticatedRateLimit : source === undefined ? limitPerKind : limitPerSource;
     window = {
       name,
       limit,
@@ -115,26 +115,26 @@ export class EventLog {
       lastOmittedEvent: undefined,
       timer: undefined,
     };
-    this.windows.set(name, window);
+    this.windowsByName.set(name, window);
     return window;
   }
 
   /** The window of that name, if it has not ended. */
   private currentWindow(name: string, nowMs: Millis): RateLimitWindow | undefined {
-    const window = this.windows.get(name);
+    const window = this.windowsByName.get(name);
     if (window === undefined || nowMs - window.startedMs < window.limit.windowMs) return window;
-    this.end(window);
+    this.endWindow(window);
     return undefined;
   }
 
   private scheduleWindowEnd(window: RateLimitWindow): void {
     const { startedMs, limit } = window;
     const leftMs = startedMs + limit.windowMs - this.options.clock.nowMs();
-    window.timer = this.options.timers.set(Math.max(0, leftMs), () => this.end(window));
+    window.timer = this.options.timers.set(Math.max(0, leftMs), () => this.endWindow(window));
   }
 
-  private end({ name, omittedCount, lastOmittedEvent, limit, timer }: RateLimitWindow): void {
-    this.windows.delete(name);
+  private endWindow({ name, omittedCount, lastOmittedEvent, limit, timer }: RateLimitWindow): void {
+    this.windowsByName.delete(name);
     if (timer !== undefined) this.options.timers.clear(timer);
     if (lastOmittedEvent === undefined) return;
     const more = omittedCount.toLocaleString('en');
@@ -166,7 +166,7 @@ export class EventLog {
  * twice, and a JSON parser would keep the wrong value.
  */
 function renameReservedFields(fields: LogFields): LogFields {
-  const entries = Object.entries(fields).map(([name, value]) => [reservedNames.get(name) ?? name, value]);
+  const entries = Object.entries(fields).map(([name, value]) => [reservedFieldRenames.get(name) ?? name, value]);
   return Object.fromEntries(entries) as LogFields;
 }
 

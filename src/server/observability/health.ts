@@ -15,17 +15,17 @@ type RejectedWriteCounts = Readonly<Record<'NO_SPACE' | 'OVERLOADED', number>>;
 
 export function computeHealth(
   context: HealthContext,
-  space: Pick<FreeSpaceGuard, 'freeBytes' | 'shortage'>,
+  space: Pick<FreeSpaceGuard, 'freeBytes' | 'shortageMessage'>,
   refused: RejectedWriteCounts,
-  quota: Pick<StoreQuota, 'usage' | 'shortage'>,
+  quota: Pick<StoreQuota, 'usage' | 'shortageMessage'>,
 ): NodeHealth {
   const { raft, view } = context;
   const isAvailable = availabilityPredicate(context);
   const { voters, outgoingVoters = voters } = raft.configuration;
   // A joint configuration needs both majorities.
-  const spare = Math.min(spareVoters(voters, isAvailable), spareVoters(outgoingVoters, isAvailable));
+  const spare = Math.min(countSpareVoters(voters, isAvailable), countSpareVoters(outgoingVoters, isAvailable));
   return {
-    members: view.current.members.map(({ nodeId, role }) => ({
+    members: view.currentMembership.members.map(({ nodeId, role }) => ({
       nodeId,
       role,
       isAvailable: isAvailable(nodeId),
@@ -36,7 +36,7 @@ export function computeHealth(
     diskFreeBytes: Number.isFinite(space.freeBytes)
       ? Math.max(0, Math.min(Math.floor(space.freeBytes), Number.MAX_SAFE_INTEGER))
       : undefined,
-    spaceShortage: space.shortage ?? quota.shortage,
+    spaceShortage: space.shortageMessage ?? quota.shortageMessage,
     refusedNoSpace: refused.NO_SPACE,
     refusedOverloaded: refused.OVERLOADED,
     quota: quota.usage,
@@ -44,7 +44,7 @@ export function computeHealth(
 }
 
 /** Available voters beyond a majority; negative without one. */
-function spareVoters(voters: readonly NodeId[], isAvailable: (nodeId: NodeId) => boolean): number {
+function countSpareVoters(voters: readonly NodeId[], isAvailable: (nodeId: NodeId) => boolean): number {
   return voters.filter(isAvailable).length - (Math.floor(voters.length / 2) + 1);
 }
 

@@ -4,7 +4,7 @@ import { KvorumError } from '../../base/errors.js';
 import { bootstrappingHeader, clientAddress, parseBearerToken } from '../../base/http.js';
 import type { HttpRequest, HttpResponse, HttpRoutes } from '../../transport/http.js';
 import { anonymousPrincipal, toPrincipal, type Principal } from '../api/caller.js';
-import { lineagePath } from '../cluster/lineage.js';
+import { lineageUrlPath } from '../cluster/lineage.js';
 import type { ServerNode } from '../node.js';
 import type { Metrics } from './metrics.js';
 import { createProbeRoutes } from './probes.js';
@@ -18,7 +18,7 @@ export function createRoutes(
 ): HttpRoutes {
   return {
     ...createProbeRoutes(node, hasEtcdApi),
-    [lineagePath]: {
+    [lineageUrlPath]: {
       GET: () => {
         const description = lineage?.();
         return description === undefined
@@ -28,10 +28,10 @@ export function createRoutes(
     },
     '/metrics': {
       GET: async (request) =>
-        (await denyMetrics(node, request)) ?? {
+        (await findMetricsDenial(node, request)) ?? {
           status: 200,
           contentType: metrics.contentType,
-          body: await metrics.text(),
+          body: await metrics.scrape(),
         },
     },
   };
@@ -41,7 +41,7 @@ export function createRoutes(
  * While access control is on, metrics need a user, so a node that has not loaded its access table yet responds
  * with 503.
  */
-async function denyMetrics(
+async function findMetricsDenial(
   { access, stateMachine, isBootstrapping }: ServerNode,
   { headers, identity, remote }: HttpRequest,
 ): Promise<HttpResponse | undefined> {

@@ -27,8 +27,8 @@ export interface LogMessage<E extends NodeEvent> {
 }
 
 const noFields = (): LogFields => ({});
-const diskSource = (): string => 'disk';
-const peerSource = ({ peer }: { readonly peer: string }): string => peer;
+const diskRateLimitKey = (): string => 'disk';
+const peerRateLimitKey = ({ peer }: { readonly peer: string }): string => peer;
 const detailFields = ({ details }: { readonly details: LogFields }): LogFields => ({ ...details });
 
 const logMessages = {
@@ -148,7 +148,7 @@ const logMessages = {
   backupFailed: {
     level: 'error',
     text: () => 'the scheduled backup failed; older backups are kept',
-    rateLimitKey: diskSource,
+    rateLimitKey: diskRateLimitKey,
   },
   // Corruption and repair.
   scrubStarted: { level: 'info', text: () => 'scrub started' },
@@ -219,7 +219,7 @@ const logMessages = {
     text: ({ error, againMs }) =>
       `not enough disk space to repair this node: ${error}; free some space (retrying every ${againMs} ms)`,
     fields: noFields,
-    rateLimitKey: diskSource,
+    rateLimitKey: diskRateLimitKey,
   },
   catchingUp: {
     level: 'info',
@@ -277,15 +277,15 @@ const logMessages = {
   diskSlow: {
     level: 'warn',
     text: ({ syncMs }) => `a sync took ${syncMs} ms: the disk is slow or the CPU is overloaded, which delays writes`,
-    rateLimitKey: diskSource,
+    rateLimitKey: diskRateLimitKey,
   },
   diskHung: {
     level: 'error',
     text: ({ forMs }) =>
       `the disk is stalled: a sync has taken ${forMs} ms so far; this node will not lead until it completes`,
-    rateLimitKey: diskSource,
+    rateLimitKey: diskRateLimitKey,
   },
-  diskQuick: { level: 'info', text: () => 'disk latency is back to normal', rateLimitKey: diskSource },
+  diskQuick: { level: 'info', text: () => 'disk latency is back to normal', rateLimitKey: diskRateLimitKey },
   slowWrite: {
     level: 'warn',
     text: ({ operation, totalMs, queueMs, fsyncMs, replicationMs, applyMs, lastSyncMs }) =>
@@ -310,7 +310,7 @@ const logMessages = {
         : 'too high for network latency; check for CPU starvation or a network fault';
       return `a round trip to node ${peer} takes ${roundTripMs} ms, more than a third of raft.electionTimeoutMsMin (${electionTimeoutMsMin} ms): ${advice}`;
     },
-    rateLimitKey: peerSource,
+    rateLimitKey: peerRateLimitKey,
   },
   handsOverForRoom: { level: 'warn', text: () => 'disk nearly full: transferring leadership' },
   // Members.
@@ -342,31 +342,31 @@ const logMessages = {
     level: 'warn',
     condition: 'quota',
     text: () => 'the store is close to its quota and accepts writes: delete keys, or raise store.quotaBytes',
-    rateLimitKey: diskSource,
+    rateLimitKey: diskRateLimitKey,
   },
   storeQuotaExceeded: {
     level: 'error',
     condition: 'quota',
     text: () => 'the store quota is reached: rejecting puts until keys are deleted or store.quotaBytes is raised',
-    rateLimitKey: diskSource,
+    rateLimitKey: diskRateLimitKey,
   },
   storeQuotaCleared: {
     level: 'info',
     condition: 'quota',
     text: () => 'the store is below its quota warning level again',
-    rateLimitKey: diskSource,
+    rateLimitKey: diskRateLimitKey,
   },
   stagingRoomLow: {
     level: 'warn',
     condition: 'staging',
     text: () => 'disk nearly full: this member cannot receive a snapshot or catch up until space is freed',
-    rateLimitKey: diskSource,
+    rateLimitKey: diskRateLimitKey,
   },
   stagingHasRoom: {
     level: 'info',
     condition: 'staging',
     text: () => 'disk space is available again: accepting snapshots',
-    rateLimitKey: diskSource,
+    rateLimitKey: diskRateLimitKey,
   },
   logRoomLow: { level: 'warn', text: () => 'not enough disk space to prepare the next log segment' },
   logRoomAgain: { level: 'info', text: () => 'the log has enough disk space again' },
@@ -381,27 +381,27 @@ const logMessages = {
     level: 'warn',
     text: ({ peer, dialed, from }) =>
       `node ${peer} is unreachable at ${dialed} but connects from ${from}: if it has moved, run kvorum member move ${peer} <host:port>`,
-    rateLimitKey: peerSource,
+    rateLimitKey: peerRateLimitKey,
   },
   otherCopyFound: {
     level: 'error',
     text: ({ peer, address }) =>
       `node ${peer} at ${address} belongs to another running copy of this cluster and is not advertised to clients: give a copy new addresses for all members`,
-    rateLimitKey: peerSource,
+    rateLimitKey: peerRateLimitKey,
   },
   peerTwice: {
     level: 'error',
     text: ({ peer }) =>
       `two processes are running as node ${peer}: stop the one that uses a copy of the data directory`,
     fields: ({ peer }) => ({ peer }),
-    rateLimitKey: peerSource,
+    rateLimitKey: peerRateLimitKey,
   },
   termRefused: {
     level: 'error',
     text: ({ peer, term, known }) =>
       `node ${peer} sent term ${term}, far above the highest known term ${known}: ignoring the message until a new handshake confirms the term; if this repeats, check that node's memory and network`,
     fields: ({ peer, term, known }) => ({ peer, term, known }),
-    rateLimitKey: peerSource,
+    rateLimitKey: peerRateLimitKey,
   },
   frameNotEncoded: { level: 'error', text: () => 'failed to encode a frame' },
   streamFailed: {
@@ -446,30 +446,30 @@ const logMessages = {
   snapshotSendBegun: {
     level: 'info',
     text: ({ peer }) => `sending a snapshot to node ${peer}`,
-    rateLimitKey: peerSource,
+    rateLimitKey: peerRateLimitKey,
   },
   snapshotDelivered: { level: 'info', text: ({ peer }) => `node ${peer} has stored the snapshot` },
   snapshotSendFailed: {
     level: 'warn',
     text: ({ peer, reason }) => `failed to send a snapshot to node ${peer}: ${reason}`,
     fields: ({ peer, sendingId, bytesSent }) => ({ peer, sendingId, bytesSent }),
-    rateLimitKey: peerSource,
+    rateLimitKey: peerRateLimitKey,
   },
   snapshotOffered: {
     level: 'info',
     text: ({ peer }) => `receiving a snapshot from node ${peer}`,
-    rateLimitKey: peerSource,
+    rateLimitKey: peerRateLimitKey,
   },
   snapshotOfferUnneeded: {
     level: 'debug',
     text: ({ peer }) => `the snapshot offered by node ${peer} is not needed`,
-    rateLimitKey: peerSource,
+    rateLimitKey: peerRateLimitKey,
   },
   snapshotReceiveFailed: {
     level: 'warn',
     text: ({ peer, reason }) => `failed to receive a snapshot from node ${peer}: ${reason}`,
     fields: ({ peer, sendingId }) => ({ peer, sendingId }),
-    rateLimitKey: peerSource,
+    rateLimitKey: peerRateLimitKey,
   },
   snapshotArrived: { level: 'info', text: () => 'received a complete snapshot' },
   stagingDamaged: {
@@ -545,13 +545,13 @@ const logMessages = {
     condition: 'descriptors',
     text: ({ action, errno }) =>
       `no file descriptor to ${action} (${errno}): retrying; raise ulimit -n if this happens often`,
-    rateLimitKey: diskSource,
+    rateLimitKey: diskRateLimitKey,
   },
   descriptorsAgain: {
     level: 'info',
     condition: 'descriptors',
     text: () => 'file descriptors are available again',
-    rateLimitKey: diskSource,
+    rateLimitKey: diskRateLimitKey,
   },
   tornTailCut: { level: 'warn', text: () => 'truncated a torn write left at the end of the log by a crash' },
 } satisfies { readonly [K in NodeEventKind]: LogMessage<NodeEventByKind<K>> };

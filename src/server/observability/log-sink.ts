@@ -30,7 +30,7 @@ const chunkBytesMax = 4_096;
 const retryMs: Millis = 50;
 /** How long `flushSync` waits for the write in flight. */
 const inFlightWaitMs: Millis = 50;
-const lastRetryMs: Millis = 5;
+const syncFlushRetryMs: Millis = 5;
 /** Pino's number for `error`. */
 const errorLevel = 50;
 
@@ -41,17 +41,17 @@ export class LogSink {
   readonly [pinoMetadataSymbol] = true;
   lastLevel = 0;
   /** Lines dropped since the start. */
-  lostLines = 0;
+  lostLineCount = 0;
   private readonly options: LogSinkOptions;
-  private readonly lines: string[] = [];
-  /** The total size of `lines` and `chunk`. */
-  private bytes = 0;
+  private readonly queuedLines: string[] = [];
+  /** The total size of `lines` and `inFlightChunk`. */
+  private queuedBytes = 0;
   /** A write is in flight, so the descriptor must stay open. */
   private isWriting = false;
   private isClosed = false;
-  private chunk: { bytes: Uint8Array; readonly lines: number } | undefined;
+  private inFlightChunk: { bytes: Uint8Array; readonly lines: number } | undefined;
   private retryTimer: TimerHandle;
-  private unreportedLines = 0;
+  private unreportedLostLineCount = 0;
   private readonly drainWaiters = new Set<() => void>();
 
   constructor(options: LogSinkOptions) {
@@ -59,7 +59,7 @@ export class LogSink {
   }
 
   get bufferedBytes(): number {
-    return this.bytes;
+    return this.queuedBytes;
   }
 
   /**
@@ -68,20 +68,20 @@ export class LogSink {
    */
   write(json: string): void {
     const line = escapeHiddenInJson(json);
-    const bytes = Buffer.byteLength(line);
+    const queuedBytes = Buffer.byteLength(line);
     const extraBytes = this.lastLevel >= errorLevel ? errorReserveBytes : 0;
-    if (this.isClosed || this.bytes + bytes > logBufferBytesMax + extraBytes) {
+    if (this.isClosed || this.queuedBytes + queuedBytes > logBufferBytesMax + extraBytes) {
       this.countLostLines(1);
       return;
     }
-    this.bytes += bytes;
-    this.lines.push(line);
-    if (this.chunk === undefined && this.retryTimer === undefined) this.writeNext();
+    this.queuedBytes += queuedBytes;
+    this.queuedLines.push(line);
+    if (this.inFlightChunk === undefined && this.retryTimer === undefined) this.writeNext();
   }
 
   /** Resolves once everything has been written, or after `timeoutMs`. */
   flush(timeoutMs: Millis): Promise<void> {
-    if (this.bytes === 0) return Promise.resolve();
+    if (this.queuedBytes === 0) return Promise.resolve();
     return new Promise((resolve) => {
       const end = (): void => {
         this.options.timers.clear(timer);
@@ -98,21 +98,21 @@ export class LogSink {
    * longer be observed.
    */
   flushSync(timeoutMs: Millis): void {
-    if (this.bytes === 0) return;
+    if (this.queuedBytes === 0) return;
     const { clock, output } = this.options;
     const endMs = clock.nowMs() + timeoutMs;
     if (this.isWriting) {
-      sleep(inFlightWaitMs);
-      this.chunk = undefined;
+      sleepSync(inFlightWaitMs);
+      this.inFlightChunk = undefined;
     }
-    const rest = Buffer.concat([this.chunk?.bytes ?? emptyBytes, Buffer.from(this.lines.join(''))]);
+    const rest = Buffer.concat([this.inFlightChunk?.bytes ?? emptyBytes, Buffer.from(this.queuedLines.join(''))]);
     this.discardAll();
     for (let at = 0; at < rest.length && clock.nowMs() < endMs;) {
       try {
         at += output.writeSync(rest.subarray(at, at + chunkBytesMax));
       } catch (error) {
         if (!isTransient(error as NodeJS.ErrnoException)) return;
-        sleep(lastRetryMs);
+        sleepSync(syncFlushRetryMs);
       }
     }
   }
@@ -129,12 +129,12 @@ export class LogSink {
     let text = '';
     let lines = 0;
     let bytes = 0;
-    for (let line = this.lines[0]; line !== undefined; line = this.lines[0]) {
+    for (let line = this.queuedLines[0]; line !== undefined; line = this.queuedLines[0]) {
       bytes += Buffer.byteLength(line);
       if (lines > 0 && bytes > chunkBytesMax) break;
       text += line;
       lines++;
-      this.lines.shift();
+      this.queuedLines.shift();
     }
     if (lines === 0) {
       for (const done of this.drainWaiters) done();
@@ -143,30 +143,30 @@ export class LogSink {
     this.writeChunk({ bytes: Buffer.from(text), lines });
   }
 
-  private writeChunk(chunk: { bytes: Uint8Array; readonly lines: number }): void {
-    this.chunk = chunk;
+  private writeChunk(inFlightChunk: { bytes: Uint8Array; readonly lines: number }): void {
+    this.inFlightChunk = inFlightChunk;
     this.isWriting = true;
-    this.options.output.write(chunk.bytes, (error, written) => {
+    this.options.output.write(inFlightChunk.bytes, (error, written) => {
       this.isWriting = false;
       if (this.isClosed) this.options.output.close();
-      if (this.chunk !== chunk) return;
+      if (this.inFlightChunk !== inFlightChunk) return;
       if (error !== null && !isTransient(error)) {
         // The disk is full or the reader is gone. Later writes may still succeed.
-        this.countLostLines(chunk.lines);
-        this.bytes -= chunk.bytes.length;
-        this.chunk = undefined;
+        this.countLostLines(inFlightChunk.lines);
+        this.queuedBytes -= inFlightChunk.bytes.length;
+        this.inFlightChunk = undefined;
         this.defer(() => this.writeNext());
         return;
       }
-      const bytes = error === null ? written : 0;
-      this.bytes -= bytes;
-      chunk.bytes = chunk.bytes.subarray(bytes);
-      if (chunk.bytes.length === 0) {
-        this.chunk = undefined;
-        this.reportLost();
-        if (this.chunk === undefined) this.writeNext();
-      } else if (bytes === 0) this.defer(() => this.writeChunk(chunk));
-      else this.writeChunk(chunk);
+      const queuedBytes = error === null ? written : 0;
+      this.queuedBytes -= queuedBytes;
+      inFlightChunk.bytes = inFlightChunk.bytes.subarray(queuedBytes);
+      if (inFlightChunk.bytes.length === 0) {
+        this.inFlightChunk = undefined;
+        this.reportLostLines();
+        if (this.inFlightChunk === undefined) this.writeNext();
+      } else if (queuedBytes === 0) this.defer(() => this.writeChunk(inFlightChunk));
+      else this.writeChunk(inFlightChunk);
     });
   }
 
@@ -178,21 +178,21 @@ export class LogSink {
   }
 
   private countLostLines(lines: number): void {
-    this.lostLines += lines;
-    this.unreportedLines += lines;
+    this.lostLineCount += lines;
+    this.unreportedLostLineCount += lines;
   }
 
-  private reportLost(): void {
-    if (this.unreportedLines === 0 || this.bytes > logBufferBytesMax / 2) return;
-    const lines = this.unreportedLines;
-    this.unreportedLines = 0;
+  private reportLostLines(): void {
+    if (this.unreportedLostLineCount === 0 || this.queuedBytes > logBufferBytesMax / 2) return;
+    const lines = this.unreportedLostLineCount;
+    this.unreportedLostLineCount = 0;
     this.options.onDrain(lines);
   }
 
   private discardAll(): void {
-    this.lines.length = 0;
-    this.chunk = undefined;
-    this.bytes = 0;
+    this.queuedLines.length = 0;
+    this.inFlightChunk = undefined;
+    this.queuedBytes = 0;
     for (const done of this.drainWaiters) done();
   }
 }
@@ -205,6 +205,6 @@ function isTransient({ code }: NodeJS.ErrnoException): boolean {
 }
 
 /** Blocks the event loop, so it is used only at process exit. */
-function sleep(ms: Millis): void {
+function sleepSync(ms: Millis): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }

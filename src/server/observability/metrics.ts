@@ -17,7 +17,7 @@ export interface MetricSource {
   readonly node: ServerNode;
   readonly listeners: {
     readonly isExposed: boolean;
-    readonly certificates: Pick<CertificateReloader, 'leftMs' | 'caExpiries'> | undefined;
+    readonly certificates: Pick<CertificateReloader, 'remainingValidityMs' | 'caExpiries'> | undefined;
   };
   readonly clock: Clock;
   readonly followerLag: FollowerLag;
@@ -30,11 +30,11 @@ export interface MetricSource {
   /** The responses of the HTTP API, by status. */
   readonly httpResponses?: ReadonlyMap<number, number>;
   /** Absent if the node writes no audit log. */
-  readonly audit?: { readonly lostRecords: number } | undefined;
+  readonly audit?: { readonly lostRecordCount: number } | undefined;
   readonly electionTimeoutMs?: Millis;
   readonly version: string;
   /** The number of log lines that this process has dropped. */
-  lostLogLines(): number;
+  lostLogLineCount(): number;
 }
 
 /** One series of a labelled metric. */
@@ -48,7 +48,7 @@ interface MetricDeclaration {
   /** `1` means a dimensionless number or a count. */
   readonly unit: '1' | 'bytes' | 'seconds';
   /** The module that supplies the value. */
-  readonly from: string;
+  readonly sourceModule: string;
 }
 
 type SingleSeries = { read(source: MetricSource): number };
@@ -71,49 +71,49 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     type: 'gauge',
     help: 'Current term.',
     unit: '1',
-    from: 'raft',
+    sourceModule: 'raft',
     read: ({ node }) => node.raft?.currentTerm ?? 0,
   },
   kvorum_raft_is_leader: {
     type: 'gauge',
     help: '1 while this node is the leader.',
     unit: '1',
-    from: 'raft',
+    sourceModule: 'raft',
     read: ({ node }) => Number(node.raft?.role === 'leader'),
   },
   kvorum_raft_has_leader: {
     type: 'gauge',
     help: '1 while this node knows a leader.',
     unit: '1',
-    from: 'raft',
+    sourceModule: 'raft',
     read: ({ node }) => Number(node.raft?.leaderId !== undefined),
   },
   kvorum_raft_elections_total: {
     type: 'counter',
     help: 'Elections started by this node.',
     unit: '1',
-    from: 'raft',
+    sourceModule: 'raft',
     read: ({ node }) => node.events.countFor('electionBegun'),
   },
   kvorum_raft_leader_changes_total: {
     type: 'counter',
     help: 'Times this node has learned of a new leader, including the first.',
     unit: '1',
-    from: 'raft',
-    read: ({ node }) => node.events.leaderChanges,
+    sourceModule: 'raft',
+    read: ({ node }) => node.events.leaderChangeCount,
   },
   kvorum_raft_election_timeout_seconds: {
     type: 'gauge',
     help: 'The setting `raft.electionTimeoutMsMin`.',
     unit: 'seconds',
-    from: 'server/config',
+    sourceModule: 'server/config',
     read: ({ electionTimeoutMs = NaN }) => electionTimeoutMs / 1_000,
   },
   kvorum_raft_follower_lag_entries: {
     type: 'gauge',
     help: 'Leader only: log entries that the follower has not yet stored durably.',
     unit: '1',
-    from: 'raft',
+    sourceModule: 'raft',
     labelName: 'peer',
     read: ({ node: { raft } }) => followerSeries(raft, ({ matchIndex }, { lastIndex }) => lastIndex - matchIndex),
   },
@@ -121,16 +121,16 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     type: 'gauge',
     help: 'Leader only: age of the oldest entry that the follower lacks, accurate to a second and capped at 600.',
     unit: 'seconds',
-    from: 'raft',
+    sourceModule: 'raft',
     labelName: 'peer',
     read: ({ node: { raft }, followerLag, clock }) =>
-      followerSeries(raft, ({ matchIndex }) => followerLag.oldestAgeAbove(matchIndex, clock.nowMs()) / 1_000),
+      followerSeries(raft, ({ matchIndex }) => followerLag.lagMsForIndex(matchIndex, clock.nowMs()) / 1_000),
   },
   kvorum_raft_follower_silence_seconds: {
     type: 'gauge',
     help: 'Leader only: time since the last response from the follower.',
     unit: 'seconds',
-    from: 'raft',
+    sourceModule: 'raft',
     labelName: 'peer',
     read: ({ node: { raft }, clock }) =>
       followerSeries(raft, ({ lastContactMs }) => Math.max(0, clock.nowMs() - lastContactMs) / 1_000),
@@ -139,7 +139,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     type: 'gauge',
     help: 'Leader only: smoothed heartbeat round-trip time to the follower. Absent until its first response.',
     unit: 'seconds',
-    from: 'raft',
+    sourceModule: 'raft',
     labelName: 'peer',
     read: ({ node: { raft } }) =>
       followerSeries(raft, ({ roundTripMs = NaN }) => roundTripMs / 1_000).filter(({ value }) => !Number.isNaN(value)),
@@ -148,49 +148,49 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     type: 'gauge',
     help: 'Highest committed index.',
     unit: '1',
-    from: 'raft',
+    sourceModule: 'raft',
     read: ({ node }) => node.raft?.commitIndex ?? 0,
   },
   kvorum_raft_last_index: {
     type: 'gauge',
     help: 'Highest index in the log.',
     unit: '1',
-    from: 'raft',
+    sourceModule: 'raft',
     read: ({ node }) => node.raft?.lastIndex ?? 0,
   },
   kvorum_cluster_voters: {
     type: 'gauge',
     help: 'Voting members.',
     unit: '1',
-    from: 'server/observability',
+    sourceModule: 'server/observability',
     read: ({ node }) => selectMembers(node, true).length,
   },
   kvorum_cluster_voters_available: {
     type: 'gauge',
     help: 'Voters that could acknowledge a write now. A follower estimates this from its connections alone.',
     unit: '1',
-    from: 'server/observability',
+    sourceModule: 'server/observability',
     read: ({ node }) => selectMembers(node, true).filter(({ isAvailable }) => isAvailable).length,
   },
   kvorum_cluster_learners: {
     type: 'gauge',
     help: 'Non-voting members: permanent learners and new members awaiting promotion.',
     unit: '1',
-    from: 'server/observability',
+    sourceModule: 'server/observability',
     read: ({ node }) => selectMembers(node, false).length,
   },
   kvorum_cluster_not_joined: {
     type: 'gauge',
     help: 'Nodes in the cluster file of a restore that have not joined. Only the restoring node counts them.',
     unit: '1',
-    from: 'server/observability',
+    sourceModule: 'server/observability',
     read: ({ node }) => node.health?.notJoined.length ?? 0,
   },
   kvorum_cluster_info: {
     type: 'gauge',
     help: 'Always 1. The label holds the first 8 digits of the cluster id. Absent until the node belongs to a cluster.',
     unit: '1',
-    from: 'server/cluster',
+    sourceModule: 'server/cluster',
     labelName: 'cluster_id',
     read: ({ node: { bootstrap } }) => (bootstrap ? [{ label: bootstrap.clusterId.slice(0, 8), value: 1 }] : []),
   },
@@ -198,63 +198,63 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     type: 'gauge',
     help: 'Member addresses at which a node of another cluster responds.',
     unit: '1',
-    from: 'server/cluster',
+    sourceModule: 'server/cluster',
     read: ({ otherClusters }) => otherClusters?.count ?? 0,
   },
   kvorum_cluster_failures_tolerated: {
     type: 'gauge',
     help: 'Number of additional voters that can fail without losing the quorum. Alert on the minimum.',
     unit: '1',
-    from: 'server/observability',
+    sourceModule: 'server/observability',
     read: ({ node }) => node.health?.failuresTolerated ?? 0,
   },
   kvorum_disk_free_bytes: {
     type: 'gauge',
     help: 'Free space on the disk of the data directory, plus the preallocated log segments that the node can reuse; NaN while unknown.',
     unit: 'bytes',
-    from: 'server/observability',
+    sourceModule: 'server/observability',
     read: ({ node }) => node.health?.diskFreeBytes ?? NaN,
   },
   kvorum_refuses_writes: {
     type: 'gauge',
     help: '1 while the disk is nearly full or the store or the log is at its quota. A leader then rejects puts.',
     unit: '1',
-    from: 'server/observability',
+    sourceModule: 'server/observability',
     read: ({ node }) => Number(node.health?.spaceShortage !== undefined),
   },
   kvorum_store_quota_bytes: {
     type: 'gauge',
     help: 'The store quota; 0 if there is none, or until the data is measured after a start.',
     unit: 'bytes',
-    from: 'server/resources',
+    sourceModule: 'server/resources',
     read: ({ node }) => node.health?.quota?.quotaBytes ?? 0,
   },
   kvorum_store_data_bytes: {
     type: 'gauge',
     help: 'Size of the live keys and values, which the store quota limits; 0 without a quota.',
     unit: 'bytes',
-    from: 'server/resources',
+    sourceModule: 'server/resources',
     read: ({ node }) => node.health?.quota?.dataBytes ?? 0,
   },
   kvorum_store_quota_warning: {
     type: 'gauge',
     help: '1 while the data is at or above `store.quotaWarningPercent` of the store quota.',
     unit: '1',
-    from: 'server/resources',
+    sourceModule: 'server/resources',
     read: ({ node }) => Number(quotaLevel(node.health?.quota) !== 'normal'),
   },
   kvorum_store_quota_exceeded: {
     type: 'gauge',
     help: '1 while the data is at or above the store quota. A leader then rejects puts.',
     unit: '1',
-    from: 'server/resources',
+    sourceModule: 'server/resources',
     read: ({ node }) => Number(quotaLevel(node.health?.quota) === 'exceeded'),
   },
   kvorum_writes_refused_total: {
     type: 'counter',
     help: 'Writes rejected with `NO_SPACE` or `OVERLOADED`. Resets when a snapshot is installed.',
     unit: '1',
-    from: 'server/observability',
+    sourceModule: 'server/observability',
     labelName: 'code',
     read: ({ node: { health } }) =>
       toLabelledValues({ NO_SPACE: health?.refusedNoSpace ?? 0, OVERLOADED: health?.refusedOverloaded ?? 0 }),
@@ -263,14 +263,14 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     type: 'gauge',
     help: 'Highest applied index.',
     unit: '1',
-    from: 'kv',
+    sourceModule: 'kv',
     read: ({ node }) => node.stateMachine?.appliedIndex ?? 0,
   },
   kvorum_apply_lag_entries: {
     type: 'gauge',
     help: 'Entries that are committed and not applied yet.',
     unit: '1',
-    from: 'raft, kv',
+    sourceModule: 'raft, kv',
     read: ({ node: { raft, stateMachine } }) =>
       Math.max(0, (raft?.commitIndex ?? 0) - (stateMachine?.appliedIndex ?? 0)),
   },
@@ -278,56 +278,56 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     type: 'gauge',
     help: 'Highest applied index that is durable in the store.',
     unit: '1',
-    from: 'kv',
+    sourceModule: 'kv',
     read: ({ node }) => node.stateMachine?.durableAppliedIndex ?? 0,
   },
   kvorum_revision: {
     type: 'gauge',
     help: 'Newest revision.',
     unit: '1',
-    from: 'kv',
+    sourceModule: 'kv',
     read: ({ node }) => node.stateMachine?.revision ?? 0,
   },
   kvorum_format_level: {
     type: 'gauge',
     help: "Format level of this node's state; 0 before it is part of a cluster.",
     unit: '1',
-    from: 'kv',
+    sourceModule: 'kv',
     read: ({ node }) => node.status().formatLevel,
   },
   kvorum_format_level_max: {
     type: 'gauge',
     help: 'Highest format level that the software of this node supports.',
     unit: '1',
-    from: 'kv',
+    sourceModule: 'kv',
     read: ({ node }) => node.status().formatLevelMax,
   },
   kvorum_sessions: {
     type: 'gauge',
     help: 'Open client sessions.',
     unit: '1',
-    from: 'kv',
+    sourceModule: 'kv',
     read: ({ node }) => node.stateMachine?.tableSize('sessions') ?? 0,
   },
   kvorum_leases: {
     type: 'gauge',
     help: 'Active leases.',
     unit: '1',
-    from: 'kv',
+    sourceModule: 'kv',
     read: ({ node }) => node.stateMachine?.tableSize('leases') ?? 0,
   },
   kvorum_clients: {
     type: 'gauge',
     help: 'Open client connections.',
     unit: '1',
-    from: 'server/api',
+    sourceModule: 'server/api',
     read: ({ node }) => node.gauges.connections.client,
   },
   kvorum_connections: {
     type: 'gauge',
     help: 'Open connections by kind: clients, outbound to peers, and inbound from peers.',
     unit: '1',
-    from: 'server/api, server/peers',
+    sourceModule: 'server/api, server/peers',
     labelName: 'kind',
     read: ({ node }) => toLabelledValues(node.gauges.connections),
   },
@@ -335,7 +335,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     type: 'gauge',
     help: 'Queued bytes by queue: pending writes, responses not yet read by clients, and messages to peers.',
     unit: 'bytes',
-    from: 'server/api, transport',
+    sourceModule: 'server/api, transport',
     labelName: 'queue',
     read: ({ node }) => toLabelledValues(node.gauges.queuedBytes),
   },
@@ -343,14 +343,14 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     type: 'gauge',
     help: 'Memory budget for data: the configured value, or else the sum of its parts.',
     unit: 'bytes',
-    from: 'server/config',
+    sourceModule: 'server/config',
     read: ({ node }) => node.memoryStats.budgetBytes,
   },
   kvorum_memory_part_max_bytes: {
     type: 'gauge',
     help: 'Limit of each part of the memory budget: key cache (`keys`), memtables (`groups`) and log entry cache (`entries`).',
     unit: 'bytes',
-    from: 'server/config',
+    sourceModule: 'server/config',
     labelName: 'part',
     read: ({ node }) => toLabelledValues(node.memoryStats.bytesMax),
   },
@@ -358,7 +358,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     type: 'gauge',
     help: 'Usage of each part of the memory budget. Log entries that are not yet durable count too, and may exceed the limit.',
     unit: 'bytes',
-    from: 'kv, raft',
+    sourceModule: 'kv, raft',
     labelName: 'part',
     read: ({ node }) => toLabelledValues(node.memoryStats.usedBytes),
   },
@@ -366,7 +366,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     type: 'counter',
     help: 'Responses of the HTTP API, by status.',
     unit: '1',
-    from: 'gateway/http',
+    sourceModule: 'gateway/http',
     labelName: 'status',
     read: ({ httpResponses = [] }) => [...httpResponses].map(([status, value]) => ({ label: String(status), value })),
   },
@@ -374,140 +374,142 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     type: 'gauge',
     help: '1 while this node listens on a non-loopback address without client authentication.',
     unit: '1',
-    from: 'server',
+    sourceModule: 'server',
     read: ({ listeners }) => Number(listeners.isExposed),
   },
   kvorum_certificate_left_seconds: {
     type: 'gauge',
     help: 'Time until a certificate expires; negative once it has. The label is `node` for the certificate of this node, or the SHA-256 fingerprint of a trusted or intermediate CA. Absent without TLS.',
     unit: 'seconds',
-    from: 'server/observability',
+    sourceModule: 'server/observability',
     labelName: 'certificate',
     read: ({ listeners: { certificates } }) =>
       certificates === undefined
         ? []
-        : [{ label: 'node', leftMs: certificates.leftMs }, ...certificates.caExpiries].map(({ label, leftMs }) => ({
-            label,
-            value: leftMs / 1_000,
-          })),
+        : [{ label: 'node', leftMs: certificates.remainingValidityMs }, ...certificates.caExpiries].map(
+            ({ label, leftMs }) => ({
+              label,
+              value: leftMs / 1_000,
+            }),
+          ),
   },
   kvorum_certificates_refused_total: {
     type: 'counter',
     help: 'Connections rejected because of a missing or unacceptable certificate.',
     unit: '1',
-    from: 'transport',
+    sourceModule: 'transport',
     read: ({ node }) => node.events.countFor('certificateRefused'),
   },
   kvorum_descriptor_shortages_total: {
     type: 'counter',
     help: 'Times that opening a file had to wait for a free file descriptor.',
     unit: '1',
-    from: 'storage/disk',
+    sourceModule: 'storage/disk',
     read: ({ node }) => node.events.countFor('descriptorsShort'),
   },
   kvorum_backup_interval_seconds: {
     type: 'gauge',
     help: 'Time between scheduled backups; 0 if they are off.',
     unit: 'seconds',
-    from: 'server/backup',
+    sourceModule: 'server/backup',
     read: ({ backups }) => (backups?.stats.intervalMs ?? 0) / 1_000,
   },
   kvorum_backup_age_seconds: {
     type: 'gauge',
     help: 'Age of the last verified scheduled backup, also across restarts; without one, of the process. 0 if they are off.',
     unit: 'seconds',
-    from: 'server/backup',
+    sourceModule: 'server/backup',
     read: ({ backups }) => (backups?.stats.ageMs ?? 0) / 1_000,
   },
   kvorum_backup_last_success_timestamp_seconds: {
     type: 'gauge',
     help: 'Unix time of the last verified scheduled backup; 0 if there is none.',
     unit: 'seconds',
-    from: 'server/backup',
+    sourceModule: 'server/backup',
     read: ({ backups }) => (backups?.stats.savedMs ?? 0) / 1_000,
   },
   kvorum_backup_failing: {
     type: 'gauge',
     help: '1 if the last attempt of a scheduled backup failed.',
     unit: '1',
-    from: 'server/backup',
+    sourceModule: 'server/backup',
     read: ({ backups }) => Number(backups?.stats.failure !== undefined),
   },
   kvorum_backup_failures_total: {
     type: 'counter',
     help: 'Failed attempts of scheduled backups.',
     unit: '1',
-    from: 'server/backup',
+    sourceModule: 'server/backup',
     read: ({ node }) => node.events.countFor('backupFailed'),
   },
   kvorum_scrub_running: {
     type: 'gauge',
     help: '1 while a scrub verifies the stored data.',
     unit: '1',
-    from: 'server/scrub',
+    sourceModule: 'server/scrub',
     read: ({ scrubber }) => Number(scrubber?.stats.isRunning ?? false),
   },
   kvorum_scrub_interval_seconds: {
     type: 'gauge',
     help: 'Time between background scrubs; 0 if they are off.',
     unit: 'seconds',
-    from: 'server/scrub',
+    sourceModule: 'server/scrub',
     read: ({ scrubber }) => (scrubber?.intervalMs ?? 0) / 1_000,
   },
   kvorum_scrub_age_seconds: {
     type: 'gauge',
     help: 'Time since a scrub last found the data intact, or else since the process started.',
     unit: 'seconds',
-    from: 'server/scrub',
+    sourceModule: 'server/scrub',
     read: ({ scrubber }) => (scrubber?.stats.ageMs ?? 0) / 1_000,
   },
   kvorum_scrub_repair_pending: {
     type: 'gauge',
     help: '1 while the node runs with corruption that a scrub has found, because the cluster cannot spare it.',
     unit: '1',
-    from: 'server/scrub',
+    sourceModule: 'server/scrub',
     read: ({ pendingRepair }) => Number(pendingRepair?.isPending === true),
   },
   kvorum_scrub_verified_bytes_total: {
     type: 'counter',
     help: 'Bytes of the store and the log that scrubs have verified.',
     unit: 'bytes',
-    from: 'server/scrub',
+    sourceModule: 'server/scrub',
     read: ({ scrubber }) => scrubber?.stats.verifiedBytes ?? 0,
   },
   kvorum_scrubs_completed_total: {
     type: 'counter',
     help: 'Scrubs that found the data intact. One that finds corruption stops the node.',
     unit: '1',
-    from: 'server/scrub',
+    sourceModule: 'server/scrub',
     read: ({ node }) => node.events.countFor('scrubCompleted'),
   },
   kvorum_scrubs_interrupted_total: {
     type: 'counter',
     help: 'Scrubs that ended without a result.',
     unit: '1',
-    from: 'server/scrub',
+    sourceModule: 'server/scrub',
     read: ({ node }) => node.events.countFor('scrubInterrupted'),
   },
   kvorum_pending_writes: {
     type: 'gauge',
     help: 'Writes awaiting a response.',
     unit: '1',
-    from: 'server/api',
+    sourceModule: 'server/api',
     read: ({ node }) => node.gauges.pendingWrites,
   },
   kvorum_pending_reads: {
     type: 'gauge',
     help: 'Reads awaiting a response.',
     unit: '1',
-    from: 'server/api',
+    sourceModule: 'server/api',
     read: ({ node }) => node.gauges.pendingReads,
   },
   kvorum_slow_requests_total: {
     type: 'counter',
     help: 'Reports of a `write` or `read` that exceeded `limits.slowRequestMs`, logged or not. Requests served together may count once.',
     unit: '1',
-    from: 'server/api',
+    sourceModule: 'server/api',
     labelName: 'kind',
     read: ({ node: { events } }) =>
       toLabelledValues({ write: events.countFor('slowWrite'), read: events.countFor('slowRead') }),
@@ -516,14 +518,14 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     type: 'counter',
     help: 'Reads served under the leader lease, without contacting a quorum.',
     unit: '1',
-    from: 'server/api',
+    sourceModule: 'server/api',
     read: ({ node }) => node.gauges.leaseReads,
   },
   kvorum_watches: {
     type: 'gauge',
     help: 'Open watches by state: synced (`live`) or catching up from history (`behind`).',
     unit: '1',
-    from: 'server/watch',
+    sourceModule: 'server/watch',
     labelName: 'state',
     read: ({ node }) => toLabelledValues(node.gauges.watches),
   },
@@ -531,63 +533,63 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     type: 'gauge',
     help: '1 while this node is recovering from disk corruption and does not vote.',
     unit: '1',
-    from: 'server/lifecycle',
+    sourceModule: 'server/lifecycle',
     read: ({ node }) => Number(['recovering', 'catchingUp'].includes(node.status().state)),
   },
   kvorum_log_sync_duration_seconds: {
     type: 'histogram',
     help: 'Duration of a write to the Raft log, including its sync. Resets when the log is replaced.',
     unit: 'seconds',
-    from: 'storage/wal',
-    read: ({ node }) => node.syncTimes,
+    sourceModule: 'storage/wal',
+    read: ({ node }) => node.walSyncDurations,
   },
   kvorum_log_bytes: {
     type: 'gauge',
     help: 'Size of the Raft log on disk.',
     unit: 'bytes',
-    from: 'storage/wal',
+    sourceModule: 'storage/wal',
     read: ({ node }) => node.status().logBytes,
   },
   kvorum_db_bytes: {
     type: 'gauge',
     help: 'Size of the store on disk.',
     unit: 'bytes',
-    from: 'storage/leveldb',
+    sourceModule: 'storage/leveldb',
     read: ({ node }) => node.status().dbBytes,
   },
   kvorum_members_differ: {
     type: 'gauge',
     help: '1 while this node knows of members whose state hashes differ after the same entry.',
     unit: '1',
-    from: 'server/replica',
+    sourceModule: 'server/replica',
     read: ({ node }) => Number(node.status().difference !== undefined),
   },
   kvorum_histories_differ_total: {
     type: 'counter',
     help: 'Detected log divergences: a member had a committed entry that the leader lacks.',
     unit: '1',
-    from: 'raft',
+    sourceModule: 'raft',
     read: ({ node }) => node.events.countFor('historiesDiffer'),
   },
   kvorum_snapshots_sent_total: {
     type: 'counter',
     help: 'Snapshots sent and durably stored by the receiver.',
     unit: '1',
-    from: 'server/snapshots',
+    sourceModule: 'server/snapshots',
     read: ({ node }) => node.events.countFor('snapshotDelivered'),
   },
   kvorum_snapshots_installed_total: {
     type: 'counter',
     help: 'Snapshots installed, each replacing the log and the store.',
     unit: '1',
-    from: 'server/snapshots',
+    sourceModule: 'server/snapshots',
     read: ({ node }) => node.events.countFor('snapshotInstalled'),
   },
   kvorum_snapshots_bytes_total: {
     type: 'counter',
     help: 'Bytes of keys and values transferred in snapshots, by direction.',
     unit: 'bytes',
-    from: 'server/snapshots',
+    sourceModule: 'server/snapshots',
     labelName: 'direction',
     read: ({ node: { snapshotStats } }) => [
       { label: 'sent', value: snapshotStats.bytesSent },
@@ -598,28 +600,28 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     type: 'counter',
     help: 'Log lines dropped because standard error could not keep up.',
     unit: '1',
-    from: 'server/observability',
-    read: (source) => source.lostLogLines(),
+    sourceModule: 'server/observability',
+    read: (source) => source.lostLogLineCount(),
   },
   kvorum_audit_records_lost_total: {
     type: 'counter',
     help: 'Audit records dropped because their destination could not keep up or failed.',
     unit: '1',
-    from: 'server/observability',
-    read: ({ audit }) => audit?.lostRecords ?? 0,
+    sourceModule: 'server/observability',
+    read: ({ audit }) => audit?.lostRecordCount ?? 0,
   },
   kvorum_wall_clock_seconds: {
     type: 'gauge',
     help: "Unix time on this node's clock when the metrics were collected.",
     unit: 'seconds',
-    from: 'server',
+    sourceModule: 'server',
     read: ({ clock }) => clock.wallMs() / 1_000,
   },
   kvorum_build_info: {
     type: 'gauge',
     help: 'Always 1; the label is the version of the software.',
     unit: '1',
-    from: 'server',
+    sourceModule: 'server',
     labelName: 'version',
     read: ({ version }) => [{ label: version, value: 1 }],
   },
@@ -647,7 +649,7 @@ function toLabelledValues(values: Readonly<Record<string, number>>): LabelledVal
 }
 
 /** Scrapes within this interval get a cached response, which bounds their cost. */
-const cacheMs: Millis = 1_000;
+const scrapeCacheMs: Millis = 1_000;
 
 export interface MetricsOptions extends Omit<MetricSource, 'followerLag'> {
   readonly timers: Timers;
@@ -673,18 +675,18 @@ export class Metrics {
     collections?.zero({ kind: 'minor' });
     const source = {
       ...options,
-      lostLogLines: () => options.lostLogLines(),
+      lostLogLineCount: () => options.lostLogLineCount(),
       followerLag: this.followerLag,
       httpResponses: this.httpResponses,
     };
-    for (const [name, metric] of Object.entries(metrics)) register(this.registry, source, name, metric);
+    for (const [name, metric] of Object.entries(metrics)) registerMetric(this.registry, source, name, metric);
     this.sampleLastIndex();
   }
 
   /** All metrics in the Prometheus text format. */
-  text(): Promise<string> {
+  scrape(): Promise<string> {
     const nowMs = this.options.clock.nowMs();
-    if (this.cachedScrape === undefined || nowMs - this.cachedScrape.atMs >= cacheMs) {
+    if (this.cachedScrape === undefined || nowMs - this.cachedScrape.atMs >= scrapeCacheMs) {
       this.cachedScrape = { atMs: nowMs, text: this.registry.metrics() };
     }
     return this.cachedScrape.text;
@@ -702,7 +704,7 @@ export class Metrics {
   }
 }
 
-function register(registry: Registry, source: MetricSource, name: string, metric: Metric): void {
+function registerMetric(registry: Registry, source: MetricSource, name: string, metric: Metric): void {
   const { help, type } = metric;
   if (type === 'histogram') {
     const get = (): unknown => ({

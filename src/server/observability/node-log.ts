@@ -1,7 +1,7 @@
 // Writes a node's events to standard error, and flushes them at shutdown or process exit so that the reason
 // for stopping is not lost.
 
-import type { Millis, Report } from '../../base/env.js';
+import type { Millis, EventReporter } from '../../base/env.js';
 import type { NodeEvent } from '../events.js';
 import { systemClock, systemTimers } from '../platform.js';
 import { EventLog } from './event-log.js';
@@ -13,7 +13,7 @@ import { openStandardError } from './standard-error.js';
 const shutdownFlushMs: Millis = 1_000;
 
 export class NodeLog {
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   private readonly sink: LogSink;
   private readonly events: EventLog;
   private hasEnded = false;
@@ -34,8 +34,8 @@ export class NodeLog {
   }
 
   /** Lines dropped since the start because the buffer was full. */
-  get lostLines(): number {
-    return this.sink.lostLines;
+  get lostLineCount(): number {
+    return this.sink.lostLineCount;
   }
 
   /** Writes pending summaries and flushes, waiting at most `shutdownFlushMs`. */

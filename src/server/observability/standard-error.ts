@@ -5,12 +5,12 @@ import { close, constants, fstatSync, openSync, write, writeSync } from 'node:fs
 import { hasProcFiles } from '../../base/platform.js';
 import type { LogOutput } from './log-sink.js';
 
-const descriptor = 2;
+const stderrFd = 2;
 
 /** The caller must close the result. */
 export function openStandardError(): LogOutput {
   const own = reopenNonBlocking();
-  const target = own ?? descriptor;
+  const target = own ?? stderrFd;
   return {
     write: (bytes, done) => write(target, bytes, done),
     writeSync: (bytes) => writeSync(target, bytes),
@@ -29,10 +29,10 @@ export function openStandardError(): LogOutput {
 function reopenNonBlocking(): number | undefined {
   if (!hasProcFiles) return undefined;
   try {
-    const kind = fstatSync(descriptor);
+    const kind = fstatSync(stderrFd);
     if (!kind.isFIFO() && !kind.isCharacterDevice()) return undefined;
     const flags = constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY;
-    return openSync(`/proc/self/fd/${descriptor}`, flags);
+    return openSync(`/proc/self/fd/${stderrFd}`, flags);
   } catch {
     return undefined;
   }

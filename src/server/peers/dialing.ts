@@ -11,7 +11,7 @@ import type { Member } from '../../wire/clients/responses.js';
 const removalGraceMs: Millis = 10_000;
 
 /** The members to dial, with their current addresses. */
-interface OtherMembers {
+interface DialTargets {
   readonly dialedMembers: readonly Member[];
 }
 
@@ -21,19 +21,19 @@ interface OtherMembers {
  */
 interface DialedPeers {
   closeOutboundLink(nodeId: NodeId): void;
-  forget(nodeId: NodeId): void;
+  removePeer(nodeId: NodeId): void;
 }
 
 export class PeerDialer {
   private readonly network: Pick<Network, 'dial' | 'stopDialing'>;
   private readonly timers: Timers;
-  private readonly view: OtherMembers;
+  private readonly view: DialTargets;
   private readonly peers: DialedPeers;
-  private readonly addresses = new Map<NodeId, string>();
+  private readonly dialedAddressByPeer = new Map<NodeId, string>();
   private readonly removedPeers = new Set<NodeId>();
   private isStopped = false;
 
-  constructor(network: Pick<Network, 'dial' | 'stopDialing'>, timers: Timers, view: OtherMembers, peers: DialedPeers) {
+  constructor(network: Pick<Network, 'dial' | 'stopDialing'>, timers: Timers, view: DialTargets, peers: DialedPeers) {
     this.network = network;
     this.timers = timers;
     this.view = view;
@@ -46,12 +46,12 @@ export class PeerDialer {
     const { network, timers, view } = this;
     const others = new Map(view.dialedMembers.map(({ nodeId, address }) => [nodeId, address]));
     for (const [nodeId, address] of others) {
-      if (this.addresses.get(nodeId) === address) continue;
-      if (this.addresses.has(nodeId)) this.peers.closeOutboundLink(nodeId);
-      this.addresses.set(nodeId, address);
+      if (this.dialedAddressByPeer.get(nodeId) === address) continue;
+      if (this.dialedAddressByPeer.has(nodeId)) this.peers.closeOutboundLink(nodeId);
+      this.dialedAddressByPeer.set(nodeId, address);
       network.dial(nodeId, address);
     }
-    for (const nodeId of this.addresses.keys()) {
+    for (const nodeId of this.dialedAddressByPeer.keys()) {
       if (others.has(nodeId) || this.removedPeers.has(nodeId)) continue;
       this.removedPeers.add(nodeId);
       timers.set(removalGraceMs, () => this.stopDialing(nodeId));
@@ -60,14 +60,14 @@ export class PeerDialer {
 
   end(): void {
     this.isStopped = true;
-    for (const nodeId of this.addresses.keys()) this.network.stopDialing(nodeId);
+    for (const nodeId of this.dialedAddressByPeer.keys()) this.network.stopDialing(nodeId);
   }
 
   private stopDialing(nodeId: NodeId): void {
     this.removedPeers.delete(nodeId);
     if (this.isStopped || this.view.dialedMembers.some((member) => member.nodeId === nodeId)) return;
-    this.addresses.delete(nodeId);
-    this.peers.forget(nodeId);
+    this.dialedAddressByPeer.delete(nodeId);
+    this.peers.removePeer(nodeId);
     this.network.stopDialing(nodeId);
   }
 }

@@ -12,8 +12,8 @@ import type { NodeId } from '../../base/env.js';
 interface PeerProcesses {
   /** The process that authenticated last. */
   currentIncarnation: string;
-  /** When the current process last authenticated, on the same logical clock as `nextChallengeTime`. */
-  authenticatedAt: number;
+  /** When the current process last authenticated, on the same logical clock as `nextLogicalTime`. */
+  authenticatedLogicalTime: number;
   /** The member's earlier acknowledgements have already been retracted for the current process. */
   wasReset: boolean;
   /** Superseded processes, newest last. */
@@ -34,7 +34,7 @@ export class Incarnations {
   private logicalClock = 0;
 
   /** The logical time at which a new link's nonce is generated. */
-  nextChallengeTime(): number {
+  nextLogicalTime(): number {
     return ++this.logicalClock;
   }
 
@@ -44,28 +44,28 @@ export class Incarnations {
    */
   onAuthenticated(nodeId: NodeId, incarnation: string, challengedAt: number, isDialed: boolean): IncarnationStatus {
     const processes = this.processesByPeer.get(nodeId);
-    const authenticatedAt = ++this.logicalClock;
+    const authenticatedLogicalTime = ++this.logicalClock;
     if (processes === undefined) {
       this.processesByPeer.set(nodeId, {
         currentIncarnation: incarnation,
-        authenticatedAt,
+        authenticatedLogicalTime,
         wasReset: false,
         replacedIncarnations: [],
       });
       return 'newer';
     }
     if (incarnation === processes.currentIncarnation) {
-      processes.authenticatedAt = authenticatedAt;
+      processes.authenticatedLogicalTime = authenticatedLogicalTime;
       return 'known';
     }
-    if (challengedAt < processes.authenticatedAt) return 'late';
+    if (challengedAt < processes.authenticatedLogicalTime) return 'late';
     const position = processes.replacedIncarnations.indexOf(incarnation);
     if (position >= 0 && !isDialed) return 'duplicate';
     if (position >= 0) processes.replacedIncarnations.splice(position, 1);
     processes.replacedIncarnations.push(processes.currentIncarnation);
     if (processes.replacedIncarnations.length > replacedIncarnationsMax) processes.replacedIncarnations.shift();
     processes.currentIncarnation = incarnation;
-    processes.authenticatedAt = authenticatedAt;
+    processes.authenticatedLogicalTime = authenticatedLogicalTime;
     processes.wasReset = false;
     return 'newer';
   }
@@ -74,7 +74,7 @@ export class Incarnations {
    * Whether the member's acknowledgements must be retracted because it lost data. True at most once per
    * process.
    */
-  claimProgressReset(nodeId: NodeId, catchingUp: boolean): boolean {
+  shouldResetProgressOnce(nodeId: NodeId, catchingUp: boolean): boolean {
     const processes = this.processesByPeer.get(nodeId);
     if (processes === undefined || !catchingUp || processes.wasReset) return false;
     processes.wasReset = true;

@@ -16,7 +16,7 @@ export type HandshakeStage = 'hello' | 'proof' | 'empty' | 'authenticated';
 export interface PeerLink {
   readonly link: LinkId;
   /** When this side's nonce was generated, on the logical clock of `Incarnations`. */
-  readonly challengedAt: number;
+  readonly challengeLogicalTime: number;
   stage: HandshakeStage;
   handshake: HandshakeContext | undefined;
   /** The process at the other end. Empty until it has authenticated. */
@@ -37,7 +37,7 @@ export interface InboundLink extends PeerLink {
   /** The nonce of the other side's hello, if that node has no cluster yet. */
   nonce: Uint8Array | undefined;
   /** A message with a higher term than this triggers the term check. */
-  termMax: Term;
+  termCheckThreshold: Term;
   /** The term that the other side stated in its handshake. */
   handshakeTerm: Term;
 }

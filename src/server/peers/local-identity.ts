@@ -70,8 +70,8 @@ export function buildHandshakeContext(
 }
 
 /** The proof that an accepting member adds to its hello. */
-export function acceptorProof({ secret }: MemberIdentity, handshake: HandshakeContext): Uint8Array {
-  return secret.prove(authTranscript('acceptor', handshake, undefined));
+export function buildAcceptorProof({ secret }: MemberIdentity, handshake: HandshakeContext): Uint8Array {
+  return secret.computeProof(authTranscript('acceptor', handshake, undefined));
 }
 
 /** Throws `IDENTITY` unless the acceptor's hello proves that it is a member. */
@@ -87,7 +87,7 @@ export function buildProof(
   side: 'dialer' | 'acceptor',
   of: HandshakeContext,
 ): PeerProof {
-  return { kind: 'proof', ...claim, proof: secret.prove(authTranscript(side, of, claim)) };
+  return { kind: 'proof', ...claim, proof: secret.computeProof(authTranscript(side, of, claim)) };
 }
 
 /** Throws `IDENTITY` unless a member made the claim for this link and this side. */
@@ -102,7 +102,7 @@ export function checkProof(
 }
 
 /** Combines a peer's hello and its authenticated claim. */
-export function authenticatedPeer({ nodeId, formatLevelMax }: PeerHello, claim: PeerProof): AuthenticatedPeer {
+export function toAuthenticatedPeer({ nodeId, formatLevelMax }: PeerHello, claim: PeerProof): AuthenticatedPeer {
   const { incarnation, formatLevel, currentTerm, catchingUp } = claim;
   const { members, membersIndex, areMembersDecided } = claim;
   const always = { nodeId, formatLevelMax, incarnation, formatLevel, currentTerm, catchingUp };

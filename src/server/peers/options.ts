@@ -1,7 +1,7 @@
 // What `Peers` needs from its node: the local identity, checks on other nodes, and handlers for incoming
 // frames.
 
-import type { Entropy, Network, NodeId, Report, Timers } from '../../base/env.js';
+import type { Entropy, Network, NodeId, EventReporter, Timers } from '../../base/env.js';
 import type { Message } from '../../raft/messages.js';
 import type { Term } from '../../raft/types.js';
 import type { PeerBootstrap, PeerHello, PeerRejection, StateHashFrame } from '../../wire/peers/frames.js';
@@ -12,7 +12,7 @@ import type { LocalPeerIdentity, AuthenticatedPeer } from './local-identity.js';
 
 export interface PeersOptions {
   readonly network: Network;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   readonly timers: Timers;
   readonly entropy: Entropy;
   /**
@@ -31,9 +31,9 @@ export interface PeersOptions {
   checkPeer(peer: AuthenticatedPeer): PeerRejection | undefined;
   /** A member has just authenticated. `hasLost` means that it retracts its earlier acknowledgements. */
   onAuthenticated(peer: AuthenticatedPeer, hasLost: boolean): void;
-  /** The node at the peer's address has no cluster yet, like this one. Holds until `emptyPeerDisconnected`. */
+  /** The node at the peer's address has no cluster yet, like this one. Holds until `onEmptyPeerDisconnected`. */
   onEmptyPeer(hello: PeerHello): void;
-  emptyPeerDisconnected(peer: NodeId): void;
+  onEmptyPeerDisconnected(peer: NodeId): void;
   /** The node at a peer's address rejected this node, which has no cluster yet. */
   onRejected(rejection: PeerRejection): void;
   /** A member that does not dial this node has rejected it, because it knows another process with this node's id. */
@@ -44,14 +44,14 @@ export interface PeersOptions {
    * The node at the peer's address sent its cluster's bootstrap record to this node, which has no cluster
    * yet.
    */
-  bootstrapReceived(peer: NodeId, frame: PeerBootstrap): void;
+  onBootstrapFrame(peer: NodeId, frame: PeerBootstrap): void;
   /** The frame that makes the node with this instance id a member, or `undefined` if it is not one yet. */
   bootstrapFrameFor(peer: NodeId, instanceId: string, echoes: readonly Uint8Array[]): PeerBootstrap | undefined;
   /** Messages can be sent to the peer: both nodes are members of the same bootstrapped cluster. */
   onPeerUp(peer: NodeId): void;
   onPeerDown(peer: NodeId): void;
   /** The peer has a link to this node, but has been unreachable at its own address for a while. */
-  unreachable(peer: NodeId): void;
+  onPeerUnreachable(peer: NodeId): void;
   currentTerm(): Term;
   onRaftMessage(message: Message): void;
   /** Handles a snapshot frame from an authenticated member. An exception closes the link. */
@@ -60,7 +60,7 @@ export interface PeersOptions {
   /** Handles a relay frame from an authenticated member. An exception closes the link. */
   onForwardedFrame(peer: NodeId, frame: RelayFrame): void;
   /** An authenticated link to or from the peer has closed, so frames may have been lost. */
-  linkLost(peer: NodeId): void;
+  onLinkLost(peer: NodeId): void;
   /** Requests a call to `flush` at the end of this tick. */
-  wake(): void;
+  scheduleFlush(): void;
 }

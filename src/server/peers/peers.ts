@@ -36,16 +36,16 @@ import { Incarnations } from './incarnations.js';
 import {
   checkAcceptorProof,
   checkProof,
-  acceptorProof,
+  buildAcceptorProof,
   buildHandshakeContext,
   buildHello,
   buildProof,
-  authenticatedPeer,
+  toAuthenticatedPeer,
 } from './local-identity.js';
 import type { InboundLink, OutboundLink, PeerLink, ForwardingLinks, ForwardingState } from './links.js';
 import {
-  asError,
-  checkAddressee,
+  rejectionToError,
+  checkHelloRecipient,
   checkPeerIdentity,
   duplicateProcessRejection,
   secondHelloError,
@@ -57,7 +57,7 @@ import type { PeersOptions } from './options.js';
 export const handshakeTimeoutMs = 5_000;
 /** A peer that has an inbound link but is unreachable for this long must repeat its handshake. */
 const unreachableMsMax = 10_000;
-const handshakeTimeoutError = 'the peer did not complete the handshake in time';
+const handshakeTimeoutMessage = 'the peer did not complete the handshake in time';
 /**
  * A bootstrap frame echoes the nonces of at most this many of the newest inbound links that claim the peer's
  * id.
@@ -71,8 +71,8 @@ const echoedNoncesMax = 16;
 export const termJumpMax = 1_000_000;
 
 export interface PeerStats {
-  readonly outboundLinks: number;
-  readonly inboundLinks: number;
+  readonly outboundLinkCount: number;
+  readonly inboundLinkCount: number;
   readonly waitingBytes: number;
 }
 
@@ -120,21 +120,21 @@ export class Peers implements ForwardingLinks {
   /** The source host of the peer's inbound link. For diagnostics only. */
   peerRemoteHost(peer: NodeId): string | undefined {
     const inbound = this.inboundByPeer.get(peer);
-    return inbound === undefined ? undefined : this.options.network.originOf(inbound.link)?.address;
+    return inbound === undefined ? undefined : this.options.network.getOrigin(inbound.link)?.address;
   }
 
   /** Link counts by direction, and unsent bytes. For diagnostics only. */
   get stats(): PeerStats {
     let waitingBytes = 0;
     for (const link of this.outboundByLink.keys()) waitingBytes += this.options.network.bufferedBytes(link);
-    return { outboundLinks: this.outboundByLink.size, inboundLinks: this.inboundByLink.size, waitingBytes };
+    return { outboundLinkCount: this.outboundByLink.size, inboundLinkCount: this.inboundByLink.size, waitingBytes };
   }
 
   has(link: LinkId): boolean {
     return this.outboundByLink.has(link) || this.inboundByLink.has(link);
   }
 
-  dialed(link: LinkId, peer: NodeId): void {
+  onLinkDialed(link: LinkId, peer: NodeId): void {
     const rejection = this.checkCertificate(link, peer);
     if (rejection !== undefined) {
       this.options.report({ kind: 'peerLinkClosed', link, code: rejection.code, message: rejection.message });
@@ -145,7 +145,7 @@ export class Peers implements ForwardingLinks {
       peer,
       link,
       hello: buildHello(this.options.localIdentity(), peer, this.newNonce()),
-      challengedAt: this.incarnations.nextChallengeTime(),
+      challengeLogicalTime: this.incarnations.nextLogicalTime(),
       stage: 'hello',
       handshake: undefined,
       incarnation: '',
@@ -153,60 +153,60 @@ export class Peers implements ForwardingLinks {
       instanceId: '',
     };
     // The network may open a second link to a peer before it closes the first one.
-    if (this.outboundByPeer.get(peer)?.stage === 'empty') this.options.emptyPeerDisconnected(peer);
+    if (this.outboundByPeer.get(peer)?.stage === 'empty') this.options.onEmptyPeerDisconnected(peer);
     this.outboundByPeer.set(peer, outbound);
     this.outboundByLink.set(link, outbound);
     this.options.network.send(link, encodePeerFrames([outbound.hello]));
     this.options.timers.set(handshakeTimeoutMs, () => {
       const isOver = outbound.stage === 'authenticated' || outbound.stage === 'empty';
-      if (!isOver && this.outboundByLink.get(link) === outbound) this.close(link, handshakeTimeoutError);
+      if (!isOver && this.outboundByLink.get(link) === outbound) this.close(link, handshakeTimeoutMessage);
     });
   }
 
-  accepted(link: LinkId): void {
+  onLinkAccepted(link: LinkId): void {
     const inbound: InboundLink = {
       link,
-      challengedAt: this.incarnations.nextChallengeTime(),
+      challengeLogicalTime: this.incarnations.nextLogicalTime(),
       stage: 'hello',
       handshake: undefined,
       incarnation: '',
       peer: undefined,
       nonce: undefined,
-      termMax: 0,
+      termCheckThreshold: 0,
       handshakeTerm: 0,
     };
     this.inboundByLink.set(link, inbound);
     this.options.timers.set(handshakeTimeoutMs, () => {
       const isOver = inbound.stage === 'authenticated' || this.isBetweenEmptyNodes(inbound);
-      if (!isOver && this.inboundByLink.get(link) === inbound) this.close(link, handshakeTimeoutError);
+      if (!isOver && this.inboundByLink.get(link) === inbound) this.close(link, handshakeTimeoutMessage);
     });
   }
 
-  closed(link: LinkId): void {
+  onLinkClosed(link: LinkId): void {
     const outbound = this.outboundByLink.get(link);
-    if (outbound !== undefined) this.forgetOutbound(outbound);
+    if (outbound !== undefined) this.removeOutbound(outbound);
     const inbound = this.inboundByLink.get(link);
-    if (inbound !== undefined) this.forgetInbound(inbound);
+    if (inbound !== undefined) this.removeInbound(inbound);
   }
 
   /** Queues a message. It is dropped if there is no link, which Raft tolerates. */
   send(message: Message): void {
-    this.queue(message.to, { kind: 'raft', message });
+    this.enqueueFrame(message.to, { kind: 'raft', message });
   }
 
   /** Queues a state hash, like `send`. */
   sendStateHash(peer: NodeId, frame: StateHashFrame): void {
-    this.queue(peer, frame);
+    this.enqueueFrame(peer, frame);
   }
 
-  private queue(peer: NodeId, frame: PeerRaftFrame | StateHashFrame): void {
+  private enqueueFrame(peer: NodeId, frame: PeerRaftFrame | StateHashFrame): void {
     if (!this.isUp(peer)) return;
     let outbox = this.outboxes.get(peer);
     if (outbox === undefined) {
       outbox = [];
       this.outboxes.set(peer, outbox);
     }
-    if (outbox.length === 0) this.options.wake();
+    if (outbox.length === 0) this.options.scheduleFlush();
     outbox.push(frame);
   }
 
@@ -274,7 +274,7 @@ export class Peers implements ForwardingLinks {
   }
 
   /** Closes both links of a peer that is no longer a member. */
-  forget(peer: NodeId): void {
+  removePeer(peer: NodeId): void {
     this.closeOutboundLink(peer);
     this.catchingUpPeers.delete(peer);
     const inbound = this.inboundByPeer.get(peer);
@@ -295,7 +295,7 @@ export class Peers implements ForwardingLinks {
     const { certifiedCluster, network } = this.options;
     return certifiedCluster === undefined
       ? undefined
-      : checkPeerIdentity(certifiedCluster, nodeId, network.identityOf(link));
+      : checkPeerIdentity(certifiedCluster, nodeId, network.getIdentity(link));
   }
 
   private newNonce(): Uint8Array {
@@ -327,9 +327,9 @@ export class Peers implements ForwardingLinks {
           throw new KvorumError('PROTOCOL', `node ${outbound.peer} sent an unexpected authentication proof`);
         }
         checkProof(own, 'acceptor', handshake, frame);
-        const peer = authenticatedPeer(handshake.acceptor, frame);
+        const peer = toAuthenticatedPeer(handshake.acceptor, frame);
         const rejection = this.options.checkPeer(peer);
-        if (rejection !== undefined) throw asError(rejection);
+        if (rejection !== undefined) throw rejectionToError(rejection);
         if (!this.isCurrentProcess(outbound, peer, true)) return;
         outbound.stage = 'authenticated';
         outbound.formatLevelMax = peer.formatLevelMax;
@@ -342,7 +342,7 @@ export class Peers implements ForwardingLinks {
         if (this.options.localIdentity().kind === 'empty') this.options.onRejected(frame);
         else if (frame.code === 'removed' && outbound.stage === 'authenticated') this.options.onRemoved();
         else if (this.isDuplicateRejection(outbound, frame)) this.options.onRejectedAsDuplicate(outbound.peer);
-        throw asError(frame, `node ${outbound.peer} rejected this node: `);
+        throw rejectionToError(frame, `node ${outbound.peer} rejected this node: `);
       case 'bootstrap':
         throw new KvorumError(
           'PROTOCOL',
@@ -372,7 +372,7 @@ export class Peers implements ForwardingLinks {
       );
     }
     const rejection = this.options.checkHello(hello);
-    if (rejection !== undefined) throw asError(rejection);
+    if (rejection !== undefined) throw rejectionToError(rejection);
     const own = this.options.localIdentity();
     if (own.kind === 'empty' || hello.instanceId !== undefined) {
       outbound.stage = 'empty';
@@ -399,7 +399,7 @@ export class Peers implements ForwardingLinks {
           throw new KvorumError('PROTOCOL', 'the peer sent an unexpected authentication proof');
         }
         checkProof(own, 'dialer', handshake, frame);
-        this.admit(inbound, own, authenticatedPeer(handshake.dialer, frame), handshake);
+        this.admit(inbound, own, toAuthenticatedPeer(handshake.dialer, frame), handshake);
         return;
       }
       case 'bootstrap': {
@@ -412,7 +412,7 @@ export class Peers implements ForwardingLinks {
             "the bootstrap record does not echo this node's nonce: its sender may not be a cluster member",
           );
         }
-        this.options.bootstrapReceived(peer, frame);
+        this.options.onBootstrapFrame(peer, frame);
         return;
       }
       case 'refusal':
@@ -431,10 +431,10 @@ export class Peers implements ForwardingLinks {
     const own = this.options.localIdentity();
     const certificateError = this.checkCertificate(inbound.link, hello.nodeId);
     if (certificateError !== undefined) throw certificateError;
-    const rejection = checkAddressee(own, hello) ?? this.options.checkHello(hello);
+    const rejection = checkHelloRecipient(own, hello) ?? this.options.checkHello(hello);
     if (rejection !== undefined) {
       this.options.network.send(inbound.link, encodePeerFrames([rejection]));
-      throw asError(rejection);
+      throw rejectionToError(rejection);
     }
     inbound.peer = hello.nodeId;
     const response = buildHello(own, hello.nodeId, this.newNonce());
@@ -442,7 +442,7 @@ export class Peers implements ForwardingLinks {
     inbound.stage = isMember ? 'proof' : 'empty';
     if (isMember) inbound.handshake = buildHandshakeContext(own, hello, response);
     if (hello.instanceId !== undefined) inbound.nonce = hello.nonce;
-    const proof = isMember && inbound.handshake && acceptorProof(own, inbound.handshake);
+    const proof = isMember && inbound.handshake && buildAcceptorProof(own, inbound.handshake);
     const frames = [proof instanceof Uint8Array ? { ...response, proof } : response];
     this.options.network.send(inbound.link, encodePeerFrames(frames));
     if (own.kind === 'member' && !isMember) this.sendBootstrap(hello.nodeId);
@@ -474,11 +474,11 @@ export class Peers implements ForwardingLinks {
       // a peer learns that its software is too old, and stops.
       const frames = [buildProof(own, 'acceptor', handshake), rejection];
       this.options.network.send(link, encodePeerFrames(frames));
-      throw asError(rejection);
+      throw rejectionToError(rejection);
     }
     if (!this.isCurrentProcess(inbound, peer, false)) return;
     const older = this.inboundByPeer.get(peer.nodeId);
-    if (older !== undefined && older.challengedAt > inbound.challengedAt) {
+    if (older !== undefined && older.challengeLogicalTime > inbound.challengeLogicalTime) {
       this.close(link, 'the same node already has a newer link');
       return;
     }
@@ -505,13 +505,13 @@ export class Peers implements ForwardingLinks {
         inbound.link,
         'this node cannot reach the connecting peer at its recorded address: repeat the handshake',
       );
-      this.options.unreachable(peer);
+      this.options.onPeerUnreachable(peer);
     });
   }
 
   /** Returns whether the process at the other end is the peer's current one. If not, the link is closed. */
   private isCurrentProcess(at: PeerLink, { nodeId, incarnation }: AuthenticatedPeer, isDialed: boolean): boolean {
-    const step = this.incarnations.onAuthenticated(nodeId, incarnation, at.challengedAt, isDialed);
+    const step = this.incarnations.onAuthenticated(nodeId, incarnation, at.challengeLogicalTime, isDialed);
     switch (step) {
       case 'late':
         this.close(at.link, 'another process of the node has authenticated meanwhile: repeat the handshake');
@@ -520,7 +520,7 @@ export class Peers implements ForwardingLinks {
         const rejection = duplicateProcessRejection(nodeId);
         this.options.report({ kind: 'peerTwice', peer: nodeId });
         this.options.network.send(at.link, encodePeerFrames([rejection]));
-        throw asError(rejection);
+        throw rejectionToError(rejection);
       }
       case 'newer':
         at.incarnation = incarnation;
@@ -537,7 +537,7 @@ export class Peers implements ForwardingLinks {
   private onAuthenticated({ link }: PeerLink, peer: AuthenticatedPeer): void {
     if (peer.catchingUp) this.catchingUpPeers.add(peer.nodeId);
     else this.catchingUpPeers.delete(peer.nodeId);
-    const hasLost = this.incarnations.claimProgressReset(peer.nodeId, peer.catchingUp);
+    const hasLost = this.incarnations.shouldResetProgressOnce(peer.nodeId, peer.catchingUp);
     if (this.has(link)) this.options.onAuthenticated(peer, hasLost);
   }
 
@@ -562,7 +562,7 @@ export class Peers implements ForwardingLinks {
           const message = `node ${peer} sent a message that claims to be from ${frame.message.from}`;
           throw new KvorumError('IDENTITY', message);
         }
-        if (frame.message.term > inbound.termMax) this.checkTerm(inbound, frame.message.term);
+        if (frame.message.term > inbound.termCheckThreshold) this.checkTerm(inbound, frame.message.term);
         this.options.onRaftMessage(frame.message);
         return;
       case 'stateHash':
@@ -590,8 +590,8 @@ export class Peers implements ForwardingLinks {
 
   private checkTerm(inbound: InboundLink, term: Term): void {
     const known = Math.max(this.options.currentTerm(), inbound.handshakeTerm);
-    inbound.termMax = known + termJumpMax;
-    if (term <= inbound.termMax) return;
+    inbound.termCheckThreshold = known + termJumpMax;
+    if (term <= inbound.termCheckThreshold) return;
     const { peer = '' } = inbound;
     this.options.report({ kind: 'termRefused', peer, term, known });
     throw new KvorumError(
@@ -602,26 +602,26 @@ export class Peers implements ForwardingLinks {
 
   private close(link: LinkId, reason: string): void {
     this.options.network.close(link, reason.slice(0, 120));
-    this.closed(link);
+    this.onLinkClosed(link);
   }
 
-  private forgetOutbound(outbound: OutboundLink): void {
+  private removeOutbound(outbound: OutboundLink): void {
     this.outboundByLink.delete(outbound.link);
     if (this.outboundByPeer.get(outbound.peer) !== outbound) return;
     this.outboundByPeer.delete(outbound.peer);
     this.outboxes.delete(outbound.peer);
     if (outbound.stage === 'authenticated') {
       this.options.onPeerDown(outbound.peer);
-      this.options.linkLost(outbound.peer);
+      this.options.onLinkLost(outbound.peer);
     }
-    if (outbound.stage === 'empty') this.options.emptyPeerDisconnected(outbound.peer);
+    if (outbound.stage === 'empty') this.options.onEmptyPeerDisconnected(outbound.peer);
   }
 
-  private forgetInbound(inbound: InboundLink): void {
+  private removeInbound(inbound: InboundLink): void {
     this.inboundByLink.delete(inbound.link);
     if (inbound.peer !== undefined && this.inboundByPeer.get(inbound.peer) === inbound) {
       this.inboundByPeer.delete(inbound.peer);
-      this.options.linkLost(inbound.peer);
+      this.options.onLinkLost(inbound.peer);
     }
   }
 }

@@ -21,7 +21,7 @@ export function checkPeerIdentity(
   return new KvorumError('IDENTITY', `expected node ${nodeId} of ${cluster}, but the peer presented ${shown}`);
 }
 
-export function checkAddressee({ nodeId }: LocalPeerIdentity, hello: PeerHello): PeerRejection | undefined {
+export function checkHelloRecipient({ nodeId }: LocalPeerIdentity, hello: PeerHello): PeerRejection | undefined {
   if (hello.to === nodeId) return undefined;
   return {
     kind: 'refusal',
@@ -38,7 +38,7 @@ export function duplicateProcessRejection(nodeId: NodeId): PeerRejection {
   };
 }
 
-export function asError({ code, message }: PeerRejection, before = ''): KvorumError {
+export function rejectionToError({ code, message }: PeerRejection, before = ''): KvorumError {
   const isNamed = code === 'otherData' || code === 'noMember' || code === 'removed';
   return new KvorumError(isNamed ? 'IDENTITY' : code, before + message);
 }

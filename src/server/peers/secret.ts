@@ -38,12 +38,12 @@ export class ClusterSecret {
   }
 
   /** HMAC-SHA256. */
-  prove(input: Uint8Array): Uint8Array {
+  computeProof(input: Uint8Array): Uint8Array {
     return new Uint8Array(createHmac('sha256', this.#bytes).update(input).digest());
   }
 
   /** Compared in constant time. */
   verifyProof(proof: Uint8Array, input: Uint8Array): boolean {
-    return proof.length === proofBytes && timingSafeEqual(proof, this.prove(input));
+    return proof.length === proofBytes && timingSafeEqual(proof, this.computeProof(input));
   }
 }

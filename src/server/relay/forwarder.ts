@@ -28,7 +28,7 @@ export interface ForwarderOptions {
   readonly timers: Timers;
   readonly entropy: Entropy;
   /** Requests a call to `flush` at the end of this tick. */
-  wake(): void;
+  scheduleFlush(): void;
 }
 
 /** Bounds on the requests that await a response, for all callers together. */
@@ -56,7 +56,7 @@ export class Forwarder {
   private readonly batchesByPeer = new Map<NodeId, Map<ForwardedCaller, ForwardedRequest[]>>();
   private readonly outboxes = new Map<NodeId, ForwardingOutbox>();
   private readonly callerIds = new WeakMap<ForwardedCaller, number>();
-  private lastId: number | undefined;
+  private lastRequestId: number | undefined;
   private isSweepScheduled = false;
   private readonly options: ForwarderOptions;
 
@@ -67,7 +67,7 @@ export class Forwarder {
   /** Calls `respond` exactly once, possibly before returning. */
   forward(peer: NodeId, caller: ForwardedCaller, frame: ForwardedRequest, respond: PendingForward['respond']): void {
     const { kind, requestId } = frame;
-    const bytes = frameSize(frame);
+    const bytes = frameSizeBytes(frame);
     const rejection = this.findRejection(peer, bytes);
     if (rejection !== undefined) {
       respond(errorResponse(requestId, rejection.code, rejection.message));
@@ -131,25 +131,25 @@ export class Forwarder {
   }
 
   /** A link to or from the peer has closed, so requests or responses may have been lost. */
-  linkLost(peer: NodeId): void {
+  onLinkLost(peer: NodeId): void {
     this.batchesByPeer.delete(peer);
     this.outboxes.get(peer)?.clear();
     this.outboxes.delete(peer);
     const message = `node ${this.options.nodeId} lost its connection to node ${peer} after forwarding the request`;
-    this.fail((pending) => pending.peer === peer, 'UNAVAILABLE', message);
+    this.failMatching((pending) => pending.peer === peer, 'UNAVAILABLE', message);
   }
 
   /**
    * A deposed leader may never respond, so the requests that were forwarded to it fail now, and their callers
    * retry on the new leader.
    */
-  leaderChanged(leaderId: NodeId): void {
+  onLeaderChanged(leaderId: NodeId): void {
     const message = `the leader changed to node ${leaderId} after the request was forwarded`;
-    this.fail(({ peer, kind }) => peer !== leaderId && kind !== 'status', 'UNAVAILABLE', message);
+    this.failMatching(({ peer, kind }) => peer !== leaderId && kind !== 'status', 'UNAVAILABLE', message);
   }
 
   closeAll(reason: string): void {
-    this.fail(() => true, 'UNAVAILABLE', reason);
+    this.failMatching(() => true, 'UNAVAILABLE', reason);
   }
 
   private findRejection(peer: NodeId, bytes: number): { code: string; message: string } | undefined {
@@ -157,7 +157,7 @@ export class Forwarder {
     if (obstacle !== undefined) return { code: 'UNAVAILABLE', message: obstacle };
     const { requestsMax, bytesMax } = forwarderLimits;
     // Requests that have already failed may still be queued.
-    const heldBytes = Math.max(this.pendingBytes, this.outboxes.get(peer)?.bytes ?? 0);
+    const heldBytes = Math.max(this.pendingBytes, this.outboxes.get(peer)?.queuedBytes ?? 0);
     if (this.pendingById.size < requestsMax && heldBytes + bytes <= bytesMax) return undefined;
     const message = `node ${this.options.nodeId} has reached its limit of ${requestsMax} forwarded requests or ${bytesMax} bytes; send fewer at a time`;
     return { code: 'OVERLOADED', message };
@@ -165,12 +165,12 @@ export class Forwarder {
 
   /** Ids start at random, so that a response meant for an earlier process of this node matches no request. */
   private nextId(): number {
-    this.lastId ??= this.options.entropy.bytes(6).reduce((id, byte) => id * 256 + byte, 0) * 16;
-    return ++this.lastId;
+    this.lastRequestId ??= this.options.entropy.bytes(6).reduce((id, byte) => id * 256 + byte, 0) * 16;
+    return ++this.lastRequestId;
   }
 
   private batchFor(peer: NodeId, caller: ForwardedCaller): ForwardedRequest[] {
-    if (this.batchesByPeer.size === 0) this.options.wake();
+    if (this.batchesByPeer.size === 0) this.options.scheduleFlush();
     const byCaller = this.batchesByPeer.get(peer) ?? new Map<ForwardedCaller, ForwardedRequest[]>();
     this.batchesByPeer.set(peer, byCaller);
     const frames = byCaller.get(caller) ?? [];
@@ -178,7 +178,7 @@ export class Forwarder {
     return frames;
   }
 
-  private fail(matches: (pending: PendingForward) => boolean, code: string, message: string): void {
+  private failMatching(matches: (pending: PendingForward) => boolean, code: string, message: string): void {
     for (const [id, pending] of this.pendingById) {
       if (!matches(pending)) continue;
       const outcome = isMutation(pending.kind) ? 'unknown' : 'none';
@@ -199,13 +199,13 @@ export class Forwarder {
       this.isSweepScheduled = false;
       const overdueMs = this.options.clock.nowMs() - responseGraceMs;
       const message = 'the forwarded request got no response before its deadline';
-      this.fail(({ deadlineMs }) => deadlineMs <= overdueMs, 'TIMEOUT', message);
+      this.failMatching(({ deadlineMs }) => deadlineMs <= overdueMs, 'TIMEOUT', message);
       this.scheduleSweep();
     });
   }
 }
 
-function frameSize(frame: ForwardedRequest): number {
+function frameSizeBytes(frame: ForwardedRequest): number {
   if (frame.kind === 'write') return frame.command.length;
   if (frame.kind === 'readTransaction') return frame.transaction.length;
   if ('start' in frame) return frame.start.length + (frame.end?.length ?? 0);

@@ -8,15 +8,15 @@ import type { ForwardingLinks } from '../peers/links.js';
 
 const linkBufferBytesMax = 1_048_576;
 /** No event signals that a peer's link has drained, so a blocked outbox polls. */
-const pollMs = 2;
+const pollIntervalMs = 2;
 /** After this many polls without progress the queue is dropped. Its requests then end at their deadlines. */
 const stalledPollsMax = 2_500;
 
 export class ForwardingOutbox {
   /** The size of the queued messages. */
-  bytes = 0;
+  queuedBytes = 0;
   private frames: RelayFrame[] = [];
-  private stalledPolls = 0;
+  private stalledPollCount = 0;
   private isPolling = false;
   private readonly peer: NodeId;
   private readonly links: ForwardingLinks;
@@ -33,32 +33,32 @@ export class ForwardingOutbox {
 
   send(frame: RelayFrame): void {
     this.frames.push(frame);
-    this.bytes += frame.message.length;
-    if (!this.isPolling) this.pump();
+    this.queuedBytes += frame.message.length;
+    if (!this.isPolling) this.sendQueued();
   }
 
   clear(): void {
     this.frames = [];
-    this.bytes = 0;
-    this.stalledPolls = 0;
+    this.queuedBytes = 0;
+    this.stalledPollCount = 0;
   }
 
-  private pump(): void {
+  private sendQueued(): void {
     let sent = 0;
     for (const frame of this.frames) {
       if (!this.links.sendRelay(this.peer, frame, linkBufferBytesMax)) break;
-      this.bytes -= frame.message.length;
+      this.queuedBytes -= frame.message.length;
       sent++;
     }
     this.frames.splice(0, sent);
-    this.stalledPolls = sent > 0 ? 0 : this.stalledPolls + 1;
-    if (this.stalledPolls > stalledPollsMax) this.clear();
+    this.stalledPollCount = sent > 0 ? 0 : this.stalledPollCount + 1;
+    if (this.stalledPollCount > stalledPollsMax) this.clear();
     this.isPolling = this.frames.length > 0;
     if (!this.isPolling) return;
-    this.timers.set(pollMs, () => {
-      const before = this.bytes;
-      this.pump();
-      if (this.bytes < before) this.onDrained();
+    this.timers.set(pollIntervalMs, () => {
+      const before = this.queuedBytes;
+      this.sendQueued();
+      if (this.queuedBytes < before) this.onDrained();
     });
   }
 }

@@ -17,18 +17,18 @@ import { ForwardingOutbox } from './outbox.js';
 export interface ForwardReceiverOptions {
   readonly links: ForwardingLinks;
   readonly timers: Timers;
-  readonly callers: Pick<LocalCallers, 'request' | 'release'>;
+  readonly callers: Pick<LocalCallers, 'handleRequest' | 'release'>;
   readonly limits: CallerLimits;
   /** The cluster time, if this node leads. */
   leaderTimeMs(): Millis | undefined;
   /** Resumes the reads that wait for a caller's buffer to drain. */
-  drained(): void;
+  onDrained(): void;
   /** Requests a call to `flush` at the end of this tick. */
-  wake(): void;
+  scheduleFlush(): void;
 }
 
 /** Relayed reads of large values pause while this many bytes of responses are queued for a peer. */
-const backlogBytes = 2 * 1_048_576;
+const backlogBytesMax = 2 * 1_048_576;
 /**
  * With more bytes than this queued for a peer, a response is replaced by an error, after which the client
  * retries.
@@ -44,7 +44,7 @@ const callersMax = 16_384;
 
 /** The callers and unsent responses of one peer. */
 interface OriginPeer {
-  readonly callers: Map<number, RemoteCaller>;
+  readonly callersById: Map<number, RemoteCaller>;
   readonly outbox: ForwardingOutbox;
   responses: ForwardedResponse[];
 }
@@ -58,7 +58,7 @@ class RemoteCaller implements Caller {
   pendingCount = 0;
   wasActive = true;
   /** The caller was removed from its peer's `callers`, and is released after its last response. */
-  isForgotten = false;
+  isRemoved = false;
   readonly limits: CallerLimits;
   readonly origin: OriginPeer;
   private readonly onResponse: (caller: RemoteCaller, response: ForwardedResponse) => void;
@@ -79,7 +79,7 @@ class RemoteCaller implements Caller {
   }
 
   get writableBytes(): number {
-    return backlogBytes - this.origin.outbox.bytes;
+    return backlogBytesMax - this.origin.outbox.queuedBytes;
   }
 
   isCancelled(): boolean {
@@ -112,7 +112,7 @@ export class ForwardReceiver {
       if (kind !== 'ping' && !isRequestFrame(frame))
         throw new KvorumError('PROTOCOL', `node ${peer} relayed a ${kind} frame, which is not a request`);
       caller.pendingCount++;
-      if (isRequestFrame(frame)) this.options.callers.request(caller, frame);
+      if (isRequestFrame(frame)) this.options.callers.handleRequest(caller, frame);
       else
         caller.respond({
           kind: 'pong',
@@ -129,8 +129,8 @@ export class ForwardReceiver {
       const { responses, outbox } = origin;
       if (responses.length === 0) continue;
       origin.responses = [];
-      const isFull = outbox.bytes > queuedBytesMax;
-      for (const message of encode(isFull ? responses.map(overloadedResponse) : responses))
+      const isFull = outbox.queuedBytes > queuedBytesMax;
+      for (const message of encodeResponses(isFull ? responses.map(overloadedResponse) : responses))
         outbox.send({ kind: 'relayResponses', message });
     }
     for (const caller of this.callersToRelease.splice(0)) this.options.callers.release(caller);
@@ -138,47 +138,47 @@ export class ForwardReceiver {
 
   private readonly onResponse = (caller: RemoteCaller, response: ForwardedResponse): void => {
     caller.origin.responses.push(response);
-    if (caller.isForgotten && caller.pendingCount === 0) this.callersToRelease.push(caller);
-    if (!this.hasResponses) this.options.wake();
+    if (caller.isRemoved && caller.pendingCount === 0) this.callersToRelease.push(caller);
+    if (!this.hasResponses) this.options.scheduleFlush();
     this.hasResponses = true;
   };
 
   private callerFor(peer: NodeId, batch: RelayRequests): RemoteCaller {
     const origin = this.originFor(peer);
     const { callerId, principal, tokenId } = batch;
-    const known = origin.callers.get(callerId);
+    const known = origin.callersById.get(callerId);
     if (known?.principal.name === principal && known.principal.tokenId === tokenId) {
       known.wasActive = true;
       return known;
     }
-    this.forget(origin, callerId);
-    if (origin.callers.size >= callersMax) {
-      const [oldest = 0] = origin.callers.keys();
-      this.forget(origin, oldest);
+    this.removeCaller(origin, callerId);
+    if (origin.callersById.size >= callersMax) {
+      const [oldest = 0] = origin.callersById.keys();
+      this.removeCaller(origin, oldest);
     }
     const caller = new RemoteCaller(batch, this.options.limits, origin, this.onResponse);
-    origin.callers.set(callerId, caller);
+    origin.callersById.set(callerId, caller);
     this.scheduleSweep();
     return caller;
   }
 
   /** There is one entry for each member that has relayed to this process. */
   private originFor(peer: NodeId): OriginPeer {
-    const { links, timers, drained } = this.options;
+    const { links, timers, onDrained } = this.options;
     const origin = this.originsByPeer.get(peer) ?? {
-      callers: new Map<number, RemoteCaller>(),
-      outbox: new ForwardingOutbox(peer, links, timers, drained),
+      callersById: new Map<number, RemoteCaller>(),
+      outbox: new ForwardingOutbox(peer, links, timers, onDrained),
       responses: [],
     };
     this.originsByPeer.set(peer, origin);
     return origin;
   }
 
-  private forget(origin: OriginPeer, callerId: number): void {
-    const caller = origin.callers.get(callerId);
+  private removeCaller(origin: OriginPeer, callerId: number): void {
+    const caller = origin.callersById.get(callerId);
     if (caller === undefined) return;
-    origin.callers.delete(callerId);
-    caller.isForgotten = true;
+    origin.callersById.delete(callerId);
+    caller.isRemoved = true;
     if (caller.pendingCount === 0) this.options.callers.release(caller);
   }
 
@@ -188,11 +188,11 @@ export class ForwardReceiver {
     this.options.timers.set(callerIdleMs, () => {
       this.isSweepScheduled = false;
       for (const origin of this.originsByPeer.values()) {
-        for (const [callerId, caller] of origin.callers) {
+        for (const [callerId, caller] of origin.callersById) {
           if (caller.wasActive) caller.wasActive = false;
-          else this.forget(origin, callerId);
+          else this.removeCaller(origin, callerId);
         }
-        if (origin.callers.size > 0) this.scheduleSweep();
+        if (origin.callersById.size > 0) this.scheduleSweep();
       }
     });
   }
@@ -208,14 +208,14 @@ function overloadedResponse({ requestId }: ForwardedResponse): ForwardedResponse
 }
 
 /** A response that cannot be encoded fails only its own request. */
-function encode(responses: readonly ForwardedResponse[]): Uint8Array[] {
+function encodeResponses(responses: readonly ForwardedResponse[]): Uint8Array[] {
   try {
     const messages = encodeServerMessages(responses);
     if (messages.every(({ length }) => length <= relayedBytesMax)) return messages;
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
   }
-  if (responses.length > 1) return responses.flatMap((response) => encode([response]));
+  if (responses.length > 1) return responses.flatMap((response) => encodeResponses([response]));
   const message = `the response exceeds the ${relayedBytesMax} bytes that can be relayed; request less at a time`;
   return encodeServerMessages(
     responses.map(({ requestId }) => errorResponse(requestId, 'TOO_LARGE', message, 'unknown')),

@@ -3,7 +3,7 @@
 
 import type { Millis, NodeId } from '../../base/env.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
-import { hasJwtEnded, type Caller } from '../api/caller.js';
+import { isJwtNoLongerValid, type Caller } from '../api/caller.js';
 import { isMutation, type RequestFrame } from '../api/dispatcher.js';
 import { Forwarder, type ForwarderOptions, type ForwardedCaller } from './forwarder.js';
 import { ForwardReceiver, type ForwardReceiverOptions } from './receiver.js';
@@ -34,12 +34,13 @@ export class RequestForwarding {
    * Forwards a request that needs another node, and returns whether it did. While no leader is known, the
    * request stays here, and is rejected with the reason.
    */
-  forward(caller: Caller, frame: RequestFrame, onLeader = needsLeader(frame)): boolean {
+  tryForward(caller: Caller, frame: RequestFrame, onLeader = needsLeader(frame)): boolean {
     const { nodeId, leaderId } = this.options;
     const peer = frame.kind === 'status' ? frame.nodeId : onLeader ? leaderId() : undefined;
     if (peer === undefined || peer === nodeId) return false;
     // Only this node can tell that a JWT has ended, so it refuses the request itself.
-    if (caller.principal.jwt !== undefined && hasJwtEnded(caller.principal, this.options.clock.wallMs())) return false;
+    if (caller.principal.jwt !== undefined && isJwtNoLongerValid(caller.principal, this.options.clock.wallMs()))
+      return false;
     this.forwarder.forward(peer, caller, frame, (response) => {
       if (response.kind !== 'pong') caller.respond(response);
     });
@@ -47,7 +48,7 @@ export class RequestForwarding {
   }
 
   /** Gets the cluster time from the leader, the only node on which it is current. */
-  clusterTime(caller: ForwardedCaller, done: (clusterTimeMs: Millis | undefined) => void): void {
+  fetchClusterTime(caller: ForwardedCaller, done: (clusterTimeMs: Millis | undefined) => void): void {
     const leaderId = this.options.leaderId();
     if (leaderId === undefined || leaderId === this.options.nodeId) {
       done(this.options.leaderTimeMs());
@@ -64,12 +65,12 @@ export class RequestForwarding {
     else this.forwarder.receive(peer, frame);
   }
 
-  linkLost(peer: NodeId): void {
-    this.forwarder.linkLost(peer);
+  onLinkLost(peer: NodeId): void {
+    this.forwarder.onLinkLost(peer);
   }
 
-  leaderChanged(leaderId: NodeId | undefined): void {
-    if (leaderId !== undefined) this.forwarder.leaderChanged(leaderId);
+  onLeaderChanged(leaderId: NodeId | undefined): void {
+    if (leaderId !== undefined) this.forwarder.onLeaderChanged(leaderId);
   }
 
   flush(): void {

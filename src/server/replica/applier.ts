@@ -24,7 +24,7 @@ interface ProposedEntry {
 export interface ProposedEntries {
   findBatch(index: LogIndex, term: Term): ProposedEntry | undefined;
   /** The entries through `index` were handed to the applier. */
-  committed?(index: LogIndex): void;
+  onCommitted?(index: LogIndex): void;
 }
 
 /** What the applier needs of its replica. */
@@ -33,12 +33,12 @@ export interface ApplierHost {
   /** Whether the store is too far behind. Applying continues after `resume`. */
   isStoreBehind(): boolean;
   /** Called after each entry, with the results of its commands in order. */
-  applied(index: LogIndex, term: Term, results: readonly CommandResult[]): void;
+  onEntryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void;
   /** Called after each slice, with everything through `index` applied. */
   onSliceApplied(index: LogIndex): void;
 }
 
-export interface ApplierContext extends Pick<ReplicaContext, 'software' | 'stateMachine' | 'store' | 'fail'> {
+export interface ApplierContext extends Pick<ReplicaContext, 'formatSupport' | 'stateMachine' | 'store' | 'fail'> {
   readonly env: Pick<NodeEnv, 'clock' | 'timers'>;
   readonly config: Pick<NodeConfig, 'sliceMs'>;
 }
@@ -50,7 +50,7 @@ const prefetchPayloadBytesMax = 262_144;
 export class Applier {
   private readonly context: ApplierContext;
   private readonly host: ApplierHost;
-  private queue: LogEntry[] = [];
+  private committedEntries: LogEntry[] = [];
   private queuePosition = 0;
   private nextIndex: LogIndex;
   private currentEntry: EntryToApply | undefined;
@@ -67,8 +67,8 @@ export class Applier {
   /** The current entry has yielded while the store was slow. */
   private hasYieldedToDisk = false;
   private isSliceScheduled = false;
-  private fetching = false;
-  private halted = false;
+  private isFetching = false;
+  private isHalted = false;
   private onStopped: (() => void) | undefined;
 
   constructor(context: ApplierContext, host: ApplierHost) {
@@ -82,14 +82,14 @@ export class Applier {
     for (const entry of entries) {
       assert(entry.index === this.nextIndex, () => `entry ${entry.index} is handed out in place of ${this.nextIndex}`);
       this.nextIndex++;
-      this.queue.push(entry);
+      this.committedEntries.push(entry);
     }
-    this.host.proposedEntries.committed?.(entries.at(-1)?.index ?? 0);
+    this.host.proposedEntries.onCommitted?.(entries.at(-1)?.index ?? 0);
     this.schedule();
   }
 
   resume(): void {
-    if (this.queuePosition < this.queue.length) this.schedule();
+    if (this.queuePosition < this.committedEntries.length) this.schedule();
   }
 
   /** Whether an entry is partly applied, so that the state machine is between two valid states. */
@@ -107,22 +107,22 @@ export class Applier {
   }
 
   halt(): void {
-    this.halted = true;
+    this.isHalted = true;
   }
 
   private notifyStopped(): void {
     const done = this.onStopped;
-    this.halted = true;
+    this.isHalted = true;
     done?.();
   }
 
   /** Applies at the end of the current tick. With `isLong`, yields to the event loop first. */
   private schedule(isLong = false): void {
-    if (this.isSliceScheduled || this.fetching || this.halted) return;
+    if (this.isSliceScheduled || this.isFetching || this.isHalted) return;
     this.isSliceScheduled = true;
     const run = (): void => {
       this.isSliceScheduled = false;
-      if (!this.halted) this.runSlice();
+      if (!this.isHalted) this.runSlice();
     };
     if (isLong) this.context.env.timers.defer(run);
     else this.context.env.timers.atTickEnd(run);
@@ -133,30 +133,35 @@ export class Applier {
     const { clock } = this.context.env;
     const startedMs = clock.nowMs();
     const before = stateMachine.appliedIndex;
-    while (this.queuePosition < this.queue.length && !this.fetching && !this.halted && !this.host.isStoreBehind()) {
+    while (
+      this.queuePosition < this.committedEntries.length &&
+      !this.isFetching &&
+      !this.isHalted &&
+      !this.host.isStoreBehind()
+    ) {
       if (!this.applyNext()) break;
       if (clock.nowMs() - startedMs >= config.sliceMs) break;
     }
-    if (this.queuePosition >= this.queue.length) {
-      this.queue = [];
+    if (this.queuePosition >= this.committedEntries.length) {
+      this.committedEntries = [];
       this.queuePosition = 0;
     }
-    if (!this.halted && stateMachine.appliedIndex > before) this.host.onSliceApplied(stateMachine.appliedIndex);
-    if (this.queuePosition < this.queue.length && !this.host.isStoreBehind()) this.schedule(true);
+    if (!this.isHalted && stateMachine.appliedIndex > before) this.host.onSliceApplied(stateMachine.appliedIndex);
+    if (this.queuePosition < this.committedEntries.length && !this.host.isStoreBehind()) this.schedule(true);
   }
 
   /** Returns false if the applier should yield before it continues. */
   private applyNext(): boolean {
-    const entry = this.queue[this.queuePosition];
+    const entry = this.committedEntries[this.queuePosition];
     assert(entry !== undefined, 'an entry to apply is missing from the queue');
     const { stateMachine } = this.context;
     if (entry.index > this.prefetchedThroughIndex && stateMachine.isStoreSlow) this.prefetchEntries();
-    if (this.fetching) return true;
+    if (this.isFetching) return true;
     this.currentEntry ??= this.decodedAhead.shift() ?? this.decode(entry);
     const step = stateMachine.applyEntry(this.currentEntry);
     this.endPrefetch('command');
     if (step.kind === 'needs') {
-      this.fetch(step.range);
+      this.fetchStoreRange(step.range);
       return true;
     }
     if (step.kind === 'more') {
@@ -175,7 +180,7 @@ export class Applier {
     }
     this.currentEntry = undefined;
     this.queuePosition++;
-    this.host.applied(entry.index, entry.term, step.results);
+    this.host.onEntryApplied(entry.index, entry.term, step.results);
     if (this.onStopped !== undefined) this.notifyStopped();
     // A flush can start only between entries. If every slice ended within an entry, none would start.
     const mayContinue = !this.hasYieldedToDisk;
@@ -187,7 +192,7 @@ export class Applier {
     const entries = this.currentEntry === undefined ? [] : [this.currentEntry];
     let bytes = 0;
     const first = this.queuePosition + entries.length;
-    for (const [at, entry] of this.queue.slice(first, first + prefetchEntriesMax).entries()) {
+    for (const [at, entry] of this.committedEntries.slice(first, first + prefetchEntriesMax).entries()) {
       const isDecoded = at < this.decodedAhead.length;
       // An entry that cannot be decoded stops the node only once the entries before it are applied.
       if (!isDecoded && catchKvorumError(() => this.decodedAhead.push(this.decode(entry))) !== undefined) break;
@@ -202,10 +207,10 @@ export class Applier {
 
   private prefetch(scope: keyof Applier['closePrefetch'], lookups: readonly Lookup[]): void {
     if (lookups.length === 0) return;
-    this.fetching = true;
+    this.isFetching = true;
     this.closePrefetch[scope] = this.context.stateMachine.prefetch(lookups, (error) => {
-      this.fetching = false;
-      if (this.halted) return;
+      this.isFetching = false;
+      if (this.isHalted) return;
       if (error === undefined) this.schedule();
       else this.context.fail(error);
     });
@@ -233,15 +238,15 @@ export class Applier {
     if (own !== undefined) {
       return { index, term, times: own.times, commands: own.writes.map((write) => write.command) };
     }
-    const { times, commands } = decodeEntryPayload(entry.payload, this.context.software);
+    const { times, commands } = decodeEntryPayload(entry.payload, this.context.formatSupport);
     return { index, term, times, commands };
   }
 
-  private fetch(range: StoreRange): void {
-    this.fetching = true;
+  private fetchStoreRange(range: StoreRange): void {
+    this.isFetching = true;
     this.context.store.fetchRange(range, (error, records) => {
-      this.fetching = false;
-      if (this.halted) return;
+      this.isFetching = false;
+      if (this.isHalted) return;
       if (error !== undefined) {
         this.context.fail(error);
         return;

@@ -23,9 +23,9 @@ export class ClusterClock {
   private readonly stepMsMax: Millis;
   private currentMs = 0;
   private isLeading = false;
-  /** How long a leader has been active since the newest timestamp was logged here, up to `countedUntilMs`. */
+  /** How long a leader has been active since the newest timestamp was logged here, up to `lastAdvancedMs`. */
   private leaderActiveMs = 0;
-  private countedUntilMs: Millis;
+  private lastAdvancedMs: Millis;
   private lastWallMs: Millis;
   /** The newest committed timestamp, followed by those of uncommitted entries in ascending order. */
   private loggedTimes: LoggedTime[];
@@ -35,7 +35,7 @@ export class ClusterClock {
     this.clock = clock;
     this.stepMsMax = stepMsMax;
     this.currentMs = applied.clusterTimeMs;
-    this.countedUntilMs = clock.nowMs();
+    this.lastAdvancedMs = clock.nowMs();
     this.lastWallMs = applied.wallTimeMs;
     this.loggedTimes = [{ index: 0, clusterTimeMs: applied.clusterTimeMs }];
   }
@@ -62,7 +62,7 @@ export class ClusterClock {
     this.lastWallMs = Math.max(this.lastWallMs, wallTimeMs);
     this.leaderActiveMs = 0;
     // A leader has already counted up to its own timestamp.
-    if (!this.isLeading) this.countedUntilMs = this.clock.nowMs();
+    if (!this.isLeading) this.lastAdvancedMs = this.clock.nowMs();
   }
 
   /** Called when everything through `index` is committed, and so will never be truncated. */
@@ -75,14 +75,14 @@ export class ClusterClock {
   startLeading(): void {
     this.currentMs = this.newestLoggedMs + this.leaderActiveMs;
     this.isLeading = true;
-    this.countedUntilMs = this.clock.nowMs();
+    this.lastAdvancedMs = this.clock.nowMs();
   }
 
   stopLeading(): void {
     this.isLeading = false;
     // Count from now. `recordAppended` does not do this for the successor's entries if they were logged in the very step
     // that ended the leadership.
-    this.countedUntilMs = this.clock.nowMs();
+    this.lastAdvancedMs = this.clock.nowMs();
   }
 
   /**
@@ -91,9 +91,9 @@ export class ClusterClock {
    */
   advance(leaderContactMs: Millis = -Infinity): void {
     const untilMs = this.isLeading ? this.clock.nowMs() : leaderContactMs;
-    if (untilMs <= this.countedUntilMs) return;
-    const stepMs = Math.min(untilMs - this.countedUntilMs, this.stepMsMax);
-    this.countedUntilMs = untilMs;
+    if (untilMs <= this.lastAdvancedMs) return;
+    const stepMs = Math.min(untilMs - this.lastAdvancedMs, this.stepMsMax);
+    this.lastAdvancedMs = untilMs;
     this.leaderActiveMs += stepMs;
     if (this.isLeading) this.currentMs += stepMs;
   }

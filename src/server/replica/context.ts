@@ -24,7 +24,7 @@ export interface ReplicaDependencies {
   readonly nodeId: NodeId;
   readonly config: NodeConfig;
   /** The format levels that this node supports. */
-  readonly software: FormatSupport;
+  readonly formatSupport: FormatSupport;
   readonly bootstrap: BootstrapRecord;
   readonly stateMachine: StateMachine;
   readonly store: OrderedStore;
@@ -37,17 +37,17 @@ export interface ReplicaDependencies {
   /** The members and their addresses. The replica updates it from the log. */
   readonly view: ClusterView;
   /** Called when the set of peers may have changed. */
-  membersChanged(): void;
+  onMembersChanged(): void;
   /** The cluster membership recorded in this node's data directory. */
   membership(): Membership;
   /** Records an applied membership entry, so that it survives the loss of the log and store. */
-  noteMembers(members: { readonly index: LogIndex; readonly payload: Uint8Array }): void;
+  persistMembers(members: { readonly index: LogIndex; readonly payload: Uint8Array }): void;
   /** The node's current status. */
   status(): NodeStatus;
   /** Stops the node. */
   fail(error: Error): void;
   /** Requests a call to `flush` at the end of this tick. */
-  wake(): void;
+  scheduleFlush(): void;
 }
 
 export interface ReplicaContext extends ReplicaDependencies {

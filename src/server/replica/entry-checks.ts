@@ -1,7 +1,7 @@
 // Checks that this software can decode log entries, both incoming ones and those already in the log.
 
 import { KvorumError } from '../../base/errors.js';
-import { checkKnownLevel, type FormatSupport } from '../../kv/format-level.js';
+import { checkSupportedLevel, type FormatSupport } from '../../kv/format-level.js';
 import type { AppendEntries } from '../../raft/messages.js';
 import type { LogEntry } from '../../raft/types.js';
 import { checkEntryPayload } from '../../wire/commands/entry-check.js';
@@ -30,6 +30,6 @@ export function checkPayloads(message: AppendEntries, software: FormatSupport): 
  */
 export function checkEntryFormatLevels(entries: readonly LogEntry[], software: FormatSupport): void {
   for (const { kind, payload } of entries) {
-    if (kind === 'command') checkKnownLevel(payload[0] ?? 0, software, 'the entry has');
+    if (kind === 'command') checkSupportedLevel(payload[0] ?? 0, software, 'the entry has');
   }
 }

@@ -11,7 +11,7 @@ import type { ClusterClock } from './cluster-clock.js';
 import type { ReplicaContext } from './context.js';
 import { revisionToCompact, type HistoryState } from './history-retention.js';
 
-export interface ExpiryContext extends Pick<ReplicaContext, 'config' | 'software' | 'formatLevel'> {
+export interface ExpiryContext extends Pick<ReplicaContext, 'config' | 'formatSupport' | 'formatLevel'> {
   readonly env: Pick<ReplicaContext['env'], 'timers'>;
   readonly stateMachine: Pick<
     ReplicaContext['stateMachine'],
@@ -38,7 +38,7 @@ export class ExpiryProposer {
   private isProposalInFlight = false;
   /** This leader has logged a timestamp in its term. */
   private hasLoggedTime = false;
-  private halted = false;
+  private isHalted = false;
 
   constructor(context: ExpiryContext, clusterClock: Pick<ClusterClock, 'timeMs' | 'unloggedMs' | 'nextEntryTimes'>) {
     this.context = context;
@@ -46,20 +46,20 @@ export class ExpiryProposer {
   }
 
   /** Resets the state, since the proposed entry may never be applied. */
-  leadershipEnded(): void {
+  onLeadershipEnded(): void {
     this.hasLoggedTime = false;
     this.isProposalInFlight = false;
   }
 
   halt(): void {
-    this.halted = true;
+    this.isHalted = true;
   }
 
   /** Proposes an expiry entry if anything is due. */
   check(): void {
     const { raft, formatLevel } = this.context;
     if (raft.role !== 'leader' || raft.isTransferring || this.isProposalInFlight) return;
-    const commands = this.dueCommands();
+    const commands = this.dueExpiryCommands();
     if (commands.length === 0 && !this.needsTimestampEntry()) return;
     const times = this.clusterClock.nextEntryTimes();
     const index = this.propose(encodeEntryPayload(times, formatLevel, commands.map(encodeCommand)));
@@ -84,8 +84,8 @@ export class ExpiryProposer {
     return !this.hasLoggedTime || unloggedMs >= (deadlineMs - timeMs) * unloggedFractionMax;
   }
 
-  private dueCommands(): LeaderCommand[] {
-    const { stateMachine, software, formatLevel, config } = this.context;
+  private dueExpiryCommands(): LeaderCommand[] {
+    const { stateMachine, formatSupport, formatLevel, config } = this.context;
     const { timeMs } = this.clusterClock;
     const commands: LeaderCommand[] = [];
     const { nextDeadlineMs } = stateMachine;
@@ -96,20 +96,20 @@ export class ExpiryProposer {
     const storeBytes = (): number => this.context.status().dbBytes;
     const revision = revisionToCompact(stateMachine, config.history, timeMs, storeBytes);
     if (revision !== undefined) commands.push({ kind: 'compactHistory', revision });
-    return commands.filter(({ kind }) => software.commandLevels[kind] <= formatLevel);
+    return commands.filter(({ kind }) => formatSupport.commandLevels[kind] <= formatLevel);
   }
 
   /** Appends one entry. Returns its index, or `undefined` if it was rejected. */
   private propose(payload: Uint8Array): LogIndex | undefined {
     const { loop } = this.context;
-    const result = loop.step({ kind: 'propose', proposals: [{ kind: 'command', payload }] })?.proposal;
+    const result = loop.step({ kind: 'propose', proposals: [{ kind: 'command', payload }] })?.proposalResult;
     return result?.accepted === true ? result.firstIndex : undefined;
   }
 
   private awaitApplied(index: LogIndex): void {
     const { raft, stateMachine, env, config } = this.context;
     env.timers.set(config.raft.heartbeatIntervalMs, () => {
-      if (this.halted) return;
+      if (this.isHalted) return;
       if (stateMachine.appliedIndex >= index || raft.role !== 'leader') this.isProposalInFlight = false;
       else this.awaitApplied(index);
     });

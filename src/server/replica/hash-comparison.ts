@@ -20,7 +20,7 @@ import type { HashDifference } from '../events.js';
 export interface HashComparisonHost {
   readonly nodeId: NodeId;
   /** The voters of the current configuration. */
-  voters(): readonly NodeId[];
+  voterIds(): readonly NodeId[];
   nowMs(): Millis;
   isLeader(): boolean;
   appliedIndex(): LogIndex;
@@ -35,7 +35,7 @@ export interface HashComparisonHost {
   /** All voters agree again. */
   onAgreement(index: LogIndex): void;
   /** Called once, when this member differs from an agreeing majority. */
-  diverged(difference: HashDifference): void;
+  onDiverged(difference: HashDifference): void;
 }
 
 const roundIntervalMs = 1_000;
@@ -73,7 +73,7 @@ export class HashComparison {
     const { host } = this;
     if (this.isStopped || !host.isLeader() || host.nowMs() - this.lastRoundStartMs < roundIntervalMs) return;
     const index = host.appliedIndex();
-    const isComplete = (this.reportsByIndex.get(this.lastRoundIndex)?.size ?? 0) >= host.voters().length;
+    const isComplete = (this.reportsByIndex.get(this.lastRoundIndex)?.size ?? 0) >= host.voterIds().length;
     if (index === this.lastRoundIndex && isComplete) return;
     this.lastRoundStartMs = host.nowMs();
     this.lastRoundIndex = index;
@@ -83,24 +83,24 @@ export class HashComparison {
   }
 
   /** Discards the peer's earlier reports, since it may have restarted with a different store. */
-  peerUp(peer: NodeId): void {
+  onPeerUp(peer: NodeId): void {
     for (const round of this.reportsByIndex.values()) round.delete(peer);
   }
 
   receive(peer: NodeId, { index, hash, term, formatLevel, asks }: StateHashFrame): void {
-    if (this.isStopped || !this.host.voters().includes(peer)) return;
+    if (this.isStopped || !this.host.voterIds().includes(peer)) return;
     const isKnown = this.reportsByIndex.get(index)?.has(this.host.nodeId) === true;
-    this.record(index, peer, { hash, term, formatLevel });
+    this.recordReport(index, peer, { hash, term, formatLevel });
     this.compare(index);
     if (this.isStopped || !this.reportsByIndex.has(index)) return;
     if (isKnown && asks) this.sendTo(peer, index, false);
     if (isKnown) return;
     if (!this.unreportedIndexes.includes(index)) this.unreportedIndexes.push(index);
-    this.applied(this.host.appliedIndex());
+    this.onIndexApplied(this.host.appliedIndex());
   }
 
   /** Called when everything through `index` is applied. Cheap when no round is waiting. */
-  applied(index: LogIndex): void {
+  onIndexApplied(index: LogIndex): void {
     if (this.unreportedIndexes.length === 0 || this.isStopped) return;
     const due = this.unreportedIndexes.filter((open) => open <= index);
     if (due.length === 0) return;
@@ -114,7 +114,7 @@ export class HashComparison {
   }
 
   private broadcast(index: LogIndex, wantsReply: boolean): void {
-    for (const peer of this.host.voters()) if (peer !== this.host.nodeId) this.sendTo(peer, index, wantsReply);
+    for (const peer of this.host.voterIds()) if (peer !== this.host.nodeId) this.sendTo(peer, index, wantsReply);
   }
 
   private sendTo(peer: NodeId, index: LogIndex, asks: boolean): void {
@@ -128,21 +128,21 @@ export class HashComparison {
     const hash = host.stateHashAt(index);
     const term = host.termAt(index);
     if (hash === undefined || term === undefined) return false;
-    this.record(index, host.nodeId, { hash, term, formatLevel: host.formatLevel() });
+    this.recordReport(index, host.nodeId, { hash, term, formatLevel: host.formatLevel() });
     return true;
   }
 
-  private record(index: LogIndex, node: NodeId, report: StateReport): void {
+  private recordReport(index: LogIndex, node: NodeId, report: StateReport): void {
     let round = this.reportsByIndex.get(index);
     if (round === undefined) {
-      if (this.reportsByIndex.size >= roundsMax) this.forgetOldest();
+      if (this.reportsByIndex.size >= roundsMax) this.dropOldestRound();
       round = new Map();
       this.reportsByIndex.set(index, round);
     }
     round.set(node, report);
   }
 
-  private forgetOldest(): void {
+  private dropOldestRound(): void {
     const oldest = Math.min(...this.reportsByIndex.keys());
     this.reportsByIndex.delete(oldest);
     this.unreportedIndexes = this.unreportedIndexes.filter((open) => open !== oldest);
@@ -159,18 +159,18 @@ export class HashComparison {
     const hashes = reports.map(([node, { hash }]) => [node, hash] as const);
     const first = hashes[0]?.[1];
     if (hashes.every(([, hash]) => hash === first)) {
-      if (hashes.length === host.voters().length) this.recordAgreement(index);
+      if (hashes.length === host.voterIds().length) this.recordAgreement(index);
       return;
     }
     const difference = { index, hashes };
     if ((this.currentDifference?.index ?? 0) < index) host.onDifference(difference);
     this.currentDifference = difference;
     const majority = hashes.find(([, hash]) => {
-      return hashes.filter(([, other]) => other === hash).length > host.voters().length / 2;
+      return hashes.filter(([, other]) => other === hash).length > host.voterIds().length / 2;
     });
     if (majority === undefined || own.hash === majority[1]) return;
     this.isStopped = true;
-    host.diverged(difference);
+    host.onDiverged(difference);
   }
 
   /** Drops all earlier rounds and clears the alarm. */

@@ -62,7 +62,7 @@ export class HealthMonitor {
   private readonly slowPeers = new Set<NodeId>();
   private leaderlessSinceMs: Millis | undefined;
   private readonly unreachablePeers = new Map<NodeId, UnreachablePeer>();
-  private lastReport = { reason: '', atMs: -Infinity };
+  private lastNoLeaderReport = { reason: '', atMs: -Infinity };
 
   /** `noLeaderChanged` passes the new explanation on to clients. */
   constructor(context: HealthMonitorContext, noLeaderChanged: (description: string) => void) {
@@ -210,16 +210,16 @@ export class HealthMonitor {
     const nowMs = env.clock.nowMs();
     if (raft.leaderId !== undefined) {
       this.leaderlessSinceMs = undefined;
-      this.lastReport = { reason: '', atMs: -Infinity };
+      this.lastNoLeaderReport = { reason: '', atMs: -Infinity };
       return;
     }
     this.leaderlessSinceMs ??= nowMs;
     const forMs = nowMs - this.leaderlessSinceMs;
     // A normal election finishes within one election timeout.
-    if (forMs < config.raft.electionTimeoutMsMax || nowMs - this.lastReport.atMs < reportIntervalMs) return;
+    if (forMs < config.raft.electionTimeoutMsMax || nowMs - this.lastNoLeaderReport.atMs < reportIntervalMs) return;
     const description = this.noLeaderReason();
-    if (description === this.lastReport.reason) return;
-    this.lastReport = { reason: description, atMs: nowMs };
+    if (description === this.lastNoLeaderReport.reason) return;
+    this.lastNoLeaderReport = { reason: description, atMs: nowMs };
     env.report({ kind: 'noLeader', forMs: Math.round(forMs), reasons: description });
     this.onNoLeaderReasonChanged(description);
   }

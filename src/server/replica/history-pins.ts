@@ -43,7 +43,7 @@ export class HistoryPins {
   }
 
   /** Requests a new view. Its reads wait until `pinNextView` has pinned it. */
-  request(tables: readonly ByteString[]): PinnedView {
+  requestView(tables: readonly ByteString[]): PinnedView {
     const view: PinnedView = new PinnedView(this.store, tables, () => {
       this.requestedViews.delete(view);
       if (!this.usageByPinnedView.delete(view) || this.isPinned) return;
@@ -60,7 +60,7 @@ export class HistoryPins {
     if (view === undefined) return done();
     this.requestedViews.delete(view);
     this.usageByPinnedView.set(view, { readCount: view.readCount, sinceMs: this.clock.nowMs() });
-    view.capture(done);
+    view.captureTables(done);
   }
 
   /**

@@ -10,7 +10,7 @@ import type { NodeConfig } from '../config/node-config.js';
 
 export type HistoryState = Pick<
   StateMachine,
-  'revision' | 'compactedRevision' | 'supersededBytes' | 'revisionTimeThrough'
+  'revision' | 'compactedRevision' | 'supersededBytes' | 'latestRevisionTime'
 >;
 
 /** Compact only once this much extra history has accumulated, because each compaction is a log entry. */
@@ -35,13 +35,12 @@ export function revisionToCompact(
   const { revision, compactedRevision, supersededBytes } = state;
   const newestMax = revision - revisionsMin;
   const isOver =
-    (state.revisionTimeThrough(clusterTimeMs - keepMs - compactionStepMs, newestMax)?.revision ?? 0) >
-    compactedRevision;
-  const old = isOver ? state.revisionTimeThrough(clusterTimeMs - keepMs, newestMax) : undefined;
+    (state.latestRevisionTime(clusterTimeMs - keepMs - compactionStepMs, newestMax)?.revision ?? 0) > compactedRevision;
+  const old = isOver ? state.latestRevisionTime(clusterTimeMs - keepMs, newestMax) : undefined;
   if (old !== undefined) return old.revision;
-  const keptFrom = state.revisionTimeThrough(clusterTimeMs, compactedRevision)?.supersededBytes ?? 0;
+  const keptFrom = state.latestRevisionTime(clusterTimeMs, compactedRevision)?.supersededBytes ?? 0;
   const historyBytes = supersededBytes - keptFrom;
   if (historyBytes <= largeHistoryBytes || historyBytes <= storeBytes() / 2) return undefined;
-  const recent = state.revisionTimeThrough(clusterTimeMs - kvLimits.sessionTtlMs, revision);
+  const recent = state.latestRevisionTime(clusterTimeMs - kvLimits.sessionTtlMs, revision);
   return recent !== undefined && recent.supersededBytes - keptFrom >= compactionStepBytes ? recent.revision : undefined;
 }

@@ -9,26 +9,26 @@ export interface InitRaftOptions extends Pick<
   ReplicaDependencies,
   'env' | 'nodeId' | 'config' | 'bootstrap' | 'stateMachine' | 'view'
 > {
-  readonly recovered: RecoveredState;
+  readonly recoveredState: RecoveredState;
   /** The node is recovering from disk corruption, and does not vote until `caughtUp`. */
   readonly isCatchingUp: boolean;
 }
 
 export function initRaft(options: InitRaftOptions, seed: number): Raft {
-  const { env, nodeId, config, bootstrap, stateMachine, view, recovered, isCatchingUp } = options;
+  const { env, nodeId, config, bootstrap, stateMachine, view, recoveredState, isCatchingUp } = options;
   const members = stateMachine.configuration;
-  if (members !== undefined) view.apply(members);
+  if (members !== undefined) view.applyMembers(members);
   return new Raft({
     nodeId,
     config: config.raft,
     configuration: view.firstConfiguration(bootstrap, members?.payload),
     configurationIndex: members?.index ?? 0,
-    readConfiguration: (payload) => view.readConfiguration(payload),
-    recovered,
+    decodeConfiguration: (payload) => view.readConfiguration(payload),
+    recoveredState,
     appliedIndex: stateMachine.appliedIndex,
     isCatchingUp,
-    leaderLease: config.leaderLease,
+    usesLeaderLease: config.leaderLease,
     seed,
-    now: env.clock.nowMs(),
+    nowMs: env.clock.nowMs(),
   });
 }

@@ -9,14 +9,14 @@ export class LeaderTransferWait {
   private readonly timer: TimerHandle;
   private isFinished = false;
 
-  /** `done` is called once: after `leadershipEnded`, or after `timeoutMs`. */
+  /** `done` is called once: after `onLeadershipEnded`, or after `timeoutMs`. */
   constructor(timers: Timers, timeoutMs: Millis, done: () => void) {
     this.timers = timers;
     this.done = done;
     this.timer = timers.set(timeoutMs, () => this.finish());
   }
 
-  leadershipEnded(): void {
+  onLeadershipEnded(): void {
     // Deferred, because the output of the step that ended the leadership is still being processed.
     this.timers.defer(() => this.finish());
   }

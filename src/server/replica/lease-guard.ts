@@ -7,7 +7,7 @@ import { undetectedPauseFraction } from '../../raft/lease.js';
 import type { Raft } from '../../raft/raft.js';
 import type { ReplicaContext } from './context.js';
 
-export interface LeaseContext {
+export interface LeaderLeaseContext {
   readonly env: { readonly clock: Clock };
   readonly config: Pick<ReplicaContext['config'], 'leaderLease'> & {
     readonly raft: Pick<ReplicaContext['config']['raft'], 'electionTimeoutMsMin'>;
@@ -15,25 +15,25 @@ export interface LeaseContext {
   readonly raft: Pick<Raft, 'holdsLease'>;
 }
 
-export class LeaseGuard {
-  private readonly context: LeaseContext;
+export class LeaderLeaseGuard {
+  private readonly context: LeaderLeaseContext;
   /** Wall clock minus monotonic clock at the last comparison. */
   private wallClockOffsetMs: Millis;
-  private clocksComparedMs: Millis;
+  private lastClockCheckMs: Millis;
   private clockSteadySinceMs = -Infinity;
 
-  constructor(context: LeaseContext) {
+  constructor(context: LeaderLeaseContext) {
     this.context = context;
     const { clock } = context.env;
-    this.clocksComparedMs = clock.nowMs();
-    this.wallClockOffsetMs = clock.wallMs() - this.clocksComparedMs;
+    this.lastClockCheckMs = clock.nowMs();
+    this.wallClockOffsetMs = clock.wallMs() - this.lastClockCheckMs;
   }
 
   /** Whether this node leads and no other node can have been elected yet. */
   isHeld(): boolean {
     const { config, raft } = this.context;
     if (!config.leaderLease) return false;
-    const nowMs = this.check();
+    const nowMs = this.checkClocks();
     return nowMs >= this.clockSteadySinceMs && raft.holdsLease(nowMs);
   }
 
@@ -41,7 +41,7 @@ export class LeaseGuard {
    * Compares the clocks and returns the monotonic time. Call it periodically, so that slow drift is not
    * mistaken for a jump.
    */
-  check(): Millis {
+  checkClocks(): Millis {
     const { env, config } = this.context;
     const nowMs = env.clock.nowMs();
     // No lease lasts longer than this.
@@ -50,9 +50,9 @@ export class LeaseGuard {
     const isSuspect = Math.abs(offsetMs - this.wallClockOffsetMs) > windowMs * undetectedPauseFraction;
     // By then, any lease based on heartbeats from before the jump has expired.
     if (isSuspect) this.clockSteadySinceMs = nowMs + windowMs;
-    if (isSuspect || nowMs - this.clocksComparedMs >= windowMs) {
+    if (isSuspect || nowMs - this.lastClockCheckMs >= windowMs) {
       this.wallClockOffsetMs = offsetMs;
-      this.clocksComparedMs = nowMs;
+      this.lastClockCheckMs = nowMs;
     }
     return nowMs;
   }

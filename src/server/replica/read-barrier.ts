@@ -22,7 +22,7 @@ export type BarrierCallback = (beganMs: Millis) => void;
 
 interface PendingReadIndex {
   readonly requestId: number;
-  readonly beganMs: Millis;
+  readonly startedMs: Millis;
   readonly callbacks: Set<BarrierCallback>;
   /** Set once the round is confirmed: the index that must be applied locally. */
   readIndex: LogIndex | undefined;
@@ -68,12 +68,12 @@ export class ReadBarrier {
     const isLost =
       pendingReadIndex !== undefined &&
       pendingReadIndex.readIndex === undefined &&
-      env.clock.nowMs() - pendingReadIndex.beganMs > config.raft.electionTimeoutMsMax;
+      env.clock.nowMs() - pendingReadIndex.startedMs > config.raft.electionTimeoutMsMax;
     if (isLost) this.requeue(pendingReadIndex);
     this.beginReadIndex();
   }
 
-  confirm(reads: readonly ConfirmedRead[]): void {
+  confirmReads(reads: readonly ConfirmedRead[]): void {
     const { pendingReadIndex } = this;
     if (pendingReadIndex === undefined) return;
     for (const { requestId, readIndex } of reads)
@@ -81,7 +81,7 @@ export class ReadBarrier {
     this.onIndexApplied(this.context.stateMachine.appliedIndex);
   }
 
-  fail(requestIds: readonly number[]): void {
+  failReads(requestIds: readonly number[]): void {
     const { pendingReadIndex } = this;
     if (pendingReadIndex !== undefined && requestIds.includes(pendingReadIndex.requestId))
       this.requeue(pendingReadIndex);
@@ -92,7 +92,7 @@ export class ReadBarrier {
     const { pendingReadIndex } = this;
     if (pendingReadIndex?.readIndex === undefined || pendingReadIndex.readIndex > index) return;
     this.pendingReadIndex = undefined;
-    for (const reached of pendingReadIndex.callbacks) reached(pendingReadIndex.beganMs);
+    for (const reached of pendingReadIndex.callbacks) reached(pendingReadIndex.startedMs);
     this.beginReadIndex();
   }
 
@@ -111,7 +111,7 @@ export class ReadBarrier {
     // Set before the step, which may confirm the round synchronously.
     this.pendingReadIndex = {
       requestId,
-      beganMs: env.clock.nowMs(),
+      startedMs: env.clock.nowMs(),
       callbacks: this.queuedCallbacks,
       readIndex: undefined,
     };

@@ -50,14 +50,14 @@ export class RepairCatchUp {
     }
   }
 
-  confirm(reads: readonly ConfirmedRead[]): void {
+  confirmReads(reads: readonly ConfirmedRead[]): void {
     const own = reads.find(({ requestId }) => requestId === this.pendingRequestId);
     if (own === undefined) return;
     this.pendingRequestId = undefined;
     this.readIndex = own.readIndex;
   }
 
-  fail(requestIds: readonly number[]): void {
+  failReads(requestIds: readonly number[]): void {
     if (this.pendingRequestId !== undefined && requestIds.includes(this.pendingRequestId))
       this.pendingRequestId = undefined;
   }

@@ -29,7 +29,7 @@ import type { HashDifference } from '../events.js';
 import { rollbackError, divergedHistoryError, divergedStateError } from './divergence.js';
 import { assertOrder } from './invariants.js';
 import { LeaderTransferWait } from './leader-transfer.js';
-import { LeaseGuard } from './lease-guard.js';
+import { LeaderLeaseGuard } from './lease-guard.js';
 import { LogRetention } from '../resources/log-retention.js';
 import { Readiness } from './readiness.js';
 import { ReadBarrier } from './read-barrier.js';
@@ -45,7 +45,7 @@ import { HealthMonitor } from './health-monitor.js';
 
 export interface ReplicaOptions extends ReplicaDependencies, InitRaftOptions {
   /** Durably records that the log again holds everything this member may have acknowledged. */
-  caughtUp(): void;
+  onCaughtUp(): void;
   /** Durably records the corruption, so that the next start knows of it. */
   markCorruption(error: Error): void;
   /** Called once, before the first step of the core. */
@@ -63,7 +63,7 @@ export class Replica implements RaftOutputHandler {
   private readonly writer: StoreWriter;
   private readonly services: ReplicaServices;
   private readonly clusterClock: ClusterClock;
-  private readonly leaseGuard: LeaseGuard;
+  private readonly leaseGuard: LeaderLeaseGuard;
   private readonly readBarrier: ReadBarrier;
   private tickTimer: TimerHandle | undefined;
   private readonly expiry: ExpiryProposer;
@@ -87,9 +87,9 @@ export class Replica implements RaftOutputHandler {
       wal: options.wal,
       clock,
       timers,
-      sink: this,
+      outputHandler: this,
       peers: options.peers,
-      lateTimerMs: config.raft.heartbeatIntervalMs / 2,
+      timerLateThresholdMs: config.raft.heartbeatIntervalMs / 2,
     });
     this.context = {
       ...options,
@@ -102,15 +102,15 @@ export class Replica implements RaftOutputHandler {
     const { context } = this;
     options.view.setConfiguration(this.raft.configuration, this.raft.configurationIndex);
     this.clusterClock = new ClusterClock(clock, config.raft.electionTimeoutMsMin / 2, stateMachine);
-    this.leaseGuard = new LeaseGuard(context);
-    this.observeTimestamps(options.recovered.log.recentEntries);
+    this.leaseGuard = new LeaderLeaseGuard(context);
+    this.observeTimestamps(options.recoveredState.log.recentEntries);
     this.freeSpace = new FreeSpaceGuard(env, options.wal, config.wal, options.store);
     this.quota = new StoreQuota(context, () => this.writer.flushSoon());
     this.writer = new StoreWriter(context, {
       mayFreezeMemtable: () => !this.applier.isMidEntry,
       onProgress: () => {
         this.applier.resume();
-        this.services.storeWritten();
+        this.services.onStoreWritten();
       },
       mayCollectGarbage: () => !this.sender.delaysHistoryGc,
     });
@@ -124,8 +124,8 @@ export class Replica implements RaftOutputHandler {
     this.sender = this.createSender();
     this.logRetention = new LogRetention(context, this.sender);
     this.hashComparison = this.createHashComparison((error) => options.markCorruption(error));
-    this.repairCatchUp = options.isCatchingUp ? this.createRepairCatchUp(() => options.caughtUp()) : undefined;
-    this.armTick();
+    this.repairCatchUp = options.isCatchingUp ? this.createRepairCatchUp(() => options.onCaughtUp()) : undefined;
+    this.armTickTimer();
     this.quota.check();
     // An initial step makes the core hand out the entries that were committed but not applied before the
     // restart.
@@ -154,7 +154,7 @@ export class Replica implements RaftOutputHandler {
   receive(message: Message): void {
     // Entries from an earlier term are never appended, so they need no check.
     const mayAppend = message.kind === 'appendEntries' && message.term >= this.raft.currentTerm;
-    if (mayAppend) checkPayloads(message, this.context.software);
+    if (mayAppend) checkPayloads(message, this.context.formatSupport);
     if (message.kind === 'heartbeat' && this.rollbackDetector.provesRollback(message, this.raft)) {
       this.context.fail(rollbackError(message, this.raft.lastIndex));
       return;
@@ -167,13 +167,13 @@ export class Replica implements RaftOutputHandler {
     }
   }
 
-  peerUp(peer: NodeId): void {
-    this.hashComparison.peerUp(peer);
+  onPeerUp(peer: NodeId): void {
+    this.hashComparison.onPeerUp(peer);
     this.loop.step({ kind: 'peerUp', peer });
   }
 
-  peerDown(peer: NodeId): void {
-    this.sender.linkDown(peer);
+  onPeerDown(peer: NodeId): void {
+    this.sender.onLinkDown(peer);
     this.loop.step({ kind: 'peerDown', peer });
   }
 
@@ -181,15 +181,15 @@ export class Replica implements RaftOutputHandler {
    * Called when the peer has lost entries that it acknowledged. No message from its earlier processes may be
    * delivered afterwards.
    */
-  peerReset(peer: NodeId): void {
-    this.sender.peerReset(peer);
+  onPeerReset(peer: NodeId): void {
+    this.sender.onPeerReset(peer);
     this.loop.step({ kind: 'peerReset', peer });
   }
 
   receiveStateHash(peer: NodeId, frame: StateHashFrame): void {
     if (!this.halted) this.hashComparison.receive(peer, frame);
     // A member sends its hash for an index only after it has applied that index.
-    if (!this.halted) this.services.peerApplied(peer, frame.index);
+    if (!this.halted) this.services.onPeerApplied(peer, frame.index);
   }
 
   /** The newest unresolved state hash difference that this member has seen. */
@@ -230,23 +230,23 @@ export class Replica implements RaftOutputHandler {
 
   // ---- RaftOutputHandler: called while the output of a step is processed
 
-  appended(entries: readonly LogEntry[]): void {
+  onAppended(entries: readonly LogEntry[]): void {
     this.observeTimestamps(entries);
   }
 
-  commit(entries: readonly LogEntry[]): void {
+  onCommitted(entries: readonly LogEntry[]): void {
     this.applier.enqueue(entries);
   }
 
   confirmReads(reads: readonly ConfirmedRead[]): void {
-    this.repairCatchUp?.confirm(reads);
-    this.readBarrier.confirm(reads);
+    this.repairCatchUp?.confirmReads(reads);
+    this.readBarrier.confirmReads(reads);
     this.services.confirmReads(reads.filter(({ requestId }) => requestId < firstRepairRequestId));
   }
 
   failReads(requestIds: readonly number[]): void {
-    this.repairCatchUp?.fail(requestIds);
-    this.readBarrier.fail(requestIds);
+    this.repairCatchUp?.failReads(requestIds);
+    this.readBarrier.failReads(requestIds);
     this.services.failReads(requestIds.filter((requestId) => requestId < firstRepairRequestId));
   }
 
@@ -254,28 +254,28 @@ export class Replica implements RaftOutputHandler {
     for (const peer of peers) this.sender.start(peer);
   }
 
-  logCorrupted(error: Error): void {
+  onLogCorrupted(error: Error): void {
     this.context.fail(error);
   }
 
-  logDiverged(divergence: LogDivergence): void {
+  onLogDiverged(divergence: LogDivergence): void {
     const isOwn = divergence.memberId === this.context.nodeId;
     if (isOwn && !this.rollbackDetector.isDivergenceConfirmed(this.raft)) return;
     this.context.env.report({ kind: 'historiesDiffer', contradiction: divergence });
     if (isOwn) this.context.fail(divergedHistoryError(divergence));
   }
 
-  leadershipChanged(now: Leadership, before: Leadership): void {
+  onLeadershipChanged(now: Leadership, before: Leadership): void {
     const { leaderId, term, isLeader } = now;
     assert(term >= before.term, () => `the term went back from ${before.term} to ${term}`);
     if (isLeader) this.clusterClock.startLeading();
     if (before.isLeader && (!now.isLeader || now.term !== before.term)) {
       if (!now.isLeader) this.clusterClock.stopLeading();
-      this.expiry.leadershipEnded();
-      this.services.leadershipEnded();
+      this.expiry.onLeadershipEnded();
+      this.services.onLeadershipEnded();
       if (!now.isLeader) this.sender.cancelAll();
       this.services.dropWrites();
-      this.transferWait?.leadershipEnded();
+      this.transferWait?.onLeadershipEnded();
     }
     if (term !== before.term && this.raft.role === 'candidate') {
       this.context.env.report({ kind: 'electionBegun', term });
@@ -286,15 +286,15 @@ export class Replica implements RaftOutputHandler {
     this.notifyLeader();
   }
 
-  configurationChanged(now: Configuration): void {
+  onConfigurationChanged(now: Configuration): void {
     this.context.view.setConfiguration(now, this.raft.configurationIndex);
     // Deferred, because `membersChanged` closes links to old addresses, and closing a link steps the Raft
     // core.
-    this.context.env.timers.atTickEnd(() => this.context.membersChanged());
+    this.context.env.timers.atTickEnd(() => this.context.onMembersChanged());
   }
 
-  logIdle(): void {
-    this.services.logIdle();
+  onLogIdle(): void {
+    this.services.onLogIdle();
   }
 
   // ---- wiring
@@ -310,9 +310,9 @@ export class Replica implements RaftOutputHandler {
       quota,
       firstReadId,
       isLogBusy: () => this.loop.isLogBusy,
-      holdsLease: () => this.leaseGuard.isHeld(),
+      holdsLeaderLease: () => this.leaseGuard.isHeld(),
       acceptsWrites: () => this.raft.role === 'leader' && this.mayLead,
-      notLeader: () => this.notLeader(),
+      notLeaderError: () => this.notLeaderError(),
     };
   }
 
@@ -320,20 +320,20 @@ export class Replica implements RaftOutputHandler {
     return new Applier(this.context, {
       proposedEntries: this.services.proposedEntries,
       isStoreBehind: () => this.writer.mustPauseApplying,
-      applied: (index, term, results) => {
-        this.services.entryApplied(index, term, results);
+      onEntryApplied: (index, term, results) => {
+        this.services.onEntryApplied(index, term, results);
         const { configuration } = this.context.stateMachine;
-        if (configuration?.index === index) this.membersApplied(configuration);
+        if (configuration?.index === index) this.onMembersApplied(configuration);
       },
       onSliceApplied: (index) => {
         // Before the waiting reads and watches see the state.
         assertOrder(this.raft, this.context.stateMachine);
-        this.services.stateAdvanced(index);
+        this.services.onStateAdvanced(index);
         this.readBarrier.onIndexApplied(index);
-        this.writer.noteApplied();
+        this.writer.onEntriesApplied();
         this.loop.step({ kind: 'applied', index });
-        this.services.raftAdvanced();
-        this.hashComparison.applied(index);
+        this.services.onRaftAdvanced();
+        this.hashComparison.onIndexApplied(index);
       },
     });
   }
@@ -343,7 +343,7 @@ export class Replica implements RaftOutputHandler {
     const { nodeId, env, stateMachine, peers } = context;
     return new HashComparison({
       nodeId,
-      voters: () => raft.configuration.voters,
+      voterIds: () => raft.configuration.voters,
       nowMs: () => env.clock.nowMs(),
       isLeader: () => raft.role === 'leader',
       appliedIndex: () => stateMachine.appliedIndex,
@@ -353,7 +353,7 @@ export class Replica implements RaftOutputHandler {
       send: (peer, frame) => peers.sendStateHash(peer, frame),
       onDifference: (difference) => env.report({ kind: 'stateHashesDiffer', difference }),
       onAgreement: (index) => env.report({ kind: 'stateHashesAgree', index }),
-      diverged: (difference) => {
+      onDiverged: (difference) => {
         const error = divergedStateError(nodeId, difference);
         // Record it first: the leadership transfer takes time and may be interrupted.
         markCorruption(error);
@@ -407,8 +407,8 @@ export class Replica implements RaftOutputHandler {
       appliedIndex: () => stateMachine.appliedIndex,
       matchIndexFor: (peer) => raft.progress().find((progress) => progress.peer === peer)?.matchIndex ?? 0,
       send: (peer, frame) => peers.sendSnapshot(peer, frame),
-      corrupted: (error) => this.context.fail(error),
-      ended: (peer, installed) => loop.step({ kind: 'snapshotEnded', peer, installed }),
+      onCorruption: (error) => this.context.fail(error),
+      onEnded: (peer, installed) => loop.step({ kind: 'snapshotEnded', peer, installed }),
     });
   }
 
@@ -417,7 +417,7 @@ export class Replica implements RaftOutputHandler {
     return this.mayServe && !this.raft.isTransferring;
   }
 
-  private notLeader(): KvorumError {
+  private notLeaderError(): KvorumError {
     const { leaderId } = this.raft;
     const leaderHint =
       leaderId === undefined || !this.mayLead
@@ -446,11 +446,11 @@ export class Replica implements RaftOutputHandler {
     }
   }
 
-  private armTick(): void {
+  private armTickTimer(): void {
     const { env, config } = this.context;
     this.tickTimer = env.timers.set(config.raft.heartbeatIntervalMs, () => {
       if (this.halted) return;
-      this.armTick();
+      this.armTickTimer();
       this.tick();
     });
   }
@@ -459,9 +459,9 @@ export class Replica implements RaftOutputHandler {
     assertOrder(this.raft, this.context.stateMachine);
     this.clusterClock.advance(this.raft.leaderContactMs);
     this.clusterClock.commitThrough(this.raft.commitIndex);
-    this.leaseGuard.check();
+    this.leaseGuard.checkClocks();
     this.freeSpace.check();
-    if (this.raft.role === 'leader' && this.freeSpace.claimLeaderTransfer()) this.transferOnLowDisk();
+    if (this.raft.role === 'leader' && this.freeSpace.tryBeginLeaderTransfer()) this.transferOnLowDisk();
     this.quota.check();
     this.expiry.check();
     this.writer.checkPins(this.freeSpace.isDiskLow);
@@ -480,10 +480,10 @@ export class Replica implements RaftOutputHandler {
   }
 
   /** Called when a membership entry has been applied. */
-  private membersApplied(members: AppliedConfiguration): void {
-    this.context.view.apply(members);
-    this.context.noteMembers(members);
-    this.context.membersChanged();
+  private onMembersApplied(members: AppliedConfiguration): void {
+    this.context.view.applyMembers(members);
+    this.context.persistMembers(members);
+    this.context.onMembersChanged();
     this.context.clients.resendHello();
     const { voters, learners } = this.context.view.readConfiguration(members.payload);
     this.context.env.report({ kind: 'membersChanged', index: members.index, voters, learners });

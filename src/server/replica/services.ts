@@ -21,38 +21,38 @@ export interface ReplicaHandle {
   readonly clusterClock: Pick<ClusterClock, 'nextEntryTimes'>;
   readonly readBarrier: Pick<ReadBarrier, 'await'>;
   readonly writer: Pick<StoreWriter, 'flushSoon' | 'openView'>;
-  readonly freeSpace: Pick<FreeSpaceGuard, 'checkWrite' | 'hasSpaceToDelete' | 'freeBytes' | 'shortage'>;
-  readonly quota: Pick<StoreQuota, 'checkWrite' | 'growthBound' | 'usage' | 'shortage'>;
+  readonly freeSpace: Pick<FreeSpaceGuard, 'checkWrite' | 'hasSpaceToDelete' | 'freeBytes' | 'shortageMessage'>;
+  readonly quota: Pick<StoreQuota, 'checkWrite' | 'growthBytesMax' | 'usage' | 'shortageMessage'>;
   /** The first ReadIndex request id for client reads. The replica's own requests use separate id ranges. */
   readonly firstReadId: number;
-  /** Whether the log is syncing. `ReplicaServices.logIdle` follows. */
+  /** Whether the log is syncing. `ReplicaServices.onLogIdle` follows. */
   isLogBusy(): boolean;
   /** Whether the leader lease allows a read without a ReadIndex round. */
-  holdsLease(): boolean;
+  holdsLeaderLease(): boolean;
   /** Whether this node leads, is not transferring leadership, and has not diverged. */
   acceptsWrites(): boolean;
   /** The `NOT_LEADER` error, which names the leader or explains why there is none. */
-  notLeader(): KvorumError;
+  notLeaderError(): KvorumError;
 }
 
 /** The notifications that a replica sends to its services. All are synchronous. */
 export interface ReplicaServices {
   readonly proposedEntries: ProposedEntries;
   /** One entry was applied, with these results for its commands. */
-  entryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void;
+  onEntryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void;
   /** The state machine has applied everything through `index`. The Raft core has not been notified yet. */
-  stateAdvanced(index: LogIndex): void;
-  /** The core has been notified of what `stateAdvanced` reported. */
-  raftAdvanced(): void;
+  onStateAdvanced(index: LogIndex): void;
+  /** The core has been notified of what `onStateAdvanced` reported. */
+  onRaftAdvanced(): void;
   /** More of the applied state is in the store. */
-  storeWritten(): void;
+  onStoreWritten(): void;
   /** The peer has applied the log through `index`. */
-  peerApplied(peer: NodeId, index: LogIndex): void;
+  onPeerApplied(peer: NodeId, index: LogIndex): void;
   confirmReads(reads: readonly ConfirmedRead[]): void;
   failReads(requestIds: readonly number[]): void;
-  logIdle(): void;
+  onLogIdle(): void;
   /** This node's term as leader has ended. `dropWrites` follows. */
-  leadershipEnded(): void;
+  onLeadershipEnded(): void;
   /** This node will not learn the outcome of the pending writes. */
   dropWrites(): void;
   /** Called once per heartbeat interval. */

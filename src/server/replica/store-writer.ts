@@ -44,11 +44,11 @@ export class StoreWriter {
   private readonly host: StoreWriterHost;
   private readonly pins: HistoryPins;
   /** A batch or the capture of a view is in progress. */
-  private writing = false;
+  private isWriting = false;
   private timer: TimerHandle | undefined;
-  private halted = false;
+  private isHalted = false;
   private isDraining = false;
-  private afterDrain: (() => void) | undefined;
+  private drainCallback: (() => void) | undefined;
   /** A GC batch is prepared and waits for the current batch to finish. */
   private isGcBatchReady = false;
   private isPreparingGcBatch = false;
@@ -70,7 +70,7 @@ export class StoreWriter {
   /** Whether applying must wait for the store to catch up. */
   get mustPauseApplying(): boolean {
     const { stateMachine, config } = this.context;
-    return this.writing && stateMachine.activeMemtableBytes > flushBacklogFactor * config.store.groupBytesMax;
+    return this.isWriting && stateMachine.activeMemtableBytes > flushBacklogFactor * config.store.groupBytesMax;
   }
 
   /**
@@ -85,8 +85,8 @@ export class StoreWriter {
   /**
    * Called after applying. Flushes now if the memtable is large enough, and otherwise when the interval ends.
    */
-  noteApplied(): void {
-    if (this.halted || this.writing) return;
+  onEntriesApplied(): void {
+    if (this.isHalted || this.isWriting) return;
     const { stateMachine, config, env } = this.context;
     const isUrgent = stateMachine.durableAppliedIndex < this.flushThroughIndex;
     if (isUrgent || stateMachine.activeMemtableBytes >= config.store.groupBytesMax) this.write();
@@ -96,7 +96,7 @@ export class StoreWriter {
   /** Flushes everything applied so far without waiting for the interval. */
   flushSoon(): void {
     this.flushThroughIndex = this.context.stateMachine.appliedIndex;
-    this.noteApplied();
+    this.onEntriesApplied();
   }
 
   /**
@@ -104,7 +104,7 @@ export class StoreWriter {
    * Its first read waits for a pause between two batches.
    */
   openView(tables: readonly ByteString[]): StoreView {
-    const view = this.pins.request(tables);
+    const view = this.pins.requestView(tables);
     this.runMaintenance();
     return view;
   }
@@ -120,13 +120,13 @@ export class StoreWriter {
   /** Flushes everything applied so far, then calls `done`. Called once, when the node closes. */
   drain(done: () => void): void {
     this.isDraining = true;
-    this.afterDrain = done;
+    this.drainCallback = done;
     this.finishGc();
-    if (!this.writing) this.write();
+    if (!this.isWriting) this.write();
   }
 
   halt(): void {
-    this.halted = true;
+    this.isHalted = true;
     this.clearTimer();
     this.finishGc();
   }
@@ -134,8 +134,8 @@ export class StoreWriter {
   /** Starts the work that is due between flushes: capturing a view, or removing compacted history. */
   runMaintenance(): void {
     const { env, stateMachine } = this.context;
-    if (!this.writing) this.tryStartMaintenance();
-    if (this.isStopping || this.gcTimer !== undefined || !stateMachine.gc.isDue) return;
+    if (!this.isWriting) this.tryStartMaintenance();
+    if (this.isStopping || this.gcTimer !== undefined || !stateMachine.gc.isCollectionDue) return;
     if (this.pins.isPinned) return;
     if (!this.host.mayCollectGarbage()) return;
     this.gcStartedMs = env.clock.nowMs();
@@ -148,12 +148,12 @@ export class StoreWriter {
         return;
       }
       this.isGcBatchReady = true;
-      if (!this.writing) this.tryStartMaintenance();
+      if (!this.isWriting) this.tryStartMaintenance();
     });
   }
 
   private get isGcPending(): boolean {
-    return this.isPreparingGcBatch || this.isGcBatchReady || this.context.stateMachine.gc.isDue;
+    return this.isPreparingGcBatch || this.isGcBatchReady || this.context.stateMachine.gc.isCollectionDue;
   }
 
   private get hasGcPriority(): boolean {
@@ -172,31 +172,31 @@ export class StoreWriter {
 
   /** Batches that overlap could reach the store out of order, and a view must lie between two batches. */
   private beginWrite(): void {
-    assert(!this.writing, 'a batch or view is started while another is in progress');
-    this.writing = true;
+    assert(!this.isWriting, 'a batch or view is started while another is in progress');
+    this.isWriting = true;
   }
 
   private captureView(): void {
     this.beginWrite();
     this.pins.pinNextView(() => {
-      this.writing = false;
-      if (!this.halted) this.afterBatch();
+      this.isWriting = false;
+      if (!this.isHalted) this.onBatchWritten();
     });
   }
 
   /** No optional work starts once this is true. */
   private get isStopping(): boolean {
-    return this.halted || this.isDraining;
+    return this.isHalted || this.isDraining;
   }
 
   private onInterval(): void {
     this.timer = undefined;
-    if (!this.halted && !this.writing) this.write();
+    if (!this.isHalted && !this.isWriting) this.write();
   }
 
   private write(): void {
     this.clearTimer();
-    // `noteApplied` is called again when the entry is fully applied.
+    // `onEntriesApplied` is called again when the entry is fully applied.
     if (!this.host.mayFreezeMemtable()) return;
     const operations = this.context.stateMachine.freeze();
     if (operations === undefined) {
@@ -205,14 +205,14 @@ export class StoreWriter {
     }
     this.beginWrite();
     this.context.store.writeBatch(operations, (error) => {
-      this.writing = false;
-      if (this.halted) return;
+      this.isWriting = false;
+      if (this.isHalted) return;
       if (error !== undefined) {
         this.context.fail(error);
         return;
       }
-      this.context.stateMachine.flushCompleted();
-      this.afterBatch();
+      this.context.stateMachine.onFlushCompleted();
+      this.onBatchWritten();
     });
   }
 
@@ -221,8 +221,8 @@ export class StoreWriter {
     this.isGcBatchReady = false;
     this.beginWrite();
     store.writeBatch(stateMachine.gc.takeDeletions(), (error) => {
-      this.writing = false;
-      if (this.halted) return;
+      this.isWriting = false;
+      if (this.isHalted) return;
       if (error !== undefined) {
         this.context.fail(error);
         return;
@@ -230,7 +230,7 @@ export class StoreWriter {
       stateMachine.gc.onBatchWritten();
       // Use the shortest pause while a view waits for the GC batch, or while writes produce garbage faster than
       // it is removed. The store would otherwise grow without bound under a full write load.
-      const isUrgent = this.pins.hasRequests || stateMachine.gc.isBehind;
+      const isUrgent = this.pins.hasRequests || stateMachine.gc.hasBacklog;
       const pauseMs = isUrgent ? 0 : gcPauseFactor * (env.clock.nowMs() - this.gcStartedMs);
       if (!this.isStopping) {
         this.gcTimer = env.timers.set(Math.max(pauseMs, gcPauseMsMin), () => {
@@ -238,14 +238,14 @@ export class StoreWriter {
           this.runMaintenance();
         });
       }
-      this.afterBatch();
+      this.onBatchWritten();
     });
   }
 
   /** Starts the next piece of work after a batch has finished. */
-  private afterBatch(): void {
+  private onBatchWritten(): void {
     if (this.isDraining) this.write();
-    else if (!this.tryStartMaintenance() && this.lagsAppliedIndex) this.noteApplied();
+    else if (!this.tryStartMaintenance() && this.lagsAppliedIndex) this.onEntriesApplied();
     this.host.onProgress();
   }
 
@@ -256,8 +256,8 @@ export class StoreWriter {
   }
 
   private onDrained(): void {
-    const done = this.afterDrain;
-    this.afterDrain = undefined;
+    const done = this.drainCallback;
+    this.drainCallback = undefined;
     done?.();
   }
 

@@ -3,8 +3,8 @@
 // its clients. It has no side effects, so tests can try every limit.
 
 import { KvorumError } from '../../base/errors.js';
-import { spareDescriptors } from '../../storage/disk/descriptors.js';
-import { storeFilesMax } from '../../storage/leveldb/store.js';
+import { spareDescriptorCount } from '../../storage/disk/descriptors.js';
+import { openFilesMax } from '../../storage/leveldb/store.js';
 import type { OpenFileLimit } from './open-files.js';
 
 export interface DescriptorNeeds {
@@ -17,8 +17,8 @@ export interface DescriptorNeeds {
 
 export interface DescriptorPlan {
   /** Descriptors reserved for the process, its files and its peer links. */
-  readonly reserved: number;
-  readonly membersMax: number;
+  readonly reservedCount: number;
+  readonly memberLinksMax: number;
   /** The limit on unauthenticated connections. */
   readonly unauthenticatedMax: number;
   readonly clientsMax: number;
@@ -60,19 +60,19 @@ const mappedFilesMax = 450;
 /** From this descriptor limit on, tables beyond the memory-mapped ones get descriptors of their own. */
 const highDescriptorLimit = 8_192;
 /** The open tables of two stores, less the 1,000 that LevelDB memory-maps. */
-const unmappedTablesMax = 2 * storeFilesMax - 1_000;
+const unmappedTablesMax = 2 * openFilesMax - 1_000;
 /** LevelDB keeps at most this share of the limit open for tables, and opens the others for each read. */
-const tableShareMax = 1 / 5;
+const tableFileFractionMax = 1 / 5;
 
 /** Throws `CONFIG`, naming the required limit, if there are too few descriptors. */
 export function planDescriptors({ openFiles, peerCount, clientsMax }: DescriptorNeeds): DescriptorPlan {
   const { limit, openCount = processDescriptors } = openFiles;
-  const membersMax = linksPerMember * peerCount;
+  const memberLinksMax = linksPerMember * peerCount;
   const hasHighLimit = limit >= highDescriptorLimit;
-  const tables = hasHighLimit ? Math.min(unmappedTablesMax, Math.floor(limit * tableShareMax)) : 0;
+  const tables = hasHighLimit ? Math.min(unmappedTablesMax, Math.floor(limit * tableFileFractionMax)) : 0;
   const files = logDescriptors + peerCount + storeDescriptors + tables + otherDescriptors;
-  const reserved = openCount + files + spareDescriptors + membersMax;
-  const least = reserved + unauthenticatedMin + clientsMin;
+  const reservedCount = openCount + files + spareDescriptorCount + memberLinksMax;
+  const least = reservedCount + unauthenticatedMin + clientsMin;
   if (limit < least) {
     throw new KvorumError(
       'CONFIG',
@@ -82,13 +82,13 @@ export function planDescriptors({ openFiles, peerCount, clientsMax }: Descriptor
       },
     );
   }
-  const rest = limit - reserved;
+  const rest = limit - reservedCount;
   const unauthenticated = Math.max(unauthenticatedMin, Math.min(unauthenticatedMax, Math.floor(rest / 4)));
   return {
-    reserved,
-    membersMax,
+    reservedCount,
+    memberLinksMax,
     unauthenticatedMax: unauthenticated,
     clientsMax: Math.min(clientsMax, rest - unauthenticated),
-    storeFilesMax: hasHighLimit ? storeFilesMax : mappedFilesMax,
+    storeFilesMax: hasHighLimit ? openFilesMax : mappedFilesMax,
   };
 }

@@ -50,7 +50,7 @@ export class FreeSpaceGuard {
       onChecked: (isLow, wasLow) => {
         wal.setSpaceLow(this.lowDisk.freeBytes - wal.spareBytes < spareSpaceFactor * this.lowDisk.thresholdBytes);
         if (isLow) store.reclaimSpace?.(this.lowDisk.freeBytes - wal.spareBytes);
-        if (isLow !== wasLow) this.lowDiskChanged(isLow);
+        if (isLow !== wasLow) this.onLowDiskChanged(isLow);
       },
     });
   }
@@ -65,7 +65,7 @@ export class FreeSpaceGuard {
   }
 
   /** Why writes that add data are refused while this node leads; `undefined` when they are not. */
-  get shortage(): string | undefined {
+  get shortageMessage(): string | undefined {
     if (this.lowDisk.isLow) return 'the disk is nearly full';
     return this.wal.isOverQuota ? 'the log is at wal.quotaBytes or low on disk space' : undefined;
   }
@@ -79,7 +79,7 @@ export class FreeSpaceGuard {
    * Whether the leader should attempt a leadership transfer now. Returning true counts as an attempt and
    * doubles the interval to the next one.
    */
-  claimLeaderTransfer(): boolean {
+  tryBeginLeaderTransfer(): boolean {
     const nowMs = this.env.clock.nowMs();
     if (!this.lowDisk.isLow || nowMs < this.nextLeaderTransferMs) return false;
     this.nextLeaderTransferMs = nowMs + this.transferIntervalMs;
@@ -99,7 +99,7 @@ export class FreeSpaceGuard {
     return new KvorumError('NO_SPACE', `${location}: delete data, free disk space, or raise the quota`);
   }
 
-  private lowDiskChanged(isLow: boolean): void {
+  private onLowDiskChanged(isLow: boolean): void {
     this.transferIntervalMs = transferIntervalMsMin;
     const { freeBytes } = this.lowDisk;
     this.env.report({ kind: isLow ? 'diskNearlyFull' : 'diskHasRoom', freeBytes });

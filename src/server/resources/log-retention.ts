@@ -17,7 +17,7 @@ export interface LogRetentionContext {
     readonly raft: Pick<NodeConfig['raft'], 'electionTimeoutMsMax'>;
   };
   readonly raft: Pick<Raft, 'baseIndex' | 'lastIndex' | 'appliedIndex' | 'progress'>;
-  readonly wal: Pick<Wal, 'logBytes' | 'sealedThrough'>;
+  readonly wal: Pick<Wal, 'logBytes' | 'truncatableIndex'>;
   readonly stateMachine: Pick<StateMachine, 'durableAppliedIndex'>;
   readonly loop: { truncatePrefix(index: LogIndex): void };
 }
@@ -64,7 +64,7 @@ export class LogRetention {
     let index = baseIndex;
     if (entries > logEntriesMax) index = lastIndex - Math.floor(logEntriesMax / 2);
     if (bytes > logBytesMax) {
-      index = Math.max(index, wal.sealedThrough(Math.floor(logBytesMax / 2)) ?? baseIndex);
+      index = Math.max(index, wal.truncatableIndex(Math.floor(logBytesMax / 2)) ?? baseIndex);
     }
     index = Math.min(index, stateMachine.durableAppliedIndex, raft.appliedIndex);
     const excess = Math.max(entries / logEntriesMax, bytes / logBytesMax);

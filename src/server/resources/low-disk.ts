@@ -27,7 +27,7 @@ export class LowDiskMonitor {
   private lastFreeBytes = Infinity;
   private isBelowThreshold = false;
   private isChecking = false;
-  private checkedMs = -Infinity;
+  private lastCheckMs = -Infinity;
 
   constructor(options: LowDiskOptions) {
     this.options = options;
@@ -46,11 +46,11 @@ export class LowDiskMonitor {
   /** Checks free space if a check is due. */
   check(): void {
     const { env, intervalMs, spareBytes, onChecked } = this.options;
-    if (this.isChecking || env.clock.nowMs() - this.checkedMs < intervalMs) return;
+    if (this.isChecking || env.clock.nowMs() - this.lastCheckMs < intervalMs) return;
     this.isChecking = true;
     env.disk.freeBytes((error, freeBytes) => {
       this.isChecking = false;
-      this.checkedMs = env.clock.nowMs();
+      this.lastCheckMs = env.clock.nowMs();
       // A failed check does not mean a full disk. If it is full, the next write reports that.
       if (error !== undefined) return;
       const wasLow = this.isBelowThreshold;

@@ -17,7 +17,7 @@ export interface OpenFileLimit {
 /** The common default, assumed if the limit cannot be read. */
 const assumedLimit = 1_024;
 /** Stands for no limit. */
-const unlimitedFiles = 1_048_576;
+const limitWhenUnlimited = 1_048_576;
 
 /**
  * Loading the server opens about a hundred module files at once. With fewer descriptors than this it fails
@@ -32,10 +32,10 @@ export function describeLowFileLimit({ limit }: Pick<OpenFileLimit, 'limit'>): s
 }
 
 export function readOpenFileLimit(): OpenFileLimit {
-  const openCount = countOpen();
-  const fromProc = procLimit();
+  const openCount = countOpenFiles();
+  const fromProc = readProcLimit();
   if (fromProc !== undefined) return { limit: fromProc, source: 'the system', openCount };
-  const reported = parseLimit(reportedLimit());
+  const reported = parseLimit(readProcessReportLimit());
   if (reported !== undefined) return { limit: reported, source: "Node's report", openCount };
   return { limit: assumedLimit, source: 'an assumed default', openCount };
 }
@@ -45,7 +45,7 @@ export function parseSoftLimit(text: string): number | undefined {
   return parseLimit(/^Max open files\s+(\S+)/m.exec(text)?.[1]);
 }
 
-function procLimit(): number | undefined {
+function readProcLimit(): number | undefined {
   if (!hasProcFiles) return undefined;
   try {
     return parseSoftLimit(readFileSync('/proc/self/limits', 'latin1'));
@@ -56,18 +56,20 @@ function procLimit(): number | undefined {
 }
 
 /** Node's diagnostic report has the limit on all systems except Windows, but is slower to produce. */
-function reportedLimit(): unknown {
+function readProcessReportLimit(): unknown {
   const report = process.report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } };
   return report.userLimits?.open_files?.soft;
 }
 
 function parseLimit(value: unknown): number | undefined {
-  if (value === 'unlimited') return unlimitedFiles;
+  if (value === 'unlimited') return limitWhenUnlimited;
   const limit = Number(value);
-  return value !== undefined && Number.isSafeInteger(limit) && limit > 0 ? Math.min(limit, unlimitedFiles) : undefined;
+  return value !== undefined && Number.isSafeInteger(limit) && limit > 0
+    ? Math.min(limit, limitWhenUnlimited)
+    : undefined;
 }
 
-function countOpen(): number | undefined {
+function countOpenFiles(): number | undefined {
   if (!hasProcFiles) return undefined;
   try {
     // Exclude the descriptor of this directory listing.

@@ -30,10 +30,15 @@ export function reserveBytes(quotaBytes: number): number {
   return Math.max(reserveBytesMin, Math.floor(quotaBytes * reserveFraction));
 }
 
-export function classifyWrite({ bytes, hasDeletes, areAllWritesLeased, isFenced }: DataGrowthEstimate): WriteKind {
+export function classifyWrite({
+  bytes,
+  hasDeletes,
+  areAllWritesLeased,
+  hasGuardCompare,
+}: DataGrowthEstimate): WriteKind {
   if (bytes <= 0 || hasDeletes) return 'move';
   if (areAllWritesLeased && bytes <= smallLeasedWriteBytesMax) return 'leased';
-  return isFenced ? 'fenced' : 'ordinary';
+  return hasGuardCompare ? 'fenced' : 'ordinary';
 }
 
 /** The bytes of the reserve that writes of this kind may fill. */

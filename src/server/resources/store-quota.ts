@@ -18,13 +18,13 @@ export interface StoreQuotaContext {
   readonly env: Pick<ServerEnv, 'timers' | 'report'>;
   readonly config: { readonly store: Pick<NodeConfig['store'], 'quotaBytes' | 'quotaWarningPercent'> };
   readonly stateMachine: CurrentKeyReader &
-    Pick<StateMachine, 'appliedTerm' | 'dataBytes' | 'unmeasuredSize' | 'measureData' | 'tableSize'>;
+    Pick<StateMachine, 'appliedTerm' | 'dataBytes' | 'sizeEstimate' | 'measureDataSize' | 'tableSize'>;
   fail(error: Error): void;
 }
 
 export type QuotaLevel = 'normal' | 'warning' | 'exceeded';
 
-const eventKinds = {
+const eventKindByLevel = {
   normal: 'storeQuotaCleared',
   warning: 'storeQuotaWarning',
   exceeded: 'storeQuotaExceeded',
@@ -75,7 +75,7 @@ export class StoreQuota {
   }
 
   /** Why writes that add data are rejected while this node leads; `undefined` when they are not. */
-  get shortage(): string | undefined {
+  get shortageMessage(): string | undefined {
     const { usage } = this;
     if (usage === undefined || quotaLevel(usage) !== 'exceeded') return undefined;
     return describeShortage(usage.dataBytes, usage.quotaBytes);
@@ -84,17 +84,17 @@ export class StoreQuota {
   /** Measures the data if that is still needed, and reports a change of level. Called at the start and once per heartbeat. */
   check(): void {
     const { config, stateMachine, env } = this.context;
-    if (config.store.quotaBytes > 0 && stateMachine.dataBytes === undefined) this.measure();
+    if (config.store.quotaBytes > 0 && stateMachine.dataBytes === undefined) this.measureDataSize();
     const { usage } = this;
     const level = quotaLevel(usage);
     if (usage !== undefined) this.updateBaseline(usage);
     if (usage === undefined || level === this.reportedLevel) return;
     this.reportedLevel = level;
-    env.report({ kind: eventKinds[level], dataBytes: usage.dataBytes, quotaBytes: usage.quotaBytes });
+    env.report({ kind: eventKindByLevel[level], dataBytes: usage.dataBytes, quotaBytes: usage.quotaBytes });
   }
 
   /** The most that the write can add. It counts as pending from its admission until it is applied. */
-  growthBound({ operation }: ClientCommand): number {
+  growthBytesMax({ operation }: ClientCommand): number {
     return this.context.config.store.quotaBytes === 0 ? 0 : dataGrowthBytesMax(operation);
   }
 
@@ -154,7 +154,7 @@ export class StoreQuota {
   ): KvorumError | undefined {
     const { config, stateMachine } = this.context;
     const { quotaBytes } = config.store;
-    const { outdatedBytes, growthBytes } = stateMachine.unmeasuredSize;
+    const { outdatedBytes, growthBytes } = stateMachine.sizeEstimate;
     const fits = growthBytes + pendingBytes + dataGrowthBytesMax(operation) <= reserveBytesFor('ordinary', quotaBytes);
     if (fits && outdatedBytes + growthBytes < quotaBytes) return undefined;
     if (pendingBytes === 0 && estimateGrowth(operation, stateMachine).worstCaseBytes <= 0) return undefined;
@@ -178,7 +178,7 @@ export class StoreQuota {
     return new KvorumError('NO_SPACE', `${reason}${detail}; delete keys, or raise the quota`);
   }
 
-  private measure(): void {
+  private measureDataSize(): void {
     if (this.isMeasuring) return;
     this.isMeasuring = true;
     const { env, stateMachine } = this.context;
@@ -186,7 +186,7 @@ export class StoreQuota {
       void env.timers.set(measurePauseMs, () =>
         proceed(this.isHalted ? new KvorumError('ABORTED', 'the replica has stopped') : undefined),
       );
-    stateMachine.measureData(pace, (error) => {
+    stateMachine.measureDataSize(pace, (error) => {
       // After any other error, such as a compaction during the scan, the next check starts again.
       this.isMeasuring = false;
       if (this.isHalted) return;

@@ -1,7 +1,7 @@
 // Connects a `Scrubber` and its `PendingRepair` to a node that runs on real files.
 
-import { defined } from '../../base/assert.js';
-import type { Report } from '../../base/env.js';
+import { assertDefined } from '../../base/assert.js';
+import type { EventReporter } from '../../base/env.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { NodeEvent } from '../events.js';
@@ -17,11 +17,11 @@ export interface NodeScrubberOptions {
   readonly view: ClusterView;
   readonly dataDirectory: string;
   readonly config: NodeConfig;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   readonly fetchPage: (address: string, path: string) => Promise<string | undefined>;
 }
 
-export function nodeScrubber(options: NodeScrubberOptions): { scrubber: Scrubber; pendingRepair: PendingRepair } {
+export function createNodeScrubber(options: NodeScrubberOptions): { scrubber: Scrubber; pendingRepair: PendingRepair } {
   const { node, dataDirectory, config, report } = options;
   const pendingRepair = createPendingRepair(options);
   const scrubber: Scrubber = new Scrubber({
@@ -33,7 +33,7 @@ export function nodeScrubber(options: NodeScrubberOptions): { scrubber: Scrubber
     generation: () => (node().openLog === undefined ? undefined : node().generation),
     verify: async (pace) => {
       const { storeName, raft, openLog } = node();
-      const log = { raft: defined(raft, 'the core of a running member'), wal: defined(openLog, 'its log') };
+      const log = { raft: assertDefined(raft, 'the core of a running member'), wal: assertDefined(openLog, 'its log') };
       const corruption = await verifyData({ dataDirectory, storeName, ...log }, pace);
       if (corruption === undefined) pendingRepair.onCleanScrub();
       return corruption;
@@ -57,7 +57,7 @@ function createPendingRepair({ node, view, report, fetchPage }: NodeScrubberOpti
       const address = node().isPeerUp(nodeId) ? view.addressOf(nodeId) : undefined;
       return address !== undefined && (await fetchPage(address, '/readyz')) !== undefined;
     },
-    withdraw: () => node().withdraw(),
+    stopServingClients: () => node().stopServingClients(),
     stepDown: () => node().stepDown(),
     fail: (error) => node().abort(error),
   });

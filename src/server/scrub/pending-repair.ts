@@ -1,7 +1,7 @@
 // Holds the corruption that a scrub has found until the cluster can spare the node, and then stops the node for
 // its repair (stop-rule.ts). No corruption marker is written before that, since a restart would act on it.
 
-import type { Millis, NodeId, Report, TimerHandle, Timers } from '../../base/env.js';
+import type { Millis, NodeId, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import type { KvorumError } from '../../base/errors.js';
 import type { NodeHealth } from '../../wire/clients/status.js';
 import type { NodeEvent } from '../events.js';
@@ -16,13 +16,13 @@ const staggerChecksPerNode = 3;
 export interface PendingRepairOptions {
   readonly nodeId: NodeId;
   readonly timers: Pick<Timers, 'set' | 'clear'>;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   /** Changes when the store and the log are replaced. */
   generation(): number;
   members(): NodeHealth['members'];
   /** Asks the member now, because a link to a hung member stays open for seconds. Never rejects. */
   isReady(nodeId: NodeId): Promise<boolean>;
-  withdraw(): void;
+  stopServingClients(): void;
   /** Transfers leadership, if this node has it. Returns whether it had. */
   stepDown(): boolean;
   fail(error: KvorumError): void;
@@ -33,7 +33,7 @@ interface DetectedCorruption {
   readonly corruptPart: CorruptNode['corruptPart'];
   readonly generation: number;
   /** Consecutive checks that allowed a stop; `undefined` until a check has forbidden it. */
-  safeToStopChecks: number | undefined;
+  safeToStopCheckCount: number | undefined;
   checksUntilStepDown: number;
 }
 
@@ -61,8 +61,8 @@ export class PendingRepair {
     if (this.finding?.corruptPart === 'store' || this.finding?.corruptPart === corruptPart) return;
     this.stop();
     const generation = this.options.generation();
-    this.finding = { error, corruptPart, generation, safeToStopChecks: undefined, checksUntilStepDown: 0 };
-    if (corruptPart === 'store') this.options.withdraw();
+    this.finding = { error, corruptPart, generation, safeToStopCheckCount: undefined, checksUntilStepDown: 0 };
+    if (corruptPart === 'store') this.options.stopServingClients();
     void this.check(this.finding);
   }
 
@@ -88,11 +88,11 @@ export class PendingRepair {
     const readyIds = ids.filter((_, i) => readiness[i]);
     if (nextCorruptionStep({ nodeId, corruptPart: finding.corruptPart, members: members(), readyIds }) === 'stop') {
       const checksNeeded = staggerChecksPerNode * ids.sort().indexOf(nodeId);
-      if (finding.safeToStopChecks === undefined || finding.safeToStopChecks++ >= checksNeeded)
+      if (finding.safeToStopCheckCount === undefined || finding.safeToStopCheckCount++ >= checksNeeded)
         return fail(finding.error);
     } else {
-      if (finding.safeToStopChecks === undefined) report({ kind: 'repairPostponed', what: finding.corruptPart });
-      finding.safeToStopChecks = 0;
+      if (finding.safeToStopCheckCount === undefined) report({ kind: 'repairPostponed', what: finding.corruptPart });
+      finding.safeToStopCheckCount = 0;
     }
     this.avoidLeading(finding);
     this.timer = timers.set(checkIntervalMs, () => void this.check(finding));

@@ -2,7 +2,7 @@
 // request, one at a time and at a bounded pace. Corruption found by a scrub stops the node once the cluster can
 // spare it (pending-repair.ts). The next start repairs the node from its peers (lifecycle/repair.ts).
 
-import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
+import type { Clock, Millis, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { encodeScrubReport, type ScrubReport } from '../../wire/clients/scrubs.js';
 import type { NodeConfig } from '../config/node-config.js';
@@ -28,7 +28,7 @@ const reportIntervalMs: Millis = 250;
 export interface ScrubberOptions {
   readonly clock: Pick<Clock, 'nowMs'>;
   readonly timers: Pick<Timers, 'set' | 'clear'>;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   readonly config: NodeConfig['scrub'];
   /** Returns a random number from 0 to 1, which spreads the scrubs of the members over time. */
   random(): number;
@@ -87,11 +87,11 @@ export class Scrubber implements StreamTopic {
   private isStopped = false;
   private currentScrubBytes = 0;
   private totalBytes = 0;
-  private completedMs: Millis;
+  private lastCompletedMs: Millis;
 
   constructor(options: ScrubberOptions) {
     this.options = options;
-    this.completedMs = options.clock.nowMs();
+    this.lastCompletedMs = options.clock.nowMs();
   }
 
   /** 0 if background scrubs are off. */
@@ -100,7 +100,7 @@ export class Scrubber implements StreamTopic {
   }
 
   get stats(): ScrubStats {
-    const ageMs = this.options.clock.nowMs() - this.completedMs;
+    const ageMs = this.options.clock.nowMs() - this.lastCompletedMs;
     return { isRunning: this.subscribers !== undefined, verifiedBytes: this.totalBytes, ageMs };
   }
 
@@ -153,14 +153,14 @@ export class Scrubber implements StreamTopic {
     const startedMs = clock.nowMs();
     let delayMs = config.intervalMs * (1 - this.options.random() / 10);
     try {
-      const corruption = await this.verifyCurrent(subscribers.size > 0);
+      const corruption = await this.verifyCurrentStorage(subscribers.size > 0);
       const verifiedBytes = this.currentScrubBytes;
       const state = corruption === undefined ? 'intact' : 'corrupt';
       const problem = corruption?.message ?? '';
       for (const subscriber of subscribers) subscriber.send({ state, verifiedBytes, problem });
       if (corruption !== undefined) return this.failNode(corruption);
-      this.completedMs = clock.nowMs();
-      report({ kind: 'scrubCompleted', verifiedBytes, durationMs: Math.round(this.completedMs - startedMs) });
+      this.lastCompletedMs = clock.nowMs();
+      report({ kind: 'scrubCompleted', verifiedBytes, durationMs: Math.round(this.lastCompletedMs - startedMs) });
     } catch (error) {
       if (this.isStopped) return;
       const { message } = error as Error;
@@ -187,7 +187,7 @@ export class Scrubber implements StreamTopic {
    * Verifies the store and log in use. A snapshot install removes their files, so the result counts only if
    * the same store and log are still in use at the end.
    */
-  private async verifyCurrent(isRequested: boolean): Promise<KvorumError | undefined> {
+  private async verifyCurrentStorage(isRequested: boolean): Promise<KvorumError | undefined> {
     const generation = this.options.generation();
     if (generation === undefined) throw new KvorumError('UNAVAILABLE', 'the node is not a running member');
     const checkCurrent = (): void => {
@@ -197,14 +197,14 @@ export class Scrubber implements StreamTopic {
     this.options.report({ kind: 'scrubStarted', isRequested });
     const corruption = await this.options.verify(async (bytes, busyMs) => {
       checkCurrent();
-      await this.pause(bytes, busyMs);
+      await this.throttle(bytes, busyMs);
       checkCurrent();
     });
     checkCurrent();
     return corruption;
   }
 
-  private pause(bytes: number, busyMs: number): Promise<void> {
+  private throttle(bytes: number, busyMs: number): Promise<void> {
     const { timers, config } = this.options;
     this.currentScrubBytes += bytes;
     this.totalBytes += bytes;

@@ -12,7 +12,7 @@ import type { Clock, Millis, NodeId, TimerHandle, Timers } from '../../base/env.
 import { KvorumError } from '../../base/errors.js';
 import { parseHistoryKey, type HistoryPosition } from '../../kv/records/schema.js';
 import { SnapshotReader, type StoreViewMetadata } from '../../kv/snapshot/reader.js';
-import { recordsBytes, type StoreRecord, type StoreView } from '../../kv/store.js';
+import { totalRecordBytes, type StoreRecord, type StoreView } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
 import type { SnapshotCursor, SnapshotPart, SnapshotResult, SnapshotFrame } from '../../wire/snapshots/frames.js';
 import { hashChunk } from '../../wire/snapshots/codec.js';
@@ -60,18 +60,18 @@ export interface OutgoingSnapshotOptions {
   /** Used to detect write load. */
   appliedIndex(): number;
   send(frame: SnapshotFrame): boolean;
-  /** Called after `ended` if the local store is corrupt. */
-  corrupted(error: Error): void;
+  /** Called after `onEnded` if the local store is corrupt. */
+  onCorruption(error: Error): void;
   /** Called once, never before `start` returns. */
-  ended(outcome: SendOutcome): void;
+  onEnded(outcome: SendOutcome): void;
 }
 
 export interface SendOutcome {
-  readonly installed: boolean;
+  readonly isInstalled: boolean;
   /** The peer rejected the snapshot, and may do so again. */
-  readonly refused: boolean;
+  readonly isRejected: boolean;
   /** The local store could not be read, and may fail again. */
-  readonly unreadable: boolean;
+  readonly isUnreadable: boolean;
   readonly reason: string;
 }
 
@@ -83,7 +83,7 @@ export class OutgoingSnapshot {
   /** The reader of the view that will replace the current one. */
   private nextReader: SnapshotReader | undefined;
   /** The state of the newest view. */
-  private viewState: StoreViewMetadata | undefined;
+  private viewMetadata: StoreViewMetadata | undefined;
   private viewIndex = 0;
   private viewCount = 0;
   /** How many entries the previous view lagged the store when its history had been sent. */
@@ -95,7 +95,7 @@ export class OutgoingSnapshot {
   private nextChunk: readonly StoreRecord[] | undefined;
   private chunksSent = 0;
   private chunksAcknowledged = 0;
-  private isFilling = false;
+  private isReadingChunk = false;
   /** The applied index when the last page was read. */
   private appliedIndexAtLastRead = 0;
   private stallTimer: TimerHandle | undefined;
@@ -119,16 +119,16 @@ export class OutgoingSnapshot {
   }
 
   /** Bytes of keys and values read but not sent yet. */
-  get bytesHeld(): number {
-    return (this.reader?.bytesHeld ?? 0) + recordsBytes(this.nextChunk ?? []);
+  get bufferedBytes(): number {
+    return (this.reader?.retainedBytes ?? 0) + totalRecordBytes(this.nextChunk ?? []);
   }
 
   start(): void {
     this.resetStallTimer();
-    this.openNewView(() => this.offer());
+    this.openNewView(() => this.sendOffer());
   }
 
-  /** Stops without calling `ended`. */
+  /** Stops without calling `onEnded`. */
   cancel(): void {
     this.state = 'done';
     this.reader?.close();
@@ -153,9 +153,9 @@ export class OutgoingSnapshot {
     const { sequence, state } = frame;
     if (state === 'refused') {
       this.end({
-        installed: false,
-        refused: true,
-        unreadable: false,
+        isInstalled: false,
+        isRejected: true,
+        isUnreadable: false,
         reason: `the peer rejected it: ${frame.message}`,
       });
       return;
@@ -168,14 +168,14 @@ export class OutgoingSnapshot {
     }
     this.chunksAcknowledged = sequence;
     this.resetStallTimer();
-    if (isEnd) this.end({ installed: true, refused: false, unreadable: false, reason: '' });
-    else this.pump();
+    if (isEnd) this.end({ isInstalled: true, isRejected: false, isUnreadable: false, reason: '' });
+    else this.sendChunks();
   }
 
-  private offer(): void {
-    if (this.viewState === undefined) return;
-    const { appliedIndex, term: appliedTerm, revision, formatLevel } = this.viewState.applied;
-    const { startedThroughRevision, doneThroughRevision } = this.viewState.gcProgress;
+  private sendOffer(): void {
+    if (this.viewMetadata === undefined) return;
+    const { appliedIndex, term: appliedTerm, revision, formatLevel } = this.viewMetadata.applied;
+    const { startedThroughRevision, doneThroughRevision } = this.viewMetadata.gcProgress;
     const { sendingId } = this;
     this.state = 'offered';
     const isSent = this.options.send({
@@ -188,7 +188,7 @@ export class OutgoingSnapshot {
       removalBegun: startedThroughRevision === 0 ? undefined : startedThroughRevision,
       removalDone: startedThroughRevision === 0 ? undefined : doneThroughRevision,
     });
-    if (!isSent) this.retryLater(() => this.offer());
+    if (!isSent) this.retryLater(() => this.sendOffer());
   }
 
   /**
@@ -197,11 +197,11 @@ export class OutgoingSnapshot {
    * store will catch up soon.
    */
   private startWhenCaughtUp(): void {
-    const revision = this.viewState?.applied.revision ?? 0;
+    const revision = this.viewMetadata?.applied.revision ?? 0;
     if (this.position.revision <= revision) {
       this.reader?.beginHistory(this.position);
       this.state = 'sending';
-      this.pump();
+      this.sendChunks();
     } else if (this.options.durableAppliedIndex() > this.viewIndex) {
       this.openNewView(() => this.startWhenCaughtUp());
     } else {
@@ -210,8 +210,8 @@ export class OutgoingSnapshot {
   }
 
   /** Fills the window, and prepares one more chunk. */
-  private pump(): void {
-    while (this.state === 'sending' && !this.isFilling && this.pauseTimer === undefined) {
+  private sendChunks(): void {
+    while (this.state === 'sending' && !this.isReadingChunk && this.pauseTimer === undefined) {
       if (this.nextChunk === undefined && !this.prepareChunk()) return;
       if (this.chunksSent - this.chunksAcknowledged >= unackedChunksMax || !this.sendPreparedChunk()) return;
     }
@@ -219,7 +219,7 @@ export class OutgoingSnapshot {
 
   /**
    * Prepares the next chunk. Returns false if everything was sent, or if a read is in progress that will call
-   * `pump`.
+   * `sendChunks`.
    */
   private prepareChunk(): boolean {
     const { reader } = this;
@@ -247,9 +247,9 @@ export class OutgoingSnapshot {
       reader.beginTables();
       return this.prepareChunk();
     }
-    if (this.viewState === undefined) return false;
+    if (this.viewMetadata === undefined) return false;
     this.part = 'end';
-    this.nextChunk = [this.viewState.record];
+    this.nextChunk = [this.viewMetadata.appliedStoreRecord];
     return true;
   }
 
@@ -259,11 +259,11 @@ export class OutgoingSnapshot {
     const sequence = this.chunksSent + 1;
     const hash = hashChunk(part, sequence, records);
     if (!this.options.send({ kind: 'snapshotChunk', sendingId, sequence, part, records, hash })) {
-      this.retryLater(() => this.pump());
+      this.retryLater(() => this.sendChunks());
       return false;
     }
     this.chunksSent = sequence;
-    this.sentBytes += recordsBytes(records);
+    this.sentBytes += totalRecordBytes(records);
     this.nextChunk = undefined;
     return true;
   }
@@ -271,14 +271,14 @@ export class OutgoingSnapshot {
   private readNextChunk(reader: SnapshotReader): void {
     const { clock } = this.options;
     const startedMs = clock.nowMs();
-    this.isFilling = true;
+    this.isReadingChunk = true;
     reader.fillBuffer((error) => {
-      this.isFilling = false;
+      this.isReadingChunk = false;
       if (this.state === 'done') return;
       if (error !== undefined) return this.failRead(error);
       this.resetStallTimer();
       this.pauseAfterRead(clock.nowMs() - startedMs);
-      this.pump();
+      this.sendChunks();
     });
   }
 
@@ -287,7 +287,7 @@ export class OutgoingSnapshot {
     const index = this.options.appliedIndex();
     const pauseMs = index > this.appliedIndexAtLastRead ? Math.min(pauseFraction * readingMs, pauseMsMax) : 0;
     this.appliedIndexAtLastRead = index;
-    if (pauseMs > 0) this.pauseFor(pauseMs, () => this.pump());
+    if (pauseMs > 0) this.pauseFor(pauseMs, () => this.sendChunks());
   }
 
   /**
@@ -295,12 +295,12 @@ export class OutgoingSnapshot {
    * rest.
    */
   private continueOnNewView(): void {
-    this.isFilling = true;
+    this.isReadingChunk = true;
     const { reader } = this;
     const resume = (): void => {
-      this.isFilling = false;
+      this.isReadingChunk = false;
       if (this.reader !== reader) this.reader?.beginHistory(this.position);
-      this.pump();
+      this.sendChunks();
     };
     this.openNewView(resume, resume);
   }
@@ -328,7 +328,7 @@ export class OutgoingSnapshot {
       if (this.state === 'done') return;
       if (found === undefined) return this.failRead(error);
       this.nextReader = undefined;
-      const before = this.viewState?.gcProgress ?? found.gcProgress;
+      const before = this.viewMetadata?.gcProgress ?? found.gcProgress;
       // Compacted history was removed between the two views, so the receiver may lack records that only the
       // first view had. The next offer informs the receiver that history was removed.
       if (
@@ -340,7 +340,7 @@ export class OutgoingSnapshot {
       }
       this.reader?.close();
       this.reader = reader;
-      this.viewState = found;
+      this.viewMetadata = found;
       this.viewIndex = found.applied.appliedIndex;
       this.resetStallTimer();
       then();
@@ -374,16 +374,16 @@ export class OutgoingSnapshot {
   /** Corruption affects every peer and this node's own reads too, so it stops the node. */
   private failRead(error: Error | undefined): void {
     this.fail(error?.message ?? 'the store cannot be read', true);
-    if (KvorumError.is(error, 'CORRUPT')) this.options.corrupted(error);
+    if (KvorumError.is(error, 'CORRUPT')) this.options.onCorruption(error);
   }
 
-  private fail(reason: string, unreadable = false): void {
-    this.end({ installed: false, refused: false, unreadable, reason });
+  private fail(reason: string, isUnreadable = false): void {
+    this.end({ isInstalled: false, isRejected: false, isUnreadable, reason });
   }
 
   private end(outcome: SendOutcome): void {
     if (this.state === 'done') return;
     this.cancel();
-    this.options.ended(outcome);
+    this.options.onEnded(outcome);
   }
 }

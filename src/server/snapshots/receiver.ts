@@ -3,12 +3,12 @@
 // abandons the transfer. The next one resumes after the durable data, or starts over if that data cannot be
 // trusted.
 
-import { assertNever, defined } from '../../base/assert.js';
-import type { Clock, Done, Millis, NodeId, Report, TimerHandle, Timers } from '../../base/env.js';
+import { assertNever, assertDefined } from '../../base/assert.js';
+import type { Clock, DoneCallback, Millis, NodeId, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { FormatSupport } from '../../kv/format-level.js';
 import type { SnapshotEnd, SnapshotWriter } from '../../kv/snapshot/writer.js';
-import { recordsBytes, type StoreOperation, type Stores } from '../../kv/store.js';
+import { totalRecordBytes, type StoreOperation, type StoreManager } from '../../kv/store.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
 import type { SnapshotChunk, SnapshotOffer, SnapshotResult, SnapshotFrame } from '../../wire/snapshots/frames.js';
 import { hashChunk } from '../../wire/snapshots/codec.js';
@@ -25,12 +25,12 @@ export interface StagedSnapshot {
 }
 
 export interface SnapshotReceiverOptions {
-  readonly stores: Stores;
+  readonly stores: StoreManager;
   /** Snapshots of a format level that this software does not support are rejected. */
-  readonly software: FormatSupport;
+  readonly formatSupport: FormatSupport;
   readonly clock: Clock;
   readonly timers: Timers;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   /** Whether the disk has space beyond the member's own reserve. Called for each frame. */
   hasSpace(): boolean;
   /** The name of the staging store. It stays the same until the store is handed over and released. */
@@ -46,7 +46,7 @@ export interface SnapshotReceiverOptions {
 }
 
 /** A staging store that receives nothing for this long is removed. */
-const idleMs: Millis = 600_000;
+const idleTimeoutMs: Millis = 600_000;
 const checkIntervalMs: Millis = 10_000;
 const noSpaceMessage = 'the disk is nearly full';
 /**
@@ -70,7 +70,7 @@ interface IncomingSnapshot {
   /** The sequence number of the last acknowledged chunk. */
   ackedSequence: number;
   /** Chunks received but not durable yet. The first ones may be in the current write batch. */
-  readonly queue: SnapshotChunk[];
+  readonly queuedChunks: SnapshotChunk[];
 }
 
 export class SnapshotReceiver {
@@ -81,9 +81,9 @@ export class SnapshotReceiver {
   private lastNeededOffer: SnapshotOffer | undefined;
   /** What to do with the staging store once it is idle. */
   private pendingCleanup: 'close' | 'remove' | undefined;
-  private isHandedOver = false;
-  private closed = false;
-  private whenClosed: Done | undefined;
+  private isInstalling = false;
+  private isClosed = false;
+  private closeCallback: DoneCallback | undefined;
   private timer: TimerHandle | undefined;
   private lastActivityMs: Millis;
   /** Counts of snapshots started, staged and failed since this receiver was created. */
@@ -94,7 +94,7 @@ export class SnapshotReceiver {
 
   constructor(options: SnapshotReceiverOptions) {
     this.options = options;
-    this.staging = new StagingStore(options.stores, options.software, () => options.stagingName());
+    this.staging = new StagingStore(options.stores, options.formatSupport, () => options.stagingName());
     this.lastActivityMs = options.clock.nowMs();
     this.armCleanupTimer();
   }
@@ -105,43 +105,43 @@ export class SnapshotReceiver {
   }
 
   /** Bytes of keys and values received but not durable yet. */
-  get bytesHeld(): number {
+  get bufferedBytes(): number {
     let bytes = 0;
-    for (const chunk of this.incoming?.queue ?? []) bytes += recordsBytes(chunk.records);
+    for (const chunk of this.incoming?.queuedChunks ?? []) bytes += totalRecordBytes(chunk.records);
     return bytes;
   }
 
   /** Abandons the snapshot and throws `PROTOCOL` if the sender exceeds the window. */
   receive(peer: NodeId, frame: SnapshotOffer | SnapshotChunk): void {
-    if (this.closed) return;
+    if (this.isClosed) return;
     if (frame.kind === 'snapshotOffer') this.receiveOffer(peer, frame);
     else this.receiveChunk(peer, frame);
-    this.advance();
+    this.processNext();
   }
 
   /** Abandons the peer's transfer. The staged data is kept for the next one. */
-  linkDown(peer: NodeId): void {
+  onLinkDown(peer: NodeId): void {
     if (this.incoming?.peer === peer) this.abandon(`the link to node ${peer} is down`);
   }
 
   /** Abandons the transfer and closes the staging store, which is kept for the next start. Call it once. */
-  close(done: Done): void {
+  close(done: DoneCallback): void {
     this.incoming = undefined;
-    this.closed = true;
-    this.whenClosed = done;
+    this.isClosed = true;
+    this.closeCallback = done;
     this.pendingCleanup ??= 'close';
     if (this.timer !== undefined) this.options.timers.clear(this.timer);
-    this.options.timers.defer(() => this.advance());
+    this.options.timers.defer(() => this.processNext());
   }
 
   private receiveOffer(peer: NodeId, offer: SnapshotOffer): void {
     const { appliedIndex, appliedTerm, sendingId } = offer;
-    if (this.isHandedOver) return this.respond(peer, sendingId, 0, 'refused', 'a snapshot is being installed');
+    if (this.isInstalling) return this.respond(peer, sendingId, 0, 'refused', 'a snapshot is being installed');
     if (!this.options.isNeeded(appliedIndex, appliedTerm)) {
       this.options.report({ kind: 'snapshotOfferUnneeded', peer, index: appliedIndex });
       return this.respond(peer, sendingId, 0, 'refused', 'this node does not need it');
     }
-    const { formatLevelMax } = this.options.software;
+    const { formatLevelMax } = this.options.formatSupport;
     if (offer.formatLevel > formatLevelMax) {
       return this.respond(
         peer,
@@ -152,11 +152,11 @@ export class SnapshotReceiver {
       );
     }
     if (!this.options.hasSpace()) return this.respond(peer, sendingId, 0, 'refused', noSpaceMessage);
-    if (this.incoming !== undefined) this.replace(this.incoming, peer);
-    this.noteActivity();
+    if (this.incoming !== undefined) this.supersedeIncoming(this.incoming, peer);
+    this.recordActivity();
     this.startedCount++;
     this.lastNeededOffer = offer;
-    this.incoming = { peer, offer, isReady: false, nextSequence: 1, ackedSequence: 0, queue: [] };
+    this.incoming = { peer, offer, isReady: false, nextSequence: 1, ackedSequence: 0, queuedChunks: [] };
     this.options.report({ kind: 'snapshotOffered', peer, sendingId, index: appliedIndex });
   }
 
@@ -168,7 +168,7 @@ export class SnapshotReceiver {
       this.respond(peer, sendingId, sequence, 'refused', 'this snapshot transfer has ended');
       return;
     }
-    this.noteActivity();
+    this.recordActivity();
     if (!incoming.isReady || incoming.nextSequence - 1 - incoming.ackedSequence >= unackedChunksMax) {
       const message = `node ${peer} sent snapshot chunk ${sequence} without waiting for acknowledgements`;
       this.abandon(message);
@@ -181,15 +181,15 @@ export class SnapshotReceiver {
     // The staged data is kept, so the next snapshot resumes after it once there is space.
     if (!this.options.hasSpace()) return this.reject(incoming, sequence, noSpaceMessage);
     incoming.nextSequence++;
-    incoming.queue.push(chunk);
+    incoming.queuedChunks.push(chunk);
     this.acknowledgeQueued(incoming);
   }
 
   /** Acknowledges queued chunks early. The final chunk is acknowledged only with the snapshot's outcome. */
   private acknowledgeQueued(incoming: IncomingSnapshot): void {
-    const { peer, offer, queue } = incoming;
-    const written = incoming.nextSequence - 1 - queue.length;
-    for (const { sequence, part } of queue.slice(incoming.ackedSequence - written, batchChunksMax)) {
+    const { peer, offer, queuedChunks } = incoming;
+    const written = incoming.nextSequence - 1 - queuedChunks.length;
+    for (const { sequence, part } of queuedChunks.slice(incoming.ackedSequence - written, batchChunksMax)) {
       if (part === 'end') return;
       incoming.ackedSequence = sequence;
       this.respond(peer, offer.sendingId, sequence, 'written', '');
@@ -197,17 +197,17 @@ export class SnapshotReceiver {
   }
 
   /** Starts the next operation, unless the staging store is busy. */
-  private advance(): void {
+  private processNext(): void {
     if (this.staging.isBusy) return;
     if (this.pendingCleanup !== undefined) return this.endStaging(this.pendingCleanup);
-    const { incoming, whenClosed } = this;
-    if (whenClosed !== undefined) {
-      this.whenClosed = undefined;
-      whenClosed(undefined);
+    const { incoming, closeCallback } = this;
+    if (closeCallback !== undefined) {
+      this.closeCallback = undefined;
+      closeCallback(undefined);
     }
-    if (incoming === undefined || this.isHandedOver) return;
+    if (incoming === undefined || this.isInstalling) return;
     if (!incoming.isReady) this.prepare(incoming);
-    else if (incoming.queue.length > 0) this.write(incoming);
+    else if (incoming.queuedChunks.length > 0) this.write(incoming);
   }
 
   private prepare(incoming: IncomingSnapshot): void {
@@ -221,12 +221,12 @@ export class SnapshotReceiver {
         incoming.isReady = true;
         this.options.send(incoming.peer, { kind: 'snapshotCursor', sendingId, ...writer.position });
       }
-      this.advance();
+      this.processNext();
     });
   }
 
   private write(incoming: IncomingSnapshot): void {
-    const chunks = nextBatch(incoming.queue);
+    const chunks = nextBatch(incoming.queuedChunks);
     let taken: ChunkBatch;
     try {
       taken = toChunkBatch(this.staging.writer, chunks);
@@ -237,44 +237,44 @@ export class SnapshotReceiver {
       if (error.code === 'PROTOCOL' || error.code === 'FORMAT')
         this.reject(incoming, incoming.nextSequence - 1, error.message);
       else this.onStoreFailure(error);
-      this.advance();
+      this.processNext();
       return;
     }
     this.staging.write(taken.operations, (error) => {
       if (error !== undefined) {
         this.onStoreFailure(error);
       } else {
-        incoming.queue.splice(0, chunks.length);
-        for (const { records } of chunks) this.writtenBytes += recordsBytes(records);
+        incoming.queuedChunks.splice(0, chunks.length);
+        for (const { records } of chunks) this.writtenBytes += totalRecordBytes(records);
         if (this.incoming === incoming) this.onWritten(incoming, taken.end);
       }
-      this.advance();
+      this.processNext();
     });
   }
 
   private onWritten(incoming: IncomingSnapshot, end: SnapshotEnd | undefined): void {
     if (end === undefined) this.acknowledgeQueued(incoming);
-    else this.handOver(incoming, incoming.nextSequence - 1, end);
+    else this.passToInstaller(incoming, incoming.nextSequence - 1, end);
   }
 
-  private handOver(incoming: IncomingSnapshot, sequence: number, end: SnapshotEnd): void {
+  private passToInstaller(incoming: IncomingSnapshot, sequence: number, end: SnapshotEnd): void {
     const { appliedIndex: index, term } = end.applied;
     const { peer, offer } = incoming;
-    this.isHandedOver = true;
+    this.isInstalling = true;
     this.incoming = undefined;
     this.lastNeededOffer = undefined;
     this.staging.close((error, storeName) => {
-      if (error !== undefined || this.closed) {
+      if (error !== undefined || this.isClosed) {
         // The store is still complete, so the next snapshot resumes at its end.
-        this.isHandedOver = false;
+        this.isInstalling = false;
         this.respond(peer, offer.sendingId, sequence, 'refused', error?.message ?? 'the node is stopping');
       } else {
         this.stagedCount++;
         this.options.report({ kind: 'snapshotArrived', store: storeName, index, term });
         this.respond(peer, offer.sendingId, sequence, 'staged', '');
-        this.options.onStaged({ storeName, index, term }, () => (this.isHandedOver = false));
+        this.options.onStaged({ storeName, index, term }, () => (this.isInstalling = false));
       }
-      this.advance();
+      this.processNext();
     });
   }
 
@@ -300,7 +300,7 @@ export class SnapshotReceiver {
     this.pendingCleanup = undefined;
     const done = (error: Error | undefined): void => {
       if (error !== undefined) this.options.report({ kind: 'stagingNotEnded', error: error.message });
-      this.advance();
+      this.processNext();
     };
     if (how === 'remove') this.staging.remove(done);
     else this.staging.close(done);
@@ -315,7 +315,7 @@ export class SnapshotReceiver {
    * Ends the current transfer in favour of a new offer. If the offer comes from another peer, the current
    * sender gets an explicit rejection. Otherwise that sender would pin its log until it timed out.
    */
-  private replace(incoming: IncomingSnapshot, offering: NodeId): void {
+  private supersedeIncoming(incoming: IncomingSnapshot, offering: NodeId): void {
     const reason = `node ${offering} offered another snapshot`;
     if (incoming.peer === offering) this.abandon(reason);
     else this.reject(incoming, incoming.nextSequence - 1, reason);
@@ -339,7 +339,7 @@ export class SnapshotReceiver {
     this.options.send(peer, { kind: 'snapshotResult', sendingId, sequence, state, message });
   }
 
-  private noteActivity(): void {
+  private recordActivity(): void {
     this.lastActivityMs = this.options.clock.nowMs();
   }
 
@@ -350,27 +350,27 @@ export class SnapshotReceiver {
   private armCleanupTimer(): void {
     this.timer = this.options.timers.set(checkIntervalMs, () => {
       this.armCleanupTimer();
-      if (this.isHandedOver || this.pendingCleanup !== undefined || this.staging.isBusy) return;
+      if (this.isInstalling || this.pendingCleanup !== undefined || this.staging.isBusy) return;
       const { lastNeededOffer } = this;
-      const isIdle = this.options.clock.nowMs() - this.lastActivityMs >= idleMs;
-      if (isIdle) this.removeUnused('idle');
+      const isIdle = this.options.clock.nowMs() - this.lastActivityMs >= idleTimeoutMs;
+      if (isIdle) this.removeUnusedStaging('idle');
       else if (
         lastNeededOffer !== undefined &&
         !this.options.isNeeded(lastNeededOffer.appliedIndex, lastNeededOffer.appliedTerm)
       ) {
-        this.removeUnused('unneeded');
+        this.removeUnusedStaging('unneeded');
       }
     });
   }
 
-  private removeUnused(why: NodeEventByKind<'stagingRemoved'>['why']): void {
-    this.noteActivity();
+  private removeUnusedStaging(why: NodeEventByKind<'stagingRemoved'>['why']): void {
+    this.recordActivity();
     this.lastNeededOffer = undefined;
     if (this.incoming !== undefined) this.reject(this.incoming, this.incoming.nextSequence - 1, removalReasons[why]);
     this.staging.removeLeftOver((error, removed) => {
       if (error !== undefined) this.options.report({ kind: 'stagingNotEnded', error: error.message });
       else if (removed) this.options.report({ kind: 'stagingRemoved', why });
-      this.advance();
+      this.processNext();
     });
   }
 }
@@ -394,7 +394,7 @@ function toChunkBatch(writer: SnapshotWriter | undefined, chunks: readonly Snaps
     if (found === hash) continue;
     throw new KvorumError('PROTOCOL', `chunk ${sequence} of a snapshot has hash ${found}, not ${hash}`);
   }
-  const { part } = defined(chunks[0], 'a chunk');
+  const { part } = assertDefined(chunks[0], 'a chunk');
   const records = chunks.flatMap((chunk) => chunk.records);
   if (writer === undefined) throw new KvorumError('PROTOCOL', 'no store is ready for a snapshot');
   switch (part) {

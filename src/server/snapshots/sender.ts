@@ -2,7 +2,7 @@
 // two at once, and one per peer. `pinnedIndex` keeps the entries that a running or just finished snapshot
 // needs in the log, and releases them afterwards.
 
-import type { Clock, Millis, NodeId, Report, TimerHandle, Timers } from '../../base/env.js';
+import type { Clock, Millis, NodeId, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { StoreView } from '../../kv/store.js';
 import type { SnapshotCursor, SnapshotResult, SnapshotFrame } from '../../wire/snapshots/frames.js';
@@ -12,7 +12,7 @@ import { chunkBytesDefault, OutgoingSnapshot, type SendOutcome } from './outgoin
 export interface SnapshotSenderOptions {
   readonly clock: Clock;
   readonly timers: Timers;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   /** Random, so that responses meant for an earlier process are ignored. Incremented for each snapshot. */
   readonly firstSendingId: number;
   /**
@@ -32,15 +32,15 @@ export interface SnapshotSenderOptions {
   matchIndexFor(peer: NodeId): number;
   send(peer: NodeId, frame: SnapshotFrame): boolean;
   /** The local store is corrupt, and the node must stop. */
-  corrupted(error: Error): void;
+  onCorruption(error: Error): void;
   /**
    * A transfer has ended. `installed` means that the snapshot is durable on the peer. Never called from
    * within `start`.
    */
-  ended(peer: NodeId, installed: boolean): void;
+  onEnded(peer: NodeId, installed: boolean): void;
 }
 
-const sendsMax = 2;
+const concurrentTransfersMax = 2;
 /** The retry delay after a peer rejects a snapshot, since its disk may be full. */
 const rejectedPauseMs: Millis = 1_000;
 /** The bounds of the exponential backoff after the local store could not be read. */
@@ -85,9 +85,9 @@ export class SnapshotSender {
   }
 
   /** Bytes of keys and values read but not sent yet. */
-  get bytesHeld(): number {
+  get bufferedBytes(): number {
     let bytes = 0;
-    for (const outgoing of this.transfers.values()) bytes += outgoing.bytesHeld;
+    for (const outgoing of this.transfers.values()) bytes += outgoing.bufferedBytes;
     return bytes;
   }
 
@@ -128,14 +128,14 @@ export class SnapshotSender {
   }
 
   /** Ends the peer's snapshot, since frames in flight are lost with the link. */
-  linkDown(peer: NodeId): void {
-    if (this.forget(peer)) this.options.ended(peer, false);
+  onLinkDown(peer: NodeId): void {
+    if (this.cancelForPeer(peer)) this.options.onEnded(peer, false);
   }
 
   /** Called when the peer has lost its data, including the snapshots that it received. */
-  peerReset(peer: NodeId): void {
+  onPeerReset(peer: NodeId): void {
     this.catchingUpPeers.delete(peer);
-    this.linkDown(peer);
+    this.onLinkDown(peer);
   }
 
   /** Cancels all snapshots when leadership is lost. `ended` is called for each in a later tick. */
@@ -143,7 +143,7 @@ export class SnapshotSender {
     const peers = [...this.transfers.keys(), ...this.waitingPeers, ...this.backoffTimers.keys()];
     this.close();
     this.options.timers.defer(() => {
-      for (const peer of peers) if (!this.isInProgress(peer)) this.options.ended(peer, false);
+      for (const peer of peers) if (!this.isInProgress(peer)) this.options.onEnded(peer, false);
     });
   }
 
@@ -158,7 +158,8 @@ export class SnapshotSender {
 
   /** Cancels all snapshots without calling `ended`. */
   close(): void {
-    for (const peer of [...this.transfers.keys(), ...this.waitingPeers, ...this.backoffTimers.keys()]) this.drop(peer);
+    for (const peer of [...this.transfers.keys(), ...this.waitingPeers, ...this.backoffTimers.keys()])
+      this.cancelTransfer(peer);
     this.catchingUpPeers.clear();
   }
 
@@ -168,7 +169,7 @@ export class SnapshotSender {
 
   private beginNext(): void {
     for (const peer of this.waitingPeers) {
-      if (this.transfers.size >= sendsMax) return;
+      if (this.transfers.size >= concurrentTransfersMax) return;
       this.waitingPeers.delete(peer);
       this.begin(peer);
     }
@@ -188,8 +189,8 @@ export class SnapshotSender {
       durableAppliedIndex: () => this.options.durableAppliedIndex(),
       appliedIndex: () => this.options.appliedIndex(),
       send: (frame) => this.options.send(peer, frame),
-      corrupted: (error) => this.options.corrupted(error),
-      ended: (outcome) => this.onEnded(peer, outgoing, outcome),
+      onCorruption: (error) => this.options.onCorruption(error),
+      onEnded: (outcome) => this.onEnded(peer, outgoing, outcome),
     });
     if (this.transfers.size === 0) this.busySinceMs = this.options.clock.nowMs();
     this.transfers.set(peer, outgoing);
@@ -206,9 +207,9 @@ export class SnapshotSender {
   private onEnded(peer: NodeId, outgoing: OutgoingSnapshot, outcome: SendOutcome): void {
     const { clock, report, timers } = this.options;
     const { sendingId, bytesSent, pinnedIndex } = outgoing;
-    const pauseMs = this.backoffAfter(outcome);
-    this.drop(peer);
-    if (outcome.installed) {
+    const pauseMs = this.backoffMsAfter(outcome);
+    this.cancelTransfer(peer);
+    if (outcome.isInstalled) {
       this.installedCount++;
       this.catchingUpPeers.set(peer, { index: pinnedIndex, untilMs: clock.nowMs() + pinAfterTransferMs });
       report({ kind: 'snapshotDelivered', peer, sendingId, index: pinnedIndex, bytesSent });
@@ -219,26 +220,26 @@ export class SnapshotSender {
     if (pauseMs !== undefined) {
       const resume = (): void => {
         this.backoffTimers.delete(peer);
-        this.options.ended(peer, false);
+        this.options.onEnded(peer, false);
       };
       this.backoffTimers.set(peer, timers.set(pauseMs, resume));
     }
     this.beginNext();
-    if (pauseMs === undefined) this.options.ended(peer, outcome.installed);
+    if (pauseMs === undefined) this.options.onEnded(peer, outcome.isInstalled);
   }
 
   /** The backoff before the peer is tried again, if any. */
-  private backoffAfter({ installed, refused, unreadable }: SendOutcome): Millis | undefined {
-    if (installed) this.unreadablePauseMs = unreadablePauseMsMin;
-    if (refused) return rejectedPauseMs;
-    if (!unreadable) return undefined;
+  private backoffMsAfter({ isInstalled, isRejected, isUnreadable }: SendOutcome): Millis | undefined {
+    if (isInstalled) this.unreadablePauseMs = unreadablePauseMsMin;
+    if (isRejected) return rejectedPauseMs;
+    if (!isUnreadable) return undefined;
     const pauseMs = this.unreadablePauseMs;
     this.unreadablePauseMs = Math.min(2 * pauseMs, unreadablePauseMsMax);
     return pauseMs;
   }
 
   /** Cancels the peer's running, queued or paused snapshot. Returns whether there was one. */
-  private forget(peer: NodeId): boolean {
+  private cancelForPeer(peer: NodeId): boolean {
     if (!this.isInProgress(peer)) return false;
     const outgoing = this.transfers.get(peer);
     if (outgoing !== undefined) {
@@ -247,12 +248,12 @@ export class SnapshotSender {
       const reason = 'the link is down';
       this.options.report({ kind: 'snapshotSendFailed', peer, sendingId, bytesSent, reason });
     }
-    this.drop(peer);
+    this.cancelTransfer(peer);
     this.beginNext();
     return true;
   }
 
-  private drop(peer: NodeId): void {
+  private cancelTransfer(peer: NodeId): void {
     const outgoing = this.transfers.get(peer);
     if (outgoing !== undefined) {
       outgoing.cancel();

@@ -1,14 +1,14 @@
 // Checks that the disk has space to receive a snapshot while keeping the log's reserve free. The data that
 // arrives between two checks is small compared with that reserve.
 
-import type { Millis, Report } from '../../base/env.js';
+import type { Millis, EventReporter } from '../../base/env.js';
 import type { NodeEvent, ServerEnv } from '../events.js';
 import { LowDiskMonitor } from '../resources/low-disk.js';
 
 const checkIntervalMs: Millis = 100;
 
 export class StagingSpace {
-  private readonly report: Report<NodeEvent>;
+  private readonly report: EventReporter<NodeEvent>;
   private readonly disk: LowDiskMonitor;
 
   /** `segmentBytes` is the size of a log segment. */

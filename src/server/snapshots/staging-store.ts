@@ -1,19 +1,19 @@
 // The store into which a snapshot is received. It is opened on first use, prepared for each snapshot, and
 // closed after a failure. Only one operation may run at a time: callers wait until `isBusy` is false.
 
-import { assert, defined } from '../../base/assert.js';
-import type { Done } from '../../base/env.js';
+import { assert, assertDefined } from '../../base/assert.js';
+import type { DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { FormatSupport } from '../../kv/format-level.js';
 import type { GcProgress } from '../../kv/records/schema.js';
 import { prepareStaging } from '../../kv/snapshot/staging.js';
 import type { SnapshotWriter } from '../../kv/snapshot/writer.js';
-import type { ClosableStore, StoreOperation, Stores } from '../../kv/store.js';
+import type { ClosableStore, StoreOperation, StoreManager } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
 
 export class StagingStore {
-  private readonly stores: Stores;
-  private readonly software: FormatSupport;
+  private readonly stores: StoreManager;
+  private readonly formatSupport: FormatSupport;
   private readonly currentName: () => string;
   /**
    * The open store and its name. The name is kept here because `currentName` may change while the store is
@@ -24,9 +24,9 @@ export class StagingStore {
   private busy = false;
 
   /** `currentName` names the store to open next, or to remove if none is open. */
-  constructor(stores: Stores, software: FormatSupport, currentName: () => string) {
+  constructor(stores: StoreManager, formatSupport: FormatSupport, currentName: () => string) {
     this.stores = stores;
-    this.software = software;
+    this.formatSupport = formatSupport;
     this.currentName = currentName;
   }
 
@@ -43,15 +43,15 @@ export class StagingStore {
    * Opens the store if needed, and prepares it for a snapshot with the given garbage collection progress. Existing
    * contents that do not match that state are discarded. Fails with `CORRUPT` or a store error.
    */
-  prepare(gcProgress: GcProgress, done: Done): void {
+  prepare(gcProgress: GcProgress, done: DoneCallback): void {
     this.preparedWriter = undefined;
-    const finish = this.begin((error) => {
+    const finish = this.beginOperation((error) => {
       if (error !== undefined || this.preparedWriter !== undefined) return done(error);
       this.remove((failure) => (failure === undefined ? this.prepare(gcProgress, done) : done(failure)));
     });
     this.open((error, store) => {
       if (store === undefined) return finish(error);
-      const plan = { gcProgress, software: this.software, kinds: tableKinds };
+      const plan = { gcProgress, formatSupport: this.formatSupport, tableKinds };
       prepareStaging(store, plan, (failure, writer) => {
         this.preparedWriter = writer;
         finish(failure);
@@ -59,9 +59,9 @@ export class StagingStore {
     });
   }
 
-  write(operations: readonly StoreOperation[], done: Done): void {
-    const { store } = defined(this.openStore, 'the staging store');
-    store.writeBatch(operations, this.begin(done), true);
+  write(operations: readonly StoreOperation[], done: DoneCallback): void {
+    const { store } = assertDefined(this.openStore, 'the staging store');
+    store.writeBatch(operations, this.beginOperation(done), true);
   }
 
   /** Closes the store if it is open, keeps it on disk, and passes its name to `done`. */
@@ -70,19 +70,19 @@ export class StagingStore {
     const name = openStore?.name ?? this.currentName();
     this.openStore = undefined;
     this.preparedWriter = undefined;
-    const finish = this.begin((error) => done(error, name));
+    const finish = this.beginOperation((error) => done(error, name));
     if (openStore === undefined) finish(undefined);
     else openStore.store.close(finish);
   }
 
   /** Closes the store if it is open, and removes it. */
-  remove(done: Done): void {
-    this.close((_error, name) => this.stores.remove(name, this.begin(done)));
+  remove(done: DoneCallback): void {
+    this.close((_error, name) => this.stores.remove(name, this.beginOperation(done)));
   }
 
   /** Removes an unused staging store from disk. `removed` is true if there was one. */
   removeLeftOver(done: (error: Error | undefined, removed: boolean) => void): void {
-    const finish = this.begin(() => undefined);
+    const finish = this.beginOperation(() => undefined);
     this.stores.list((error, names) => {
       finish(undefined);
       if (error !== undefined || !names.includes(this.currentName())) return done(error, false);
@@ -99,7 +99,7 @@ export class StagingStore {
     });
   }
 
-  private begin(done: Done): Done {
+  private beginOperation(done: DoneCallback): DoneCallback {
     assert(!this.busy, 'two concurrent operations on the staging store');
     this.busy = true;
     return (error) => {

@@ -1,7 +1,7 @@
 // Snapshot statistics for the metrics, and a periodic log event while a member recovers from corruption. For
 // display only: no decision may depend on them.
 
-import type { Report, Timers } from '../../base/env.js';
+import type { EventReporter, Timers } from '../../base/env.js';
 import type { NodeEventByKind, NodeEvent } from '../events.js';
 import type { Raft } from '../../raft/raft.js';
 
@@ -20,7 +20,7 @@ export interface SnapshotStats {
 
 type CatchUpState = Pick<Raft, 'isCatchingUp' | 'leaderId' | 'appliedIndex' | 'lastIndex'>;
 
-const catchingUpReportMs = 10_000;
+const catchUpReportIntervalMs = 10_000;
 
 type SentStats = Pick<SnapshotStats, 'bytesSent'>;
 
@@ -32,7 +32,7 @@ export interface SnapshotStatsSource {
 }
 
 /** The bytes sent by this process, including the running replica. Zero before the first replica. */
-export function totalSent(source: Omit<SnapshotStatsSource, 'installer'> | undefined): SentStats {
+export function totalSentStats(source: Omit<SnapshotStatsSource, 'installer'> | undefined): SentStats {
   if (source === undefined) return { bytesSent: 0 };
   const { earlierSnapshotStats, replica } = source;
   return { bytesSent: earlierSnapshotStats.bytesSent + replica.sender.bytesSent };
@@ -40,7 +40,7 @@ export function totalSent(source: Omit<SnapshotStatsSource, 'installer'> | undef
 
 export function collectSnapshotStats(source: SnapshotStatsSource | undefined): SnapshotStats {
   return {
-    ...totalSent(source),
+    ...totalSentStats(source),
     bytesReceived: source?.installer.receiver.bytesWritten ?? 0,
   };
 }
@@ -49,11 +49,11 @@ export function collectSnapshotStats(source: SnapshotStatsSource | undefined): S
  * Logs the progress of a member that recovers from disk corruption, every ten seconds until it votes again.
  */
 export function reportCatchingUp(
-  env: { readonly timers: Timers; readonly report: Report<NodeEvent> },
+  env: { readonly timers: Timers; readonly report: EventReporter<NodeEvent> },
   replica: { readonly raft: CatchUpState; readonly isHalted: boolean },
 ): void {
   if (!replica.raft.isCatchingUp) return;
-  env.timers.set(catchingUpReportMs, () => {
+  env.timers.set(catchUpReportIntervalMs, () => {
     const { raft, isHalted } = replica;
     if (isHalted || !raft.isCatchingUp) return;
     const { leaderId, appliedIndex, lastIndex } = raft;

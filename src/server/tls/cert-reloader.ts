@@ -3,7 +3,7 @@
 // of the deny list take effect even if the other files are unusable.
 
 import type { X509Certificate } from 'node:crypto';
-import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
+import type { Clock, Millis, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { certificateFingerprint } from '../../certificates/verify.js';
 import { parseExpiryMs, formatDistinguishedName } from '../../certificates/x509.js';
 import type { TlsPolicy } from '../../transport/tls-policy.js';
@@ -12,7 +12,7 @@ import type { NodeEvent } from '../events.js';
 export interface CertificateReloaderOptions {
   readonly clock: Clock;
   readonly timers: Timers;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   /** Throws for files that cannot be used. */
   readonly load: () => TlsPolicy;
   /** Loads only the deny list. Throws if it is unusable. */
@@ -26,14 +26,14 @@ export interface CertificateReloaderOptions {
 const pollIntervalMs: Millis = 5_000;
 const dayMs: Millis = 86_400_000;
 /** The log warns this many days before expiry. */
-const warningDays = [30, 7, 1] as const;
+const expiryWarningDays = [30, 7, 1] as const;
 
 export class CertificateReloader {
   private readonly options: CertificateReloaderOptions;
   /** The policy in use. */
   private policy: TlsPolicy;
   private filesVersion: string;
-  /** The last threshold of `warningDays` that was logged, by certificate fingerprint. */
+  /** The last threshold of `expiryWarningDays` that was logged, by certificate fingerprint. */
   private readonly lastWarningDays = new Map<string, number>();
   /** Why the current files are unusable, if they are. */
   private loadError: string | undefined;
@@ -48,7 +48,7 @@ export class CertificateReloader {
   }
 
   /** Time until the node's certificate expires; negative once it has. */
-  get leftMs(): Millis {
+  get remainingValidityMs(): Millis {
     return (this.policy.credentials.expiresAtMs ?? Infinity) - this.options.clock.wallMs();
   }
 
@@ -71,7 +71,7 @@ export class CertificateReloader {
   }
 
   /** Reads the files again, whether they have changed or not. */
-  read(): void {
+  reloadAndReport(): void {
     this.filesVersion = this.options.filesVersion();
     const fault = this.reload();
     if (fault !== undefined) this.options.report({ kind: 'certificatesRefused', error: fault });
@@ -86,7 +86,7 @@ export class CertificateReloader {
       this.policy = policy;
       this.loadError = undefined;
       this.lastWarningDays.clear();
-      report({ kind: 'certificatesRead', daysLeft: Math.floor(this.leftMs / dayMs) });
+      report({ kind: 'certificatesRead', daysLeft: Math.floor(this.remainingValidityMs / dayMs) });
     } catch (error) {
       this.loadError = (error as Error).message;
       this.applyDenyList();
@@ -130,7 +130,7 @@ export class CertificateReloader {
     const { cas: authorities, chain } = this.policy.credentials;
     const isReplaced = (one: X509Certificate): boolean =>
       authorities.some((other) => other.subject === one.subject && parseExpiryMs(other) > parseExpiryMs(one));
-    const isDue = (one: X509Certificate): boolean => this.msUntilExpiry(one) <= warningDays[0] * dayMs;
+    const isDue = (one: X509Certificate): boolean => this.msUntilExpiry(one) <= expiryWarningDays[0] * dayMs;
     const others = authorities.filter((one) => isDue(one) && this.msUntilExpiry(one) >= 0 && !isReplaced(one));
     return [...new Set([...(chain?.path ?? []), ...others])].sort((a, b) => parseExpiryMs(a) - parseExpiryMs(b));
   }
@@ -138,7 +138,7 @@ export class CertificateReloader {
   private get expiryWarning(): string {
     const [first] = this.expiringCertificates;
     const days = first === undefined ? Infinity : this.msUntilExpiry(first) / dayMs;
-    if (first === undefined || days > warningDays[1]) return '';
+    if (first === undefined || days > expiryWarningDays[1]) return '';
     if (first !== this.policy.credentials.certificate) {
       const when = days < 0 ? 'has expired' : `expires in ${days.toFixed(1)} days`;
       return `the CA certificate ${formatDistinguishedName(first.subject)} ${when}`;
@@ -150,7 +150,7 @@ export class CertificateReloader {
   private warnOfExpiry(certificate: X509Certificate): void {
     const leftMs = this.msUntilExpiry(certificate);
     const fingerprint = certificateFingerprint(certificate);
-    const due = warningDays.findLast((days) => leftMs <= days * dayMs);
+    const due = expiryWarningDays.findLast((days) => leftMs <= days * dayMs);
     if (due === undefined || due >= (this.lastWarningDays.get(fingerprint) ?? Infinity)) return;
     this.lastWarningDays.set(fingerprint, due);
     const isOwn = certificate === this.policy.credentials.certificate;
@@ -159,7 +159,7 @@ export class CertificateReloader {
   }
 
   private poll(): void {
-    if (this.options.filesVersion() !== this.filesVersion) this.read();
+    if (this.options.filesVersion() !== this.filesVersion) this.reloadAndReport();
     else if (this.loadError !== undefined) this.reload();
     for (const certificate of this.expiringCertificates) this.warnOfExpiry(certificate);
     this.timer = this.options.timers.set(pollIntervalMs, () => this.poll());

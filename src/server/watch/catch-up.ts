@@ -6,7 +6,7 @@
 // after a failover a thousand watchers cost little more than one.
 
 import { assertNever } from '../../base/assert.js';
-import type { Report, Timers } from '../../base/env.js';
+import type { EventReporter, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import { subRevisionMax, type HistoryPosition } from '../../kv/records/schema.js';
@@ -28,13 +28,13 @@ export interface WatchCatchUpOptions {
    */
   deliver(found: RevisionBatch, listeners: ReadonlySet<Watcher>): ReadonlySet<Watcher>;
   readonly sharePayload: BatchSource['sharePayload'];
-  /** Whether there is memory to send another page. If not, `advance` is called later. */
+  /** Whether there is memory to send another page. If not, `startQueuedReads` is called later. */
   mayRead(): boolean;
   /** Called when the watcher has received everything through `syncedRevision`. */
-  caughtUp(watcher: Watcher): void;
-  readonly report: Report<NodeEvent>;
+  onCaughtUp(watcher: Watcher): void;
+  readonly report: EventReporter<NodeEvent>;
   /** Called when the store cannot be read. */
-  corrupted(error: Error): void;
+  onCorruption(error: Error): void;
 }
 
 /** Concurrent store reads. */
@@ -51,7 +51,7 @@ const pageRecordsMax = 1_000;
 export class WatchCatchUp {
   private readonly options: WatchCatchUpOptions;
   /** Watchers that are catching up or resyncing. */
-  private readonly watchers = new Set<Watcher>();
+  private readonly unsyncedWatchers = new Set<Watcher>();
   /** Watchers whose position is ahead of this node. */
   private readonly watchersAhead = new Set<Watcher>();
   /** Watchers that can receive more, in round-robin order. Those before `queueHead` have been served. */
@@ -69,9 +69,9 @@ export class WatchCatchUp {
   }
 
   /** Starts catching up the watcher from `progress`. */
-  begin(watcher: Watcher, progress: UnsyncedState | ResyncState): void {
-    watcher.progress = progress;
-    this.watchers.add(watcher);
+  begin(watcher: Watcher, deliveryState: UnsyncedState | ResyncState): void {
+    watcher.deliveryState = deliveryState;
+    this.unsyncedWatchers.add(watcher);
     this.schedule(watcher);
   }
 
@@ -94,8 +94,8 @@ export class WatchCatchUp {
     this.scheduleIfUnsynced(watcher);
   }
 
-  forget(watcher: Watcher): void {
-    this.watchers.delete(watcher);
+  removeWatcher(watcher: Watcher): void {
+    this.unsyncedWatchers.delete(watcher);
     this.watchersAhead.delete(watcher);
     this.pacer.forget(watcher);
   }
@@ -115,22 +115,22 @@ export class WatchCatchUp {
   }
 
   private scheduleIfUnsynced(watcher: Watcher): void {
-    if (this.watchers.has(watcher)) this.schedule(watcher);
+    if (this.unsyncedWatchers.has(watcher)) this.schedule(watcher);
   }
 
   /** Decides the next step for a watcher whose position has changed: wait, become synced, or queue a read. */
   private schedule(watcher: Watcher): void {
-    const { progress } = watcher;
-    if (progress.kind === 'behind') {
-      const { revision, sub } = progress.position;
+    const { deliveryState } = watcher;
+    if (deliveryState.kind === 'behind') {
+      const { revision, sub } = deliveryState.position;
       const syncedRevision = this.options.syncedRevision();
       if (revision > syncedRevision) {
         this.watchersAhead.add(watcher);
         return;
       }
       if (revision === syncedRevision && sub === subRevisionMax) {
-        this.forget(watcher);
-        this.options.caughtUp(watcher);
+        this.removeWatcher(watcher);
+        this.options.onCaughtUp(watcher);
         return;
       }
     }
@@ -139,30 +139,30 @@ export class WatchCatchUp {
     if (watcher.isBlocked || watcher.isQueued || this.pacer.isPaused(watcher)) return;
     watcher.isQueued = true;
     this.queue.push(watcher);
-    this.advance();
+    this.startQueuedReads();
   }
 
   /** Starts reads for the queued watchers. */
-  advance(): void {
+  startQueuedReads(): void {
     while (this.activeReadCount < concurrentReadsMax && !this.isHalted) {
       if (this.queueHead < this.queue.length && !this.options.mayRead()) return;
       const watcher = this.takeNext();
       if (watcher === undefined) return;
       watcher.isQueued = false;
-      if (!this.watchers.has(watcher) || watcher.isBlocked || this.pacer.isPaused(watcher)) continue;
-      const { progress } = watcher;
-      switch (progress.kind) {
+      if (!this.unsyncedWatchers.has(watcher) || watcher.isBlocked || this.pacer.isPaused(watcher)) continue;
+      const { deliveryState } = watcher;
+      switch (deliveryState.kind) {
         case 'behind':
-          this.readHistory(watcher, progress.position);
+          this.readHistory(watcher, deliveryState.position);
           break;
         case 'entries':
-          this.readResyncPage(watcher, progress);
+          this.readResyncPage(watcher, deliveryState);
           break;
         case 'starting':
         case 'live':
           break;
         default:
-          assertNever(progress);
+          assertNever(deliveryState);
       }
     }
   }
@@ -191,12 +191,12 @@ export class WatchCatchUp {
       if (this.isHalted) return;
       if (error === undefined)
         this.deliverPage(position, found.throughRevision < through ? found : this.withNewest(found), watcher);
-      else if (this.watchers.has(watcher)) this.onReadFailed(watcher, error);
+      else if (this.unsyncedWatchers.has(watcher)) this.onReadFailed(watcher, error);
       for (const waiter of waiters) {
         if (error === undefined || !isAtPosition(waiter, position)) this.scheduleIfUnsynced(waiter);
-        else if (this.watchers.has(waiter)) this.onReadFailed(waiter, error);
+        else if (this.unsyncedWatchers.has(waiter)) this.onReadFailed(waiter, error);
       }
-      this.advance();
+      this.startQueuedReads();
     });
   }
 
@@ -212,10 +212,10 @@ export class WatchCatchUp {
 
   private deliverPage(from: HistoryPosition, found: RevisionBatch, reader: Watcher): void {
     // The watcher that triggered the read is served first.
-    const listeners = new Set<Watcher>(this.watchers.has(reader) && isAtPosition(reader, from) ? [reader] : []);
-    for (const watcher of this.watchers) {
-      if (watcher.isBlocked || watcher.progress.kind !== 'behind') continue;
-      const { revision, sub } = watcher.progress.position;
+    const listeners = new Set<Watcher>(this.unsyncedWatchers.has(reader) && isAtPosition(reader, from) ? [reader] : []);
+    for (const watcher of this.unsyncedWatchers) {
+      if (watcher.isBlocked || watcher.deliveryState.kind !== 'behind') continue;
+      const { revision, sub } = watcher.deliveryState.position;
       // A read that starts within a revision serves only the watcher that triggered it.
       const isWithin = sub === subRevisionMax && revision >= from.revision && revision < found.throughRevision;
       if (isWithin && from.sub === subRevisionMax) listeners.add(watcher);
@@ -225,21 +225,21 @@ export class WatchCatchUp {
     for (const watcher of listeners) {
       // A blocked or skipped watcher stays at the position it has reached.
       if (!watcher.isBlocked && !skipped.has(watcher)) {
-        watcher.progress = { kind: 'behind', position: { revision: found.throughRevision, sub: subRevisionMax } };
+        watcher.deliveryState = { kind: 'behind', position: { revision: found.throughRevision, sub: subRevisionMax } };
       }
       if (!isLast && !skipped.has(watcher)) this.pacer.charge(watcher, countReceived(found, watcher));
     }
     let caughtUp = 0;
     for (const watcher of listeners) {
       this.scheduleIfUnsynced(watcher);
-      if (!this.watchers.has(watcher)) caughtUp++;
+      if (!this.unsyncedWatchers.has(watcher)) caughtUp++;
     }
     this.options.report({ kind: 'historyTold', watches: listeners.size, caughtUp });
   }
 
-  private readResyncPage(watcher: Watcher, progress: ResyncState): void {
+  private readResyncPage(watcher: Watcher, deliveryState: ResyncState): void {
     const { ranges, keysOnly } = watcher.group;
-    const { revision, rangeIndex, start } = progress;
+    const { revision, rangeIndex, start } = deliveryState;
     const query = { start, end: ranges[rangeIndex]?.end, revision, keysOnly, reverse: false };
     const limits = { limit: wireLimits.pageRecordsMax, pageRecordsMax, pageBytesMax };
     this.activeReadCount++;
@@ -247,11 +247,11 @@ export class WatchCatchUp {
       this.activeReadCount--;
       if (this.isHalted) return;
       // The watcher may have been closed or rewound during the read.
-      if (this.watchers.has(watcher) && watcher.progress === progress) {
-        if (error === undefined) this.deliverResyncPage(watcher, progress, page);
+      if (this.unsyncedWatchers.has(watcher) && watcher.deliveryState === deliveryState) {
+        if (error === undefined) this.deliverResyncPage(watcher, deliveryState, page);
         else this.onReadFailed(watcher, error);
       }
-      this.advance();
+      this.startQueuedReads();
     });
   }
 
@@ -265,35 +265,35 @@ export class WatchCatchUp {
     const bytes = records.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
     const payload = this.options.sharePayload(name, bytes, () => [{ kind: 'entries', records, more: !isLast }]);
     watcher.enqueuePayload(payload, progress);
-    if (isLast) watcher.progress = { kind: 'behind', position: { revision, sub: subRevisionMax } };
-    else if (more && last !== undefined) watcher.progress = { ...progress, start: `${last.key}\x00` };
-    else watcher.progress = { ...progress, rangeIndex: rangeIndex + 1, start: next?.start ?? '' };
+    if (isLast) watcher.deliveryState = { kind: 'behind', position: { revision, sub: subRevisionMax } };
+    else if (more && last !== undefined) watcher.deliveryState = { ...progress, start: `${last.key}\x00` };
+    else watcher.deliveryState = { ...progress, rangeIndex: rangeIndex + 1, start: next?.start ?? '' };
     if (!watcher.hasCapacity) watcher.isBlocked = true;
     this.schedule(watcher);
   }
 
   /** Handles a read that failed because the revision was compacted or the store is unreadable. */
   private onReadFailed(watcher: Watcher, error: Error): void {
-    const { progress } = watcher;
+    const { deliveryState } = watcher;
     // Use the latest revision, because compaction may have passed `syncedRevision` too.
     const { revision } = this.options.stateMachine;
-    if (!KvorumError.is(error, 'COMPACTED')) this.options.corrupted(error);
-    else if (progress.kind === 'entries') this.beginResync(watcher, revision, progress.reason);
+    if (!KvorumError.is(error, 'COMPACTED')) this.options.onCorruption(error);
+    else if (deliveryState.kind === 'entries') this.beginResync(watcher, revision, deliveryState.reason);
     else if (watcher.resyncsIfCompacted) this.beginResync(watcher, revision, 'compacted');
     else watcher.sink.end(error.code, error.message);
   }
 }
 
 /** How many of the page's changes lie before the watcher's position. */
-function countReceived({ versions }: RevisionBatch, { progress }: Watcher): number {
-  if (progress.kind !== 'behind') return 0;
-  const { revision, sub } = progress.position;
+function countReceived({ versions }: RevisionBatch, { deliveryState }: Watcher): number {
+  if (deliveryState.kind !== 'behind') return 0;
+  const { revision, sub } = deliveryState.position;
   return (
     versions.findLastIndex((one) => one.modRevision < revision || (one.modRevision === revision && one.sub <= sub)) + 1
   );
 }
 
-function isAtPosition({ isBlocked, progress }: Watcher, { revision, sub }: HistoryPosition): boolean {
-  if (isBlocked || progress.kind !== 'behind') return false;
-  return progress.position.revision === revision && progress.position.sub === sub;
+function isAtPosition({ isBlocked, deliveryState }: Watcher, { revision, sub }: HistoryPosition): boolean {
+  if (isBlocked || deliveryState.kind !== 'behind') return false;
+  return deliveryState.position.revision === revision && deliveryState.position.sub === sub;
 }

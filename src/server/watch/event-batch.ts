@@ -3,7 +3,7 @@
 // revision continues in the next payload.
 
 import type { KeyRecord, Revision } from '../../kv/commands.js';
-import { isLarge } from '../../kv/format-level.js';
+import { isLargeValue } from '../../kv/format-level.js';
 import { subRevisionMax, type HistoryPosition, type Version } from '../../kv/records/schema.js';
 import { encodeWatchFrames, type WatchedChange, type WatchFrame } from '../../wire/clients/watches.js';
 import { isLargeRecord } from '../api/protocol-3.js';
@@ -11,7 +11,7 @@ import { isLargeRecord } from '../api/protocol-3.js';
 /** Which fields of each change are delivered. */
 export interface DeliveryOptions {
   readonly keysOnly: boolean;
-  readonly previous: boolean;
+  readonly withPrevious: boolean;
 }
 
 /** Encoded frames, shared by reference count among any number of watchers. */
@@ -24,7 +24,7 @@ export interface Payload {
 
 export function encodePayload(frames: readonly WatchFrame[]): Payload {
   const bytes = encodeWatchFrames(frames);
-  return { bytes, hasLargeValue: isLarge(bytes) && frames.some(hasLargeValue), refCount: 0 };
+  return { bytes, hasLargeValue: isLargeValue(bytes) && frames.some(hasLargeValue), refCount: 0 };
 }
 
 function hasLargeValue(frame: WatchFrame): boolean {
@@ -40,9 +40,9 @@ export interface BatchSource {
 }
 
 /** Identifies changes as they are delivered: by the delivery options and their history positions. */
-export function changesCacheKey(versions: readonly Version[], { keysOnly, previous }: DeliveryOptions): string {
+export function changesCacheKey(versions: readonly Version[], { keysOnly, withPrevious }: DeliveryOptions): string {
   const positions = versions.map(({ modRevision, sub }) => `${modRevision}.${sub}`);
-  return `${keysOnly} ${previous} ${positions.join()}`;
+  return `${keysOnly} ${withPrevious} ${positions.join()}`;
 }
 
 /** One payload, and the history position that a watcher has reached after receiving it. */
@@ -64,7 +64,7 @@ export class EventBatch {
   private readonly throughRevision: Revision;
   private readonly delivery: DeliveryOptions;
   private readonly source: BatchSource;
-  private readonly parts = new Map<number, BatchPart>();
+  private readonly partsByStartIndex = new Map<number, BatchPart>();
 
   /**
    * `versions` holds all matching changes up to `through`, in whole revisions. Only the first revision may
@@ -95,10 +95,10 @@ export class EventBatch {
 
   /** `from` must be less than `length`. */
   partFrom(from: number): BatchPart {
-    let part = this.parts.get(from);
+    let part = this.partsByStartIndex.get(from);
     if (part === undefined) {
       part = this.buildPart(from);
-      this.parts.set(from, part);
+      this.partsByStartIndex.set(from, part);
     }
     return part;
   }
@@ -142,14 +142,14 @@ export class EventBatch {
   }
 
   private changeSize({ key, valueBytes, previousValueBytes }: Version): number {
-    const { keysOnly, previous } = this.delivery;
+    const { keysOnly, withPrevious } = this.delivery;
     const ownBytes = changeOverheadBytes + key.length + (keysOnly ? 0 : valueBytes);
-    return previous ? ownBytes + key.length + previousValueBytes : ownBytes;
+    return withPrevious ? ownBytes + key.length + previousValueBytes : ownBytes;
   }
 
   /** Copies field by field for speed, since this runs for every change. */
   private toWatchedChange(change: Version): WatchedChange {
-    const { keysOnly, previous: wantsPrevious } = this.delivery;
+    const { keysOnly, withPrevious: wantsPrevious } = this.delivery;
     const { key, createRevision, version, leaseId, sub } = change;
     const value = keysOnly ? emptyValue : change.value;
     let previous = wantsPrevious ? this.source.previousRecord(change) : undefined;

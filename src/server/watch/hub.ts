@@ -5,7 +5,7 @@
 // Each change is delivered exactly once and in order: every watcher tracks its history position, and becomes
 // synced only at exactly the position of the synced watchers.
 
-import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
+import type { Clock, Millis, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { sharedBytesMin, LruValueCache } from '../../base/sharing.js';
 import type { Revision } from '../../kv/commands.js';
@@ -19,7 +19,7 @@ import { WatcherGroups } from './watcher-groups.js';
 import { encodePayload, type BatchSource, type EventBatch, type Payload } from './event-batch.js';
 import { WatchCatchUp } from './catch-up.js';
 import {
-  liveState,
+  syncedState,
   Watcher,
   type WatcherGroup,
   type UnsyncedState,
@@ -46,7 +46,7 @@ export interface WatchHubOptions {
    */
   readonly waitingBytesMax: number;
   /** See `Network.reserve`. */
-  reserve(bytes: number): boolean;
+  reserveBytes(bytes: number): boolean;
   /** Random, so that clients cannot choose ranges that make the index slow. */
   readonly seed: number;
   /**
@@ -54,9 +54,9 @@ export interface WatchHubOptions {
    * cancels.
    */
   awaitReadBarrier(reached: () => void): () => void;
-  readonly report: Report<NodeEvent>;
+  readonly report: EventReporter<NodeEvent>;
   /** Called when the store cannot be read. */
-  corrupted(error: Error): void;
+  onCorruption(error: Error): void;
 }
 
 const haltMessage = 'the node is stopping or replacing its data; try another node';
@@ -72,7 +72,7 @@ const reserveRetryMs = 20;
 /** Each idle watcher gets a progress notification at this interval. */
 const progressIntervalMs = 2_000;
 /** Progress notifications are spread over this many batches per interval. */
-const progressBatches = 20;
+const progressBatchCount = 20;
 
 export class WatchHub implements StreamTopic, WatcherOwner {
   private readonly options: WatchHubOptions;
@@ -82,11 +82,11 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private readonly payloadCache = new LruValueCache<Payload>(payloadCacheBytesMax);
   private readonly source: BatchSource;
   /** The watchers whose next payload waits for a reservation, in order of arrival. */
-  private readonly awaitingReservation = new Set<Watcher>();
+  private readonly watchersAwaitingMemory = new Set<Watcher>();
   private reserveTimer: TimerHandle | undefined;
   /** All synced watchers have received everything through this revision. */
   private syncedRevision: Revision;
-  private liveCount = 0;
+  private syncedCount = 0;
   private waitingBytes = 0;
   private readSequence = 0;
   private isDeliveryScheduled = false;
@@ -113,20 +113,20 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     };
     this.catchUp = new WatchCatchUp({
       sharePayload: (name, bytes, frames) => this.source.sharePayload(name, bytes, frames),
-      mayRead: () => this.reserve(0),
+      mayRead: () => this.reserveBytes(0),
       stateMachine: options.stateMachine,
       timers: options.timers,
       syncedRevision: () => this.syncedRevision,
       deliver: (found, listeners) => this.deliverToListeners(found, listeners),
-      caughtUp: (watcher) => this.markSynced(watcher),
+      onCaughtUp: (watcher) => this.markSynced(watcher),
       report: options.report,
-      corrupted: options.corrupted,
+      onCorruption: options.onCorruption,
     });
   }
 
   /** The numbers of synced and unsynced watchers. */
   get stats(): Readonly<Record<'live' | 'behind', number>> {
-    return { live: this.liveCount, behind: this.watchers.length - this.liveCount };
+    return { live: this.syncedCount, behind: this.watchers.length - this.syncedCount };
   }
 
   get syncedThrough(): Revision | undefined {
@@ -173,7 +173,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
       this.catchUp.begin(watcher, { kind: 'behind', position });
       return;
     }
-    watcher.cancelStart = this.options.awaitReadBarrier(() => {
+    watcher.cancelReadBarrier = this.options.awaitReadBarrier(() => {
       const newest = this.options.stateMachine.revision;
       if (from === 'current') return this.catchUp.beginResync(watcher, newest, 'current');
       watcher.enqueuePayload(this.begunPayload(newest));
@@ -224,17 +224,17 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   /** Makes all watchers unsynced, because the revisions that they need next are no longer in memory. */
   private unsyncAll(last: UnsyncedState): void {
-    if (this.liveCount === 0) return;
-    for (const watcher of this.watchers) if (watcher.progress.kind === 'live') this.markUnsynced(watcher, last);
+    if (this.syncedCount === 0) return;
+    for (const watcher of this.watchers) if (watcher.deliveryState.kind === 'live') this.markUnsynced(watcher, last);
   }
 
   /** Delivers to the synced watchers, which are all at `before`. Those beyond the budget become unsynced. */
   private deliverToSynced(found: RevisionBatch, before: UnsyncedState): void {
-    if (this.liveCount === 0) return;
-    const isSpent = this.deliveryBudget();
+    if (this.syncedCount === 0) return;
+    const isSpent = this.createDeliveryBudget();
     for (const [group, batch] of this.groups.collectMatches(found, undefined, this.source)) {
       for (const watcher of group.watchers) {
-        if (watcher.progress.kind !== 'live') continue;
+        if (watcher.deliveryState.kind !== 'live') continue;
         if (isSpent()) this.markUnsynced(watcher, before);
         else this.deliver(watcher, batch, before);
       }
@@ -245,7 +245,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   /** See `WatchCatchUpOptions.deliver`. */
   private deliverToListeners(found: RevisionBatch, listeners: ReadonlySet<Watcher>): ReadonlySet<Watcher> {
     const skipped = new Set<Watcher>();
-    const isSpent = this.deliveryBudget();
+    const isSpent = this.createDeliveryBudget();
     const wanted = new Set<WatcherGroup>();
     for (const { group } of listeners) wanted.add(group);
     const [first] = listeners;
@@ -265,7 +265,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
    * Returns a function that reports whether the delivery budget is spent. The first watcher is always within
    * the budget.
    */
-  private deliveryBudget(): () => boolean {
+  private createDeliveryBudget(): () => boolean {
     const { clock, sliceMs } = this.options;
     const endMs = clock.nowMs() + deliverySlicesMax * sliceMs;
     const bytesMax = this.waitingBytes + deliveryBytesMax;
@@ -281,23 +281,23 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   /** Buffers as much of the batch as the watcher has space for. */
   private deliver(watcher: Watcher, batch: EventBatch, liveFrom: UnsyncedState | undefined): void {
-    let progress = liveFrom ?? watcher.progress;
-    if (progress.kind !== 'behind') return;
-    let at = batch.indexAfter(progress.position);
+    let deliveryState = liveFrom ?? watcher.deliveryState;
+    if (deliveryState.kind !== 'behind') return;
+    let at = batch.indexAfter(deliveryState.position);
     while (at < batch.length && watcher.hasCapacity) {
       const { payload, position, nextIndex } = batch.partFrom(at);
-      watcher.enqueuePayload(payload, progress);
-      progress = { kind: 'behind', position };
+      watcher.enqueuePayload(payload, deliveryState);
+      deliveryState = { kind: 'behind', position };
       at = nextIndex;
     }
     watcher.isBlocked = at < batch.length;
-    if (liveFrom === undefined) watcher.progress = progress;
-    else if (watcher.isBlocked) this.markUnsynced(watcher, progress);
+    if (liveFrom === undefined) watcher.deliveryState = deliveryState;
+    else if (watcher.isBlocked) this.markUnsynced(watcher, deliveryState);
   }
 
   // ---- buffered payloads
 
-  bufferedBytesChanged(bytes: number): void {
+  onBufferedBytesChanged(bytes: number): void {
     this.waitingBytes += bytes;
   }
 
@@ -307,39 +307,39 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   reserveFor(watcher: Watcher, { bytes }: Payload): boolean {
-    if (bytes.length < sharedBytesMin || this.reserve(bytes.length)) return true;
-    this.awaitingReservation.add(watcher);
+    if (bytes.length < sharedBytesMin || this.reserveBytes(bytes.length)) return true;
+    this.watchersAwaitingMemory.add(watcher);
     return false;
   }
 
-  private reserve(bytes: number): boolean {
-    if (this.options.reserve(bytes)) return true;
+  private reserveBytes(bytes: number): boolean {
+    if (this.options.reserveBytes(bytes)) return true;
     if (!this.isHalted) this.reserveTimer ??= this.options.timers.set(reserveRetryMs, () => this.retryReservations());
     return false;
   }
 
   private retryReservations(): void {
     this.reserveTimer = undefined;
-    if (!this.reserve(0)) return;
-    const waiting = [...this.awaitingReservation];
-    this.awaitingReservation.clear();
+    if (!this.reserveBytes(0)) return;
+    const waiting = [...this.watchersAwaitingMemory];
+    this.watchersAwaitingMemory.clear();
     for (const { sink } of waiting) sink.wake();
-    this.catchUp.advance();
+    this.catchUp.startQueuedReads();
   }
 
-  closed(watcher: Watcher): void {
+  onWatcherClosed(watcher: Watcher): void {
     const { listIndex } = watcher;
-    if (watcher.progress.kind === 'live') this.liveCount--;
-    this.catchUp.forget(watcher);
+    if (watcher.deliveryState.kind === 'live') this.syncedCount--;
+    this.catchUp.removeWatcher(watcher);
     const last = this.watchers.pop();
     if (last !== undefined && last !== watcher) {
       this.watchers[listIndex] = last;
       last.listIndex = listIndex;
     }
     watcher.listIndex = -1;
-    watcher.cancelStart();
+    watcher.cancelReadBarrier();
     this.groups.remove(watcher);
-    this.awaitingReservation.delete(watcher);
+    this.watchersAwaitingMemory.delete(watcher);
     if (this.watchers.length === 0) this.payloadCache.clear();
   }
 
@@ -353,10 +353,10 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     // The most recent reader keeps its buffer, so one watcher makes progress however low the limit is.
     for (const watcher of holders.slice(0, -1)) {
       if (this.waitingBytes <= waitingBytesMax / 2) return;
-      const isLive = watcher.progress.kind === 'live';
+      const isLive = watcher.deliveryState.kind === 'live';
       const progress = watcher.rewind();
       if (progress === undefined) continue;
-      if (isLive) this.liveCount--;
+      if (isLive) this.syncedCount--;
       this.catchUp.begin(watcher, progress);
     }
   }
@@ -365,13 +365,13 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   /** Marks a watcher as synced. It must have received everything through `syncedRevision`. */
   private markSynced(watcher: Watcher): void {
-    watcher.progress = liveState;
-    this.liveCount++;
+    watcher.deliveryState = syncedState;
+    this.syncedCount++;
     this.notifyProgress(watcher);
   }
 
   private markUnsynced(watcher: Watcher, progress: UnsyncedState): void {
-    this.liveCount--;
+    this.syncedCount--;
     this.options.report({ kind: 'watchFellBehind' });
     this.catchUp.begin(watcher, progress);
   }
@@ -380,11 +380,11 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   private armProgressTimer(): void {
     if (this.progressTimer !== undefined || this.isHalted || this.watchers.length === 0) return;
-    this.progressTimer = this.options.timers.set(progressIntervalMs / progressBatches, () => {
+    this.progressTimer = this.options.timers.set(progressIntervalMs / progressBatchCount, () => {
       this.progressTimer = undefined;
       if (this.isHalted) return;
       this.runReadBarrierIfDue();
-      const count = Math.ceil(this.watchers.length / progressBatches);
+      const count = Math.ceil(this.watchers.length / progressBatchCount);
       for (let notified = 0; notified < count; notified++) {
         if (this.nextProgressIndex >= this.watchers.length) this.nextProgressIndex = 0;
         const watcher = this.watchers[this.nextProgressIndex++];
@@ -396,8 +396,8 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   private notifyProgress(watcher: Watcher): void {
-    const isLive = watcher.progress.kind === 'live';
-    const revision = isLive ? this.syncedRevision : deliveredThrough(watcher.progress);
+    const isLive = watcher.deliveryState.kind === 'live';
+    const revision = isLive ? this.syncedRevision : deliveredThrough(watcher.deliveryState);
     const state = this.isStalled ? 'stalled' : isLive ? 'live' : 'catchingUp';
     // Consecutive watchers usually get the same payload, so it is cached.
     if (this.lastProgress?.revision !== revision || this.lastProgress.state !== state) {

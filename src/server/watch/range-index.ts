@@ -7,7 +7,7 @@ import { Prng } from '../../base/prng.js';
 import type { KeySpan } from '../../kv/commands.js';
 
 /** One range, and the values registered for exactly that range. */
-interface Node<T> {
+interface TreapNode<T> {
   readonly start: ByteString;
   /** Exclusive. `undefined` means unbounded. */
   readonly end: ByteString | undefined;
@@ -15,13 +15,13 @@ interface Node<T> {
   readonly values: Set<T>;
   /** The largest end in this subtree. */
   maxEnd: ByteString | undefined;
-  left: Node<T> | undefined;
-  right: Node<T> | undefined;
+  left: TreapNode<T> | undefined;
+  right: TreapNode<T> | undefined;
 }
 
 export class RangeIndex<T> {
   private readonly random: Prng;
-  private root: Node<T> | undefined;
+  private root: TreapNode<T> | undefined;
   private rangeCount = 0;
 
   /** `seed` must be unknown to the clients that choose the ranges. */
@@ -44,11 +44,11 @@ export class RangeIndex<T> {
   }
 
   /** Calls `visit` for each value of each range that contains the key. */
-  visitAt(key: ByteString, visit: (value: T) => void): void {
-    visitBelow(this.root, key, visit);
+  visitContaining(key: ByteString, visit: (value: T) => void): void {
+    visitSubtree(this.root, key, visit);
   }
 
-  private insert(node: Node<T> | undefined, span: KeySpan, value: T): Node<T> {
+  private insert(node: TreapNode<T> | undefined, span: KeySpan, value: T): TreapNode<T> {
     if (node === undefined) {
       const { start, end } = span;
       const priority = this.random.fraction();
@@ -75,7 +75,7 @@ export class RangeIndex<T> {
     return order < 0 ? rotateRight(node, child) : rotateLeft(node, child);
   }
 
-  private removeFrom(node: Node<T> | undefined, span: KeySpan, value: T): Node<T> | undefined {
+  private removeFrom(node: TreapNode<T> | undefined, span: KeySpan, value: T): TreapNode<T> | undefined {
     if (node === undefined) return undefined;
     const order = compareSpans(span, node);
     if (order < 0) node.left = this.removeFrom(node.left, span, value);
@@ -88,16 +88,16 @@ export class RangeIndex<T> {
   }
 }
 
-function visitBelow<T>(node: Node<T> | undefined, key: ByteString, visit: (value: T) => void): void {
+function visitSubtree<T>(node: TreapNode<T> | undefined, key: ByteString, visit: (value: T) => void): void {
   if (node === undefined || (node.maxEnd !== undefined && key >= node.maxEnd)) return;
-  visitBelow(node.left, key, visit);
+  visitSubtree(node.left, key, visit);
   if (key < node.start) return;
   if (node.end === undefined || key < node.end) for (const value of node.values) visit(value);
-  visitBelow(node.right, key, visit);
+  visitSubtree(node.right, key, visit);
 }
 
 /** Merges two trees. All ranges of `left` must sort before those of `right`. */
-function merge<T>(left: Node<T> | undefined, right: Node<T> | undefined): Node<T> | undefined {
+function merge<T>(left: TreapNode<T> | undefined, right: TreapNode<T> | undefined): TreapNode<T> | undefined {
   if (left === undefined) return right;
   if (right === undefined) return left;
   if (left.priority > right.priority) {
@@ -108,25 +108,25 @@ function merge<T>(left: Node<T> | undefined, right: Node<T> | undefined): Node<T
   return updateMaxEnd(right);
 }
 
-function rotateRight<T>(node: Node<T>, left: Node<T>): Node<T> {
+function rotateRight<T>(node: TreapNode<T>, left: TreapNode<T>): TreapNode<T> {
   node.left = left.right;
   left.right = updateMaxEnd(node);
   return updateMaxEnd(left);
 }
 
-function rotateLeft<T>(node: Node<T>, right: Node<T>): Node<T> {
+function rotateLeft<T>(node: TreapNode<T>, right: TreapNode<T>): TreapNode<T> {
   node.right = right.left;
   right.left = updateMaxEnd(node);
   return updateMaxEnd(right);
 }
 
 /** Recomputes the node's `maxEnd` from its children, and returns the node. */
-function updateMaxEnd<T>(node: Node<T>): Node<T> {
+function updateMaxEnd<T>(node: TreapNode<T>): TreapNode<T> {
   node.maxEnd = laterEnd(laterEnd(node.end, node.left), node.right);
   return node;
 }
 
-function laterEnd<T>(end: ByteString | undefined, child: Node<T> | undefined): ByteString | undefined {
+function laterEnd<T>(end: ByteString | undefined, child: TreapNode<T> | undefined): ByteString | undefined {
   if (child === undefined || end === undefined) return end;
   return child.maxEnd === undefined || child.maxEnd > end ? child.maxEnd : end;
 }

@@ -10,7 +10,7 @@ import { mergeSpans, RangeIndex } from './range-index.js';
 import type { WatcherGroup, Watcher } from './watcher.js';
 
 /** The limit on the total size of all group names. A name contains the group's ranges. */
-const nameBytesMax = 64 * 1_048_576;
+const groupKeyBytesMax = 64 * 1_048_576;
 /** Up to this many groups are matched by linear search. More use the range index. */
 const linearSearchMax = 8;
 /** Groups that receive the same changes share their payloads, if there are at most this many changes. */
@@ -18,8 +18,8 @@ const sharedChangesMax = 16;
 
 export class WatcherGroups {
   private readonly index: RangeIndex<WatcherGroup>;
-  private readonly byName = new Map<string, WatcherGroup>();
-  private nameBytes = 0;
+  private readonly groupsByKey = new Map<string, WatcherGroup>();
+  private groupKeyBytes = 0;
 
   /** `seed` seeds the range index. */
   constructor(seed: number) {
@@ -34,18 +34,26 @@ export class WatcherGroups {
     const { only: eventFilter, keysOnly, previous } = request;
     const ranges = mergeSpans(request.ranges);
     if (ranges.length === 0) throw new KvorumError('INVALID_ARGUMENT', 'a watch needs a non-empty key range');
-    const name = JSON.stringify([eventFilter, keysOnly, previous, ranges]);
-    const known = this.byName.get(name);
+    const groupKey = JSON.stringify([eventFilter, keysOnly, previous, ranges]);
+    const known = this.groupsByKey.get(groupKey);
     if (known !== undefined) return known;
-    if (this.nameBytes + name.length > nameBytesMax) {
+    if (this.groupKeyBytes + groupKey.length > groupKeyBytesMax) {
       throw new KvorumError(
         'OVERLOADED',
-        `watch ranges on this node have reached the limit of ${nameBytesMax} bytes; try another node, or use shorter range keys`,
+        `watch ranges on this node have reached the limit of ${groupKeyBytesMax} bytes; try another node, or use shorter range keys`,
       );
     }
-    const group = { name, ranges, eventFilter, keysOnly, previous, watchers: new Set<Watcher>(), matchedChanges: [] };
-    this.nameBytes += name.length;
-    this.byName.set(name, group);
+    const group = {
+      groupKey,
+      ranges,
+      eventFilter,
+      keysOnly,
+      withPrevious: previous,
+      watchers: new Set<Watcher>(),
+      matchedChanges: [],
+    };
+    this.groupKeyBytes += groupKey.length;
+    this.groupsByKey.set(groupKey, group);
     for (const range of ranges) this.index.add(range, group);
     return group;
   }
@@ -55,8 +63,8 @@ export class WatcherGroups {
     const { group } = watcher;
     group.watchers.delete(watcher);
     if (group.watchers.size > 0) return;
-    this.nameBytes -= group.name.length;
-    this.byName.delete(group.name);
+    this.groupKeyBytes -= group.groupKey.length;
+    this.groupsByKey.delete(group.groupKey);
     for (const range of group.ranges) this.index.remove(range, group);
   }
 
@@ -94,7 +102,7 @@ export class WatcherGroups {
     }
     const matchingGroups = new Set<WatcherGroup>();
     for (const version of versions) {
-      this.index.visitAt(version.key, (group) => {
+      this.index.visitContaining(version.key, (group) => {
         if (!passesFilter(group, version) || wanted?.has(group) === false) return;
         matchingGroups.add(group);
         group.matchedChanges.push(version);

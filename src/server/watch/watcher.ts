@@ -34,11 +34,11 @@ export type UnsyncedState = Extract<DeliveryState, { kind: 'behind' }>;
 export type ResyncState = Extract<DeliveryState, { kind: 'entries' }>;
 
 export const startingState: DeliveryState = { kind: 'starting' };
-export const liveState: DeliveryState = { kind: 'live' };
+export const syncedState: DeliveryState = { kind: 'live' };
 
 /** The watchers that have the same ranges and options. */
 export interface WatcherGroup extends DeliveryOptions {
-  readonly name: string;
+  readonly groupKey: string;
   /** Ascending and disjoint. */
   readonly ranges: readonly KeySpan[];
   readonly eventFilter: 'all' | 'puts' | 'deletes';
@@ -56,12 +56,12 @@ interface QueuedPayload {
 /** Receives a watcher's notifications. */
 export interface WatcherOwner {
   /** Buffered bytes changed by this amount, which may be negative. */
-  bufferedBytesChanged(bytes: number): void;
+  onBufferedBytesChanged(bytes: number): void;
   /** The watcher's stream has asked for a payload. */
   onRead(watcher: Watcher): void;
   /** Reserves memory to send a payload. After a failure, the watcher's stream is woken to try again. */
   reserveFor(watcher: Watcher, payload: Payload): boolean;
-  closed(watcher: Watcher): void;
+  onWatcherClosed(watcher: Watcher): void;
   /** The revision through which synced watchers have received everything; `undefined` while the node is stalled. */
   readonly syncedThrough: Revision | undefined;
 }
@@ -74,7 +74,7 @@ export class Watcher implements StreamSource {
   /** Whether to send the current state (resync) if its revision was compacted. */
   readonly resyncsIfCompacted: boolean;
   readonly sink: StreamSink;
-  progress: DeliveryState = startingState;
+  deliveryState: DeliveryState = startingState;
   /** The watcher's buffer was full. Delivery resumes when its stream reads. */
   isBlocked = false;
   /** The watcher is in the catch-up queue. */
@@ -84,7 +84,7 @@ export class Watcher implements StreamSource {
   /** The watcher's index in the hub's list, or -1 once it is closed. */
   listIndex = -1;
   /** Cancels the read barrier of a watch that has not started. */
-  cancelStart: () => void = () => undefined;
+  cancelReadBarrier: () => void = () => undefined;
   /** The hub's read counter at this watcher's last read. */
   lastReadSequence = 0;
   /** The client cannot decode large values, so its watch ends before the first one. */
@@ -116,7 +116,7 @@ export class Watcher implements StreamSource {
   enqueuePayload(payload: Payload, stateBefore?: UnsyncedState | ResyncState): void {
     this.queuedPayloads.push({ payload, stateBefore });
     this.waitingBytes += payload.bytes.length;
-    if (payload.refCount++ === 0) this.owner.bufferedBytesChanged(payload.bytes.length);
+    if (payload.refCount++ === 0) this.owner.onBufferedBytesChanged(payload.bytes.length);
     this.sink.wake();
   }
 
@@ -146,16 +146,16 @@ export class Watcher implements StreamSource {
   }
 
   syncedRevision(): Revision | undefined {
-    return this.progress.kind === 'live' && this.isIdle ? this.owner.syncedThrough : undefined;
+    return this.deliveryState.kind === 'live' && this.isIdle ? this.owner.syncedThrough : undefined;
   }
 
   close(): void {
     for (const { payload } of this.queuedPayloads.splice(0)) this.release(payload);
-    this.owner.closed(this);
+    this.owner.onWatcherClosed(this);
   }
 
   private release(payload: Payload): void {
     this.waitingBytes -= payload.bytes.length;
-    if (--payload.refCount === 0) this.owner.bufferedBytesChanged(-payload.bytes.length);
+    if (--payload.refCount === 0) this.owner.onBufferedBytesChanged(-payload.bytes.length);
   }
 }

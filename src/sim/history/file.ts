@@ -90,8 +90,8 @@ export interface HistoryOperation {
 /** The maximum number of operations in one file. */
 export const historyOperationsMax = 5_000_000;
 
-const kinds: readonly HistoryKind[] = ['get', 'put', 'delete', 'cas', 'txn'];
-const statuses: readonly HistoryStatus[] = ['ok', 'fail', 'unknown'];
+const historyKinds: readonly HistoryKind[] = ['get', 'put', 'delete', 'cas', 'txn'];
+const historyStatuses: readonly HistoryStatus[] = ['ok', 'fail', 'unknown'];
 
 type Fields = Readonly<Record<string, unknown>>;
 type KeyFields = Pick<HistoryOperation, 'k' | 'keys'>;
@@ -119,14 +119,14 @@ export function parseHistory(text: string): HistoryOperation[] {
     const newline = text.indexOf('\n', start);
     const end = newline < 0 ? text.length : newline;
     const line = text.slice(start, end).trim();
-    reader.line++;
+    reader.lineNumber++;
     start = end + 1;
     if (line === '') continue;
     if (operations.length === historyOperationsMax) {
       reader.fail('operation', `exceeds the limit of ${historyOperationsMax} operations; split the file by key`);
     }
     operations.push(reader.parseOperation(line));
-    lines.push(reader.line);
+    lines.push(reader.lineNumber);
   }
   checkOverlaps(operations, lines);
   return operations;
@@ -185,16 +185,16 @@ export function quote(text: string): string {
 /** Parses lines and tracks the line number for errors. */
 class HistoryLineParser {
   /** Counted from 1. */
-  line = 0;
+  lineNumber = 0;
 
   fail(field: string, why: string): never {
-    const details = { line: this.line, field };
-    throw new KvorumError('INVALID_ARGUMENT', `history line ${this.line}: ${field} ${why}`, { details });
+    const details = { line: this.lineNumber, field };
+    throw new KvorumError('INVALID_ARGUMENT', `history line ${this.lineNumber}: ${field} ${why}`, { details });
   }
 
   parseOperation(text: string): HistoryOperation {
     const fields = this.requireObject(this.parseJson(text), 'operation');
-    const op = this.requireOneOf(fields['op'], 'op', kinds);
+    const op = this.requireOneOf(fields['op'], 'op', historyKinds);
     const c = this.requireString(fields['c'], 'c');
     if (c === '') this.fail('c', 'is empty: it must name the client');
     const keys = this.parseKeys(fields, op);
@@ -238,7 +238,7 @@ class HistoryLineParser {
     if (!mayBeList) return { k: this.requireString(value, 'k') };
     if (!Array.isArray(value) || value.length === 0) {
       const why = op === 'txn' ? 'a txn needs a list of its keys' : 'a delete needs at least one key';
-      this.fail('k', `is ${describe(value)}: ${why}`);
+      this.fail('k', `is ${describeValue(value)}: ${why}`);
     }
     const keys = value.map((key: unknown, i) => this.requireString(key, `k[${i}]`));
     if (op === 'delete' && new Set(keys).size < keys.length) {
@@ -251,7 +251,7 @@ class HistoryLineParser {
   private parseSteps({ steps }: Fields, op: HistoryKind, { k, keys }: KeyFields): StepFields {
     if (op !== 'txn') this.requireAbsent(steps, 'steps', op);
     if (steps === undefined || steps === null) return {};
-    if (!Array.isArray(steps)) this.fail('steps', `is ${describe(steps)}, not a list`);
+    if (!Array.isArray(steps)) this.fail('steps', `is ${describeValue(steps)}, not a list`);
     return { steps: steps.map((step: unknown, i) => this.parseStep(step, `steps[${i}]`, keys ?? [k])) };
   }
 
@@ -278,7 +278,7 @@ class HistoryLineParser {
   }
 
   private parseStrings(value: unknown, field: string): string[] {
-    if (!Array.isArray(value)) this.fail(field, `is ${describe(value)}, not a list`);
+    if (!Array.isArray(value)) this.fail(field, `is ${describeValue(value)}, not a list`);
     return value.map((element: unknown, i) => this.requireString(element, `${field}[${i}]`));
   }
 
@@ -302,7 +302,7 @@ class HistoryLineParser {
   }
 
   private parseOutcome(fields: Fields, op: HistoryKind): HistoryOutcome {
-    const st = this.requireOneOf(fields['st'], 'out.st', statuses);
+    const st = this.requireOneOf(fields['st'], 'out.st', historyStatuses);
     const { v, rev, mod, ver, n } = fields;
     const isRead = op === 'get' && st === 'ok';
     const isChecked = op === 'cas' && st === 'fail' && v !== undefined;
@@ -319,36 +319,36 @@ class HistoryLineParser {
 
   private requireObject(value: unknown, field: string): Fields {
     if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Fields;
-    return this.fail(field, `is ${describe(value)}, not an object`);
+    return this.fail(field, `is ${describeValue(value)}, not an object`);
   }
 
   private requireString(value: unknown, field: string): string {
-    return typeof value === 'string' ? value : this.fail(field, `is ${describe(value)}, not a string`);
+    return typeof value === 'string' ? value : this.fail(field, `is ${describeValue(value)}, not a string`);
   }
 
   private requireStringOrNull(value: unknown, field: string): string | null {
     if (value === null || typeof value === 'string') return value;
-    return this.fail(field, `is ${describe(value)}, not a string or null`);
+    return this.fail(field, `is ${describeValue(value)}, not a string or null`);
   }
 
   private requireInteger(value: unknown, field: string): number {
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
-    return this.fail(field, `is ${describe(value)}, not an integer of 0 .. 2^53-1`);
+    return this.fail(field, `is ${describeValue(value)}, not an integer of 0 .. 2^53-1`);
   }
 
   private requireOneOf<T extends string>(value: unknown, field: string, names: readonly T[]): T {
     const found = names.find((name) => name === value);
-    return found ?? this.fail(field, `is ${describe(value)}, not one of ${names.join(', ')}`);
+    return found ?? this.fail(field, `is ${describeValue(value)}, not one of ${names.join(', ')}`);
   }
 
   /** Treats null as absent, because many programs write null for unset fields. */
   private requireAbsent(value: unknown, field: string, owner: string): void {
     if (value === undefined || value === null) return;
-    this.fail(field, `is ${describe(value)}, but this field is not allowed for a ${owner}`);
+    this.fail(field, `is ${describeValue(value)}, but this field is not allowed for a ${owner}`);
   }
 }
 
-function describe(value: unknown): string {
+function describeValue(value: unknown): string {
   if (value === undefined) return 'missing';
   if (typeof value === 'string') return quote(value);
   const text = JSON.stringify(value);

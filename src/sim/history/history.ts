@@ -34,7 +34,7 @@ export type OperationCall =
    */
   | { readonly kind: 'transaction'; readonly steps: readonly HistoryStep[]; readonly readsFirst: boolean };
 
-export interface RecordSeen {
+export interface ObservedRecord {
   readonly key: string;
   readonly value: string;
   readonly modRevision: number;
@@ -53,9 +53,9 @@ export type OperationResult =
        * For a twin put: the key before the write and the twin after it, or the key that failed the condition
        * (null if absent). Omitted if history was compacted before the response was built.
        */
-      readonly found?: readonly (RecordSeen | null)[];
+      readonly found?: readonly (ObservedRecord | null)[];
     }
-  | { readonly kind: 'read'; readonly revision: number; readonly records: readonly RecordSeen[] }
+  | { readonly kind: 'read'; readonly revision: number; readonly records: readonly ObservedRecord[] }
   | {
       readonly kind: 'transacted';
       /** CONFLICT means that a key had changed or already existed, and nothing was written. */

@@ -6,29 +6,29 @@ import type { Prng } from '../../base/prng.js';
 import type { Fault } from './faults.js';
 import type { ClientPlan, Plan } from './plan.js';
 
-const runsWithUsersShare = 0.12;
+const usersProbability = 0.12;
 /** Few names, so that some clients share a user. */
-const users = ['ada', 'bob', 'eve'] as const;
+const userNames = ['ada', 'bob', 'eve'] as const;
 /** By this time the cluster has bootstrapped and clients have written. */
-const bootstrappedMs = 3_000;
-const certificatesShare = 0.15;
+const bootstrapDoneAtMs = 3_000;
+const mtlsProbability = 0.15;
 /**
  * The share of runs with an attacker that use certificates. The attacker then presents a certificate for
  * another identity.
  */
-const attackerCertificatesShare = 0.5;
+const mtlsWithAttackerProbability = 0.5;
 
 /** Adds users, and usually a session hijacker, to some plans. */
 export function withUsers(random: Prng, plan: Plan): Plan {
-  if (!random.chance(runsWithUsersShare)) return plan;
-  const clients = plan.clients.map((client): ClientPlan => ({ ...client, user: random.pick(users) }));
+  if (!random.chance(usersProbability)) return plan;
+  const clients = plan.clients.map((client): ClientPlan => ({ ...client, user: random.pick(userNames) }));
   const named = { ...plan, clients };
   // No hijacker in mixed-version runs, where older sessions have no owner, or in runs that limit elections.
   const isMixed = plan.machines.some(({ formatLevelMax }) => formatLevelMax !== undefined);
   if (isMixed || plan.steady !== undefined || clients.length === 0 || random.chance(0.2)) return named;
   const meanGapMs = plan.safetyMs / random.pick([10, 50]);
   const faults: Fault[] = [];
-  for (let atMs = bootstrappedMs; atMs < plan.safetyMs - 1; atMs += random.integer(1, 2 * meanGapMs)) {
+  for (let atMs = bootstrapDoneAtMs; atMs < plan.safetyMs - 1; atMs += random.integer(1, 2 * meanGapMs)) {
     faults.push({ kind: 'theft', atMs, client: random.integer(0, clients.length - 1) });
   }
   const all = [...plan.faults, ...faults].sort((a, b) => a.atMs - b.atMs);
@@ -38,6 +38,6 @@ export function withUsers(random: Prng, plan: Plan): Plan {
 /** Enables member certificates in some plans. */
 export function withCertificates(random: Prng, plan: Plan): Plan {
   const hasAttacker = plan.families.includes('stranger');
-  if (!random.chance(hasAttacker ? attackerCertificatesShare : certificatesShare)) return plan;
+  if (!random.chance(hasAttacker ? mtlsWithAttackerProbability : mtlsProbability)) return plan;
   return { ...plan, knobs: { ...plan.knobs, certificates: true } };
 }

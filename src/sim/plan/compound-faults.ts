@@ -6,7 +6,7 @@ import { leaderPlaceholder, type Fault } from './faults.js';
 import { isolateLeader } from './topologies.js';
 import type { LinkMode } from '../world/network/connection.js';
 import type { SurvivingWrites } from '../world/disk/file.js';
-import type { SurvivingEntries } from '../world/disk/directories.js';
+import type { SurvivingDirEntries } from '../world/disk/directories.js';
 
 export interface FaultScope {
   readonly safetyMs: number;
@@ -19,7 +19,7 @@ export interface FaultScope {
 }
 
 const survivingWriteModes: readonly SurvivingWrites[] = ['none', 'prefix', 'subset', 'subset', 'all'];
-const survivingEntryModes: readonly SurvivingEntries[] = ['none', 'prefix', 'subset', 'all'];
+const survivingEntryModes: readonly SurvivingDirEntries[] = ['none', 'prefix', 'subset', 'all'];
 
 /**
  * Isolates each new leader soon after its election, while the previous one returns with uncommitted entries.
@@ -96,7 +96,7 @@ export function killThenPowerLoss(random: Prng, { safetyMs, nodes }: FaultScope)
 }
 
 /** Makes `node` the likely leader: all others are paused, and see its vote request first when they resume. */
-export function forceLeader(nodes: number, node: number, atMs: number, forMs: number): Fault[] {
+export function forceLeaderFaults(nodes: number, node: number, atMs: number, forMs: number): Fault[] {
   return Array.from({ length: nodes }, (_, other) => other)
     .filter((other) => other !== node)
     .map((other) => ({ kind: 'pause', atMs, node: other, forMs, resume: 'messagesFirst' }));
@@ -113,7 +113,7 @@ export function createCrashFault(
   return {
     kind: 'crash',
     atMs,
-    node: pickTarget(random, nodes),
+    node: pickTargetNode(random, nodes),
     downMs: Math.max(50, endMs - atMs),
     machine,
     unsynced: random.pick(survivingWriteModes),
@@ -123,6 +123,6 @@ export function createCrashFault(
 }
 
 /** Picks a random node's index, or the placeholder for the leader. */
-export function pickTarget(random: Prng, nodes: readonly string[]): number {
+export function pickTargetNode(random: Prng, nodes: readonly string[]): number {
   return random.chance(0.3) ? leaderPlaceholder.position : random.integer(0, nodes.length - 1);
 }

@@ -24,7 +24,7 @@ export function corruptedNodesMax(nodes: number): number {
 }
 
 /** Picks the machines that may be corrupted: at most a minority, ascending. */
-export function pickVictims(random: Prng, nodes: number): number[] {
+export function pickCorruptibleNodes(random: Prng, nodes: number): number[] {
   const count = random.integer(Math.min(1, corruptedNodesMax(nodes)), corruptedNodesMax(nodes));
   const victims = new Set<number>();
   while (victims.size < count) victims.add(random.integer(0, nodes - 1));

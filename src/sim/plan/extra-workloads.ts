@@ -5,7 +5,7 @@
 import type { Prng } from '../../base/prng.js';
 import type { LeaseholderPlan, Plan, PlannedOperation, WatcherPlan } from './plan.js';
 
-const watcherRunsShare = 0.2;
+const watchersProbability = 0.2;
 /** Larger than what a node buffers for one watcher or sends at once. */
 const largeValueBytes = 40_000;
 /** The total size of large values, chosen to fit in the log and the store. */
@@ -13,7 +13,7 @@ const largeValuesTotalBytesMax = 2_000_000;
 
 /** Adds watchers to some plans. */
 export function withWatchers(random: Prng, plan: Plan): Plan {
-  if (!random.chance(watcherRunsShare) || plan.clients.length === 0) return plan;
+  if (!random.chance(watchersProbability) || plan.clients.length === 0) return plan;
   // In half of the runs all watchers start together, because watchers at the same position can share one
   // history read after a failover.
   const atMs = random.integer(0, plan.safetyMs / 2);
@@ -51,14 +51,14 @@ function withLargeValues(random: Prng, operations: readonly PlannedOperation[], 
   });
 }
 
-const etcdOptionsShare = 0.2;
+const etcdOptionsProbability = 0.2;
 
 /** Makes the first client of some plans, which is the one that compacts, use the options of the etcd API. */
 export function withEtcdOptions(random: Prng, plan: Plan): Plan {
   const [first, ...others] = plan.clients;
   // A mixed-version run relies on `delete` being the operation that needs the newer level.
   const isMixed = plan.machines.some(({ formatLevelMax }) => formatLevelMax !== undefined);
-  if (!random.chance(etcdOptionsShare) || first === undefined || isMixed) return plan;
+  if (!random.chance(etcdOptionsProbability) || first === undefined || isMixed) return plan;
   return { ...plan, clients: [{ ...first, usesEtcdOptions: true }, ...others] };
 }
 
@@ -71,12 +71,12 @@ export function withCountChecks(random: Prng, plan: Plan): Plan {
   return { ...plan, clients: plan.clients.map((client) => ({ ...client, checksCounts: true })) };
 }
 
-const leaseholderRunsShare = 0.2;
+const leaseholdersProbability = 0.2;
 /**
  * The share of lease runs with a stalling holder. Random faults rarely hit between a lease check and the next
  * write.
  */
-const stallingHolderShare = 0.2;
+const stallingHolderProbability = 0.2;
 
 /** Adds leaseholders to some plans. */
 export function withLeaseholders(random: Prng, plan: Plan): Plan {
@@ -84,7 +84,8 @@ export function withLeaseholders(random: Prng, plan: Plan): Plan {
   // In a mixed-version run, not every version supports leases.
   const isMixed = machines.some(({ formatLevelMax }) => formatLevelMax !== undefined);
   // A run that limits elections must not be slowed by extra load.
-  if (!random.chance(leaseholderRunsShare) || clients.length === 0 || isMixed || plan.steady !== undefined) return plan;
+  if (!random.chance(leaseholdersProbability) || clients.length === 0 || isMixed || plan.steady !== undefined)
+    return plan;
   const ttlMs = random.pick([1_000, 2_000, 5_000]);
   const leaseholders = Array.from({ length: random.integer(2, 4) }, (): LeaseholderPlan => {
     return {
@@ -96,6 +97,6 @@ export function withLeaseholders(random: Prng, plan: Plan): Plan {
     };
   });
   const [first, ...others] = leaseholders;
-  if (first === undefined || !random.chance(stallingHolderShare)) return { ...plan, leaseholders };
+  if (first === undefined || !random.chance(stallingHolderProbability)) return { ...plan, leaseholders };
   return { ...plan, leaseholders: [{ ...first, endsBy: 'stalling' }, ...others] };
 }

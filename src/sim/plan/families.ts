@@ -7,7 +7,7 @@
 // Any number of nodes may be down at once, because no data may be lost even without a majority.
 
 import type { Prng } from '../../base/prng.js';
-import { enabledCorruptionKinds, pickVictims } from './corruption-limits.js';
+import { enabledCorruptionKinds, pickCorruptibleNodes } from './corruption-limits.js';
 import { leaderPlaceholder, type CorruptionKind, type Fault } from './faults.js';
 import {
   bootstrapCrashes,
@@ -16,13 +16,13 @@ import {
   type FaultScope,
   killThenPowerLoss,
   successiveLeaderIsolation,
-  pickTarget,
+  pickTargetNode,
 } from './compound-faults.js';
 import {
-  isolate,
+  isolateNode,
   isolateLeader,
-  leaderWithoutClients,
-  oneWay,
+  isolateLeaderFromClients,
+  oneWayPartition,
   randomCuts,
   topologyRoutes,
   topologies,
@@ -44,13 +44,13 @@ const networkFamilies: Readonly<Record<string, FaultFamily>> = {
   },
   isolation: (random, { nodes }, atMs, untilMs) => {
     const isolated = random.chance(0.3) ? leaderPlaceholder.name : random.pick(nodes);
-    return [{ kind: 'cut', atMs, untilMs, ways: isolate(isolated, nodes) }];
+    return [{ kind: 'cut', atMs, untilMs, ways: isolateNode(isolated, nodes) }];
   },
   deposition: (random, scope, atMs, untilMs) => [
     { kind: 'cut', atMs, untilMs, refuses: random.chance(0.5), ways: isolateLeader(random, scope) },
   ],
   succession: successiveLeaderIsolation,
-  oneWay: (random, { nodes }, atMs, untilMs) => [{ kind: 'cut', atMs, untilMs, ways: oneWay(random, nodes) }],
+  oneWay: (random, { nodes }, atMs, untilMs) => [{ kind: 'cut', atMs, untilMs, ways: oneWayPartition(random, nodes) }],
   patchwork: (random, { nodes }, atMs, untilMs) => [{ kind: 'cut', atMs, untilMs, ways: randomCuts(random, nodes) }],
   shape: (random, { nodes }, atMs, untilMs) => {
     const ways = topologyRoutes(random, random.pick(topologies), nodes);
@@ -58,12 +58,15 @@ const networkFamilies: Readonly<Record<string, FaultFamily>> = {
   },
   clientCut: (random, scope, atMs, untilMs) => {
     const ways = random.chance(0.5)
-      ? leaderWithoutClients(random, scope)
+      ? isolateLeaderFromClients(random, scope)
       : routesBetween([random.pick(scope.nodes)], scope.clients);
     return [{ kind: 'cut', atMs, untilMs, ways }];
   },
   flapping: (random, scope, atMs, untilMs) => {
-    const shape = random.pick([isolate(random.pick(scope.nodes), scope.nodes), oneWay(random, scope.nodes)]);
+    const shape = random.pick([
+      isolateNode(random.pick(scope.nodes), scope.nodes),
+      oneWayPartition(random, scope.nodes),
+    ]);
     // Close to the election timeout, so that a leader is lost soon after it is elected.
     const periodMs = random.pick([200, 500, 900, 2_000]);
     const shutMs = Math.ceil(periodMs * random.pick([0.3, 0.5, 0.8]));
@@ -81,9 +84,9 @@ const networkFamilies: Readonly<Record<string, FaultFamily>> = {
     const bufferBytesMax = bytesPerSecond * random.pick([0.5, 2]);
     return [{ kind: 'throttle', atMs, untilMs, ways: pickRandomRoutes(random, scope), bytesPerSecond, bufferBytesMax }];
   },
-  storm: (random, { peerMode }, atMs, untilMs) => [packetStorm(random, peerMode, atMs, untilMs)],
+  storm: (random, { peerMode }, atMs, untilMs) => [createPacketLossFault(random, peerMode, atMs, untilMs)],
   lossyWays: (random, scope, atMs, untilMs) => [
-    { ...packetStorm(random, scope.peerMode, atMs, untilMs), ways: pickRandomRoutes(random, scope) },
+    { ...createPacketLossFault(random, scope.peerMode, atMs, untilMs), ways: pickRandomRoutes(random, scope) },
   ],
   delay: (random, scope, atMs, untilMs) => [
     {
@@ -118,13 +121,13 @@ const processFamilies: Readonly<Record<string, FaultFamily>> = {
     return [{ ...fault, during, afterEffects: random.integer(1, 30), downMs: random.integer(50, 1_000) }];
   },
   restart: (random, { nodes }, atMs, endMs) => [
-    { kind: 'restart', atMs, node: pickTarget(random, nodes), downMs: Math.max(50, endMs - atMs) },
+    { kind: 'restart', atMs, node: pickTargetNode(random, nodes), downMs: Math.max(50, endMs - atMs) },
   ],
   pause: (random, { nodes }, atMs, endMs) => [
     {
       kind: 'pause',
       atMs,
-      node: pickTarget(random, nodes),
+      node: pickTargetNode(random, nodes),
       forMs: Math.min(endMs - atMs, random.pick([100, 400, 1_000, 5_000])),
       resume: random.chance(0.5) ? 'timersFirst' : 'messagesFirst',
     },
@@ -140,18 +143,18 @@ const processFamilies: Readonly<Record<string, FaultFamily>> = {
       kind: 'slowProcessor',
       atMs,
       untilMs,
-      node: pickTarget(random, nodes),
+      node: pickTargetNode(random, nodes),
       eventCostUs: random.pick([500, 2_000, 10_000]),
     },
   ],
   wallJump: (random, { nodes }, atMs) => [
-    { kind: 'wallJump', atMs, node: pickTarget(random, nodes), byMs: random.integer(-3_600_000, 3_600_000) },
+    { kind: 'wallJump', atMs, node: pickTargetNode(random, nodes), byMs: random.integer(-3_600_000, 3_600_000) },
   ],
   freezeClock: (random, { nodes }, atMs, endMs) => [
     {
       kind: 'freezeClock',
       atMs,
-      node: pickTarget(random, nodes),
+      node: pickTargetNode(random, nodes),
       forMs: Math.min(endMs - atMs, random.pick([200, 1_000, 5_000])),
     },
   ],
@@ -159,14 +162,14 @@ const processFamilies: Readonly<Record<string, FaultFamily>> = {
 
 const diskFamilies: Readonly<Record<string, FaultFamily>> = {
   slowDisk: (random, { nodes }, atMs, untilMs) => [
-    { kind: 'slowDisk', atMs, untilMs, node: pickTarget(random, nodes), factor: random.pick([10, 100, 500]) },
+    { kind: 'slowDisk', atMs, untilMs, node: pickTargetNode(random, nodes), factor: random.pick([10, 100, 500]) },
   ],
   diskSpikes: (random, { nodes }, atMs, untilMs) => [
     {
       kind: 'diskSpikes',
       atMs,
       untilMs,
-      node: pickTarget(random, nodes),
+      node: pickTargetNode(random, nodes),
       chance: random.pick([0.02, 0.2]),
       spikeMs: random.pick([50, 300, 1_500]),
     },
@@ -175,7 +178,7 @@ const diskFamilies: Readonly<Record<string, FaultFamily>> = {
     {
       kind: 'stuckDisk',
       atMs,
-      node: pickTarget(random, nodes),
+      node: pickTargetNode(random, nodes),
       forMs: Math.min(endMs - atMs, random.pick([300, 2_000, 8_000])),
     },
   ],
@@ -183,7 +186,7 @@ const diskFamilies: Readonly<Record<string, FaultFamily>> = {
     {
       kind: 'failDisk',
       atMs,
-      node: pickTarget(random, nodes),
+      node: pickTargetNode(random, nodes),
       operation: random.pick(['write', 'shortWrite', 'sync', 'read', 'batch']),
     },
   ],
@@ -192,7 +195,7 @@ const diskFamilies: Readonly<Record<string, FaultFamily>> = {
       kind: 'fullDisk',
       atMs,
       untilMs,
-      node: pickTarget(random, nodes),
+      node: pickTargetNode(random, nodes),
       freeBytes: random.pick([0, 777, 100_000, 400_000]),
     },
   ],
@@ -205,11 +208,11 @@ const corruptionFamilies: Readonly<Record<string, readonly CorruptionKind[]>> = 
   wipe: ['wipe'],
 };
 
-const lastingFamilies = { ...networkFamilies, ...processFamilies, ...diskFamilies };
+const nonCorruptionFamilies = { ...networkFamilies, ...processFamilies, ...diskFamilies };
 
 /** The names of all families, except corruption families that are disabled. */
 export const familyNames: readonly string[] = [
-  ...Object.keys(lastingFamilies),
+  ...Object.keys(nonCorruptionFamilies),
   ...Object.keys(corruptionFamilies).filter((name) => corruptionKindsIn(name).length > 0),
   'birth',
   'rollback',
@@ -222,7 +225,7 @@ export function planFaults(random: Prng, scope: FaultScope): { families: string[
   // In some runs faults start immediately, and so hit the bootstrap.
   const beginMs = random.chance(0.3) ? 0 : 1_200;
   for (const name of chosen) {
-    const family = lastingFamilies[name];
+    const family = nonCorruptionFamilies[name];
     if (family === undefined) continue;
     const meanGapMs = random.pick([1_500, 5_000, 15_000]) * (chosen.length > 6 ? 4 : 1);
     let atMs = beginMs;
@@ -240,7 +243,7 @@ export function planFaults(random: Prng, scope: FaultScope): { families: string[
     if (name === 'kill' && random.chance(0.7)) faults.push(...killThenPowerLoss(random, scope));
   }
   if (chosen.includes('birth')) faults.push(...bootstrapCrashes(random, scope));
-  faults.push(...corruptionFaults(random, scope, chosen));
+  faults.push(...planCorruptionFaults(random, scope, chosen));
   return { families: chosen, faults: faults.sort((a, b) => a.atMs - b.atMs) };
 }
 
@@ -256,20 +259,21 @@ function pickFamilies(random: Prng): string[] {
 }
 
 /** Before this time the nodes have no data to lose. */
-const corruptionFromMs = 2_500;
+const earliestCorruptionMs = 2_500;
 
 /**
  * Generates corruption on a minority of nodes. A run uses one such family, because their expected outcomes
  * conflict.
  */
-function corruptionFaults(random: Prng, scope: FaultScope, chosen: readonly string[]): Fault[] {
+function planCorruptionFaults(random: Prng, scope: FaultScope, chosen: readonly string[]): Fault[] {
   const { safetyMs, nodes } = scope;
-  const victims = pickVictims(random, nodes.length);
+  const victims = pickCorruptibleNodes(random, nodes.length);
   const names = chosen.filter((name) => name === 'rollback' || Object.hasOwn(corruptionFamilies, name));
   const name = names[0];
   const [first] = victims;
-  if (name === undefined || first === undefined || safetyMs <= corruptionFromMs) return [];
-  const randomTime = (): number => random.integer(corruptionFromMs, Math.max(corruptionFromMs, safetyMs - 3_000));
+  if (name === undefined || first === undefined || safetyMs <= earliestCorruptionMs) return [];
+  const randomTime = (): number =>
+    random.integer(earliestCorruptionMs, Math.max(earliestCorruptionMs, safetyMs - 3_000));
   if (name === 'rollback') {
     const atMs = randomTime();
     const backAtMs = Math.min(safetyMs, atMs + random.integer(500, 8_000));
@@ -298,7 +302,7 @@ function hasEffect(fault: Fault): boolean {
   return !('ways' in fault) || fault.ways === undefined || fault.ways.length > 0;
 }
 
-function packetStorm(
+function createPacketLossFault(
   random: Prng,
   peerMode: LinkMode,
   atMs: number,

@@ -3,25 +3,25 @@
 // here and in the fault driver, and a test fails if no generator produces it. This file holds data only.
 
 import {
-  booleanCheck,
-  fractionCheck,
-  integerCheck,
-  integerRangeCheck,
-  listCheck,
-  numberCheck,
-  oneOfCheck,
-  optionalCheck,
-  positiveCheck,
-  textCheck,
-  type FieldChecks,
-  timeCheck,
-  routeListCheck,
+  validateBoolean,
+  validateFraction,
+  validateInteger,
+  integerRangeValidator,
+  listValidator,
+  validateNumber,
+  oneOfValidator,
+  optionalValidator,
+  validatePositive,
+  validateText,
+  type FieldValidators,
+  validateNonNegative,
+  validateRouteList,
 } from './file-validators.js';
 import { formatLevels } from '../../kv/format-level.js';
 import { futureFormatLevel } from '../world/machine/versions.js';
 import type { ResumeOrder } from '../world/machine/process.js';
 import type { SurvivingWrites } from '../world/disk/file.js';
-import type { SurvivingEntries } from '../world/disk/directories.js';
+import type { SurvivingDirEntries } from '../world/disk/directories.js';
 import type { Forgery } from '../world/attacker/forgeries.js';
 import type {
   CrashFault,
@@ -40,7 +40,7 @@ export type CorruptionOutcome =
   /** It must stop with IDENTITY and never vote again. The others continue without it. */
   | 'stops';
 
-export const corruptionOutcomes: Readonly<Record<CorruptionKind, CorruptionOutcome>> = {
+export const outcomeByCorruptionKind: Readonly<Record<CorruptionKind, CorruptionOutcome>> = {
   bitFlip: 'recovers',
   misdirected: 'recovers',
   storeOpen: 'recovers',
@@ -60,9 +60,9 @@ interface FaultRule<F extends Fault> {
   /** A description for the coverage report. */
   readonly description: string;
   /** Its fields in a plan file, besides `kind`. */
-  readonly fields: Omit<FieldChecks<F>, 'kind'>;
+  readonly fields: Omit<FieldValidators<F>, 'kind'>;
   /** The field that holds its end time; `none` if it has a duration or no end. */
-  readonly end: Extract<keyof F, 'untilMs' | 'backAtMs'> | 'none';
+  readonly endField: Extract<keyof F, 'untilMs' | 'backAtMs'> | 'none';
   /** Whether the end may be moved earlier. If not, the fault is dropped when the run is cut short. */
   readonly mayEndEarly: boolean;
   /** The duration fields, which the shrinker may reduce. */
@@ -71,15 +71,15 @@ interface FaultRule<F extends Fault> {
 }
 
 /** From `atMs` to `untilMs`. */
-const intervalFields = { atMs: timeCheck, untilMs: timeCheck };
-const routeFields = { ...intervalFields, ways: routeListCheck };
-const nodeFields = { atMs: timeCheck, node: integerCheck };
-const nodeIntervalFields = { ...intervalFields, node: integerCheck };
+const intervalFields = { atMs: validateNonNegative, untilMs: validateNonNegative };
+const routeFields = { ...intervalFields, ways: validateRouteList };
+const nodeFields = { atMs: validateNonNegative, node: validateInteger };
+const nodeIntervalFields = { ...intervalFields, node: validateInteger };
 
-const formatLevelCheck = integerRangeCheck(formatLevels.min, futureFormatLevel);
-const survivingWriteModes = oneOfCheck<SurvivingWrites>({ none: 1, prefix: 1, subset: 1, all: 1 });
-const survivingEntryModes = oneOfCheck<SurvivingEntries>({ none: 1, prefix: 1, subset: 1, all: 1 });
-const corruptionKinds = oneOfCheck<CorruptionKind>({
+const validateFormatLevel = integerRangeValidator(formatLevels.min, futureFormatLevel);
+const validateSurvivingWrites = oneOfValidator<SurvivingWrites>({ none: 1, prefix: 1, subset: 1, all: 1 });
+const validateSurvivingEntries = oneOfValidator<SurvivingDirEntries>({ none: 1, prefix: 1, subset: 1, all: 1 });
+const validateCorruptionKind = oneOfValidator<CorruptionKind>({
   bitFlip: 1,
   misdirected: 1,
   storeOpen: 1,
@@ -87,9 +87,9 @@ const corruptionKinds = oneOfCheck<CorruptionKind>({
   otherState: 1,
   wipe: 1,
 });
-const resumeOrders = oneOfCheck<ResumeOrder>({ timersFirst: 1, messagesFirst: 1 });
-const diskOperations = oneOfCheck<DiskOperation>({ write: 1, shortWrite: 1, sync: 1, read: 1, batch: 1 });
-const forgeries = oneOfCheck<Forgery>({
+const validateResumeOrder = oneOfValidator<ResumeOrder>({ timersFirst: 1, messagesFirst: 1 });
+const validateDiskOperation = oneOfValidator<DiskOperation>({ write: 1, shortWrite: 1, sync: 1, read: 1, batch: 1 });
+const validateForgery = oneOfValidator<Forgery>({
   noGreeting: 1,
   framesWithHello: 1,
   framesAfterHello: 1,
@@ -99,44 +99,44 @@ const forgeries = oneOfCheck<Forgery>({
   otherVersions: 1,
   refusal: 1,
 });
-const stormFields = {
-  loss: fractionCheck,
-  duplication: fractionCheck,
-  reordering: fractionCheck,
-  latencyFactor: positiveCheck,
+const networkConditionFields = {
+  loss: validateFraction,
+  duplication: validateFraction,
+  reordering: validateFraction,
+  latencyFactor: validatePositive,
 };
 const crashFields = {
-  machine: oneOfCheck<CrashFault['machine']>({ kill: 1, power: 1 }),
-  unsynced: survivingWriteModes,
-  entries: survivingEntryModes,
-  afterEffects: timeCheck,
-  during: optionalCheck(oneOfCheck<CrashPhase>({ install: 1, recovery: 1, delivery: 1 })),
-  nextStarts: optionalCheck(listCheck(timeCheck)),
-  thenPower: optionalCheck(booleanCheck),
+  machine: oneOfValidator<CrashFault['machine']>({ kill: 1, power: 1 }),
+  unsynced: validateSurvivingWrites,
+  entries: validateSurvivingEntries,
+  afterEffects: validateNonNegative,
+  during: optionalValidator(oneOfValidator<CrashPhase>({ install: 1, recovery: 1, delivery: 1 })),
+  nextStarts: optionalValidator(listValidator(validateNonNegative)),
+  thenPower: optionalValidator(validateBoolean),
 };
 
 const noDiskDamage = (): DiskDamage => 'none';
 /** A fault that is instantaneous or has a duration. */
-const instantRule = { end: 'none', mayEndEarly: false, diskDamage: noDiskDamage } as const;
+const instantRule = { endField: 'none', mayEndEarly: false, diskDamage: noDiskDamage } as const;
 /** A fault that lasts until `untilMs` or the end of the run. */
-const intervalRule = { end: 'untilMs', mayEndEarly: true, durationFields: [], diskDamage: noDiskDamage } as const;
+const intervalRule = { endField: 'untilMs', mayEndEarly: true, durationFields: [], diskDamage: noDiskDamage } as const;
 
 export const faultRules = {
   cut: {
     description: 'network routes are cut',
-    fields: { ...routeFields, refuses: optionalCheck(booleanCheck) },
+    fields: { ...routeFields, refuses: optionalValidator(validateBoolean) },
     ...intervalRule,
   },
   flap: {
     description: 'routes are repeatedly cut and restored',
-    fields: { ...routeFields, periodMs: positiveCheck, shutMs: timeCheck },
+    fields: { ...routeFields, periodMs: validatePositive, shutMs: validateNonNegative },
     ...intervalRule,
   },
   clog: { description: 'messages are held, then delivered in one burst', fields: routeFields, ...intervalRule },
   halfOpen: { description: 'connections silently drop messages, then break', fields: routeFields, ...intervalRule },
   reset: {
     description: 'connections are reset',
-    fields: { atMs: timeCheck, ways: routeListCheck },
+    fields: { atMs: validateNonNegative, ways: validateRouteList },
     ...instantRule,
     durationFields: [],
   },
@@ -144,125 +144,134 @@ export const faultRules = {
     description: 'a bit flips in the term of a message',
     // Flipping one of these bits changes the term by at least `termJumpMax`, and the result is still a safe
     // integer.
-    fields: { atMs: timeCheck, ways: routeListCheck, bit: integerRangeCheck(20, 52) },
+    fields: { atMs: validateNonNegative, ways: validateRouteList, bit: integerRangeValidator(20, 52) },
     ...instantRule,
     durationFields: [],
   },
   throttle: {
     description: 'bandwidth is limited',
-    fields: { ...routeFields, bytesPerSecond: positiveCheck, bufferBytesMax: positiveCheck },
+    fields: { ...routeFields, bytesPerSecond: validatePositive, bufferBytesMax: validatePositive },
     ...intervalRule,
   },
   conditions: {
     description: 'messages are lost, duplicated, reordered or delayed',
-    fields: { ...intervalFields, ways: optionalCheck(routeListCheck), ...stormFields },
+    fields: { ...intervalFields, ways: optionalValidator(validateRouteList), ...networkConditionFields },
     ...intervalRule,
   },
   crash: {
     description: 'a process is killed, or the machine loses power',
-    fields: { ...nodeFields, downMs: timeCheck, ...crashFields },
+    fields: { ...nodeFields, downMs: validateNonNegative, ...crashFields },
     ...instantRule,
     durationFields: ['downMs'],
   },
   damage: {
     description: 'data on a disk is corrupted',
-    fields: { ...nodeFields, downMs: timeCheck, damage: corruptionKinds, position: fractionCheck },
+    fields: { ...nodeFields, downMs: validateNonNegative, damage: validateCorruptionKind, position: validateFraction },
     ...instantRule,
     durationFields: ['downMs'],
-    diskDamage: ({ damage }) => corruptionOutcomes[damage],
+    diskDamage: ({ damage }) => outcomeByCorruptionKind[damage],
   },
   restart: {
     description: 'a node restarts gracefully',
-    fields: { ...nodeFields, downMs: timeCheck },
+    fields: { ...nodeFields, downMs: validateNonNegative },
     ...instantRule,
     durationFields: ['downMs'],
   },
   pause: {
     description: 'a process is paused',
-    fields: { ...nodeFields, forMs: timeCheck, resume: resumeOrders },
+    fields: { ...nodeFields, forMs: validateNonNegative, resume: validateResumeOrder },
     ...instantRule,
     durationFields: ['forMs'],
   },
   slowProcessor: {
     description: 'a CPU is slow',
-    fields: { ...nodeIntervalFields, eventCostUs: timeCheck },
+    fields: { ...nodeIntervalFields, eventCostUs: validateNonNegative },
     ...intervalRule,
   },
   slowDisk: {
     description: 'a disk is slow',
-    fields: { ...nodeIntervalFields, factor: positiveCheck },
+    fields: { ...nodeIntervalFields, factor: validatePositive },
     ...intervalRule,
   },
   diskSpikes: {
     description: 'a disk has latency spikes',
-    fields: { ...nodeIntervalFields, chance: fractionCheck, spikeMs: timeCheck },
+    fields: { ...nodeIntervalFields, chance: validateFraction, spikeMs: validateNonNegative },
     ...intervalRule,
   },
   stuckDisk: {
     description: 'a disk hangs',
-    fields: { ...nodeFields, forMs: timeCheck },
+    fields: { ...nodeFields, forMs: validateNonNegative },
     ...instantRule,
     durationFields: ['forMs'],
   },
   failDisk: {
     description: 'a disk operation fails',
-    fields: { ...nodeFields, operation: diskOperations },
+    fields: { ...nodeFields, operation: validateDiskOperation },
     ...instantRule,
     durationFields: [],
   },
-  fullDisk: { description: 'a disk is full', fields: { ...nodeIntervalFields, freeBytes: timeCheck }, ...intervalRule },
+  fullDisk: {
+    description: 'a disk is full',
+    fields: { ...nodeIntervalFields, freeBytes: validateNonNegative },
+    ...intervalRule,
+  },
   wallJump: {
     description: 'the wall clock jumps',
-    fields: { ...nodeFields, byMs: numberCheck },
+    fields: { ...nodeFields, byMs: validateNumber },
     ...instantRule,
     durationFields: [],
   },
   freezeClock: {
     description: 'the monotonic clock freezes',
-    fields: { ...nodeFields, forMs: timeCheck },
+    fields: { ...nodeFields, forMs: validateNonNegative },
     ...instantRule,
     durationFields: ['forMs'],
   },
   replaceSoftware: {
     description: 'a node restarts with another version',
-    fields: { ...nodeFields, formatLevelMax: formatLevelCheck, downMs: timeCheck },
+    fields: { ...nodeFields, formatLevelMax: validateFormatLevel, downMs: validateNonNegative },
     ...instantRule,
     durationFields: ['downMs'],
   },
   raiseFormat: {
     description: 'a format upgrade is requested',
-    fields: { atMs: timeCheck, level: formatLevelCheck },
+    fields: { atMs: validateNonNegative, level: validateFormatLevel },
     ...instantRule,
     durationFields: [],
   },
   pauseClient: {
     description: 'a client is paused',
-    fields: { atMs: timeCheck, client: integerCheck, forMs: timeCheck },
+    fields: { atMs: validateNonNegative, client: validateInteger, forMs: validateNonNegative },
     ...instantRule,
     durationFields: ['forMs'],
   },
   rollback: {
     description: 'a disk is rolled back to an earlier state',
-    fields: { ...nodeFields, backAtMs: timeCheck, downMs: timeCheck, atOnce: optionalCheck(booleanCheck) },
-    end: 'backAtMs',
+    fields: {
+      ...nodeFields,
+      backAtMs: validateNonNegative,
+      downMs: validateNonNegative,
+      atOnce: optionalValidator(validateBoolean),
+    },
+    endField: 'backAtMs',
     mayEndEarly: false,
     durationFields: ['downMs'],
     diskDamage: ({ atOnce }) => (atOnce === true ? 'loses' : 'recovers'),
   },
   visit: {
     description: 'an attacker connects to a node, posing as a peer',
-    fields: { ...nodeFields, name: textCheck, says: forgeries },
+    fields: { ...nodeFields, name: validateText, says: validateForgery },
     ...instantRule,
     durationFields: [],
   },
   impostor: {
     description: 'an attacker takes over the address of an unreachable node',
-    fields: { ...nodeIntervalFields, says: forgeries },
+    fields: { ...nodeIntervalFields, says: validateForgery },
     ...intervalRule,
   },
   theft: {
     description: "another user tries to use a client's session",
-    fields: { atMs: timeCheck, client: integerCheck },
+    fields: { atMs: validateNonNegative, client: validateInteger },
     ...instantRule,
     durationFields: [],
   },
@@ -270,10 +279,10 @@ export const faultRules = {
     description: 'a node joins the cluster',
     fields: {
       ...nodeFields,
-      name: textCheck,
-      replaces: optionalCheck(integerCheck),
-      isLearner: optionalCheck(booleanCheck),
-      sharesToken: optionalCheck(booleanCheck),
+      name: validateText,
+      replaces: optionalValidator(validateInteger),
+      isLearner: optionalValidator(validateBoolean),
+      sharesToken: optionalValidator(validateBoolean),
     },
     ...instantRule,
     durationFields: [],
@@ -282,8 +291,8 @@ export const faultRules = {
     description: 'a membership change is requested',
     fields: {
       ...nodeFields,
-      change: oneOfCheck<MemberRequest['change']>({ promote: 1, remove: 1, replace: 1, transfer: 1, move: 1 }),
-      by: optionalCheck(integerCheck),
+      change: oneOfValidator<MemberRequest['change']>({ promote: 1, remove: 1, replace: 1, transfer: 1, move: 1 }),
+      by: optionalValidator(validateInteger),
     },
     ...instantRule,
     durationFields: [],
@@ -303,7 +312,7 @@ const rulesByKind: { readonly [K in Fault['kind']]: FaultRule<FaultByKind<K>> } 
 
 /** A `FaultRule` that accepts a fault of any kind. */
 interface AnyFaultRule {
-  readonly end: 'untilMs' | 'backAtMs' | 'none';
+  readonly endField: 'untilMs' | 'backAtMs' | 'none';
   readonly mayEndEarly: boolean;
   readonly durationFields: readonly ('forMs' | 'downMs')[];
   diskDamage(fault: Fault): DiskDamage;
@@ -315,6 +324,6 @@ export function findFaultRule(fault: Fault): AnyFaultRule {
 
 /** The fault's end time, if it has one. */
 export function faultEndMs(fault: Fault): number | undefined {
-  const { end } = findFaultRule(fault);
-  return end === 'none' ? undefined : (fault as Fault & Readonly<Record<typeof end, number>>)[end];
+  const { endField } = findFaultRule(fault);
+  return endField === 'none' ? undefined : (fault as Fault & Readonly<Record<typeof endField, number>>)[endField];
 }

@@ -4,7 +4,7 @@
 
 import type { ResumeOrder } from '../world/machine/process.js';
 import type { SurvivingWrites } from '../world/disk/file.js';
-import type { SurvivingEntries } from '../world/disk/directories.js';
+import type { SurvivingDirEntries } from '../world/disk/directories.js';
 import type { Forgery } from '../world/attacker/forgeries.js';
 
 /**
@@ -82,7 +82,7 @@ export type CrashFault = NodeFault & {
   readonly downMs: number;
   readonly machine: 'kill' | 'power';
   readonly unsynced: SurvivingWrites;
-  readonly entries: SurvivingEntries;
+  readonly entries: SurvivingDirEntries;
   /**
    * 0 crashes between two events. Otherwise the crash comes mid-event, after this many more effects (writes,
    * syncs, directory changes, store batches or messages).
@@ -103,7 +103,7 @@ export type CrashFault = NodeFault & {
 export type CrashPhase = 'install' | 'recovery' | 'delivery';
 
 /** The crash to use for `nextStarts`. */
-export function nextCrash(fault: CrashFault): CrashFault {
+export function crashLoopFault(fault: CrashFault): CrashFault {
   if (fault.thenPower !== true) return fault;
   return { ...fault, machine: 'power', unsynced: 'none', entries: 'none', downMs: 500 };
 }

@@ -37,7 +37,7 @@ export function checkReferences(plan: Plan): void {
     const endMs = faultEndMs(fault);
     if (endMs !== undefined && endMs < fault.atMs) {
       reject(
-        `${where}.${findFaultRule(fault).end}`,
+        `${where}.${findFaultRule(fault).endField}`,
         `is ${endMs}, which is earlier than the fault's start time (atMs ${fault.atMs})`,
       );
     }

@@ -6,10 +6,10 @@ import { toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 
 /** Throws INVALID_ARGUMENT with `path` if the value is invalid. */
-export type Check = (value: unknown, path: string) => void;
+export type Validator = (value: unknown, path: string) => void;
 
 /** One check for each field, also for those that may be absent. */
-export type FieldChecks<T> = { readonly [Field in keyof T]-?: Check };
+export type FieldValidators<T> = { readonly [Field in keyof T]-?: Validator };
 
 /** Throws INVALID_ARGUMENT for the value at `path`. */
 export function reject(path: string, problem: string): never {
@@ -22,8 +22,8 @@ export function fieldPath(parent: string, field: string): string {
 }
 
 /** An object with these fields and no others. */
-export function objectCheck<T extends object>(shape: FieldChecks<T>): Check {
-  const checks = new Map<string, Check>(Object.entries(shape));
+export function objectValidator<T extends object>(shape: FieldValidators<T>): Validator {
+  const checks = new Map<string, Validator>(Object.entries(shape));
   return (value, where) => {
     if (typeof value !== 'object' || value === null || Array.isArray(value)) {
       reject(where, `is ${formatValue(value)}, not an object`);
@@ -31,7 +31,7 @@ export function objectCheck<T extends object>(shape: FieldChecks<T>): Check {
     const fields = value as Readonly<Record<string, unknown>>;
     for (const [field, check] of checks) {
       if (Object.hasOwn(fields, field)) check(fields[field], fieldPath(where, field));
-      else if (!optionalChecks.has(check)) reject(fieldPath(where, field), 'is missing');
+      else if (!optionalValidators.has(check)) reject(fieldPath(where, field), 'is missing');
     }
     const unknown = Object.keys(fields).find((field) => !checks.has(field));
     if (unknown !== undefined) {
@@ -40,7 +40,7 @@ export function objectCheck<T extends object>(shape: FieldChecks<T>): Check {
   };
 }
 
-export function listCheck(check: Check, lengthMax = Number.POSITIVE_INFINITY): Check {
+export function listValidator(check: Validator, lengthMax = Number.POSITIVE_INFINITY): Validator {
   return (value, where) => {
     if (!Array.isArray(value)) reject(where, `is ${formatValue(value)}, not a list`);
     if (value.length > lengthMax) {
@@ -50,17 +50,17 @@ export function listCheck(check: Check, lengthMax = Number.POSITIVE_INFINITY): C
   };
 }
 
-const optionalChecks = new WeakSet<Check>();
+const optionalValidators = new WeakSet<Validator>();
 
 /** The field may be absent. */
-export function optionalCheck(check: Check): Check {
-  const copy: Check = (value, where) => check(value, where);
-  optionalChecks.add(copy);
+export function optionalValidator(check: Validator): Validator {
+  const copy: Validator = (value, where) => check(value, where);
+  optionalValidators.add(copy);
   return copy;
 }
 
 /** Accepts the members of a string union. The compiler requires `known` to list all of them. */
-export function oneOfCheck<Word extends string>(known: Readonly<Record<Word, 1>>): Check {
+export function oneOfValidator<Word extends string>(known: Readonly<Record<Word, 1>>): Validator {
   const description = Object.keys(known);
   return (value, where) => {
     if (typeof value !== 'string' || !description.includes(value)) {
@@ -69,64 +69,64 @@ export function oneOfCheck<Word extends string>(known: Readonly<Record<Word, 1>>
   };
 }
 
-export const textCheck: Check = (value, where) => {
+export const validateText: Validator = (value, where) => {
   if (typeof value !== 'string' || value === '') reject(where, `is ${formatValue(value)}, not a non-empty string`);
 };
 
-/** Like `boundedTextCheck`, but also accepts the empty string. */
-export function prefixCheck(bytesMax: number): Check {
-  const check = boundedTextCheck(bytesMax);
+/** Like `boundedTextValidator`, but also accepts the empty string. */
+export function prefixValidator(bytesMax: number): Validator {
+  const check = boundedTextValidator(bytesMax);
   return (value, where) => {
     if (value !== '') check(value, where);
   };
 }
 
 /** Accepts a non-empty string of at most `bytesMax` UTF-8 bytes. */
-export function boundedTextCheck(bytesMax: number): Check {
+export function boundedTextValidator(bytesMax: number): Validator {
   return (value, where) => {
-    textCheck(value, where);
+    validateText(value, where);
     const bytes = toBytes(value as string).length;
     if (bytes > bytesMax) reject(where, `has ${bytes} bytes, the limit is ${bytesMax}`);
   };
 }
 
-export const booleanCheck: Check = (value, where) => {
+export const validateBoolean: Validator = (value, where) => {
   if (typeof value !== 'boolean') reject(where, `is ${formatValue(value)}, not true or false`);
 };
 
-export const numberCheck: Check = (value, where) => checkRange(value, where, -1e15, 1e15);
+export const validateNumber: Validator = (value, where) => checkRange(value, where, -1e15, 1e15);
 
 /** A time, a count or a size: 0 or more. */
-export const timeCheck: Check = (value, where) => checkRange(value, where, 0, 1e15);
+export const validateNonNegative: Validator = (value, where) => checkRange(value, where, 0, 1e15);
 
-export const positiveCheck: Check = (value, where) => {
+export const validatePositive: Validator = (value, where) => {
   checkRange(value, where, 0, 1e15);
   if (value === 0) reject(where, 'is 0, but must be positive');
 };
 
 /** 0 to 1. */
-export const fractionCheck: Check = (value, where) => checkRange(value, where, 0, 1);
+export const validateFraction: Validator = (value, where) => checkRange(value, where, 0, 1);
 
-export const integerCheck: Check = (value, where) => {
+export const validateInteger: Validator = (value, where) => {
   if (!Number.isSafeInteger(value)) reject(where, `is ${formatValue(value)}, not a whole number`);
 };
 
-export function numberRangeCheck(min: number, max: number): Check {
+export function numberRangeValidator(min: number, max: number): Validator {
   return (value, where) => checkRange(value, where, min, max);
 }
 
 /** A whole number, from `min` to `max`. */
-export function integerRangeCheck(min: number, max: number): Check {
+export function integerRangeValidator(min: number, max: number): Validator {
   return (value, where) => {
-    integerCheck(value, where);
+    validateInteger(value, where);
     checkRange(value, where, min, max);
   };
 }
 
 /** Directed routes between hosts: `[["n1", "n2"], …]`. */
-export const routeListCheck: Check = listCheck((value, where) => {
+export const validateRouteList: Validator = listValidator((value, where) => {
   if (!Array.isArray(value) || value.length !== 2) reject(where, `is ${formatValue(value)}, not [from, to]`);
-  listCheck(textCheck)(value, where);
+  listValidator(validateText)(value, where);
 });
 
 function checkRange(value: unknown, where: string, min: number, max: number): void {

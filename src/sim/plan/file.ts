@@ -11,25 +11,25 @@ import type { Consistency } from '../../wire/clients/consistency.js';
 import { wireLimits } from '../../wire/limits.js';
 import type { PermanentFault, HealedQuorumPlan } from './faults.js';
 import {
-  booleanCheck,
-  type Check,
-  fractionCheck,
-  integerCheck,
-  integerRangeCheck,
-  listCheck,
-  numberCheck,
-  numberRangeCheck,
-  objectCheck,
-  oneOfCheck,
-  optionalCheck,
+  validateBoolean,
+  type Validator,
+  validateFraction,
+  validateInteger,
+  integerRangeValidator,
+  listValidator,
+  validateNumber,
+  numberRangeValidator,
+  objectValidator,
+  oneOfValidator,
+  optionalValidator,
   fieldPath as at,
-  positiveCheck,
+  validatePositive,
   reject,
-  type FieldChecks,
-  textCheck,
-  boundedTextCheck,
-  prefixCheck,
-  timeCheck,
+  type FieldValidators,
+  validateText,
+  boundedTextValidator,
+  prefixValidator,
+  validateNonNegative,
 } from './file-validators.js';
 import { faultRules } from './fault-rules.js';
 import { checkReferences } from './file-references.js';
@@ -51,7 +51,7 @@ import { futureFormatLevel } from '../world/machine/versions.js';
 const formatVersion: Plan['formatVersion'] = 1;
 
 /** Size limits for plan files. Generated plans stay far below them. */
-const limits = {
+const planSizeLimits = {
   spares: 20,
   clients: 100,
   watchers: 50,
@@ -68,147 +68,151 @@ const limits = {
 /** The maximum length of a plan file, in characters. */
 const planTextLengthMax = 64 * 1_048_576;
 
-const machineFields: FieldChecks<MachinePlan> = {
-  name: boundedTextCheck(limits.nameBytes),
+const machineFields: FieldValidators<MachinePlan> = {
+  name: boundedTextValidator(planSizeLimits.nameBytes),
   // Leases and timeouts assume at most this much clock drift.
-  clockRate: numberRangeCheck(0.99, 1.01),
-  clockStartMs: numberCheck,
-  wallOffsetMs: numberCheck,
-  eventCostUs: timeCheck,
-  clockReadCostUs: timeCheck,
-  startAtMs: timeCheck,
-  snapshotLogEntriesMax: optionalCheck(integerRangeCheck(1, Number.MAX_SAFE_INTEGER)),
-  formatLevelMax: optionalCheck(integerRangeCheck(formatLevels.min, futureFormatLevel)),
+  clockRate: numberRangeValidator(0.99, 1.01),
+  clockStartMs: validateNumber,
+  wallOffsetMs: validateNumber,
+  eventCostUs: validateNonNegative,
+  clockReadCostUs: validateNonNegative,
+  startAtMs: validateNonNegative,
+  snapshotLogEntriesMax: optionalValidator(integerRangeValidator(1, Number.MAX_SAFE_INTEGER)),
+  formatLevelMax: optionalValidator(integerRangeValidator(formatLevels.min, futureFormatLevel)),
 };
 
-const clientFields: FieldChecks<ClientPlan> = {
-  name: boundedTextCheck(limits.nameBytes),
-  concurrency: integerRangeCheck(1, limits.concurrency),
-  timeoutMs: numberRangeCheck(1, limits.phaseMs),
-  readFrom: optionalCheck(oneOfCheck<NonNullable<ClientPlan['readFrom']>>({ leader: 1, nearest: 1 })),
-  consistency: optionalCheck(
-    objectCheck({
-      kind: oneOfCheck<Consistency['kind']>({ linearizable: 1, leaderLease: 1, bounded: 1, serializable: 1 }),
-      maxStalenessMs: optionalCheck(timeCheck),
+const clientFields: FieldValidators<ClientPlan> = {
+  name: boundedTextValidator(planSizeLimits.nameBytes),
+  concurrency: integerRangeValidator(1, planSizeLimits.concurrency),
+  timeoutMs: numberRangeValidator(1, planSizeLimits.phaseMs),
+  readFrom: optionalValidator(oneOfValidator<NonNullable<ClientPlan['readFrom']>>({ leader: 1, nearest: 1 })),
+  consistency: optionalValidator(
+    objectValidator({
+      kind: oneOfValidator<Consistency['kind']>({ linearizable: 1, leaderLease: 1, bounded: 1, serializable: 1 }),
+      maxStalenessMs: optionalValidator(validateNonNegative),
     }),
   ),
-  user: optionalCheck(boundedTextCheck(limits.nameBytes)),
-  compactsEveryMs: optionalCheck(positiveCheck),
-  usesEtcdOptions: optionalCheck(booleanCheck),
-  checksCounts: optionalCheck(booleanCheck),
+  user: optionalValidator(boundedTextValidator(planSizeLimits.nameBytes)),
+  compactsEveryMs: optionalValidator(validatePositive),
+  usesEtcdOptions: optionalValidator(validateBoolean),
+  checksCounts: optionalValidator(validateBoolean),
 };
 
-const watcherFields: FieldChecks<WatcherPlan> = {
-  client: integerCheck,
-  atMs: timeCheck,
-  prefix: prefixCheck(kvLimits.keyBytesMax),
-  from: oneOfCheck<WatcherPlan['from']>({ now: 1, place: 1, current: 1 }),
-  afterRevision: integerRangeCheck(0, Number.MAX_SAFE_INTEGER),
-  previous: booleanCheck,
-  windowBytes: integerRangeCheck(1, wireLimits.streamCreditBytesMax),
-  readsEveryMs: timeCheck,
-  restartsEveryMs: timeCheck,
+const watcherFields: FieldValidators<WatcherPlan> = {
+  client: validateInteger,
+  atMs: validateNonNegative,
+  prefix: prefixValidator(kvLimits.keyBytesMax),
+  from: oneOfValidator<WatcherPlan['from']>({ now: 1, place: 1, current: 1 }),
+  afterRevision: integerRangeValidator(0, Number.MAX_SAFE_INTEGER),
+  previous: validateBoolean,
+  windowBytes: integerRangeValidator(1, wireLimits.streamCreditBytesMax),
+  readsEveryMs: validateNonNegative,
+  restartsEveryMs: validateNonNegative,
 };
 
-const leaseholderFields: FieldChecks<LeaseholderPlan> = {
-  client: integerCheck,
-  atMs: timeCheck,
-  ttlMs: numberRangeCheck(kvLimits.leaseTtlMsMin, kvLimits.leaseTtlMsMax),
-  holdsMs: timeCheck,
-  endsBy: oneOfCheck<LeaseholderPlan['endsBy']>({ revoking: 1, forgetting: 1, stalling: 1 }),
+const leaseholderFields: FieldValidators<LeaseholderPlan> = {
+  client: validateInteger,
+  atMs: validateNonNegative,
+  ttlMs: numberRangeValidator(kvLimits.leaseTtlMsMin, kvLimits.leaseTtlMsMax),
+  holdsMs: validateNonNegative,
+  endsBy: oneOfValidator<LeaseholderPlan['endsBy']>({ revoking: 1, forgetting: 1, stalling: 1 }),
 };
 
-const operationFields: FieldChecks<PlannedOperation> = {
-  atMs: timeCheck,
-  client: integerCheck,
-  kind: oneOfCheck<PlannedOperation['kind']>({ put: 1, delete: 1, get: 1, range: 1, transaction: 1 }),
-  key: boundedTextCheck(kvLimits.keyBytesMax),
-  condition: oneOfCheck<PlannedOperation['condition']>({ any: 1, absent: 1, known: 1 }),
-  valueBytes: integerRangeCheck(0, kvLimits.valueBytesMax),
-  withTwin: optionalCheck(booleanCheck),
-  steps: optionalCheck(
-    listCheck(
-      objectCheck<PlannedStep>({
-        op: oneOfCheck<StepKind>(stepKindTable),
-        key: boundedTextCheck(kvLimits.keyBytesMax),
+const operationFields: FieldValidators<PlannedOperation> = {
+  atMs: validateNonNegative,
+  client: validateInteger,
+  kind: oneOfValidator<PlannedOperation['kind']>({ put: 1, delete: 1, get: 1, range: 1, transaction: 1 }),
+  key: boundedTextValidator(kvLimits.keyBytesMax),
+  condition: oneOfValidator<PlannedOperation['condition']>({ any: 1, absent: 1, known: 1 }),
+  valueBytes: integerRangeValidator(0, kvLimits.valueBytesMax),
+  withTwin: optionalValidator(validateBoolean),
+  steps: optionalValidator(
+    listValidator(
+      objectValidator<PlannedStep>({
+        op: oneOfValidator<StepKind>(stepKindTable),
+        key: boundedTextValidator(kvLimits.keyBytesMax),
       }),
-      limits.steps,
+      planSizeLimits.steps,
     ),
   ),
-  readsFirst: optionalCheck(booleanCheck),
+  readsFirst: optionalValidator(validateBoolean),
 };
 
-const knobsFields: FieldChecks<Knobs> = {
-  segmentBytes: positiveCheck,
-  quotaBytes: positiveCheck,
-  appendEntriesMax: positiveCheck,
-  appendBytesMax: positiveCheck,
-  inFlightMessagesMax: positiveCheck,
-  inFlightBytesMax: positiveCheck,
-  applyBytesMax: positiveCheck,
-  entryCacheBytesMax: positiveCheck,
-  groupBytesMax: positiveCheck,
-  groupIntervalMs: positiveCheck,
-  sliceMs: positiveCheck,
-  heartbeatIntervalMs: optionalCheck(positiveCheck),
-  electionTimeoutMsMin: optionalCheck(positiveCheck),
-  electionTimeoutMsMax: optionalCheck(positiveCheck),
-  diskHungMs: optionalCheck(positiveCheck),
-  startElectionMsMin: optionalCheck(positiveCheck),
-  snapshotLogEntriesMax: optionalCheck(positiveCheck),
-  snapshotLogBytesMax: optionalCheck(positiveCheck),
-  snapshotChunkBytes: optionalCheck(positiveCheck),
-  leaderLease: optionalCheck(booleanCheck),
-  certificates: optionalCheck(booleanCheck),
+const knobsFields: FieldValidators<Knobs> = {
+  segmentBytes: validatePositive,
+  quotaBytes: validatePositive,
+  appendEntriesMax: validatePositive,
+  appendBytesMax: validatePositive,
+  inFlightMessagesMax: validatePositive,
+  inFlightBytesMax: validatePositive,
+  applyBytesMax: validatePositive,
+  entryCacheBytesMax: validatePositive,
+  groupBytesMax: validatePositive,
+  groupIntervalMs: validatePositive,
+  sliceMs: validatePositive,
+  heartbeatIntervalMs: optionalValidator(validatePositive),
+  electionTimeoutMsMin: optionalValidator(validatePositive),
+  electionTimeoutMsMax: optionalValidator(validatePositive),
+  diskHungMs: optionalValidator(validatePositive),
+  startElectionMsMin: optionalValidator(validatePositive),
+  snapshotLogEntriesMax: optionalValidator(validatePositive),
+  snapshotLogBytesMax: optionalValidator(validatePositive),
+  snapshotChunkBytes: optionalValidator(validatePositive),
+  leaderLease: optionalValidator(validateBoolean),
+  certificates: optionalValidator(validateBoolean),
 };
 
-const healedQuorumFields: FieldChecks<HealedQuorumPlan> = {
-  nodes: listCheck(integerCheck),
-  others: listCheck(
-    objectCheck<HealedQuorumPlan['others'][number]>({
-      node: integerCheck,
-      state: oneOfCheck<PermanentFault>({ dead: 1, cut: 1, deaf: 1, mute: 1, flapping: 1, sick: 1, stuck: 1 }),
+const healedQuorumFields: FieldValidators<HealedQuorumPlan> = {
+  nodes: listValidator(validateInteger),
+  others: listValidator(
+    objectValidator<HealedQuorumPlan['others'][number]>({
+      node: validateInteger,
+      state: oneOfValidator<PermanentFault>({ dead: 1, cut: 1, deaf: 1, mute: 1, flapping: 1, sick: 1, stuck: 1 }),
     }),
   ),
 };
 
-const planFields: FieldChecks<Plan> = {
+const planFields: FieldValidators<Plan> = {
   formatVersion: () => undefined,
-  seed: integerCheck,
-  safetyMs: numberRangeCheck(0, limits.phaseMs),
-  healMs: numberRangeCheck(0, limits.phaseMs),
-  peerMode: oneOfCheck<Plan['peerMode']>({ tcp: 1, datagram: 1 }),
-  conditions: objectCheck<Plan['conditions']>({
-    latencyUsMin: timeCheck,
-    latencyUsMean: timeCheck,
-    loss: fractionCheck,
-    duplication: fractionCheck,
-    reordering: fractionCheck,
+  seed: validateInteger,
+  safetyMs: numberRangeValidator(0, planSizeLimits.phaseMs),
+  healMs: numberRangeValidator(0, planSizeLimits.phaseMs),
+  peerMode: oneOfValidator<Plan['peerMode']>({ tcp: 1, datagram: 1 }),
+  conditions: objectValidator<Plan['conditions']>({
+    latencyUsMin: validateNonNegative,
+    latencyUsMean: validateNonNegative,
+    loss: validateFraction,
+    duplication: validateFraction,
+    reordering: validateFraction,
   }),
-  disk: objectCheck<Plan['disk']>({
-    writeUsMin: timeCheck,
-    writeUsMean: timeCheck,
-    syncUsMin: timeCheck,
-    syncUsMean: timeCheck,
-    unitBytes: optionalCheck(positiveCheck),
-    tearsUnits: optionalCheck(booleanCheck),
+  disk: objectValidator<Plan['disk']>({
+    writeUsMin: validateNonNegative,
+    writeUsMean: validateNonNegative,
+    syncUsMin: validateNonNegative,
+    syncUsMean: validateNonNegative,
+    unitBytes: optionalValidator(validatePositive),
+    tearsUnits: optionalValidator(validateBoolean),
   }),
-  store: objectCheck<Plan['store']>({ readUsMean: timeCheck, batchUsMin: timeCheck, batchUsMean: timeCheck }),
-  knobs: objectCheck(knobsFields),
-  machines: listCheck(objectCheck(machineFields), membersMax),
-  spares: optionalCheck(listCheck(objectCheck(machineFields), limits.spares)),
-  clients: listCheck(objectCheck(clientFields), limits.clients),
-  watchers: optionalCheck(listCheck(objectCheck(watcherFields), limits.watchers)),
-  leaseholders: optionalCheck(listCheck(objectCheck(leaseholderFields), limits.leaseholders)),
-  operations: listCheck(objectCheck(operationFields), limits.operations),
-  families: listCheck(textCheck, limits.families),
-  faults: listCheck(checkFault, limits.faults),
-  core: optionalCheck(objectCheck(healedQuorumFields)),
-  steady: optionalCheck(
-    objectCheck<AvailabilityGoal>({
-      fromMs: timeCheck,
-      electionsMax: integerRangeCheck(0, limits.faults),
-      silenceMsMax: timeCheck,
+  store: objectValidator<Plan['store']>({
+    readUsMean: validateNonNegative,
+    batchUsMin: validateNonNegative,
+    batchUsMean: validateNonNegative,
+  }),
+  knobs: objectValidator(knobsFields),
+  machines: listValidator(objectValidator(machineFields), membersMax),
+  spares: optionalValidator(listValidator(objectValidator(machineFields), planSizeLimits.spares)),
+  clients: listValidator(objectValidator(clientFields), planSizeLimits.clients),
+  watchers: optionalValidator(listValidator(objectValidator(watcherFields), planSizeLimits.watchers)),
+  leaseholders: optionalValidator(listValidator(objectValidator(leaseholderFields), planSizeLimits.leaseholders)),
+  operations: listValidator(objectValidator(operationFields), planSizeLimits.operations),
+  families: listValidator(validateText, planSizeLimits.families),
+  faults: listValidator(checkFault, planSizeLimits.faults),
+  core: optionalValidator(objectValidator(healedQuorumFields)),
+  steady: optionalValidator(
+    objectValidator<AvailabilityGoal>({
+      fromMs: validateNonNegative,
+      electionsMax: integerRangeValidator(0, planSizeLimits.faults),
+      silenceMsMax: validateNonNegative,
     }),
   ),
 };
@@ -243,7 +247,7 @@ export function readPlan(planText: string): Plan {
       `its formatVersion is ${JSON.stringify(version)}, but this kvorum supports only ${formatVersion}; run it with the version that wrote it`,
     );
   }
-  objectCheck(planFields)(plan, '');
+  objectValidator(planFields)(plan, '');
   const checked = plan as Plan;
   checkKnobs(checked.knobs);
   checkReferences(checked);
@@ -296,13 +300,13 @@ function settingToPlanPath(description: string, group: string | undefined, name:
 function checkFault(value: unknown, where: string): void {
   const kind = typeof value === 'object' && value !== null && 'kind' in value ? value.kind : undefined;
   if (kind === undefined) reject(at(where, 'kind'), 'is missing');
-  const rules: Readonly<Record<string, { readonly fields: Readonly<Record<string, Check>> }>> = faultRules;
+  const rules: Readonly<Record<string, { readonly fields: Readonly<Record<string, Validator>> }>> = faultRules;
   const shape = typeof kind === 'string' && Object.hasOwn(rules, kind) ? rules[kind]?.fields : undefined;
   if (shape === undefined) {
     const known = Object.keys(rules).join(', ');
     reject(at(where, 'kind'), `is ${JSON.stringify(kind)}; the known faults are ${known}`);
   }
-  objectCheck({ kind: textCheck, ...shape })(value, where);
+  objectValidator({ kind: validateText, ...shape })(value, where);
 }
 
 function invalidPlanError(problem: string): KvorumError {

@@ -8,7 +8,7 @@ import { planFaults } from './families.js';
 import { withCountChecks, withEtcdOptions, withLeaseholders, withWatchers } from './extra-workloads.js';
 import { wallStartMs } from '../world/scheduler.js';
 import type { Knobs, MachinePlan, Plan } from './plan.js';
-import { withReadLevels } from './read-levels.js';
+import { withReadConsistency } from './read-levels.js';
 import { scenarioNodesMin, applyScenario } from './scenarios.js';
 import { withAttacker } from './attacker.js';
 import { pickTiming, withEarlyElections } from './timings.js';
@@ -46,7 +46,7 @@ const defaultHealMs = 120_000;
  * The shortest safety phase in which a chosen node is made leader by pausing the others. In a shorter run, no
  * leader is elected before that pause.
  */
-const forcedLeaderSafetyMsMin = 5_000;
+const forceLeaderRunMsMin = 5_000;
 
 /**
  * Generates the plan for a seed. The same seed and options give the same plan.
@@ -63,7 +63,7 @@ export function planOf(seed: number, options: PlanOptions = {}): Plan {
   if (!isUnconstrained(options)) return plan;
   const watched = withWatchers(new Prng(seed ^ 0xbbbbbbbb), withAttacker(new Prng(seed ^ 0x99999999), plan));
   const leased = withLeaseholders(new Prng(seed ^ 0xdddddddd), watched);
-  const read = withReadLevels(new Prng(seed ^ 0xdededede), leased, options.shape !== undefined);
+  const read = withReadConsistency(new Prng(seed ^ 0xdededede), leased, options.shape !== undefined);
   const named = withUsers(new Prng(seed ^ 0xadadadad), read);
   const certified = withCertificates(new Prng(seed ^ 0xcececece), named);
   const varied = withEtcdOptions(new Prng(seed ^ 0x23792379), certified);
@@ -77,7 +77,7 @@ function isUnconstrained({ families, safetyMs, nodes }: PlanOptions): boolean {
 }
 
 function generatePlan(seed: number, options: PlanOptions): Plan {
-  const safetyMs = options.safetyMs ?? drawSafetyMs(new Prng(seed ^ 0x66666666));
+  const safetyMs = options.safetyMs ?? pickSafetyPhaseMs(new Prng(seed ^ 0x66666666));
   const healMs = options.healMs ?? defaultHealMs;
   const nodesMin = options.shape === undefined ? 1 : scenarioNodesMin;
   const machines = planMachines(new Prng(seed ^ 0x11111111), options.nodes, nodesMin);
@@ -118,12 +118,12 @@ function generatePlan(seed: number, options: PlanOptions): Plan {
   const ending = new Prng(seed ^ 0x77777777);
   const core = planHealedQuorum(ending, machines.length, faults);
   if (core === undefined) return plan;
-  const mayForceLeader = options.families === undefined && safetyMs >= forcedLeaderSafetyMsMin;
+  const mayForceLeader = options.families === undefined && safetyMs >= forceLeaderRunMsMin;
   const last = mayForceLeader ? forceLeaderBeforeHealing(ending, safetyMs, machines.length, core) : [];
   return { ...plan, faults: [...faults, ...last].sort((a, b) => a.atMs - b.atMs), core };
 }
 
-function drawSafetyMs(random: Prng): number {
+function pickSafetyPhaseMs(random: Prng): number {
   const sample = random.fraction();
   return sample < 0.7 ? 20_000 : sample < 0.95 ? 60_000 : 300_000;
 }

@@ -5,7 +5,7 @@
 import type { Prng } from '../../base/prng.js';
 import { corruptedNodes, wipedNodes } from './corruption-limits.js';
 import type { PermanentFault, HealedQuorumPlan, Fault } from './faults.js';
-import { forceLeader } from './compound-faults.js';
+import { forceLeaderFaults } from './compound-faults.js';
 
 /** `stuck` is weighted higher because it matters only in the rare case that the node was the leader. */
 const permanentFaults: readonly PermanentFault[] = [
@@ -30,7 +30,7 @@ export function forceLeaderBeforeHealing(
   const [left, ...more] = core.others;
   if (left === undefined || more.length > 0 || left.state === 'dead' || left.state === 'sick') return [];
   if (nodes < 3 || random.chance(0.4)) return [];
-  return forceLeader(nodes, left.node, safetyMs - 2_200, 1_700);
+  return forceLeaderFaults(nodes, left.node, safetyMs - 2_200, 1_700);
 }
 
 /** Returns `undefined` if every node heals. */

@@ -5,26 +5,26 @@ import type { Prng } from '../../base/prng.js';
 import { leaderLeaseScenario } from './scenarios/leases.js';
 import type { ClientPlan, Plan } from './plan.js';
 
-const leaderLeaseRunsShare = 0.15;
-const weakReadsShare = 0.15;
+const leaderLeaseProbability = 0.15;
+const weakReadsProbability = 0.15;
 /** The share of leader lease runs that use the dedicated scenario. */
-const leaseScenarioShare = 0.15;
+const leaseScenarioProbability = 0.15;
 
 /**
  * Changes the read consistency of some plans. With `hasChosenShape` the plan's scenario is never replaced.
  */
-export function withReadLevels(random: Prng, plan: Plan, hasChosenShape = false): Plan {
+export function withReadConsistency(random: Prng, plan: Plan, hasChosenShape = false): Plan {
   const sample = random.fraction();
   // Leases delay elections, so they are not used in runs that limit unavailability.
-  if (sample < leaderLeaseRunsShare && plan.steady === undefined) {
+  if (sample < leaderLeaseProbability && plan.steady === undefined) {
     const isLarge = plan.machines.length >= 3 && plan.spares === undefined;
-    if (isLarge && !hasChosenShape && random.chance(leaseScenarioShare)) return leaderLeaseScenario(random, plan);
+    if (isLarge && !hasChosenShape && random.chance(leaseScenarioProbability)) return leaderLeaseScenario(random, plan);
     const clients = plan.clients.map((client): ClientPlan => {
       return random.chance(0.8) ? { ...client, consistency: { kind: 'leaderLease' } } : client;
     });
     return { ...plan, knobs: { ...plan.knobs, leaderLease: true }, clients };
   }
-  if (sample < 1 - weakReadsShare) return plan;
+  if (sample < 1 - weakReadsProbability) return plan;
   return {
     ...plan,
     clients: plan.clients.map((client) => (random.chance(0.7) ? withWeakReads(random, client) : client)),

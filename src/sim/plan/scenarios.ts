@@ -5,23 +5,23 @@
 
 import type { Prng } from '../../base/prng.js';
 import { leaderPlaceholder, type Fault, type Route } from './faults.js';
-import { forceLeader } from './compound-faults.js';
-import { churn } from './scenarios/churn.js';
-import { lostHistory, alteredStates } from './scenarios/divergence.js';
+import { forceLeaderFaults } from './compound-faults.js';
+import { membershipChurn } from './scenarios/churn.js';
+import { lostCommittedEntries, divergedStateMachines } from './scenarios/divergence.js';
 import type { Knobs, Plan, PlannedOperation } from './plan.js';
 import { highLatency, slowDisks, cpuStarvation, leaderKilledWhileStalled } from './scenarios/slowness.js';
-import { bothDirections, isolate, routesBetween } from './topologies.js';
+import { bothDirections, isolateNode, routesBetween } from './topologies.js';
 import { fastTiming, aggressiveTiming } from './timings.js';
 import { futureFormatLevel } from '../world/machine/versions.js';
 import { planOperations } from './workload.js';
 import type { SurvivingWrites } from '../world/disk/file.js';
-import type { SurvivingEntries } from '../world/disk/directories.js';
+import type { SurvivingDirEntries } from '../world/disk/directories.js';
 
 /** Returns the plan fields that a scenario overrides. */
 type Scenario = (random: Prng, plan: Plan) => Partial<Plan> & { readonly faults: readonly Fault[] };
 
 const survivingWriteModes: readonly SurvivingWrites[] = ['none', 'prefix', 'subset', 'all'];
-const survivingEntryModes: readonly SurvivingEntries[] = ['none', 'none', 'prefix', 'subset', 'all'];
+const survivingEntryModes: readonly SurvivingDirEntries[] = ['none', 'none', 'prefix', 'subset', 'all'];
 
 /** Compacts the log early, so that a member that is away for a second needs a snapshot of several chunks. */
 const shortLogSettings: Partial<Knobs> = { snapshotLogEntriesMax: 10, snapshotChunkBytes: 4_096 };
@@ -35,15 +35,15 @@ const scenarios: Readonly<Record<string, readonly [percent: number, shape: Scena
   silence: [2, idleClients],
   lateCopies: [3, delayedDuplicates],
   cuts: [2, powerLossDuringCompaction],
-  hungReads: [1, hungReads],
+  hungReads: [1, readsDuringDiskHang],
   versions: [4, rollingUpgrade],
   slowDisks: [1, slowDisks],
   farAway: [1, highLatency],
   starved: [1, cpuStarvation],
   widowed: [1, leaderKilledWhileStalled],
-  lostHistory: [2, lostHistory],
-  otherStates: [1, alteredStates],
-  churn: [8, churn],
+  lostHistory: [2, lostCommittedEntries],
+  otherStates: [1, divergedStateMachines],
+  churn: [8, membershipChurn],
 };
 
 export const scenarioNames: readonly string[] = Object.keys(scenarios);
@@ -86,7 +86,7 @@ function crashDuringInstall(random: Prng, plan: Plan): ReturnType<Scenario> {
   for (let atMs = 2_500; atMs < safetyMs - 5_000; atMs += 3_500) {
     const node = random.integer(0, machines.length - 1);
     const away = { kind: 'cut', atMs, untilMs: atMs + random.integer(1_000, 2_000) } as const;
-    faults.push({ ...away, ways: isolate(machineName(plan, node), machineNames(plan)) });
+    faults.push({ ...away, ways: isolateNode(machineName(plan, node), machineNames(plan)) });
     if (random.chance(0.7)) {
       faults.push(createCrashFault(random, { atMs, node, during: 'install', afterEffects: random.integer(1, 20) }));
     }
@@ -119,9 +119,9 @@ function logOvertakesSnapshot(random: Prng, plan: Plan): ReturnType<Scenario> {
     const untilMs = atMs + random.integer(300, 900);
     const delivered = { atMs, node: short, machine: 'kill', downMs: 1_200, during: 'delivery' } as const;
     faults.push(
-      ...forceLeader(3, short, atMs - 1_000, 600),
+      ...forceLeaderFaults(3, short, atMs - 1_000, 600),
       createCrashFault(random, { ...delivered, afterEffects: random.integer(0, 1) }),
-      { kind: 'cut', atMs, untilMs, ways: isolate(names[node] ?? '', names), refuses: true },
+      { kind: 'cut', atMs, untilMs, ways: isolateNode(names[node] ?? '', names), refuses: true },
       { kind: 'slowDisk', atMs, untilMs: atMs + 3_600, node, factor: 30 },
     );
   }
@@ -133,7 +133,7 @@ function logOvertakesSnapshot(random: Prng, plan: Plan): ReturnType<Scenario> {
   return {
     faults,
     // The next leader must be elected and heard from before the store opens.
-    ...fastEnvironment(plan, { latencyUsMin: random.pick([100, 200]), latencyUsMean: 500 }),
+    ...fastNetworkAndDisks(plan, { latencyUsMin: random.pick([100, 200]), latencyUsMean: 500 }),
     store: { readUsMean: 20_000, batchUsMin: 100, batchUsMean: 2_000 },
     operations: largestWorkload(random, plan),
     machines: plan.machines
@@ -151,7 +151,7 @@ const longLogSettings = {
 };
 
 /** A lossless network and fast disks. */
-function fastEnvironment(
+function fastNetworkAndDisks(
   { disk }: Plan,
   latency: Pick<Plan['conditions'], 'latencyUsMin' | 'latencyUsMean'>,
 ): Pick<Plan, 'peerMode' | 'conditions' | 'disk'> {
@@ -168,7 +168,7 @@ function fastEnvironment(
  */
 function longUncommittedTail(random: Prng, plan: Plan): ReturnType<Scenario> {
   const { safetyMs, clients } = plan;
-  const ways = isolate(leaderPlaceholder.name, machineNames(plan));
+  const ways = isolateNode(leaderPlaceholder.name, machineNames(plan));
   const rounds = [
     { atMs: 8_000, untilMs: 10_500 },
     { atMs: safetyMs - 3_000, untilMs: safetyMs },
@@ -256,7 +256,7 @@ function idleClients(random: Prng, plan: Plan): ReturnType<Scenario> {
     kind: 'cut',
     atMs: fromMs - 4_000,
     untilMs: fromMs - 1_000,
-    ways: isolate(machineName(plan, node), machineNames(plan)),
+    ways: isolateNode(machineName(plan, node), machineNames(plan)),
   };
   const half = createCrashFault(random, {
     atMs: away.atMs,
@@ -277,7 +277,7 @@ function idleClients(random: Prng, plan: Plan): ReturnType<Scenario> {
   return { safetyMs, operations, faults: [away, half, restart, ...pauses], knobs };
 }
 
-const latencies = [
+const latencyChoices = [
   { latencyUsMin: 200, latencyUsMean: 500 },
   { latencyUsMin: 1_000, latencyUsMean: 3_000 },
 ] as const;
@@ -299,7 +299,7 @@ function delayedDuplicates(random: Prng, plan: Plan): ReturnType<Scenario> {
       untilMs: atMs + 2_800,
       ways: clients.map(({ name }): Route => [name, leaderPlaceholder.name]),
     },
-    { kind: 'cut', atMs: atMs + 100, untilMs: atMs + 1_100, ways: isolate(leaderPlaceholder.name, names) },
+    { kind: 'cut', atMs: atMs + 100, untilMs: atMs + 1_100, ways: isolateNode(leaderPlaceholder.name, names) },
     ...Array.from({ length: random.integer(1, 2) }, (_, i): Fault => {
       return { kind: 'restart', atMs: atMs + 1_500 + 600 * i, node: leaderPlaceholder.position, downMs: 50 };
     }),
@@ -316,7 +316,7 @@ function delayedDuplicates(random: Prng, plan: Plan): ReturnType<Scenario> {
   );
   return {
     faults,
-    ...fastEnvironment(plan, random.pick(latencies)),
+    ...fastNetworkAndDisks(plan, random.pick(latencyChoices)),
     machines,
     clients: clients.map((client) => ({ ...client, timeoutMs: 5_000 })),
     operations,
@@ -345,7 +345,7 @@ function powerLossDuringCompaction(random: Prng, plan: Plan): ReturnType<Scenari
 }
 
 /** The leader's disk hangs during a write, while a stream of reads keeps the leader busy. */
-function hungReads(random: Prng, plan: Plan): ReturnType<Scenario> {
+function readsDuringDiskHang(random: Prng, plan: Plan): ReturnType<Scenario> {
   const rounds = [4_000, 9_000, 14_000];
   const hangs = rounds.map((atMs): Fault => {
     return { kind: 'stuckDisk', atMs, node: leaderPlaceholder.position, forMs: random.integer(800, 2_000) };
@@ -362,7 +362,7 @@ function hungReads(random: Prng, plan: Plan): ReturnType<Scenario> {
   );
   return {
     faults: hangs,
-    ...fastEnvironment(plan, random.pick(latencies)),
+    ...fastNetworkAndDisks(plan, random.pick(latencyChoices)),
     clients: plan.clients.map((client) => ({ ...client, concurrency: 64 })),
     operations: [...plan.operations, ...around],
   };
@@ -423,7 +423,7 @@ function downgradeDuringUpgrade(random: Prng, nodes: number, upgradeMs: number):
   const others = Array.from({ length: nodes }, (_, node) => node).filter((node) => node !== leader && node !== victim);
   const older = futureFormatLevel - 1;
   return [
-    ...forceLeader(nodes, leader, upgradeMs - 1_500, 600),
+    ...forceLeaderFaults(nodes, leader, upgradeMs - 1_500, 600),
     ...others.map((node): Fault => ({ kind: 'stuckDisk', atMs: upgradeMs - 100, node, forMs: 1_500 })),
     createCrashFault(random, { atMs: upgradeMs - 50, node: victim, machine: 'power', downMs: 5_000 }),
     { kind: 'replaceSoftware', atMs: upgradeMs + 20, node: victim, formatLevelMax: older, downMs: 60 },

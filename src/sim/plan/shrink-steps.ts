@@ -40,7 +40,7 @@ function truncateFault(fault: Fault, timeMs: number): Fault[] {
 }
 
 function withEndTime(fault: Fault, endMs: number): Fault {
-  return { ...fault, [findFaultRule(fault).end]: endMs } as Fault;
+  return { ...fault, [findFaultRule(fault).endField]: endMs } as Fault;
 }
 
 /** Removes the client at this index, and everything it does. */
@@ -62,7 +62,7 @@ export function withoutClient(plan: Plan, client: number): Plan {
 }
 
 /** The fault fields that hold a machine index. */
-const machineFields = ['node', 'replaces', 'by'] as const;
+const machineIndexFields = ['node', 'replaces', 'by'] as const;
 
 /**
  * Removes the machine (or spare) at this index, and its faults. Returns `undefined` if that leaves no
@@ -75,7 +75,7 @@ export function withoutMachine(plan: Plan, node: number): Plan | undefined {
   const spares = plan.spares?.filter((_, position) => position + plan.machines.length !== node);
   const name = [...plan.machines, ...(plan.spares ?? [])][node]?.name ?? '';
   let faults = withoutHost(plan.faults, name);
-  for (const field of machineFields) faults = removeFaultTarget(faults, field, node);
+  for (const field of machineIndexFields) faults = removeFaultTarget(faults, field, node);
   const core = planned && removeFromHealedQuorum(planned, node);
   if (core !== undefined && 2 * core.nodes.length <= machines.length) return undefined;
   try {
@@ -127,12 +127,12 @@ export const simplifications: readonly ((plan: Plan) => Plan[])[] = [
   simplifyKnobs,
   simplifyMachines,
   simplifyWatchers,
-  fewerLeaseholders,
+  dropOneLeaseholder,
   simplifyClients,
   simplifyOperations,
-  fewerSteps,
+  dropOneStep,
   simplifyRoutes,
-  simplifyTimes,
+  shortenFaults,
 ];
 
 function simplifyNetwork(plan: Plan): Plan[] {
@@ -178,7 +178,7 @@ function simplifyMachines(plan: Plan): Plan[] {
   });
 }
 
-function fewerLeaseholders(plan: Plan): Plan[] {
+function dropOneLeaseholder(plan: Plan): Plan[] {
   const { leaseholders = [] } = plan;
   return leaseholders.map((_, at) => ({ ...plan, leaseholders: leaseholders.toSpliced(at, 1) }));
 }
@@ -207,21 +207,21 @@ function simplifyClients(plan: Plan): Plan[] {
 }
 
 /** The largest value size that needs no shrinking. */
-const ordinaryValueBytes = 16;
+const shrunkValueBytes = 16;
 
 function simplifyOperations(plan: Plan): Plan[] {
   return plan.operations.flatMap((operation, i) => {
     const { condition, valueBytes, readsFirst } = operation;
-    const isPlain = condition === 'any' && valueBytes <= ordinaryValueBytes && readsFirst !== true;
+    const isPlain = condition === 'any' && valueBytes <= shrunkValueBytes && readsFirst !== true;
     if (isPlain) return [];
-    const plain = { ...operation, condition: 'any' as const, valueBytes: ordinaryValueBytes };
+    const plain = { ...operation, condition: 'any' as const, valueBytes: shrunkValueBytes };
     const simplest = readsFirst === undefined ? plain : { ...plain, readsFirst: false };
     return [{ ...plan, operations: plan.operations.with(i, simplest) }];
   });
 }
 
 /** Removes one step of a transaction, or the transaction if that was its only step. */
-function fewerSteps(plan: Plan): Plan[] {
+function dropOneStep(plan: Plan): Plan[] {
   const { operations } = plan;
   return operations.flatMap((operation, i) => {
     const { steps = [] } = operation;
@@ -235,10 +235,10 @@ function fewerSteps(plan: Plan): Plan[] {
 }
 
 function simplifyRoutes(plan: Plan): Plan[] {
-  return simplifyEachFault(plan, fewerRoutes);
+  return simplifyEachFault(plan, dropOneRoute);
 }
 
-function simplifyTimes(plan: Plan): Plan[] {
+function shortenFaults(plan: Plan): Plan[] {
   return simplifyEachFault(plan, shorterVariants);
 }
 
@@ -251,7 +251,7 @@ function simplifyEachFault(plan: Plan, simplerOf: (fault: Fault) => Fault[]): Pl
 /** Faults with more routes than this are not shrunk route by route. */
 const routesTriedMax = 12;
 
-function fewerRoutes(fault: Fault): Fault[] {
+function dropOneRoute(fault: Fault): Fault[] {
   const routes = listRoutes(fault);
   if (routes === undefined || routes.length < 2 || routes.length > routesTriedMax) return [];
   return routes.map((_, i) => ({ ...fault, ways: routes.toSpliced(i, 1) }) as Fault);
@@ -290,7 +290,7 @@ function withoutHost(faults: readonly Fault[], host: string): Fault[] {
 /** Drops the faults of a removed machine or client, and adjusts the indexes of later ones. */
 function removeFaultTarget(
   faults: readonly Fault[],
-  field: (typeof machineFields)[number] | 'client',
+  field: (typeof machineIndexFields)[number] | 'client',
   removed: number,
 ): Fault[] {
   return faults.flatMap((fault): Fault[] => {

@@ -26,12 +26,12 @@ export function uniformSizePartition(random: Prng, hosts: readonly string[]): Ro
 }
 
 /** Isolates one node from the other nodes. Clients still reach it. */
-export function isolate(isolated: string, nodes: readonly string[]): Route[] {
+export function isolateNode(isolated: string, nodes: readonly string[]): Route[] {
   return nodes.filter((name) => name !== isolated).flatMap((name) => bothDirections(isolated, name));
 }
 
 /** One node cannot receive from some others, or cannot send to them. */
-export function oneWay(random: Prng, nodes: readonly string[]): Route[] {
+export function oneWayPartition(random: Prng, nodes: readonly string[]): Route[] {
   const node = random.pick(nodes);
   const others = nodes.filter((name) => name !== node && random.chance(0.8));
   const outward = random.chance(0.5);
@@ -74,7 +74,7 @@ function isolateLeaderWithPeer(random: Prng, { nodes, clients }: Hosts): Route[]
 }
 
 /** Cuts the leader off from clients, but not from its followers. */
-export function leaderWithoutClients(random: Prng, { clients }: Hosts): Route[] {
+export function isolateLeaderFromClients(random: Prng, { clients }: Hosts): Route[] {
   const cutOff = clients.filter(() => random.chance(0.7));
   return cutOff.flatMap((name): Route[] => {
     if (random.chance(0.7)) return bothDirections(leaderPlaceholder.name, name);

@@ -77,7 +77,7 @@ function withSecondKeyWrites(operations: readonly PlannedOperation[]): PlannedOp
  * The times at which a cut starts or ends, or a crash or pause starts. Also just before corruption, so that
  * the newest writes are not in the store yet.
  */
-function faultTimes(faults: readonly Fault[], safetyMs: number): number[] {
+function faultTimesMs(faults: readonly Fault[], safetyMs: number): number[] {
   return faults
     .flatMap((fault) => {
       if (fault.kind === 'cut') return [fault.atMs, fault.untilMs];
@@ -94,19 +94,19 @@ function pickBurstTimes(random: Prng, faults: readonly Fault[], safetyMs: number
     (fault) => fault.kind === 'cut' && fault.ways.some(([from]) => from === leaderPlaceholder.name),
   );
   const chosen = depositions.length > 0 && random.chance(0.7) ? depositions : faults;
-  const all = faultTimes(chosen, safetyMs);
+  const all = faultTimesMs(chosen, safetyMs);
   if (all.length === 0) return [];
   return Array.from({ length: random.pick([3, 10, 30]) }, () => random.pick(all));
 }
 
 /** The share of the plans that has transactions on lists, sets and counters. */
-const transactionsShare = 0.4;
+const transactionsProbability = 0.4;
 /** The number of transactions is limited because every read returns a whole list, and lists only grow. */
 const transactionsMax = 150;
 
 interface KeyGroup {
   readonly keys: readonly string[];
-  readonly write: StepKind;
+  readonly writeStepKind: StepKind;
   /** The maximum number of steps per transaction. On lists and counters each step uses a different key. */
   readonly stepsMax: number;
 }
@@ -118,11 +118,11 @@ interface KeyGroup {
 const keyGroups = {
   list: {
     keys: ['grown/list/0', 'grown/list/1', 'grown/list/2', 'grown/list/3'],
-    write: 'append',
+    writeStepKind: 'append',
     stepsMax: 3,
   },
-  set: { keys: ['grown/set'], write: 'add', stepsMax: 3 },
-  number: { keys: ['grown/counter/0', 'grown/counter/1'], write: 'increment', stepsMax: 2 },
+  set: { keys: ['grown/set'], writeStepKind: 'add', stepsMax: 3 },
+  number: { keys: ['grown/counter/0', 'grown/counter/1'], writeStepKind: 'increment', stepsMax: 2 },
 } as const satisfies Partial<Record<StepKind, KeyGroup>>;
 
 /**
@@ -131,7 +131,7 @@ const keyGroups = {
  */
 export function withTransactions(random: Prng, plan: Plan): Plan {
   const { operations, clients } = plan;
-  if (!random.chance(transactionsShare)) return plan;
+  if (!random.chance(transactionsProbability)) return plan;
   const readsFirstShare = random.pick([0, 0.5, 1]);
   const every = Math.max(2 * clients.length, Math.ceil((operations.length * clients.length) / transactionsMax));
   const more = operations.flatMap((operation, i) => {
@@ -144,10 +144,10 @@ export function withTransactions(random: Prng, plan: Plan): Plan {
 
 function generateTransaction(random: Prng, atMs: number, client: number, readsFirstShare: number): PlannedOperation {
   const read = random.pick(['list', 'list', 'list', 'set', 'number', 'number'] as const);
-  const { keys, write, stepsMax } = keyGroups[read];
+  const { keys, writeStepKind, stepsMax } = keyGroups[read];
   const first = random.integer(0, keys.length - 1);
   const steps = Array.from({ length: random.integer(1, stepsMax) }, (_, i): PlannedStep => {
-    return { op: random.chance(0.6) ? write : read, key: keys[(first + i) % keys.length] ?? keys[0] };
+    return { op: random.chance(0.6) ? writeStepKind : read, key: keys[(first + i) % keys.length] ?? keys[0] };
   });
   const ordinary = { condition: 'any', valueBytes: 16 } as const;
   // Counters are always incremented on the server. If the client read first and then wrote with a compare,

@@ -19,7 +19,7 @@ export interface AvailabilityOptions {
 
 export class AvailabilityChecker {
   private readonly options: AvailabilityOptions;
-  private electionsBefore = 0;
+  private initialElectionCount = 0;
 
   constructor(options: AvailabilityOptions) {
     this.options = options;
@@ -27,7 +27,7 @@ export class AvailabilityChecker {
     // Shrinking can end the safety phase before the steady phase begins.
     if (untilMs <= goal.fromMs) return;
     scheduler.schedule(goal.fromMs * 1_000, 'workload', undefined, () => {
-      this.electionsBefore = options.electionCount();
+      this.initialElectionCount = options.electionCount();
     });
     scheduler.schedule(untilMs * 1_000, 'workload', undefined, () => this.verify());
   }
@@ -35,19 +35,19 @@ export class AvailabilityChecker {
   private verify(): void {
     const { violations, goal, untilMs } = this.options;
     const { fromMs, electionsMax } = goal;
-    const elections = this.options.electionCount() - this.electionsBefore;
+    const elections = this.options.electionCount() - this.initialElectionCount;
     if (elections > electionsMax) {
       const message = `${elections} elections from ${fromMs} to ${untilMs} ms, but the faults justify at most ${electionsMax}`;
       violations.add('steadiness', 'cluster', message);
     }
-    const { fromUs, lengthMs } = this.longestSilence();
+    const { fromUs, lengthMs } = this.findLongestWriteGap();
     if (lengthMs <= goal.silenceMsMax) return;
     const message = `no write was acknowledged for ${Math.floor(lengthMs)} ms from ${fromUs / 1_000} ms on`;
     violations.add('steadiness', 'cluster', message);
   }
 
   /** The longest time without an acknowledged write. */
-  private longestSilence(): { readonly fromUs: number; readonly lengthMs: number } {
+  private findLongestWriteGap(): { readonly fromUs: number; readonly lengthMs: number } {
     const { history, goal, untilMs } = this.options;
     const timesUs = history.operations
       .filter(({ result, returnedUs }) => result?.kind === 'written' && returnedUs !== undefined)

@@ -15,27 +15,27 @@ export interface ConvergenceOptions {
   /** The machines that must converge, under the current membership. */
   readonly healedQuorumMachines: () => readonly Machine[];
   /** Describes a pending membership change; `undefined` if there is none. */
-  readonly pendingChange: () => string | undefined;
+  readonly describePendingChange: () => string | undefined;
   /** Whether the machine can be a stable leader. A node with flapping links cannot. */
-  readonly mayLead: (machine: Machine) => boolean;
+  readonly canBeStableLeader: (machine: Machine) => boolean;
   readonly clients: readonly ClientWorkload[];
   readonly healedAtMs: number;
   readonly electionTimeoutMsMax: number;
 }
 
-const pollUs = 100_000;
+const pollIntervalUs = 100_000;
 /** Extra time for everything but elections: detecting a dead link or freed disk space, and reconnecting. */
 const graceMs = 4_000;
 /** A leader must exist within this many maximum election timeouts. */
-const leaderWithinTimeouts = 10;
+const leaderDeadlineInTimeouts = 10;
 /** Each client must have read and written within this many maximum election timeouts. */
-const responseWithinTimeouts = 20;
+const responseDeadlineInTimeouts = 20;
 /** After convergence, the term must not change for this many maximum election timeouts. */
-const stableTermTimeouts = 20;
+const stablePeriodInTimeouts = 20;
 
 export class ConvergenceChecker {
   private readonly options: ConvergenceOptions;
-  private leaderSeen = false;
+  private hasSeenLeader = false;
   private finishedProbeCount = 0;
   private convergedTerm = 0;
   /** When the core first converged. */
@@ -44,67 +44,67 @@ export class ConvergenceChecker {
   constructor(options: ConvergenceOptions) {
     this.options = options;
     const { scheduler, healedAtMs } = options;
-    scheduler.schedule(healedAtMs * 1000 + pollUs, 'workload', undefined, () => this.poll());
+    scheduler.schedule(healedAtMs * 1000 + pollIntervalUs, 'workload', undefined, () => this.poll());
   }
 
   /** Whether the core has converged and the quiet period has passed. */
   get hasEnded(): boolean {
     if (this.convergedAtUs === undefined) return false;
     const { scheduler, electionTimeoutMsMax } = this.options;
-    return scheduler.nowUs >= this.convergedAtUs + stableTermTimeouts * electionTimeoutMsMax * 1000;
+    return scheduler.nowUs >= this.convergedAtUs + stablePeriodInTimeouts * electionTimeoutMsMax * 1000;
   }
 
   /** Whether the core is converged right now. A lease expiry can add an entry after the first convergence. */
   get isConverged(): boolean {
-    return this.whyNotConverged() === undefined;
+    return this.describeNonConvergence() === undefined;
   }
 
   /** Call at the end of the run. */
   finish(): void {
     const { violations, clients, machines } = this.options;
     if (this.convergedAtUs === undefined) {
-      const reason = this.whyNotConverged() ?? 'requests made after all faults were healed did not complete';
+      const reason = this.describeNonConvergence() ?? 'requests made after all faults were healed did not complete';
       const id = clients.some(({ isIdle }) => !isIdle) ? 'availability' : 'convergence';
       violations.add(id, 'cluster', `the nodes did not converge after all faults were healed: ${reason}`);
       return;
     }
-    const term = this.term();
+    const term = this.highestTerm();
     if (term !== this.convergedTerm) {
       const message = `an unnecessary election after convergence: term ${term} after ${this.convergedTerm}`;
       violations.add('convergence', 'cluster', message);
     }
-    for (const { name, isWiped, isPermanentlyDown, isStoppedByDisk } of machines) {
-      if (isWiped && !isPermanentlyDown && !isStoppedByDisk)
+    for (const { name, isWiped, isPermanentlyDown, didExitOnDiskError } of machines) {
+      if (isWiped && !isPermanentlyDown && !didExitOnDiskError)
         violations.add('identity', name, 'kept running although its disk was wiped');
     }
   }
 
   private poll(): void {
     const { scheduler, clients } = this.options;
-    scheduler.schedule(pollUs, 'workload', undefined, () => this.poll());
+    scheduler.schedule(pollIntervalUs, 'workload', undefined, () => this.poll());
     if (this.convergedAtUs !== undefined) return;
     this.checkDeadlines();
-    if (!this.leaderSeen) {
-      if (this.leader() === undefined) return;
-      this.leaderSeen = true;
+    if (!this.hasSeenLeader) {
+      if (this.findAgreedLeader() === undefined) return;
+      this.hasSeenLeader = true;
       for (const [i, client] of clients.entries()) this.probe(client, `probe/${i}`);
     }
     if (this.finishedProbeCount < clients.length || clients.some(({ isIdle }) => !isIdle)) return;
-    if (this.whyNotConverged() !== undefined) return;
+    if (this.describeNonConvergence() !== undefined) return;
     this.convergedAtUs = scheduler.nowUs;
-    this.convergedTerm = this.term();
+    this.convergedTerm = this.highestTerm();
   }
 
   private checkDeadlines(): void {
     const { scheduler, violations, clients, healedAtMs, electionTimeoutMsMax } = this.options;
     const spentMs = scheduler.nowUs / 1000 - healedAtMs;
-    if (!this.leaderSeen && spentMs > leaderWithinTimeouts * electionTimeoutMsMax + graceMs) {
-      const message = `no leader ${Math.floor(spentMs)} ms after healing: ${this.whyNotConverged() ?? ''}`;
+    if (!this.hasSeenLeader && spentMs > leaderDeadlineInTimeouts * electionTimeoutMsMax + graceMs) {
+      const message = `no leader ${Math.floor(spentMs)} ms after healing: ${this.describeNonConvergence() ?? ''}`;
       violations.add('availability', 'cluster', message);
     }
     if (this.finishedProbeCount === clients.length) return;
-    if (spentMs <= responseWithinTimeouts * electionTimeoutMsMax + graceMs) return;
-    const message = `${this.finishedProbeCount} of ${clients.length} clients could read and write ${Math.floor(spentMs)} ms after healing: ${this.whyNotConverged() ?? 'the nodes have converged'}`;
+    if (spentMs <= responseDeadlineInTimeouts * electionTimeoutMsMax + graceMs) return;
+    const message = `${this.finishedProbeCount} of ${clients.length} clients could read and write ${Math.floor(spentMs)} ms after healing: ${this.describeNonConvergence() ?? 'the nodes have converged'}`;
     violations.add('availability', 'cluster', message);
   }
 
@@ -122,12 +122,12 @@ export class ConvergenceChecker {
     });
   }
 
-  private term(): number {
+  private highestTerm(): number {
     return Math.max(...this.options.healedQuorumMachines().map(({ node }) => node?.raft?.currentTerm ?? 0));
   }
 
   /** The leader that the whole core follows. It may be outside the core. */
-  private leader(): Machine | undefined {
+  private findAgreedLeader(): Machine | undefined {
     const { machines, healedQuorumMachines } = this.options;
     const followed = new Set(healedQuorumMachines().map(({ node }) => node?.raft?.leaderId));
     const [leaderId] = followed;
@@ -137,9 +137,9 @@ export class ConvergenceChecker {
   }
 
   /** Describes why the core has not converged; `undefined` if it has. */
-  private whyNotConverged(): string | undefined {
+  private describeNonConvergence(): string | undefined {
     const core = this.options.healedQuorumMachines();
-    const leader = this.leader();
+    const leader = this.findAgreedLeader();
     if (leader === undefined) {
       const views = core.map(({ name, node }) => {
         const { role = 'down', currentTerm = 0, leaderId = 'no leader' } = node?.raft ?? {};
@@ -147,8 +147,8 @@ export class ConvergenceChecker {
       });
       return views.join(', ');
     }
-    if (!this.options.mayLead(leader)) return `${leader.name} leads, but has a permanent fault`;
-    const changing = this.options.pendingChange();
+    if (!this.options.canBeStableLeader(leader)) return `${leader.name} leads, but has a permanent fault`;
+    const changing = this.options.describePendingChange();
     if (changing !== undefined) return changing;
     const { raft: first, stateMachine: firstState } = leader.node ?? {};
     const expected =

@@ -9,7 +9,7 @@ import type { PeerFrame } from '../../wire/peers/frames.js';
 import type { CoveragePointName } from './coverage.js';
 
 /** Maps each node event to its coverage point, or to a function if that depends on the event's fields. */
-const eventPoints: {
+const coveragePointByEvent: {
   readonly [K in NodeEventKind]?: CoveragePointName | ((event: NodeEventByKind<K>) => CoveragePointName | undefined);
 } = {
   tornTailCut: 'torn tails',
@@ -31,41 +31,41 @@ const eventPoints: {
 };
 
 function coveragePointFor(event: NodeEvent): CoveragePointName | undefined {
-  const point = eventPoints[event.kind] as
+  const point = coveragePointByEvent[event.kind] as
     CoveragePointName | ((event: NodeEvent) => CoveragePointName | undefined) | undefined;
   return typeof point === 'function' ? point(event) : point;
 }
 
 export class CoverageCounter {
-  private readonly count: (point: CoveragePointName) => void;
+  private readonly countCoverage: (point: CoveragePointName) => void;
   /** The last node that sent each node a snapshot. */
-  private readonly lastSnapshotSenders = new Map<string, string>();
+  private readonly lastSnapshotSenderByNode = new Map<string, string>();
 
-  constructor(count: (point: CoveragePointName) => void) {
-    this.count = count;
+  constructor(countCoverage: (point: CoveragePointName) => void) {
+    this.countCoverage = countCoverage;
   }
 
   /** Handles a node event. `raft` is the node's Raft instance, if it has one. */
   onEvent(event: NodeEvent, raft: Raft | undefined): void {
     const point = coveragePointFor(event);
-    if (point !== undefined) this.count(point);
-    if (event.kind === 'historyTold' && event.caughtUp > 0) this.count('watch caught up');
+    if (point !== undefined) this.countCoverage(point);
+    if (event.kind === 'historyTold' && event.caughtUp > 0) this.countCoverage('watch caught up');
     if (event.kind !== 'snapshotInstalling' || raft === undefined) return;
-    if (raft.lastIndex > raft.commitIndex) this.count('snapshot over an uncommitted tail');
+    if (raft.lastIndex > raft.commitIndex) this.countCoverage('snapshot over an uncommitted tail');
   }
 
   /** Handles a frame sent from `from` to `to`. */
   onFrameSent(from: string, to: string, frame: PeerFrame): void {
     switch (frame.kind) {
       case 'snapshotOffer':
-        this.count('snapshot offered');
+        this.countCoverage('snapshot offered');
         return;
       case 'snapshotCursor': {
-        const before = this.lastSnapshotSenders.get(from);
-        this.lastSnapshotSenders.set(from, to);
+        const before = this.lastSnapshotSenderByNode.get(from);
+        this.lastSnapshotSenderByNode.set(from, to);
         if (frame.revision === 0) return;
-        this.count('snapshot goes on after a break');
-        if (before !== undefined && before !== to) this.count('snapshot goes on from another sender');
+        this.countCoverage('snapshot goes on after a break');
+        if (before !== undefined && before !== to) this.countCoverage('snapshot goes on from another sender');
         return;
       }
       case 'relayRequests':
@@ -88,17 +88,17 @@ export class CoverageCounter {
   onRaftStep(raft: Raft, before: { role: Raft['role']; commitIndex: number }, input: Input, output: Output): void {
     switch (input.kind) {
       case 'timeout':
-        if (before.role === 'leader' && raft.role !== 'leader') this.count('leader steps down by itself');
+        if (before.role === 'leader' && raft.role !== 'leader') this.countCoverage('leader steps down by itself');
         break;
       case 'truncatePrefix':
-        this.count('log cut');
+        this.countCoverage('log cut');
         break;
       case 'transferLeadership':
-        if (before.role === 'leader') this.count('leadership handed over');
+        if (before.role === 'leader') this.countCoverage('leadership handed over');
         break;
       case 'readIndex':
         if (raft.role === 'leader' && raft.termAt(raft.commitIndex) !== raft.currentTerm) {
-          this.count('read waits for a commit in its own term');
+          this.countCoverage('read waits for a commit in its own term');
         }
         break;
       case 'message':
@@ -121,27 +121,27 @@ export class CoverageCounter {
         assertNever(input);
     }
     const stepsDown = before.role === 'leader' && raft.role !== 'leader';
-    if (stepsDown && !raft.configuration.voters.includes(raft.nodeId)) this.count('removed while it led');
-    if (output.readEntries.length > 0) this.count('entries read back from the log');
+    if (stepsDown && !raft.configuration.voters.includes(raft.nodeId)) this.countCoverage('removed while it led');
+    if (output.entryReadRequests.length > 0) this.countCoverage('entries read back from the log');
     if (before.role !== 'leader' || raft.role !== 'leader' || raft.commitIndex === before.commitIndex) return;
     if ((raft.termAt(before.commitIndex + 1) ?? raft.currentTerm) < raft.currentTerm) {
-      this.count('entries of earlier terms committed by a later one');
+      this.countCoverage('entries of earlier terms committed by a later one');
     }
   }
 
   private countResponses(raft: Raft, roleBefore: Raft['role'], kind: string, output: Output): void {
     if (kind === 'requestVoteResult' && roleBefore === 'candidate' && raft.role === 'follower') {
-      this.count('election lost');
+      this.countCoverage('election lost');
     }
     if (kind !== 'requestVote' && kind !== 'preVote' && kind !== 'appendEntries') return;
     for (const message of output.messages) {
-      if (message.kind === 'appendEntriesResult' && !message.success) this.count('append refused by log');
+      if (message.kind === 'appendEntriesResult' && !message.success) this.countCoverage('append refused by log');
       if (message.kind === 'preVoteResult' && !message.voteGranted && raft.leaderId !== undefined) {
-        this.count('pre-vote refused, leader alive');
+        this.countCoverage('pre-vote refused, leader alive');
       }
       const isRejection = message.kind === 'requestVoteResult' && !message.voteGranted;
       const hasVote = raft.votedFor === undefined || raft.votedFor === message.to;
-      if (isRejection && hasVote) this.count('vote refused by log');
+      if (isRejection && hasVote) this.countCoverage('vote refused by log');
     }
   }
 }

@@ -16,7 +16,10 @@ export function memberMachines(machines: readonly Machine[], members: ClusterMem
 }
 
 /** Describes a change that will happen without an operator; `undefined` if there is none. */
-export function pendingChange(machines: readonly Machine[], now: ClusterMembers | undefined): string | undefined {
+export function describePendingChange(
+  machines: readonly Machine[],
+  now: ClusterMembers | undefined,
+): string | undefined {
   const joining = machines.find(({ isJoining }) => isJoining);
   if (joining !== undefined) return `${joining.name} has not joined yet`;
   if (now === undefined) return undefined;

@@ -26,17 +26,17 @@ const checkpointsMax = 1_024;
 /** Records the run hash at regular event intervals, in bounded memory. */
 export class RunHashCheckpoints implements SimulationObserver {
   /** Events between two checkpoints. */
-  interval = 64;
+  eventsPerCheckpoint = 64;
   readonly hashes: string[] = [];
   private eventCount = 0;
 
   event(_event: ScheduledEvent, hash: () => string): void {
     this.eventCount++;
-    if (this.eventCount % this.interval !== 0) return;
+    if (this.eventCount % this.eventsPerCheckpoint !== 0) return;
     this.hashes.push(hash());
     if (this.hashes.length < checkpointsMax) return;
     this.hashes.splice(0, this.hashes.length, ...this.hashes.filter((_, position) => position % 2 === 1));
-    this.interval *= 2;
+    this.eventsPerCheckpoint *= 2;
   }
 }
 
@@ -57,41 +57,42 @@ export function findDivergence(
   run(plan, { observer: one });
   run(plan, { observer: other });
   const eventsEqual = countMatchingEvents(one, other);
-  const window = one.interval > other.interval ? one.interval : other.interval;
+  const window =
+    one.eventsPerCheckpoint > other.eventsPerCheckpoint ? one.eventsPerCheckpoint : other.eventsPerCheckpoint;
   const events = [new EventWindowRecorder(eventsEqual, window), new EventWindowRecorder(eventsEqual, window)] as const;
   for (const observer of events) run(plan, { observer });
   const first = firstDifference(events[0].events, events[1].events);
   return { eventsEqual: eventsEqual + (first?.position ?? 0), first, hashes };
 }
 
-/** Describes `count` events of a run, after skipping the first `skipped`. */
+/** Describes `windowSize` events of a run, after skipping the first `skipped`. */
 class EventWindowRecorder implements SimulationObserver {
   readonly events: string[] = [];
   private readonly skipCount: number;
-  private readonly count: number;
+  private readonly windowSize: number;
   private seenCount = 0;
 
-  constructor(skipped: number, count: number) {
+  constructor(skipped: number, windowSize: number) {
     this.skipCount = skipped;
-    this.count = count;
+    this.windowSize = windowSize;
   }
 
   event(event: ScheduledEvent, hash: () => string): void {
     this.seenCount++;
-    if (this.seenCount > this.skipCount && this.events.length < this.count) {
-      this.events.push(describe(event, hash()));
+    if (this.seenCount > this.skipCount && this.events.length < this.windowSize) {
+      this.events.push(describeEvent(event, hash()));
     }
   }
 }
 
 function countMatchingEvents(one: RunHashCheckpoints, other: RunHashCheckpoints): number {
   // One list may have doubled its interval once more, so compare at the larger interval.
-  const interval = Math.max(one.interval, other.interval);
+  const interval = Math.max(one.eventsPerCheckpoint, other.eventsPerCheckpoint);
   let common = 0;
   for (;;) {
     const next = common + interval;
-    const hash = one.hashes[next / one.interval - 1];
-    if (hash === undefined || hash !== other.hashes[next / other.interval - 1]) return common;
+    const hash = one.hashes[next / one.eventsPerCheckpoint - 1];
+    if (hash === undefined || hash !== other.hashes[next / other.eventsPerCheckpoint - 1]) return common;
     common = next;
   }
 }
@@ -107,7 +108,7 @@ function firstDifference(
   return undefined;
 }
 
-function describe({ timeUs, kind, process, payload }: ScheduledEvent, hash: string): string {
+function describeEvent({ timeUs, kind, process, payload }: ScheduledEvent, hash: string): string {
   const who = process?.name ?? 'world';
   const bytes = payload === undefined ? '' : `, ${payload.length} bytes`;
   return `[${(timeUs / 1000).toFixed(3)}] ${who}: ${kind}${bytes}, hash ${hash}`;

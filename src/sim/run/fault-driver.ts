@@ -17,7 +17,7 @@ import type {
   DiskRollbackFault,
   Route,
 } from '../plan/faults.js';
-import { failNext } from '../world/machine/disk-faults.js';
+import { failNextOperation } from '../world/machine/disk-faults.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { CounterName } from './coverage.js';
 import { hasTwoOtherVoters, MemberFaults } from './member-faults.js';
@@ -43,7 +43,7 @@ const rollbackPollMs = 20;
 
 /** A flapping node that is not healed comes and goes about once per election timeout. */
 const flapPeriodMs = 900;
-const flapClosedMs = 500;
+const flapDownMs = 500;
 
 /** Longer than any run. */
 const foreverMs = 1e9;
@@ -59,12 +59,12 @@ export interface FaultDriverWorld extends OperatorWorld {
   /** Records that an operator asked to promote the node, whether or not it has caught up. */
   allowPromotion(nodeId: string): void;
   /** Records that committed entries may be lost from now on. */
-  allowCommittedLoss(): void;
+  allowCommittedEntryLoss(): void;
   /** Reports a response received by the hijacker of this client's session. */
   onHijackResponse(client: string, response: ServerFrame): void;
 }
 
-type DriversByFaultKind = { readonly [K in Fault['kind']]: (fault: FaultByKind<K>) => void };
+type HandlersByFaultKind = { readonly [K in Fault['kind']]: (fault: FaultByKind<K>) => void };
 
 type DiskFaultKind = 'slowDisk' | 'diskSpikes' | 'stuckDisk' | 'failDisk' | 'fullDisk';
 type ProcessFaultKind = Exclude<MachineFault['kind'], DiskFaultKind>;
@@ -74,14 +74,14 @@ export class FaultDriver {
   private readonly scheduler: Scheduler;
   private readonly networkFaults: NetworkFaults;
   private readonly machines: readonly Machine[];
-  private readonly drivers = this.makeDrivers();
-  private healed = false;
+  private readonly handlerByFaultKind = this.createHandlers();
+  private isHealed = false;
   /** Created only in runs that need them. */
   private attacker: Attacker | undefined;
   private hijacker: SessionHijacker | undefined;
   private memberFaults: MemberFaults | undefined;
   /** The permanent fault of each node outside the core, set when the safety phase ends. */
-  readonly permanentFaults = new Map<Machine, PermanentFault>();
+  readonly permanentFaultByMachine = new Map<Machine, PermanentFault>();
 
   constructor(world: FaultDriverWorld) {
     const { plan, scheduler, network, machines, log } = world;
@@ -89,12 +89,12 @@ export class FaultDriver {
     this.scheduler = scheduler;
     this.machines = machines;
     const baseline = plan.conditions;
-    const leader = (): Machine | undefined => this.leader();
+    const leader = (): Machine | undefined => this.findLeader();
     this.networkFaults = new NetworkFaults({ scheduler, network, machines, baseline, log, leader });
     // The hijacker listens from the start in order to learn session ids. A client sends its session id only
     // until the cluster has assigned it a session slot, a short number that replaces the id.
     if (plan.faults.some(({ kind }) => kind === 'theft')) this.getHijacker();
-    for (const fault of plan.faults) this.scheduleAt(fault.atMs, () => this.begin(fault));
+    for (const fault of plan.faults) this.scheduleAt(fault.atMs, () => this.inject(fault));
     this.scheduleAt(plan.safetyMs, () => this.heal());
   }
 
@@ -103,20 +103,20 @@ export class FaultDriver {
     return this.memberFaults?.isRequestPending === true;
   }
 
-  private begin(fault: Fault): void {
-    if (this.healed) return;
+  private inject(fault: Fault): void {
+    if (this.isHealed) return;
     this.world.countCoverage(`fault: ${fault.kind}`);
-    const drive = this.drivers[fault.kind] as (fault: Fault) => void;
+    const drive = this.handlerByFaultKind[fault.kind] as (fault: Fault) => void;
     drive(fault);
   }
 
   /** Builds the handler for each fault kind. */
-  private makeDrivers(): DriversByFaultKind {
-    const network = (fault: NetworkFault): void => this.networkFaults.begin(fault);
+  private createHandlers(): HandlersByFaultKind {
+    const network = (fault: NetworkFault): void => this.networkFaults.inject(fault);
     const member = (fault: MemberFault): void => {
-      const machine = this.machines[fault.node] ?? this.leader();
+      const machine = this.machines[fault.node] ?? this.findLeader();
       this.memberFaults ??= new MemberFaults(this.world);
-      if (machine !== undefined) this.memberFaults.begin(fault, machine);
+      if (machine !== undefined) this.memberFaults.inject(fault, machine);
     };
     return {
       cut: network,
@@ -130,8 +130,8 @@ export class FaultDriver {
       join: member,
       changeMember: member,
       loss: member,
-      ...this.processDrivers(),
-      ...this.diskDrivers(),
+      ...this.processFaultHandlers(),
+      ...this.diskFaultHandlers(),
       pauseClient: ({ client: position, atMs, forMs }) => {
         const client = this.world.clients[position];
         if (client === undefined) return;
@@ -140,7 +140,7 @@ export class FaultDriver {
         this.scheduleUnlessHealed(atMs + forMs, () => client.resume());
       },
       raiseFormat: ({ level }) => {
-        const leader = this.leader();
+        const leader = this.findLeader();
         this.world.log(`upgrade to format level ${level} requested from ${leader?.name ?? 'no node'}`);
         this.world.clients[0]?.raiseFormat(leader?.address ?? '', level, (error) => {
           this.world.log(
@@ -149,13 +149,13 @@ export class FaultDriver {
         });
       },
       visit: ({ node, name, says }) => {
-        const { name: to, address } = this.machines[node] ?? this.leader() ?? {};
+        const { name: to, address } = this.machines[node] ?? this.findLeader() ?? {};
         if (to === undefined || address === undefined || to === name) return;
         this.world.log(`an attacker connects to ${to} as ${name}: ${says}`);
         this.getAttacker().dialAs(name, to, address, says);
       },
       impostor: ({ node, untilMs, says }) => {
-        const { name, address } = this.machines[node] ?? this.leader() ?? {};
+        const { name, address } = this.machines[node] ?? this.findLeader() ?? {};
         // Skip this fault during bootstrap, when nodes cannot authenticate their peers yet and have to trust
         // addresses.
         if (name === undefined || address === undefined || !this.isBootstrapped) return;
@@ -168,7 +168,7 @@ export class FaultDriver {
         // An anonymous client's session has no owner to protect.
         if (client?.user === undefined) return;
         this.world.log(`another user hijacks the session of ${client.name}`);
-        this.getHijacker().hijack(client.name, () => this.leader()?.address ?? '');
+        this.getHijacker().hijack(client.name, () => this.findLeader()?.address ?? '');
       },
       rollback: (fault) => {
         this.machines[fault.node]?.saveDiskCopy();
@@ -193,7 +193,7 @@ export class FaultDriver {
     return this.hijacker;
   }
 
-  private processDrivers(): Pick<DriversByFaultKind, ProcessFaultKind> {
+  private processFaultHandlers(): Pick<HandlersByFaultKind, ProcessFaultKind> {
     return {
       crash: (fault) => this.resolveMachine(fault)?.crash(fault),
       damage: this.withTargetMachine((machine, fault) => {
@@ -219,7 +219,7 @@ export class FaultDriver {
     };
   }
 
-  private diskDrivers(): Pick<DriversByFaultKind, DiskFaultKind> {
+  private diskFaultHandlers(): Pick<HandlersByFaultKind, DiskFaultKind> {
     return {
       slowDisk: this.withTargetMachine((machine, { untilMs, factor }) => {
         machine.disk.slowdownFactor = factor;
@@ -230,13 +230,13 @@ export class FaultDriver {
         });
       }),
       diskSpikes: this.withTargetMachine((machine, { untilMs, chance, spikeMs }) => {
-        machine.disk.spikes = { chance, spikeUs: spikeMs * 1000 };
+        machine.disk.latencySpikes = { chance, spikeUs: spikeMs * 1000 };
         this.scheduleUnlessHealed(untilMs, () => {
-          machine.disk.spikes = undefined;
+          machine.disk.latencySpikes = undefined;
         });
       }),
       stuckDisk: this.withTargetMachine((machine, { forMs }) => this.stallDisk(machine, forMs)),
-      failDisk: this.withTargetMachine(({ disk, stores }, { operation }) => failNext(operation, disk, stores)),
+      failDisk: this.withTargetMachine(({ disk, stores }, { operation }) => failNextOperation(operation, disk, stores)),
       fullDisk: this.withTargetMachine(({ disk }, { untilMs, freeBytes }) => {
         disk.capacityBytes = disk.usedBytes() + freeBytes;
         this.scheduleUnlessHealed(untilMs, () => {
@@ -263,7 +263,7 @@ export class FaultDriver {
   }
 
   private resolveMachine({ node }: MachineFault): Machine | undefined {
-    const machine = this.machines[node] ?? this.leader();
+    const machine = this.machines[node] ?? this.findLeader();
     return machine?.isPermanentlyDown === true ? undefined : machine;
   }
 
@@ -273,7 +273,7 @@ export class FaultDriver {
     if (machine === undefined || machine.isPermanentlyDown) return;
     if (fault.atOnce === true) {
       if (!machine.isHardStateUnchanged) return;
-      this.world.allowCommittedLoss();
+      this.world.allowCommittedEntryLoss();
     } else if (!this.isSafeToRollBack(machine)) {
       this.scheduleUnlessHealed(this.scheduler.nowUs / 1000 + rollbackPollMs, () => this.rollBack(fault));
       return;
@@ -298,7 +298,7 @@ export class FaultDriver {
   }
 
   /** The leader with the highest term; the first machine if there is none. */
-  private leader(): Machine | undefined {
+  private findLeader(): Machine | undefined {
     let leader = this.machines[0];
     let term = 0;
     for (const machine of this.machines) {
@@ -310,7 +310,7 @@ export class FaultDriver {
   }
 
   private heal(): void {
-    this.healed = true;
+    this.isHealed = true;
     this.networkFaults.heal();
     this.attacker?.disconnect();
     for (const client of this.world.clients) client.resume();
@@ -329,7 +329,7 @@ export class FaultDriver {
   /** Applies the permanent fault of a node outside the core. */
   private applyPermanentFault(machine: Machine, state: PermanentFault): void {
     const { name } = machine;
-    this.permanentFaults.set(machine, state);
+    this.permanentFaultByMachine.set(machine, state);
     this.world.log(`${name} stays ${state} permanently`);
     const nodes = this.machines.map((other) => other.name).filter((other) => other !== name);
     if (state === 'dead') machine.destroy();
@@ -357,7 +357,7 @@ export class FaultDriver {
         return;
       case 'flapping': {
         const routes = nodes.flatMap((other) => bothDirections(name, other));
-        this.networkFaults.flap(routes, flapPeriodMs, flapClosedMs, Infinity);
+        this.networkFaults.flap(routes, flapPeriodMs, flapDownMs, Infinity);
         // Outages shorter than an election timeout need not depose a leader, so a lucky one is cut off in the end.
         const cutIfLeader = (): void => {
           if (machine.node?.raft?.role === 'leader') this.world.network.block(routes);
@@ -378,7 +378,7 @@ export class FaultDriver {
   /** Like `scheduleAt`, but skipped after healing, which has already ended the fault. */
   private scheduleUnlessHealed(timeMs: number, action: () => void): void {
     this.scheduleAt(timeMs, () => {
-      if (!this.healed) action();
+      if (!this.isHealed) action();
     });
   }
 }

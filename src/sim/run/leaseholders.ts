@@ -3,7 +3,7 @@
 // healed they stop renewing, so every lease must soon expire.
 
 import { checkLeases } from '../checkers/clients/leases.js';
-import type { VersionFact } from '../checkers/clients/timeline.js';
+import type { StoredVersion } from '../checkers/clients/timeline.js';
 import type { Plan } from '../plan/plan.js';
 import { Leaseholder } from '../workloads/leaseholder.js';
 import type { StartedClient } from '../world/client.js';
@@ -11,7 +11,7 @@ import type { ScheduledEvent } from '../world/scheduler.js';
 import type { World } from './world.js';
 
 /** How long past its TTL an unrenewed lease may take to expire. */
-const graceUs = 3_000_000;
+const expiryGraceUs = 3_000_000;
 
 export class LeaseholderRunner {
   private readonly world: World;
@@ -21,13 +21,17 @@ export class LeaseholderRunner {
   private readonly appliedUsByRevision = new Map<number, number>();
   private latestRevision = 0;
   /** When the nodes converged. */
-  private convergedUs: number | undefined;
+  private convergedAtUs: number | undefined;
 
   /** `clients`: in the order of the plan. */
   constructor(world: World, { leaseholders = [], safetyMs }: Plan, clients: readonly StartedClient[]) {
     this.world = world;
     this.ttlUsMax = Math.max(0, ...leaseholders.map(({ ttlMs }) => ttlMs * 1_000));
-    const context = { scheduler: world.scheduler, healedMs: safetyMs, count: world.countCoverage.bind(world) };
+    const context = {
+      scheduler: world.scheduler,
+      healedAtMs: safetyMs,
+      countCoverage: world.countCoverage.bind(world),
+    };
     this.leaseholders = leaseholders.flatMap((plan, i) => {
       const client = clients[plan.client];
       return client === undefined ? [] : [new Leaseholder(context, `h${i + 1}`, plan, client)];
@@ -36,9 +40,11 @@ export class LeaseholderRunner {
 
   /** Whether all leases have expired or are overdue. Call only once the nodes have converged. */
   get hasEnded(): boolean {
-    if (this.leaseholders.length === 0 || this.world.isHistoryLost) return true;
-    this.convergedUs ??= this.world.scheduler.nowUs;
-    return this.leasesLeft === 0 || this.world.scheduler.nowUs > this.convergedUs + this.ttlUsMax + graceUs;
+    if (this.leaseholders.length === 0 || this.world.mayHaveLostCommits) return true;
+    this.convergedAtUs ??= this.world.scheduler.nowUs;
+    return (
+      this.remainingLeaseCount === 0 || this.world.scheduler.nowUs > this.convergedAtUs + this.ttlUsMax + expiryGraceUs
+    );
   }
 
   /** Call after each event. */
@@ -51,14 +57,14 @@ export class LeaseholderRunner {
   }
 
   /** `facts`: the complete history of the store, by ascending revision. */
-  verify(facts: readonly VersionFact[]): void {
+  verify(facts: readonly StoredVersion[]): void {
     if (this.leaseholders.length === 0) return;
     const { violations } = this.world;
-    if (this.leasesLeft > 0) {
+    if (this.remainingLeaseCount > 0) {
       violations.add(
         'leaseLiveness',
         'cluster',
-        `${this.leasesLeft} leases have not expired although they are no longer renewed`,
+        `${this.remainingLeaseCount} leases have not expired although they are no longer renewed`,
       );
     }
     const holdings = this.leaseholders.flatMap((leaseholder) => leaseholder.tenures);
@@ -67,7 +73,7 @@ export class LeaseholderRunner {
   }
 
   /** The number of leases in the most advanced state machine. */
-  private get leasesLeft(): number {
+  private get remainingLeaseCount(): number {
     const states = this.world.machines.flatMap(({ node }) => node?.stateMachine ?? []);
     const newest = states.reduce((a, b) => (a.appliedIndex >= b.appliedIndex ? a : b), states[0] as never);
     return newest.tableSize('leases');

@@ -6,7 +6,7 @@ import { assertNever } from '../../base/assert.js';
 import type { Configuration } from '../../raft/types.js';
 import type { MemberJoin, MemberFault, MemberRequest } from '../plan/faults.js';
 import { buildNodeConfig } from '../world/machine/config.js';
-import { isFinalRejection } from '../world/machine/joining.js';
+import { isNonRetryable } from '../world/machine/joining.js';
 import type { Machine } from '../world/machine/machine.js';
 import { Operator, type OperatorWorld } from './operator.js';
 
@@ -24,18 +24,18 @@ export interface MemberFaultsWorld extends OperatorWorld {
 export class MemberFaults {
   private readonly world: MemberFaultsWorld;
   private readonly operator: Operator;
-  private lastToken: string | undefined;
+  private lastJoinToken: string | undefined;
   /** The number of requests that may still take effect. */
   private undecidedRequestCount = 0;
   /** The nodes that those requests would remove. */
   private readonly pendingRemovals: string[] = [];
   /** The number of requests that the operator is still waiting for. */
-  private pendingRequests = 0;
+  private pendingRequestCount = 0;
   /**
    * Until this time the leader may believe that a lost machine is alive, and may start a change that needs
    * that machine.
    */
-  private undetectedUntilUs = 0;
+  private lossUndetectedUntilUs = 0;
 
   constructor(world: MemberFaultsWorld) {
     this.world = world;
@@ -44,7 +44,7 @@ export class MemberFaults {
 
   /** Whether a request is pending. Its retries may continue into the healed phase. */
   get isRequestPending(): boolean {
-    return this.pendingRequests > 0;
+    return this.pendingRequestCount > 0;
   }
 
   /** Members whose removal was requested and may take effect at any time. */
@@ -53,7 +53,7 @@ export class MemberFaults {
   }
 
   /** `machine` is the fault's target. */
-  begin(fault: MemberFault, machine: Machine): void {
+  inject(fault: MemberFault, machine: Machine): void {
     switch (fault.kind) {
       case 'join':
         this.join(fault, machine);
@@ -71,49 +71,49 @@ export class MemberFaults {
 
   private join({ name, replaces, isLearner = false, sharesToken }: MemberJoin, machine: Machine): void {
     const { machines } = this.world;
-    const shared = sharesToken === true ? this.lastToken : undefined;
-    const token = shared ?? this.operator.makeToken();
+    const shared = sharesToken === true ? this.lastJoinToken : undefined;
+    const token = shared ?? this.operator.createJoinToken();
     if (token === undefined) return;
-    this.lastToken = token;
+    this.lastJoinToken = token;
     const others = machines.filter((other) => other !== machine);
     const endpoints = (): string[] => others.map(({ address }) => address);
     const replaced = replaces === undefined ? undefined : machines[replaces]?.nodeId;
-    machine.join({ name, token, isLearner, replaces: replaced, endpoints });
+    machine.join({ name, token, isLearner, replacedNodeId: replaced, endpoints });
   }
 
   private loseMachine(machine: Machine): void {
     const { scheduler, plan } = this.world;
     machine.destroy();
     const { electionTimeoutMsMax } = buildNodeConfig(plan.knobs).raft;
-    this.undetectedUntilUs = scheduler.nowUs + (2 * electionTimeoutMsMax + detectionMarginMs) * 1000;
+    this.lossUndetectedUntilUs = scheduler.nowUs + (2 * electionTimeoutMsMax + detectionMarginMs) * 1000;
   }
 
   private requestChange(fault: MemberRequest, machine: Machine): void {
     const { machines, scheduler, log } = this.world;
-    if (scheduler.nowUs < this.undetectedUntilUs) {
-      scheduler.scheduleAt(this.undetectedUntilUs, 'fault', undefined, () => this.requestChange(fault, machine));
+    if (scheduler.nowUs < this.lossUndetectedUntilUs) {
+      scheduler.scheduleAt(this.lossUndetectedUntilUs, 'fault', undefined, () => this.requestChange(fault, machine));
       return;
     }
     const { change, by } = fault;
     const { nodeId } = machine;
     if (change === 'remove' && !this.mayRemove(machine)) return;
     const replacement = by === undefined ? undefined : machines[by]?.nodeId;
-    const address = change === 'move' ? this.newAddress(machine) : undefined;
+    const address = change === 'move' ? this.assignNewAddress(machine) : undefined;
     const description = [change, nodeId, replacement, address].filter((part) => part !== undefined).join(' ');
     log(`the operator requests: ${description}`);
     this.undecidedRequestCount++;
-    this.pendingRequests++;
+    this.pendingRequestCount++;
     if (change === 'remove') this.pendingRemovals.push(nodeId);
     if (change === 'promote' || change === 'replace') this.world.allowPromotion(replacement ?? nodeId);
     this.operator.requestChange({ change, nodeId, by: replacement, address }, requestTimeoutMs, (error) => {
       log(`${description}: ${error?.message ?? 'done'}`);
-      this.pendingRequests--;
+      this.pendingRequestCount--;
       // A request that timed out may still take effect, without any notification.
-      const isDecided = error === undefined || isFinalRejection(error);
+      const isDecided = error === undefined || isNonRetryable(error);
       if (isDecided) this.undecidedRequestCount--;
       if (isDecided && change === 'remove') this.pendingRemovals.splice(this.pendingRemovals.indexOf(nodeId), 1);
       const isKnown = error === undefined && this.undecidedRequestCount === 0 && machine.address === address;
-      if (isKnown) machine.leaveOldAddresses();
+      if (isKnown) machine.closeOldAddressesToPeers();
     });
   }
 
@@ -126,7 +126,7 @@ export class MemberFaults {
   }
 
   /** Gives the machine a new address. The old ones keep working. */
-  private newAddress(machine: Machine): string {
+  private assignNewAddress(machine: Machine): string {
     const address = `${machine.name}-${this.world.scheduler.eventCount}.sim:7400`;
     machine.moveTo(address);
     return address;

@@ -27,36 +27,36 @@ export class NetworkFaults {
   private readonly options: NetworkFaultsOptions;
   private readonly conditionFaults = new Set<ConditionsFault>();
   /** A function that ends each active fault. */
-  private readonly activeFaults = new Set<() => void>();
-  private healed = false;
+  private readonly endFaultCallbacks = new Set<() => void>();
+  private isHealed = false;
 
   constructor(options: NetworkFaultsOptions) {
     this.options = options;
   }
 
-  begin(fault: NetworkFault): void {
+  inject(fault: NetworkFault): void {
     if (fault.kind === 'conditions') {
-      this.beginConditions(fault);
+      this.injectConditionsFault(fault);
       return;
     }
     const { network, log } = this.options;
-    const routes = this.resolve(fault.ways);
+    const routes = this.resolvePlaceholders(fault.ways);
     log(`${fault.kind}: ${formatRoutes(routes)}`);
     switch (fault.kind) {
       case 'cut':
         network.block(routes, fault.refuses ?? false);
-        this.endAt(fault.untilMs, `restored: ${formatRoutes(routes)}`, () => network.unblock(routes));
+        this.scheduleFaultEnd(fault.untilMs, `restored: ${formatRoutes(routes)}`, () => network.unblock(routes));
         return;
       case 'flap':
         this.flap(routes, fault.periodMs, fault.shutMs, fault.untilMs);
         return;
       case 'clog':
         network.clog(routes);
-        this.endAt(fault.untilMs, `unclogged: ${formatRoutes(routes)}`, () => network.unclog(routes));
+        this.scheduleFaultEnd(fault.untilMs, `unclogged: ${formatRoutes(routes)}`, () => network.unclog(routes));
         return;
       case 'halfOpen': {
         const silenced: Connection[] = network.makeHalfOpen(routes);
-        this.endAt(fault.untilMs, `half-open links break: ${formatRoutes(routes)}`, () => {
+        this.scheduleFaultEnd(fault.untilMs, `half-open links break: ${formatRoutes(routes)}`, () => {
           for (const connection of silenced) connection.reset();
         });
         return;
@@ -69,7 +69,9 @@ export class NetworkFaults {
         return;
       case 'throttle':
         network.throttle(routes, fault);
-        this.endAt(fault.untilMs, `unthrottled: ${formatRoutes(routes)}`, () => network.throttle(routes, undefined));
+        this.scheduleFaultEnd(fault.untilMs, `unthrottled: ${formatRoutes(routes)}`, () =>
+          network.throttle(routes, undefined),
+        );
         return;
       default:
         assertNever(fault);
@@ -93,7 +95,7 @@ export class NetworkFaults {
     };
     toggle();
     if (untilMs === Infinity) return;
-    this.endAt(untilMs, `links stop flapping: ${formatRoutes(routes)}`, () => {
+    this.scheduleFaultEnd(untilMs, `links stop flapping: ${formatRoutes(routes)}`, () => {
       isOver = true;
       if (isShut) network.unblock(routes);
     });
@@ -101,30 +103,30 @@ export class NetworkFaults {
 
   /** Ends all faults, and also the plan's baseline message loss. */
   heal(): void {
-    this.healed = true;
-    for (const end of [...this.activeFaults]) end();
+    this.isHealed = true;
+    for (const end of [...this.endFaultCallbacks]) end();
     this.conditionFaults.clear();
     this.applyConditions();
   }
 
-  private endAt(untilMs: number, description: string, action: () => void): void {
+  private scheduleFaultEnd(untilMs: number, description: string, action: () => void): void {
     const { scheduler, log } = this.options;
     const end = (): void => {
-      if (!this.activeFaults.delete(end)) return;
+      if (!this.endFaultCallbacks.delete(end)) return;
       log(description);
       action();
     };
-    this.activeFaults.add(end);
+    this.endFaultCallbacks.add(end);
     scheduler.scheduleAt(Math.max(untilMs * 1000, scheduler.nowUs), 'fault', undefined, end);
   }
 
-  private beginConditions(planned: ConditionsFault): void {
-    const routes = planned.ways === undefined ? {} : { ways: this.resolve(planned.ways) };
+  private injectConditionsFault(planned: ConditionsFault): void {
+    const routes = planned.ways === undefined ? {} : { ways: this.resolvePlaceholders(planned.ways) };
     const fault: ConditionsFault = { ...planned, ...routes };
     this.options.log(`messages: ${JSON.stringify(fault)}`);
     this.conditionFaults.add(fault);
     this.applyConditions();
-    this.endAt(fault.untilMs, 'network conditions restored', () => {
+    this.scheduleFaultEnd(fault.untilMs, 'network conditions restored', () => {
       this.conditionFaults.delete(fault);
       this.applyConditions();
     });
@@ -152,7 +154,7 @@ export class NetworkFaults {
     const { baseline } = this.options;
     const { latencyUsMin, latencyUsMean } = baseline;
     const calm = { loss: 0, duplication: 0, reordering: 0, latencyFactor: 1 };
-    const all = [this.healed ? calm : { ...baseline, latencyFactor: 1 }, ...faults];
+    const all = [this.isHealed ? calm : { ...baseline, latencyFactor: 1 }, ...faults];
     const worst = (field: keyof typeof calm): number => Math.max(...all.map((fault) => fault[field]));
     return {
       loss: worst('loss'),
@@ -163,7 +165,7 @@ export class NetworkFaults {
     };
   }
 
-  private resolve(routes: readonly Route[]): Route[] {
+  private resolvePlaceholders(routes: readonly Route[]): Route[] {
     const leader = this.options.leader()?.name ?? '';
     const namesOf = (host: string): string[] => {
       if (host === leaderPlaceholder.name) return [leader];

@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { EngineChangeMember } from '../../client/engine/requests.js';
 import { readClusterRecord } from '../../server/cluster/cluster-record.js';
-import { makeToken } from '../../server/members/token.js';
+import { createJoinToken } from '../../server/members/token.js';
 import type { ClusterSecret } from '../../server/peers/secret.js';
 import type { Plan } from '../plan/plan.js';
 import { createClient, type StartedClient } from '../world/client.js';
@@ -13,7 +13,7 @@ import type { Machine } from '../world/machine/machine.js';
 import type { VirtualNetwork } from '../world/network/network.js';
 import { wallStartMs, type Scheduler } from '../world/scheduler.js';
 
-const name = 'operator';
+const operatorName = 'operator';
 const operatorProcessOrdinal = 97;
 /** Long enough for wall clocks that jump by several hours during a run. */
 const tokenTtlMs = 7 * 24 * 3_600_000;
@@ -37,17 +37,17 @@ export class Operator {
     const { scheduler, network, plan, machines } = world;
     this.world = world;
     const endpoints = machines.map(({ address }) => address);
-    this.client = createClient(scheduler, network, plan.seed, name, operatorProcessOrdinal, endpoints);
+    this.client = createClient(scheduler, network, plan.seed, operatorName, operatorProcessOrdinal, endpoints);
   }
 
   /** Returns `undefined` until the cluster has bootstrapped. `aheadMs` is how far the nodes' wall clocks were moved. */
-  makeToken(aheadMs = 0): string | undefined {
+  createJoinToken(aheadMs = 0): string | undefined {
     const { scheduler, machines } = this.world;
     for (const machine of machines) this.secret ??= this.readSecret(machine);
     if (this.secret === undefined) return undefined;
     const { clock, entropy } = this.client.process;
     const own = { ...clock, wallMs: () => wallStartMs + aheadMs + scheduler.nowUs / 1000 };
-    return makeToken(this.secret, own, entropy, tokenTtlMs);
+    return createJoinToken(this.secret, own, entropy, tokenTtlMs);
   }
 
   /** Requests a membership change. `done` receives the error, if any. */

@@ -8,7 +8,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Violation } from '../checkers/violations.js';
-import { hashUint32, streamIdFor } from '../world/hash-rng.js';
+import { hashUint32, deriveStreamId } from '../world/hash-rng.js';
 import type { Plan } from '../plan/plan.js';
 import { truncatePlan, simplifications, withoutClient, withoutMachine } from '../plan/shrink-steps.js';
 import { runSimulation } from './simulator.js';
@@ -45,8 +45,8 @@ export interface ShrinkResult {
 
 const defaultRunsMax = 5_000;
 /** How many other seeds a passing candidate is retried with. */
-const otherSeedsMax = 3;
-const seedStream = streamIdFor('shrink');
+const reseedAttemptsMax = 3;
+const reseedStreamId = deriveStreamId('shrink');
 /** Other seeds are tried only for candidates that keep at most this share of the items. */
 const reseedShareMax = 0.8;
 /** The first rounds remove chunks of at least 1/`coarseChunkCount` of the items. */
@@ -83,7 +83,7 @@ class Shrinker {
   private violation: Violation;
   private readonly check: (plan: Plan) => Violation | undefined;
   private readonly options: ShrinkOptions;
-  private runs = 1;
+  private runCount = 1;
   private phase = '';
 
   constructor(plan: Plan, violation: Violation, check: (plan: Plan) => Violation | undefined, options: ShrinkOptions) {
@@ -113,25 +113,25 @@ class Shrinker {
     }
     this.shortenRun();
     if (!keepsSetup) this.simplify();
-    return { plan: this.smallestPlan, violation: this.violation, runs: this.runs };
+    return { plan: this.smallestPlan, violation: this.violation, runs: this.runCount };
   }
 
   private get isOutOfBudget(): boolean {
-    return this.runs >= (this.options.runsMax ?? defaultRunsMax) || (this.options.isOver?.() ?? false);
+    return this.runCount >= (this.options.runsMax ?? defaultRunsMax) || (this.options.isOver?.() ?? false);
   }
 
   /** Keeps the candidate if it violates the same invariant with its own seed or one of `otherSeeds` others. */
   private tryCandidate(candidate: Plan, otherSeeds: number): boolean {
     for (let i = 0; i <= otherSeeds; i++) {
       if (this.isOutOfBudget) return false;
-      const seed = i === 0 ? candidate.seed : hashUint32(candidate.seed, seedStream, this.runs);
+      const seed = i === 0 ? candidate.seed : hashUint32(candidate.seed, reseedStreamId, this.runCount);
       const plan = { ...candidate, seed };
-      this.runs++;
+      this.runCount++;
       const violation = this.check(plan);
       const { smallestPlan } = this;
       this.options.onProgress?.({
         phase: this.phase,
-        runs: this.runs,
+        runs: this.runCount,
         faults: smallestPlan.faults.length,
         operations: smallestPlan.operations.length,
       });
@@ -157,7 +157,7 @@ class Shrinker {
   private removeFaults(parts: number): void {
     this.phase = 'faults';
     for (const kind of new Set(this.smallestPlan.faults.map((fault) => fault.kind))) {
-      this.keepFaults((fault) => fault.kind !== kind);
+      this.tryKeepingFaults((fault) => fault.kind !== kind);
     }
     this.removeChunks(
       parts,
@@ -166,16 +166,16 @@ class Shrinker {
     );
   }
 
-  private keepFaults(isKept: (fault: Plan['faults'][number]) => boolean): void {
+  private tryKeepingFaults(isKept: (fault: Plan['faults'][number]) => boolean): void {
     const faults = this.smallestPlan.faults.filter(isKept);
     if (faults.length < this.smallestPlan.faults.length)
-      this.tryCandidate({ ...this.smallestPlan, faults }, otherSeedsMax);
+      this.tryCandidate({ ...this.smallestPlan, faults }, reseedAttemptsMax);
   }
 
   private dropClients(): void {
     this.phase = 'clients';
     for (let client = this.smallestPlan.clients.length - 1; client >= 0; client--) {
-      this.tryCandidate(withoutClient(this.smallestPlan, client), otherSeedsMax);
+      this.tryCandidate(withoutClient(this.smallestPlan, client), reseedAttemptsMax);
     }
   }
 
@@ -183,10 +183,10 @@ class Shrinker {
     this.phase = 'operations';
     const { operations } = this.smallestPlan;
     for (const key of new Set(operations.map((operation) => operation.key))) {
-      this.keepOperations((operation) => operation.key !== key);
+      this.tryKeepingOperations((operation) => operation.key !== key);
     }
     for (const kind of new Set(operations.map((operation) => operation.kind))) {
-      this.keepOperations((operation) => operation.kind !== kind);
+      this.tryKeepingOperations((operation) => operation.kind !== kind);
     }
     this.removeChunks(
       parts,
@@ -195,10 +195,10 @@ class Shrinker {
     );
   }
 
-  private keepOperations(isKept: (operation: Plan['operations'][number]) => boolean): void {
+  private tryKeepingOperations(isKept: (operation: Plan['operations'][number]) => boolean): void {
     const operations = this.smallestPlan.operations.filter(isKept);
     if (operations.length < this.smallestPlan.operations.length) {
-      this.tryCandidate({ ...this.smallestPlan, operations }, otherSeedsMax);
+      this.tryCandidate({ ...this.smallestPlan, operations }, reseedAttemptsMax);
     }
   }
 
@@ -207,7 +207,7 @@ class Shrinker {
     const { machines, spares = [] } = this.smallestPlan;
     for (let node = machines.length + spares.length - 1; node >= 0; node--) {
       const plan = withoutMachine(this.smallestPlan, node);
-      if (plan !== undefined) this.tryCandidate(plan, otherSeedsMax);
+      if (plan !== undefined) this.tryCandidate(plan, reseedAttemptsMax);
     }
   }
 
@@ -224,7 +224,7 @@ class Shrinker {
         const items = itemsOf(this.smallestPlan);
         const kept = [...items.slice(0, Math.max(0, end - length)), ...items.slice(end)];
         const isWorthReseeding = kept.length <= items.length * reseedShareMax;
-        this.tryCandidate(withItems(kept), isWorthReseeding ? otherSeedsMax : 0);
+        this.tryCandidate(withItems(kept), isWorthReseeding ? reseedAttemptsMax : 0);
       }
       length = length === 1 ? 0 : Math.ceil(length / 2);
     }

@@ -3,11 +3,11 @@
 // engines are unmodified production code. The same plan always gives the same result and the same hash.
 
 import { kvLimits } from '../../kv/commands.js';
-import { checkReadLevels } from '../checkers/clients/read-levels.js';
-import { checkBlackBox } from '../checkers/clients/black-box.js';
+import { checkReadConsistency } from '../checkers/clients/read-levels.js';
+import { checkRunLinearizability } from '../checkers/clients/black-box.js';
 import type { Violation } from '../checkers/violations.js';
-import type { VersionFact } from '../checkers/clients/timeline.js';
-import { checkTransactionsOfRun } from '../checkers/transactions/simulated-run.js';
+import type { StoredVersion } from '../checkers/clients/timeline.js';
+import { checkRunTransactions } from '../checkers/transactions/simulated-run.js';
 import { checkHijackResponse } from '../checkers/clients/session-hijack.js';
 import { checkHistory } from '../checkers/clients/replay.js';
 import { checkNoDivergence } from '../checkers/raft/divergence.js';
@@ -17,7 +17,7 @@ import { FaultDriver } from './fault-driver.js';
 import { History } from '../history/history.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { CounterName } from './coverage.js';
-import { pendingChange, memberMachines } from './current-members.js';
+import { describePendingChange, memberMachines } from './current-members.js';
 import type { ClientPlan, Plan } from '../plan/plan.js';
 import type { SimulationObserver } from './trace-recorder.js';
 import { AvailabilityChecker } from './availability.js';
@@ -75,9 +75,9 @@ class Simulation {
   private readonly observer: SimulationObserver | undefined;
   private readonly history = new History();
   private readonly clients: readonly ClientWorkload[];
-  private readonly watches: WatcherRunner;
-  private readonly leaseholders: LeaseholderRunner;
-  private readonly convergence: ConvergenceChecker;
+  private readonly watcherRunner: WatcherRunner;
+  private readonly leaseholderRunner: LeaseholderRunner;
+  private readonly convergenceChecker: ConvergenceChecker;
 
   constructor(plan: Plan, options: SimulationOptions) {
     this.plan = plan;
@@ -87,8 +87,8 @@ class Simulation {
     const { scheduler, network, machines, violations, trace } = world;
     const processes = this.startClients(world.endpoints);
     this.clients = processes.map((client, i) => this.createWorkload(client, i));
-    this.watches = new WatcherRunner(world, plan, processes);
-    this.leaseholders = new LeaseholderRunner(world, plan, processes);
+    this.watcherRunner = new WatcherRunner(world, plan, processes);
+    this.leaseholderRunner = new LeaseholderRunner(world, plan, processes);
     const { clients } = this;
     const driver = new FaultDriver({
       plan,
@@ -96,11 +96,11 @@ class Simulation {
       network,
       machines,
       clients,
-      log: (what) => trace.add('world', what),
+      log: (what) => trace.addAction('world', what),
       countCoverage: (mark) => world.countCoverage(mark),
-      forgetVotesAndAcks: (nodeId) => world.checkers.forget(nodeId),
-      allowPromotion: (nodeId) => world.checkers.members.allowPromotion(nodeId),
-      allowCommittedLoss: () => world.allowCommittedLoss(),
+      forgetVotesAndAcks: (nodeId) => world.checkers.forgetNode(nodeId),
+      allowPromotion: (nodeId) => world.checkers.membersChecker.allowPromotion(nodeId),
+      allowCommittedEntryLoss: () => world.allowCommittedEntryLoss(),
       onHijackResponse: (client, response) => {
         if (checkHijackResponse(client, response, violations)) world.countCoverage('session denied to another');
       },
@@ -112,51 +112,54 @@ class Simulation {
         history: this.history,
         goal: plan.steady,
         untilMs: plan.safetyMs,
-        electionCount: () => world.checkers.elections.electionCount,
+        electionCount: () => world.checkers.electionChecker.electionCount,
       });
     }
-    this.convergence = new ConvergenceChecker({
+    this.convergenceChecker = new ConvergenceChecker({
       scheduler,
       violations,
       machines,
       clients,
       healedAtMs: plan.safetyMs,
       electionTimeoutMsMax: buildNodeConfig(plan.knobs).raft.electionTimeoutMsMax,
-      healedQuorumMachines: () => this.healedQuorum,
-      pendingChange: () => this.pendingMemberChange(driver),
-      mayLead: (machine) => ['sick', undefined].includes(driver.permanentFaults.get(machine)),
+      healedQuorumMachines: () => this.healedQuorumMachines,
+      describePendingChange: () => this.describePendingChange(driver),
+      canBeStableLeader: (machine) => ['sick', undefined].includes(driver.permanentFaultByMachine.get(machine)),
     });
   }
 
-  private pendingMemberChange(driver: FaultDriver): string | undefined {
+  private describePendingChange(driver: FaultDriver): string | undefined {
     const { plan, world } = this;
     if (plan.spares === undefined) return undefined;
     if (driver.isMemberRequestPending) return 'a membership request is pending';
-    return pendingChange(world.machines, world.checkers.members.latestMembers);
+    return describePendingChange(world.machines, world.checkers.membersChecker.latestMembers);
   }
 
   /** The machines that must converge in the healed phase. */
-  private get healedQuorum(): Machine[] {
+  private get healedQuorumMachines(): Machine[] {
     const { plan, world } = this;
-    if (plan.spares !== undefined) return memberMachines(world.machines, world.checkers.members.latestMembers);
+    if (plan.spares !== undefined) return memberMachines(world.machines, world.checkers.membersChecker.latestMembers);
     return world.machines.filter((_, i) => plan.core === undefined || plan.core.nodes.includes(i));
   }
 
   run(): SimulationResult {
-    const { world, convergence } = this;
+    const { world, convergenceChecker } = this;
     const isOver = (): boolean =>
-      convergence.hasEnded && this.leaseholders.hasEnded && this.watches.hasEnded && convergence.isConverged;
+      convergenceChecker.hasEnded &&
+      this.leaseholderRunner.hasEnded &&
+      this.watcherRunner.hasEnded &&
+      convergenceChecker.isConverged;
     let endUs = this.plan.safetyMs * 1000;
     let [backlog, earlierBacklog] = [Infinity, Infinity];
     // A leader whose disk stays slow may need more than one healed phase for the operations that queued up.
     do {
       endUs += this.plan.healMs * 1000;
       while (!world.violations.hasAny && !isOver() && this.step(endUs));
-      [earlierBacklog, backlog] = [backlog, this.clients.reduce((sum, client) => sum + client.backlog, 0)];
+      [earlierBacklog, backlog] = [backlog, this.clients.reduce((sum, client) => sum + client.backlogCount, 0)];
     } while (backlog > 0 && backlog < earlierBacklog);
     if (!world.violations.hasAny) this.verify();
     for (const violation of world.violations.list) world.trace.addViolation(violation);
-    return this.result();
+    return this.buildResult();
   }
 
   /** Runs one event. Returns false if none is due by `endUs`. */
@@ -164,8 +167,8 @@ class Simulation {
     const { world, observer } = this;
     const event = world.step(endUs);
     if (event !== undefined && event !== 'escaped') {
-      this.watches.onEvent(event);
-      this.leaseholders.onEvent(event);
+      this.watcherRunner.onEvent(event);
+      this.leaseholderRunner.onEvent(event);
     }
     if (observer !== undefined) {
       if (event !== undefined && event !== 'escaped') {
@@ -179,21 +182,21 @@ class Simulation {
   /** Runs the end-of-run checks. */
   private verify(): void {
     const { machines, violations, scheduler } = this.world;
-    this.convergence.finish();
+    this.convergenceChecker.finish();
     if (violations.hasAny) return;
     const holders = machines.map(({ name, node }) => ({ name, raft: node?.raft }));
     checkNoDivergence(holders, violations);
-    const facts = checkStores(this.healedQuorum, machines, violations);
+    const facts = checkStores(this.healedQuorumMachines, machines, violations);
     this.verifyResponses(facts);
     for (const { name, node } of machines) {
       scheduler.addToRunHash(`${name} ${node?.stateMachine?.stateHash} ${node?.stateMachine?.contentHash}`);
     }
   }
 
-  private verifyResponses(facts: VersionFact[]): void {
-    const { isHistoryLost, violations } = this.world;
+  private verifyResponses(facts: StoredVersion[]): void {
+    const { mayHaveLostCommits, violations } = this.world;
     const { operations } = this.history;
-    if (isHistoryLost) {
+    if (mayHaveLostCommits) {
       // Earlier responses may reflect the lost history, so check only the requests made after healing.
       const late = operations.filter(({ calledUs }) => calledUs >= this.plan.safetyMs * 1000);
       checkHistory(late, facts, violations);
@@ -201,15 +204,15 @@ class Simulation {
     }
     checkHistory(operations, facts, violations);
     const frozenMs = this.plan.faults.map((fault) => (fault.kind === 'freezeClock' ? fault.forMs : 0));
-    checkReadLevels(
+    checkReadConsistency(
       operations,
       frozenMs.reduce((sum, ms) => sum + ms, 0),
       violations,
     );
-    checkBlackBox(operations, facts, violations);
-    checkTransactionsOfRun(operations, facts, violations);
-    this.watches.verify(operations, facts);
-    this.leaseholders.verify(facts);
+    checkRunLinearizability(operations, facts, violations);
+    checkRunTransactions(operations, facts, violations);
+    this.watcherRunner.verify(operations, facts);
+    this.leaseholderRunner.verify(facts);
   }
 
   private startClients(endpoints: readonly string[]): StartedClient[] {
@@ -217,7 +220,7 @@ class Simulation {
     const { clients, seed } = this.plan;
     const cluster = virtualClusterName;
     return clients.map(({ name, user }, i) => {
-      if (user !== undefined) network.identities.set(name, { cluster, kind: 'user', name: user });
+      if (user !== undefined) network.identityByHost.set(name, { cluster, kind: 'user', name: user });
       return createClient(scheduler, network, seed, name, firstClientOrdinal + i, endpoints);
     });
   }
@@ -235,7 +238,7 @@ class Simulation {
     return new ClientWorkload({ scheduler, history, process, engine: submitter }, plan, operations);
   }
 
-  private result(): SimulationResult {
+  private buildResult(): SimulationResult {
     const { operations } = this.history;
     const { world } = this;
     for (const { result } of operations) {
@@ -254,9 +257,9 @@ class Simulation {
     if (others.length > 0) world.countCoverage('core without a node');
     if (others.some(({ state }) => state === 'deaf')) world.countCoverage('node heard and deaf for ever');
     const sums = {
-      elections: world.checkers.elections.electionCount,
-      truncations: world.checkers.logs.truncationCount,
-      committed: world.checkers.committed.lastIndex,
+      elections: world.checkers.electionChecker.electionCount,
+      truncations: world.checkers.logChecker.truncationCount,
+      committed: world.checkers.committedChecker.highestCommitIndex,
       operations: operations.length,
       failedOperations: operations.filter(({ result }) => result?.kind === 'failed').length,
       starts: world.machines.reduce((sum, { incarnation }) => sum + incarnation, 0),
@@ -267,8 +270,8 @@ class Simulation {
       events: world.scheduler.eventCount,
       virtualMs: world.scheduler.nowUs / 1000,
       violations: world.violations.list,
-      coverage: { ...Object.fromEntries(world.coverage), ...sums },
-      trace: world.trace.text,
+      coverage: { ...Object.fromEntries(world.coverageCounts), ...sums },
+      trace: world.trace.recentLines,
     };
   }
 }

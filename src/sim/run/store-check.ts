@@ -10,18 +10,18 @@ import { appliedKey, decodeApplied, parseHistoryKey } from '../../kv/records/sch
 import type { StoreRecord } from '../../kv/store.js';
 import { checkReplicas } from '../checkers/raft/replica-equality.js';
 import type { Violations } from '../checkers/violations.js';
-import type { VersionFact } from '../checkers/clients/timeline.js';
+import type { StoredVersion } from '../checkers/clients/timeline.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { CorruptedRecord } from '../world/machine/corruption.js';
 import type { RemovedRecord } from '../world/disk/stores.js';
-import { readVersionFacts } from './store-history.js';
+import { readStoredVersions } from './store-history.js';
 
 /** Returns the history that the core agrees on. */
 export function checkStores(
   core: readonly Machine[],
   machines: readonly Machine[],
   violations: Violations,
-): VersionFact[] {
+): StoredVersion[] {
   const corrupted = machines.flatMap((machine) => machine.corruptedRecords);
   const written = (records: readonly StoreRecord[]): readonly StoreRecord[] =>
     corrupted.length === 0 ? records : records.map((record) => undoCorruption(record, corrupted));
@@ -29,7 +29,7 @@ export function checkStores(
   const replicas = core.map((machine) => ({ name: machine.name, records: recordsOf(machine) }));
   checkReplicas(replicas, violations);
   const removed = written(removedRecords(machines));
-  const histories = replicas.map(({ records }) => readVersionFacts(withCompactedHistory(records, removed)));
+  const histories = replicas.map(({ records }) => readStoredVersions(withCompactedHistory(records, removed)));
   const [first = []] = histories;
   const all = JSON.stringify(first);
   for (const history of histories) {
@@ -39,7 +39,7 @@ export function checkStores(
   for (const machine of machines) {
     if (core.includes(machine)) continue;
     // A node outside the core may lag, but must never diverge.
-    const lagging = readVersionFacts(withCompactedHistory(recordsOf(machine), removed));
+    const lagging = readStoredVersions(withCompactedHistory(recordsOf(machine), removed));
     if (JSON.stringify(lagging) === JSON.stringify(first.slice(0, lagging.length))) continue;
     violations.add(
       'stateMachineSafety',
@@ -81,9 +81,9 @@ function withCompactedHistory(
 
 /** Undoes injected corruption of a record, which may have been corrupted more than once. */
 function undoCorruption(record: StoreRecord, corrupted: readonly CorruptedRecord[]): StoreRecord {
-  for (const { written, corruptedValue } of corrupted) {
-    if (written.key === record.key && Buffer.compare(corruptedValue, record.value) === 0) {
-      return undoCorruption(written, corrupted);
+  for (const { originalRecord, corruptedValue } of corrupted) {
+    if (originalRecord.key === record.key && Buffer.compare(corruptedValue, record.value) === 0) {
+      return undoCorruption(originalRecord, corrupted);
     }
   }
   return record;

@@ -5,13 +5,13 @@ import { fromByteString } from '../../base/bytes.js';
 import { parseHistoryKey } from '../../kv/records/schema.js';
 import type { StoreRecord } from '../../kv/store.js';
 import { decodeVersion } from '../../kv/records/version-record.js';
-import type { VersionFact } from '../checkers/clients/timeline.js';
+import type { StoredVersion } from '../checkers/clients/timeline.js';
 
 const decoder = new TextDecoder();
 
 /** Returns all versions in the records, by ascending revision. Throws CORRUPT for inconsistent records. */
-export function readVersionFacts(records: readonly StoreRecord[]): VersionFact[] {
-  const facts: VersionFact[] = [];
+export function readStoredVersions(records: readonly StoreRecord[]): StoredVersion[] {
+  const facts: StoredVersion[] = [];
   for (const { key: storeKey, value: record } of records) {
     const position = parseHistoryKey(storeKey);
     if (position === undefined) continue;

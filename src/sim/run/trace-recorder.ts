@@ -2,7 +2,7 @@
 // its hash. trace.ts produces the human-readable version.
 
 import type { Message } from '../../raft/messages.js';
-import type { Observation } from '../checkers/raft/node-view.js';
+import type { RaftObservation } from '../checkers/raft/node-view.js';
 import type { Violation } from '../checkers/violations.js';
 import type { OperationRecord } from '../history/history.js';
 import type { ScheduledEvent } from '../world/scheduler.js';
@@ -14,7 +14,7 @@ export interface SimulationObserver {
   /** A message left a node. */
   sent?(timeUs: number, message: Message): void;
   /** An event changed a node's Raft state. */
-  changed?(timeUs: number, now: Observation, before: Observation | undefined): void;
+  changed?(timeUs: number, now: RaftObservation, before: RaftObservation | undefined): void;
   /** The simulator acted on the world or a node, usually by injecting a fault. */
   done?(timeUs: number, who: string, what: string, fields?: unknown): void;
   /** A node wrote a log message. */
@@ -51,7 +51,7 @@ export type TraceKind =
 /** Converts observer calls to trace events, and passes each to `write` immediately. */
 export class TraceRecorder implements SimulationObserver {
   private readonly write: (event: TraceEvent) => void;
-  private recordedCalls = 0;
+  private recordedCallCount = 0;
   /** Pending calls, by their number. */
   private readonly pendingCalls = new Map<number, OperationRecord>();
 
@@ -67,7 +67,7 @@ export class TraceRecorder implements SimulationObserver {
     this.write({ timeUs, node, kind: 'message', message, ...details });
   }
 
-  changed(timeUs: number, now: Observation, before: Observation | undefined): void {
+  changed(timeUs: number, now: RaftObservation, before: RaftObservation | undefined): void {
     const { nodeId: node, incarnation, role, currentTerm: term, lastIndex, commitIndex, appliedIndex } = now;
     const votedFor = now.votedFor ?? null;
     if (role !== before?.role || term !== before.currentTerm || votedFor !== (before.votedFor ?? null)) {
@@ -93,17 +93,17 @@ export class TraceRecorder implements SimulationObserver {
   }
 
   asked(timeUs: number, operations: readonly OperationRecord[]): void {
-    for (; this.recordedCalls < operations.length; this.recordedCalls++) {
-      const operation = operations[this.recordedCalls];
+    for (; this.recordedCallCount < operations.length; this.recordedCallCount++) {
+      const operation = operations[this.recordedCallCount];
       if (operation === undefined) return;
-      this.pendingCalls.set(this.recordedCalls, operation);
+      this.pendingCalls.set(this.recordedCallCount, operation);
       const { client: node, call } = operation;
-      this.write({ timeUs, node, kind: 'call', call: this.recordedCalls, ...kindAsType(call) });
+      this.write({ timeUs, node, kind: 'call', call: this.recordedCallCount, ...renameKindToType(call) });
     }
     for (const [call, { client: node, result }] of this.pendingCalls) {
       if (result === undefined) continue;
       this.pendingCalls.delete(call);
-      this.write({ timeUs, node, kind: 'answer', call, ...kindAsType(result) });
+      this.write({ timeUs, node, kind: 'answer', call, ...renameKindToType(result) });
     }
   }
 
@@ -113,6 +113,6 @@ export class TraceRecorder implements SimulationObserver {
 }
 
 /** Renames a call's or response's `kind` to `type`, because the trace event has its own `kind`. */
-function kindAsType({ kind: type, ...rest }: { readonly kind: string }): Record<string, unknown> {
+function renameKindToType({ kind: type, ...rest }: { readonly kind: string }): Record<string, unknown> {
   return { type, ...rest };
 }

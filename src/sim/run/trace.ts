@@ -3,7 +3,7 @@
 // data.
 
 import type { Message } from '../../raft/messages.js';
-import type { Observation } from '../checkers/raft/node-view.js';
+import type { RaftObservation } from '../checkers/raft/node-view.js';
 import type { Violation } from '../checkers/violations.js';
 import type { SimulationObserver } from './trace-recorder.js';
 
@@ -25,41 +25,41 @@ export class Trace {
   }
 
   /** Oldest first. */
-  get text(): readonly string[] {
+  get recentLines(): readonly string[] {
     return this.lines.slice(this.keepsAllLines ? 0 : -linesMax);
   }
 
   /** Records an action of the simulator on the world or a node. */
-  add(who: string, what: string): void {
+  addAction(who: string, what: string): void {
     this.observer?.done?.(this.nowUs(), who, what);
-    this.line(who, what);
+    this.appendLine(who, what);
   }
 
   addViolation(violation: Violation): void {
     this.observer?.violated?.(violation);
-    this.line(violation.where, `VIOLATES ${violation.id}: ${violation.message}`);
+    this.appendLine(violation.where, `VIOLATES ${violation.id}: ${violation.message}`);
   }
 
   log(who: string, level: string, message: string, fields: unknown): void {
     if (level === 'world') this.observer?.done?.(this.nowUs(), who, message, fields);
     else this.observer?.logged?.(this.nowUs(), who, level, message, fields);
     const details = JSON.stringify(fields);
-    this.line(who, `${level === 'world' ? '' : `${level}: `}${message}${details === '{}' ? '' : ` ${details}`}`);
+    this.appendLine(who, `${level === 'world' ? '' : `${level}: `}${message}${details === '{}' ? '' : ` ${details}`}`);
   }
 
-  sent(message: Message): void {
+  onMessageSent(message: Message): void {
     this.observer?.sent?.(this.nowUs(), message);
     if (!this.keepsMessages) return;
     const { kind, from, to, ...rest } = message;
     const shown =
       'entries' in rest ? { ...rest, entries: rest.entries.map(({ index, term }) => `${index}/${term}`) } : rest;
-    this.line(from, `sends ${kind} to ${to} ${JSON.stringify(shown)}`);
+    this.appendLine(from, `sends ${kind} to ${to} ${JSON.stringify(shown)}`);
   }
 
   /** Records a change in a node's Raft state. */
-  changed(now: Observation, before: Observation | undefined): void {
+  onRaftStateChanged(now: RaftObservation, before: RaftObservation | undefined): void {
     this.observer?.changed?.(this.nowUs(), now, before);
-    const consequence = (text: string): void => this.line(now.nodeId, `  ${text}`);
+    const consequence = (text: string): void => this.appendLine(now.nodeId, `  ${text}`);
     if (now.role !== before?.role || now.currentTerm !== before.currentTerm) {
       consequence(`is ${now.role} in term ${now.currentTerm}, voted for ${now.votedFor ?? 'none'}`);
     }
@@ -69,7 +69,7 @@ export class Trace {
     if (now.commitIndex !== before?.commitIndex) consequence(`committed through ${now.commitIndex}`);
   }
 
-  private line(who: string, what: string): void {
+  private appendLine(who: string, what: string): void {
     const time = (this.nowUs() / 1000).toFixed(3).padStart(10);
     this.lines.push(`[${time}] ${who} > ${what}`);
     if (!this.keepsAllLines && this.lines.length > 2 * linesMax) this.lines = this.lines.slice(-linesMax);

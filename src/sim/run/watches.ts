@@ -1,9 +1,9 @@
 // Runs the watches of a simulation plan in client processes, observes them after each event, and checks what
 // they delivered at the end. After the faults are healed, each watch must soon catch up.
 
-import { hashUint32, streamIdFor } from '../world/hash-rng.js';
+import { hashUint32, deriveStreamId } from '../world/hash-rng.js';
 import { checkWatches } from '../checkers/clients/watches.js';
-import type { VersionFact } from '../checkers/clients/timeline.js';
+import type { StoredVersion } from '../checkers/clients/timeline.js';
 import type { OperationRecord } from '../history/history.js';
 import type { Plan } from '../plan/plan.js';
 import { createClient, type StartedClient } from '../world/client.js';
@@ -18,7 +18,7 @@ const firstWatcherOrdinal = 200;
  * How long a watch may take to catch up. A watch on a silent or partitioned node moves to another node within
  * 6 s, and that node may be no better.
  */
-const graceUs = 15_000_000;
+const catchUpGraceUs = 15_000_000;
 
 export class WatcherRunner {
   private readonly world: World;
@@ -26,7 +26,7 @@ export class WatcherRunner {
   /** The highest compacted revision that any node has applied. */
   private compactedRevision = 0;
   /** When the nodes converged. */
-  private convergedUs: number | undefined;
+  private convergedAtUs: number | undefined;
 
   /** `clients`: in the order of the plan. */
   constructor(world: World, plan: Plan, clients: readonly StartedClient[]) {
@@ -40,14 +40,14 @@ export class WatcherRunner {
       let processes = 0;
       const context = {
         scheduler,
-        healedMs: safetyMs,
+        healedAtMs: safetyMs,
         startClient: () => {
-          const own = hashUint32(seed, streamIdFor(name), processes++);
+          const own = hashUint32(seed, deriveStreamId(name), processes++);
           const host = client.process.name;
           return createClient(scheduler, network, own, host, firstWatcherOrdinal + i, world.endpoints);
         },
         compactedRevision: () => this.compactedRevision,
-        count: world.countCoverage.bind(world),
+        countCoverage: world.countCoverage.bind(world),
       };
       return [new Watcher(context, name, watcher, client)];
     });
@@ -58,13 +58,15 @@ export class WatcherRunner {
    * have stopped.
    */
   get hasEnded(): boolean {
-    const { isHistoryLost, scheduler, machines } = this.world;
-    if (this.watchers.length === 0 || isHistoryLost) return true;
-    this.convergedUs ??= scheduler.nowUs;
+    const { mayHaveLostCommits, scheduler, machines } = this.world;
+    if (this.watchers.length === 0 || mayHaveLostCommits) return true;
+    this.convergedAtUs ??= scheduler.nowUs;
     const newest = Math.max(...machines.map(({ node }) => node?.stateMachine?.revision ?? 0));
     const late = this.watchers.filter((watcher) => !watcher.hasReadThrough(newest));
     if (late.length === 0) return true;
-    return scheduler.nowUs > this.convergedUs + graceUs && !late.every((watcher) => this.isProgressing(watcher));
+    return (
+      scheduler.nowUs > this.convergedAtUs + catchUpGraceUs && !late.every((watcher) => this.isProgressing(watcher))
+    );
   }
 
   /**
@@ -73,7 +75,7 @@ export class WatcherRunner {
    * outlast the run, so the watch counts as stuck only when nothing more arrives.
    */
   private isProgressing({ hasMinimalWindow: hasLeastWindow, lastAdvancedAtUs }: Watcher): boolean {
-    return hasLeastWindow && this.world.scheduler.nowUs <= lastAdvancedAtUs + graceUs;
+    return hasLeastWindow && this.world.scheduler.nowUs <= lastAdvancedAtUs + catchUpGraceUs;
   }
 
   /** Call after each event. */
@@ -87,7 +89,7 @@ export class WatcherRunner {
   }
 
   /** `facts`: the complete history of the store, by ascending revision. */
-  verify(operations: readonly OperationRecord[], facts: readonly VersionFact[]): void {
+  verify(operations: readonly OperationRecord[], facts: readonly StoredVersion[]): void {
     const { violations } = this.world;
     const newest = facts.at(-1)?.revision ?? 0;
     for (const watcher of this.watchers) {

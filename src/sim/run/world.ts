@@ -13,7 +13,7 @@ import type { Raft } from '../../raft/raft.js';
 import type { NodeEvent } from '../../server/events.js';
 import type { StreamTopics } from '../../server/api/streams.js';
 import { RaftCheckers } from '../checkers/raft/raft-checkers.js';
-import { LeaseChecker } from '../checkers/raft/leases.js';
+import { LeaderLeaseChecker } from '../checkers/raft/leases.js';
 import { AttackerChecker } from '../checkers/raft/attacker.js';
 import { type InvariantId, Violations } from '../checkers/violations.js';
 import { CoverageCounter } from './coverage-counter.js';
@@ -50,20 +50,20 @@ export class World {
   /** In plan order, spares last. A machine's process ordinal is its index plus 1. */
   readonly machines: Machine[] = [];
   /** The founding members. */
-  readonly members: readonly Member[];
+  readonly initialMembers: readonly Member[];
   readonly plan: Plan;
   private readonly context: MachineContext;
   /** How often each coverage point was reached. */
-  readonly coverage = new Map<CounterName, number>();
+  readonly coverageCounts = new Map<CounterName, number>();
   private readonly coverageCounter = new CoverageCounter((mark) => this.countCoverage(mark));
   private readonly attackerChecker = new AttackerChecker(this.violations, attackerName, (nodeId) =>
     this.isMember(nodeId),
   );
   /** Set only if leader leases are enabled. */
-  private readonly leaderLeaseChecker: LeaseChecker | undefined;
+  private readonly leaderLeaseChecker: LeaderLeaseChecker | undefined;
   private readonly instrumentedRafts = new WeakSet<Raft>();
   /** An injected fault may have lost committed entries. ../README.md lists the guarantees that remain. */
-  isHistoryLost = false;
+  mayHaveLostCommits = false;
   /** The messages sent during the current event. */
   private messagesSentInEvent: Message[] = [];
 
@@ -73,16 +73,16 @@ export class World {
     this.plan = plan;
     this.trace = new Trace(() => scheduler.nowUs, traceDetail, observer);
     this.network = new VirtualNetwork(scheduler, plan.seed, plan.peerMode, { ...plan.conditions });
-    this.checkers = this.newCheckers();
+    this.checkers = this.createCheckers();
     if (plan.knobs.leaderLease === true) {
-      this.leaderLeaseChecker = new LeaseChecker(violations, () =>
+      this.leaderLeaseChecker = new LeaderLeaseChecker(violations, () =>
         this.machines.map(({ nodeId: name, node }) => ({ name, raft: node?.raft })),
       );
     }
     this.network.peerTap = (from, to, message) => this.observePeerMessage(from, to, message);
     this.network.linkObserver = this.attackerChecker;
     if (plan.knobs.certificates === true) this.issueCertificates(plan);
-    this.members = plan.machines.map(({ name }, i) => ({
+    this.initialMembers = plan.machines.map(({ name }, i) => ({
       nodeId: name,
       address: `${name}.sim:${basePort + i}`,
     }));
@@ -91,20 +91,21 @@ export class World {
       violations,
       plan,
       topics,
-      members: this.members,
+      initialMembers: this.initialMembers,
       network: this.network,
       log: (who, level, message, fields) => this.trace.log(who, level, message, fields),
-      processStarted: ({ nodeId }, formatLevelMax) => this.checkers.formatLevels.processStarted(nodeId, formatLevelMax),
-      highestFormatLevel: () => this.checkers.formatLevels.highestLevel,
-      onStateAltered: ({ nodeId }) => this.checkers.committed.markStateAltered(nodeId),
-      isHistoryLost: () => this.isHistoryLost,
+      onProcessStarted: ({ nodeId }, formatLevelMax) =>
+        this.checkers.formatLevelChecker.onProcessStarted(nodeId, formatLevelMax),
+      highestFormatLevel: () => this.checkers.formatLevelChecker.highestLevel,
+      onStateAltered: ({ nodeId }) => this.checkers.committedChecker.markStateAltered(nodeId),
+      mayHaveLostCommits: () => this.mayHaveLostCommits,
       onStoreRestored: ({ index, term }) => this.checkers.startRestoredLogAfter(index, term),
-      isRemoved: (nodeId) => this.checkers.members.isRemoved(nodeId),
-      event: (machine, event) => this.onEvent(machine, event),
+      isRemoved: (nodeId) => this.checkers.membersChecker.isRemoved(nodeId),
+      onNodeEvent: (machine, event) => this.onEvent(machine, event),
       countCoverage: (mark) => this.countCoverage(mark),
     };
     for (const machine of [...plan.machines, ...(plan.spares ?? [])]) this.addMachine(machine);
-    for (const [i, { startAtMs }] of plan.machines.entries()) this.machines[i]?.startIn(startAtMs);
+    for (const [i, { startAtMs }] of plan.machines.entries()) this.machines[i]?.scheduleStart(startAtMs);
   }
 
   /** The addresses of all machines, including spares. */
@@ -127,12 +128,12 @@ export class World {
    */
   restore(machines: readonly Machine[], backup: readonly Uint8Array[]): void {
     const members = machines.map(({ name: nodeId, address }) => ({ nodeId, address }));
-    this.checkers = this.newCheckers();
+    this.checkers = this.createCheckers();
     for (const [i, machine] of machines.entries())
-      machine.resetAsFounder({ members, backup: i === 0 ? backup : undefined });
+      machine.resetAsInitialMember({ members, backup: i === 0 ? backup : undefined });
   }
 
-  private newCheckers(): RaftCheckers {
+  private createCheckers(): RaftCheckers {
     const { knobs } = this.plan;
     const { electionTimeoutMsMax } = buildNodeConfig(knobs).raft;
     return new RaftCheckers(this.violations, { inFlight: knobs, electionTimeoutMsMax });
@@ -143,9 +144,9 @@ export class World {
    * unknown node.
    */
   private issueCertificates({ machines, seed }: Plan): void {
-    const { identities } = this.network;
+    const { identityByHost } = this.network;
     const cluster = virtualClusterName;
-    for (const { name } of machines) identities.set(name, { cluster, kind: 'node', name });
+    for (const { name } of machines) identityByHost.set(name, { cluster, kind: 'node', name });
     const name = machines[0]?.name ?? '';
     const others: Identity[] = [
       { cluster, kind: 'user', name },
@@ -153,7 +154,7 @@ export class World {
       { cluster, kind: 'node', name: 'n98' },
     ];
     const shown = others[seed % (others.length + 1)];
-    if (shown !== undefined) identities.set(attackerName, shown);
+    if (shown !== undefined) identityByHost.set(attackerName, shown);
     this.attackerChecker.usesMutualTls = true;
   }
 
@@ -178,13 +179,13 @@ export class World {
   }
 
   /** Allows a majority to continue without committed entries from now on. */
-  allowCommittedLoss(): void {
-    this.isHistoryLost = true;
+  allowCommittedEntryLoss(): void {
+    this.mayHaveLostCommits = true;
     this.violations.suspend(singleHistoryInvariants);
   }
 
   countCoverage(name: CounterName): void {
-    this.coverage.set(name, (this.coverage.get(name) ?? 0) + 1);
+    this.coverageCounts.set(name, (this.coverageCounts.get(name) ?? 0) + 1);
   }
 
   private checkMachine(machine: Machine): void {
@@ -198,11 +199,12 @@ export class World {
         node.raft,
         node.stateMachine,
       );
-      if (change !== undefined) this.trace.changed(change.now, change.before);
+      if (change !== undefined) this.trace.onRaftStateChanged(change.now, change.before);
       const member = { name: machine.nodeId, raft: node.raft };
-      if (this.leaderLeaseChecker?.observe(member, node.leaseReads) === true) this.countCoverage('read by a lease');
+      if (this.leaderLeaseChecker?.observe(member, node.leaderLeaseReadCount) === true)
+        this.countCoverage('read by a lease');
     }
-    for (const message of this.messagesSentInEvent) this.checkers.sent(message, process?.isCrashing !== false);
+    for (const message of this.messagesSentInEvent) this.checkers.onMessageSent(message, process?.isCrashing !== false);
     machine.afterEvent();
   }
 
@@ -210,7 +212,7 @@ export class World {
   private instrumentRaftSteps(name: string, raft: Raft): void {
     if (this.instrumentedRafts.has(raft)) return;
     this.instrumentedRafts.add(raft);
-    this.checkers.replicaStarted(name, raft);
+    this.checkers.onReplicaStarted(name, raft);
     const step = raft.step.bind(raft);
     // Only a step changes Raft's state, so one step's `after` is the next one's `before`.
     let before = captureState(raft);
@@ -235,19 +237,19 @@ export class World {
     if (from === attackerName) return;
     for (const frame of decodePeerFrames(bytes)) {
       if (to === attackerName) {
-        this.sentToAttacker(from, frame);
+        this.onSentToAttacker(from, frame);
         continue;
       }
       if (frame.kind === 'bootstrap') this.attackerChecker.recordSecrets(frame);
       this.coverageCounter.onFrameSent(from, to, frame);
       if (frame.kind !== 'raft') continue;
       this.messagesSentInEvent.push(frame.message);
-      this.trace.sent(frame.message);
+      this.trace.onMessageSent(frame.message);
     }
   }
 
-  private sentToAttacker(from: string, frame: PeerFrame): void {
-    this.attackerChecker.sentToAttacker(from, frame);
+  private onSentToAttacker(from: string, frame: PeerFrame): void {
+    this.attackerChecker.onSentToAttacker(from, frame);
     if (frame.kind === 'refusal') this.countCoverage('stranger refused');
     // Only the dialing side sends a hello without a proof.
     if (frame.kind === 'hello' && frame.proof === undefined && this.isMember(from))
@@ -259,13 +261,13 @@ export class World {
   }
 
   private onEvent(machine: Machine, event: NodeEvent): void {
-    const isStateOther = event.kind === 'stateHashesDiffer' && !this.checkers.committed.hasAlteredState;
+    const isStateOther = event.kind === 'stateHashesDiffer' && !this.checkers.committedChecker.hasAlteredState;
     if (event.kind === 'historiesDiffer' || isStateOther) {
       // This report is a false alarm, because disk rollbacks normally happen only when no committed entry can
       // be lost. A rollback that may lose entries suspends this invariant.
       this.violations.add('falseAlarm', machine.name, JSON.stringify(event));
     }
-    if (event.kind === 'repairBegins') this.checkers.repairBegins(machine.nodeId);
+    if (event.kind === 'repairBegins') this.checkers.onRepairStarted(machine.nodeId);
     this.coverageCounter.onEvent(event, machine.node?.raft);
   }
 }

@@ -11,7 +11,7 @@ export class ApplicationClocks {
   /** Added to the wall clocks, which otherwise start at 0. */
   wallOffsetMs = 0;
   /** For each pending timer, a function that sets it again after a skip. */
-  private readonly timers = new Set<() => void>();
+  private readonly rescheduleCallbacks = new Set<() => void>();
 
   create(engine: ClientEngine): ClientClock {
     return createClientClock({
@@ -27,13 +27,13 @@ export class ApplicationClocks {
 
   skip(ms: number): void {
     this.skippedMs += ms;
-    for (const reset of this.timers) reset();
+    for (const reset of this.rescheduleCallbacks) reset();
   }
 
   private setDeadline(engine: ClientEngine, atMs: number, done: (isClosed: boolean) => void): () => void {
     const set = (): (() => void) =>
       engine.setDeadline(atMs - this.skippedMs, (isClosed) => {
-        this.timers.delete(reset);
+        this.rescheduleCallbacks.delete(reset);
         done(isClosed);
       });
     let cancel = set();
@@ -41,9 +41,9 @@ export class ApplicationClocks {
       cancel();
       cancel = set();
     };
-    this.timers.add(reset);
+    this.rescheduleCallbacks.add(reset);
     return () => {
-      this.timers.delete(reset);
+      this.rescheduleCallbacks.delete(reset);
       cancel();
     };
   }

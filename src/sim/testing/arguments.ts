@@ -2,10 +2,10 @@
 // INVALID_ARGUMENT with the given value and what is allowed.
 
 import type { KvorumError } from '../../base/errors.js';
-import { copyOptions, describeArgument, invalid } from '../../client/arguments.js';
+import { copyOptions, describeArgument, invalidArgumentError } from '../../client/arguments.js';
 import { membersMax } from '../../server/config/node-config.js';
 import { timeoutMsMax } from '../../wire/limits.js';
-import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
+import { isNodeId, nodeIdRuleText } from '../../wire/node-id.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { TestClientOptions, TestClusterOptions } from './types.js';
 
@@ -17,7 +17,7 @@ const skipMsMax = 315_576_000_000;
 function checkInteger(value: unknown, name: string, min: number, max: number, fallback: number): number {
   if (value === undefined) return fallback;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min && value <= max) return value;
-  throw invalid(`${name} must be an integer ${min} .. ${max}, not ${describeArgument(value)}`);
+  throw invalidArgumentError(`${name} must be an integer ${min} .. ${max}, not ${describeArgument(value)}`);
 }
 
 export function checkClusterOptions(options: TestClusterOptions): {
@@ -28,7 +28,7 @@ export function checkClusterOptions(options: TestClusterOptions): {
   copyOptions(options, 'testCluster', ['nodes', 'seed', 'time']);
   const { time = 'virtual' } = options;
   if (!['virtual', 'real'].includes(time)) {
-    throw invalid(`time must be 'virtual' or 'real', not ${describeArgument(time)}`);
+    throw invalidArgumentError(`time must be 'virtual' or 'real', not ${describeArgument(time)}`);
   }
   return {
     isRealTime: time === 'real',
@@ -43,9 +43,10 @@ export function checkClusterOptions(options: TestClusterOptions): {
  */
 export function chooseClientName(options: TestClientOptions, taken: readonly string[], count: number): string {
   copyOptions(options, 'client', ['name', 'timeoutMs', 'limits', 'token']);
-  if (options.token !== undefined && typeof options.token !== 'string') throw invalid('token must be text');
+  if (options.token !== undefined && typeof options.token !== 'string')
+    throw invalidArgumentError('token must be text');
   if (count >= clientsMax) {
-    throw invalid(`a test cluster has at most ${clientsMax} clients; use one for several calls`);
+    throw invalidArgumentError(`a test cluster has at most ${clientsMax} clients; use one for several calls`);
   }
   const { name } = options;
   if (name === undefined) {
@@ -54,36 +55,39 @@ export function chooseClientName(options: TestClientOptions, taken: readonly str
     return `c${number}`;
   }
   if (typeof name !== 'string' || !isNodeId(name)) {
-    throw invalid(`name must be ${nodeIdRule}, not ${describeArgument(name)}`);
+    throw invalidArgumentError(`name must be ${nodeIdRuleText}, not ${describeArgument(name)}`);
   }
   if (!taken.includes(name)) return name;
-  throw invalid(`a host named ${name} already exists; the names in use are ${taken.join(', ')}`);
+  throw invalidArgumentError(`a host named ${name} already exists; the names in use are ${taken.join(', ')}`);
 }
 
 export function checkNode(node: unknown, machines: readonly Machine[]): Machine {
   const machine = machines.find(({ name }) => name === node);
   if (machine !== undefined) return machine;
   const names = machines.map(({ name }) => name).join(', ');
-  if (node !== undefined) throw invalid(`there is no node ${describeArgument(node)}; the nodes are ${names}`);
-  throw invalid(
+  if (node !== undefined)
+    throw invalidArgumentError(`there is no node ${describeArgument(node)}; the nodes are ${names}`);
+  throw invalidArgumentError(
     `undefined is not a node; the nodes are ${names}. If the cluster has no leader yet, wait for one: await c.waitFor(() => c.leader)`,
   );
 }
 
 function checkHost(host: unknown, hosts: readonly string[]): void {
   if (typeof host === 'string' && hosts.includes(host)) return;
-  throw invalid(`there is no host ${describeArgument(host)}; the nodes and clients are ${hosts.join(', ')}`);
+  throw invalidArgumentError(
+    `there is no host ${describeArgument(host)}; the nodes and clients are ${hosts.join(', ')}`,
+  );
 }
 
 /** Requires at least two groups, with no host in more than one. */
-export function checkGroups(groups: readonly (readonly string[])[], hosts: readonly string[]): void {
+export function checkPartitionGroups(groups: readonly (readonly string[])[], hosts: readonly string[]): void {
   if (groups.length < 2 || groups.some((group) => !Array.isArray(group))) {
-    throw invalid(`partition takes at least two groups of names, for example (['n1'], ['n2', 'n3'])`);
+    throw invalidArgumentError(`partition takes at least two groups of names, for example (['n1'], ['n2', 'n3'])`);
   }
   const seen = new Set<string>();
   for (const host of groups.flat()) {
     checkHost(host, hosts);
-    if (seen.has(host)) throw invalid(`${host} is named twice; a host can be in only one group`);
+    if (seen.has(host)) throw invalidArgumentError(`${host} is named twice; a host can be in only one group`);
     seen.add(host);
   }
 }
@@ -91,13 +95,14 @@ export function checkGroups(groups: readonly (readonly string[])[], hosts: reado
 export function checkRoute(from: unknown, to: unknown, hosts: readonly string[]): void {
   checkHost(from, hosts);
   checkHost(to, hosts);
-  if (from === to) throw invalid(`cannot cut ${describeArgument(from)} off from itself; name two different hosts`);
+  if (from === to)
+    throw invalidArgumentError(`cannot cut ${describeArgument(from)} off from itself; name two different hosts`);
 }
 
 /** Requires an array of backup chunks. */
 export function checkBackupChunks(backup: unknown): readonly Uint8Array[] {
   if (Array.isArray(backup) && backup.every((piece) => piece instanceof Uint8Array)) return backup;
-  throw invalid(
+  throw invalidArgumentError(
     `restore takes an array of backup chunks, not ${describeArgument(backup)}: const backup = []; for await (const chunk of await kv.backup()) backup.push(chunk)`,
   );
 }
@@ -105,20 +110,20 @@ export function checkBackupChunks(backup: unknown): readonly Uint8Array[] {
 /** Virtual milliseconds. */
 export function checkDuration(ms: unknown): number {
   if (typeof ms === 'number' && ms >= 0 && ms <= timeoutMsMax) return ms;
-  throw invalid(`advance takes 0 .. ${timeoutMsMax} ms, not ${describeArgument(ms)}`);
+  throw invalidArgumentError(`advance takes 0 .. ${timeoutMsMax} ms, not ${describeArgument(ms)}`);
 }
 
-export function checkSkip(ms: unknown): number {
+export function checkSkipMs(ms: unknown): number {
   if (typeof ms === 'number' && ms >= 0 && ms <= skipMsMax) return ms;
-  throw invalid(`skip takes 0 .. ${skipMsMax} ms (ten years), not ${describeArgument(ms)}`);
+  throw invalidArgumentError(`skip takes 0 .. ${skipMsMax} ms (ten years), not ${describeArgument(ms)}`);
 }
 
 export function checkCondition(condition: unknown): void {
   if (typeof condition === 'function') return;
-  throw invalid(`waitFor takes a function that returns the condition, not ${describeArgument(condition)}`);
+  throw invalidArgumentError(`waitFor takes a function that returns the condition, not ${describeArgument(condition)}`);
 }
 
 /** The error for an action that the node's current state does not allow. */
 export function wrongStateError(node: string, state: string, action: string, advice: string): KvorumError {
-  return invalid(`cannot ${action} ${node}: it is ${state}; ${advice}`);
+  return invalidArgumentError(`cannot ${action} ${node}: it is ${state}; ${advice}`);
 }

@@ -13,7 +13,7 @@ import { disposedError, type PendingCalls, type VirtualTime } from './time.js';
 /** What the test cluster provides to its client engines. */
 export interface ClientContext {
   readonly time: VirtualTime;
-  readonly calls: PendingCalls;
+  readonly pendingCalls: PendingCalls;
   /** Adds a line to the trace. */
   readonly trace: (clientName: string, what: string) => void;
   readonly isDisposed: () => boolean;
@@ -33,13 +33,16 @@ export class TestClientEngine extends ClientEngine {
 
   protected override wrapCallback(request: EngineRequest, done: EngineCallback): EngineCallback {
     const { time, trace, isDisposed } = this.testContext;
-    const description = describe(requestTexts, request);
+    const description = formatForTrace(requestFormatters, request);
     time.beginCall();
     trace(this.name, description);
     return (result) => {
       time.endCall();
       const isGone = KvorumError.is(result, 'CLOSED') && isDisposed();
-      trace(this.name, `  ${description}: ${KvorumError.is(result) ? result.code : describe(responseTexts, result)}`);
+      trace(
+        this.name,
+        `  ${description}: ${KvorumError.is(result) ? result.code : formatForTrace(responseFormatters, result)}`,
+      );
       done(isGone ? closedError(result) : result);
     };
   }
@@ -69,7 +72,7 @@ export function createTrackedClient(engine: ClientEngine, timeoutMs: number, cal
   for (const name of Object.getOwnPropertyNames(KvorumClient.prototype)) {
     const method: unknown = Reflect.get(client, name);
     if (name === 'constructor' || typeof method !== 'function') continue;
-    const value = trackedCall(method, client, calls);
+    const value = trackMethodCalls(method, client, calls);
     Object.defineProperty(client, name, { value, configurable: true, writable: true });
   }
   return client;
@@ -81,11 +84,11 @@ type Method = (...parameters: unknown[]) => unknown;
  * Wraps a method so that the promise it returns, or the promises of a returned range, are registered with
  * `calls`.
  */
-function trackedCall(method: unknown, owner: object, calls: PendingCalls): Method {
+function trackMethodCalls(method: unknown, owner: object, calls: PendingCalls): Method {
   return (...parameters) => {
     const result = calls.track(() => Reflect.apply(method as Method, owner, parameters));
     const isRange = typeof result === 'object' && result !== null && Symbol.asyncIterator in result;
-    return isRange ? trackedRange(result, calls) : result;
+    return isRange ? trackRangeCalls(result, calls) : result;
   };
 }
 
@@ -93,12 +96,12 @@ function trackedCall(method: unknown, owner: object, calls: PendingCalls): Metho
  * Wraps a range or its iterator so that its methods' promises are registered with `calls`. The methods run on
  * the original object, so their internal promises are not registered.
  */
-function trackedRange(range: object, calls: PendingCalls): object {
+function trackRangeCalls(range: object, calls: PendingCalls): object {
   return new Proxy(range, {
     get(target, name) {
       const value: unknown = Reflect.get(target, name, target);
       const isMethod = typeof value === 'function' && name !== 'constructor';
-      return isMethod ? trackedCall(value, target, calls) : value;
+      return isMethod ? trackMethodCalls(value, target, calls) : value;
     },
   });
 }
@@ -113,16 +116,16 @@ type TraceFormatters<T extends { readonly kind: string }> = {
   readonly [Kind in T['kind']]?: (given: Extract<T, { kind: Kind }>) => string;
 };
 
-const requestTexts: TraceFormatters<EngineRequest> = {
+const requestFormatters: TraceFormatters<EngineRequest> = {
   write: ({ operation }) =>
     operation.kind === 'put' || operation.kind === 'delete'
-      ? `${operation.kind} ${shownKey(operation.key)}`
+      ? `${operation.kind} ${formatKey(operation.key)}`
       : operation.kind,
-  get: ({ key }) => `get ${shownKey(key)}`,
-  history: ({ key }) => `history ${shownKey(key)}`,
-  range: ({ start }) => `range from ${shownKey(start)}`,
-  count: ({ start }) => `count from ${shownKey(start)}`,
-  changes: ({ start }) => `changes from ${shownKey(start)}`,
+  get: ({ key }) => `get ${formatKey(key)}`,
+  history: ({ key }) => `history ${formatKey(key)}`,
+  range: ({ start }) => `range from ${formatKey(start)}`,
+  count: ({ start }) => `count from ${formatKey(start)}`,
+  changes: ({ start }) => `changes from ${formatKey(start)}`,
   readTransaction: () => 'transaction',
   revisionAt: ({ wallTimeMs }) => `revision at ${new Date(wallTimeMs).toISOString()}`,
   leases: ({ after }) => `leases after ${after}`,
@@ -132,7 +135,7 @@ const requestTexts: TraceFormatters<EngineRequest> = {
   join: ({ name }) => `node ${name} joins`,
 };
 
-const responseTexts: TraceFormatters<EngineResult> = {
+const responseFormatters: TraceFormatters<EngineResult> = {
   written: ({ code, revision }) => `${code} at revision ${revision}`,
   getResponse: ({ record, revision }) =>
     `${record === undefined ? 'nothing' : `revision ${record.modRevision}`} at revision ${revision}`,
@@ -143,11 +146,11 @@ const responseTexts: TraceFormatters<EngineResult> = {
   transacted: ({ revision }) => `transaction done at revision ${revision}`,
 };
 
-function describe<T extends { readonly kind: string }>(texts: TraceFormatters<T>, given: T): string {
+function formatForTrace<T extends { readonly kind: string }>(texts: TraceFormatters<T>, given: T): string {
   const text = texts[given.kind as T['kind']] as ((given: T) => string) | undefined;
   return text?.(given) ?? given.kind;
 }
 
-function shownKey(key: string): string {
+function formatKey(key: string): string {
   return JSON.stringify(decoder.decode(fromByteString(key.slice(0, 60))));
 }

@@ -58,19 +58,19 @@ export class Membership {
         `a test cluster can create at most ${machinesMax} nodes in total: start a new cluster`,
       );
     }
-    const token = this.getOperator().makeToken(this.wallJumpMs);
+    const token = this.getOperator().createJoinToken(this.wallJumpMs);
     const machine = world.addMachine(faultFreeMachine(world.machines.length));
     machine.jumpWallClock(this.wallJumpMs);
     const endpoints = (): string[] => machines.map(({ address }) => address);
-    const order = { name: machine.name, isLearner: false, replaces: replaced?.nodeId, endpoints };
+    const order = { name: machine.name, isLearner: false, replacedNodeId: replaced?.nodeId, endpoints };
     machine.join({ ...order, token: token ?? '' });
     try {
       await this.waitUntil(() => (replaced === undefined ? isCaughtUp(machine) : this.isVoter(machine)));
     } catch (error) {
-      this.end(machine);
+      this.destroyMachine(machine);
       throw error;
     }
-    if (replaced !== undefined) await this.destroyOnceOtherLeads(replaced);
+    if (replaced !== undefined) await this.destroyAfterLeaderChange(replaced);
     return machine;
   }
 
@@ -94,23 +94,23 @@ export class Membership {
     this.getOperator().requestChange(change, changeTimeoutMs, (error) => (response = { error }));
     await this.waitUntil(() => response !== undefined);
     if (response?.error !== undefined) throw response.error;
-    await this.destroyOnceOtherLeads(machine);
+    await this.destroyAfterLeaderChange(machine);
   }
 
   /** Waits for another node to lead, then destroys the machine. */
-  private async destroyOnceOtherLeads(machine: Machine): Promise<void> {
+  private async destroyAfterLeaderChange(machine: Machine): Promise<void> {
     const others = this.machines.filter((other) => other !== machine);
     await this.waitUntil(() => others.some(({ node }) => node?.raft?.role === 'leader'));
-    this.end(machine);
+    this.destroyMachine(machine);
   }
 
-  private end(machine: Machine): void {
+  private destroyMachine(machine: Machine): void {
     this.removedMachines.add(machine);
     machine.destroy();
   }
 
   private isVoter({ nodeId }: Machine): boolean {
-    const { latestMembers } = this.world.checkers.members;
+    const { latestMembers } = this.world.checkers.membersChecker;
     return latestMembers?.members.some((member) => member.nodeId === nodeId && member.role === 'voter') ?? false;
   }
 

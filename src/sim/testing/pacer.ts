@@ -6,16 +6,16 @@ const realNowMs = performance.now.bind(performance);
 export const realWallMs = Date.now.bind(Date);
 
 /** How far virtual time may lead. Real timers are too coarse for events that are microseconds apart. */
-const leadUsMax = 1_000;
+const aheadUsMax = 1_000;
 /** How much virtual time may catch up. A stall of the process must not use up the timeouts of the code under test. */
-const lagUsMax = 100_000;
+const behindUsMax = 100_000;
 /** Some events, such as a new timer or a restart, are scheduled without a call to `wake`. */
 const sleepMsMax = 10;
 
 export class RealTimePacer {
   /** Real time minus virtual time. */
   private offsetUs: number;
-  private sleeping: { readonly timer: NodeJS.Timeout; readonly resume: () => void } | undefined;
+  private currentSleep: { readonly timer: NodeJS.Timeout; readonly resume: () => void } | undefined;
 
   constructor(nowUs: number) {
     this.offsetUs = realNowMs() * 1000 - nowUs;
@@ -24,23 +24,23 @@ export class RealTimePacer {
   /** The virtual time up to which events may run now. */
   runnableUntilUs(nowUs: number): number {
     const realUs = realNowMs() * 1000;
-    this.offsetUs = Math.max(this.offsetUs, realUs - nowUs - lagUsMax);
-    return Math.max(nowUs, Math.floor(realUs - this.offsetUs) + leadUsMax);
+    this.offsetUs = Math.max(this.offsetUs, realUs - nowUs - behindUsMax);
+    return Math.max(nowUs, Math.floor(realUs - this.offsetUs) + aheadUsMax);
   }
 
   /** Calls `resume` after at most `forUs` of real time. Only a sleep that `isAwaited` keeps the process alive. */
   sleep(forUs: number, isAwaited: boolean, resume: () => void): void {
     const timer = realSetTimeout(() => this.wake(), Math.min(Math.ceil(forUs / 1000), sleepMsMax));
     if (!isAwaited) timer.unref();
-    this.sleeping = { timer, resume };
+    this.currentSleep = { timer, resume };
   }
 
   /** Ends the current sleep, if any. */
   wake(): void {
-    const { sleeping } = this;
-    if (sleeping === undefined) return;
-    this.sleeping = undefined;
-    realClearTimeout(sleeping.timer);
-    sleeping.resume();
+    const { currentSleep } = this;
+    if (currentSleep === undefined) return;
+    this.currentSleep = undefined;
+    realClearTimeout(currentSleep.timer);
+    currentSleep.resume();
   }
 }

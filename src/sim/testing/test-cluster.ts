@@ -7,7 +7,7 @@ import { checkTimeout } from '../../client/arguments.js';
 import type { KvorumClient } from '../../client/client.js';
 import { defaultCallTimeoutMs, resolveLimits } from '../../client/engine/limits.js';
 import type { Violation } from '../checkers/violations.js';
-import { clientProcess } from '../world/client.js';
+import { createClientProcess } from '../world/client.js';
 import { wallStartMs } from '../world/scheduler.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { VirtualProcess } from '../world/machine/process.js';
@@ -21,10 +21,10 @@ import { realWallMs } from './pacer.js';
 import { faultFreePlan } from './plan.js';
 import { disposedError, PendingCalls, VirtualTime } from './time.js';
 import { firstClientOrdinal, World } from '../run/world.js';
-import { showFields } from '../../client/printable.js';
+import { defineInspectFields } from '../../client/printable.js';
 
 /** How long `testCluster` waits for the bootstrap, which takes less than a tenth of this time. */
-const bootstrapMs = 10_000;
+const bootstrapTimeoutMs = 10_000;
 /** The polling interval for asynchronous conditions, in virtual milliseconds. */
 const pollMs = 10;
 /** How long `skip` simulates before and after its jump: enough for a few hundred consecutive calls. */
@@ -47,7 +47,7 @@ const settleMs = 100;
 export async function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   const settings = check.checkClusterOptions(options);
   const cluster = new TestCluster(settings);
-  await cluster.waitFor(() => cluster.isReady, { timeoutMs: bootstrapMs });
+  await cluster.waitFor(() => cluster.isReady, { timeoutMs: bootstrapTimeoutMs });
   if (settings.isRealTime) cluster.followRealTime();
   return cluster;
 }
@@ -79,17 +79,17 @@ export class TestCluster implements AsyncDisposable {
   readonly seed: number;
   readonly #world: World;
   readonly #time: VirtualTime;
-  readonly #calls: PendingCalls;
-  readonly #members: Membership;
+  readonly #pendingCalls: PendingCalls;
+  readonly #membership: Membership;
   readonly #clocks = new ApplicationClocks();
   /** The nodes' wall clocks minus the clients'. */
-  #wallEpochMs = wallStartMs;
-  readonly #clients = new Map<string, KvorumClient>();
+  #nodeWallOffsetMs = wallStartMs;
+  readonly #clientByName = new Map<string, KvorumClient>();
   /** The clients' processes, by name. */
-  readonly #processes = new Map<string, VirtualProcess>();
+  readonly #clientProcessByName = new Map<string, VirtualProcess>();
   /** The blocked routes, as `from>to`. */
   readonly #blockedRoutes = new Set<string>();
-  #disposal: Promise<void> | undefined;
+  #disposePromise: Promise<void> | undefined;
   #isDisposed = false;
   /** Whether a violation has already been reported to the test. */
   #isViolationReported = false;
@@ -98,22 +98,22 @@ export class TestCluster implements AsyncDisposable {
   constructor({ seed, nodes }: { readonly seed: number; readonly nodes: number }) {
     this.seed = seed;
     this.#world = new World(faultFreePlan(seed, nodes), 'words');
-    this.#time = new VirtualTime(this.#world, () => this.#failure());
-    this.#calls = new PendingCalls();
-    this.#members = new Membership(this.#world, (condition) => this.#waitFor(condition, {}));
+    this.#time = new VirtualTime(this.#world, () => this.#takeViolationError());
+    this.#pendingCalls = new PendingCalls();
+    this.#membership = new Membership(this.#world, (condition) => this.#waitFor(condition, {}));
   }
 
   /** @internal Use the option `time`. */
   followRealTime(): void {
     this.#clocks.wallOffsetMs = realWallMs() - Math.floor(this.now);
-    this.#members.jumpWallClocks(this.#clocks.wallOffsetMs - wallStartMs);
-    this.#wallEpochMs = 0;
+    this.#membership.jumpWallClocks(this.#clocks.wallOffsetMs - wallStartMs);
+    this.#nodeWallOffsetMs = 0;
     this.#time.followRealTime();
   }
 
   /** The names of all current nodes. */
   get nodes(): readonly string[] {
-    return Object.freeze(this.#members.machines.map(({ name }) => name));
+    return Object.freeze(this.#membership.machines.map(({ name }) => name));
   }
 
   /** Virtual milliseconds since the cluster was created, including those that `skip` left out. */
@@ -146,7 +146,7 @@ export class TestCluster implements AsyncDisposable {
     const { leader } = this;
     const knows = ({ process, node }: Machine): boolean =>
       process?.state === 'running' && node?.raft?.leaderId === leader;
-    return leader !== undefined && this.#members.machines.every(knows);
+    return leader !== undefined && this.#membership.machines.every(knows);
   }
 
   /**
@@ -156,21 +156,21 @@ export class TestCluster implements AsyncDisposable {
   client(options: TestClientOptions = {}): KvorumClient {
     this.#assertOpen();
     const { scheduler, network } = this.#world;
-    const taken = [...this.nodes, ...this.#clients.keys()];
-    const name = check.chooseClientName(options, taken, this.#clients.size);
+    const taken = [...this.nodes, ...this.#clientByName.keys()];
+    const name = check.chooseClientName(options, taken, this.#clientByName.size);
     const timeoutMs = checkTimeout(options.timeoutMs, defaultCallTimeoutMs);
     const limits = resolveLimits(options.limits);
-    const ordinal = firstClientOrdinal + this.#clients.size;
-    if (options.token !== undefined) network.tokens.set(name, options.token);
-    const { env, process } = clientProcess(scheduler, network, this.seed, name, ordinal, () => engine.handler);
-    const endpoints = this.#members.machines.map(({ address }) => address);
+    const ordinal = firstClientOrdinal + this.#clientByName.size;
+    if (options.token !== undefined) network.tokenByHost.set(name, options.token);
+    const { env, process } = createClientProcess(scheduler, network, this.seed, name, ordinal, () => engine.handler);
+    const endpoints = this.#membership.machines.map(({ address }) => address);
     const engine = new TestClientEngine(name, this.#clientContext(), env, { endpoints, limits });
     engine.start();
-    const client = createTrackedClient(engine, timeoutMs, this.#calls);
+    const client = createTrackedClient(engine, timeoutMs, this.#pendingCalls);
     Object.defineProperty(client, 'clock', { value: this.#clocks.create(engine) });
-    setWallEpoch(client.access, this.#wallEpochMs);
-    this.#clients.set(name, client);
-    this.#processes.set(name, process);
+    setWallEpoch(client.access, this.#nodeWallOffsetMs);
+    this.#clientByName.set(name, client);
+    this.#clientProcessByName.set(name, process);
     return client;
   }
 
@@ -180,11 +180,11 @@ export class TestCluster implements AsyncDisposable {
    */
   partition(...groups: readonly (readonly string[])[]): void {
     this.#assertOpen();
-    check.checkGroups(groups, this.#hosts());
+    check.checkPartitionGroups(groups, this.#hosts());
     this.#recordAction(`partition ${groups.map((group) => group.join(' ')).join(' | ')}`);
     for (const [i, group] of groups.entries()) {
       const others = groups.filter((_, j) => j !== i).flat();
-      for (const from of group) this.#block(others.map((to) => [from, to] as const));
+      for (const from of group) this.#blockRoutes(others.map((to) => [from, to] as const));
     }
   }
 
@@ -196,7 +196,7 @@ export class TestCluster implements AsyncDisposable {
     this.#assertOpen();
     check.checkRoute(from, to, this.#hosts());
     this.#recordAction(`cut ${from} > ${to}`);
-    this.#block([[from, to]]);
+    this.#blockRoutes([[from, to]]);
   }
 
   /** Undoes every `partition` and `cut`. Nodes that are down or paused stay that way. */
@@ -230,7 +230,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** Starts a node that is down, with its existing disk. */
   restart(node: string | undefined): void {
-    const machine = this.#machine(node);
+    const machine = this.#requireMachine(node);
     if (machine.isUp) {
       throw check.wrongStateError(machine.name, this.status(node).state, 'restart', 'crash or kill it first');
     }
@@ -243,7 +243,7 @@ export class TestCluster implements AsyncDisposable {
    * suspends its calls, not the code under test.
    */
   pause(host: string | undefined): void {
-    const { name, state, pause } = this.#pausable(host, 'pause');
+    const { name, state, pause } = this.#requirePausable(host, 'pause');
     if (state === 'paused') throw check.wrongStateError(name, state, 'pause', 'resume it first');
     this.#recordAction(`pause ${name}`);
     pause();
@@ -251,7 +251,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** Resumes a paused node or client, which then handles its pending messages and timers. */
   resume(host: string | undefined): void {
-    const { name, state, resume } = this.#pausable(host, 'resume');
+    const { name, state, resume } = this.#requirePausable(host, 'resume');
     if (state !== 'paused') throw check.wrongStateError(name, state, 'resume', 'only a paused host can be resumed');
     this.#recordAction(`resume ${name}`);
     resume();
@@ -263,7 +263,7 @@ export class TestCluster implements AsyncDisposable {
    * majority; rejects with TIMEOUT after 10 s of virtual time.
    */
   add(): Promise<string> {
-    return this.#runClusterChange('add a node', async () => (await this.#members.add()).name);
+    return this.#runClusterChange('add a node', async () => (await this.#membership.add()).name);
   }
 
   /**
@@ -272,7 +272,7 @@ export class TestCluster implements AsyncDisposable {
    * last node.
    */
   remove(node: string | undefined): Promise<void> {
-    return this.#runClusterChange(`remove ${node}`, () => this.#members.remove(this.#machine(node)));
+    return this.#runClusterChange(`remove ${node}`, () => this.#membership.remove(this.#requireMachine(node)));
   }
 
   /**
@@ -280,7 +280,10 @@ export class TestCluster implements AsyncDisposable {
    * node is a voter and the old one is gone from `nodes`. Rejects like `add`.
    */
   replace(node: string | undefined): Promise<string> {
-    return this.#runClusterChange(`replace ${node}`, async () => (await this.#members.add(this.#machine(node))).name);
+    return this.#runClusterChange(
+      `replace ${node}`,
+      async () => (await this.#membership.add(this.#requireMachine(node))).name,
+    );
   }
 
   /**
@@ -290,17 +293,17 @@ export class TestCluster implements AsyncDisposable {
    * corrupt.
    */
   restore(backup: readonly Uint8Array[]): Promise<void> {
-    return this.#runClusterChange('restore', () => this.#members.restore(check.checkBackupChunks(backup)));
+    return this.#runClusterChange('restore', () => this.#membership.restore(check.checkBackupChunks(backup)));
   }
 
   /** The nodes' machines, for kvorum's own tests. @internal */
   get machines(): readonly Machine[] {
-    return this.#members.machines;
+    return this.#membership.machines;
   }
 
   /** @internal For kvorum's own tests, which manipulate the clock of a client or node. */
   processOf(host: string): VirtualProcess | undefined {
-    return this.#processes.get(host) ?? this.#machine(host).process;
+    return this.#clientProcessByName.get(host) ?? this.#requireMachine(host).process;
   }
 
   /** Awaits `work` with virtual time stopped, even if other calls are pending. 0.2.0 has this name. @internal */
@@ -310,7 +313,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** Returns a snapshot of a node's current state. */
   status(node: string | undefined): NodeView {
-    return toNodeView(this.#machine(node));
+    return toNodeView(this.#requireMachine(node));
   }
 
   /**
@@ -318,9 +321,9 @@ export class TestCluster implements AsyncDisposable {
    * code under test. Rejects with INTERNAL as soon as an invariant is violated.
    */
   advance(ms: number): Promise<void> {
-    return this.#calls.track(async () => {
+    return this.#pendingCalls.track(async () => {
       this.#assertOpen();
-      await this.#time.wait(this.#microsecondsFrom(check.checkDuration(ms)));
+      await this.#time.wait(this.#deadlineUs(check.checkDuration(ms)));
     });
   }
 
@@ -342,14 +345,14 @@ export class TestCluster implements AsyncDisposable {
    * ```
    */
   skip(ms: number): Promise<void> {
-    return this.#calls.track(async () => {
+    return this.#pendingCalls.track(async () => {
       this.#assertOpen();
-      const jumpMs = Math.ceil(check.checkSkip(ms));
-      await this.#time.wait(this.#microsecondsFrom(settleMs));
+      const jumpMs = Math.ceil(check.checkSkipMs(ms));
+      await this.#time.wait(this.#deadlineUs(settleMs));
       this.#recordAction(`skip ${jumpMs} ms`);
-      this.#members.jumpWallClocks(jumpMs);
+      this.#membership.jumpWallClocks(jumpMs);
       this.#clocks.skip(jumpMs);
-      await this.#time.wait(this.#microsecondsFrom(settleMs));
+      await this.#time.wait(this.#deadlineUs(settleMs));
     });
   }
 
@@ -362,12 +365,12 @@ export class TestCluster implements AsyncDisposable {
    * and with INTERNAL as soon as an invariant is violated.
    */
   waitFor<T>(condition: () => T | Promise<T>, options: WaitOptions = {}): Promise<Exclude<T, Falsy>> {
-    return this.#calls.track(() => this.#waitFor(condition, options));
+    return this.#pendingCalls.track(() => this.#waitFor(condition, options));
   }
 
   /** Returns the last 4,000 trace lines, oldest first, each with its virtual time. */
   trace(): readonly string[] {
-    return this.#world.trace.text;
+    return this.#world.trace.recentLines;
   }
 
   /**
@@ -384,7 +387,7 @@ export class TestCluster implements AsyncDisposable {
    */
   check(): void {
     compareReplicas(this.#world);
-    const error = this.#failure();
+    const error = this.#takeViolationError();
     if (error !== undefined) throw error;
   }
 
@@ -394,8 +397,8 @@ export class TestCluster implements AsyncDisposable {
    * yet. Repeated calls return the same promise.
    */
   close(): Promise<void> {
-    this.#disposal ??= this.#dispose();
-    return this.#disposal;
+    this.#disposePromise ??= this.#dispose();
+    return this.#disposePromise;
   }
 
   /** Calls `close` at the end of an `await using` scope. */
@@ -404,7 +407,7 @@ export class TestCluster implements AsyncDisposable {
   }
 
   #runClusterChange<T>(what: string, make: () => Promise<T>): Promise<T> {
-    return this.#calls.track(async () => {
+    return this.#pendingCalls.track(async () => {
       this.#assertOpen();
       this.#recordAction(what);
       return make();
@@ -415,15 +418,15 @@ export class TestCluster implements AsyncDisposable {
     this.#isDisposed = true;
     this.#recordAction('dispose');
     compareReplicas(this.#world);
-    this.#calls.markHandled();
+    this.#pendingCalls.markHandled();
     // A paused client would never finish closing.
-    for (const process of this.#processes.values()) process.resume('timersFirst');
-    const closing = [...this.#clients.values()].map((client) => client.close());
+    for (const process of this.#clientProcessByName.values()) process.resume('timersFirst');
+    const closing = [...this.#clientByName.values()].map((client) => client.close());
     this.#time.rejectAllWaits(disposedError());
     await Promise.all(closing);
     for (const machine of this.#world.machines) this.#takeDown(machine, 'kill');
     if (this.#isViolationReported) return;
-    const error = this.#failure();
+    const error = this.#takeViolationError();
     if (error !== undefined) throw error;
   }
 
@@ -431,7 +434,7 @@ export class TestCluster implements AsyncDisposable {
     this.#assertOpen();
     check.checkCondition(condition);
     const limitMs = checkTimeout(timeoutMs, defaultCallTimeoutMs);
-    const untilUs = this.#microsecondsFrom(limitMs);
+    const untilUs = this.#deadlineUs(limitMs);
     for (;;) {
       let result = condition();
       const isAsynchronous = result instanceof Promise;
@@ -439,7 +442,7 @@ export class TestCluster implements AsyncDisposable {
       if (isTruthy(value)) return value;
       if (this.#world.scheduler.nowUs >= untilUs) throw this.#waitTimeoutError(limitMs);
       if (isAsynchronous) {
-        await this.#time.wait(Math.min(this.#microsecondsFrom(pollMs), untilUs));
+        await this.#time.wait(Math.min(this.#deadlineUs(pollMs), untilUs));
         continue;
       }
       await this.#time.wait(untilUs, () => {
@@ -452,7 +455,7 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** The virtual time `ms` from now, rounded to whole microseconds so that the clock reaches it exactly. */
-  #microsecondsFrom(ms: number): number {
+  #deadlineUs(ms: number): number {
     return this.#world.scheduler.nowUs + Math.round(ms * 1000);
   }
 
@@ -474,49 +477,49 @@ export class TestCluster implements AsyncDisposable {
   #clientContext(): ClientContext {
     return {
       time: this.#time,
-      calls: this.#calls,
-      trace: (name, what) => this.#world.trace.add(name, what),
+      pendingCalls: this.#pendingCalls,
+      trace: (name, what) => this.#world.trace.addAction(name, what),
       isDisposed: () => this.#isDisposed,
     };
   }
 
-  #failure(): KvorumError | undefined {
+  #takeViolationError(): KvorumError | undefined {
     const violations: readonly Violation[] = this.#world.violations.list;
     if (violations.length === 0) return undefined;
     this.#isViolationReported = true;
-    return violationError(violations, this.seed, this.#world.trace.text);
+    return violationError(violations, this.seed, this.#world.trace.recentLines);
   }
 
   /** Records a test action in the trace and in the run hash. */
   #recordAction(what: string): void {
-    this.#world.trace.add('test', what);
+    this.#world.trace.addAction('test', what);
     this.#world.scheduler.addToRunHash(what);
   }
 
   #hosts(): string[] {
-    return [...this.nodes, ...this.#clients.keys()];
+    return [...this.nodes, ...this.#clientByName.keys()];
   }
 
-  #machine(node: string | undefined): Machine {
+  #requireMachine(node: string | undefined): Machine {
     this.#assertOpen();
-    return check.checkNode(node, this.#members.machines);
+    return check.checkNode(node, this.#membership.machines);
   }
 
   #requireRunningMachine(node: string | undefined, action: string): Machine {
-    const machine = this.#machine(node);
+    const machine = this.#requireMachine(node);
     const { name } = machine;
     if (!machine.isUp) throw check.wrongStateError(name, 'down', action, `start it with restart('${name}')`);
     return machine;
   }
 
-  #pausable(host: string | undefined, action: string): Pausable {
+  #requirePausable(host: string | undefined, action: string): Pausable {
     this.#assertOpen();
-    const process = host === undefined ? undefined : this.#processes.get(host);
+    const process = host === undefined ? undefined : this.#clientProcessByName.get(host);
     if (host !== undefined && process !== undefined) {
       const { state } = process;
       return { name: host, state, pause: () => process.pause(), resume: () => process.resume('timersFirst') };
     }
-    const machine = action === 'pause' ? this.#requireRunningMachine(host, action) : this.#machine(host);
+    const machine = action === 'pause' ? this.#requireRunningMachine(host, action) : this.#requireMachine(host);
     const { state } = this.status(host);
     const { name } = machine;
     return { name, state, pause: () => machine.pause(), resume: () => machine.resume('messagesFirst') };
@@ -535,14 +538,14 @@ export class TestCluster implements AsyncDisposable {
     });
   }
 
-  #block(routes: readonly (readonly [from: string, to: string])[]): void {
+  #blockRoutes(routes: readonly (readonly [from: string, to: string])[]): void {
     const open = routes.filter(([from, to]) => !this.#blockedRoutes.has(`${from}>${to}`));
     for (const [from, to] of open) this.#blockedRoutes.add(`${from}>${to}`);
     this.#world.network.block(open);
   }
 
   static {
-    showFields(this.prototype, 'TestCluster', ({ seed, nodes, leader, now, events }) => ({
+    defineInspectFields(this.prototype, 'TestCluster', ({ seed, nodes, leader, now, events }) => ({
       seed,
       nodes,
       leader,

@@ -11,7 +11,7 @@ import { RealTimePacer } from './pacer.js';
 const realSetImmediate = globalThis.setImmediate;
 
 /** The number of events per slice, a few milliseconds of real time. */
-const sliceEvents = 256;
+const eventsPerSlice = 256;
 /** How far time may jump when no event is scheduled. Every pending call has a deadline. */
 const idleStepUs = 1_000_000;
 
@@ -26,37 +26,37 @@ interface Waiter {
 
 export class VirtualTime {
   private readonly world: World;
-  private readonly failure: () => Error | undefined;
+  private readonly findFailure: () => Error | undefined;
   /** The number of pending calls, including waiters. */
   private pendingCallCount = 0;
   /** The number of completed calls. */
   private completedCallCount = 0;
   private waiters: Waiter[] = [];
   /** The reject functions of pending `awaitExternal` calls. */
-  private readonly externalWaits = new Set<(error: Error) => void>();
+  private readonly externalWaitRejecters = new Set<(error: Error) => void>();
   /** Once set, every wait fails with this error. */
-  private abandonError: Error | undefined;
+  private terminalError: Error | undefined;
   /** Whether a slice is scheduled or running. */
   private isRunning = false;
   private isStopped = false;
   private pacer: RealTimePacer | undefined;
 
   /** `failure` returns the error for an invariant violation, if any. Waits reject with it. */
-  constructor(world: World, failure: () => Error | undefined) {
+  constructor(world: World, findFailure: () => Error | undefined) {
     this.world = world;
-    this.failure = failure;
+    this.findFailure = findFailure;
   }
 
   /** Registers a pending call. Time advances until every `beginCall` has had its `end`. */
   beginCall(): void {
     this.pendingCallCount++;
-    this.run();
+    this.scheduleSlice();
   }
 
   /** From now on, time follows the real clock, whether or not a call is pending. */
   followRealTime(): void {
     this.pacer = new RealTimePacer(this.world.scheduler.nowUs);
-    this.run();
+    this.scheduleSlice();
   }
 
   /** Completes a pending call. */
@@ -72,8 +72,8 @@ export class VirtualTime {
    */
   wait(untilUs: number, condition?: () => boolean): Promise<boolean> {
     return new Promise((resolve, reject) => {
-      if (this.abandonError !== undefined) {
-        reject(this.abandonError);
+      if (this.terminalError !== undefined) {
+        reject(this.terminalError);
         return;
       }
       const waiter: Waiter = { untilUs, condition, resolve, reject };
@@ -88,13 +88,13 @@ export class VirtualTime {
    */
   async awaitExternal<T>(value: T): Promise<Awaited<T>> {
     const { promise: end, reject } = rejectablePromise();
-    if (this.abandonError === undefined) this.externalWaits.add(reject);
-    else reject(this.abandonError);
+    if (this.terminalError === undefined) this.externalWaitRejecters.add(reject);
+    else reject(this.terminalError);
     try {
       // An already settled value wins the race.
       return await Promise.race([value, end]);
     } finally {
-      this.externalWaits.delete(reject);
+      this.externalWaitRejecters.delete(reject);
     }
   }
 
@@ -110,12 +110,12 @@ export class VirtualTime {
 
   /** Rejects all current and future waits with the error. */
   rejectAllWaits(error: Error): void {
-    this.abandonError = error;
-    for (const waiter of [...this.waiters]) this.remove(waiter, () => waiter.reject(error));
-    for (const reject of this.externalWaits) reject(error);
+    this.terminalError = error;
+    for (const waiter of [...this.waiters]) this.settleWaiter(waiter, () => waiter.reject(error));
+    for (const reject of this.externalWaitRejecters) reject(error);
   }
 
-  private run(): void {
+  private scheduleSlice(): void {
     this.pacer?.wake();
     if (this.isRunning) return;
     this.isRunning = true;
@@ -124,13 +124,13 @@ export class VirtualTime {
 
   private runSlice(): void {
     const { scheduler } = this.world;
-    const pacer = this.abandonError === undefined ? this.pacer : undefined;
+    const pacer = this.terminalError === undefined ? this.pacer : undefined;
     const limitUs = pacer?.runnableUntilUs(scheduler.nowUs) ?? Infinity;
     const next = (): void => void realSetImmediate(() => this.runSlice());
     const completionsBefore = this.completedCallCount;
     for (
       let events = 0;
-      events < sliceEvents && this.completedCallCount === completionsBefore && !this.isStopped;
+      events < eventsPerSlice && this.completedCallCount === completionsBefore && !this.isStopped;
       events++
     ) {
       if (this.pendingCallCount === 0 && pacer === undefined) {
@@ -156,21 +156,21 @@ export class VirtualTime {
   }
 
   private checkWaiter(waiter: Waiter, isDue: boolean): void {
-    const failure = this.failure();
+    const failure = this.findFailure();
     if (failure !== undefined) {
-      this.remove(waiter, () => waiter.reject(failure));
+      this.settleWaiter(waiter, () => waiter.reject(failure));
       return;
     }
     try {
-      if (waiter.condition?.() === true) this.remove(waiter, () => waiter.resolve(true));
-      else if (isDue) this.remove(waiter, () => waiter.resolve(false));
+      if (waiter.condition?.() === true) this.settleWaiter(waiter, () => waiter.resolve(true));
+      else if (isDue) this.settleWaiter(waiter, () => waiter.resolve(false));
     } catch (error) {
-      this.remove(waiter, () => waiter.reject(error));
+      this.settleWaiter(waiter, () => waiter.reject(error));
     }
   }
 
   /** Ignores a waiter that another waiter's condition has already removed. */
-  private remove(waiter: Waiter, settle: () => void): void {
+  private settleWaiter(waiter: Waiter, settle: () => void): void {
     const position = this.waiters.indexOf(waiter);
     if (position < 0) return;
     this.waiters.splice(position, 1);

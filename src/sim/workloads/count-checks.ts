@@ -3,7 +3,7 @@
 
 import { KvorumError, type ErrorCode } from '../../base/errors.js';
 import type { EngineRange } from '../../client/engine/requests.js';
-import { readAt, type Submitter } from './requests.js';
+import { readOptionsAt, type Submitter } from './requests.js';
 
 /** No fault or compaction explains these errors of a count. */
 const unexplainedCodes: readonly ErrorCode[] = ['INTERNAL', 'INVALID_ARGUMENT'];
@@ -23,7 +23,7 @@ export function checkingCounts(engine: Submitter, onCounted: (mismatch: string |
     const { start, readFrom = 'leaderOrFaster' } = request;
     const end = keys[endIndex] ?? request.end;
     const expected = Math.min(endIndex, keys.length);
-    engine.submit({ kind: 'count', start, end, ...readAt(revision, readFrom) }, timeoutMs, (response) => {
+    engine.submit({ kind: 'count', start, end, ...readOptionsAt(revision, readFrom) }, timeoutMs, (response) => {
       const what = `count from ${start} to ${end ?? 'the last key'} at revision ${revision}`;
       if (KvorumError.is(response)) {
         if (unexplainedCodes.includes(response.code)) onCounted(`${what} failed: ${response.message}`);

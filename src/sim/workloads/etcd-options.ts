@@ -6,7 +6,7 @@ import type { ClientOperation } from '../../kv/commands.js';
 import type { Submitter } from './requests.js';
 
 /** Wraps an engine. The first request is preceded by `beginRevisions`, as the first etcd call is. */
-export function usingEtcdOptions(engine: Submitter): Submitter {
+export function wrapWithEtcdOptions(engine: Submitter): Submitter {
   let hasBegun = false;
   return {
     submit: (request, timeoutMs, done) => {

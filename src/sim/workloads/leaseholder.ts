@@ -31,12 +31,12 @@ export interface LockTenure {
 export interface LeaseholderContext {
   readonly scheduler: Scheduler;
   /** No lock is acquired after this time. */
-  readonly healedMs: number;
-  count(mark: CoveragePointName): void;
+  readonly healedAtMs: number;
+  countCoverage(mark: CoveragePointName): void;
 }
 
 const requestTimeoutMs = 2_000;
-const writesEveryMs = 100;
+const writeIntervalMs = 100;
 const retryMs = 150;
 
 export class Leaseholder {
@@ -48,7 +48,7 @@ export class Leaseholder {
   private readonly renewer: LeaseRenewer;
   private lease: OpenLease | undefined;
   /** Set while it believes that it holds the lock. */
-  private tenure: LockTenure | undefined;
+  private currentTenure: LockTenure | undefined;
 
   constructor(context: LeaseholderContext, name: string, plan: LeaseholderPlan, client: StartedClient) {
     this.context = context;
@@ -56,7 +56,7 @@ export class Leaseholder {
     this.plan = plan;
     this.client = client;
     this.renewer = new LeaseRenewer(client.engine);
-    this.runAfter(plan.atMs, () => this.begin());
+    this.runAfter(plan.atMs, () => this.grantLease());
   }
 
   get process(): StartedClient['process'] {
@@ -65,37 +65,37 @@ export class Leaseholder {
 
   /** Records the lease's remaining time. Call after each event of the holder's process. */
   recordLeaseExpiry(): void {
-    const { lease, tenure } = this;
-    if (tenure === undefined || lease === undefined) return;
+    const { lease, currentTenure } = this;
+    if (currentTenure === undefined || lease === undefined) return;
     const leftMs = lease.remainingMs;
-    if (leftMs > 0) tenure.aliveUntilUs = this.context.scheduler.nowUs + leftMs * 1_000;
+    if (leftMs > 0) currentTenure.aliveUntilUs = this.context.scheduler.nowUs + leftMs * 1_000;
   }
 
   private get isHealed(): boolean {
-    const { scheduler, healedMs } = this.context;
-    return scheduler.nowUs >= healedMs * 1_000;
+    const { scheduler, healedAtMs } = this.context;
+    return scheduler.nowUs >= healedAtMs * 1_000;
   }
 
-  private begin(): void {
+  private grantLease(): void {
     if (this.isHealed) return;
     const { engine } = this.client;
     const { ttlMs } = this.plan;
-    const sent = engine.readClocks();
+    const sentAt = engine.readClocks();
     const id = engine.randomId();
     this.write({ operation: { kind: 'grantLease', leaseId: id, ttlMs } }, (response) => {
-      if (KvorumError.is(response)) return this.runAfter(retryMs, () => this.begin());
+      if (KvorumError.is(response)) return this.runAfter(retryMs, () => this.grantLease());
       const calls = {
         revoke: () => Promise.resolve(),
         revokeAndCheck: () => Promise.resolve(true),
-        keys: () => Promise.resolve([]),
-        ended: () => this.ended(),
+        listKeys: () => Promise.resolve([]),
+        onEnded: () => this.onLeaseEnded(),
       };
-      this.lease = new OpenLease(engine, this.renewer, calls, { id, ttlMs, sent });
-      this.takeLock(id);
+      this.lease = new OpenLease(engine, this.renewer, calls, { id, ttlMs, sentAt });
+      this.acquireLock(id);
     });
   }
 
-  private takeLock(leaseId: LeaseId): void {
+  private acquireLock(leaseId: LeaseId): void {
     const { lease } = this;
     if (lease?.id !== leaseId || !lease.isAlive) return;
     if (this.isHealed) return this.release(false);
@@ -107,16 +107,16 @@ export class Leaseholder {
       if (!isTaken) {
         // After an unknown outcome, abandon the lease. Its expiry releases the lock if the write succeeded.
         if (KvorumError.is(response) && response.outcome !== 'none') this.release(false);
-        else this.runAfter(retryMs, () => this.takeLock(leaseId));
+        else this.runAfter(retryMs, () => this.acquireLock(leaseId));
         return;
       }
       const holding = { name: this.name, token: response.revision, aliveUntilUs: 0 };
-      this.tenure = holding;
+      this.currentTenure = holding;
       this.tenures.push(holding);
-      this.context.count('lock taken');
+      this.context.countCoverage('lock taken');
       this.writeWhileHeld(holding);
       this.runAfter(this.plan.holdsMs, () => {
-        if (this.tenure === holding) this.endTenure(holding);
+        if (this.currentTenure === holding) this.endTenure(holding);
       });
     });
   }
@@ -131,27 +131,27 @@ export class Leaseholder {
   }
 
   private writeWhileHeld(holding: LockTenure): void {
-    if (this.tenure !== holding || this.lease?.isAlive !== true) return;
+    if (this.currentTenure !== holding || this.lease?.isAlive !== true) return;
     if (this.isHealed) return this.release(false);
     this.writeFenced(holding.token);
-    this.runAfter(writesEveryMs, () => this.writeWhileHeld(holding));
+    this.runAfter(writeIntervalMs, () => this.writeWhileHeld(holding));
   }
 
   private writeFenced(token: Revision): void {
     const value = toBytes(`${token}`);
     const guard = { key: leaseKeys.lock, createRevision: token };
     this.write({ operation: { kind: 'put', key: leaseKeys.guarded, value }, guard }, (response) => {
-      if (KvorumError.is(response, 'GUARD_FAILED')) this.context.count('guard failed');
+      if (KvorumError.is(response, 'GUARD_FAILED')) this.context.countCoverage('guard failed');
     });
     this.write({ operation: { kind: 'put', key: leaseKeys.unguarded, value } }, () => undefined);
   }
 
   /** Gives up the lease. Without `isRevoked` it is left to expire. */
   private release(isRevoked: boolean): void {
-    const { lease, tenure } = this;
+    const { lease, currentTenure } = this;
     if (lease === undefined) return;
-    if (tenure !== undefined) {
-      tenure.aliveUntilUs = Math.min(tenure.aliveUntilUs, this.context.scheduler.nowUs);
+    if (currentTenure !== undefined) {
+      currentTenure.aliveUntilUs = Math.min(currentTenure.aliveUntilUs, this.context.scheduler.nowUs);
     }
     lease.close(new KvorumError('ABORTED', 'the holder released the lease'));
     if (!isRevoked) return;
@@ -159,11 +159,11 @@ export class Leaseholder {
   }
 
   /** Called when the holder learns that its lease has ended, for any reason. */
-  private ended(): void {
-    if (KvorumError.is(this.lease?.end, 'LEASE_NOT_FOUND')) this.context.count('lease lost');
-    this.tenure = undefined;
+  private onLeaseEnded(): void {
+    if (KvorumError.is(this.lease?.endError, 'LEASE_NOT_FOUND')) this.context.countCoverage('lease lost');
+    this.currentTenure = undefined;
     this.lease = undefined;
-    this.runAfter(retryMs, () => this.begin());
+    this.runAfter(retryMs, () => this.grantLease());
   }
 
   private write(write: Omit<EngineWrite, 'kind'>, done: EngineCallback): void {

@@ -8,8 +8,8 @@ import type { EngineResult, ReadFrom } from '../../client/engine/requests.js';
 import type { KeyRecord, TransactionOperation } from '../../kv/commands.js';
 import type { OperationResult } from '../history/history.js';
 import { type HistoryStep, isWriteStep } from '../history/steps.js';
-import { readAt, type Submitter } from './requests.js';
-import { textToKey, toReadStep, unchangedSince } from './steps.js';
+import { readOptionsAt, type Submitter } from './requests.js';
+import { textToKey, toReadStep, modRevisionEquals } from './steps.js';
 
 const decoder = new TextDecoder();
 
@@ -20,7 +20,7 @@ export class ReadThenWrite {
   private readonly timeLeftMs: () => number;
   private readonly onResult: (result: OperationResult) => void;
   /** The revision of all reads; 0 before the first read, or if the store was empty. */
-  private revision = 0;
+  private readRevision = 0;
   /** The record read for each step so far. */
   private foundRecords: (KeyRecord | undefined)[] = [];
 
@@ -40,7 +40,7 @@ export class ReadThenWrite {
   }
 
   begin(): void {
-    this.revision = 0;
+    this.readRevision = 0;
     this.foundRecords = [];
     this.read();
   }
@@ -51,18 +51,22 @@ export class ReadThenWrite {
       this.write();
       return;
     }
-    if (this.foundRecords.length > 0 && this.revision === 0) {
+    if (this.foundRecords.length > 0 && this.readRevision === 0) {
       this.foundRecords.push(undefined);
       this.read();
       return;
     }
-    const request = { kind: 'get', key: textToKey(step.k), ...readAt(this.revision, this.readFrom) } as const;
+    const request = {
+      kind: 'get',
+      key: textToKey(step.k),
+      ...readOptionsAt(this.readRevision, this.readFrom),
+    } as const;
     this.engine.submit(request, this.timeLeftMs(), (response) => {
       // The read revision was compacted, so start again.
       if (KvorumError.is(response, 'COMPACTED')) this.begin();
       else if (KvorumError.is(response) || response.kind !== 'getResponse') this.fail(response);
       else {
-        if (this.foundRecords.length === 0) this.revision = response.revision;
+        if (this.foundRecords.length === 0) this.readRevision = response.revision;
         this.foundRecords.push(response.record);
         this.read();
       }
@@ -70,9 +74,9 @@ export class ReadThenWrite {
   }
 
   private write(): void {
-    const operation = this.operation();
+    const operation = this.buildTransaction();
     if (operation.success.length === 0) {
-      this.onResult({ kind: 'transacted', code: 'OK', revision: this.revision, steps: this.stepsWithReadValues() });
+      this.onResult({ kind: 'transacted', code: 'OK', revision: this.readRevision, steps: this.stepsWithReadValues() });
       return;
     }
     this.engine.submit({ kind: 'transaction', operation }, this.timeLeftMs(), (response) => {
@@ -87,8 +91,8 @@ export class ReadThenWrite {
     });
   }
 
-  private operation(): TransactionOperation {
-    const compare = this.steps.map(({ k }, i) => unchangedSince(this.foundRecords[i]?.modRevision ?? 0, k));
+  private buildTransaction(): TransactionOperation {
+    const compare = this.steps.map(({ k }, i) => modRevisionEquals(this.foundRecords[i]?.modRevision ?? 0, k));
     const success = this.steps.flatMap((step, i) => {
       const before = decoder.decode(this.foundRecords[i]?.value);
       const after = step.op === 'append' ? `${before}${step.v},` : `${Number(before) + 1}`;

@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { EngineRequest, EngineResult, ReadFrom } from '../../client/engine/requests.js';
 import type { KeyRecord, TransactionOperation } from '../../kv/commands.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
-import type { OperationCall, OperationResult, RecordSeen } from '../history/history.js';
+import type { OperationCall, OperationResult, ObservedRecord } from '../history/history.js';
 import { textToKey, type ReadOptions, stepsToRequest, stepsToResult } from './steps.js';
 
 /** The part of the production engine that the workload uses. */
@@ -19,7 +19,7 @@ const decoder = new TextDecoder();
 
 /** Builds the engine request for a call. A transaction's steps run on the server. */
 export function toEngineRequest(call: OperationCall, readFrom: ReadFrom): EngineRequest {
-  const linearizable = readAt(0, readFrom);
+  const linearizable = readOptionsAt(0, readFrom);
   switch (call.kind) {
     case 'put':
       if (call.twin !== undefined) return { kind: 'transaction', operation: putWithSecondKey(call, call.twin) };
@@ -58,7 +58,7 @@ export function toEngineRequest(call: OperationCall, readFrom: ReadFrom): Engine
 }
 
 /** Revision 0 reads the latest state. */
-export function readAt(revision: number, readFrom: ReadFrom): ReadOptions {
+export function readOptionsAt(revision: number, readFrom: ReadFrom): ReadOptions {
   return { consistency: { kind: 'linearizable' }, revision, minRevision: 0, readFrom };
 }
 
@@ -98,11 +98,11 @@ export function toOperationResult(call: OperationCall, response: EngineResult | 
     return { kind: 'written', code: response.code, revision: response.revision, count: response.count };
   }
   if (response.kind === 'getResponse') {
-    const records = response.record === undefined ? [] : [toRecordSeen(response.record)];
+    const records = response.record === undefined ? [] : [toObservedRecord(response.record)];
     return { kind: 'read', revision: response.revision, records };
   }
   if (response.kind === 'page')
-    return { kind: 'read', revision: response.revision, records: response.records.map(toRecordSeen) };
+    return { kind: 'read', revision: response.revision, records: response.records.map(toObservedRecord) };
   if (response.kind !== 'transacted') {
     return {
       kind: 'failed',
@@ -110,14 +110,16 @@ export function toOperationResult(call: OperationCall, response: EngineResult | 
       outcome: 'unknown',
     };
   }
-  const found = response.results.map(({ records: [record] }) => (record === undefined ? null : toRecordSeen(record)));
+  const found = response.results.map(({ records: [record] }) =>
+    record === undefined ? null : toObservedRecord(record),
+  );
   const code = response.path === '\x01' ? 'OK' : 'CONFLICT';
   const written = { kind: 'written', code, revision: response.revision, count: 0 } as const;
   // The step results are missing if history was compacted in the meantime.
   return found.length === 0 ? written : { ...written, found };
 }
 
-function toRecordSeen(record: KeyRecord): RecordSeen {
+function toObservedRecord(record: KeyRecord): ObservedRecord {
   const { modRevision, createRevision, version } = record;
   return {
     key: keyToText(record.key),

@@ -38,14 +38,14 @@ export function stepsToRequest(steps: readonly HistoryStep[], read: ReadOptions)
     const key = textToKey(memberKey(first.k, first.v));
     return { kind: 'write', operation: { kind: 'put', key, value: toBytes(first.v), condition } };
   }
-  const compare = steps.flatMap((step) => (step.op === 'add' ? [unchangedSince(0, memberKey(step.k, step.v))] : []));
+  const compare = steps.flatMap((step) => (step.op === 'add' ? [modRevisionEquals(0, memberKey(step.k, step.v))] : []));
   const operation = { kind: 'transaction', compare, success: steps.map(toKvStep), failure: [] } as const;
   if (steps.some(({ op }) => isWriteStep(op))) return { kind: 'transaction', operation };
   return { kind: 'readTransaction', operation, ...read };
 }
 
 /** A comparison that the key has this modRevision; 0 means that it does not exist. */
-export function unchangedSince(revision: number, key: string): CompareNumber {
+export function modRevisionEquals(revision: number, key: string): CompareNumber {
   return { kind: 'modRevision', of: textToKey(key), relation: '=', number: revision };
 }
 

@@ -8,8 +8,8 @@ import { parseWatchQuery } from '../../client/watch/arguments.js';
 import { Subscription, type ReceivedBatch, type SubscriptionEngine } from '../../client/watch/subscription.js';
 import type { WatchEvent } from '../../client/watch/types.js';
 import type { Revision } from '../../kv/commands.js';
-import type { RecordSeen } from '../history/history.js';
-import type { EventSeen, WatchSession, WatchObservation, WatchRecord } from '../history/watches.js';
+import type { ObservedRecord } from '../history/history.js';
+import type { ObservedEvent, WatchSession, WatchObservation, WatchRecord } from '../history/watches.js';
 import type { WatcherPlan } from '../plan/plan.js';
 import type { CoveragePointName } from '../run/coverage.js';
 import type { StartedClient } from '../world/client.js';
@@ -19,12 +19,12 @@ import type { Scheduler } from '../world/scheduler.js';
 export interface WatcherContext {
   readonly scheduler: Scheduler;
   /** After this time watchers stop restarting and read immediately. */
-  readonly healedMs: number;
+  readonly healedAtMs: number;
   /** A new process on the same machine. */
   startClient(): StartedClient;
   /** The highest compacted revision that any node has applied. */
   compactedRevision(): Revision;
-  count(mark: CoveragePointName): void;
+  countCoverage(mark: CoveragePointName): void;
 }
 
 export class Watcher {
@@ -82,8 +82,8 @@ export class Watcher {
 
   private open(): void {
     const { context, plan, position, client } = this;
-    const { scheduler, healedMs } = context;
-    const session: WatchSession = { openedUs: scheduler.nowUs, position, observations: [], readCount: 0 };
+    const { scheduler, healedAtMs } = context;
+    const session: WatchSession = { openedAtUs: scheduler.nowUs, position, observations: [], readBatchCount: 0 };
     this.session = session;
     this.record.sessions.push(session);
     this.progressRevision = 0;
@@ -100,11 +100,11 @@ export class Watcher {
         },
         onEnd: ({ code }) => this.recordObservation({ kind: 'ended', code }),
         onProgress: () => undefined,
-        hasUnread: () => this.unreadBatches.length > 0,
+        hasUnreadBatches: () => this.unreadBatches.length > 0,
       },
     );
-    if (readsEveryMs > 0) this.readEvery(readsEveryMs, session);
-    if (restartsEveryMs === 0 || scheduler.nowUs / 1000 + restartsEveryMs > healedMs) return;
+    if (readsEveryMs > 0) this.readPeriodically(readsEveryMs, session);
+    if (restartsEveryMs === 0 || scheduler.nowUs / 1000 + restartsEveryMs > healedAtMs) return;
     scheduler.schedule(restartsEveryMs * 1000, 'workload', client.process, () => this.restart());
   }
 
@@ -120,34 +120,34 @@ export class Watcher {
     // The first process is shared, so it must keep running.
     if (this.record.sessions.length > 1) client.engine.close(() => client.process.kill());
     this.client = context.startClient();
-    context.count('watch went on in another process');
+    context.countCoverage('watch went on in another process');
     this.open();
   }
 
   private onBatch(arrived: ReceivedBatch): void {
     const { kind, revision, more, isFirst, reason, events } = arrived.batch;
-    const batch = { kind, revision, more, isFirst, reason, events: events.map(toEventSeen) };
+    const batch = { kind, revision, more, isFirst, reason, events: events.map(toObservedEvent) };
     this.recordObservation({ kind: 'batch', batch, compactedRevision: this.context.compactedRevision() });
-    if (reason === 'compacted' && isFirst) this.context.count('watch resynced');
-    if (kind === 'changes' && more) this.context.count('watch told of a revision in parts');
+    if (reason === 'compacted' && isFirst) this.context.countCoverage('watch resynced');
+    if (kind === 'changes' && more) this.context.countCoverage('watch told of a revision in parts');
     this.unreadBatches.push(arrived);
-    const { scheduler, healedMs } = this.context;
-    if (this.plan.readsEveryMs === 0 || scheduler.nowUs >= healedMs * 1000) this.read();
+    const { scheduler, healedAtMs } = this.context;
+    if (this.plan.readsEveryMs === 0 || scheduler.nowUs >= healedAtMs * 1000) this.read();
   }
 
   private read(): void {
     for (const { batch, bytes, sourceStream } of this.unreadBatches.splice(0)) {
-      if (this.session !== undefined) this.session.readCount++;
+      if (this.session !== undefined) this.session.readBatchCount++;
       this.position = batch.position;
-      sourceStream.consumed(bytes);
+      sourceStream.markConsumed(bytes);
     }
   }
 
-  private readEvery(everyMs: number, session: WatchSession): void {
+  private readPeriodically(everyMs: number, session: WatchSession): void {
     this.context.scheduler.schedule(everyMs * 1000, 'workload', this.client.process, () => {
       if (this.session !== session) return;
       this.read();
-      this.readEvery(everyMs, session);
+      this.readPeriodically(everyMs, session);
     });
   }
 
@@ -161,14 +161,14 @@ export class Watcher {
       createTimer: (callback) => engine.createTimer(callback),
       nodes: () => engine.nodes(),
       nowMs: () => engine.nowMs(),
-      pause: (msMin, msMax, done) => engine.pause(msMin, msMax, done),
+      sleepRandom: (msMin, msMax, done) => engine.sleepRandom(msMin, msMax, done),
       observeRevision: (revision) => engine.observeRevision(revision),
       openStream: (request, reader) => {
         const window = { ...request, creditBytes: this.plan.windowBytes };
-        const stream = engine.openStream(window, this.recordingRejections(reader));
+        const stream = engine.openStream(window, this.withRejectionRecording(reader));
         const { nodeId } = stream;
         if (nodeId !== undefined) {
-          if (this.nodeId !== undefined && this.nodeId !== nodeId) this.context.count('watch moved');
+          if (this.nodeId !== undefined && this.nodeId !== nodeId) this.context.countCoverage('watch moved');
           this.nodeId = nodeId;
         }
         return stream;
@@ -177,7 +177,7 @@ export class Watcher {
   }
 
   /** Records payloads that the client rejects. It would otherwise switch nodes silently and hide the bug. */
-  private recordingRejections(reader: StreamReader): StreamReader {
+  private withRejectionRecording(reader: StreamReader): StreamReader {
     return {
       data: (payload) => {
         try {
@@ -187,23 +187,23 @@ export class Watcher {
           throw error;
         }
       },
-      end: (error) => reader.end(error),
+      onEnd: (error) => reader.onEnd(error),
     };
   }
 }
 
 const decoder = new TextDecoder();
 
-function toEventSeen({ key, revision, entry, previous }: WatchEvent): EventSeen {
+function toObservedEvent({ key, revision, entry, previous }: WatchEvent): ObservedEvent {
   const name = decoder.decode(key);
   return {
     key: name,
     revision,
-    entry: entry && toRecordSeen(entry),
-    previous: previous && toRecordSeen(previous),
+    entry: entry && toObservedRecord(entry),
+    previous: previous && toObservedRecord(previous),
   };
 }
 
-function toRecordSeen({ keyText, value, modRevision, createRevision, version }: Entry): RecordSeen {
+function toObservedRecord({ keyText, value, modRevision, createRevision, version }: Entry): ObservedRecord {
   return { key: keyText, value: decoder.decode(value), modRevision, createRevision, version };
 }

@@ -10,7 +10,7 @@ import type { History, OperationCall, OperationRecord, OperationResult } from '.
 import type { HistoryStep } from '../history/steps.js';
 import type { Scheduler } from '../world/scheduler.js';
 import type { VirtualProcess } from '../world/machine/process.js';
-import { usingEtcdOptions } from './etcd-options.js';
+import { wrapWithEtcdOptions } from './etcd-options.js';
 import { ReadThenWrite } from './read-then-write.js';
 import { toEngineRequest, toOperationResult, type Submitter } from './requests.js';
 
@@ -29,24 +29,25 @@ export class ClientWorkload {
   private readonly plan: ClientPlan;
   private readonly queuedOperations: PlannedOperation[] = [];
   /** The modRevision of each key as this client last saw it; 0: it did not exist. */
-  private readonly knownRevisions = new Map<string, number>();
-  private nextNumber = 1;
+  private readonly modRevisionByKey = new Map<string, number>();
+  private nextValueNumber = 1;
   /** The requests in flight. */
   private readonly inFlightOperations = new Set<OperationRecord>();
-  private notYetDueCount: number;
+  private futureOperationCount: number;
   /** The highest revision that this client has seen. */
   private highestRevision = 0;
   private pausedAtUs: number | undefined;
   private readFrom: ReadFrom;
 
   constructor(context: WorkloadContext, plan: ClientPlan, operations: readonly PlannedOperation[]) {
-    this.context = plan.usesEtcdOptions === true ? { ...context, engine: usingEtcdOptions(context.engine) } : context;
+    this.context =
+      plan.usesEtcdOptions === true ? { ...context, engine: wrapWithEtcdOptions(context.engine) } : context;
     this.plan = plan;
     this.readFrom = plan.readFrom ?? 'leaderOrFaster';
-    this.notYetDueCount = operations.length;
+    this.futureOperationCount = operations.length;
     for (const operation of operations) {
       context.scheduler.schedule(operation.atMs * 1000, 'workload', context.process, () => {
-        this.notYetDueCount--;
+        this.futureOperationCount--;
         this.queuedOperations.push(operation);
         this.startQueuedOperations();
       });
@@ -69,11 +70,11 @@ export class ClientWorkload {
 
   /** Whether all planned operations have completed. */
   get isIdle(): boolean {
-    return this.notYetDueCount === 0 && this.queuedOperations.length === 0 && this.inFlightCount === 0;
+    return this.futureOperationCount === 0 && this.queuedOperations.length === 0 && this.inFlightCount === 0;
   }
 
   /** The number of operations that are due, and wait for earlier ones to end. */
-  get backlog(): number {
+  get backlogCount(): number {
     return this.queuedOperations.length;
   }
 
@@ -143,11 +144,11 @@ export class ClientWorkload {
 
   /** Builds a put whose value is unique in the run. */
   uniquePut(key: string, condition?: number, valueBytes = 0): Extract<OperationCall, { kind: 'put' }> {
-    return { kind: 'put', key, value: `${this.uniqueName()}-`.padEnd(valueBytes, '.'), condition };
+    return { kind: 'put', key, value: `${this.nextUniqueValue()}-`.padEnd(valueBytes, '.'), condition };
   }
 
-  private uniqueName(): string {
-    return `${this.plan.name}-${this.nextNumber++}`;
+  private nextUniqueValue(): string {
+    return `${this.plan.name}-${this.nextValueNumber++}`;
   }
 
   private startQueuedOperations(): void {
@@ -183,7 +184,7 @@ export class ClientWorkload {
   }
 
   private toHistoryStep({ op, key: k }: PlannedStep): HistoryStep {
-    return op === 'append' || op === 'add' ? { op, k, v: this.uniqueName() } : { op, k };
+    return op === 'append' || op === 'add' ? { op, k, v: this.nextUniqueValue() } : { op, k };
   }
 
   /** The revision that the key must have; `undefined`: any. */
@@ -194,7 +195,7 @@ export class ClientWorkload {
       case 'absent':
         return 0;
       case 'known':
-        return this.knownRevisions.get(key);
+        return this.modRevisionByKey.get(key);
       default:
         return assertNever(condition);
     }
@@ -204,11 +205,11 @@ export class ClientWorkload {
     if (result !== undefined && result.kind !== 'failed')
       this.highestRevision = Math.max(this.highestRevision, result.revision);
     if (result?.kind === 'read') {
-      if (call.kind === 'get') this.knownRevisions.set(call.key, result.records[0]?.modRevision ?? 0);
-      for (const { key, modRevision } of result.records) this.knownRevisions.set(key, modRevision);
+      if (call.kind === 'get') this.modRevisionByKey.set(call.key, result.records[0]?.modRevision ?? 0);
+      for (const { key, modRevision } of result.records) this.modRevisionByKey.set(key, modRevision);
     } else if (result?.kind === 'written' && result.code === 'OK') {
-      if (call.kind === 'put') this.knownRevisions.set(call.key, result.revision);
-      if (call.kind === 'delete') this.knownRevisions.set(call.key, 0);
+      if (call.kind === 'put') this.modRevisionByKey.set(call.key, result.revision);
+      if (call.kind === 'delete') this.modRevisionByKey.set(call.key, 0);
     }
   }
 }

@@ -4,7 +4,7 @@
 
 import { ClientEngine } from '../../client/engine/engine.js';
 import type { ClientEnv, ClientNetworkHandler } from '../../client/engine/env.js';
-import { hashUint32, streamIdFor } from './hash-rng.js';
+import { hashUint32, deriveStreamId } from './hash-rng.js';
 import type { Scheduler } from './scheduler.js';
 import { VirtualClientNetwork } from './network/client-network.js';
 import type { VirtualNetwork } from './network/network.js';
@@ -16,7 +16,7 @@ export interface StartedClient {
 }
 
 /** Creates a client's process and its engine's environment. `handler` is resolved lazily. */
-export function clientProcess(
+export function createClientProcess(
   scheduler: Scheduler,
   network: VirtualNetwork,
   seed: number,
@@ -27,7 +27,7 @@ export function clientProcess(
   const process = new VirtualProcess(scheduler, {
     name,
     ordinal,
-    seed: hashUint32(seed, streamIdFor(`client ${name}`), 0),
+    seed: hashUint32(seed, deriveStreamId(`client ${name}`), 0),
     clockRate: 1,
     clockStartMs: 0,
     wallOffsetMs: 0,
@@ -48,7 +48,7 @@ export function createClient(
   ordinal: number,
   endpoints: readonly string[],
 ): StartedClient {
-  const { process, env } = clientProcess(scheduler, network, seed, name, ordinal, () => engine.handler);
+  const { process, env } = createClientProcess(scheduler, network, seed, name, ordinal, () => engine.handler);
   const engine = new ClientEngine(env, { endpoints });
   engine.start();
   return { process, engine };

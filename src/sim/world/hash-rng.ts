@@ -5,9 +5,9 @@
 /** 32 uniform bits determined by the three numbers (each taken modulo 2^32). */
 export function hashUint32(seed: number, stream: number, counter: number): number {
   let h = Math.imul(seed ^ 0x9e3779b9, 0x85ebca6b);
-  h = mix(h ^ Math.imul(stream + 0x7f4a7c15, 0xc2b2ae35));
-  h = mix(h ^ Math.imul(counter + 0x165667b1, 0x27d4eb2f));
-  return mix(h) >>> 0;
+  h = mixBits(h ^ Math.imul(stream + 0x7f4a7c15, 0xc2b2ae35));
+  h = mixBits(h ^ Math.imul(counter + 0x165667b1, 0x27d4eb2f));
+  return mixBits(h) >>> 0;
 }
 
 /** A uniform number in [0, 1) determined by the three numbers. */
@@ -16,27 +16,27 @@ export function hashFraction(seed: number, stream: number, counter: number): num
 }
 
 /** Derives a stream id from a name, so that different components get independent streams. */
-export function streamIdFor(name: string): number {
+export function deriveStreamId(name: string): number {
   let h = 0x811c9dc5;
   for (let i = 0; i < name.length; i++) h = Math.imul(h ^ name.charCodeAt(i), 0x01000193);
-  return mix(h) >>> 0;
+  return mixBits(h) >>> 0;
 }
 
 /** A random stream with its own counter, for one component's sequence of decisions. */
 export class HashRng {
   private readonly seed: number;
-  private readonly stream: number;
+  private readonly streamId: number;
   /** The number of values drawn so far. */
-  private counter = 0;
+  private drawCount = 0;
 
   constructor(seed: number, name: string) {
     this.seed = seed;
-    this.stream = streamIdFor(name);
+    this.streamId = deriveStreamId(name);
   }
 
   /** A uniform number in [0, 1). */
   fraction(): number {
-    return hashFraction(this.seed, this.stream, this.counter++);
+    return hashFraction(this.seed, this.streamId, this.drawCount++);
   }
 
   /** True with the given probability, 0 to 1. */
@@ -50,7 +50,7 @@ export class HashRng {
   }
 }
 
-function mix(word: number): number {
+function mixBits(word: number): number {
   let h = word;
   h = Math.imul(h ^ (h >>> 16), 0x7feb352d);
   h = Math.imul(h ^ (h >>> 15), 0x846ca68b);

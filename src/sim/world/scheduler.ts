@@ -9,7 +9,7 @@ import { Hash64 } from '../../base/hash.js';
  * Event kinds and their codes in the hash. `timer` and `defer` also determine the order when a process
  * resumes.
  */
-const eventKinds = {
+const hashCodeByEventKind = {
   timer: 1,
   defer: 2,
   message: 3,
@@ -20,7 +20,7 @@ const eventKinds = {
   workload: 8,
 } as const;
 
-export type EventKind = keyof typeof eventKinds;
+export type EventKind = keyof typeof hashCodeByEventKind;
 
 /** The process that an event belongs to. */
 export interface EventOwner {
@@ -31,9 +31,9 @@ export interface EventOwner {
   /** The process's events wait until this time. */
   readonly busyUntilUs: number;
   /** Keeps an event that came due while it is paused. */
-  hold(event: ScheduledEvent): void;
+  deferEvent(event: ScheduledEvent): void;
   /** Charges the CPU time of one event. */
-  spend(): void;
+  chargeEventCost(): void;
 }
 
 export interface ScheduledEvent {
@@ -96,7 +96,7 @@ export class Scheduler {
    * Requeues held events in the given order, ahead of everything else that is due now. A held message must
    * not be overtaken by one that arrives on the same link at this instant.
    */
-  release(events: readonly ScheduledEvent[]): void {
+  requeueDeferred(events: readonly ScheduledEvent[]): void {
     for (const [position, event] of events.entries()) {
       event.timeUs = this.nowUs;
       event.sequence = this.currentSequence + (position + 1) / (events.length + 1);
@@ -130,7 +130,7 @@ export class Scheduler {
       if (event.cancelled) continue;
       const process = event.process;
       if (process !== undefined && process.state !== 'running') {
-        if (process.state === 'paused') process.hold(event);
+        if (process.state === 'paused') process.deferEvent(event);
         continue;
       }
       if (process !== undefined && process.busyUntilUs > event.timeUs) {
@@ -144,33 +144,33 @@ export class Scheduler {
       this.eventCount++;
       this.addToHash(event);
       event.run();
-      if (process !== undefined) process.spend();
+      if (process !== undefined) process.chargeEventCost();
       return event;
     }
   }
 
   /** Hash of all events so far: equal for equal seeds, 16 hexadecimal digits. */
   hash(): string {
-    return this.rollingHash.hex();
+    return this.rollingHash.toHex();
   }
 
   /** Adds a fact to the hash that is not an event, for example a state hash. */
   addToRunHash(text: string): void {
-    this.rollingHash.text(text);
+    this.rollingHash.addText(text);
   }
 
   private addToHash(event: ScheduledEvent): void {
-    this.rollingHash.number(event.timeUs);
-    this.rollingHash.number(eventKinds[event.kind] * 256 + (event.process?.ordinal ?? 0));
+    this.rollingHash.addNumber(event.timeUs);
+    this.rollingHash.addNumber(hashCodeByEventKind[event.kind] * 256 + (event.process?.ordinal ?? 0));
     const payload = event.payload;
     if (payload === undefined) return;
     if (payload.length <= 2 * payloadHashBytes) {
-      this.rollingHash.bytes(payload);
+      this.rollingHash.addBytes(payload);
       return;
     }
-    this.rollingHash.number(payload.length);
-    this.rollingHash.bytes(payload.subarray(0, payloadHashBytes));
-    this.rollingHash.bytes(payload.subarray(payload.length - payloadHashBytes));
+    this.rollingHash.addNumber(payload.length);
+    this.rollingHash.addBytes(payload.subarray(0, payloadHashBytes));
+    this.rollingHash.addBytes(payload.subarray(payload.length - payloadHashBytes));
   }
 
   private push(event: ScheduledEvent): void {

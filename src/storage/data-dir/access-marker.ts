@@ -6,12 +6,12 @@ import type { Disk } from '../../base/env.js';
 import { isNoSpace } from '../disk/errno.js';
 import { writeJsonFile } from './json-file.js';
 
-const path = 'access.json';
+const markerPath = 'access.json';
 const formatVersion = 1;
 
 /** Durable when it returns. Throws `DISK` or `NO_SPACE`. */
 export function writeAccessMarker(disk: Disk): void {
-  writeJsonFile(disk, path, formatVersion, {});
+  writeJsonFile(disk, markerPath, formatVersion, {});
 }
 
 /** Caches the marker. Nothing else may change the file while it is in use. */
@@ -24,7 +24,7 @@ export class AccessControlMarker {
   }
 
   get isSet(): boolean {
-    return (this.exists ??= this.disk.existsSync(path));
+    return (this.exists ??= this.disk.existsSync(markerPath));
   }
 
   /** Does nothing on a full disk, so call it again later. Throws `DISK`. */
@@ -33,7 +33,7 @@ export class AccessControlMarker {
     try {
       // A removal needs no sync: a marker that returns after a crash is removed again.
       if (isSet) writeAccessMarker(this.disk);
-      else this.disk.removeSync(path);
+      else this.disk.removeSync(markerPath);
       this.exists = isSet;
     } catch (error) {
       if (!isNoSpace(error)) throw error;

@@ -5,21 +5,21 @@
 import type { Disk } from '../../base/env.js';
 import { writeJsonFile } from './json-file.js';
 
-const path = 'anonymous.json';
+const markerPath = 'anonymous.json';
 const formatVersion = 1;
 
 export function hasAnonymousMarker(disk: Disk): boolean {
-  return disk.existsSync(path);
+  return disk.existsSync(markerPath);
 }
 
 /** Durable when it returns. Throws `DISK`. */
 export function writeAnonymousMarker(disk: Disk): void {
-  if (!disk.existsSync(path)) writeJsonFile(disk, path, formatVersion, {});
+  if (!disk.existsSync(markerPath)) writeJsonFile(disk, markerPath, formatVersion, {});
 }
 
 /** Throws `DISK`. */
 export function clearAnonymousMarker(disk: Disk): void {
-  if (!disk.existsSync(path)) return;
-  disk.removeSync(path);
+  if (!disk.existsSync(markerPath)) return;
+  disk.removeSync(markerPath);
   disk.syncDirectorySync('.');
 }

@@ -37,7 +37,7 @@ export function readCorruptionMarker(disk: Disk, current: CurrentFile): Corrupti
   const fields = readJsonFile(disk, corruptionMarkerPath, formatVersion);
   if (fields === undefined) return undefined;
   const { what, name, message } = fields;
-  if (!isKind(what) || typeof name !== 'string' || typeof message !== 'string') {
+  if (!isCorruptionKind(what) || typeof name !== 'string' || typeof message !== 'string') {
     throw new KvorumError(
       'CORRUPT',
       `${corruptionMarkerPath} is damaged: restore the data directory, or replace the member`,
@@ -48,7 +48,7 @@ export function readCorruptionMarker(disk: Disk, current: CurrentFile): Corrupti
   return name === inUse ? { what, name, message } : undefined;
 }
 
-function isKind(what: unknown): what is CorruptionMarker['what'] {
+function isCorruptionKind(what: unknown): what is CorruptionMarker['what'] {
   return what === 'store' || what === 'log' || what === 'history';
 }
 

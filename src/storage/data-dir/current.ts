@@ -19,7 +19,7 @@ export interface CurrentFile {
   readonly catchingUp: boolean;
 }
 
-const path = 'current.json';
+const currentFilePath = 'current.json';
 const formatVersion = 1;
 const storePattern = /^db(?:-([1-9]\d{0,14}))?$/;
 const logNames = ['wal', 'wal-2'] as const;
@@ -30,8 +30,8 @@ export const initialCurrentFile: CurrentFile = { store: 'db', log: 'wal', catchi
 /**
  * Returns `undefined` if the file does not exist. Throws `CORRUPT` if it is corrupt or has a newer format.
  */
-export function readCurrent(disk: Disk): CurrentFile | undefined {
-  const fields = readJsonFile(disk, path, formatVersion);
+export function readCurrentFile(disk: Disk): CurrentFile | undefined {
+  const fields = readJsonFile(disk, currentFilePath, formatVersion);
   if (fields === undefined) return undefined;
   const { store, log, catchingUp } = fields;
   if (typeof store !== 'string' || !storePattern.test(store)) throw malformedError('store', 'the name of a store');
@@ -43,20 +43,20 @@ export function readCurrent(disk: Disk): CurrentFile | undefined {
 }
 
 /** Durably switches to `current`, whose store and WAL must already be durable. Throws `DISK`. */
-export function writeCurrent(disk: Disk, current: CurrentFile): void {
-  writeJsonFile(disk, path, formatVersion, { ...current });
+export function writeCurrentFile(disk: Disk, current: CurrentFile): void {
+  writeJsonFile(disk, currentFilePath, formatVersion, { ...current });
 }
 
 /**
- * The first half of `writeCurrent`. `commitCurrent` then makes the switch without needing more disk space.
+ * The first half of `writeCurrentFile`. `commitCurrentFile` then makes the switch without needing more disk space.
  */
-export function prepareCurrent(disk: Disk, current: CurrentFile): void {
-  prepareJsonFile(disk, path, formatVersion, { ...current });
+export function prepareCurrentFile(disk: Disk, current: CurrentFile): void {
+  prepareJsonFile(disk, currentFilePath, formatVersion, { ...current });
 }
 
 /** Durably commits the prepared switch. Throws `DISK`. */
-export function commitCurrent(disk: Disk): void {
-  commitJsonFile(disk, path);
+export function commitCurrentFile(disk: Disk): void {
+  commitJsonFile(disk, currentFilePath);
 }
 
 /**
@@ -83,6 +83,6 @@ export function clearLog(disk: Disk, directory: string): void {
 }
 
 function malformedError(field: string, expected: string): KvorumError {
-  const message = `${path} is damaged: its "${field}" is not ${expected}; restore the data directory, or replace the member`;
-  return new KvorumError('CORRUPT', message, { details: { path, field } });
+  const message = `${currentFilePath} is damaged: its "${field}" is not ${expected}; restore the data directory, or replace the member`;
+  return new KvorumError('CORRUPT', message, { details: { path: currentFilePath, field } });
 }

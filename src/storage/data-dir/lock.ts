@@ -18,7 +18,7 @@ const holderFileName = 'HOLDER';
 const descriptorDirectory = '/dev/fd';
 
 /** Real paths of the locks that this thread holds or is taking. */
-const heldDirectories = new Set<string>();
+const lockedDirectories = new Set<string>();
 
 export interface DirectoryLock {
   release(): Promise<void>;
@@ -50,7 +50,7 @@ export async function lockDataDirectory(
     throw new KvorumError('DISK', message, { details, cause });
   }
   if (lock === undefined) throw directoryInUseError(directory, undefined);
-  writeHolder(directory);
+  writeHolderPid(directory);
   return lock;
 }
 
@@ -84,22 +84,22 @@ export async function lockForReading(dataDirectory: string, scratch: string): Pr
 async function takeLock(directory: string): Promise<DirectoryLock | undefined> {
   const parent = realpathSync.native(dirname(directory));
   const realDirectory = join(parent, lockName);
-  if (heldDirectories.has(realDirectory) || isOpenInProcess(join(realDirectory, 'LOCK'))) return undefined;
-  heldDirectories.add(realDirectory);
+  if (lockedDirectories.has(realDirectory) || isOpenInProcess(join(realDirectory, 'LOCK'))) return undefined;
+  lockedDirectories.add(realDirectory);
   try {
     const database = await openLock(realDirectory);
     let released: Promise<void> | undefined;
     return {
-      release: () => (released ??= database.close().finally(() => heldDirectories.delete(realDirectory))),
+      release: () => (released ??= database.close().finally(() => lockedDirectories.delete(realDirectory))),
     };
   } catch (error) {
-    heldDirectories.delete(realDirectory);
+    lockedDirectories.delete(realDirectory);
     throw error;
   }
 }
 
 /**
- * Whether this process has the file open. This finds lock holders that `heldDirectories` misses: worker
+ * Whether this process has the file open. This finds lock holders that `lockedDirectories` misses: worker
  * threads, other copies of this module, and holders that use a bind mount.
  */
 function isOpenInProcess(path: string): boolean {
@@ -132,7 +132,7 @@ export function directoryInUseError(directory: string, cause: unknown): KvorumEr
 }
 
 /** Records this process's PID, on a best-effort basis. */
-function writeHolder(directory: string): void {
+function writeHolderPid(directory: string): void {
   try {
     writePrivateFile(join(directory, holderFileName), `${process.pid}\n`);
   } catch {

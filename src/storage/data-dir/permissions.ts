@@ -5,7 +5,7 @@
 import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { KvorumError } from '../../base/errors.js';
-import type { Report } from '../../base/env.js';
+import type { EventReporter } from '../../base/env.js';
 import type { StorageEvent } from '../events.js';
 import { syncAncestors } from './ancestors.js';
 
@@ -24,7 +24,7 @@ const hasPosixModes = process.platform !== 'win32';
  * that others can access is restricted. That is reported, as is a failure to do so, for example on the root
  * of a mounted volume. Throws `DISK`.
  */
-export function makePrivateDirectory(directory: string, report: Report<StorageEvent>): void {
+export function makePrivateDirectory(directory: string, report: EventReporter<StorageEvent>): void {
   try {
     const isNew = mkdirSync(directory, { recursive: true, mode: directoryMode }) !== undefined;
     // The umask may have removed the owner's own permissions.
@@ -35,7 +35,7 @@ export function makePrivateDirectory(directory: string, report: Report<StorageEv
   }
   // Sync even if the directory existed, because its creator or a crashed start may not have done so.
   if (!existsSync(join(directory, 'identity.json'))) syncAncestors(directory);
-  if (hasPosixModes) restrict(directory, report);
+  if (hasPosixModes) restrictPermissions(directory, report);
 }
 
 /** Creates or replaces a small file that only this user can read. */
@@ -43,12 +43,12 @@ export function writePrivateFile(path: string, text: string): void {
   writeFileSync(path, text, { mode: fileMode });
 }
 
-function restrict(directory: string, report: Report<StorageEvent>): void {
+function restrictPermissions(directory: string, report: EventReporter<StorageEvent>): void {
   const { mode } = statSync(directory);
   // Restrict the directory first, so that no other user can plant a symlink for the later steps.
   if ((mode & groupAndOtherBits) !== 0) {
     try {
-      restrictOne(directory, mode);
+      restrictPath(directory, mode);
       report({ kind: 'folderNarrowed', directory, mode: formatOctal(mode) });
     } catch (error) {
       // Not fatal: the data is no more exposed than before.
@@ -63,14 +63,14 @@ function restrictTree(path: string): void {
   try {
     const stats = lstatSync(path);
     if (stats.isSymbolicLink()) return;
-    if ((stats.mode & groupAndOtherBits) !== 0) restrictOne(path, stats.mode);
+    if ((stats.mode & groupAndOtherBits) !== 0) restrictPath(path, stats.mode);
     if (stats.isDirectory()) for (const name of readdirSync(path)) restrictTree(join(path, name));
   } catch {
     // The file belongs to another user or has been removed.
   }
 }
 
-function restrictOne(path: string, mode: number): void {
+function restrictPath(path: string, mode: number): void {
   chmodSync(path, mode & 0o7777 & ~groupAndOtherBits);
 }
 

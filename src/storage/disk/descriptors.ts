@@ -4,72 +4,72 @@
 
 import * as fs from 'node:fs';
 import { devNull } from 'node:os';
-import type { Millis, Report } from '../../base/env.js';
+import type { Millis, EventReporter } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { StorageEvent } from '../events.js';
 import { readErrno } from './errno.js';
 
 /** The system calls used here. Tests replace them. */
-export interface DescriptorCalls {
+export interface DescriptorSyscalls {
   /** Opens a file that always exists. Throws if no descriptor is available. */
   open(): number;
   close(descriptor: number): void;
   /** Blocks the thread. */
-  pause(ms: Millis): void;
+  sleepSync(ms: Millis): void;
 }
 
 export interface DescriptorReserveOptions {
   /** The number of descriptors to reserve. Default 0. */
   readonly spareCount?: number;
-  readonly report?: Report<StorageEvent>;
+  readonly report?: EventReporter<StorageEvent>;
   /** Frees less important descriptors, such as those of connections. */
   readonly freeDescriptors?: () => void;
-  readonly calls?: DescriptorCalls;
+  readonly syscalls?: DescriptorSyscalls;
 }
 
 /** The number of descriptors that a node reserves. */
-export const spareDescriptors = 4;
+export const spareDescriptorCount = 4;
 
 const pauseMsMin = 5;
 const pauseMsMax = 500;
 /** The limit on consecutive retries that fail although descriptors are available. */
-const futileRetriesMax = 10;
+const failedRetriesMax = 10;
 /** With this many free descriptors, a failure is not caused by a shortage. Opening a store needs several. */
 const ampleDescriptorCount = 12;
 /** A synchronous retry blocks the whole process, so it gives up after pausing for this long in total. */
 const syncWaitMsMax = 5_000;
 /** The system's text for EMFILE and ENFILE, which is all that LevelDB reports. The second is musl's. */
-const shortageText = /Too many open files|No file descriptors available/i;
+const outOfDescriptorsPattern = /Too many open files|No file descriptors available/i;
 
-const sleepCell = new Int32Array(new SharedArrayBuffer(4));
+const atomicsWaitCell = new Int32Array(new SharedArrayBuffer(4));
 
-const systemCalls: DescriptorCalls = {
+const systemCalls: DescriptorSyscalls = {
   open: () => fs.openSync(devNull, 'r'),
   close: (descriptor) => fs.closeSync(descriptor),
-  pause: (ms) => void Atomics.wait(sleepCell, 0, 0, ms),
+  sleepSync: (ms) => void Atomics.wait(atomicsWaitCell, 0, 0, ms),
 };
 
 /** Whether the error means that the process or the system is out of file descriptors. */
 export function isOutOfDescriptors(error: unknown): boolean {
   const errno = readErrno(error) ?? '';
-  if (/\b(EMFILE|ENFILE)\b/.test(errno) || shortageText.test(errno)) return true;
+  if (/\b(EMFILE|ENFILE)\b/.test(errno) || outOfDescriptorsPattern.test(errno)) return true;
   // The errors of classic-level's `getSync` have no code.
   if (!(error instanceof Error) || !(errno.startsWith('LEVEL_') || error.message.startsWith('IO error: ')))
     return false;
-  return shortageText.test(error.message) || isOutOfDescriptors(error.cause);
+  return outOfDescriptorsPattern.test(error.message) || isOutOfDescriptors(error.cause);
 }
 
 export class DescriptorReserve {
   private readonly options: DescriptorReserveOptions;
-  private readonly calls: DescriptorCalls;
-  private readonly spares: number[] = [];
+  private readonly syscalls: DescriptorSyscalls;
+  private readonly spareDescriptors: number[] = [];
   private readonly sparesMax: number;
   private isExhausted = false;
   private isClosed = false;
 
   constructor(options: DescriptorReserveOptions = {}) {
     this.options = options;
-    this.calls = options.calls ?? systemCalls;
+    this.syscalls = options.syscalls ?? systemCalls;
     this.sparesMax = options.spareCount ?? 0;
     this.refill();
   }
@@ -90,7 +90,7 @@ export class DescriptorReserve {
         this.reportShortage(action, error);
         if (this.releaseSpare()) continue;
         const pauseMs = Math.min(pauseMsMin + waitedMs, pauseMsMax);
-        this.calls.pause(pauseMs);
+        this.syscalls.sleepSync(pauseMs);
         waitedMs += pauseMs;
       }
     }
@@ -109,7 +109,7 @@ export class DescriptorReserve {
     let pauseMs = pauseMsMin;
     let futileRetries = 0;
     const ended = (error: Error | undefined, value: T): void => {
-      if (error === undefined || !isOutOfDescriptors(error) || this.isClosed || futileRetries === futileRetriesMax) {
+      if (error === undefined || !isOutOfDescriptors(error) || this.isClosed || futileRetries === failedRetriesMax) {
         if (error === undefined) this.refill();
         done(error, value);
         return;
@@ -117,7 +117,7 @@ export class DescriptorReserve {
       this.reportShortage(action, error);
       futileRetries = this.reserveSpares() && this.hasAmpleDescriptors() ? futileRetries + 1 : 0;
       // The operation may keep the descriptor, and synchronous operations need a spare more urgently.
-      if (this.spares.length > this.sparesMax / 2) this.releaseSpare();
+      if (this.spareDescriptors.length > this.sparesMax / 2) this.releaseSpare();
       setTimeout(() => begin(ended), pauseMs);
       pauseMs = Math.min(2 * pauseMs, pauseMsMax);
     };
@@ -156,15 +156,15 @@ export class DescriptorReserve {
 
   /** Releases one spare descriptor. Returns false if there was none. */
   private releaseSpare(): boolean {
-    const spare = this.spares.pop();
+    const spare = this.spareDescriptors.pop();
     if (spare === undefined) return false;
-    this.calls.close(spare);
+    this.syscalls.close(spare);
     return true;
   }
 
   /** Refills the reserve. The shortage is over once it is full. */
   private refill(): void {
-    if (this.spares.length === this.sparesMax && !this.isExhausted) return;
+    if (this.spareDescriptors.length === this.sparesMax && !this.isExhausted) return;
     if (!this.reserveSpares() || !this.isExhausted) return;
     this.isExhausted = false;
     this.options.report?.({ kind: 'descriptorsAgain' });
@@ -173,12 +173,12 @@ export class DescriptorReserve {
   private hasAmpleDescriptors(): boolean {
     const opened: number[] = [];
     try {
-      while (opened.length < ampleDescriptorCount) opened.push(this.calls.open());
+      while (opened.length < ampleDescriptorCount) opened.push(this.syscalls.open());
       return true;
     } catch {
       return false;
     } finally {
-      for (const descriptor of opened) this.calls.close(descriptor);
+      for (const descriptor of opened) this.syscalls.close(descriptor);
     }
   }
 
@@ -186,7 +186,7 @@ export class DescriptorReserve {
   private reserveSpares(): boolean {
     if (this.isClosed) return false;
     try {
-      while (this.spares.length < this.sparesMax) this.spares.push(this.calls.open());
+      while (this.spareDescriptors.length < this.sparesMax) this.spareDescriptors.push(this.syscalls.open());
       return true;
     } catch {
       return false;

@@ -13,18 +13,18 @@ export interface FileSystemStats {
 }
 
 /** The system calls used here. Tests replace them. */
-export interface FileSystemCalls {
+export interface FileSystemSyscalls {
   statfs(path: string): Promise<FileSystemStats>;
   /** Gets `frsize` without Node's statfs. Resolves with `undefined` if the value is unavailable. */
   fragmentBytes(path: string): Promise<number | undefined>;
 }
 
-const usualBlockBytes = 4_096;
+const typicalBlockBytes = 4_096;
 /** Magic numbers of FUSE (which includes virtiofs) and of Docker Desktop's fakeowner. */
 const sharedMountTypes = new Set([0x6573_5546, 0x6a65_6a63]);
 const statTimeoutMs = 5_000;
 
-export const systemCalls: FileSystemCalls = {
+export const systemCalls: FileSystemSyscalls = {
   statfs: (path) => statfs(path),
   fragmentBytes: (path) =>
     new Promise((resolve) => {
@@ -39,26 +39,26 @@ export const systemCalls: FileSystemCalls = {
 
 export class FreeSpaceMeter {
   private readonly path: string;
-  private readonly calls: FileSystemCalls;
+  private readonly syscalls: FileSystemSyscalls;
   private fragmentBytes: Promise<number | undefined> | undefined;
 
-  constructor(path: string, calls = systemCalls) {
+  constructor(path: string, syscalls = systemCalls) {
     this.path = path;
-    this.calls = calls;
+    this.syscalls = syscalls;
   }
 
   /** Returns the number of bytes that this user can still write. Rejects with the statfs error. */
   async measure(): Promise<number> {
-    const stats = await this.calls.statfs(this.path);
-    return stats.bavail * (await this.unitBytes(stats));
+    const stats = await this.syscalls.statfs(this.path);
+    return stats.bavail * (await this.blockUnitBytes(stats));
   }
 
-  private async unitBytes({ type, bsize, frsize = 0 }: FileSystemStats): Promise<number> {
+  private async blockUnitBytes({ type, bsize, frsize = 0 }: FileSystemStats): Promise<number> {
     if (frsize > 0) return frsize;
-    if (bsize <= usualBlockBytes) return bsize;
+    if (bsize <= typicalBlockBytes) return bsize;
     // A large `bsize` may be correct, as on ZFS and NFS, so look up `frsize`. The result is cached, because
     // the lookup starts a process.
-    this.fragmentBytes ??= this.calls.fragmentBytes(this.path).catch(() => undefined);
-    return (await this.fragmentBytes) ?? (sharedMountTypes.has(type) ? usualBlockBytes : bsize);
+    this.fragmentBytes ??= this.syscalls.fragmentBytes(this.path).catch(() => undefined);
+    return (await this.fragmentBytes) ?? (sharedMountTypes.has(type) ? typicalBlockBytes : bsize);
   }
 }

@@ -4,10 +4,10 @@
 
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import type { Disk, DiskFile, Done } from '../../base/env.js';
+import type { Disk, DiskFile, DoneCallback } from '../../base/env.js';
 import { DescriptorReserve } from './descriptors.js';
 import { FreeSpaceMeter } from './free-space-meter.js';
-import { withDiskError, diskError, DiskActivity, NodeFile, type WriteCalls } from './node-file.js';
+import { withDiskError, diskError, PendingIoTracker, NodeFile, type WriteSyscalls } from './node-file.js';
 import { writeZeros } from './zeros.js';
 
 /**
@@ -16,22 +16,22 @@ import { writeZeros } from './zeros.js';
  * during unlink and closed in the thread pool. The limit is half of the pool's threads, because WAL syncs
  * need the pool too.
  */
-const backgroundFreesMax = 2;
+const backgroundClosesMax = 2;
 
 /** A `Disk` whose paths are relative to `root`, an existing directory. */
 export class NodeDisk implements Disk {
   private readonly root: string;
-  private readonly calls: WriteCalls;
+  private readonly syscalls: WriteSyscalls;
   private readonly descriptors: DescriptorReserve;
-  private readonly activity = new DiskActivity();
-  private readonly freeSpace: FreeSpaceMeter;
-  private backgroundFreeCount = 0;
+  private readonly activity = new PendingIoTracker();
+  private readonly freeSpaceMeter: FreeSpaceMeter;
+  private backgroundCloseCount = 0;
 
-  /** Tests replace `calls` to inject short writes. `descriptors` is closed with the disk. */
-  constructor(root: string, calls: WriteCalls = fs, descriptors: DescriptorReserve = new DescriptorReserve()) {
+  /** Tests replace `syscalls` to inject short writes. `descriptors` is closed with the disk. */
+  constructor(root: string, syscalls: WriteSyscalls = fs, descriptors: DescriptorReserve = new DescriptorReserve()) {
     this.root = root;
-    this.freeSpace = new FreeSpaceMeter(root);
-    this.calls = calls;
+    this.freeSpaceMeter = new FreeSpaceMeter(root);
+    this.syscalls = syscalls;
     this.descriptors = descriptors;
   }
 
@@ -40,7 +40,7 @@ export class NodeDisk implements Disk {
     return withDiskError('open', path, undefined, () => {
       this.activity.assertOpen();
       const open = (): number => fs.openSync(this.fullPath(path), flags, 0o600);
-      return new NodeFile(path, this.descriptors.retrySync(`open ${path}`, open), this.calls, this.activity);
+      return new NodeFile(path, this.descriptors.retrySync(`open ${path}`, open), this.syscalls, this.activity);
     });
   }
 
@@ -49,13 +49,13 @@ export class NodeDisk implements Disk {
     bytes: number,
     whenDone: (error: Error | undefined, file: DiskFile | undefined) => void,
   ): void {
-    const done = this.activity.begin(whenDone);
+    const done = this.activity.trackOperation(whenDone);
     this.create(path, (openError, descriptor) => {
       if (openError !== undefined) {
         done(diskError('create', path, undefined, openError), undefined);
         return;
       }
-      const file = new NodeFile(path, descriptor, this.calls, this.activity);
+      const file = new NodeFile(path, descriptor, this.syscalls, this.activity);
       writeZeros(file, bytes, (error) => {
         if (error !== undefined) file.discard();
         done(error, error === undefined ? file : undefined);
@@ -89,7 +89,7 @@ export class NodeDisk implements Disk {
   }
 
   removeSync(path: string, options?: { mayFreeLater: boolean }): void {
-    const held = options?.mayFreeLater === true ? this.holdOpen(path) : undefined;
+    const held = options?.mayFreeLater === true ? this.openToDeferFree(path) : undefined;
     try {
       withDiskError('remove', path, undefined, () => fs.unlinkSync(this.fullPath(path)));
     } finally {
@@ -110,13 +110,13 @@ export class NodeDisk implements Disk {
     });
   }
 
-  syncDirectory(directory: string, done: Done): void {
-    syncDirectoryAt(this.fullPath(directory), directory, this.activity.begin(done), this.descriptors);
+  syncDirectory(directory: string, done: DoneCallback): void {
+    syncDirectoryAt(this.fullPath(directory), directory, this.activity.trackOperation(done), this.descriptors);
   }
 
   freeBytes(whenDone: (error: Error | undefined, bytes: number) => void): void {
-    const done = this.activity.begin(whenDone);
-    this.freeSpace.measure().then(
+    const done = this.activity.trackOperation(whenDone);
+    this.freeSpaceMeter.measure().then(
       (bytes) => setImmediate(done, undefined, bytes),
       (error: unknown) =>
         setImmediate(done, diskError('measure the free space of', this.root, undefined, error as Error), 0),
@@ -133,8 +133,8 @@ export class NodeDisk implements Disk {
   }
 
   /** Opens the file to defer freeing its space, if possible. Removal works without this too. */
-  private holdOpen(path: string): number | undefined {
-    if (this.backgroundFreeCount >= backgroundFreesMax) return undefined;
+  private openToDeferFree(path: string): number | undefined {
+    if (this.backgroundCloseCount >= backgroundClosesMax) return undefined;
     try {
       return fs.openSync(this.fullPath(path), 'r');
     } catch {
@@ -144,8 +144,8 @@ export class NodeDisk implements Disk {
 
   /** Closes the descriptor in the background. Nothing was written through it, so errors are ignored. */
   private closeInBackground(descriptor: number): void {
-    this.backgroundFreeCount++;
-    const closed = this.activity.begin(() => void this.backgroundFreeCount--);
+    this.backgroundCloseCount++;
+    const closed = this.activity.trackOperation(() => void this.backgroundCloseCount--);
     fs.close(descriptor, closed);
   }
 
@@ -168,7 +168,12 @@ export class NodeDisk implements Disk {
 const canSyncDirectories = process.platform !== 'win32';
 
 /** Syncs the directory `fullPath`. Errors are `DISK` and name it as `path`. */
-export function syncDirectoryAt(fullPath: string, path: string, done: Done, descriptors: DescriptorReserve): void {
+export function syncDirectoryAt(
+  fullPath: string,
+  path: string,
+  done: DoneCallback,
+  descriptors: DescriptorReserve,
+): void {
   if (!canSyncDirectories) {
     setImmediate(() => done(undefined));
     return;

@@ -3,28 +3,28 @@
 // path, offset and errno.
 
 import * as fs from 'node:fs';
-import type { DiskFile, Done } from '../../base/env.js';
+import type { DiskFile, DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 
 /** The system calls that may write fewer bytes than requested. */
-export type WriteCalls = Pick<typeof fs, 'write' | 'writev' | 'writevSync'>;
+export type WriteSyscalls = Pick<typeof fs, 'write' | 'writev' | 'writevSync'>;
 
 /** Tracks a disk's open files and pending operations. */
-export class DiskActivity {
+export class PendingIoTracker {
   readonly files = new Set<NodeFile>();
   private pendingCount = 0;
   private isClosing = false;
-  private whenIdle: (() => void) | undefined;
+  private onIdle: (() => void) | undefined;
 
   /** Registers an operation. It ends when the returned callback has been called. */
-  begin<Results extends unknown[]>(done: (...results: Results) => void): (...results: Results) => void {
+  trackOperation<Results extends unknown[]>(done: (...results: Results) => void): (...results: Results) => void {
     this.pendingCount++;
     return (...results) => {
       try {
         done(...results);
       } finally {
         this.pendingCount--;
-        if (this.pendingCount === 0) this.whenIdle?.();
+        if (this.pendingCount === 0) this.onIdle?.();
       }
     };
   }
@@ -37,7 +37,7 @@ export class DiskActivity {
 
   async end(): Promise<void> {
     this.isClosing = true;
-    if (this.pendingCount > 0) await new Promise<void>((resolve) => (this.whenIdle = resolve));
+    if (this.pendingCount > 0) await new Promise<void>((resolve) => (this.onIdle = resolve));
     // Everything that must be durable has been synced, so close errors do not matter.
     for (const file of [...this.files]) file.discard();
   }
@@ -46,14 +46,14 @@ export class DiskActivity {
 export class NodeFile implements DiskFile {
   readonly path: string;
   private readonly descriptor: number;
-  private readonly calls: WriteCalls;
-  private readonly activity: DiskActivity;
+  private readonly syscalls: WriteSyscalls;
+  private readonly ioTracker: PendingIoTracker;
 
-  constructor(path: string, descriptor: number, calls: WriteCalls, usage: DiskActivity) {
+  constructor(path: string, descriptor: number, syscalls: WriteSyscalls, usage: PendingIoTracker) {
     this.path = path;
     this.descriptor = descriptor;
-    this.calls = calls;
-    this.activity = usage;
+    this.syscalls = syscalls;
+    this.ioTracker = usage;
     usage.files.add(this);
   }
 
@@ -63,7 +63,7 @@ export class NodeFile implements DiskFile {
 
   readSync(offset: number, length: number): Uint8Array {
     return withDiskError('read', this.path, offset, () => {
-      this.activity.assertOpen(this);
+      this.ioTracker.assertOpen(this);
       const buffer = Buffer.allocUnsafeSlow(length);
       let read = 0;
       while (read < length) {
@@ -76,7 +76,7 @@ export class NodeFile implements DiskFile {
   }
 
   read(offset: number, length: number, whenDone: (error: Error | undefined, bytes: Uint8Array) => void): void {
-    const done = this.activity.begin(whenDone);
+    const done = this.ioTracker.trackOperation(whenDone);
     const closedError = this.closedError('read', offset);
     if (closedError !== undefined) {
       process.nextTick(done, closedError, emptyBytes);
@@ -93,8 +93,8 @@ export class NodeFile implements DiskFile {
     readFrom(0);
   }
 
-  write(offset: number, parts: readonly Uint8Array[], whenDone: Done): void {
-    const done = this.activity.begin(whenDone);
+  write(offset: number, parts: readonly Uint8Array[], whenDone: DoneCallback): void {
+    const done = this.ioTracker.trackOperation(whenDone);
     const closedError = this.closedError('write to', offset);
     if (closedError !== undefined) {
       process.nextTick(done, closedError);
@@ -108,13 +108,13 @@ export class NodeFile implements DiskFile {
 
   writeSync(offset: number, bytes: Uint8Array): void {
     withDiskError('write to', this.path, offset, () => {
-      this.activity.assertOpen(this);
+      this.ioTracker.assertOpen(this);
       this.writeAll(offset, [bytes]);
     });
   }
 
-  sync(whenDone: Done): void {
-    const done = this.activity.begin(whenDone);
+  sync(whenDone: DoneCallback): void {
+    const done = this.ioTracker.trackOperation(whenDone);
     const closedError = this.closedError('sync');
     if (closedError !== undefined) {
       process.nextTick(done, closedError);
@@ -127,13 +127,13 @@ export class NodeFile implements DiskFile {
 
   syncSync(): void {
     withDiskError('sync', this.path, undefined, () => {
-      this.activity.assertOpen(this);
+      this.ioTracker.assertOpen(this);
       fs.fdatasyncSync(this.descriptor);
     });
   }
 
   closeSync(): void {
-    if (!this.activity.files.delete(this)) return;
+    if (!this.ioTracker.files.delete(this)) return;
     withDiskError('close', this.path, undefined, () => fs.closeSync(this.descriptor));
   }
 
@@ -149,7 +149,7 @@ export class NodeFile implements DiskFile {
   /** The error for an operation started now, if the file or disk is closed. */
   private closedError(action: string, offset?: number): Error | undefined {
     try {
-      withDiskError(action, this.path, offset, () => this.activity.assertOpen(this));
+      withDiskError(action, this.path, offset, () => this.ioTracker.assertOpen(this));
       return undefined;
     } catch (error) {
       return error as Error;
@@ -160,7 +160,7 @@ export class NodeFile implements DiskFile {
    * Writes on this thread, because copying into the page cache is faster than waking a pool thread. The sync
    * still uses the pool.
    */
-  private writeInline(offset: number, parts: readonly Uint8Array[], done: Done): void {
+  private writeInline(offset: number, parts: readonly Uint8Array[], done: DoneCallback): void {
     let failure: Error | undefined;
     try {
       this.writeAll(offset, parts);
@@ -173,14 +173,14 @@ export class NodeFile implements DiskFile {
   private writeAll(offset: number, parts: readonly Uint8Array[]): void {
     let rest: readonly Uint8Array[] = skipBytes(parts, 0);
     for (let at = offset; rest.length > 0;) {
-      const bytes = this.calls.writevSync(this.descriptor, rest as Uint8Array[], at);
+      const bytes = this.syscalls.writevSync(this.descriptor, rest as Uint8Array[], at);
       if (bytes === 0) throw new Error('nothing was written');
       at += bytes;
       rest = skipBytes(rest, bytes);
     }
   }
 
-  private writeInPool(offset: number, parts: readonly Uint8Array[], done: Done): void {
+  private writeInPool(offset: number, parts: readonly Uint8Array[], done: DoneCallback): void {
     const only = parts.length === 1 ? parts[0] : undefined;
     const wrote = (error: Error | null, bytes: number, given: readonly Uint8Array[]): void => {
       if (error !== null) {
@@ -193,9 +193,11 @@ export class NodeFile implements DiskFile {
       else this.writeInPool(offset + bytes, rest, done);
     };
     if (only !== undefined) {
-      this.calls.write(this.descriptor, only, 0, only.length, offset, (error, bytes) => wrote(error, bytes, [only]));
+      this.syscalls.write(this.descriptor, only, 0, only.length, offset, (error, bytes) => wrote(error, bytes, [only]));
     } else {
-      this.calls.writev(this.descriptor, parts as Uint8Array[], offset, (error, bytes) => wrote(error, bytes, parts));
+      this.syscalls.writev(this.descriptor, parts as Uint8Array[], offset, (error, bytes) =>
+        wrote(error, bytes, parts),
+      );
     }
   }
 }

@@ -7,7 +7,7 @@
 
 import { closeSync, existsSync, mkdirSync, openSync, readSync, renameSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Disk, DiskFile, Done } from '../../base/env.js';
+import type { Disk, DiskFile, DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 
 /** While this file exists in the notes directory, the disk is treated as full. */
@@ -15,9 +15,9 @@ export const fullDiskMarker = 'full';
 /**
  * While this file exists, WAL syncs do not complete, so that a kill can land between a write and its sync.
  */
-export const heldSyncsMarker = 'hold';
+export const blockSyncsMarker = 'hold';
 /** The polling interval for that marker. */
-const holdPollMs = 5;
+const blockedPollMs = 5;
 /** The size of a note, which is two 64-bit integers: the synced end offset and the written end offset. */
 export const syncOffsetsBytes = 16;
 
@@ -31,7 +31,7 @@ export function withSyncTracking(disk: Disk, offsetsDirectory: string): Disk {
   mkdirSync(offsetsDirectory, { recursive: true, mode: 0o700 });
   const notePath = (path: string): string => join(offsetsDirectory, syncOffsetsName(path));
   const note = (path: string, fresh: boolean): SyncOffsets =>
-    new SyncOffsets(notePath(path), fresh, join(offsetsDirectory, heldSyncsMarker));
+    new SyncOffsets(notePath(path), fresh, join(offsetsDirectory, blockSyncsMarker));
   const fullError = (action: string, path: string): KvorumError | undefined =>
     existsSync(join(offsetsDirectory, fullDiskMarker))
       ? new KvorumError('DISK', `cannot ${action} ${path}: ENOSPC`, { details: { path, errno: 'ENOSPC' } })
@@ -83,11 +83,11 @@ class SyncOffsets {
   private readonly buffer = Buffer.alloc(syncOffsetsBytes);
   private syncedOffset = 0;
   private writtenOffset = 0;
-  private readonly holdMarker: string;
+  private readonly blockMarkerPath: string;
 
   /** `fresh` means that the file is new, so any earlier note under its name is ignored. */
-  constructor(path: string, fresh: boolean, holdMarker: string) {
-    this.holdMarker = holdMarker;
+  constructor(path: string, fresh: boolean, blockMarkerPath: string) {
+    this.blockMarkerPath = blockMarkerPath;
     const known = !fresh && existsSync(path);
     this.descriptor = openSync(path, known ? 'r+' : 'w+', 0o600);
     if (known && readSync(this.descriptor, this.buffer, 0, syncOffsetsBytes, 0) === syncOffsetsBytes) {
@@ -108,7 +108,7 @@ class SyncOffsets {
 
   /** Whether syncs have to wait. */
   get areSyncsBlocked(): boolean {
-    return existsSync(this.holdMarker);
+    return existsSync(this.blockMarkerPath);
   }
 
   /** The offset that a sync started now will cover. */
@@ -138,7 +138,7 @@ class SyncOffsets {
 class TrackedFile implements DiskFile {
   private readonly file: DiskFile;
   private readonly offsets: SyncOffsets;
-  private closed = false;
+  private isClosed = false;
 
   constructor(file: DiskFile, note: SyncOffsets) {
     this.file = file;
@@ -161,7 +161,7 @@ class TrackedFile implements DiskFile {
     this.file.read(offset, length, done);
   }
 
-  write(offset: number, parts: readonly Uint8Array[], done: Done): void {
+  write(offset: number, parts: readonly Uint8Array[], done: DoneCallback): void {
     let end = offset;
     for (const part of parts) end += part.length;
     this.offsets.beforeWrite(offset, end, parts);
@@ -173,14 +173,14 @@ class TrackedFile implements DiskFile {
     this.file.writeSync(offset, bytes);
   }
 
-  sync(done: Done): void {
-    if (this.offsets.areSyncsBlocked && !this.closed) {
-      setTimeout(() => this.sync(done), holdPollMs);
+  sync(done: DoneCallback): void {
+    if (this.offsets.areSyncsBlocked && !this.isClosed) {
+      setTimeout(() => this.sync(done), blockedPollMs);
       return;
     }
     const end = this.offsets.nextSyncOffset;
     this.file.sync((error) => {
-      if (error === undefined && !this.closed) this.offsets.markSynced(end);
+      if (error === undefined && !this.isClosed) this.offsets.markSynced(end);
       done(error);
     });
   }
@@ -192,8 +192,8 @@ class TrackedFile implements DiskFile {
   }
 
   closeSync(): void {
-    if (this.closed) return;
-    this.closed = true;
+    if (this.isClosed) return;
+    this.isClosed = true;
     this.offsets.close();
     this.file.closeSync();
   }

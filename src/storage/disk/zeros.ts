@@ -1,6 +1,6 @@
 // Fills a new or recycled WAL segment with zeros, in steps small enough not to delay WAL syncs.
 
-import type { DiskFile, Done } from '../../base/env.js';
+import type { DiskFile, DoneCallback } from '../../base/env.js';
 
 /**
  * Zeros are written in small pieces. Linux caches a file in folios as large as the writes that created them,
@@ -12,7 +12,7 @@ const zeroPieceBytes = 65_536;
 const zeroSyncBytes = 16 * zeroPieceBytes;
 
 /** Durably fills the first `bytes` of a new file with zeros. `done` gets the first error. */
-export function writeZeros(file: DiskFile, bytes: number, done: Done): void {
+export function writeZeros(file: DiskFile, bytes: number, done: DoneCallback): void {
   writeInPieces(file, bytes, zeroPieceBytes, done);
 }
 
@@ -20,11 +20,11 @@ export function writeZeros(file: DiskFile, bytes: number, done: Done): void {
  * Durably zeroes a whole recycled file. Its folios already exist, so larger pieces are harmless and need a
  * sixteenth of the calls.
  */
-export function overwriteWithZeros(file: DiskFile, done: Done): void {
+export function overwriteWithZeros(file: DiskFile, done: DoneCallback): void {
   writeInPieces(file, file.sizeSync(), zeroSyncBytes, done);
 }
 
-function writeInPieces(file: DiskFile, bytes: number, pieceBytes: number, done: Done): void {
+function writeInPieces(file: DiskFile, bytes: number, pieceBytes: number, done: DoneCallback): void {
   const zeros = Buffer.alloc(Math.min(pieceBytes, bytes));
   const fill = (offset: number): void => {
     const piece = zeros.subarray(0, Math.min(zeros.length, bytes - offset));

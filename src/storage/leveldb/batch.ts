@@ -34,7 +34,7 @@ export class Batch {
 
   /** Must not be called during a write. */
   add(operation: StoreOperation): void {
-    const key = borrowKey(operation.key);
+    const key = toReusedKeyBuffer(operation.key);
     this.bytes += key.length;
     switch (operation.type) {
       case 'put':
@@ -71,7 +71,7 @@ export class Batch {
 }
 
 /** A key's bytes in a shared buffer. The callee must not keep it after returning. */
-export function borrowKey(key: ByteString): Buffer {
+export function toReusedKeyBuffer(key: ByteString): Buffer {
   const buffer = keyBuffers[key.length] ?? Buffer.allocUnsafe(key.length);
   writeByteString(buffer, 0, key);
   return buffer;

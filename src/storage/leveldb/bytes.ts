@@ -12,7 +12,7 @@ export class FieldReader {
     this.bytes = bytes;
   }
 
-  get atEnd(): boolean {
+  get isAtEnd(): boolean {
     return this.offset >= this.bytes.length;
   }
 
@@ -50,14 +50,14 @@ export function crc32c(bytes: Buffer): number {
   let crc = -1;
   let at = 0;
   for (; at + 8 <= length; at += 8) {
-    crc = crcOfWord(crc ^ view.getInt32(at, true), 1_024) ^ crcOfWord(view.getInt32(at + 4, true), 0);
+    crc = crcWordLookup(crc ^ view.getInt32(at, true), 1_024) ^ crcWordLookup(view.getInt32(at + 4, true), 0);
   }
   for (; at < length; at++) crc = (crc >>> 8) ^ (crcTables[(crc ^ view.getUint8(at)) & 0xff] as number);
   return ~crc >>> 0;
 }
 
 /** The contribution of four bytes, using the four tables from `first` on. */
-function crcOfWord(word: number, first: number): number {
+function crcWordLookup(word: number, first: number): number {
   return (
     (crcTables[first + 768 + (word & 0xff)] as number) ^
     (crcTables[first + 512 + ((word >>> 8) & 0xff)] as number) ^

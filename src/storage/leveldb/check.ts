@@ -41,7 +41,7 @@ export async function findStoreCorruption(directory: string, dataBytesMax = Infi
 
 /** Describes the first corrupt table. */
 async function checkTables(directory: string, manifest: Manifest, dataBytesMax: number): Promise<string | undefined> {
-  const tables = [...manifest.tables].sort(([a], [b]) => b - a);
+  const tables = [...manifest.tableBytesByNumber].sort(([a], [b]) => b - a);
   let bytesLeft = dataBytesMax;
   for (let first = 0; first < tables.length; first += concurrentTablesMax) {
     const checks = tables.slice(first, first + concurrentTablesMax).map(([table, bytes]) => {
@@ -106,9 +106,9 @@ export async function checkLogs(directory: string, manifest: Manifest): Promise<
 }
 
 /** The names of the logs whose batches are not in the tables yet, oldest first. */
-export async function logsInUse(directory: string, { firstLog }: Manifest): Promise<string[]> {
+export async function logsInUse(directory: string, { firstLogNumber }: Manifest): Promise<string[]> {
   return (await listFiles(directory))
-    .filter((name) => /^\d+\.log$/.test(name) && Number.parseInt(name, 10) >= firstLog)
+    .filter((name) => /^\d+\.log$/.test(name) && Number.parseInt(name, 10) >= firstLogNumber)
     .sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10));
 }
 

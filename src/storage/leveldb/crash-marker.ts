@@ -18,7 +18,7 @@ const crashesMax = 3;
 export function recordOpenAttempt(directory: string): void {
   const crashes = readCrashCount(directory);
   if (crashes >= crashesMax) {
-    endOpening(directory);
+    clearOpenAttempts(directory);
     const store = basename(directory);
     throw new KvorumError(
       'CORRUPT',
@@ -36,7 +36,7 @@ export function recordOpenAttempt(directory: string): void {
 /**
  * Removes the marker. Call when the open has succeeded or failed without a crash, or the store is removed.
  */
-export function endOpening(directory: string): void {
+export function clearOpenAttempts(directory: string): void {
   try {
     rmSync(markerPath(directory), { force: true });
   } catch {

@@ -5,7 +5,7 @@
 import type { ByteString } from '../../base/bytes.js';
 import type { StoreRange, StoreRecord } from '../../kv/store.js';
 import type { DescriptorReserve } from '../disk/descriptors.js';
-import { borrowKey, type Batch } from './batch.js';
+import { toReusedKeyBuffer, type Batch } from './batch.js';
 import { reopenDatabase, type Database } from './database.js';
 import { readPage } from './pages.js';
 import { readThreads } from './read-threads.js';
@@ -35,7 +35,7 @@ export class GatedDatabase {
 
   getSync(key: ByteString): Uint8Array | undefined {
     const startedMs = performance.now();
-    const value = (this.standbyDatabase ?? this.database).getSync(borrowKey(key));
+    const value = (this.standbyDatabase ?? this.database).getSync(toReusedKeyBuffer(key));
     this.slowReads.recordRead(performance.now() - startedMs, value?.length ?? 0);
     return value;
   }
@@ -55,10 +55,10 @@ export class GatedDatabase {
     if (batch.bytes === 0) return;
     const release = await new Promise<() => void>((admitted) => this.snapshotGate.write(admitted));
     try {
-      this.overlapChecker.writeStarted();
+      this.overlapChecker.onWriteStarted();
       await batch.write();
     } finally {
-      this.overlapChecker.writeFinished();
+      this.overlapChecker.onWriteFinished();
       release();
     }
   }
@@ -86,8 +86,8 @@ export class GatedDatabase {
   private async withSnapshot<T>(read: () => Promise<T>): Promise<T> {
     const release = await new Promise<() => void>((admitted) => this.snapshotGate.read(admitted));
     try {
-      this.overlapChecker.snapshotOpened();
-      return await read().finally(() => this.overlapChecker.snapshotClosed());
+      this.overlapChecker.onSnapshotOpened();
+      return await read().finally(() => this.overlapChecker.onSnapshotClosed());
     } finally {
       release();
     }

@@ -5,7 +5,7 @@
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import type { StoreOperation } from '../../kv/store.js';
-import { borrowKey } from './batch.js';
+import { toReusedKeyBuffer } from './batch.js';
 import type { Database } from './database.js';
 import { readPage } from './pages.js';
 
@@ -14,9 +14,9 @@ import { readPage } from './pages.js';
  * tombstone stays in LevelDB, but reads cannot see it. This key sorts before all history keys, so it does not
  * make new tables overlap.
  */
-const frontierKey = 'V';
+const highWaterMarkKey = 'V';
 
-export class HistoryFrontier {
+export class HistoryHighWaterMark {
   private highestKey: ByteString;
 
   private constructor(highest: ByteString) {
@@ -27,7 +27,7 @@ export class HistoryFrontier {
    * Reads the frontier from the database. This opens an iterator without the snapshot gate, so call it before
    * the first write.
    */
-  static async read(history: Database): Promise<HistoryFrontier> {
+  static async read(history: Database): Promise<HistoryHighWaterMark> {
     const [last] = await readPage(history, {
       start: '',
       end: '\xff',
@@ -36,8 +36,8 @@ export class HistoryFrontier {
       keysOnly: true,
     });
     const visible = last?.key ?? '';
-    const deleted = toByteString(history.getSync(borrowKey(frontierKey)) ?? Buffer.alloc(0));
-    return new HistoryFrontier(visible > deleted ? visible : deleted);
+    const deleted = toByteString(history.getSync(toReusedKeyBuffer(highWaterMarkKey)) ?? Buffer.alloc(0));
+    return new HistoryHighWaterMark(visible > deleted ? visible : deleted);
   }
 
   /**
@@ -57,6 +57,6 @@ export class HistoryFrontier {
   recordDeletion(key: ByteString): StoreOperation | undefined {
     if (key < this.highestKey) return undefined;
     this.highestKey = key;
-    return { type: 'put', key: frontierKey, value: Buffer.from(key, 'latin1') };
+    return { type: 'put', key: highWaterMarkKey, value: Buffer.from(key, 'latin1') };
   }
 }

@@ -27,7 +27,7 @@ export async function* readRecords(path: string): AsyncGenerator<LogRecord> {
     const buffer = Buffer.allocUnsafe(blocksPerRead * blockBytes);
     for (let from = 0; ;) {
       const { bytesRead } = await file.read(buffer, 0, buffer.length, from);
-      yield* assembler.takeBlocks(buffer.subarray(0, bytesRead), from);
+      yield* assembler.parseBlocks(buffer.subarray(0, bytesRead), from);
       from += bytesRead;
       if (bytesRead < buffer.length) break;
     }
@@ -40,7 +40,7 @@ export async function* readRecords(path: string): AsyncGenerator<LogRecord> {
 
 /** Like `readRecords`, for a file in memory. An unfinished last record is left out. */
 export function splitRecords(file: Buffer): Iterable<LogRecord> {
-  return new RecordAssembler().takeBlocks(file, 0);
+  return new RecordAssembler().parseBlocks(file, 0);
 }
 
 /** The operations of a log's record, or `undefined` if it is not a well-formed batch. */
@@ -48,7 +48,7 @@ export function decodeLogBatch(record: Buffer): TableEntry[] | undefined {
   if (record.length < batchHeaderBytes) return undefined;
   const entries: TableEntry[] = [];
   const fields = new FieldReader(record.subarray(batchHeaderBytes));
-  for (let sequence = Number(record.readBigUInt64LE(0)); !fields.atEnd; sequence++) {
+  for (let sequence = Number(record.readBigUInt64LE(0)); !fields.isAtEnd; sequence++) {
     const isDeletion = fields.readVarint() === 0;
     const key = fields.readBytes().toString('latin1');
     entries.push({ key, value: isDeletion ? Buffer.alloc(0) : fields.readBytes(), sequence, isDeletion });
@@ -57,7 +57,7 @@ export function decodeLogBatch(record: Buffer): TableEntry[] | undefined {
 }
 
 /** Whether the fragment at `at`, assuming this length, lies within the block and has a valid checksum. */
-function hasChecksum(block: Buffer, at: number, length: number): boolean {
+function hasValidChecksum(block: Buffer, at: number, length: number): boolean {
   const end = at + headerBytes + length;
   return end <= block.length && unmaskCrc(block.readUInt32LE(at)) === crc32c(block.subarray(at + 6, end));
 }
@@ -69,8 +69,8 @@ function hasChecksum(block: Buffer, at: number, length: number): boolean {
  */
 function isBitRot(block: Buffer, at: number, length: number): boolean {
   const next = at + headerBytes + length;
-  if (next + headerBytes <= block.length && hasChecksum(block, next, block.readUInt16LE(next + 4))) return true;
-  for (let bit = 0; bit < 16; bit++) if (hasChecksum(block, at, length ^ (1 << bit))) return true;
+  if (next + headerBytes <= block.length && hasValidChecksum(block, next, block.readUInt16LE(next + 4))) return true;
+  for (let bit = 0; bit < 16; bit++) if (hasValidChecksum(block, at, length ^ (1 << bit))) return true;
   return false;
 }
 
@@ -81,13 +81,13 @@ class RecordAssembler {
   private recordOffset: number | undefined;
 
   /** `offset` is the position of `blocks` in the file, at a block boundary. */
-  *takeBlocks(blocks: Buffer, offset: number): Generator<LogRecord> {
+  *parseBlocks(blocks: Buffer, offset: number): Generator<LogRecord> {
     for (let at = 0; at < blocks.length; at += blockBytes) {
-      yield* this.takeBlock(blocks.subarray(at, at + blockBytes), offset + at);
+      yield* this.parseBlock(blocks.subarray(at, at + blockBytes), offset + at);
     }
   }
 
-  private *takeBlock(block: Buffer, blockOffset: number): Generator<LogRecord> {
+  private *parseBlock(block: Buffer, blockOffset: number): Generator<LogRecord> {
     for (let at = 0; at + headerBytes <= block.length;) {
       const length = block.readUInt16LE(at + 4);
       const kind = block[at + 6] ?? 0;
@@ -95,14 +95,14 @@ class RecordAssembler {
       const end = at + headerBytes + length;
       // Space that was allocated and never written.
       if (kind === fragmentKinds.zero && length === 0) return;
-      if (!hasChecksum(block, at, length)) {
+      if (!hasValidChecksum(block, at, length)) {
         // The length cannot be trusted, so skip to the next block, as LevelDB does.
         this.reset();
         yield { kind: 'bad', offset, isBitRot: isBitRot(block, at, length) };
         return;
       }
       // Copy the fragment, because the buffer is reused for later blocks.
-      yield* this.takeFragment(kind, offset, Buffer.from(block.subarray(at + headerBytes, end)));
+      yield* this.addFragment(kind, offset, Buffer.from(block.subarray(at + headerBytes, end)));
       at = end;
     }
   }
@@ -112,7 +112,7 @@ class RecordAssembler {
     return this.recordOffset === undefined ? undefined : { kind: 'bad', offset: this.recordOffset };
   }
 
-  private *takeFragment(kind: number, offset: number, fragment: Buffer): Generator<LogRecord> {
+  private *addFragment(kind: number, offset: number, fragment: Buffer): Generator<LogRecord> {
     const isFirst = kind === fragmentKinds.full || kind === fragmentKinds.first;
     if (isFirst ? this.recordOffset !== undefined : this.recordOffset === undefined) {
       yield { kind: 'bad', offset: this.recordOffset ?? offset };

@@ -11,11 +11,11 @@ import { readRecords } from './log-records.js';
 /** The state described by LevelDB's manifest. */
 export interface Manifest {
   /** Logs with lower numbers are already in the tables. */
-  readonly firstLog: number;
+  readonly firstLogNumber: number;
   /** All operations through this sequence number are in the tables or in the logs. */
   readonly lastSequence: number;
   /** The size in bytes of each table in use, keyed by table number. */
-  readonly tables: ReadonlyMap<number, number>;
+  readonly tableBytesByNumber: ReadonlyMap<number, number>;
 }
 
 /** The field tags of a manifest record. */
@@ -41,7 +41,7 @@ export async function readManifest(directory: string): Promise<Manifest | string
     if ((await readCurrent()) !== current) return await readManifest(directory);
     return 'its file CURRENT does not name an existing MANIFEST';
   }
-  const manifest = { firstLog: 0, lastSequence: 0, tables: new Map<number, number>() };
+  const manifest = { firstLogNumber: 0, lastSequence: 0, tableBytesByNumber: new Map<number, number>() };
   let badOffset: number | undefined;
   for await (const record of readRecords(join(directory, name))) {
     if (record.kind === 'bad') badOffset ??= record.offset;
@@ -49,18 +49,18 @@ export async function readManifest(directory: string): Promise<Manifest | string
     if (record.kind === 'bad' && record.isBitRot !== true) continue;
     if (record.kind === 'bad' || badOffset !== undefined) return `its file ${name} is damaged at offset ${badOffset}`;
     const fields = new FieldReader(record.bytes);
-    while (!fields.atEnd) if (!applyField(fields, manifest)) return `its file ${name} cannot be parsed`;
+    while (!fields.isAtEnd) if (!applyField(fields, manifest)) return `its file ${name} cannot be parsed`;
   }
   return manifest;
 }
 
 function applyField(
   fields: FieldReader,
-  manifest: { firstLog: number; lastSequence: number; readonly tables: Map<number, number> },
+  manifest: { firstLogNumber: number; lastSequence: number; readonly tableBytesByNumber: Map<number, number> },
 ): boolean {
   switch (fields.readVarint()) {
     case manifestTags.logNumber:
-      manifest.firstLog = fields.readVarint();
+      manifest.firstLogNumber = fields.readVarint();
       break;
     case manifestTags.lastSequence:
       manifest.lastSequence = fields.readVarint();
@@ -78,12 +78,12 @@ function applyField(
       break;
     case manifestTags.deletedFile:
       fields.readVarint();
-      manifest.tables.delete(fields.readVarint());
+      manifest.tableBytesByNumber.delete(fields.readVarint());
       break;
     case manifestTags.newFile: {
       fields.readVarint();
       const table = fields.readVarint();
-      manifest.tables.set(table, fields.readVarint());
+      manifest.tableBytesByNumber.set(table, fields.readVarint());
       fields.readBytes();
       fields.readBytes();
       break;

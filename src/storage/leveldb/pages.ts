@@ -17,18 +17,18 @@ import { readThreads } from './read-threads.js';
 
 /** The most records requested in the first call, which is enough for most ranges, and in each later call. */
 const firstChunkRecords = 128;
-const chunkRecords = 4_096;
+const chunkRecordsMax = 4_096;
 /**
  * The bytes that LevelDB reads in one call if the range has no `bytesMax`. With LevelDB's default of 16 KB,
  * one page would take many calls, each of which waits for a pool thread and for the event loop.
  */
-const chunkBytes = 262_144;
+const chunkBytesMax = 262_144;
 /** The native memory that the binding reserves for each requested record: two `std::string`s. */
 const nativeBytesPerRecord = 64;
 const scanPageOptions = { limit: 1_000, bytesMax: 1_048_576, reverse: false } as const;
 
 const emptyValue = new Uint8Array(0);
-const nonAscii = /[\u0080-\uffff]/;
+const nonAsciiPattern = /[\u0080-\uffff]/;
 
 interface LevelIterator {
   nextv(size: number): Promise<[key: Buffer | string, value: Uint8Array | undefined][]>;
@@ -57,9 +57,9 @@ class IteratorSignal {
 export async function readPage(database: Database, range: StoreRange): Promise<StoreRecord[]> {
   // Strings are several times cheaper than a Buffer per key. The binding decodes them as UTF-8, so they serve
   // only if all keys are ASCII.
-  if (range.keysOnly === true && !nonAscii.test(range.start + range.end)) {
+  if (range.keysOnly === true && !nonAsciiPattern.test(range.start + range.end)) {
     const records = await iterate(database, range, 'utf8');
-    if (!records.some(({ key }) => nonAscii.test(key))) return records;
+    if (!records.some(({ key }) => nonAsciiPattern.test(key))) return records;
   }
   return await iterate(database, range, 'buffer');
 }
@@ -87,7 +87,7 @@ async function iterate(database: Database, range: StoreRange, keyEncoding: 'utf8
   let lastChunkBytes = 0;
   try {
     for (let bytes = 0; records.length < limit && bytes < bytesMax; bytes += lastChunkBytes) {
-      const size = Math.min(limit - records.length, slots === 0 ? firstChunkRecords : chunkRecords);
+      const size = Math.min(limit - records.length, slots === 0 ? firstChunkRecords : chunkRecordsMax);
       slots = Math.max(slots, size);
       const entries = await readThreads.run(() => iterator.nextv(size));
       // The native iterator has ended, so the binding has checked its status.
@@ -108,7 +108,7 @@ async function iterate(database: Database, range: StoreRange, keyEncoding: 'utf8
 
 function openIterator(
   database: Database,
-  { start, end, reverse, bytesMax = chunkBytes, keysOnly = false }: StoreRange,
+  { start, end, reverse, bytesMax = chunkBytesMax, keysOnly = false }: StoreRange,
   keyEncoding: 'utf8' | 'buffer',
   signal: IteratorSignal,
 ): LevelIterator {

@@ -1,7 +1,7 @@
 // Limits how many threads of libuv's pool read from LevelDB at once. The pool has one queue, so a WAL sync would
 // otherwise wait behind every read that waits for a slow disk.
 
-import { poolThreads } from '../../base/host-lookup.js';
+import { threadPoolSize } from '../../base/host-lookup.js';
 
 /** A semaphore that starts reads in arrival order. Its queue is bounded by the callers' pending reads. */
 export class ReadThreads {
@@ -31,4 +31,4 @@ export class ReadThreads {
 }
 
 /** Shared by all stores of the process, like the thread pool. */
-export const readThreads = new ReadThreads(poolThreads());
+export const readThreads = new ReadThreads(threadPoolSize());

@@ -8,8 +8,8 @@ import { mebibyte } from '../../base/settings.js';
 import type { Database } from './database.js';
 
 /** Deleted history that is still on disk. `first` and `last` are the inclusive bounds of its key range. */
-interface Garbage {
-  readonly records: number;
+interface GarbageRange {
+  readonly recordCount: number;
   readonly bytes: number;
   readonly firstKey: ByteString;
   readonly lastKey: ByteString;
@@ -22,14 +22,14 @@ interface Garbage {
 const garbageRecordsMax = 200_000;
 /**
  * With fewer than `garbageRecordsMax` deleted records, a compaction starts only if they hold at least this
- * many bytes and also meet `garbageShareMin`.
+ * many bytes and also meet `garbageFractionMin`.
  */
 const garbageBytesMin = 8 * mebibyte;
 /**
  * The minimum share of the deleted records' key range, by size, that the deleted bytes must make up. This
  * minimum bounds the live data that is rewritten per freed byte.
  */
-const garbageShareMin = 0.2;
+const garbageFractionMin = 0.2;
 
 /**
  * The sizes of a batch's first deleted records are measured exactly, until either of these two limits is
@@ -61,40 +61,40 @@ const keyWidthBytes = 128;
 const afterAllKeys = '\xff';
 
 export class SpaceReclaimer {
-  private readonly main: Database;
-  private readonly history: Database;
-  private garbage: Garbage | undefined;
+  private readonly mainDatabase: Database;
+  private readonly historyDatabase: Database;
+  private garbage: GarbageRange | undefined;
   /** Deletions of the batch that is being written. */
-  private pendingGarbage: Garbage | undefined;
+  private pendingGarbage: GarbageRange | undefined;
   private sampleBytes = 0;
   private activeReclaim: Promise<void> | undefined;
-  private isCheckDue = false;
+  private needsGarbageCheck = false;
   private isUrgent = false;
   /**
    * The databases to sweep (compact in full) when disk space is low. Both start in the set, because the
    * deletions of an earlier process are unknown.
    */
-  private readonly needFullCompaction: Set<Database>;
+  private readonly databasesToCompactFully: Set<Database>;
   private mayCompactFully = false;
 
-  constructor(main: Database, history: Database) {
-    this.main = main;
-    this.history = history;
-    this.needFullCompaction = new Set([this.history, this.main]);
+  constructor(mainDatabase: Database, historyDatabase: Database) {
+    this.mainDatabase = mainDatabase;
+    this.historyDatabase = historyDatabase;
+    this.databasesToCompactFully = new Set([this.historyDatabase, this.mainDatabase]);
   }
 
-  /** Whether the next call of `noteDeletion` needs the size of its record. */
+  /** Whether the next call of `recordDeletion` needs the size of its record. */
   needsSample(isDiskSlow: boolean): boolean {
-    const { records = 0, bytes = 0 } = this.pendingGarbage ?? {};
-    if (isDiskSlow) return records < slowDiskExactRecordsMax || records % slowDiskSampleInterval === 0;
-    return (records < exactlySizedRecordsMax && bytes < exactlySizedBytesMax) || records % sampleInterval === 0;
+    const { recordCount = 0, bytes = 0 } = this.pendingGarbage ?? {};
+    if (isDiskSlow) return recordCount < slowDiskExactRecordsMax || recordCount % slowDiskSampleInterval === 0;
+    return (recordCount < exactlySizedRecordsMax && bytes < exactlySizedBytesMax) || recordCount % sampleInterval === 0;
   }
 
   /** Records that a history record will be deleted. Without `valueBytes`, the last sample stands in for its size. */
-  noteDeletion(key: ByteString, valueBytes: number | undefined): void {
+  recordDeletion(key: ByteString, valueBytes: number | undefined): void {
     if (valueBytes !== undefined) this.sampleBytes = key.length + valueBytes;
     this.pendingGarbage = mergeGarbage(this.pendingGarbage, {
-      records: 1,
+      recordCount: 1,
       bytes: this.sampleBytes,
       firstKey: key,
       lastKey: key,
@@ -105,13 +105,13 @@ export class SpaceReclaimer {
    * Call this when the recorded deletions are durable. Starts a background compaction if enough garbage has
    * accumulated.
    */
-  deletionsWritten(): void {
+  onDeletionsWritten(): void {
     if (this.pendingGarbage === undefined) return;
     this.garbage = mergeGarbage(this.garbage, this.pendingGarbage);
     this.pendingGarbage = undefined;
     // The main database now has garbage too, because the records that referred to this history were also
     // deleted.
-    this.needFullCompaction.add(this.main);
+    this.databasesToCompactFully.add(this.mainDatabase);
     this.start();
   }
 
@@ -123,49 +123,52 @@ export class SpaceReclaimer {
   }
 
   /** Resolves when no compaction started here is running. */
-  async idle(): Promise<void> {
+  async waitForIdle(): Promise<void> {
     while (this.activeReclaim !== undefined) await this.activeReclaim;
   }
 
   private start(): void {
-    this.isCheckDue = true;
+    this.needsGarbageCheck = true;
     this.activeReclaim ??= this.reclaim()
       // The error can be ignored: either the database was closed, or its next write reports the same failure.
       .catch(() => undefined)
       .then(() => {
         this.activeReclaim = undefined;
-        if (this.isCheckDue) this.start();
+        if (this.needsGarbageCheck) this.start();
       });
   }
 
   private async reclaim(): Promise<void> {
     const { isUrgent, garbage } = this;
-    this.isCheckDue = false;
+    this.needsGarbageCheck = false;
     this.isUrgent = false;
     if (garbage !== undefined && (isUrgent || (await this.isWorthCompacting(garbage)))) {
       // More records may have been deleted while `isWorthCompacting` ran.
       const { firstKey, lastKey } = this.garbage ?? garbage;
       this.garbage = undefined;
-      await compactInSlices(this.history, firstKey, lastKey);
+      await compactInSlices(this.historyDatabase, firstKey, lastKey);
     }
     if (!isUrgent || !this.mayCompactFully) return;
-    for (const database of [...this.needFullCompaction]) {
-      this.needFullCompaction.delete(database);
+    for (const database of [...this.databasesToCompactFully]) {
+      this.databasesToCompactFully.delete(database);
       await compactInSlices(database, '', afterAllKeys);
     }
   }
 
-  private async isWorthCompacting({ records, bytes, firstKey, lastKey }: Garbage): Promise<boolean> {
-    if (records >= garbageRecordsMax) return true;
+  private async isWorthCompacting({ recordCount, bytes, firstKey, lastKey }: GarbageRange): Promise<boolean> {
+    if (recordCount >= garbageRecordsMax) return true;
     if (bytes < garbageBytesMin) return false;
-    return bytes >= garbageShareMin * (await this.history.approximateSize(keyToBuffer(firstKey), keyToBuffer(lastKey)));
+    return (
+      bytes >=
+      garbageFractionMin * (await this.historyDatabase.approximateSize(keyToBuffer(firstKey), keyToBuffer(lastKey)))
+    );
   }
 }
 
-function mergeGarbage(a: Garbage | undefined, b: Garbage): Garbage {
+function mergeGarbage(a: GarbageRange | undefined, b: GarbageRange): GarbageRange {
   if (a === undefined) return b;
   return {
-    records: a.records + b.records,
+    recordCount: a.recordCount + b.recordCount,
     bytes: a.bytes + b.bytes,
     firstKey: a.firstKey < b.firstKey ? a.firstKey : b.firstKey,
     lastKey: a.lastKey > b.lastKey ? a.lastKey : b.lastKey,
@@ -177,7 +180,7 @@ async function compactInSlices(database: Database, first: ByteString, last: Byte
   // LevelDB chooses the levels to compact before it flushes.
   await database.compactRange(keyToBuffer(afterAllKeys), keyToBuffer(afterAllKeys));
   for (let start = first; ;) {
-    const end = await endOfSlice(database, start, last);
+    const end = await findSliceEnd(database, start, last);
     await database.compactRange(keyToBuffer(start), keyToBuffer(end));
     if (end === last) return;
     start = end;
@@ -188,7 +191,7 @@ async function compactInSlices(database: Database, first: ByteString, last: Byte
  * Finds the end key of a slice of about `sliceBytesMax` by binary search. The key is after `start` and at
  * most `last`.
  */
-async function endOfSlice(database: Database, start: ByteString, last: ByteString): Promise<ByteString> {
+async function findSliceEnd(database: Database, start: ByteString, last: ByteString): Promise<ByteString> {
   const sizeThrough = (end: ByteString): Promise<number> =>
     database.approximateSize(keyToBuffer(start), keyToBuffer(end));
   if ((await sizeThrough(last)) <= sliceBytesMax) return last;

@@ -36,7 +36,7 @@ export class SalvagedRecords {
     const isListed = typeof manifest !== 'string';
     const problem = isListed ? await checkLogs(directory, manifest).catch(errorMessage) : manifest;
     const problems = problem === undefined ? [] : [`${directory}: ${problem}`];
-    const unread = new Set(isListed ? manifest.tables.keys() : []);
+    const unread = new Set(isListed ? manifest.tableBytesByNumber.keys() : []);
     const newest = [...unread].reduce((a, b) => Math.max(a, b), 0);
     for (const name of names) {
       const [, digits, extension] = /^(\d+)\.(log|ldb|sst)$/.exec(name) ?? [];
@@ -45,7 +45,7 @@ export class SalvagedRecords {
       const number = Number(digits);
       // Skip obsolete files: one may hold a record whose deletion has been compacted away. A table that is
       // newer than all listed ones is not obsolete, because the end of the manifest may be lost.
-      const isInUse = isLog ? !isListed || number >= manifest.firstLog : unread.delete(number) || number > newest;
+      const isInUse = isLog ? !isListed || number >= manifest.firstLogNumber : unread.delete(number) || number > newest;
       if (!isInUse) continue;
       const path = join(directory, name);
       const found = await this.addFile(isLog ? readLog(path) : readTable(path));
@@ -56,7 +56,7 @@ export class SalvagedRecords {
   }
 
   get(key: ByteString): Uint8Array | undefined {
-    const tagged = this.getTagged(key);
+    const tagged = this.getTaggedValue(key);
     return tagged && untagValue(tagged);
   }
 
@@ -83,7 +83,7 @@ export class SalvagedRecords {
   private async addFile(parts: AsyncIterable<readonly TableEntry[] | string>): Promise<string | undefined> {
     let first: string | undefined;
     let count = 0;
-    for await (const part of orReadError(parts)) {
+    for await (const part of catchReadErrors(parts)) {
       if (typeof part === 'string') {
         first ??= part;
         count++;
@@ -94,7 +94,7 @@ export class SalvagedRecords {
 
   /** The operation with the highest sequence number wins, as in LevelDB. */
   private async add({ key, value, sequence, isDeletion }: TableEntry): Promise<void> {
-    if ((this.getTagged(key)?.readDoubleLE(0) ?? 0) > sequence) return;
+    if ((this.getTaggedValue(key)?.readDoubleLE(0) ?? 0) > sequence) return;
     const tagged = Buffer.allocUnsafe(tagBytes + value.length);
     tagged.writeDoubleLE(sequence, 0);
     tagged[tagBytes - 1] = Number(isDeletion);
@@ -104,7 +104,7 @@ export class SalvagedRecords {
     if (this.pendingBytes >= pendingBytesMax) await this.flush();
   }
 
-  private getTagged(key: ByteString): Buffer | undefined {
+  private getTaggedValue(key: ByteString): Buffer | undefined {
     const tagged = this.pendingRecords.get(key) ?? this.database.getSync(keyToBuffer(key));
     return tagged && asBuffer(tagged);
   }
@@ -130,7 +130,7 @@ async function* readLog(path: string): AsyncGenerator<readonly TableEntry[] | st
 }
 
 /** Ends with the message of a read error, such as EIO, instead of throwing it. */
-async function* orReadError<T>(parts: AsyncIterable<T>): AsyncGenerator<T | string, void> {
+async function* catchReadErrors<T>(parts: AsyncIterable<T>): AsyncGenerator<T | string, void> {
   try {
     yield* parts;
   } catch (error) {

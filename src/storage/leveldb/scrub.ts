@@ -8,7 +8,7 @@ import { readManifest, type Manifest } from './manifest.js';
 import type { TableCheckOptions } from './tables.js';
 
 /** The databases of a store, as paths within its directory. */
-const databases = ['.', 'history'];
+const databaseDirectories = ['.', 'history'];
 
 /**
  * Describes the first corruption in the store, or returns `undefined` if there is none. Rejects with any
@@ -18,7 +18,7 @@ export async function scrubStore(
   directory: string,
   options: Omit<TableCheckOptions, 'skipsData'>,
 ): Promise<string | undefined> {
-  for (const database of databases) {
+  for (const database of databaseDirectories) {
     const problem = await scrubDatabase(join(directory, database), options).catch(describeReadError);
     if (problem !== undefined) return database === '.' ? problem : `in ${database}, ${problem}`;
   }
@@ -33,13 +33,15 @@ async function scrubDatabase(directory: string, options: TableCheckOptions): Pro
     hasMoved = false;
     let manifest = await readManifest(directory);
     if (typeof manifest === 'string') return manifest;
-    for (const [table, bytes] of manifest.tables) {
+    for (const [table, bytes] of manifest.tableBytesByNumber) {
       if (verified.has(table)) continue;
       verified.add(table);
-      const problem = manifest.tables.has(table) ? await checkTable(directory, table, bytes, options) : undefined;
+      const problem = manifest.tableBytesByNumber.has(table)
+        ? await checkTable(directory, table, bytes, options)
+        : undefined;
       if (problem !== undefined) manifest = await readManifest(directory);
       if (typeof manifest === 'string') return manifest;
-      if (!manifest.tables.has(table)) hasMoved = true;
+      if (!manifest.tableBytesByNumber.has(table)) hasMoved = true;
       else if (problem !== undefined) return problem;
     }
   }
@@ -60,7 +62,7 @@ async function checkLiveLogs(directory: string): Promise<string | undefined> {
   });
   if (problem === undefined) return undefined;
   const after = await readManifest(directory);
-  return typeof after === 'string' || after.firstLog === before.firstLog ? problem : undefined;
+  return typeof after === 'string' || after.firstLogNumber === before.firstLogNumber ? problem : undefined;
 }
 
 /**

@@ -28,16 +28,16 @@ export class SnapshotGate {
    */
   read(start: GatedOperation): void {
     this.queue.push({ isWrite: false, start });
-    this.admit();
+    this.startQueued();
   }
 
   /** Starts a write as soon as no snapshot is open. */
   write(start: GatedOperation): void {
     this.queue.push({ isWrite: true, start });
-    this.admit();
+    this.startQueued();
   }
 
-  private admit(): void {
+  private startQueued(): void {
     for (let next = this.queue[0]; next !== undefined; next = this.queue[0]) {
       if (this.isWriting) return;
       if (next.isWrite && this.readerCount > 0) return;
@@ -48,7 +48,7 @@ export class SnapshotGate {
       start(() => {
         if (isWrite) this.isWriting = false;
         else this.readerCount--;
-        this.admit();
+        this.startQueued();
       });
     }
   }
@@ -60,24 +60,24 @@ export class SnapshotGate {
  * single version.
  */
 export class SnapshotOverlapChecker {
-  private openSnapshots = 0;
+  private openSnapshotCount = 0;
   private isWriting = false;
 
-  snapshotOpened(): void {
+  onSnapshotOpened(): void {
     assert(!this.isWriting, 'a LevelDB snapshot was opened during a write (google/leveldb#320)');
-    this.openSnapshots++;
+    this.openSnapshotCount++;
   }
 
-  snapshotClosed(): void {
-    this.openSnapshots--;
+  onSnapshotClosed(): void {
+    this.openSnapshotCount--;
   }
 
-  writeStarted(): void {
-    assert(this.openSnapshots === 0, 'a write started while a LevelDB snapshot was open (google/leveldb#320)');
+  onWriteStarted(): void {
+    assert(this.openSnapshotCount === 0, 'a write started while a LevelDB snapshot was open (google/leveldb#320)');
     this.isWriting = true;
   }
 
-  writeFinished(): void {
+  onWriteFinished(): void {
     this.isWriting = false;
   }
 }

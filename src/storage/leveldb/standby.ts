@@ -28,7 +28,7 @@ export async function openStandby(directory: string): Promise<Database> {
   const manifest = await readManifest(standby);
   if (typeof manifest === 'string') throw new Error(`cannot copy ${directory}: ${manifest}`);
   for (const name of await readdir(directory)) {
-    if (tableFilePattern.test(name) && manifest.tables.has(Number.parseInt(name, 10)))
+    if (tableFilePattern.test(name) && manifest.tableBytesByNumber.has(Number.parseInt(name, 10)))
       await link(join(directory, name), join(standby, name));
   }
   return await openDatabase(standby, { compression: false, maxOpenFiles: openFilesMax });

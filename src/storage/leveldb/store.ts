@@ -18,7 +18,7 @@ import { mkdir, readdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
-import type { Done } from '../../base/env.js';
+import type { DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { HistoryPrefix, ClosableStore, StoreOperation, StoreRange, StoreRecord } from '../../kv/store.js';
 import { directoryInUseError } from '../data-dir/lock.js';
@@ -29,8 +29,8 @@ import { Batch } from './batch.js';
 import { openDatabase, type Database } from './database.js';
 import { markStoreSnapshotSafe, isStoreSnapshotSafe } from './gate-marker.js';
 import { GatedDatabase } from './gated-database.js';
-import { HistoryFrontier } from './history-frontier.js';
-import { recordOpenAttempt, endOpening } from './crash-marker.js';
+import { HistoryHighWaterMark } from './history-frontier.js';
+import { recordOpenAttempt, clearOpenAttempts } from './crash-marker.js';
 import { SpaceReclaimer } from './reclaimer.js';
 import { removeStandby } from './standby.js';
 
@@ -60,12 +60,12 @@ const historyWriteBytes = 1024 * 1024;
  * which covers 2 GB of keys and 4 GB of history, or about ten million small keys. Other tables are opened on
  * demand, which doubles the cost of a read.
  */
-export const storeFilesMax = 2_000;
+export const openFilesMax = 2_000;
 
 export interface LevelStoreOptions {
   /** Defaults to a new instance without spare descriptors. */
   readonly descriptors?: DescriptorReserve;
-  /** The number of tables to keep open. Default `storeFilesMax`. */
+  /** The number of tables to keep open. Default `openFilesMax`. */
   readonly filesMax?: number;
 }
 
@@ -77,7 +77,7 @@ interface PerDatabase<T> {
 
 /** The open databases of a store, and what was found when they were opened. */
 interface OpenedDatabases extends PerDatabase<Database> {
-  readonly frontier: HistoryFrontier;
+  readonly highWaterMark: HistoryHighWaterMark;
   readonly needsRebuild: boolean;
 }
 
@@ -98,10 +98,10 @@ const pauseMs = 6;
  */
 const skipPausesAfterMs = 1_000;
 /** Operations between clock checks. */
-const clockCheckInterval = 64;
+const operationsPerClockCheck = 64;
 
 /** How often one batch may reopen a database after a lack of file descriptors. */
-const reopeningsMax = 4;
+const reopenAttemptsMax = 4;
 
 /** How often the size of an open store is measured, which requires listing its directory. */
 const measureIntervalMs = 5_000;
@@ -111,7 +111,7 @@ const measureIntervalMs = 5_000;
  * process has it open, `CORRUPT` for corruption, and `DISK` otherwise.
  */
 export async function openLevelStore(directory: string, options: LevelStoreOptions = {}): Promise<LevelStore> {
-  const { descriptors = new DescriptorReserve(), filesMax = storeFilesMax } = options;
+  const { descriptors = new DescriptorReserve(), filesMax = openFilesMax } = options;
   let databases: OpenedDatabases;
   try {
     const open = (): Promise<OpenedDatabases> => openDatabases(directory, filesMax, descriptors);
@@ -153,14 +153,14 @@ async function openDatabases(
         ...options,
         writeBufferSize: writeBufferBytes.history,
       });
-      return { main, history, frontier: await HistoryFrontier.read(history), needsRebuild };
+      return { main, history, highWaterMark: await HistoryHighWaterMark.read(history), needsRebuild };
     } catch (error) {
       await history?.close().catch(() => undefined);
       await main.close().catch(() => undefined);
       throw error;
     }
   } finally {
-    endOpening(directory);
+    clearOpenAttempts(directory);
   }
 }
 
@@ -177,12 +177,12 @@ export class LevelStore implements ClosableStore {
   private readonly directory: string;
   private readonly databases: PerDatabase<Database>;
   private readonly snapshotSafeDatabases: PerDatabase<GatedDatabase>;
-  private readonly frontier: HistoryFrontier;
+  private readonly highWaterMark: HistoryHighWaterMark;
   private readonly descriptors: DescriptorReserve;
   private batches: Batches;
-  private writing = false;
+  private isWriting = false;
   private isClosed = false;
-  private reopening: Promise<void> = Promise.resolve();
+  private pendingReopen: Promise<void> = Promise.resolve();
   /** The first write error. It fails all later writes. */
   private writeError: KvorumError | undefined;
   private measuredBytes = 0;
@@ -192,7 +192,7 @@ export class LevelStore implements ClosableStore {
     this.directory = directory;
     this.databases = databases;
     this.needsRebuild = databases.needsRebuild;
-    this.frontier = databases.frontier;
+    this.highWaterMark = databases.highWaterMark;
     const { main, history } = databases;
     this.snapshotSafeDatabases = { main: new GatedDatabase(main), history: new GatedDatabase(history) };
     this.batches = createBatches(databases);
@@ -215,7 +215,7 @@ export class LevelStore implements ClosableStore {
   }
 
   fetchRange(range: StoreRange, done: (error: Error | undefined, records: readonly StoreRecord[]) => void): void {
-    settle(
+    settleToCallbacks(
       this.retryOnDescriptorLimit('read from the store', () => this.readRange(range)),
       (records) => done(undefined, records),
       (error) => done(this.storeError('range read of', error), []),
@@ -226,27 +226,27 @@ export class LevelStore implements ClosableStore {
     keys: readonly ByteString[],
     done: (error: Error | undefined, values: readonly (Uint8Array | undefined)[]) => void,
   ): void {
-    settle(
+    settleToCallbacks(
       this.retryOnDescriptorLimit('read from the store', () => this.getMany(keys)),
       (values) => done(undefined, values),
       (error) => done(this.storeError('read of', error), []),
     );
   }
 
-  writeBatch(operations: Iterable<StoreOperation>, done: Done, isAwaited = false): void {
-    assert(!this.writing, 'a batch is already in progress');
+  writeBatch(operations: Iterable<StoreOperation>, done: DoneCallback, isAwaited = false): void {
+    assert(!this.isWriting, 'a batch is already in progress');
     const writeError = this.writeError;
     if (writeError !== undefined) {
       setImmediate(() => done(writeError));
       return;
     }
-    this.writing = true;
+    this.isWriting = true;
     const finish = (error: Error | undefined): void => {
-      this.writing = false;
+      this.isWriting = false;
       if (error !== undefined) this.writeError = this.storeError('write to', error);
       done(this.writeError);
     };
-    settle(this.writeOrReopen(operations, isAwaited), () => finish(undefined), finish);
+    settleToCallbacks(this.writeOrReopen(operations, isAwaited), () => finish(undefined), finish);
   }
 
   reclaimSpace(freeBytes: number): void {
@@ -262,7 +262,7 @@ export class LevelStore implements ClosableStore {
     let bytes = 0;
     try {
       for (const directory of [this.directory, join(this.directory, historySubdirectory)]) {
-        for (const name of await readdir(directory)) bytes += await directorySize(join(directory, name));
+        for (const name of await readdir(directory)) bytes += await directorySizeBytes(join(directory, name));
       }
     } catch {
       // The directory is unreadable. Keep the last measurement; the next write will report the error.
@@ -272,12 +272,12 @@ export class LevelStore implements ClosableStore {
   }
 
   /** Closes both databases and releases the directory lock. */
-  close(done: Done): void {
+  close(done: DoneCallback): void {
     clearInterval(this.measureTimer);
     this.isClosed = true;
     const { main, history } = this.databases;
-    settle(
-      this.reopening
+    settleToCallbacks(
+      this.pendingReopen
         .catch(() => undefined)
         .then(() => history.close())
         .finally(() => main.close()),
@@ -324,11 +324,11 @@ export class LevelStore implements ClosableStore {
         return await this.retryOnDescriptorLimit('write to the store', () => this.write(operations, isAwaited));
       } catch (error) {
         const isStuck = errorCode(error) === 'LEVEL_IO_ERROR' && isOutOfDescriptors(error);
-        if (!isStuck || this.isClosed || reopenings === reopeningsMax) throw error;
+        if (!isStuck || this.isClosed || reopenings === reopenAttemptsMax) throw error;
         // LevelDB's message has the path of the file that it could not open.
         const isHistory = (error as Error).message.includes(this.databases.history.location);
-        this.reopening = this.reopen(isHistory ? 'history' : 'main');
-        await this.reopening;
+        this.pendingReopen = this.reopen(isHistory ? 'history' : 'main');
+        await this.pendingReopen;
       }
     }
   }
@@ -355,7 +355,7 @@ export class LevelStore implements ClosableStore {
     let sliceBeganMs = beganMs;
     for (const operation of operations) {
       // Producing an operation may read the store, so the clock is checked after each one while reads are slow.
-      const isCheckDue = ++count % clockCheckInterval === 0 || main.isSlow || history.isSlow;
+      const isCheckDue = ++count % operationsPerClockCheck === 0 || main.isSlow || history.isSlow;
       if (isCheckDue && performance.now() - sliceBeganMs >= sliceMs) {
         if (!isAwaited && sliceBeganMs - beganMs < skipPausesAfterMs) await pause();
         else await nextTick();
@@ -367,15 +367,15 @@ export class LevelStore implements ClosableStore {
       }
       if (operation.type === 'delete') {
         historyDeletions.add(operation);
-        const frontierRecord = this.frontier.recordDeletion(operation.key);
+        const frontierRecord = this.highWaterMark.recordDeletion(operation.key);
         if (frontierRecord !== undefined) historyDeletions.add(frontierRecord);
         const needsSample = this.reclaimer.needsSample(history.isSlow);
         const sampleBytes = needsSample ? await this.historyValueBytes(operation.key) : undefined;
-        this.reclaimer.noteDeletion(operation.key, sampleBytes);
+        this.reclaimer.recordDeletion(operation.key, sampleBytes);
         continue;
       }
       hasHistory = true;
-      if (!this.frontier.advance(operation.key)) overwritesHistory = true;
+      if (!this.highWaterMark.advance(operation.key)) overwritesHistory = true;
       piece.add(operation);
       if (piece.bytes >= historyWriteBytes) await writePiece();
     }
@@ -386,7 +386,7 @@ export class LevelStore implements ClosableStore {
     if (historyDeletions.bytes === 0) return;
     await this.snapshotSafeDatabases.history.write(historyDeletions);
     await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);
-    this.reclaimer.deletionsWritten();
+    this.reclaimer.onDeletionsWritten();
   }
 
   /** Compacted history is old, and so the least likely to be in the page cache. */
@@ -469,7 +469,7 @@ function splitByDatabase({
 
 function syncDirectoryAsync(directory: string, descriptors: DescriptorReserve): Promise<void> {
   return new Promise((resolve, reject) => {
-    const done: Done = (error) => (error === undefined ? resolve() : reject(error));
+    const done: DoneCallback = (error) => (error === undefined ? resolve() : reject(error));
     syncDirectoryAt(directory, directory, done, descriptors);
   });
 }
@@ -486,14 +486,18 @@ function nextTick(): Promise<void> {
  * Passes a promise's outcome to one of two callbacks. An exception in a callback is not caught and ends the
  * process.
  */
-function settle<T>(promise: Promise<T>, resolved: (value: T) => void, rejected: (error: Error) => void): void {
+function settleToCallbacks<T>(
+  promise: Promise<T>,
+  resolved: (value: T) => void,
+  rejected: (error: Error) => void,
+): void {
   promise.then(
     (value) => setImmediate(resolved, value),
     (error: unknown) => setImmediate(rejected, error instanceof Error ? error : new Error(String(error))),
   );
 }
 
-async function directorySize(path: string): Promise<number> {
+async function directorySizeBytes(path: string): Promise<number> {
   try {
     return (await stat(path)).size;
   } catch {

@@ -6,55 +6,55 @@
 import { existsSync } from 'node:fs';
 import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Done } from '../../base/env.js';
+import type { DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { ClosableStore, Stores } from '../../kv/store.js';
-import { openLevelStore, storeFilesMax, type LevelStore } from './store.js';
+import type { ClosableStore, StoreManager } from '../../kv/store.js';
+import { openLevelStore, openFilesMax, type LevelStore } from './store.js';
 import { DescriptorReserve } from '../disk/descriptors.js';
 import { syncDirectoryAt } from '../disk/node-disk.js';
-import { endOpening } from './crash-marker.js';
+import { clearOpenAttempts } from './crash-marker.js';
 
 interface TrackedStore {
   readonly name: string;
-  readonly opening: Promise<LevelStore>;
+  readonly openPromise: Promise<LevelStore>;
   /** Set once closing starts. The directory is unlocked when it resolves. */
-  closed: Promise<void> | undefined;
+  closePromise: Promise<void> | undefined;
 }
 
-export interface LevelStoresOptions {
+export interface LevelStoreManagerOptions {
   /** Defaults to a new instance. The caller closes the one that it passes. */
   readonly descriptors?: DescriptorReserve;
-  /** The number of tables that each store keeps open. Default `storeFilesMax`. */
+  /** The number of tables that each store keeps open. Default `openFilesMax`. */
   readonly filesMax?: number;
   /** Tests replace this to inject failures. */
-  readonly sync?: typeof syncDirectoryAt;
+  readonly syncDirectory?: typeof syncDirectoryAt;
 }
 
 const storeNamePattern = /^db(-[1-9]\d*)?$/;
 const removedStorePattern = /^db(-[1-9]\d*)?\.removed$/;
 
-export class LevelStores implements Stores {
+export class LevelStoreManager implements StoreManager {
   private readonly dataDirectory: string;
   /** The stores that are opening, open or closing. */
   private readonly trackedStores = new Set<TrackedStore>();
   private readonly descriptors: DescriptorReserve;
   private readonly filesMax: number;
-  private readonly sync: typeof syncDirectoryAt;
+  private readonly syncDirectory: typeof syncDirectoryAt;
 
   /** `dataDirectory` exists, and this process holds its lock (storage/data-dir/lock.ts). */
-  constructor(dataDirectory: string, options: LevelStoresOptions = {}) {
+  constructor(dataDirectory: string, options: LevelStoreManagerOptions = {}) {
     this.dataDirectory = dataDirectory;
     this.descriptors = options.descriptors ?? new DescriptorReserve();
-    this.filesMax = options.filesMax ?? storeFilesMax;
-    this.sync = options.sync ?? syncDirectoryAt;
+    this.filesMax = options.filesMax ?? openFilesMax;
+    this.syncDirectory = options.syncDirectory ?? syncDirectoryAt;
   }
 
   open(name: string, done: (error: Error | undefined, store: ClosableStore | undefined) => void): void {
     // A store of the same name that is still closing holds the directory lock.
-    const closing = [...this.trackedStores].filter((other) => other.name === name).map((other) => other.closed);
-    const opened: TrackedStore = { name, opening: this.openDurably(name, closing), closed: undefined };
+    const closing = [...this.trackedStores].filter((other) => other.name === name).map((other) => other.closePromise);
+    const opened: TrackedStore = { name, openPromise: this.openDurably(name, closing), closePromise: undefined };
     this.trackedStores.add(opened);
-    opened.opening.then(
+    opened.openPromise.then(
       (store) => setImmediate(done, undefined, this.trackStore(opened, store)),
       (error: unknown) => {
         this.trackedStores.delete(opened);
@@ -70,7 +70,7 @@ export class LevelStores implements Stores {
     );
   }
 
-  remove(name: string, done: Done): void {
+  remove(name: string, done: DoneCallback): void {
     this.removeAtomically(name).then(
       () => setImmediate(done, undefined),
       (error: unknown) => setImmediate(done, this.storeError(`remove the store ${name} in`, error)),
@@ -80,7 +80,7 @@ export class LevelStores implements Stores {
   /** Closes the stores that a stopped node left open, and waits for those already closing. */
   async closeAll(): Promise<void> {
     for (const opened of [...this.trackedStores]) {
-      const store = await opened.opening.catch(() => undefined);
+      const store = await opened.openPromise.catch(() => undefined);
       if (store !== undefined) await this.closeOnce(opened, store);
     }
   }
@@ -105,8 +105,8 @@ export class LevelStores implements Stores {
   }
 
   private closeOnce(opened: TrackedStore, store: LevelStore): Promise<void> {
-    opened.closed ??= closeStore(store).finally(() => this.trackedStores.delete(opened));
-    return opened.closed;
+    opened.closePromise ??= closeStore(store).finally(() => this.trackedStores.delete(opened));
+    return opened.closePromise;
   }
 
   private async openDurably(name: string, closing: readonly (Promise<void> | undefined)[]): Promise<LevelStore> {
@@ -133,7 +133,7 @@ export class LevelStores implements Stores {
   }
 
   private async removeAtomically(name: string): Promise<void> {
-    endOpening(join(this.dataDirectory, name));
+    clearOpenAttempts(join(this.dataDirectory, name));
     const removed = `${name}.removed`;
     await this.removeDirectory(removed);
     if (!existsSync(join(this.dataDirectory, name))) return;
@@ -149,8 +149,8 @@ export class LevelStores implements Stores {
 
   private syncDataDirectory(): Promise<void> {
     return new Promise((resolve, reject) => {
-      const done: Done = (error) => (error === undefined ? resolve() : reject(error));
-      this.sync(this.dataDirectory, '.', done, this.descriptors);
+      const done: DoneCallback = (error) => (error === undefined ? resolve() : reject(error));
+      this.syncDirectory(this.dataDirectory, '.', done, this.descriptors);
     });
   }
 

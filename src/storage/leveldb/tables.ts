@@ -18,7 +18,7 @@ const readBytesMax = 262_144;
  * the key.
  */
 const keySuffixBytes = 8;
-const kindDeletion = 0;
+const deletionEntryKind = 0;
 const noCompression = 0;
 
 interface BlockHandle {
@@ -47,18 +47,18 @@ export interface TableCheckOptions {
  */
 export async function checkBlocks(
   path: string,
-  bytes: number,
+  fileBytes: number,
   options: TableCheckOptions = {},
 ): Promise<string | undefined> {
-  if (bytes < footerBytes) return 'it is shorter than a table footer';
+  if (fileBytes < footerBytes) return 'it is shorter than a table footer';
   const file = await open(path, 'r');
   try {
-    const footer = await read(file, { offset: bytes - footerBytes, bytes: footerBytes });
+    const footer = await read(file, { offset: fileBytes - footerBytes, bytes: footerBytes });
     if (footer.readBigUInt64LE(footerBytes - 8) !== tableMagic) return 'it has no valid table footer';
     const handles = new FieldReader(footer);
     // The metaindex lists the filter block, and the index the data blocks.
     const [metaindex, index] = [readHandle(handles), readHandle(handles)];
-    const table = { file, bytes };
+    const table = { file, fileBytes };
     const dataOptions = options.skipsData === true ? undefined : options;
     return (
       (await checkIndexedBlocks(table, metaindex, { ...options, findRecordProblem: undefined })) ??
@@ -87,7 +87,7 @@ export async function* readTable(path: string): AsyncGenerator<readonly TableEnt
     // The first handle is that of the metaindex.
     readHandle(fields);
     const blocks: BlockHandle[] = [];
-    const problem = await visitBlock({ file, bytes: size }, readHandle(fields), (_key, handle) => {
+    const problem = await visitBlock({ file, fileBytes: size }, readHandle(fields), (_key, handle) => {
       blocks.push(readHandle(new FieldReader(handle)));
     });
     if (problem !== undefined) {
@@ -97,7 +97,7 @@ export async function* readTable(path: string): AsyncGenerator<readonly TableEnt
     for (const block of blocks) {
       const entries: TableEntry[] = [];
       const visit = (key: ByteString, value: Buffer): void => void entries.push(parseTableEntry(key, value));
-      yield (await visitBlock({ file, bytes: size }, block, visit)) ?? entries;
+      yield (await visitBlock({ file, fileBytes: size }, block, visit)) ?? entries;
     }
   } finally {
     await file.close();
@@ -128,10 +128,10 @@ async function visitBlock(
   handle: BlockHandle,
   visit: (key: ByteString, value: Buffer) => void,
 ): Promise<string | undefined> {
-  if (!fitsInFile(handle, table.bytes)) return checksumError(handle);
+  if (!fitsInFile(handle, table.fileBytes)) return checksumErrorMessage(handle);
   const block = await read(table.file, { ...handle, bytes: handle.bytes + trailerBytes }).catch(() => undefined);
   if (block === undefined) return `its block at offset ${handle.offset} cannot be read`;
-  if (!hasValidChecksum(block)) return checksumError(handle);
+  if (!hasValidChecksum(block)) return checksumErrorMessage(handle);
   if (block[handle.bytes] !== noCompression) return `its block at offset ${handle.offset} is compressed`;
   return findProblemInBlock(block, (key, value) => void visit(key, value));
 }
@@ -139,12 +139,12 @@ async function visitBlock(
 function parseTableEntry(internalKey: ByteString, value: Uint8Array): TableEntry {
   const suffix = Buffer.from(internalKey.slice(-keySuffixBytes), 'latin1').readBigUInt64LE(0);
   const key = internalKey.slice(0, -keySuffixBytes);
-  return { key, value, sequence: Number(suffix >> 8n), isDeletion: Number(suffix & 0xffn) === kindDeletion };
+  return { key, value, sequence: Number(suffix >> 8n), isDeletion: Number(suffix & 0xffn) === deletionEntryKind };
 }
 
 interface Table {
   readonly file: FileHandle;
-  readonly bytes: number;
+  readonly fileBytes: number;
 }
 
 interface BlockCheckOptions extends Pick<TableCheckOptions, 'throttle'> {
@@ -157,18 +157,18 @@ async function checkIndexedBlocks(
   indexHandle: BlockHandle,
   check: BlockCheckOptions | undefined,
 ): Promise<string | undefined> {
-  if (!fitsInFile(indexHandle, table.bytes)) return checksumError(indexHandle);
+  if (!fitsInFile(indexHandle, table.fileBytes)) return checksumErrorMessage(indexHandle);
   const index = await read(table.file, {
     offset: indexHandle.offset,
     bytes: indexHandle.bytes + trailerBytes,
   });
-  if (!hasValidChecksum(index)) return checksumError(indexHandle);
+  if (!hasValidChecksum(index)) return checksumErrorMessage(indexHandle);
   if (check === undefined) return undefined;
   const blockHandles: BlockHandle[] = [];
   const problem = findProblemInBlock(index, (_key, handle) => {
     const blockHandle = readHandle(new FieldReader(handle));
     blockHandles.push(blockHandle);
-    return fitsInFile(blockHandle, table.bytes) ? undefined : checksumError(blockHandle);
+    return fitsInFile(blockHandle, table.fileBytes) ? undefined : checksumErrorMessage(blockHandle);
   });
   if (problem !== undefined) return problem;
   await check.throttle?.(index.length, 0);
@@ -214,10 +214,10 @@ async function checkAdjacentBlocks(
   for (const blockHandle of run.blocks) {
     const begin = blockHandle.offset - run.offset;
     const block = buffer.subarray(begin, begin + blockHandle.bytes + trailerBytes);
-    if (!hasValidChecksum(block)) return checksumError(blockHandle);
+    if (!hasValidChecksum(block)) return checksumErrorMessage(blockHandle);
     if (findRecordProblem === undefined) continue;
     const problem = findProblemInBlock(block, (key, value) =>
-      key.charCodeAt(key.length - keySuffixBytes) === kindDeletion
+      key.charCodeAt(key.length - keySuffixBytes) === deletionEntryKind
         ? undefined
         : findRecordProblem(key.slice(0, -keySuffixBytes), value),
     );
@@ -237,19 +237,19 @@ function findProblemInBlock(
   // verified.
   if (block[bytes] !== noCompression) return undefined;
   const end = bytes < 4 ? -1 : bytes - 4 - 4 * block.readUInt32LE(bytes - 4);
-  if (end < 0) return malformedBlockError;
+  if (end < 0) return malformedBlockMessage;
   const fields = new FieldReader(block.subarray(0, end));
-  for (let key = ''; !fields.atEnd;) {
+  for (let key = ''; !fields.isAtEnd;) {
     const [sharedBytes, ownBytes, valueBytes] = [fields.readVarint(), fields.readVarint(), fields.readVarint()];
     key = key.slice(0, sharedBytes) + fields.readBytes(ownBytes).toString('latin1');
     const value = fields.readBytes(valueBytes);
-    const problem = fields.isPastEnd ? malformedBlockError : visit(key, value);
+    const problem = fields.isPastEnd ? malformedBlockMessage : visit(key, value);
     if (problem !== undefined) return problem;
   }
   return undefined;
 }
 
-const malformedBlockError = 'one of its blocks is malformed';
+const malformedBlockMessage = 'one of its blocks is malformed';
 
 function readHandle(fields: FieldReader): BlockHandle {
   const offset = fields.readVarint();
@@ -272,6 +272,6 @@ async function read(file: FileHandle, { offset, bytes }: BlockHandle): Promise<B
   return buffer.fill(0, bytesRead);
 }
 
-function checksumError({ offset, bytes }: BlockHandle): string {
+function checksumErrorMessage({ offset, bytes }: BlockHandle): string {
   return `its block of ${bytes} bytes at offset ${offset} does not match its checksum`;
 }

@@ -4,7 +4,7 @@
 import { asBuffer } from '../../base/bytes.js';
 import type { DiskFile } from '../../base/env.js';
 import {
-  claimedFrameBytes,
+  declaredFrameBytes,
   decodeCommit,
   decodeFrame,
   frameHeaderBytes,
@@ -19,7 +19,7 @@ import {
 export interface Batch {
   readonly offset: number;
   /** Where the next batch begins. */
-  readonly end: number;
+  readonly endOffset: number;
   /** Without the commit frame. */
   readonly frames: readonly Frame[];
   readonly commit: DecodedCommit;
@@ -29,8 +29,8 @@ const windowBytes = 1024 * 1024;
 
 export class SegmentBatchReader {
   private readonly file: DiskFile;
-  private readonly seed: number;
-  private readonly size: number;
+  private readonly checksumSeed: number;
+  private readonly fileBytes: number;
   private readonly firstOffset: number;
   private window: Buffer = Buffer.alloc(0);
   /** Offset of the window in the file. */
@@ -39,7 +39,7 @@ export class SegmentBatchReader {
    * The sequence number and checksum chain (format.ts) of the previous batch. `undefined` at the start of the
    * oldest segment, whose start frame supplies them.
    */
-  private previous: { readonly sequence: number; readonly chainChecksum: number } | undefined;
+  private previousBatch: { readonly sequence: number; readonly chainChecksum: number } | undefined;
   /** The offset of the batch that `next` reads. */
   offset: number;
 
@@ -47,13 +47,13 @@ export class SegmentBatchReader {
    * `firstOffset` is the offset of the segment's first batch. `previous` is the last batch of the previous
    * segment, if any.
    */
-  constructor(file: DiskFile, seed: number, firstOffset: number, previous: Batch | undefined) {
+  constructor(file: DiskFile, checksumSeed: number, firstOffset: number, previous: Batch | undefined) {
     this.file = file;
-    this.seed = seed;
-    this.size = file.sizeSync();
+    this.checksumSeed = checksumSeed;
+    this.fileBytes = file.sizeSync();
     this.firstOffset = firstOffset;
     this.offset = firstOffset;
-    this.previous = previous?.commit;
+    this.previousBatch = previous?.commit;
   }
 
   /** The batch at `offset`. Returns `undefined` without advancing if it is incomplete or invalid. */
@@ -70,8 +70,8 @@ export class SegmentBatchReader {
       }
       const commit = this.checkCommit(frame, frames, at - frame.bytes);
       if (commit === undefined) return undefined;
-      const batch = { offset: this.offset, end: at, frames, commit };
-      this.previous = commit;
+      const batch = { offset: this.offset, endOffset: at, frames, commit };
+      this.previousBatch = commit;
       this.offset = at;
       return batch;
     }
@@ -87,34 +87,37 @@ export class SegmentBatchReader {
     if (isStart) {
       const start = decodeSegmentStart(frame);
       if (start === undefined) return false;
-      this.previous ??= { sequence: start.sequence - 1, chainChecksum: start.chainChecksum };
-      if (start.sequence !== this.previous.sequence + 1 || start.chainChecksum !== this.previous.chainChecksum)
+      this.previousBatch ??= { sequence: start.sequence - 1, chainChecksum: start.chainChecksum };
+      if (
+        start.sequence !== this.previousBatch.sequence + 1 ||
+        start.chainChecksum !== this.previousBatch.chainChecksum
+      )
         return false;
     }
-    return this.previous !== undefined && frame.sequenceLow === (this.previous.sequence + 1) % 0x1_0000_0000;
+    return this.previousBatch !== undefined && frame.sequenceLow === (this.previousBatch.sequence + 1) % 0x1_0000_0000;
   }
 
   private checkCommit(frame: Frame, frames: readonly Frame[], at: number): DecodedCommit | undefined {
     const commit = decodeCommit(frame);
-    if (commit === undefined || this.previous === undefined) return undefined;
-    if (commit.sequence !== this.previous.sequence + 1 || commit.batchBytes !== at - this.offset) return undefined;
+    if (commit === undefined || this.previousBatch === undefined) return undefined;
+    if (commit.sequence !== this.previousBatch.sequence + 1 || commit.batchBytes !== at - this.offset) return undefined;
     const crcs = Buffer.alloc(frames.length * 4);
     frames.forEach((member, i) => crcs.writeUInt32LE(member.crc, i * 4));
-    return nextChainChecksum(this.previous.chainChecksum, crcs) === commit.chainChecksum ? commit : undefined;
+    return nextChainChecksum(this.previousBatch.chainChecksum, crcs) === commit.chainChecksum ? commit : undefined;
   }
 
   private frameAt(offset: number): Frame | undefined {
-    if (!this.load(offset, frameHeaderBytes)) return undefined;
-    const bytes = claimedFrameBytes(this.window, offset - this.windowStart);
-    if (!this.load(offset, bytes)) return undefined;
-    return decodeFrame(this.window, offset - this.windowStart, this.seed);
+    if (!this.loadWindow(offset, frameHeaderBytes)) return undefined;
+    const bytes = declaredFrameBytes(this.window, offset - this.windowStart);
+    if (!this.loadWindow(offset, bytes)) return undefined;
+    return decodeFrame(this.window, offset - this.windowStart, this.checksumSeed);
   }
 
   /** Loads `length` bytes at `offset` into the window. Returns false if the file is too short. */
-  private load(offset: number, length: number): boolean {
-    if (offset + length > this.size) return false;
+  private loadWindow(offset: number, length: number): boolean {
+    if (offset + length > this.fileBytes) return false;
     if (offset >= this.windowStart && offset + length <= this.windowStart + this.window.length) return true;
-    const wanted = Math.min(Math.max(length, windowBytes), this.size - offset);
+    const wanted = Math.min(Math.max(length, windowBytes), this.fileBytes - offset);
     this.window = asBuffer(this.file.readSync(offset, wanted));
     this.windowStart = offset;
     return this.window.length >= length;

@@ -21,7 +21,7 @@ import {
 /** Bodies up to this size are copied into the buffer. Larger ones are written in place. */
 const inlineBodyBytesMax = 4_096;
 /** The buffer grows to fit the largest batch, but is not reused above this size. */
-const bufferBytesKept = 16 * 1024 * 1024;
+const retainedBufferBytesMax = 16 * 1024 * 1024;
 
 export interface EncodedBatch {
   /** The buffers to write, in order. They stay valid until the next `begin`. */
@@ -38,23 +38,23 @@ export class BatchEncoder {
   /** Bodies kept outside `buffer`, each with the position in `buffer` at which it belongs. */
   private externalBodies: { readonly at: number; readonly body: Uint8Array }[] = [];
   private externalBytes = 0;
-  private crcs = Buffer.alloc(4 * 1024);
+  private frameCrcs = Buffer.alloc(4 * 1024);
   private frameCount = 0;
-  private seed = 0;
+  private checksumSeed = 0;
   private sequence = 0;
   private chainChecksum = 0;
 
   /**
-   * Starts batch number `sequence`. `chain` is the checksum chain after the previous batch, and `seed` is the
+   * Starts batch number `sequence`. `chain` is the checksum chain after the previous batch, and `checksumSeed` is the
    * segment's CRC seed.
    */
-  begin(seed: number, sequence: number, chain: number): void {
-    if (this.buffer.length > bufferBytesKept) this.buffer = Buffer.alloc(64 * 1024);
+  begin(checksumSeed: number, sequence: number, chain: number): void {
+    if (this.buffer.length > retainedBufferBytesMax) this.buffer = Buffer.alloc(64 * 1024);
     this.usedBytes = 0;
     this.externalBodies = [];
     this.externalBytes = 0;
     this.frameCount = 0;
-    this.seed = seed;
+    this.checksumSeed = checksumSeed;
     this.sequence = sequence;
     this.chainChecksum = chain;
   }
@@ -80,11 +80,11 @@ export class BatchEncoder {
     this.addFrame(frameKinds.hardState, votedFor === undefined ? 0 : 1, commitIndex, hardState.currentTerm, body);
   }
 
-  truncateSuffix(index: LogIndex): void {
+  addTruncateSuffix(index: LogIndex): void {
     this.addFrame(frameKinds.truncateSuffix, 0, index, 0, emptyBytes);
   }
 
-  truncatePrefix(baseIndex: LogIndex, baseTerm: Term): void {
+  addTruncatePrefix(baseIndex: LogIndex, baseTerm: Term): void {
     this.addFrame(frameKinds.truncatePrefix, 0, baseIndex, baseTerm, emptyBytes);
   }
 
@@ -94,13 +94,13 @@ export class BatchEncoder {
 
   /** Ends the batch with its commit frame. */
   finish(commit: BatchCommit): EncodedBatch {
-    const chainChecksum = nextChainChecksum(this.chainChecksum, this.crcs.subarray(0, this.frameCount * 4));
+    const chainChecksum = nextChainChecksum(this.chainChecksum, this.frameCrcs.subarray(0, this.frameCount * 4));
     const body = Buffer.alloc(commitBodyBytes);
     writeUint64(body, this.sequence, 0);
     writeUint64(body, commit.commitIndex, 8);
     body.writeUInt32LE(this.bytes, 16);
     body.writeUInt32LE(chainChecksum, 20);
-    this.addFrame(frameKinds.commit, commit.sealed ? 1 : 0, commit.lastIndex, commit.lastTerm, body);
+    this.addFrame(frameKinds.commit, commit.isSealed ? 1 : 0, commit.lastIndex, commit.lastTerm, body);
     const parts: Uint8Array[] = [];
     let from = 0;
     for (const { at, body: payload } of this.externalBodies) {
@@ -130,17 +130,18 @@ export class BatchEncoder {
     if (inline) {
       buffer.set(body, end);
       end += body.length;
-      crc = crc32(buffer.subarray(at + 4, end), this.seed);
+      crc = crc32(buffer.subarray(at + 4, end), this.checksumSeed);
     } else {
-      crc = crc32(asBuffer(body), crc32(buffer.subarray(at + 4, end), this.seed));
+      crc = crc32(asBuffer(body), crc32(buffer.subarray(at + 4, end), this.checksumSeed));
       this.externalBodies.push({ at: end, body });
       this.externalBytes += body.length;
     }
     buffer.fill(0, end, end + padding);
     buffer.writeUInt32LE(crc, at);
     this.usedBytes = end + padding;
-    if (this.crcs.length < (this.frameCount + 1) * 4) this.crcs = growBuffer(this.crcs, this.crcs.length * 2);
-    this.crcs.writeUInt32LE(crc, this.frameCount * 4);
+    if (this.frameCrcs.length < (this.frameCount + 1) * 4)
+      this.frameCrcs = growBuffer(this.frameCrcs, this.frameCrcs.length * 2);
+    this.frameCrcs.writeUInt32LE(crc, this.frameCount * 4);
     this.frameCount++;
   }
 

@@ -12,7 +12,7 @@ import type { LogIndex, Term, TermRun } from '../../raft/types.js';
 export interface IndexPoint {
   readonly index: LogIndex;
   /** Number of the segment. */
-  readonly segment: number;
+  readonly segmentNumber: number;
   /** The offset of the entry's frame in the segment file. */
   readonly offset: number;
   /** Payload bytes plus 64 bytes per entry, from this mark to the next, including truncated entries. */
@@ -34,9 +34,9 @@ export class WalIndex {
   /** The first index whose term and position are known. */
   private firstKnownIndex: LogIndex;
   /** Ascending; covers firstKnownIndex .. lastIndex. */
-  private runs: TermRun[] = [];
+  private knownTermRuns: TermRun[] = [];
   /** Ascending by index. Empty when no entry is known. */
-  private points: IndexPoint[] = [];
+  private indexPoints: IndexPoint[] = [];
   /** Forces a mark on the next entry. */
   private forcesNextPoint = true;
 
@@ -50,14 +50,14 @@ export class WalIndex {
   }
 
   get termRuns(): readonly TermRun[] {
-    return this.runs;
+    return this.knownTermRuns;
   }
 
   /** The term of an entry, or `undefined` if it is unknown. */
   termAt(index: LogIndex): Term | undefined {
     if (index === this.baseIndex) return this.baseTerm;
     if (index > this.lastIndex) return undefined;
-    return this.runs[lastAtOrBelow(this.runs, index, (run) => run.firstIndex)]?.term;
+    return this.knownTermRuns[lastAtOrBelow(this.knownTermRuns, index, (run) => run.firstIndex)]?.term;
   }
 
   checkEntry(index: LogIndex, term: Term): string | undefined {
@@ -67,13 +67,13 @@ export class WalIndex {
     return undefined;
   }
 
-  appendEntry(index: LogIndex, term: Term, payloadBytes: number, segment: number, offset: number): void {
-    const lastRun = this.runs.at(-1);
-    if (lastRun?.term !== term) this.runs.push({ firstIndex: index, term });
-    let mark = this.points.at(-1);
+  appendEntry(index: LogIndex, term: Term, payloadBytes: number, segmentNumber: number, offset: number): void {
+    const lastRun = this.knownTermRuns.at(-1);
+    if (lastRun?.term !== term) this.knownTermRuns.push({ firstIndex: index, term });
+    let mark = this.indexPoints.at(-1);
     if (this.forcesNextPoint || mark === undefined || offset - mark.offset >= pointDistanceBytes) {
-      mark = { index, segment, offset, entryBytes: 0 };
-      this.points.push(mark);
+      mark = { index, segmentNumber, offset, entryBytes: 0 };
+      this.indexPoints.push(mark);
       this.forcesNextPoint = false;
     }
     mark.entryBytes += payloadBytes + entryOverheadBytes;
@@ -90,14 +90,14 @@ export class WalIndex {
 
   /** Forgets the entries from `index` on. */
   truncateSuffix(index: LogIndex): void {
-    while ((this.runs.at(-1)?.firstIndex ?? 0) >= index) this.runs.pop();
-    while ((this.points.at(-1)?.index ?? 0) >= index) this.points.pop();
+    while ((this.knownTermRuns.at(-1)?.firstIndex ?? 0) >= index) this.knownTermRuns.pop();
+    while ((this.indexPoints.at(-1)?.index ?? 0) >= index) this.indexPoints.pop();
     this.forcesNextPoint = true;
     this.lastIndex = index - 1;
     // The truncation may reach below the oldest remaining segment. Earlier terms are unknown, but entries
     // from here on will be known.
     this.firstKnownIndex = Math.min(this.firstKnownIndex, index);
-    this.lastTerm = this.runs.at(-1)?.term ?? (this.lastIndex === this.baseIndex ? this.baseTerm : 0);
+    this.lastTerm = this.knownTermRuns.at(-1)?.term ?? (this.lastIndex === this.baseIndex ? this.baseTerm : 0);
   }
 
   checkBase(index: LogIndex, term: Term): string | undefined {
@@ -127,13 +127,14 @@ export class WalIndex {
     if (this.firstKnownIndex > base + 1)
       return `the log begins after ${base}, but its files begin at ${this.firstKnownIndex}`;
     if (this.lastIndex < base) return `the log begins after ${base}, but its last entry is ${this.lastIndex}`;
-    const run = lastAtOrBelow(this.runs, base + 1, (candidate) => candidate.firstIndex);
-    const first = this.runs[run];
-    if (run > 0) this.runs.splice(0, run);
-    if (first !== undefined && first.firstIndex <= base) this.runs[0] = { firstIndex: base + 1, term: first.term };
-    if (this.lastIndex === base) this.runs = [];
-    const mark = lastAtOrBelow(this.points, base + 1, (candidate) => candidate.index);
-    if (mark > 0) this.points.splice(0, mark);
+    const run = lastAtOrBelow(this.knownTermRuns, base + 1, (candidate) => candidate.firstIndex);
+    const first = this.knownTermRuns[run];
+    if (run > 0) this.knownTermRuns.splice(0, run);
+    if (first !== undefined && first.firstIndex <= base)
+      this.knownTermRuns[0] = { firstIndex: base + 1, term: first.term };
+    if (this.lastIndex === base) this.knownTermRuns = [];
+    const mark = lastAtOrBelow(this.indexPoints, base + 1, (candidate) => candidate.index);
+    if (mark > 0) this.indexPoints.splice(0, mark);
     this.firstKnownIndex = base + 1;
     return undefined;
   }
@@ -144,8 +145,8 @@ export class WalIndex {
   }
 
   /** The last mark at or below an index. */
-  pointFor(index: LogIndex): IndexPoint | undefined {
-    return this.points[lastAtOrBelow(this.points, index, (mark) => mark.index)];
+  findPoint(index: LogIndex): IndexPoint | undefined {
+    return this.indexPoints[lastAtOrBelow(this.indexPoints, index, (mark) => mark.index)];
   }
 
   /**
@@ -155,8 +156,8 @@ export class WalIndex {
   firstIndexWithin(bytesMax: number): LogIndex {
     let from = this.lastIndex + 1;
     let bytes = 0;
-    for (let i = this.points.length - 1; i >= 0; i--) {
-      const mark = this.points[i];
+    for (let i = this.indexPoints.length - 1; i >= 0; i--) {
+      const mark = this.indexPoints[i];
       bytes += mark?.entryBytes ?? 0;
       if (mark === undefined || bytes > bytesMax) break;
       from = Math.max(mark.index, this.baseIndex + 1);

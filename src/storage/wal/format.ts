@@ -33,7 +33,7 @@
 // A batch is any number of frames followed by a commit frame; without a valid one, the whole batch is void.
 // chain is the CRC of the batch's frame CRCs, seeded with the previous batch's chain. The first batch of a
 // segment starts with segmentStart and hardState. The last batch of a sealed segment is a single commit frame
-// with the `sealed` flag.
+// with the `isSealed` flag.
 
 import { crc32 } from '../../base/crc32.js';
 import { assert } from '../../base/assert.js';
@@ -104,7 +104,7 @@ export function decodeSegmentHeader(given: Uint8Array): SegmentHeader | string {
   const bytes = Buffer.from(given.subarray(0, segmentHeaderBytes));
   if (!bytes.subarray(0, 8).equals(segmentMagic)) return 'it does not start with a kvorum log segment header';
   const version = bytes.readUInt32LE(8);
-  if (!hasHeaderChecksum(bytes)) return 'the checksum of its header is wrong';
+  if (!hasValidHeaderChecksum(bytes)) return 'the checksum of its header is wrong';
   if (version > walFormatVersion) {
     return `it has format version ${version} and this kvorum reads up to ${walFormatVersion}: use a newer kvorum`;
   }
@@ -130,19 +130,19 @@ export function hasNewerFormat(header: Uint8Array): boolean {
     bytes.length >= segmentHeaderBytes &&
     bytes.subarray(0, 8).equals(segmentMagic) &&
     bytes.readUInt32LE(8) > walFormatVersion &&
-    hasHeaderChecksum(bytes.subarray(0, segmentHeaderBytes))
+    hasValidHeaderChecksum(bytes.subarray(0, segmentHeaderBytes))
   );
 }
 
 /** The checksum covers the header with the checksum field set to 0. */
-function hasHeaderChecksum(header: Buffer): boolean {
+function hasValidHeaderChecksum(header: Buffer): boolean {
   const bytes = Buffer.from(header);
   bytes.writeUInt32LE(0, 12);
   return crc32(bytes) === header.readUInt32LE(12);
 }
 
 /** The CRC seed of every frame in a segment. */
-export function segmentSeed(header: SegmentHeader): number {
+export function segmentChecksumSeed(header: SegmentHeader): number {
   const bytes = Buffer.alloc(16);
   bytes.set(header.nonce, 0);
   writeUint64(bytes, header.segmentNumber, 8);
@@ -158,7 +158,7 @@ export function frameBytes(bodyBytes: number): number {
 export interface Frame {
   readonly crc: number;
   readonly kind: number;
-  readonly detail: number;
+  readonly subtype: number;
   /** Low 32 bits of the number of its batch. */
   readonly sequenceLow: number;
   readonly index: LogIndex;
@@ -173,7 +173,7 @@ export interface Frame {
  * The frame size according to the unverified length field at `at`. The caller must check it against the
  * available bytes.
  */
-export function claimedFrameBytes(window: Buffer, at: number): number {
+export function declaredFrameBytes(window: Buffer, at: number): number {
   return frameBytes(window.readUInt32LE(at + 4));
 }
 
@@ -193,7 +193,7 @@ export function decodeFrame(window: Buffer, at: number, seed: number): Frame | u
   return {
     crc,
     kind,
-    detail: window[at + 9] as number,
+    subtype: window[at + 9] as number,
     sequenceLow: window.readUInt32LE(at + 12),
     index: readUint64(window, at + 16),
     term: readUint64(window, at + 24),
@@ -209,7 +209,7 @@ export function looksLikeCommit(window: Buffer, at: number): boolean {
 
 /** The kind of entry in an `entry` frame; `undefined` when it is not known. */
 export function decodeEntryKind(frame: Frame): EntryKind | undefined {
-  return entryKinds[frame.detail];
+  return entryKinds[frame.subtype];
 }
 
 /**
@@ -222,7 +222,7 @@ export function decodeEntry(frame: Frame): LogEntry | undefined {
 }
 
 export function decodeHardState(frame: Frame): HardState {
-  const votedFor = frame.detail === 1 ? frame.body.toString('utf8') : undefined;
+  const votedFor = frame.subtype === 1 ? frame.body.toString('utf8') : undefined;
   return { currentTerm: frame.term, votedFor, commitIndex: frame.index };
 }
 
@@ -255,7 +255,7 @@ export interface BatchCommit {
   readonly lastTerm: Term;
   readonly commitIndex: LogIndex;
   /** Nothing follows in this segment. */
-  readonly sealed: boolean;
+  readonly isSealed: boolean;
 }
 
 export interface DecodedCommit extends BatchCommit {
@@ -271,7 +271,7 @@ export function decodeCommit(frame: Frame): DecodedCommit | undefined {
   return {
     lastIndex: frame.index,
     lastTerm: frame.term,
-    sealed: frame.detail === 1,
+    isSealed: frame.subtype === 1,
     sequence: readUint64(frame.body, 0),
     commitIndex: readUint64(frame.body, 8),
     batchBytes: frame.body.readUInt32LE(16),

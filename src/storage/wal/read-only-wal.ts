@@ -19,17 +19,17 @@ export interface ReadOnlyWal {
 /** Opens the WAL and ignores a torn last write. Throws `CORRUPT`, `IDENTITY` or `DISK`, like `openWal`. */
 export function openReadOnlyWal(options: RecoverOptions): ReadOnlyWal {
   const disk = readOnlyDisk(options.disk);
-  const { index, hardState, sealedSegments, activeSegment, readySegments } = recoverLog({ ...options, disk });
-  for (const { file } of [activeSegment, ...readySegments]) file.closeSync();
+  const { walIndex, hardState, sealedSegments, activeSegment, preallocatedSegments } = recoverLog({ ...options, disk });
+  for (const { file } of [activeSegment, ...preallocatedSegments]) file.closeSync();
   const segments = new Map<number, ReadableSegment>();
   for (const segment of [...sealedSegments, activeSegment]) segments.set(segment.number, segment);
-  const { baseIndex, lastIndex, lastTerm } = index;
+  const { baseIndex, lastIndex, lastTerm } = walIndex;
   return {
     hardState,
     baseIndex,
     lastIndex,
     lastTerm,
     entriesFrom: (firstIndex, bytesMax) =>
-      readEntriesSync(disk, index, (number) => segments.get(number), { firstIndex, lastIndex, bytesMax }),
+      readEntriesSync(disk, walIndex, (number) => segments.get(number), { firstIndex, lastIndex, bytesMax }),
   };
 }

@@ -6,14 +6,14 @@
 import { asBuffer } from '../../base/bytes.js';
 import type { Disk, DiskFile } from '../../base/env.js';
 import type { LogEntry, LogIndex } from '../../raft/types.js';
-import { claimedFrameBytes, decodeFrame, decodeEntry, frameHeaderBytes, frameKinds, type Frame } from './format.js';
+import { declaredFrameBytes, decodeFrame, decodeEntry, frameHeaderBytes, frameKinds, type Frame } from './format.js';
 import type { IndexPoint, WalIndex } from './entry-index.js';
 import { corruptLogError } from './recovery.js';
 
 /** What a walk must know of a segment to read from it. */
 export interface ReadableSegment {
   readonly path: string;
-  readonly seed: number;
+  readonly checksumSeed: number;
 }
 
 export interface EntriesRequest {
@@ -25,7 +25,7 @@ export interface EntriesRequest {
 }
 
 type FindSegment = (segmentNumber: number) => ReadableSegment | undefined;
-type ReadDone = (error: Error | undefined, entries: readonly LogEntry[]) => void;
+type ReadCallback = (error: Error | undefined, entries: readonly LogEntry[]) => void;
 
 const windowBytes = 256 * 1024;
 
@@ -39,7 +39,7 @@ interface FileRangeToRead {
 /** Collects entries from windows of bytes that its driver reads. */
 class EntryCollector {
   readonly entries: LogEntry[] = [];
-  private readonly index: WalIndex;
+  private readonly walIndex: WalIndex;
   private readonly findSegment: FindSegment;
   private readonly firstIndex: LogIndex;
   private lastIndex: LogIndex;
@@ -51,8 +51,8 @@ class EntryCollector {
   private window: Buffer = Buffer.alloc(0);
   private windowStart = 0;
 
-  constructor(index: WalIndex, findSegment: FindSegment, request: EntriesRequest) {
-    this.index = index;
+  constructor(walIndex: WalIndex, findSegment: FindSegment, request: EntriesRequest) {
+    this.walIndex = walIndex;
     this.findSegment = findSegment;
     this.firstIndex = request.firstIndex;
     this.lastIndex = request.lastIndex;
@@ -72,14 +72,14 @@ class EntryCollector {
   advance(): FileRangeToRead | undefined {
     while (this.bytesLeft > 0) {
       const wanted = this.firstIndex + this.entries.length;
-      if (wanted > this.lastIndex || wanted <= this.index.baseIndex || !this.findPoint(wanted)) return undefined;
+      if (wanted > this.lastIndex || wanted <= this.walIndex.baseIndex || !this.findPoint(wanted)) return undefined;
       const segment = this.segment;
       if (segment === undefined) return undefined;
       const at = this.offset - this.windowStart;
       if (at < 0 || at + frameHeaderBytes > this.window.length) return this.neededRange(segment, frameHeaderBytes);
-      const bytes = claimedFrameBytes(this.window, at);
+      const bytes = declaredFrameBytes(this.window, at);
       if (at + bytes > this.window.length) return this.neededRange(segment, bytes);
-      const frame = decodeFrame(this.window, at, segment.seed);
+      const frame = decodeFrame(this.window, at, segment.checksumSeed);
       if (frame === undefined)
         throw corruptLogError(segment.path, this.offset, `the frame before entry ${wanted} is corrupt`);
       if (frame.kind === frameKinds.entry) this.collect(frame, wanted, segment);
@@ -99,11 +99,11 @@ class EntryCollector {
 
   /** Seeks to the mark for `wanted`, unless the walk already started from it. */
   private findPoint(wanted: LogIndex): boolean {
-    const mark = this.index.pointFor(wanted);
+    const mark = this.walIndex.findPoint(wanted);
     if (mark === undefined) return false;
     if (mark === this.indexPoint) return true;
-    if (mark.segment !== this.indexPoint?.segment) {
-      this.segment = this.findSegment(mark.segment);
+    if (mark.segmentNumber !== this.indexPoint?.segmentNumber) {
+      this.segment = this.findSegment(mark.segmentNumber);
       this.window = Buffer.alloc(0);
     }
     this.indexPoint = mark;
@@ -118,7 +118,7 @@ class EntryCollector {
   private collect(frame: Frame, wanted: LogIndex, segment: ReadableSegment): void {
     if (frame.index < wanted) return;
     const entry = decodeEntry(frame);
-    if (frame.index !== wanted || entry === undefined || entry.term !== this.index.termAt(wanted)) {
+    if (frame.index !== wanted || entry === undefined || entry.term !== this.walIndex.termAt(wanted)) {
       throw corruptLogError(segment.path, this.offset, `entry ${wanted} is missing from its recorded offset`);
     }
     this.entries.push(entry);
@@ -181,30 +181,30 @@ export function readEntriesSync(
 
 /** One asynchronous read. It opens its own files, so other code cannot close them during the read. */
 export class EntryReader {
-  private readonly index: WalIndex;
+  private readonly walIndex: WalIndex;
   private readonly request: EntriesRequest;
-  private readonly walk: EntryCollector;
-  private readonly source: OpenSegmentFile;
-  private readonly done: ReadDone;
+  private readonly collector: EntryCollector;
+  private readonly segmentFile: OpenSegmentFile;
+  private readonly done: ReadCallback;
 
-  constructor(disk: Disk, index: WalIndex, findSegment: FindSegment, request: EntriesRequest, done: ReadDone) {
-    this.index = index;
+  constructor(disk: Disk, walIndex: WalIndex, findSegment: FindSegment, request: EntriesRequest, done: ReadCallback) {
+    this.walIndex = walIndex;
     this.request = request;
-    this.walk = new EntryCollector(index, findSegment, request);
-    this.source = new OpenSegmentFile(disk);
+    this.collector = new EntryCollector(walIndex, findSegment, request);
+    this.segmentFile = new OpenSegmentFile(disk);
     this.done = done;
   }
 
   /** Called when the log is truncated after `index`. */
   limitTo(index: LogIndex): void {
-    this.walk.limitTo(index);
+    this.collector.limitTo(index);
   }
 
   /** Starts or continues the read. Calls `done` synchronously if nothing is left to read. */
   advance(): void {
     let error: Error | undefined;
     try {
-      const needed = this.walk.advance();
+      const needed = this.collector.advance();
       if (needed !== undefined) {
         this.read(needed);
         return;
@@ -216,11 +216,11 @@ export class EntryReader {
   }
 
   private read(needed: FileRangeToRead): void {
-    const { file, length } = this.source.open(needed);
+    const { file, length } = this.segmentFile.open(needed);
     file.read(needed.offset, length, (error, bytes) => {
       let problem = error;
       try {
-        if (problem === undefined) this.walk.provideBytes(needed, bytes);
+        if (problem === undefined) this.collector.provideBytes(needed, bytes);
       } catch (thrown) {
         problem = thrown as Error;
       }
@@ -230,10 +230,10 @@ export class EntryReader {
   }
 
   private finish(error: Error | undefined): void {
-    this.source.close();
+    this.segmentFile.close();
     // A segment removed or recycled during the read is not an error: its entries are below the base.
-    const isGone = this.request.firstIndex <= this.index.baseIndex;
-    if (error === undefined || isGone) this.done(undefined, isGone ? [] : this.walk.entries);
+    const isGone = this.request.firstIndex <= this.walIndex.baseIndex;
+    if (error === undefined || isGone) this.done(undefined, isGone ? [] : this.collector.entries);
     else this.done(error, []);
   }
 }

@@ -9,7 +9,7 @@
 // is rewritten and synced before the node relies on it.
 
 import { asBuffer } from '../../base/bytes.js';
-import type { Disk, DiskFile, Report } from '../../base/env.js';
+import type { Disk, DiskFile, EventReporter } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { HardState, LogEntry, LogIndex } from '../../raft/types.js';
 import { readErrno } from '../disk/errno.js';
@@ -27,7 +27,7 @@ import {
   hasNewerFormat,
   looksLikeCommit,
   segmentHeaderBytes,
-  segmentSeed,
+  segmentChecksumSeed,
   decodeSegmentStart,
   type Frame,
 } from './format.js';
@@ -45,13 +45,13 @@ export interface TornTail {
 }
 
 export interface RecoverOptions extends SegmentOptions {
-  readonly report: Report<StorageEvent>;
+  readonly report: EventReporter<StorageEvent>;
   /** The store's applied index, which the log must reach. */
   readonly appliedIndexFloor: LogIndex;
 }
 
 export interface ScannedLog {
-  readonly index: WalIndex;
+  readonly walIndex: WalIndex;
   readonly hardState: HardState;
   /** The configuration entries, except entry 1. */
   readonly configurations: readonly LogEntry[];
@@ -59,13 +59,13 @@ export interface ScannedLog {
   readonly sequence: number;
   readonly chainChecksum: number;
   /** The last batch held nothing but its commit frame. */
-  readonly lastBatchEmpty: boolean;
+  readonly isLastBatchEmpty: boolean;
   readonly sealedSegments: SealedSegment[];
   /** The segment and offset for the next batch. In an empty segment, `offset` is the end of the header. */
   readonly activeSegment: Segment;
   readonly offset: number;
   /** Preallocated, unused segments after the active one. */
-  readonly readySegments: Segment[];
+  readonly preallocatedSegments: Segment[];
   readonly tornTail: TornTail | undefined;
 }
 
@@ -106,11 +106,11 @@ class Recovery {
   private readonly files = new Set<DiskFile>();
   private readonly sealedSegments: SealedSegment[] = [];
   private readonly rangesToZero: RangeToZero[] = [];
-  private readonly readySegments: Segment[] = [];
+  private readonly preallocatedSegments: Segment[] = [];
   private activeSegment: Segment | undefined;
   private offset = segmentHeaderBytes;
   /** Undefined until the first batch of the oldest segment has been read. */
-  private index: WalIndex | undefined;
+  private walIndex: WalIndex | undefined;
   private hardState: HardState = { currentTerm: 0, votedFor: undefined, commitIndex: 0 };
   private commitIndex: LogIndex = 0;
   private configurations: LogEntry[] = [];
@@ -158,17 +158,22 @@ class Recovery {
     const segment = this.openSegment(segmentNumber);
     if (this.activeSegment !== undefined) {
       this.readTail(segment, segmentHeaderBytes);
-      this.readySegments.push(segment);
+      this.preallocatedSegments.push(segment);
       return;
     }
-    const batches = new SegmentBatchReader(segment.file, segment.seed, segmentHeaderBytes, this.lastBatch?.batch);
+    const batches = new SegmentBatchReader(
+      segment.file,
+      segment.checksumSeed,
+      segmentHeaderBytes,
+      this.lastBatch?.batch,
+    );
     for (let batch = batches.next(); batch !== undefined; batch = batches.next()) {
       this.replayBatch(segment, batch);
-      if (!batch.commit.sealed) continue;
+      if (!batch.commit.isSealed) continue;
       const lastIndex = batch.commit.lastIndex;
-      const { path, seed } = segment;
+      const { path, checksumSeed } = segment;
       const bytes = segment.file.sizeSync();
-      this.sealedSegments.push({ number: segmentNumber, path, bytes, fileBytes: bytes, seed, lastIndex });
+      this.sealedSegments.push({ number: segmentNumber, path, bytes, fileBytes: bytes, checksumSeed, lastIndex });
       this.closeAllBut(segment.file);
       return;
     }
@@ -203,7 +208,7 @@ class Recovery {
       number: segmentNumber,
       path,
       file,
-      seed: segmentSeed(header),
+      checksumSeed: segmentChecksumSeed(header),
       capacityBytes: header.capacityBytes,
     };
   }
@@ -227,7 +232,7 @@ class Recovery {
       offset += frame.bytes;
     }
     const { lastIndex, lastTerm, commitIndex } = batch.commit;
-    const index = this.index;
+    const index = this.walIndex;
     if (index === undefined || lastIndex !== index.lastIndex || (index.lastTerm !== 0 && lastTerm !== index.lastTerm)) {
       const found = `${index?.lastIndex} of term ${index?.lastTerm}`;
       throw corruptLogError(segment.path, offset, `a batch declares last index ${lastIndex}, but ends with ${found}`);
@@ -242,13 +247,13 @@ class Recovery {
 
   private replayFrame(segment: Segment, frame: Frame, offset: number): string | undefined {
     if (frame.kind === frameKinds.segmentStart) return this.replaySegmentStart(frame);
-    const index = this.index;
+    const index = this.walIndex;
     if (index === undefined) return 'the oldest segment does not begin with its start frame';
     switch (frame.kind) {
       case frameKinds.entry: {
         const kind = decodeEntryKind(frame);
         if (kind === undefined) return 'unknown kind of entry';
-        if (kind === 'configuration' && frame.index > 1) this.noteConfiguration(frame);
+        if (kind === 'configuration' && frame.index > 1) this.recordConfiguration(frame);
         const problem = index.checkEntry(frame.index, frame.term);
         index.appendEntry(frame.index, frame.term, frame.body.length, segment.number, offset);
         return problem;
@@ -275,16 +280,16 @@ class Recovery {
     }
   }
 
-  private noteConfiguration({ index, term, body }: Frame): void {
+  private recordConfiguration({ index, term, body }: Frame): void {
     this.configurations.push({ index, term, kind: 'configuration', payload: new Uint8Array(body) });
   }
 
   private replaySegmentStart(frame: Frame): string | undefined {
     const start = decodeSegmentStart(frame);
     if (start === undefined) return 'malformed start frame';
-    const index = this.index;
+    const index = this.walIndex;
     if (index === undefined) {
-      this.index = new WalIndex(start.lastIndex, start.lastTerm, start.baseIndex, start.baseTerm);
+      this.walIndex = new WalIndex(start.lastIndex, start.lastTerm, start.baseIndex, start.baseTerm);
       return undefined;
     }
     index.startSegment();
@@ -294,44 +299,44 @@ class Recovery {
 
   /** Runs the final checks, and only then repairs the log. */
   private checkAndRepair(activeSegment: Segment): ScannedLog {
-    const index = this.index;
+    const walIndex = this.walIndex;
     const last = this.lastBatch;
-    if (index === undefined || last === undefined) throw corruptLogError(activeSegment.path, 0, 'there is no batch');
+    if (walIndex === undefined || last === undefined) throw corruptLogError(activeSegment.path, 0, 'there is no batch');
     const { appliedIndexFloor } = this.options;
-    const problem = index.dropBelowBase();
+    const problem = walIndex.dropBelowBase();
     if (problem !== undefined) throw corruptLogError(activeSegment.path, this.offset, problem);
-    if (index.lastIndex < appliedIndexFloor) {
+    if (walIndex.lastIndex < appliedIndexFloor) {
       throw corruptLogError(
         activeSegment.path,
         this.offset,
-        `the log ends here with entry ${index.lastIndex}, but the store has applied ${appliedIndexFloor}`,
+        `the log ends here with entry ${walIndex.lastIndex}, but the store has applied ${appliedIndexFloor}`,
       );
     }
-    if (index.baseIndex > appliedIndexFloor) {
-      const gap = `the log begins after entry ${index.baseIndex}, but the store has applied only ${appliedIndexFloor}`;
+    if (walIndex.baseIndex > appliedIndexFloor) {
+      const gap = `the log begins after entry ${walIndex.baseIndex}, but the store has applied only ${appliedIndexFloor}`;
       const { message, details } = corruptLogError(activeSegment.path, this.offset, gap);
       throw new KvorumError('CORRUPT', message, { details: { ...details, gap } });
     }
     this.repair();
-    resyncBatch(last.segment, last.batch);
+    rewriteAndSyncBatch(last.segment, last.batch);
     removeUnfinished(this.disk, this.options.directory);
     removeSpares(this.disk, this.options.directory);
     this.disk.syncDirectorySync(this.options.directory);
     this.disk.syncDirectorySync('.');
-    const kept = new Set([activeSegment.file, ...this.readySegments.map((segment) => segment.file)]);
+    const kept = new Set([activeSegment.file, ...this.preallocatedSegments.map((segment) => segment.file)]);
     for (const file of this.files) if (!kept.has(file)) file.closeSync();
     const torn = this.rangesToZero.find((range) => range.segment === activeSegment);
     return {
-      index,
+      walIndex,
       hardState: { ...this.hardState, commitIndex: this.commitIndex },
-      configurations: this.configurations.filter((entry) => entry.index > index.baseIndex),
+      configurations: this.configurations.filter((entry) => entry.index > walIndex.baseIndex),
       sequence: last.batch.commit.sequence,
       chainChecksum: last.batch.commit.chainChecksum,
-      lastBatchEmpty: last.batch.frames.length === 0,
+      isLastBatchEmpty: last.batch.frames.length === 0,
       sealedSegments: this.sealedSegments,
       activeSegment,
       offset: this.offset,
-      readySegments: this.readySegments,
+      preallocatedSegments: this.preallocatedSegments,
       tornTail: torn && { file: activeSegment.path, fromOffset: torn.from, bytes: torn.to - torn.from },
     };
   }
@@ -345,15 +350,15 @@ class Recovery {
         file: segment.path,
         fromOffset: from,
         bytes: to - from,
-        lastIndex: this.index?.lastIndex,
+        lastIndex: this.walIndex?.lastIndex,
       });
     }
   }
 }
 
 /** Makes sure that the last batch is on the disk and not only in the page cache. */
-function resyncBatch(segment: Segment, batch: Batch): void {
-  const length = batch.end - batch.offset;
+function rewriteAndSyncBatch(segment: Segment, batch: Batch): void {
+  const length = batch.endOffset - batch.offset;
   segment.file.writeSync(batch.offset, segment.file.readSync(batch.offset, length));
   segment.file.syncSync();
 }
@@ -374,7 +379,7 @@ function readTail(segment: Segment, from: number, sequence: number): { laterComm
     if (chunk.equals(zeroChunk.subarray(0, chunk.length))) continue;
     for (let at = 0; at + commitFrameBytes <= chunk.length; at += 8) {
       if (!looksLikeCommit(chunk, at)) continue;
-      const frame = decodeFrame(chunk, at, segment.seed);
+      const frame = decodeFrame(chunk, at, segment.checksumSeed);
       const commit = frame && decodeCommit(frame);
       if (commit !== undefined && commit.sequence > sequence) return { laterCommit: start + at, end: size };
     }

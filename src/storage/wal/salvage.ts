@@ -12,7 +12,7 @@ import {
   frameHeaderBytes,
   frameKinds,
   segmentHeaderBytes,
-  segmentSeed,
+  segmentChecksumSeed,
   type Frame,
   type SegmentHeader,
 } from './format.js';
@@ -48,7 +48,7 @@ export async function salvageLog(directory: string, afterIndex: LogIndex): Promi
     const bytes = await readFile(path).catch((error: unknown) => (error as Error).message);
     const problem = typeof bytes === 'string' ? bytes : scan.readSegment(bytes);
     if (problem !== undefined) scan.problems.push(`${path}: ${problem}`);
-    if (typeof bytes === 'string') scan.noteGap();
+    if (typeof bytes === 'string') scan.markGap();
   }
   return scan;
 }
@@ -79,11 +79,11 @@ class LogScan implements SalvagedLog {
   readSegment(bytes: Buffer): string | undefined {
     const header = decodeSegmentHeader(bytes.subarray(0, segmentHeaderBytes));
     if (typeof header === 'string') {
-      this.noteGap();
+      this.markGap();
       return header;
     }
     this.owner ??= header;
-    const seed = segmentSeed(header);
+    const seed = segmentChecksumSeed(header);
     let problem: string | undefined;
     let expectedAt = segmentHeaderBytes;
     for (let at = expectedAt; at < bytes.length;) {
@@ -93,23 +93,23 @@ class LogScan implements SalvagedLog {
       // Zeros are unused space, unless a frame follows them.
       if (frame === undefined ? !isZeros : at !== expectedAt) {
         problem ??= `it is corrupt at offset ${expectedAt}`;
-        this.noteGap();
+        this.markGap();
       }
       if (frame !== undefined) this.applyFrame(frame);
       at += frame?.bytes ?? (isZeros ? zeros.length : frameAlignment);
       if (frame !== undefined) expectedAt = at;
     }
     if (bytes.length >= header.capacityBytes) return problem;
-    this.noteGap();
+    this.markGap();
     return problem ?? `it is truncated to ${bytes.length} bytes`;
   }
 
   recordCorruption(problem: string): void {
     this.problems.push(problem);
-    this.noteGap();
+    this.markGap();
   }
 
-  noteGap(): void {
+  markGap(): void {
     this.isAfterGap = true;
     this.isEndKnown = false;
   }
@@ -118,7 +118,7 @@ class LogScan implements SalvagedLog {
     const commit = frame.kind === frameKinds.commit ? decodeCommit(frame) : undefined;
     const entry = frame.kind === frameKinds.entry ? decodeEntry(frame) : undefined;
     // Another segment follows a sealed one.
-    this.isEndKnown = commit?.sealed === false;
+    this.isEndKnown = commit?.isSealed === false;
     if (frame.kind === frameKinds.truncateSuffix) this.truncateAfter(frame.index - 1);
     if (entry !== undefined) {
       this.resumeAfterGap(entry.term);

@@ -2,9 +2,9 @@
 // log's base, the index through which the log was compacted. Each removal is synced before the next starts,
 // so a crash never leaves a gap.
 
-import type { Disk, Done } from '../../base/env.js';
+import type { Disk, DoneCallback } from '../../base/env.js';
 import type { LogIndex } from '../../raft/types.js';
-import { diskFailure, type SegmentPool } from './segments.js';
+import { diskError, type SegmentPool } from './segments.js';
 import { sparePath } from './spares.js';
 
 /** A segment that is no longer written to. */
@@ -14,24 +14,24 @@ export interface SealedSegment {
   readonly bytes: number;
   /** The file size, including the zeros after the last batch. */
   readonly fileBytes: number;
-  readonly seed: number;
+  readonly checksumSeed: number;
   /** The last index of the log when the segment was sealed. */
   readonly lastIndex: LogIndex;
 }
 
-type SparePool = Pick<SegmentPool, 'wantsSpare' | 'addSpare'>;
+type SparePool = Pick<SegmentPool, 'needsSpare' | 'addSpare'>;
 
 export class SealedSegments {
   private readonly disk: Disk;
   private readonly directory: string;
   /** Ascending numbers without gaps. */
   private readonly segments: SealedSegment[];
-  private sumBytes: number;
+  private totalBytes: number;
   /** The durable base index. Segments with no entry above it are removed. Never decreases. */
   private baseIndex: LogIndex = 0;
   /** A removal is under way. */
   private isRemoving = false;
-  private stopped = false;
+  private isStopped = false;
   private onStopped: (() => void) | undefined;
   private readonly pool: SparePool;
   private readonly onFailure: (error: Error) => void;
@@ -46,18 +46,18 @@ export class SealedSegments {
     this.disk = disk;
     this.directory = directory;
     this.segments = [...segments];
-    this.sumBytes = segments.reduce((sum, segment) => sum + segment.bytes, 0);
+    this.totalBytes = segments.reduce((sum, segment) => sum + segment.bytes, 0);
     this.pool = pool;
     this.onFailure = onFailure;
   }
 
   get bytes(): number {
-    return this.sumBytes;
+    return this.totalBytes;
   }
 
   push(segment: SealedSegment): void {
     this.segments.push(segment);
-    this.sumBytes += segment.bytes;
+    this.totalBytes += segment.bytes;
   }
 
   find(segmentNumber: number): SealedSegment | undefined {
@@ -71,17 +71,17 @@ export class SealedSegments {
   dropUpTo(baseIndex: LogIndex): void {
     this.baseIndex = Math.max(this.baseIndex, baseIndex);
     const oldest = this.segments[0];
-    if (this.isRemoving || this.stopped || this.segments.length < 2) return;
+    if (this.isRemoving || this.isStopped || this.segments.length < 2) return;
     if (oldest === undefined || oldest.lastIndex > this.baseIndex) return;
     this.isRemoving = true;
     this.segments.shift();
-    this.sumBytes -= oldest.bytes;
-    const spare = this.pool.wantsSpare(oldest.fileBytes) ? sparePath(oldest.path) : undefined;
-    const removed: Done = (error) => {
+    this.totalBytes -= oldest.bytes;
+    const spare = this.pool.needsSpare(oldest.fileBytes) ? sparePath(oldest.path) : undefined;
+    const removed: DoneCallback = (error) => {
       this.isRemoving = false;
       if (error !== undefined) {
-        this.stopped = true;
-        this.onFailure(diskFailure('removal of', oldest.path, 0, error));
+        this.isStopped = true;
+        this.onFailure(diskError('removal of', oldest.path, 0, error));
       } else if (spare !== undefined) {
         this.pool.addSpare(spare);
       }
@@ -115,7 +115,7 @@ export class SealedSegments {
 
   /** Stops removing segments. Calls `done`, possibly synchronously, once no removal is in progress. */
   stop(done: () => void): void {
-    this.stopped = true;
+    this.isStopped = true;
     if (this.isRemoving) this.onStopped = done;
     else done();
   }

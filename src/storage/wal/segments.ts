@@ -6,13 +6,23 @@
 // (tikv/raft-engine#344). Where possible, a spare (an old segment file, see spares.ts) is recycled by the
 // same steps instead of creating a file. The log never waits while a ready segment exists.
 
-import { defined } from '../../base/assert.js';
-import type { Clock, Disk, DiskFile, Done, Entropy, NodeId, Report, TimerHandle, Timers } from '../../base/env.js';
+import { assertDefined } from '../../base/assert.js';
+import type {
+  Clock,
+  Disk,
+  DiskFile,
+  DoneCallback,
+  Entropy,
+  NodeId,
+  EventReporter,
+  TimerHandle,
+  Timers,
+} from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { readErrno } from '../disk/errno.js';
 import { overwriteWithZeros, zeroFill } from '../disk/zeros.js';
 import type { StorageEvent } from '../events.js';
-import { encodeSegmentHeader, segmentHeaderBytes, segmentSeed, type SegmentHeader } from './format.js';
+import { encodeSegmentHeader, segmentHeaderBytes, segmentChecksumSeed, type SegmentHeader } from './format.js';
 import { SpareSegments } from './spares.js';
 
 /** An open segment file with a valid header. */
@@ -20,7 +30,7 @@ export interface Segment {
   readonly number: number;
   readonly path: string;
   readonly file: DiskFile;
-  readonly seed: number;
+  readonly checksumSeed: number;
   readonly capacityBytes: number;
 }
 
@@ -32,22 +42,22 @@ export interface SegmentOptions {
   readonly entropy: Entropy;
   readonly clusterId: string;
   readonly nodeId: NodeId;
-  /** Length of a segment. 8 KiB .. 1 GiB. The first ones of a log are shorter: see `segmentCapacity`. */
+  /** Length of a segment. 8 KiB .. 1 GiB. The first ones of a log are shorter: see `segmentCapacityBytes`. */
   readonly segmentBytes: number;
 }
 
 /** Segments kept ready ahead of the one in use. */
-const readySegmentsTarget = 2;
+const preallocatedSegmentCount = 2;
 const retryMs = 1_000;
 const firstSegmentBytes = 4 * 1024 * 1024;
 /** The temporary name of a segment being created. It is removed when the log opens. */
-const unfinishedName = 'unfinished.tmp';
+const unfinishedSegmentName = 'unfinished.tmp';
 
 /**
  * The length of a segment: doubles from 4 MiB to `segmentBytes`, so that small logs and first starts stay
  * cheap.
  */
-function segmentCapacity(segmentNumber: number, segmentBytes: number): number {
+function segmentCapacityBytes(segmentNumber: number, segmentBytes: number): number {
   return Math.min(segmentBytes, firstSegmentBytes * 2 ** Math.min(segmentNumber - 1, 20));
 }
 
@@ -56,7 +66,7 @@ export function segmentPath(directory: string, segmentNumber: number): string {
 }
 
 export function unfinishedPath(directory: string): string {
-  return `${directory}/${unfinishedName}`;
+  return `${directory}/${unfinishedSegmentName}`;
 }
 
 /** The segment numbers in a directory, ascending. Other files are ignored. */
@@ -73,14 +83,14 @@ export function newSegmentHeader(options: SegmentOptions, segmentNumber: number)
   return {
     segmentNumber,
     nonce: options.entropy.bytes(8),
-    capacityBytes: segmentCapacity(segmentNumber, options.segmentBytes),
+    capacityBytes: segmentCapacityBytes(segmentNumber, options.segmentBytes),
     clusterId: options.clusterId,
     nodeId: options.nodeId,
   };
 }
 
 /** The `DISK` error that stops a node: what failed, in which file, at which offset, and the errno. */
-export function diskFailure(action: string, path: string, offset: number, cause: unknown): KvorumError {
+export function diskError(action: string, path: string, offset: number, cause: unknown): KvorumError {
   const errno = readErrno(cause) ?? (cause instanceof Error ? cause.message : String(cause));
   return new KvorumError('DISK', `${action} ${path} at offset ${offset} failed: ${errno}`, {
     details: { path, offset, errno },
@@ -91,7 +101,7 @@ export function diskFailure(action: string, path: string, offset: number, cause:
 export interface PoolOptions extends SegmentOptions {
   readonly clock: Clock;
   readonly timers: Timers;
-  readonly report: Report<StorageEvent>;
+  readonly report: EventReporter<StorageEvent>;
   /** The maximum number of old segments kept for recycling. */
   readonly spareSegmentsMax: number;
   /** Called when a segment becomes ready or the disk turns out to be full. */
@@ -107,38 +117,38 @@ export interface PoolOptions extends SegmentOptions {
 export class SegmentPool {
   private readonly options: PoolOptions;
   /** Ascending by number, without gaps. */
-  private readonly readySegments: Segment[];
+  private readonly preallocatedSegments: Segment[];
   /** The number of the next segment to create: one above the last ready or active one. */
-  private nextNumber: number;
+  private nextSegmentNumber: number;
   /** A segment is being created. */
-  private creating = false;
-  private stopped = false;
+  private isCreating = false;
+  private isStopped = false;
   private retryTimer: TimerHandle | undefined;
-  private closeDone: (() => void) | undefined;
+  private onClosed: (() => void) | undefined;
   /** The last attempt to create a segment found the disk full. */
-  private diskFull = false;
+  private isDiskFull = false;
   private readonly spares: SpareSegments;
   /** Disk space is low, so spares should not occupy it. */
   private isSpaceLow = false;
 
-  constructor(options: PoolOptions, ready: readonly Segment[], nextNumber: number) {
+  constructor(options: PoolOptions, ready: readonly Segment[], nextSegmentNumber: number) {
     this.options = options;
-    this.readySegments = [...ready];
-    this.nextNumber = nextNumber;
+    this.preallocatedSegments = [...ready];
+    this.nextSegmentNumber = nextSegmentNumber;
     const onFailure = (path: string, error: Error): void => {
-      this.stopped = true;
-      options.onFailure(diskFailure('removal of', path, 0, error));
+      this.isStopped = true;
+      options.onFailure(diskError('removal of', path, 0, error));
     };
     this.spares = new SpareSegments({ ...options, onFailure });
   }
 
   /** Whether a full disk prevents preallocating segments. */
   get isShortOfSpace(): boolean {
-    return this.diskFull;
+    return this.isDiskFull;
   }
 
-  get hasReady(): boolean {
-    return this.readySegments.length > 0;
+  get hasPreallocated(): boolean {
+    return this.preallocatedSegments.length > 0;
   }
 
   get spareBytes(): number {
@@ -146,8 +156,8 @@ export class SegmentPool {
   }
 
   /** Whether a removed segment of this size should be kept as a spare. */
-  wantsSpare(fileBytes: number): boolean {
-    return fileBytes === this.options.segmentBytes && this.spares.count < this.sparesWanted;
+  needsSpare(fileBytes: number): boolean {
+    return fileBytes === this.options.segmentBytes && this.spares.count < this.neededSpareCount;
   }
 
   /** Adds a spare whose rename is already durable. */
@@ -162,26 +172,26 @@ export class SegmentPool {
   /** While disk space is low, keeps only the spares that can be used immediately. */
   setSpaceLow(isLow: boolean): void {
     this.isSpaceLow = isLow;
-    this.spares.keepOnly(this.sparesWanted);
+    this.spares.keepOnly(this.neededSpareCount);
   }
 
   /** The next segment, if one is ready. Otherwise `onChange` is called when it is. */
   take(): Segment | undefined {
-    const segment = this.readySegments.shift();
+    const segment = this.preallocatedSegments.shift();
     this.refill();
     return segment;
   }
 
   /** Creates segments until enough are ready. */
   refill(): void {
-    if (this.stopped || this.creating || this.retryTimer !== undefined) return;
-    if (this.readySegments.length >= readySegmentsTarget) return;
-    this.creating = true;
+    if (this.isStopped || this.isCreating || this.retryTimer !== undefined) return;
+    if (this.preallocatedSegments.length >= preallocatedSegmentCount) return;
+    this.isCreating = true;
     this.createSegment((error, segment) => {
-      this.creating = false;
+      this.isCreating = false;
       if (segment !== undefined) this.onCreated(segment);
       else if (error !== undefined) this.onCreateError(error);
-      if (this.stopped) this.closeReady();
+      if (this.isStopped) this.closePreallocated();
     });
   }
 
@@ -190,46 +200,46 @@ export class SegmentPool {
    * files are closed.
    */
   close(done: () => void): void {
-    this.stopped = true;
+    this.isStopped = true;
     if (this.retryTimer !== undefined) this.options.timers.clear(this.retryTimer);
-    this.closeDone = done;
-    if (!this.creating) this.options.timers.defer(() => this.closeReady());
+    this.onClosed = done;
+    if (!this.isCreating) this.options.timers.defer(() => this.closePreallocated());
   }
 
   /**
    * How many spares to keep. A spare that can become a ready segment at once is always kept, since on a full
    * disk no new file can be created.
    */
-  private get sparesWanted(): number {
+  private get neededSpareCount(): number {
     return Math.max(
       this.isSpaceLow ? 0 : this.options.spareSegmentsMax,
-      readySegmentsTarget - this.readySegments.length,
+      preallocatedSegmentCount - this.preallocatedSegments.length,
     );
   }
 
-  private closeReady(): void {
-    for (const segment of this.readySegments) segment.file.closeSync();
-    this.readySegments.length = 0;
-    const done = this.closeDone;
-    this.closeDone = undefined;
+  private closePreallocated(): void {
+    for (const segment of this.preallocatedSegments) segment.file.closeSync();
+    this.preallocatedSegments.length = 0;
+    const done = this.onClosed;
+    this.onClosed = undefined;
     if (done !== undefined) this.spares.close(done);
   }
 
   private onCreated(segment: Segment): void {
-    this.readySegments.push(segment);
-    this.nextNumber++;
-    if (this.diskFull) this.options.report({ kind: 'logRoomAgain', path: segment.path });
-    this.diskFull = false;
-    if (this.stopped) return;
+    this.preallocatedSegments.push(segment);
+    this.nextSegmentNumber++;
+    if (this.isDiskFull) this.options.report({ kind: 'logRoomAgain', path: segment.path });
+    this.isDiskFull = false;
+    if (this.isStopped) return;
     this.options.onChange();
     this.refill();
   }
 
   private onCreateError(error: Error): void {
-    if (this.stopped) return;
+    if (this.isStopped) return;
     const errno = readErrno(error);
     if (errno !== 'ENOSPC' && errno !== 'EDQUOT') {
-      this.stopped = true;
+      this.isStopped = true;
       this.options.onFailure(error);
       return;
     }
@@ -239,10 +249,10 @@ export class SegmentPool {
       this.refill();
       return;
     }
-    if (!this.diskFull) {
-      this.options.report({ kind: 'logRoomLow', errno, readySegments: this.readySegments.length });
+    if (!this.isDiskFull) {
+      this.options.report({ kind: 'logRoomLow', errno, readySegments: this.preallocatedSegments.length });
     }
-    this.diskFull = true;
+    this.isDiskFull = true;
     this.retryTimer = this.options.timers.set(retryMs, () => {
       this.retryTimer = undefined;
       this.refill();
@@ -253,7 +263,7 @@ export class SegmentPool {
   /** Creates a segment: writes zeros and the header, syncs, renames, and syncs the directory. */
   private createSegment(done: (error: Error | undefined, segment: Segment | undefined) => void): void {
     const { disk, directory } = this.options;
-    const header = newSegmentHeader(this.options, this.nextNumber);
+    const header = newSegmentHeader(this.options, this.nextSegmentNumber);
     const spare = this.spares.take();
     const temporary = spare ?? unfinishedPath(directory);
     const path = segmentPath(directory, header.segmentNumber);
@@ -273,8 +283,8 @@ export class SegmentPool {
     };
     const steps: Step[] = [
       spare === undefined ? create : reuse,
-      (next) => defined(created, 'new segment').write(0, [encodeSegmentHeader(header)], next),
-      (next) => defined(created, 'new segment').sync(next),
+      (next) => assertDefined(created, 'new segment').write(0, [encodeSegmentHeader(header)], next),
+      (next) => assertDefined(created, 'new segment').sync(next),
       (next) => {
         disk.renameSync(temporary, path);
         disk.syncDirectory(directory, next);
@@ -283,8 +293,14 @@ export class SegmentPool {
     runSteps(steps, (error) => {
       if (error === undefined) {
         const { segmentNumber, capacityBytes } = header;
-        const file = defined(created, 'new segment');
-        done(undefined, { number: segmentNumber, path, file, seed: segmentSeed(header), capacityBytes });
+        const file = assertDefined(created, 'new segment');
+        done(undefined, {
+          number: segmentNumber,
+          path,
+          file,
+          checksumSeed: segmentChecksumSeed(header),
+          capacityBytes,
+        });
         return;
       }
       try {
@@ -293,17 +309,17 @@ export class SegmentPool {
       } catch {
         // Report the first error. The next attempt or start removes any leftover file.
       }
-      done(diskFailure('preparation of', path, 0, error), undefined);
+      done(diskError('preparation of', path, 0, error), undefined);
     });
   }
 }
 
-type Step = (next: Done) => void;
+type Step = (next: DoneCallback) => void;
 
 /** Runs steps one after the other until one fails, by its callback or by throwing. */
-function runSteps(steps: readonly Step[], done: Done): void {
+function runSteps(steps: readonly Step[], done: DoneCallback): void {
   let position = 0;
-  const next: Done = (error) => {
+  const next: DoneCallback = (error) => {
     const step = steps[position++];
     if (error !== undefined || step === undefined) {
       done(error);
@@ -348,7 +364,7 @@ export function createFirstSegment(options: SegmentOptions, header: SegmentHeade
     disk.renameSync(temporary, path);
     disk.syncDirectorySync(directory);
   } catch (error) {
-    throw KvorumError.is(error) ? error : diskFailure('creation of', path, 0, error);
+    throw KvorumError.is(error) ? error : diskError('creation of', path, 0, error);
   }
 }
 

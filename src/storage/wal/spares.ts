@@ -2,7 +2,7 @@
 // names that are not part of the log. They are never trusted: any that a crash leaves are removed at the next
 // start.
 
-import type { Clock, Disk, Done, Millis } from '../../base/env.js';
+import type { Clock, Disk, DoneCallback, Millis } from '../../base/env.js';
 
 const spareSuffix = '.spare';
 /** If no spare is added or taken for this long, all but one are removed. One is enough for a light load. */
@@ -31,13 +31,13 @@ export interface SpareSegmentsOptions {
 export class SpareSegments {
   private readonly options: SpareSegmentsOptions;
   /** Bounded by the pool, which decides which segments to keep. */
-  private readonly keptPaths: string[] = [];
+  private readonly reusablePaths: string[] = [];
   /** Spares waiting for removal. They are removed one at a time, because freeing a file's space is slow. */
   private readonly surplusPaths: string[] = [];
-  private removing = false;
+  private isRemoving = false;
   /** When a spare was last added or taken. */
-  private usedAtMs: Millis = 0;
-  private closeDone: (() => void) | undefined;
+  private lastUsedMs: Millis = 0;
+  private onClosed: (() => void) | undefined;
 
   constructor(options: SpareSegmentsOptions) {
     this.options = options;
@@ -45,12 +45,12 @@ export class SpareSegments {
 
   /** The number of spares available. */
   get count(): number {
-    return this.keptPaths.length;
+    return this.reusablePaths.length;
   }
 
   /** The number of spares that occupy disk space. */
   get fileCount(): number {
-    return this.keptPaths.length + this.surplusPaths.length;
+    return this.reusablePaths.length + this.surplusPaths.length;
   }
 
   /**
@@ -58,47 +58,47 @@ export class SpareSegments {
    * name for a zeroed file.
    */
   add(path: string): void {
-    this.keptPaths.push(path);
-    this.usedAtMs = this.options.clock.nowMs();
+    this.reusablePaths.push(path);
+    this.lastUsedMs = this.options.clock.nowMs();
   }
 
   /** Hands a spare's path to the caller, or returns `undefined` if there is none. */
   take(): string | undefined {
-    const path = this.keptPaths.pop();
-    this.usedAtMs = this.options.clock.nowMs();
+    const path = this.reusablePaths.pop();
+    this.lastUsedMs = this.options.clock.nowMs();
     return path;
   }
 
   /** Removes all but `count` spares in the background, keeping at most one if they are idle. */
   keepOnly(count: number): void {
-    const isUnused = this.options.clock.nowMs() - this.usedAtMs >= trimAfterIdleMs;
-    this.surplusPaths.push(...this.keptPaths.splice(isUnused ? Math.min(count, 1) : count));
+    const isUnused = this.options.clock.nowMs() - this.lastUsedMs >= trimAfterIdleMs;
+    this.surplusPaths.push(...this.reusablePaths.splice(isUnused ? Math.min(count, 1) : count));
     this.removeNext();
   }
 
   /** Removes all spares, then calls `done`, possibly synchronously. */
   close(done: () => void): void {
-    this.closeDone = done;
+    this.onClosed = done;
     this.keepOnly(0);
   }
 
   private removeNext(): void {
-    if (this.removing) return;
+    if (this.isRemoving) return;
     const path = this.surplusPaths[0];
     if (path === undefined) {
-      const done = this.closeDone;
-      this.closeDone = undefined;
+      const done = this.onClosed;
+      this.onClosed = undefined;
       done?.();
       return;
     }
     const { disk, directory, onFailure } = this.options;
-    const removed: Done = (error) => {
-      this.removing = false;
+    const removed: DoneCallback = (error) => {
+      this.isRemoving = false;
       this.surplusPaths.shift();
       if (error !== undefined) onFailure(path, error);
       this.removeNext();
     };
-    this.removing = true;
+    this.isRemoving = true;
     try {
       disk.removeSync(path, { mayFreeLater: true });
       // A file system may hold the space back until the removal is durable.

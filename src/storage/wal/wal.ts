@@ -6,16 +6,16 @@
 // and reader.ts for reads.
 
 import { assert } from '../../base/assert.js';
-import type { Clock, Disk, Done, Report, TimerHandle, NodeTimers } from '../../base/env.js';
+import type { Clock, Disk, DoneCallback, EventReporter, TimerHandle, NodeTimers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { LogEntry, LogIndex, RecoveredState, Term } from '../../raft/types.js';
 import type { StorageEvent } from '../events.js';
 import { BatchEncoder } from './encoder.js';
-import { segmentHeaderBytes, segmentSeed } from './format.js';
+import { segmentHeaderBytes, segmentChecksumSeed } from './format.js';
 import { WalIndex } from './entry-index.js';
 import { EntryReader, readEntriesSync, type EntriesRequest, type ReadableSegment } from './reader.js';
 import { recoverLog, type ScannedLog, type TornTail } from './recovery.js';
-import { createFirstSegment, diskFailure, listSegments, newSegmentHeader, type SegmentOptions } from './segments.js';
+import { createFirstSegment, diskError, listSegments, newSegmentHeader, type SegmentOptions } from './segments.js';
 import { encodeEntries, walWriteBytes, WalWriter, type QueuedWrite, type WalStats, type WalWrite } from './writer.js';
 
 export type { WalStats, WalWrite as WalUnit };
@@ -23,7 +23,7 @@ export type { WalStats, WalWrite as WalUnit };
 export interface WalOptions extends SegmentOptions {
   readonly clock: Clock;
   readonly timers: NodeTimers;
-  readonly report: Report<StorageEvent>;
+  readonly report: EventReporter<StorageEvent>;
   /** The log size at which `isOverQuota` becomes true. */
   readonly quotaBytes: number;
   /** The maximum number of old segments kept for recycling. */
@@ -40,7 +40,7 @@ export interface WalOptions extends SegmentOptions {
 
 export interface OpenedWal {
   readonly wal: Wal;
-  readonly recovered: RecoveredState;
+  readonly recoveredState: RecoveredState;
   /** Present if recovery truncated a torn write. */
   readonly repairedTail?: TornTail;
 }
@@ -51,7 +51,7 @@ const noBase: LogBase = { index: 0, term: 0 };
  * After this long without an append, an empty batch is written, so that corruption in the previous batch
  * cannot be mistaken for a torn write.
  */
-const idleMs = 100;
+const emptyBatchAfterIdleMs = 100;
 
 /** Whether the directory contains a log. */
 export function walExists(disk: Disk, directory: string): boolean {
@@ -77,13 +77,13 @@ export function createWal(options: SegmentOptions, write: WalWrite, base: LogBas
   const index = new WalIndex(base.index, base.term, base.index, base.term);
   const encoder = new BatchEncoder();
   const hardState = write.hardState ?? { currentTerm: 0, votedFor: undefined, commitIndex: 0 };
-  encoder.begin(segmentSeed(header), 1, 0);
+  encoder.begin(segmentChecksumSeed(header), 1, 0);
   encoder.addSegmentStart(base.index, base.term, base.index, base.term);
   encoder.addHardState(hardState, 0);
   encodeEntries(encoder, write.entries, index, 1, segmentHeaderBytes);
   const { lastIndex, lastTerm } = index;
   const commitIndex = Math.max(base.index, Math.min(hardState.commitIndex, lastIndex));
-  createFirstSegment(options, header, encoder.finish({ lastIndex, lastTerm, commitIndex, sealed: false }).parts);
+  createFirstSegment(options, header, encoder.finish({ lastIndex, lastTerm, commitIndex, isSealed: false }).parts);
 }
 
 /**
@@ -93,33 +93,33 @@ export function createWal(options: SegmentOptions, write: WalWrite, base: LogBas
 export function openWal(options: WalOptions): OpenedWal {
   checkSizes(options);
   const scanned = recoverLog(options);
-  const { index, hardState, tornTail } = scanned;
+  const { walIndex, hardState, tornTail } = scanned;
   const segments = new Map<number, ReadableSegment>();
   for (const segment of [...scanned.sealedSegments, scanned.activeSegment]) segments.set(segment.number, segment);
   const request = {
-    firstIndex: index.firstIndexWithin(options.recentEntriesBytesMax),
-    lastIndex: index.lastIndex,
+    firstIndex: walIndex.firstIndexWithin(options.recentEntriesBytesMax),
+    lastIndex: walIndex.lastIndex,
     bytesMax: Number.POSITIVE_INFINITY,
   };
-  const recentEntries = readEntriesSync(options.disk, index, (number) => segments.get(number), request);
-  const { baseIndex, baseTerm, lastIndex } = index;
+  const recentEntries = readEntriesSync(options.disk, walIndex, (number) => segments.get(number), request);
+  const { baseIndex, baseTerm, lastIndex } = walIndex;
   const { configurations } = scanned;
   const log = {
     baseIndex,
     baseTerm,
     lastIndex,
-    termRuns: [...index.termRuns],
+    termRuns: [...walIndex.termRuns],
     recentEntries,
     ...(configurations.length > 0 ? { configurations } : {}),
   };
-  const opened = { wal: new Wal(options, scanned), recovered: { hardState, log } };
+  const opened = { wal: new Wal(options, scanned), recoveredState: { hardState, log } };
   return tornTail === undefined ? opened : { ...opened, repairedTail: tornTail };
 }
 
 /** An open log. Use `openWal` to create one. */
 export class Wal {
   private readonly options: WalOptions;
-  private readonly index: WalIndex;
+  private readonly walIndex: WalIndex;
   private readonly writer: WalWriter;
   /**
    * The writes that were appended but are not being written yet. The Raft core's limits on uncommitted and
@@ -132,23 +132,23 @@ export class Wal {
   private appendedIndex: LogIndex;
   /** Entries up to here are durable and part of the log as appended: they may be read. */
   private readableIndex: LogIndex;
-  private flushDeferred = false;
+  private isFlushScheduled = false;
   private idleTimer: TimerHandle | undefined;
   private lastAppendMs: number;
   /** An empty batch is due after the last one. */
-  private isEmptyBatchDue = false;
+  private needsEmptyBatch = false;
   private readonly readers = new Set<EntryReader>();
   private failure: KvorumError | undefined;
-  private closing = false;
+  private isClosing = false;
   /** Present while `close` waits. */
-  private closeDone: Done | undefined;
+  private onClosed: DoneCallback | undefined;
 
   constructor(options: WalOptions, scanned: ScannedLog) {
     this.options = options;
-    this.index = scanned.index;
+    this.walIndex = scanned.walIndex;
     this.knownCommitIndex = scanned.hardState.commitIndex;
-    this.appendedIndex = scanned.index.lastIndex;
-    this.readableIndex = scanned.index.lastIndex;
+    this.appendedIndex = scanned.walIndex.lastIndex;
+    this.readableIndex = scanned.walIndex.lastIndex;
     this.lastAppendMs = options.clock.nowMs();
     const onChange = (): void => this.flush();
     const onSealed = (): void => {
@@ -157,8 +157,8 @@ export class Wal {
     };
     const onFailure = (error: Error): void => this.fail(error);
     this.writer = new WalWriter({ ...options, onChange, onSealed, onFailure }, scanned);
-    this.writer.sealedSegments.dropUpTo(scanned.index.baseIndex);
-    this.armIdleTimer(idleMs);
+    this.writer.sealedSegments.dropUpTo(scanned.walIndex.baseIndex);
+    this.armIdleTimer(emptyBatchAfterIdleMs);
   }
 
   /** The size of the log on disk, excluding preallocated space. */
@@ -189,7 +189,7 @@ export class Wal {
    * when an internal WAL write that delayed this one completes.
    */
   append(write: WalWrite, done: () => void, onDelayed?: () => void): void {
-    if (write.hardState !== undefined) this.noteCommitIndex(write.hardState.commitIndex);
+    if (write.hardState !== undefined) this.recordCommitIndex(write.hardState.commitIndex);
     this.enqueue(write, undefined, done, onDelayed);
   }
 
@@ -198,7 +198,7 @@ export class Wal {
    * the end that the log has after the `append` that follows in the same tick. A lower value than before is
    * ignored.
    */
-  noteCommitIndex(commitIndex: LogIndex): void {
+  recordCommitIndex(commitIndex: LogIndex): void {
     this.knownCommitIndex = Math.max(this.knownCommitIndex, commitIndex);
   }
 
@@ -209,7 +209,7 @@ export class Wal {
   readEntries(request: EntriesRequest, done: (error: Error | undefined, entries: readonly LogEntry[]) => void): void {
     const findSegment = (number: number): ReadableSegment | undefined => this.writer.findSegment(number);
     const limited = { ...request, lastIndex: Math.min(request.lastIndex, this.readableIndex) };
-    const reader = new EntryReader(this.options.disk, this.index, findSegment, limited, (error, entries) => {
+    const reader = new EntryReader(this.options.disk, this.walIndex, findSegment, limited, (error, entries) => {
       this.readers.delete(reader);
       done(error, entries);
     });
@@ -222,8 +222,8 @@ export class Wal {
    * first; then segments entirely below it are removed, oldest first.
    */
   truncatePrefix(index: LogIndex): void {
-    if (index <= this.index.baseIndex) return;
-    const term = this.index.termAt(index);
+    if (index <= this.walIndex.baseIndex) return;
+    const term = this.walIndex.termAt(index);
     const isDurable = index <= this.readableIndex && term !== undefined;
     assert(isDurable && index <= this.knownCommitIndex, () => `entry ${index} is not durable and committed`);
     this.enqueue({ entries: [] }, { index, term }, () => this.writer.sealedSegments.dropUpTo(index));
@@ -234,9 +234,9 @@ export class Wal {
    * `bytesToKeep` of the log on disk, or `undefined` if there is none. The caller must still check that the
    * log may be truncated that far.
    */
-  sealedThrough(bytesToKeep: number): LogIndex | undefined {
+  truncatableIndex(bytesToKeep: number): LogIndex | undefined {
     const index = this.writer.sealedSegments.baseIndexToFree(this.logBytes - bytesToKeep);
-    return index !== undefined && index > this.index.baseIndex ? index : undefined;
+    return index !== undefined && index > this.walIndex.baseIndex ? index : undefined;
   }
 
   /**
@@ -244,20 +244,20 @@ export class Wal {
    * is idle.
    */
   setSpaceLow(isLow: boolean): void {
-    if (!this.closing) this.writer.pool.setSpaceLow(isLow);
+    if (!this.isClosing) this.writer.pool.setSpaceLow(isLow);
   }
 
   /** Writes the pending appends, then closes all files. `done` gets any past or new failure. */
-  close(done: Done): void {
-    assert(!this.closing, 'the log is being closed already');
-    this.closing = true;
-    this.closeDone = done;
+  close(done: DoneCallback): void {
+    assert(!this.isClosing, 'the log is being closed already');
+    this.isClosing = true;
+    this.onClosed = done;
     if (this.idleTimer !== undefined) this.options.timers.clear(this.idleTimer);
     this.deferFlush();
   }
 
   private enqueue(write: WalWrite, base: QueuedWrite['base'], done: () => void, onDelayed?: () => void): void {
-    if (this.failure !== undefined || this.closing) return;
+    if (this.failure !== undefined || this.isClosing) return;
     const { truncateSuffix, entries } = write;
     if (truncateSuffix !== undefined) {
       assert(
@@ -287,10 +287,10 @@ export class Wal {
 
   /** Defers the write, so that all appends of this event-loop tick share one batch. */
   private deferFlush(): void {
-    if (this.flushDeferred) return;
-    this.flushDeferred = true;
+    if (this.isFlushScheduled) return;
+    this.isFlushScheduled = true;
     this.options.timers.atTickEnd(() => {
-      this.flushDeferred = false;
+      this.isFlushScheduled = false;
       this.flush();
     });
   }
@@ -298,25 +298,25 @@ export class Wal {
   /** Starts the next batch if there is something to write and none is in progress. */
   private flush(): void {
     if (this.writer.isBusy) return;
-    const isEmptyBatchDue = (this.isEmptyBatchDue || this.closing) && this.writer.needsFollowingBatch;
+    const isEmptyBatchDue = (this.needsEmptyBatch || this.isClosing) && this.writer.needsTrailingBatch;
     if (this.failure !== undefined || (this.queuedWrites.length === 0 && !isEmptyBatchDue)) {
       this.finishClose();
       return;
     }
-    const started = this.writer.start(this.queuedWrites, this.knownCommitIndex, (batch) => this.onSynced(batch));
-    if (started || !this.closing || !this.writer.isShortOfSpace) return;
+    const started = this.writer.startBatch(this.queuedWrites, this.knownCommitIndex, (batch) => this.onSynced(batch));
+    if (started || !this.isClosing || !this.writer.isShortOfSpace) return;
     this.failure = new KvorumError('NO_SPACE', 'the log was closed while it waited for disk space');
     this.finishClose();
   }
 
   /** A batch is durable. */
   private onSynced(batch: readonly QueuedWrite[]): void {
-    let readable = this.index.lastIndex;
+    let readable = this.walIndex.lastIndex;
     for (const { write } of this.queuedWrites)
       readable = Math.min(readable, (write.truncateSuffix ?? readable + 1) - 1);
     this.readableIndex = readable;
-    this.isEmptyBatchDue = false;
-    if (this.idleTimer === undefined) this.armIdleTimer(idleMs);
+    this.needsEmptyBatch = false;
+    if (this.idleTimer === undefined) this.armIdleTimer(emptyBatchAfterIdleMs);
     if (batch.every(({ base }) => base !== undefined)) this.notifyDelayed();
     for (const { done } of batch) done();
     this.flush();
@@ -327,16 +327,16 @@ export class Wal {
   }
 
   private armIdleTimer(delayMs: number): void {
-    if (this.closing || !this.writer.needsFollowingBatch) return;
+    if (this.isClosing || !this.writer.needsTrailingBatch) return;
     this.idleTimer = this.options.timers.set(delayMs, () => {
       this.idleTimer = undefined;
-      const leftMs = this.lastAppendMs + idleMs - this.options.clock.nowMs();
+      const leftMs = this.lastAppendMs + emptyBatchAfterIdleMs - this.options.clock.nowMs();
       if (this.writer.isBusy || this.queuedWrites.length > 0) {
-        this.armIdleTimer(idleMs);
+        this.armIdleTimer(emptyBatchAfterIdleMs);
       } else if (leftMs > 0) {
         this.armIdleTimer(leftMs);
       } else {
-        this.isEmptyBatchDue = true;
+        this.needsEmptyBatch = true;
         this.flush();
       }
     });
@@ -345,16 +345,16 @@ export class Wal {
   /** Fails the log. Appends that are not yet durable are never acknowledged. */
   private fail(error: Error): void {
     if (this.failure !== undefined) return;
-    this.failure = KvorumError.is(error) ? error : diskFailure('use of', this.options.directory, 0, error);
+    this.failure = KvorumError.is(error) ? error : diskError('use of', this.options.directory, 0, error);
     this.queuedWrites.length = 0;
     if (this.idleTimer !== undefined) this.options.timers.clear(this.idleTimer);
     this.options.onFailure(this.failure);
   }
 
   private finishClose(): void {
-    const done = this.closeDone;
+    const done = this.onClosed;
     if (done === undefined) return;
-    this.closeDone = undefined;
+    this.onClosed = undefined;
     this.writer.close(() => done(this.failure));
   }
 }

@@ -12,7 +12,7 @@ import type { WalIndex } from './entry-index.js';
 import type { ReadableSegment } from './reader.js';
 import type { ScannedLog } from './recovery.js';
 import { SealedSegments } from './sealed.js';
-import { diskFailure, SegmentPool, type PoolOptions, type Segment } from './segments.js';
+import { diskError, SegmentPool, type PoolOptions, type Segment } from './segments.js';
 
 /** One atomic WAL write. It is applied in this order: hard state, truncation, entries. */
 export interface WalWrite {
@@ -38,7 +38,7 @@ export interface QueuedWrite {
 
 export interface WriterOptions extends PoolOptions {
   readonly clock: Clock;
-  /** Called when a segment's seal is durable. As after `onChange`, the caller should call `start` again. */
+  /** Called when a segment's seal is durable. As after `onChange`, the caller should call `startBatch` again. */
   readonly onSealed: () => void;
 }
 
@@ -56,7 +56,7 @@ const batchBytesMax = 4 * 1024 * 1024;
 
 export class WalWriter {
   readonly stats = { syncs: 0, bytesWritten: 0, entriesWritten: 0, syncTimes: new DurationHistogram() };
-  readonly index: WalIndex;
+  readonly walIndex: WalIndex;
   readonly sealedSegments: SealedSegments;
   readonly pool: SegmentPool;
   private readonly options: WriterOptions;
@@ -73,35 +73,35 @@ export class WalWriter {
   /** The commit index in the last batch; never above the last index. */
   private commitIndex: LogIndex;
   /** A write or sync is under way. */
-  private busy = false;
+  private isWriting = false;
   /** The last batch is not empty. Until another follows, corruption in it would look like a torn write. */
   private lastBatchHasWrites: boolean;
   /** Set after a failure. Nothing more is written. */
-  private stopped = false;
+  private isStopped = false;
 
   constructor(options: WriterOptions, scanned: ScannedLog) {
     this.options = options;
-    this.index = scanned.index;
+    this.walIndex = scanned.walIndex;
     this.activeSegment = scanned.activeSegment;
     this.offset = scanned.offset;
     this.sequence = scanned.sequence;
     this.chainChecksum = scanned.chainChecksum;
     this.hardState = scanned.hardState;
     this.commitIndex = scanned.hardState.commitIndex;
-    this.lastBatchHasWrites = !scanned.lastBatchEmpty;
+    this.lastBatchHasWrites = !scanned.isLastBatchEmpty;
     const fail = (error: Error): void => this.fail(error);
-    const nextNumber = (scanned.readySegments.at(-1) ?? scanned.activeSegment).number + 1;
-    this.pool = new SegmentPool({ ...options, onFailure: fail }, scanned.readySegments, nextNumber);
+    const nextNumber = (scanned.preallocatedSegments.at(-1) ?? scanned.activeSegment).number + 1;
+    this.pool = new SegmentPool({ ...options, onFailure: fail }, scanned.preallocatedSegments, nextNumber);
     this.sealedSegments = new SealedSegments(options.disk, options.directory, scanned.sealedSegments, this.pool, fail);
     this.pool.refill();
   }
 
   get isBusy(): boolean {
-    return this.busy;
+    return this.isWriting;
   }
 
   /** Whether the last batch could still be mistaken for a torn write. */
-  get needsFollowingBatch(): boolean {
+  get needsTrailingBatch(): boolean {
     return this.lastBatchHasWrites;
   }
 
@@ -128,9 +128,9 @@ export class WalWriter {
    * for the next segment; `onSealed` or `onChange` then signals when to call again. Must not be called while
    * busy.
    */
-  start(waiting: QueuedWrite[], commitIndex: LogIndex, synced: (batch: readonly QueuedWrite[]) => void): boolean {
-    assert(!this.busy, 'a batch is being written already');
-    if (this.stopped) return false;
+  startBatch(waiting: QueuedWrite[], commitIndex: LogIndex, synced: (batch: readonly QueuedWrite[]) => void): boolean {
+    assert(!this.isWriting, 'a batch is being written already');
+    if (this.isStopped) return false;
     this.activeSegment ??= this.takeSegment();
     const active = this.activeSegment;
     if (active === undefined) return false;
@@ -142,7 +142,7 @@ export class WalWriter {
     if (count === undefined) {
       // Seal only when the next segment is ready. A seal promises that the next segment exists, which lets
       // recovery detect a lost segment.
-      if (!this.pool.hasReady) return false;
+      if (!this.pool.hasPreallocated) return false;
       this.seal(active);
       return true;
     }
@@ -175,12 +175,12 @@ export class WalWriter {
     knownCommitIndex: LogIndex,
     synced: (batch: readonly QueuedWrite[]) => void,
   ): void {
-    const { encoder, index } = this;
-    encoder.begin(active.seed, this.sequence + 1, this.chainChecksum);
+    const { encoder, walIndex } = this;
+    encoder.begin(active.checksumSeed, this.sequence + 1, this.chainChecksum);
     if (isFresh) {
-      encoder.addSegmentStart(index.lastIndex, index.lastTerm, index.baseIndex, index.baseTerm);
+      encoder.addSegmentStart(walIndex.lastIndex, walIndex.lastTerm, walIndex.baseIndex, walIndex.baseTerm);
       encoder.addHardState(this.hardState, this.commitIndex);
-      index.startSegment();
+      walIndex.startSegment();
     }
     let entries = 0;
     for (const waiting of batch) {
@@ -196,7 +196,7 @@ export class WalWriter {
   }
 
   private encodeWrite({ write, base }: QueuedWrite, segmentNumber: number): void {
-    const { encoder, index } = this;
+    const { encoder, walIndex } = this;
     if (write.hardState !== undefined) {
       const { currentTerm } = write.hardState;
       assert(currentTerm >= this.hardState.currentTerm, () => `the term decreases to ${currentTerm}`);
@@ -204,34 +204,34 @@ export class WalWriter {
       this.hardState = write.hardState;
     }
     if (write.truncateSuffix !== undefined) {
-      const problem = index.checkTruncateSuffix(write.truncateSuffix, this.commitIndex);
+      const problem = walIndex.checkTruncateSuffix(write.truncateSuffix, this.commitIndex);
       assert(problem === undefined, problem ?? '');
-      index.truncateSuffix(write.truncateSuffix);
-      encoder.truncateSuffix(write.truncateSuffix);
+      walIndex.truncateSuffix(write.truncateSuffix);
+      encoder.addTruncateSuffix(write.truncateSuffix);
     }
-    encodeEntries(encoder, write.entries, index, segmentNumber, this.offset);
-    if (base !== undefined && base.index > index.baseIndex) {
-      index.recordBase(base.index, base.term);
-      const problem = index.dropBelowBase();
+    encodeEntries(encoder, write.entries, walIndex, segmentNumber, this.offset);
+    if (base !== undefined && base.index > walIndex.baseIndex) {
+      walIndex.recordBase(base.index, base.term);
+      const problem = walIndex.dropBelowBase();
       assert(problem === undefined, problem ?? '');
-      encoder.truncatePrefix(base.index, base.term);
+      encoder.addTruncatePrefix(base.index, base.term);
     }
   }
 
   /** Seals the segment with an empty batch. The next batch goes into the next segment. */
   private seal(active: Segment): void {
-    this.encoder.begin(active.seed, this.sequence + 1, this.chainChecksum);
+    this.encoder.begin(active.checksumSeed, this.sequence + 1, this.chainChecksum);
     this.lastBatchHasWrites = false;
     this.write(active, this.commitIndex, true, () => {
-      const { number, path, seed } = active;
+      const { number, path, checksumSeed } = active;
       const fileBytes = Math.max(active.capacityBytes, this.offset);
       this.sealedSegments.push({
         number,
         path,
         bytes: this.offset,
         fileBytes,
-        seed,
-        lastIndex: this.index.lastIndex,
+        checksumSeed,
+        lastIndex: this.walIndex.lastIndex,
       });
       this.activeSegment = undefined;
       active.file.closeSync();
@@ -240,14 +240,14 @@ export class WalWriter {
   }
 
   /** Ends the batch in the encoder, writes and syncs it. */
-  private write(active: Segment, knownCommitIndex: LogIndex, sealed: boolean, synced: () => void): void {
-    const { lastIndex, lastTerm } = this.index;
+  private write(active: Segment, knownCommitIndex: LogIndex, isSealed: boolean, synced: () => void): void {
+    const { lastIndex, lastTerm } = this.walIndex;
     // A leader's commit index may be ahead of its own disk, but recovery relies on commitIndex <= lastIndex.
     const commitIndex = Math.max(this.commitIndex, Math.min(knownCommitIndex, lastIndex));
-    const { parts, bytes, chainChecksum } = this.encoder.finish({ lastIndex, lastTerm, commitIndex, sealed });
+    const { parts, bytes, chainChecksum } = this.encoder.finish({ lastIndex, lastTerm, commitIndex, isSealed });
     const offset = this.offset;
     const startMs = this.options.clock.nowMs();
-    this.busy = true;
+    this.isWriting = true;
     this.sequence++;
     this.chainChecksum = chainChecksum;
     this.commitIndex = commitIndex;
@@ -261,12 +261,12 @@ export class WalWriter {
           this.failWrite('sync of', active.path, offset, syncError);
           return;
         }
-        this.busy = false;
+        this.isWriting = false;
         this.offset = offset + bytes;
         this.stats.syncs++;
         this.stats.bytesWritten += bytes;
         this.stats.syncTimes.add(this.options.clock.nowMs() - startMs);
-        if (this.stopped) this.options.onChange();
+        if (this.isStopped) this.options.onChange();
         else synced();
       });
     });
@@ -277,14 +277,14 @@ export class WalWriter {
    * could falsely succeed.
    */
   private failWrite(action: string, path: string, offset: number, error: Error): void {
-    this.busy = false;
-    this.fail(diskFailure(action, path, offset, error));
+    this.isWriting = false;
+    this.fail(diskError(action, path, offset, error));
     this.options.onChange();
   }
 
   private fail(error: Error): void {
-    if (this.stopped) return;
-    this.stopped = true;
+    if (this.isStopped) return;
+    this.isStopped = true;
     this.options.onFailure(error);
   }
 }

@@ -3,21 +3,21 @@
 
 import { packValue, unpackArray } from '../codec.js';
 import { boolean } from '../fields.js';
-import { frame, type FrameOf } from '../frame.js';
+import { defineFrame, type FrameValue } from '../frame.js';
 
 export const backupTopic = 'backup';
 
-const backupRequest = frame(1, 'backup', {
+const backupRequestFrame = defineFrame(1, 'backup', {
   /** Omit history. */
   currentOnly: boolean,
 });
-export type BackupRequest = Omit<FrameOf<typeof backupRequest>, 'kind'>;
+export type BackupRequest = Omit<FrameValue<typeof backupRequestFrame>, 'kind'>;
 
 export function encodeBackupRequest(request: BackupRequest): Uint8Array {
-  return packValue(backupRequest.encode({ kind: 'backup', ...request }));
+  return packValue(backupRequestFrame.encode({ kind: 'backup', ...request }));
 }
 
 /** Throws `PROTOCOL` if the request is malformed. */
 export function decodeBackupRequest(bytes: Uint8Array): BackupRequest {
-  return backupRequest.decode(unpackArray(bytes));
+  return backupRequestFrame.decode(unpackArray(bytes));
 }

@@ -1,7 +1,7 @@
 // Read consistency levels and their wire encoding.
 
 import { rejectField, uintAt } from '../checks.js';
-import type { Field } from '../fields.js';
+import type { FieldCodec } from '../fields.js';
 import type { MessageReader } from '../message-reader.js';
 import type { MessageWriter } from '../message-writer.js';
 
@@ -20,7 +20,7 @@ const kindCodes: Readonly<Record<Consistency['kind'], number>> = {
 
 const linearizable: Consistency = { kind: 'linearizable' };
 /** Indexed by wire number. `bounded` is missing because it has a parameter. */
-const levelsByCode: readonly (Consistency | undefined)[] = [
+const consistencyByCode: readonly (Consistency | undefined)[] = [
   linearizable,
   { kind: 'leaderLease' },
   undefined,
@@ -31,14 +31,14 @@ const levelsByCode: readonly (Consistency | undefined)[] = [
  * Encoded as a number, or for `bounded` as an array of the number and the staleness. The staleness is rounded
  * down, so a read is never staler than requested.
  */
-export const consistency: Field<Consistency> = {
+export const consistencyField: FieldCodec<Consistency> = {
   write: (level) => {
     if (level.kind !== 'bounded') return kindCodes[level.kind];
     return [kindCodes.bounded, Math.floor(level.maxStalenessMs)];
   },
   read: (frame, position, name) => {
     const given = frame[position];
-    const level = typeof given === 'number' ? levelsByCode[given] : undefined;
+    const level = typeof given === 'number' ? consistencyByCode[given] : undefined;
     if (level !== undefined) return level;
     if (Array.isArray(given) && given.length === 2 && given[0] === kindCodes.bounded) {
       return { kind: 'bounded', maxStalenessMs: uintAt(given, 1, `${name}, maxStalenessMs`) };
@@ -55,7 +55,7 @@ export function writeConsistency(into: MessageWriter, level: Consistency): void 
 
 /** `bounded` is rare and falls back to the generic decoder. */
 export function readConsistency(from: MessageReader): Consistency {
-  const level = levelsByCode[from.readUint()];
-  if (level === undefined) from.fallBack();
+  const level = consistencyByCode[from.readUint()];
+  if (level === undefined) from.requestFallback();
   return level ?? linearizable;
 }

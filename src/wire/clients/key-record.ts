@@ -4,11 +4,11 @@ import { fromByteString } from '../../base/bytes.js';
 import type { ChangeRecord, KeyRecord } from '../../kv/commands.js';
 import { kvLimits } from '../../kv/commands.js';
 import { bytesAt, keyAt, uintAt } from '../checks.js';
-import { boolean, count, key, row, value, type Row } from '../fields.js';
+import { boolean, count, key, defineRow, value, type RowCodec } from '../fields.js';
 import type { MessageReader } from '../message-reader.js';
 import type { MessageWriter } from '../message-writer.js';
 
-export const keyRecordRow: Row<KeyRecord> = row('record', {
+export const keyRecordRow: RowCodec<KeyRecord> = defineRow('record', {
   key,
   value,
   createRevision: count,
@@ -17,8 +17,8 @@ export const keyRecordRow: Row<KeyRecord> = row('record', {
   leaseId: count,
 });
 
-export const keyRecord: Row<KeyRecord> = {
-  width: keyRecordRow.width,
+export const fastKeyRecordRow: RowCodec<KeyRecord> = {
+  fieldCount: keyRecordRow.fieldCount,
   push: (into, record) => {
     const { createRevision, modRevision, version, leaseId } = record;
     into.push(fromByteString(record.key), record.value, createRevision, modRevision, version, leaseId);
@@ -34,7 +34,7 @@ export const keyRecord: Row<KeyRecord> = {
 };
 
 /** A change in a history response. These are rare, so the generic codec is used. */
-export const changeRecord: Row<ChangeRecord> = row('change', {
+export const changeRecordRow: RowCodec<ChangeRecord> = defineRow('change', {
   key,
   value,
   createRevision: count,
@@ -45,13 +45,13 @@ export const changeRecord: Row<ChangeRecord> = row('change', {
   sub: count,
 });
 
-/** Writes the same bytes as `optional(nested(keyRecord))`. */
+/** Writes the same bytes as `optional(nested(fastKeyRecordRow))`. */
 export function writeRecord(into: MessageWriter, record: KeyRecord | undefined): void {
   if (record === undefined) {
     into.writeNil();
     return;
   }
-  into.writeArrayHeader(keyRecord.width);
+  into.writeArrayHeader(fastKeyRecordRow.fieldCount);
   into.writeByteString(record.key);
   into.writeBinary(record.value);
   into.writeUint(record.createRevision);
@@ -61,8 +61,8 @@ export function writeRecord(into: MessageWriter, record: KeyRecord | undefined):
 }
 
 export function readRecord(from: MessageReader): KeyRecord | undefined {
-  if (from.isNil()) return undefined;
-  if (from.readArrayHeader() !== keyRecord.width) from.fallBack();
+  if (from.consumeNil()) return undefined;
+  if (from.readArrayHeader() !== fastKeyRecordRow.fieldCount) from.requestFallback();
   return {
     key: from.readByteString(kvLimits.keyBytesMax, 1),
     value: from.readBinary(kvLimits.largeValueBytesMax),

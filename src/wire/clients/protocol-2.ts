@@ -5,11 +5,11 @@
 import { KvorumError } from '../../base/errors.js';
 import { packMessages, unpackArray } from '../codec.js';
 import type { WireArray, WireFrame } from '../values.js';
-import { protocolMismatch, localVersions } from '../versions.js';
+import { protocolMismatchError, localVersions } from '../versions.js';
 
-const version = 2;
-const requestFrames = { hello: 1, get: 3, cancel: 7, ping: 8 } as const;
-const responseFrames = { hello: 1, error: 3, pong: 9 } as const;
+const protocolVersion = 2;
+const requestFrameNumbers = { hello: 1, get: 3, cancel: 7, ping: 8 } as const;
+const responseFrameNumbers = { hello: 1, error: 3, pong: 9 } as const;
 const outcomeNone = 0;
 const getKeyPosition = 7;
 /** The size limit of a protocol 2 hello, which holds only the version and a cluster id. */
@@ -22,9 +22,9 @@ const requestsMax = 4_096;
 /** Stands in for the ids of the node and the cluster. */
 const placeholderId = 'incompatible';
 
-export const protocol2Rejection: string = protocolMismatch(
+export const protocol2RejectionMessage: string = protocolMismatchError(
   localVersions,
-  { protocolMin: version, protocolMax: version },
+  { protocolMin: protocolVersion, protocolMax: protocolVersion },
   'this node',
   'the client',
 ).message;
@@ -37,8 +37,8 @@ export function isProtocol2Hello(message: Uint8Array): boolean {
     return (
       Array.isArray(first) &&
       first.length === 3 &&
-      first[0] === requestFrames.hello &&
-      first[1] === version &&
+      first[0] === requestFrameNumbers.hello &&
+      first[1] === protocolVersion &&
       typeof first[2] !== 'number'
     );
   } catch (error) {
@@ -52,25 +52,26 @@ export function rejectProtocol2(message: Uint8Array): Uint8Array[] {
   const responses = unpackArray(message)
     .slice(0, requestsMax)
     .flatMap((frame) => {
-      if (!Array.isArray(frame) || typeof frame[1] !== 'number') throw new KvorumError('PROTOCOL', protocol2Rejection);
-      return frame[0] === requestFrames.cancel ? [] : [responseTo(frame, frame[1])];
+      if (!Array.isArray(frame) || typeof frame[1] !== 'number')
+        throw new KvorumError('PROTOCOL', protocol2RejectionMessage);
+      return frame[0] === requestFrameNumbers.cancel ? [] : [buildResponse(frame, frame[1])];
     });
   return responses.length === 0 ? [] : packMessages(responses);
 }
 
-function responseTo(frame: WireArray, requestId: number): WireFrame {
-  if (frame[0] === requestFrames.ping) return [responseFrames.pong, requestId];
-  if (frame[0] === requestFrames.hello) {
+function buildResponse(frame: WireArray, requestId: number): WireFrame {
+  if (frame[0] === requestFrameNumbers.ping) return [responseFrameNumbers.pong, requestId];
+  if (frame[0] === requestFrameNumbers.hello) {
     const clusterId = typeof frame[2] === 'string' ? frame[2] : placeholderId;
     // The node claims to be the leader, in term 0, because the client sends no requests until it knows a
     // leader.
-    return [responseFrames.hello, version, clusterId, placeholderId, [], placeholderId, 0, 0];
+    return [responseFrameNumbers.hello, protocolVersion, clusterId, placeholderId, [], placeholderId, 0, 0];
   }
   return [
-    responseFrames.error,
+    responseFrameNumbers.error,
     requestId,
     isConnectProbe(frame) ? 'ABORTED' : 'PROTOCOL',
-    protocol2Rejection,
+    protocol2RejectionMessage,
     outcomeNone,
   ];
 }
@@ -81,5 +82,5 @@ function responseTo(frame: WireArray, requestId: number): WireFrame {
  */
 function isConnectProbe(frame: WireArray): boolean {
   const key = frame[getKeyPosition];
-  return frame[0] === requestFrames.get && key instanceof Uint8Array && key.length === 1 && key[0] === 0;
+  return frame[0] === requestFrameNumbers.get && key instanceof Uint8Array && key.length === 1 && key[0] === 0;
 }

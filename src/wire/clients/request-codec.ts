@@ -1,6 +1,6 @@
 // Encodes and decodes the messages from a client to a node.
 
-import { clientCommand } from '../../kv/commands.js';
+import { createClientCommand } from '../../kv/commands.js';
 import { clientCommandBytes, encodeCommand, writeClientCommand, type CommandParts } from '../commands/command-codec.js';
 import { frameCodec, type FrameEncoder } from '../frame.js';
 import { decodeMessage, encodeMessage, encodeMessages, decodeMessageLazily, type LazyMessage } from '../messages.js';
@@ -32,7 +32,7 @@ function toWriteRequest({ requestId, timeoutMs, session, operation, guard }: Out
     kind: 'write',
     requestId,
     timeoutMs,
-    command: encodeCommand(clientCommand(session, operation, guard, undefined)),
+    command: encodeCommand(createClientCommand(session, operation, guard, undefined)),
   };
 }
 

@@ -13,16 +13,16 @@ import {
   key,
   nodeId,
   optional,
-  positive,
+  positiveUint,
   rangeBound,
   uint,
   enumField,
   type FieldValues,
 } from '../fields.js';
-import { withFastPath, extendFrame, frame, hello, type FrameOf } from '../frame.js';
+import { withFastPath, extendFrame, defineFrame, defineHelloFrame, type FrameValue } from '../frame.js';
 import { commandBytesMax, fieldLimits, subRevisionMax, timeoutMsMax, wireLimits } from '../limits.js';
-import { accessName } from './access.js';
-import { consistency, readConsistency, writeConsistency } from './consistency.js';
+import { accessNameField } from './access.js';
+import { consistencyField, readConsistency, writeConsistency } from './consistency.js';
 
 /** Chosen by the client, and ascending within a connection. */
 const requestId = count;
@@ -36,21 +36,21 @@ const timedRequestFields = {
 /** The fields that make a frame a `ReadFrame`. */
 const readRequestFields = {
   ...timedRequestFields,
-  consistency,
+  consistency: consistencyField,
   /** The revision to read at; 0 for the latest. */
   revision: count,
   /** The node responds only after it has applied this revision. 0 means no bound. */
   minRevision: count,
 };
 
-const clientHello = hello(1, {
+const clientHelloFrame = defineHelloFrame(1, {
   /** The cluster id learned on the client's first connection; `undefined` on that connection. */
   clusterId: optional(clusterId),
 });
-export type ClientHello = FrameOf<typeof clientHello>;
+export type ClientHello = FrameValue<typeof clientHelloFrame>;
 
 const writeFrame = withFastPath(
-  frame(2, 'write', {
+  defineFrame(2, 'write', {
     ...timedRequestFields,
     /** An encoded `ClientCommand`, appended to the log verbatim. */
     command: bytes(commandBytesMax),
@@ -67,10 +67,10 @@ const writeFrame = withFastPath(
     command: from.readBinary(commandBytesMax),
   }),
 );
-export type WriteRequest = FrameOf<typeof writeFrame>;
+export type WriteRequest = FrameValue<typeof writeFrame>;
 
 const getFrame = withFastPath(
-  frame(3, 'get', { ...readRequestFields, key }),
+  defineFrame(3, 'get', { ...readRequestFields, key }),
   (into, given) => {
     into.writeUint(given.requestId);
     into.writeUint(given.timeoutMs);
@@ -89,53 +89,53 @@ const getFrame = withFastPath(
     key: from.readByteString(kvLimits.keyBytesMax, 1),
   }),
 );
-export type GetRequest = FrameOf<typeof getFrame>;
+export type GetRequest = FrameValue<typeof getFrame>;
 
-const boundFields = {
+const rangeBoundFields = {
   start: rangeBound,
   /** Exclusive; `undefined`: to the last key. */
   end: optional(rangeBound),
 };
 
-const rangeFrame = frame(4, 'range', {
+const rangeFrame = defineFrame(4, 'range', {
   ...readRequestFields,
-  ...boundFields,
+  ...rangeBoundFields,
   /** The total number of records wanted. The server sends one page and indicates whether there are more. */
-  limit: positive,
+  limit: positiveUint,
   reverse: boolean,
   /** Return empty values. */
   keysOnly: boolean,
 });
-export type RangeRequest = FrameOf<typeof rangeFrame>;
+export type RangeRequest = FrameValue<typeof rangeFrame>;
 
-const countRequest = frame(5, 'count', { ...readRequestFields, ...boundFields });
-export type CountRequest = FrameOf<typeof countRequest>;
+const countFrame = defineFrame(5, 'count', { ...readRequestFields, ...rangeBoundFields });
+export type CountRequest = FrameValue<typeof countFrame>;
 
 /** Requests the node's local status, which needs no quorum. */
-const statusFrame = extendFrame(frame(6, 'status', timedRequestFields), {
+const statusFrame = extendFrame(defineFrame(6, 'status', timedRequestFields), {
   /** Requests this member's status instead. Only for a node whose hello has `relays`. */
   nodeId,
 });
-export type StatusRequest = FrameOf<typeof statusFrame>;
+export type StatusRequest = FrameValue<typeof statusFrame>;
 
 /**
  * The client has stopped waiting, so the node may drop the request if it has not started. There is no
  * response.
  */
-const cancelFrame = frame(7, 'cancel', { requestId });
+const cancelFrame = defineFrame(7, 'cancel', { requestId });
 
 /** The node replies with `pong` at once. Detects half-open connections. */
-const pingFrame = extendFrame(frame(8, 'ping', { requestId }), {
+const pingFrame = extendFrame(defineFrame(8, 'ping', { requestId }), {
   /** The node first gets the cluster time from the leader. Only for a node whose hello has `relays`. */
   wantsClusterTime: boolean,
 });
-export type PingRequest = FrameOf<typeof pingFrame>;
+export type PingRequest = FrameValue<typeof pingFrame>;
 
 /**
  * Asks a node whose hello has `relays` to forward this connection's further requests to the leader if they need
  * it, instead of rejecting them with `NOT_LEADER`. There is no response.
  */
-const relayFrame = frame(30, 'relay', { requestId });
+const relayFrame = defineFrame(30, 'relay', { requestId });
 
 // ---- streams
 //
@@ -147,73 +147,76 @@ const relayFrame = frame(30, 'relay', { requestId });
 
 const creditField = uint(wireLimits.streamCreditBytesMax, 1);
 
-const openStream = frame(9, 'openStream', {
+const openStreamFrame = defineFrame(9, 'openStream', {
   requestId,
   /** The type of stream. `argument` holds its parameters. */
   topic: ascii(fieldLimits.topicLengthMax),
   argument: bytes(wireLimits.streamArgumentBytesMax),
   creditBytes: creditField,
 });
-export type OpenStream = FrameOf<typeof openStream>;
+export type OpenStream = FrameValue<typeof openStreamFrame>;
 
 /** Grants the stream more credit. */
-const streamCredit = frame(10, 'streamCredit', { requestId, bytes: creditField });
-export type StreamCredit = FrameOf<typeof streamCredit>;
+const streamCreditFrame = defineFrame(10, 'streamCredit', { requestId, bytes: creditField });
+export type StreamCredit = FrameValue<typeof streamCreditFrame>;
 
 /** Closes a stream. There is no response, and frames in flight are discarded. */
-const closeStream = frame(11, 'closeStream', { requestId });
-export type CloseStream = FrameOf<typeof closeStream>;
+const closeStreamFrame = defineFrame(11, 'closeStream', { requestId });
+export type CloseStream = FrameValue<typeof closeStreamFrame>;
 
 /** Asks the leader to upgrade the cluster to this format level. There is no downgrade. */
-const raiseFormat = frame(12, 'raiseFormat', { ...timedRequestFields, level: uint(fieldLimits.formatLevelMax, 1) });
-export type RaiseFormatRequest = FrameOf<typeof raiseFormat>;
+const upgradeFormatFrame = defineFrame(12, 'raiseFormat', {
+  ...timedRequestFields,
+  level: uint(fieldLimits.formatLevelMax, 1),
+});
+export type UpgradeFormatRequest = FrameValue<typeof upgradeFormatFrame>;
 
 /** A transaction with no writes in any branch. It is evaluated at one revision and is not logged. */
-const readTransaction = frame(13, 'readTransaction', {
+const readTransactionFrame = defineFrame(13, 'readTransaction', {
   ...readRequestFields,
   /** The bytes of a `TransactionOperation`. */
   transaction: bytes(commandBytesMax),
 });
-export type ReadTransactionRequest = FrameOf<typeof readTransaction>;
+export type ReadTransactionRequest = FrameValue<typeof readTransactionFrame>;
 
 /** The changes to one key through `revision`, newest first. */
-const keyHistory = frame(14, 'history', { ...readRequestFields, key, limit: positive });
-export type KeyHistoryRequest = FrameOf<typeof keyHistory>;
+const keyHistoryFrame = defineFrame(14, 'history', { ...readRequestFields, key, limit: positiveUint });
+export type KeyHistoryRequest = FrameValue<typeof keyHistoryFrame>;
 
 /** The changes to a key range through `revision`, oldest first. */
-const changesFrame = frame(15, 'changes', {
+const changesFrame = defineFrame(15, 'changes', {
   ...readRequestFields,
-  ...boundFields,
+  ...rangeBoundFields,
   /** Start after this history position: a revision, and a position among its writes. */
   afterRevision: count,
   afterSub: uint(subRevisionMax),
-  limit: positive,
+  limit: positiveUint,
 });
-export type ChangesRequest = FrameOf<typeof changesFrame>;
+export type ChangesRequest = FrameValue<typeof changesFrame>;
 
 /** The latest revision at a wall-clock time. */
-const revisionAt = frame(16, 'revisionAt', { ...readRequestFields, wallTimeMs: count });
-export type RevisionAtRequest = FrameOf<typeof revisionAt>;
+const revisionAtFrame = defineFrame(16, 'revisionAt', { ...readRequestFields, wallTimeMs: count });
+export type RevisionAtRequest = FrameValue<typeof revisionAtFrame>;
 
 /** The leases with ids above `after`, ascending. */
-const leasesFrame = frame(17, 'leases', { ...readRequestFields, after: count, limit: positive });
-export type LeasesRequest = FrameOf<typeof leasesFrame>;
+const leasesFrame = defineFrame(17, 'leases', { ...readRequestFields, after: count, limit: positiveUint });
+export type LeasesRequest = FrameValue<typeof leasesFrame>;
 
 /** The keys of one lease after the key `after`, in byte order. */
-const leaseKeys = frame(18, 'leaseKeys', {
+const leaseKeysFrame = defineFrame(18, 'leaseKeys', {
   ...readRequestFields,
-  leaseId: positive,
+  leaseId: positiveUint,
   after: rangeBound,
-  limit: positive,
+  limit: positiveUint,
 });
-export type LeaseKeysRequest = FrameOf<typeof leaseKeys>;
+export type LeaseKeysRequest = FrameValue<typeof leaseKeysFrame>;
 
 /** Asks the leader for the members and their health. */
-const membersFrame = frame(19, 'members', timedRequestFields);
-export type MembersRequest = FrameOf<typeof membersFrame>;
+const membersFrame = defineFrame(19, 'members', timedRequestFields);
+export type MembersRequest = FrameValue<typeof membersFrame>;
 
 /** Asks the leader to change one member. It responds once the change is in effect, even if it already was. */
-const changeMember = frame(20, 'changeMember', {
+const changeMemberFrame = defineFrame(20, 'changeMember', {
   ...timedRequestFields,
   change: enumField({ promote: 0, replace: 1, remove: 2, move: 3, transfer: 4 }),
   nodeId,
@@ -222,10 +225,10 @@ const changeMember = frame(20, 'changeMember', {
   /** For `move`: the new host:port. */
   address: optional(ascii(fieldLimits.addressLengthMax)),
 });
-export type ChangeMemberRequest = FrameOf<typeof changeMember>;
+export type ChangeMemberRequest = FrameValue<typeof changeMemberFrame>;
 
 /** Asks the leader to add a node that has no cluster yet (server/members/join-handshake.ts). */
-const joinFrame = frame(21, 'join', {
+const joinFrame = defineFrame(21, 'join', {
   ...timedRequestFields,
   name: nodeId,
   /** Identifies the node's data directory. */
@@ -240,74 +243,74 @@ const joinFrame = frame(21, 'join', {
   publicKey: bytes(32, 32),
   proof: bytes(32, 32),
 });
-export type JoinRequest = FrameOf<typeof joinFrame>;
+export type JoinRequest = FrameValue<typeof joinFrame>;
 
 /** One page of the access table, in the order of names or token ids. */
-const listAccess = frame(22, 'listAccess', {
+const listAccessFrame = defineFrame(22, 'listAccess', {
   ...readRequestFields,
   section: enumField({ users: 0, roles: 1, tokens: 2, callers: 3 }),
   /** Start after this name or id. */
-  after: optional(accessName),
+  after: optional(accessNameField),
   /** For `tokens`: only those of this user. */
-  user: optional(accessName),
+  user: optional(accessNameField),
 });
-export type ListAccessRequest = FrameOf<typeof listAccess>;
+export type ListAccessRequest = FrameValue<typeof listAccessFrame>;
 
 /** Asks whether a user has a right. The rights `backup` and `operate` ignore the range. */
-const explainAccess = frame(23, 'explainAccess', {
+const explainAccessFrame = defineFrame(23, 'explainAccess', {
   ...readRequestFields,
   /** `undefined`: the caller. */
-  user: optional(accessName),
+  user: optional(accessNameField),
   right: enumField({ read: 0, write: 1, backup: 2, operate: 3 }),
-  ...boundFields,
+  ...rangeBoundFields,
 });
-export type ExplainAccessRequest = FrameOf<typeof explainAccess>;
+export type ExplainAccessRequest = FrameValue<typeof explainAccessFrame>;
 
-const whoami = frame(24, 'whoami', readRequestFields);
-export type WhoamiRequest = FrameOf<typeof whoami>;
+const whoamiFrame = defineFrame(24, 'whoami', readRequestFields);
+export type WhoamiRequest = FrameValue<typeof whoamiFrame>;
 
 /** Asks the leader to exchange a password for a token. */
 const loginFrame = extendFrame(
-  frame(25, 'login', {
+  defineFrame(25, 'login', {
     ...timedRequestFields,
-    user: accessName,
+    user: accessNameField,
     password: bytes(accessLimits.passwordBytesMax, 1),
   }),
   /** Asks for a login that is extended while it is used. Sent only from the format level that has such logins. */
   { isSliding: boolean },
 );
-export type LoginRequest = FrameOf<typeof loginFrame>;
+export type LoginRequest = FrameValue<typeof loginFrame>;
 
 export const clientFrames = {
-  hello: clientHello,
+  hello: clientHelloFrame,
   write: writeFrame,
   get: getFrame,
   range: rangeFrame,
-  count: countRequest,
+  count: countFrame,
   status: statusFrame,
   cancel: cancelFrame,
   ping: pingFrame,
   relay: relayFrame,
-  openStream,
-  streamCredit,
-  closeStream,
-  raiseFormat,
-  readTransaction,
-  history: keyHistory,
+  openStream: openStreamFrame,
+  streamCredit: streamCreditFrame,
+  closeStream: closeStreamFrame,
+  raiseFormat: upgradeFormatFrame,
+  readTransaction: readTransactionFrame,
+  history: keyHistoryFrame,
   changes: changesFrame,
-  revisionAt,
+  revisionAt: revisionAtFrame,
   leases: leasesFrame,
-  leaseKeys,
+  leaseKeys: leaseKeysFrame,
   members: membersFrame,
-  changeMember,
+  changeMember: changeMemberFrame,
   join: joinFrame,
-  listAccess,
-  explainAccess,
-  whoami,
+  listAccess: listAccessFrame,
+  explainAccess: explainAccessFrame,
+  whoami: whoamiFrame,
   login: loginFrame,
 } as const;
 
-export type ClientFrame = FrameOf<(typeof clientFrames)[keyof typeof clientFrames]>;
+export type ClientFrame = FrameValue<(typeof clientFrames)[keyof typeof clientFrames]>;
 
 /** A frame that is declared with the fields of `readRequestFields`. Any node whose state is recent enough serves it. */
 export type ReadFrame = Extract<ClientFrame, FieldValues<typeof readRequestFields>>;

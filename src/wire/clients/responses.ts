@@ -12,35 +12,42 @@ import {
   clusterIdOrEmpty,
   count,
   key,
-  rowList,
+  rowListField,
   message,
-  nested,
+  nestedRowField,
   nodeId,
   optional,
-  positive,
-  row,
+  positiveUint,
+  defineRow,
   uint,
   enumField,
   type FieldValues,
 } from '../fields.js';
 import { kvLimits } from '../../kv/commands.js';
-import { withFastPath, frame, extendFrame, extendFrameTwice, hello, type FrameOf } from '../frame.js';
-import { memberRole } from '../commands/members.js';
+import {
+  withFastPath,
+  defineFrame,
+  extendFrame,
+  extendFrameTwice,
+  defineHelloFrame,
+  type FrameValue,
+} from '../frame.js';
+import { memberRoleField } from '../commands/members.js';
 import { entryLimits, fieldLimits, wireLimits } from '../limits.js';
 import {
-  accessName,
+  accessNameField,
   callerRow,
   explainedGrantsMax,
-  roleGrant,
-  roleNames,
+  roleGrantRow,
+  roleNamesField,
   listedCallersMax,
   roleRow,
-  tokenId,
+  tokenIdField,
   tokenRow,
   userRow,
 } from './access.js';
-import { changeRecord, keyRecord, readRecord, writeRecord } from './key-record.js';
-import { nodeHealth, nodeStatus } from './status.js';
+import { changeRecordRow, fastKeyRecordRow, readRecord, writeRecord } from './key-record.js';
+import { nodeHealthRow, nodeStatusRow } from './status.js';
 
 const requestId = count;
 
@@ -61,14 +68,14 @@ const leadershipFields = {
   clusterTimeMs: count,
 };
 
-const serverHello = hello(
+const serverHelloFrame = defineHelloFrame(
   1,
   {
     /** The cluster's format level, as applied on this node. */
     formatLevel: count,
     clusterId: clusterIdOrEmpty,
     nodeId,
-    members: rowList(row('member', memberFields), fieldLimits.membersMax),
+    members: rowListField(defineRow('member', memberFields), fieldLimits.membersMax),
     ...leadershipFields,
   },
   {
@@ -83,28 +90,28 @@ const serverHello = hello(
     relays: optional(boolean),
   },
 );
-export type ServerHello = FrameOf<typeof serverHello>;
+export type ServerHello = FrameValue<typeof serverHelloFrame>;
 
 /**
  * The leader known to this node, pushed on every change. `why` explains a missing leader and is otherwise
  * empty.
  */
-const leaderNoticeFrame = frame(2, 'leader', { ...leadershipFields, why: message });
-export type LeaderNotice = FrameOf<typeof leaderNoticeFrame>;
+const leaderNoticeFrame = defineFrame(2, 'leader', { ...leadershipFields, why: message });
+export type LeaderNotice = FrameValue<typeof leaderNoticeFrame>;
 
 /** A request that failed. */
-const error = frame(3, 'error', {
+const errorFrame = defineFrame(3, 'error', {
   requestId,
   /** May be a code that this version does not know. */
   code: ascii(fieldLimits.codeLengthMax),
   message,
   outcome: enumField<Outcome>({ none: 0, unknown: 1, applied: 2 }),
 });
-export type ErrorResponse = FrameOf<typeof error>;
+export type ErrorResponse = FrameValue<typeof errorFrame>;
 
 const writeCodes = { OK: 0, CONFLICT: 1 } as const;
-const writeCode = enumField(writeCodes);
-const optionalRecord = optional(nested(keyRecord));
+const writeCodeField = enumField(writeCodes);
+const optionalRecordField = optional(nestedRowField(fastKeyRecordRow));
 
 /**
  * The session's slot, a short id that later writes use instead of the session id. `epochIndex` and
@@ -113,8 +120,8 @@ const optionalRecord = optional(nested(keyRecord));
  * slots.
  */
 const sessionSlotFields = {
-  sessionSlot: nested(
-    row('sessionSlot', {
+  sessionSlot: nestedRowField(
+    defineRow('sessionSlot', {
       slot: uint(kvLimits.sessionsMax - 1),
       epochIndex: count,
       epochPosition: uint(entryLimits.commandsMax - 1),
@@ -133,19 +140,19 @@ export type Renewal = FieldValues<typeof renewalFields>;
 /** The response to a write with the code OK or CONFLICT. Other codes are sent in an `error` frame. */
 const writeResponse = withFastPath(
   extendFrameTwice(
-    frame(4, 'written', {
+    defineFrame(4, 'written', {
       requestId,
-      code: writeCode,
+      code: writeCodeField,
       revision: count,
       /** Keys deleted. */
       count,
       /** For a CONFLICT: the key's record when the condition was evaluated. */
-      current: optionalRecord,
+      current: optionalRecordField,
     }),
     sessionSlotFields,
     {
       /** For `keepLeases`, from `largeValuesProtocol` on: the state of each lease, in the order of the request. */
-      leases: rowList(row('lease', renewalFields), kvLimits.keptLeasesMax),
+      leases: rowListField(defineRow('lease', renewalFields), kvLimits.keptLeasesMax),
     },
   ),
   (into, given) => {
@@ -165,14 +172,14 @@ const writeResponse = withFastPath(
   }),
   ({ sessionSlot, leases }) => sessionSlot === undefined && leases === undefined,
 );
-export type WriteResponse = FrameOf<typeof writeResponse>;
+export type WriteResponse = FrameValue<typeof writeResponse>;
 
 const getResponse = withFastPath(
-  frame(5, 'getResponse', {
+  defineFrame(5, 'getResponse', {
     requestId,
     /** The store's revision that was read. */
     revision: count,
-    record: optionalRecord,
+    record: optionalRecordField,
   }),
   (into, { requestId: id, revision, record }) => {
     into.writeUint(id);
@@ -186,37 +193,37 @@ const getResponse = withFastPath(
     record: readRecord(from),
   }),
 );
-export type GetResponse = FrameOf<typeof getResponse>;
+export type GetResponse = FrameValue<typeof getResponse>;
 
-const rangeResponse = frame(6, 'page', {
+const rangeResponse = defineFrame(6, 'page', {
   requestId,
   revision: count,
-  records: rowList(keyRecord, wireLimits.pageRecordsMax),
+  records: rowListField(fastKeyRecordRow, wireLimits.pageRecordsMax),
   /** The range has more records. Continue after the last key, at the same revision. */
   more: boolean,
 });
-export type RangeResponse = FrameOf<typeof rangeResponse>;
+export type RangeResponse = FrameValue<typeof rangeResponse>;
 
-const countResponse = frame(7, 'counted', { requestId, revision: count, count });
-export type CountResponse = FrameOf<typeof countResponse>;
+const countResponse = defineFrame(7, 'counted', { requestId, revision: count, count });
+export type CountResponse = FrameValue<typeof countResponse>;
 
-const statusFrame = extendFrame(frame(8, 'status', { requestId, status: nested(nodeStatus) }), {
+const statusFrame = extendFrame(defineFrame(8, 'status', { requestId, status: nestedRowField(nodeStatusRow) }), {
   /** Sent only to clients that support the format level `healthFieldsFormatLevel`. */
-  health: nested(nodeHealth),
+  health: nestedRowField(nodeHealthRow),
 });
-export type StatusResponse = FrameOf<typeof statusFrame>;
+export type StatusResponse = FrameValue<typeof statusFrame>;
 
-const pong = extendFrame(frame(9, 'pong', { requestId }), {
+const pongFrame = extendFrame(defineFrame(9, 'pong', { requestId }), {
   /** The leader's cluster time, if the ping requested it and the leader could be reached. */
   clusterTimeMs: count,
 });
-export type PongResponse = FrameOf<typeof pong>;
+export type PongResponse = FrameValue<typeof pongFrame>;
 
-const streamData = withFastPath(
-  frame(10, 'streamData', {
+const streamDataFrame = withFastPath(
+  defineFrame(10, 'streamData', {
     requestId,
     /** Starts at 1 and increases by one with each frame of the stream. */
-    sequence: positive,
+    sequence: positiveUint,
     /** Never empty, because an empty frame would bypass flow control. */
     payload: bytes(wireLimits.streamPayloadBytesMax, 1),
   }),
@@ -232,32 +239,32 @@ const streamData = withFastPath(
     payload: from.readBinary(wireLimits.streamPayloadBytesMax, 1),
   }),
 );
-export type StreamData = FrameOf<typeof streamData>;
+export type StreamData = FrameValue<typeof streamDataFrame>;
 
 /** The last frame of a stream, also of one that could not be opened. Needs no credit. */
-const streamEnd = frame(11, 'streamEnd', {
+const streamEndFrame = defineFrame(11, 'streamEnd', {
   requestId,
   /** `OK` or an error code, possibly one that this version does not know. */
   code: ascii(fieldLimits.codeLengthMax),
   message,
 });
-export type StreamEnd = FrameOf<typeof streamEnd>;
+export type StreamEnd = FrameValue<typeof streamEndFrame>;
 
 /** The format upgrade has been applied on the responding node. */
-const formatRaised = frame(12, 'formatRaised', { requestId, formatLevel: count });
+const formatUpgradedFrame = defineFrame(12, 'formatRaised', { requestId, formatLevel: count });
 
-const stepResult = {
+const stepResultFields = {
   /** The number of keys deleted. */
   count,
   /** The range has further keys. */
   more: boolean,
-  records: rowList(keyRecord, kvLimits.commandKeysMax),
+  records: rowListField(fastKeyRecordRow, kvLimits.commandKeysMax),
 };
 
 /** The response to a transaction, whether it writes or only reads. */
 const transactionResponse = withFastPath(
   extendFrame(
-    frame(13, 'transacted', {
+    defineFrame(13, 'transacted', {
       requestId,
       revision: count,
       /**
@@ -265,7 +272,7 @@ const transactionResponse = withFastPath(
        */
       path: byteString(kvLimits.transactionsMax, 1),
       /** The results of the executed steps other than puts, in order. */
-      results: rowList(row('result', stepResult), kvLimits.transactionOperationsMax),
+      results: rowListField(defineRow('result', stepResultFields), kvLimits.transactionOperationsMax),
     }),
     sessionSlotFields,
   ),
@@ -283,29 +290,29 @@ const transactionResponse = withFastPath(
       path: from.readByteString(kvLimits.transactionsMax, 1),
       results: [],
     };
-    if (from.readArrayHeader() !== 0) from.fallBack();
+    if (from.readArrayHeader() !== 0) from.requestFallback();
     return found;
   },
   // The fast path covers only transactions without step results.
   ({ results, sessionSlot }) => results.length === 0 && sessionSlot === undefined,
 );
-export type TransactionResponse = FrameOf<typeof transactionResponse>;
+export type TransactionResponse = FrameValue<typeof transactionResponse>;
 
 /** One page of changes, of one key or of many. */
-const changesResponse = frame(14, 'changesResponse', {
+const changesResponse = defineFrame(14, 'changesResponse', {
   requestId,
   /** If `more` is false, all changes through this revision have been returned. */
   revision: count,
-  changes: rowList(changeRecord, wireLimits.pageRecordsMax),
+  changes: rowListField(changeRecordRow, wireLimits.pageRecordsMax),
   more: boolean,
 });
-export type ChangesResponse = FrameOf<typeof changesResponse>;
+export type ChangesResponse = FrameValue<typeof changesResponse>;
 
 /** The revision that was current at the requested time. */
-const revisionAtResponse = frame(15, 'revisionAtResponse', { requestId, revision: count });
+const revisionAtResponse = defineFrame(15, 'revisionAtResponse', { requestId, revision: count });
 
 const leaseFields = {
-  leaseId: positive,
+  leaseId: positiveUint,
   ttlMs: count,
   /** The remaining TTL unless the lease is renewed, as applied on the responding node. */
   remainingMs: count,
@@ -315,26 +322,26 @@ const leaseFields = {
 export type LeaseSummary = FieldValues<typeof leaseFields>;
 
 /** One page of leases. */
-const leasesFrame = frame(16, 'leases', {
+const leasesFrame = defineFrame(16, 'leases', {
   requestId,
-  leases: rowList(row('lease', leaseFields), wireLimits.pageRecordsMax),
+  leases: rowListField(defineRow('lease', leaseFields), wireLimits.pageRecordsMax),
   more: boolean,
 });
-export type LeasesResponse = FrameOf<typeof leasesFrame>;
+export type LeasesResponse = FrameValue<typeof leasesFrame>;
 
 /** One page of the keys of a lease. */
-const leaseKeys = frame(17, 'leaseKeys', {
+const leaseKeysFrame = defineFrame(17, 'leaseKeys', {
   requestId,
   ...leaseFields,
-  keys: rowList(row('key', { key }), wireLimits.pageRecordsMax),
+  keys: rowListField(defineRow('key', { key }), wireLimits.pageRecordsMax),
   more: boolean,
 });
-export type LeaseKeysResponse = FrameOf<typeof leaseKeys>;
+export type LeaseKeysResponse = FrameValue<typeof leaseKeysFrame>;
 
 const memberSummaryFields = {
   nodeId,
   address: ascii(fieldLimits.addressLengthMax),
-  role: memberRole,
+  role: memberRoleField,
   isLeader: boolean,
   /** The member's replication lag in entries. */
   entriesBehind: count,
@@ -343,101 +350,101 @@ const memberSummaryFields = {
 };
 export type MemberSummary = FieldValues<typeof memberSummaryFields>;
 
-const membersFrame = frame(18, 'members', {
+const membersFrame = defineFrame(18, 'members', {
   requestId,
-  members: rowList(row('member', memberSummaryFields), fieldLimits.membersMax),
+  members: rowListField(defineRow('member', memberSummaryFields), fieldLimits.membersMax),
 });
 
 /** The membership change is committed, and applied on the responding node. */
-const memberChanged = frame(19, 'memberChanged', { requestId });
+const memberChangedFrame = defineFrame(19, 'memberChanged', { requestId });
 
 /** The joining node has been added as a member. */
-const joinResponse = frame(20, 'joined', {
+const joinResponse = defineFrame(20, 'joined', {
   requestId,
   publicKey: bytes(32, 32),
   /** Encrypted with a key that only the joining node and the leader can derive. */
   sealed: bytes(4 * entryLimits.bootstrapBytesMax, 28),
 });
-export type JoinResponse = FrameOf<typeof joinResponse>;
+export type JoinResponse = FrameValue<typeof joinResponse>;
 
 /** One page of the access table. Only the requested section has items. */
-const accessPage = frame(21, 'accessPage', {
+const accessPageFrame = defineFrame(21, 'accessPage', {
   requestId,
   version: count,
   isEnabled: boolean,
-  users: rowList(userRow, wireLimits.pageRecordsMax),
-  roles: rowList(roleRow, wireLimits.pageRecordsMax),
-  tokens: rowList(tokenRow, wireLimits.pageRecordsMax),
+  users: rowListField(userRow, wireLimits.pageRecordsMax),
+  roles: rowListField(roleRow, wireLimits.pageRecordsMax),
+  tokens: rowListField(tokenRow, wireLimits.pageRecordsMax),
   /** The responding node's recent callers that match no user. They always fit in one page. */
-  callers: rowList(callerRow, listedCallersMax),
+  callers: rowListField(callerRow, listedCallersMax),
   more: boolean,
 });
-export type AccessPage = FrameOf<typeof accessPage>;
+export type AccessPage = FrameValue<typeof accessPageFrame>;
 
-const accessExplained = frame(22, 'accessExplained', {
+const accessExplanationFrame = defineFrame(22, 'accessExplained', {
   requestId,
   isAllowed: boolean,
   reason: message,
   /** The roles and grants that give the right. */
-  roles: roleNames,
-  grants: rowList(roleGrant, explainedGrantsMax),
+  roles: roleNamesField,
+  grants: rowListField(roleGrantRow, explainedGrantsMax),
 });
-export type AccessExplanation = FrameOf<typeof accessExplained>;
+export type AccessExplanation = FrameValue<typeof accessExplanationFrame>;
 
 /** The response to `whoami`. */
-const identityFrame = frame(23, 'identity', {
+const identityFrame = defineFrame(23, 'identity', {
   requestId,
   isEnabled: boolean,
   principal: ascii(kvLimits.principalBytesMax),
-  user: optional(accessName),
+  user: optional(accessNameField),
   exists: boolean,
-  roles: roleNames,
-  tokenId: optional(tokenId),
+  roles: roleNamesField,
+  tokenId: optional(tokenIdField),
   /** 0 without a token, or if it never expires. */
   expiresMs: count,
   /** The node's wall clock, by which it checks whether tokens have expired. */
   wallTimeMs: count,
 });
-export type IdentityResponse = FrameOf<typeof identityFrame>;
+export type IdentityResponse = FrameValue<typeof identityFrame>;
 
-const loginResponse = frame(24, 'loggedIn', { requestId, token: ascii(255), expiresMs: count });
+const loginResponse = defineFrame(24, 'loggedIn', { requestId, token: ascii(255), expiresMs: count });
 
 export const serverFrames = {
-  hello: serverHello,
+  hello: serverHelloFrame,
   leader: leaderNoticeFrame,
-  error,
+  error: errorFrame,
   written: writeResponse,
   getResponse,
   page: rangeResponse,
   counted: countResponse,
   status: statusFrame,
-  pong,
-  streamData,
-  streamEnd,
-  formatRaised,
+  pong: pongFrame,
+  streamData: streamDataFrame,
+  streamEnd: streamEndFrame,
+  formatRaised: formatUpgradedFrame,
   transacted: transactionResponse,
   changesResponse,
   revisionAtResponse,
   leases: leasesFrame,
-  leaseKeys,
+  leaseKeys: leaseKeysFrame,
   members: membersFrame,
-  memberChanged,
+  memberChanged: memberChangedFrame,
   joined: joinResponse,
-  accessPage,
-  accessExplained,
+  accessPage: accessPageFrame,
+  accessExplained: accessExplanationFrame,
   identity: identityFrame,
   loggedIn: loginResponse,
 } as const;
 
-export type ServerFrame = FrameOf<(typeof serverFrames)[keyof typeof serverFrames]>;
+export type ServerFrame = FrameValue<(typeof serverFrames)[keyof typeof serverFrames]>;
 
 /** The frames that belong to a connection or a stream. */
-const connectionKinds = ['hello', 'leader', 'pong', 'streamData', 'streamEnd'] as const;
-const connectionKindSet: ReadonlySet<string> = new Set(connectionKinds);
+const nonResponseKinds = ['hello', 'leader', 'pong', 'streamData', 'streamEnd'] as const;
+const nonResponseKindSet: ReadonlySet<string> = new Set(nonResponseKinds);
 
 /** The single response to a request. */
-export type ResponseFrame = Exclude<ServerFrame, { kind: (typeof connectionKinds)[number] }>;
+export type ResponseFrame = Exclude<ServerFrame, { kind: (typeof nonResponseKinds)[number] }>;
 
 export function isResponseFrame(given: ServerFrame): given is ResponseFrame {
-  return !connectionKindSet.has(given.kind);
+  return !nonResponseKindSet.has(given.kind);
 }

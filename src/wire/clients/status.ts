@@ -1,10 +1,10 @@
 // The fields of the status response, which `kvorum status` shows for each node.
 
 import { hexAt, listAt, uintAt } from '../checks.js';
-import { memberRole } from '../commands/members.js';
-import { arrayField, ascii, boolean, clusterIdOrEmpty, count, hex, rowList, message } from '../fields.js';
-import { nested, nodeId, optional, row, enumField } from '../fields.js';
-import type { Field, FieldValues } from '../fields.js';
+import { memberRoleField } from '../commands/members.js';
+import { arrayField, ascii, boolean, clusterIdOrEmpty, count, hex, rowListField, message } from '../fields.js';
+import { nestedRowField, nodeId, optional, defineRow, enumField } from '../fields.js';
+import type { FieldCodec, FieldValues } from '../fields.js';
 import { fieldLimits } from '../limits.js';
 
 const { hashDigits, stateHashesMax } = fieldLimits;
@@ -12,7 +12,7 @@ const { hashDigits, stateHashesMax } = fieldLimits;
 type StateHash = readonly [index: number, hash: string];
 
 /** The latest pairs of index and hash, flattened into one array. */
-const stateHashes: Field<readonly StateHash[]> = {
+const stateHashesField: FieldCodec<readonly StateHash[]> = {
   write: (pairs) => pairs.slice(-stateHashesMax).flat(),
   read: (frame, position, name) => {
     const list = listAt(frame, position, name, 2, stateHashesMax);
@@ -42,7 +42,7 @@ const statusFields = {
   stateHash: hex(hashDigits),
   stateHashIndex: count,
   /** Up to 64 earlier pairs of index and hash, oldest first, to compare nodes at a common index. */
-  stateHashes,
+  stateHashes: stateHashesField,
   /** The node's kvorum version. */
   version: ascii(fieldLimits.versionLengthMax),
   /** The node's process id. */
@@ -74,7 +74,7 @@ const statusFields = {
 
 export type NodeStatus = FieldValues<typeof statusFields>;
 
-export const nodeStatus = row('', statusFields);
+export const nodeStatusRow = defineRow('', statusFields);
 
 /** Clients that support this format level can decode the health fields at the end of a status response. */
 export const healthFieldsFormatLevel = 7;
@@ -96,7 +96,10 @@ const healthFields = {
    * The members of the current configuration. `isAvailable`: the member could acknowledge a write and vote
    * now.
    */
-  members: rowList(row('member', { nodeId, role: memberRole, isAvailable: boolean }), fieldLimits.membersMax),
+  members: rowListField(
+    defineRow('member', { nodeId, role: memberRoleField, isAvailable: boolean }),
+    fieldLimits.membersMax,
+  ),
   /**
    * The nodes that are listed in the cluster file of a restore but have not joined yet. The node that
    * restored the backup reports them.
@@ -116,10 +119,10 @@ const healthFields = {
   refusedNoSpace: count,
   refusedOverloaded: count,
   /** `undefined` if the node has no store quota, or has not measured its data yet. */
-  quota: optional(nested(row('quota', quotaFields))),
+  quota: optional(nestedRowField(defineRow('quota', quotaFields))),
 };
 
 /** One node's view of the members, and of its capacity for writes. */
 export type NodeHealth = FieldValues<typeof healthFields>;
 
-export const nodeHealth = row('health', healthFields);
+export const nodeHealthRow = defineRow('health', healthFields);

@@ -10,30 +10,30 @@ import {
   boolean,
   count,
   key,
-  rowList,
-  nested,
+  rowListField,
+  nestedRowField,
   optional,
-  positive,
+  positiveUint,
   rangeBound,
-  row,
+  defineRow,
   uint,
   value,
   enumField,
   type FieldValues,
 } from '../fields.js';
-import { withFastPath, frame, frameCodec, type FrameOf, type FrameTable } from '../frame.js';
+import { withFastPath, defineFrame, frameCodec, type FrameValue, type FrameTable } from '../frame.js';
 import type { MessageReader } from '../message-reader.js';
 import type { MessageWriter } from '../message-writer.js';
 import { decodeMessage, encodeMessage } from '../messages.js';
 import { subRevisionMax, wireLimits } from '../limits.js';
-import { keyRecord, readRecord, writeRecord } from './key-record.js';
+import { fastKeyRecordRow, readRecord, writeRecord } from './key-record.js';
 
 export const watchTopic = 'watch';
 
-const spanRow = row('range', { start: rangeBound, end: optional(rangeBound) });
+const spanRow = defineRow('range', { start: rangeBound, end: optional(rangeBound) });
 
-const watchRequest = frame(1, 'watch', {
-  ranges: rowList<KeySpan>(spanRow, wireLimits.watchRangesMax),
+const watchRequestFrame = defineFrame(1, 'watch', {
+  ranges: rowListField<KeySpan>(spanRow, wireLimits.watchRangesMax),
   /**
    * Where the watch starts. `now`: after all writes that precede the request. `place`: after the position
    * given by `revision` and `sub`. `current`: like `now`, but the current state is sent first.
@@ -50,22 +50,22 @@ const watchRequest = frame(1, 'watch', {
   /** If the history was compacted, send the current state rather than end with `COMPACTED`. */
   resync: boolean,
 });
-export type WatchRequest = Omit<FrameOf<typeof watchRequest>, 'kind'>;
+export type WatchRequest = Omit<FrameValue<typeof watchRequestFrame>, 'kind'>;
 
 /** A stream accepts an argument of at most `wireLimits.streamArgumentBytesMax`. */
 export function encodeWatchRequest(request: WatchRequest): Uint8Array {
-  return packValue(watchRequest.encode({ kind: 'watch', ...request }));
+  return packValue(watchRequestFrame.encode({ kind: 'watch', ...request }));
 }
 
 /** Throws `PROTOCOL` if the request is malformed. */
 export function decodeWatchRequest(bytes: Uint8Array): WatchRequest {
-  return watchRequest.decode(unpackArray(bytes));
+  return watchRequestFrame.decode(unpackArray(bytes));
 }
 
 /** The watch has started, and all changes after this revision follow. */
-const begunFrame = frame(1, 'begun', { revision: count });
+const watchStartedFrame = defineFrame(1, 'begun', { revision: count });
 
-const watchedChange = {
+const watchedChangeFields = {
   key,
   /** Empty for a deletion. */
   value,
@@ -76,23 +76,23 @@ const watchedChange = {
   /** The position among the revision's writes, from 0. */
   sub: uint(subRevisionMax),
   /** The key's previous record, if it was requested and the key existed. */
-  previous: optional(nested<KeyRecord>(keyRecord)),
+  previous: optional(nestedRowField<KeyRecord>(fastKeyRecordRow)),
 };
-export type WatchedChange = FieldValues<typeof watchedChange>;
-const changeRow = row('change', watchedChange);
+export type WatchedChange = FieldValues<typeof watchedChangeFields>;
+const changeRow = defineRow('change', watchedChangeFields);
 
 /** The changes that one revision made to the watched keys. */
 const changesFrame = withFastPath(
-  frame(2, 'changes', {
-    revision: positive,
+  defineFrame(2, 'changes', {
+    revision: positiveUint,
     /** The next frame has further changes of this revision. */
     more: boolean,
-    changes: rowList<WatchedChange>(changeRow, kvLimits.commandKeysMax),
+    changes: rowListField<WatchedChange>(changeRow, kvLimits.commandKeysMax),
   }),
   (into, given) => {
     into.writeUint(given.revision);
     into.writeBoolean(given.more);
-    into.writeArrayHeader(given.changes.length * changeRow.width);
+    into.writeArrayHeader(given.changes.length * changeRow.fieldCount);
     for (const change of given.changes) writeChange(into, change);
   },
   (from) => ({
@@ -116,8 +116,9 @@ function writeChange(into: MessageWriter, change: WatchedChange): void {
 function readChanges(from: MessageReader): WatchedChange[] {
   const positions = from.readArrayHeader();
   const found: WatchedChange[] = [];
-  if (positions % changeRow.width !== 0 || positions > kvLimits.commandKeysMax * changeRow.width) from.fallBack();
-  for (let left = positions; left > 0 && !from.needsFallback; left -= changeRow.width) {
+  if (positions % changeRow.fieldCount !== 0 || positions > kvLimits.commandKeysMax * changeRow.fieldCount)
+    from.requestFallback();
+  for (let left = positions; left > 0 && !from.needsFallback; left -= changeRow.fieldCount) {
     found.push({
       key: from.readByteString(kvLimits.keyBytesMax, 1),
       value: from.readBinary(kvLimits.largeValueBytesMax),
@@ -135,7 +136,7 @@ function readChanges(from: MessageReader): WatchedChange[] {
  * A progress notification: all changes through `revision` have been delivered, even if it touched no watched
  * key. It is sent periodically, so silence indicates a failure.
  */
-const progressFrame = frame(3, 'mark', {
+const progressFrame = defineFrame(3, 'mark', {
   revision: count,
   /**
    * `live`: the watch is up to date with this node. `catchingUp`: more changes follow. `stalled`: the node
@@ -148,27 +149,27 @@ const progressFrame = frame(3, 'mark', {
  * Starts a resync. The records of the watched ranges at `revision` follow in order, and later changes build
  * on them rather than on earlier events. Records from an unfinished earlier resync must be discarded.
  */
-const resyncFrame = frame(4, 'resync', {
+const resyncFrame = defineFrame(4, 'resync', {
   revision: count,
   /** `current`: the watcher requested it. `compacted`: undelivered changes were compacted. */
   reason: enumField({ current: 0, compacted: 1 }),
 });
 
-const entriesFrame = frame(5, 'entries', {
-  records: rowList<KeyRecord>(keyRecord, wireLimits.pageRecordsMax),
+const entriesFrame = defineFrame(5, 'entries', {
+  records: rowListField<KeyRecord>(fastKeyRecordRow, wireLimits.pageRecordsMax),
   /** False on the last page, which completes the resync. */
   more: boolean,
 });
 
 export type WatchFrame =
-  | FrameOf<typeof begunFrame>
-  | FrameOf<typeof changesFrame>
-  | FrameOf<typeof progressFrame>
-  | FrameOf<typeof resyncFrame>
-  | FrameOf<typeof entriesFrame>;
+  | FrameValue<typeof watchStartedFrame>
+  | FrameValue<typeof changesFrame>
+  | FrameValue<typeof progressFrame>
+  | FrameValue<typeof resyncFrame>
+  | FrameValue<typeof entriesFrame>;
 
 export const watchFrames = {
-  begun: begunFrame,
+  begun: watchStartedFrame,
   changes: changesFrame,
   mark: progressFrame,
   resync: resyncFrame,

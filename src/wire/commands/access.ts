@@ -8,17 +8,17 @@ import { AccessReader, AccessWriter } from '../../kv/access/encoding.js';
 import { accessLimits, type AccessChange } from '../../kv/access/model.js';
 import type { ChangeAccessOperation, LoginCommand } from '../../kv/commands.js';
 import { extendsLogins } from '../../kv/format-level.js';
-import { malformedError, type OperationCodec } from './layout.js';
+import { throwMalformed, type OperationCodec } from './layout.js';
 
 const versionFlag = 1;
 
 export const changeAccessCodec: OperationCodec<ChangeAccessOperation> = {
   number: 20,
   flags: ({ ifVersion }) => (ifVersion === undefined ? 0 : versionFlag),
-  size: (operation) => changeAccessFields(operation).length,
-  write: (into, at, operation) => void writeByteString(into, at, changeAccessFields(operation)),
+  sizeBytes: (operation) => encodeChangeAccess(operation).length,
+  write: (into, at, operation) => void writeByteString(into, at, encodeChangeAccess(operation)),
   check: (bytes, at, end, flags, found) => {
-    if (flags > versionFlag) malformedError(`a changeAccess has invalid flags ${flags}`);
+    if (flags > versionFlag) throwMalformed(`a changeAccess has invalid flags ${flags}`);
     const from = new AccessReader(bytes, at, end);
     found.usesSlidingLogin = extendsLogins(readChangeAccess(from, flags));
     return from.offset;
@@ -26,7 +26,7 @@ export const changeAccessCodec: OperationCodec<ChangeAccessOperation> = {
   read: (bytes, at, flags) => readChangeAccess(new AccessReader(bytes, at, bytes.length), flags),
 };
 
-function changeAccessFields({ changes, ifVersion }: ChangeAccessOperation): ByteString {
+function encodeChangeAccess({ changes, ifVersion }: ChangeAccessOperation): ByteString {
   const into = new AccessWriter().writeUint(changes.length, 2);
   for (const change of changes) into.writeChange(change);
   return (ifVersion === undefined ? into : into.writeUint(ifVersion, 8)).bytes;
@@ -39,7 +39,7 @@ function readChangeAccess(from: AccessReader, flags: number): ChangeAccessOperat
 
 /** The initial access of a bootstrap record: the fields of a `changeAccess`, as base64. */
 export function encodeInitialAccess(changes: readonly AccessChange[]): string {
-  return Buffer.from(changeAccessFields({ kind: 'changeAccess', changes }), 'latin1').toString('base64');
+  return Buffer.from(encodeChangeAccess({ kind: 'changeAccess', changes }), 'latin1').toString('base64');
 }
 
 /** Throws a `KvorumError` for malformed text. */
@@ -47,18 +47,18 @@ export function decodeInitialAccess(text: string): readonly AccessChange[] {
   const bytes = Buffer.from(text, 'base64');
   const from = new AccessReader(bytes, 0, bytes.length);
   const { changes } = readChangeAccess(from, 0);
-  if (from.offset !== bytes.length) malformedError('the initial access has trailing bytes');
+  if (from.offset !== bytes.length) throwMalformed('the initial access has trailing bytes');
   return changes;
 }
 
 /** The bytes after the command number. */
-export function loginFields({ token, passwordHash }: LoginCommand): ByteString {
+export function encodeLogin({ token, passwordHash }: LoginCommand): ByteString {
   return new AccessWriter().writeToken(token).writeFixed(passwordHash).bytes;
 }
 
 /** Reads and validates the fields of a login. */
 export function readLogin(from: AccessReader): LoginCommand {
   const token = from.readToken();
-  if (!token.isLogin) malformedError('a login must make a login token');
+  if (!token.isLogin) throwMalformed('a login must make a login token');
   return { kind: 'login', token, passwordHash: from.readFixed(accessLimits.passwordHashBytes) };
 }

@@ -2,11 +2,11 @@
 // appended to the log verbatim. Every node, in every future version, must decode them to the same command
 // (layout.ts). The limits are the store's, which are the same on every node.
 
-import { asBuffer, pooledBytes, int32At, writeByteString, putUint32 } from '../../base/bytes.js';
+import { asBuffer, allocatePooled, int32At, writeByteString, putUint32 } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { AccessReader } from '../../kv/access/encoding.js';
 import {
-  clientCommand,
+  createClientCommand,
   usesSlot,
   type Authorization,
   type ClientCommand,
@@ -21,13 +21,13 @@ import {
 } from '../../kv/commands.js';
 import type { CommandFeature, LevelGatedKind } from '../../kv/format-level.js';
 import { commandBytesMax } from '../limits.js';
-import { loginFields, readLogin } from './access.js';
+import { encodeLogin, readLogin } from './access.js';
 import {
   kindsByNumber,
   checkAvailable,
   checkUint,
   uint32LeAt,
-  malformedError,
+  throwMalformed,
   newCommandFeatures,
   readText,
   readUint,
@@ -44,7 +44,7 @@ import { operationCodecs } from './operations.js';
 interface LeaderCommandCodec<C extends LeaderCommand> {
   readonly number: number;
   /** The size of the fields that follow the command number. */
-  readonly size: number | ((command: C) => number);
+  readonly sizeBytes: number | ((command: C) => number);
   write(into: Buffer, command: C): void;
   /** Throws `PROTOCOL`. A codec without a fixed size must check that its fields end at `end`. */
   check(bytes: Buffer, at: number, end: number, found: CommandFeatures): void;
@@ -84,7 +84,7 @@ const leaderCodecs: {
 } = {
   expireTables: {
     number: 2,
-    size: 0,
+    sizeBytes: 0,
     write: () => undefined,
     check: () => undefined,
     read: () => ({ kind: 'expireTables' }),
@@ -92,34 +92,34 @@ const leaderCodecs: {
   // u8 level
   raiseFormat: {
     number: 3,
-    size: 1,
+    sizeBytes: 1,
     write: (into, { level }) => void into.writeUInt8(level, 1),
-    check: (bytes, at) => (bytes[at] === 0 ? malformedError('the target format level is 0') : undefined),
+    check: (bytes, at) => (bytes[at] === 0 ? throwMalformed('the target format level is 0') : undefined),
     read: (bytes, at) => ({ kind: 'raiseFormat', level: bytes[at] as number }),
   },
   // u64 revision
   compactHistory: {
     number: 4,
-    size: uintBytes,
+    sizeBytes: uintBytes,
     write: (into, { revision }) => writeUint(into, 1, revision),
     check: (bytes, at) => checkUint(bytes, at, 'revision'),
     read: (bytes, at) => ({ kind: 'compactHistory', revision: readUint(bytes, at) }),
   },
   expireLeases: {
     number: 6,
-    size: 0,
+    sizeBytes: 0,
     write: () => undefined,
     check: () => undefined,
     read: () => ({ kind: 'expireLeases' }),
   },
   login: {
     number: 20,
-    size: (command) => loginFields(command).length,
-    write: (into, command) => void writeByteString(into, 1, loginFields(command)),
+    sizeBytes: (command) => encodeLogin(command).length,
+    write: (into, command) => void writeByteString(into, 1, encodeLogin(command)),
     check: (bytes, at, end, found) => {
       const from = new AccessReader(bytes, at, end);
       found.usesSlidingLogin = readLogin(from).token.isSliding === true;
-      if (from.offset !== end) malformedError(`the login has ${end - from.offset} unexpected trailing bytes`);
+      if (from.offset !== end) throwMalformed(`the login has ${end - from.offset} unexpected trailing bytes`);
     },
     read: (bytes, at) => readLogin(new AccessReader(bytes, at, bytes.length)),
   },
@@ -133,12 +133,14 @@ const leaderKinds = kindsByNumber(leaderCodecs);
 export function encodeCommand(command: Command): Uint8Array {
   if (command.kind !== 'client') {
     const codec = leaderCodecs[command.kind] as LeaderCommandCodec<LeaderCommand>;
-    const bytes = pooledBytes(1 + (typeof codec.size === 'number' ? codec.size : codec.size(command)));
+    const bytes = allocatePooled(
+      1 + (typeof codec.sizeBytes === 'number' ? codec.sizeBytes : codec.sizeBytes(command)),
+    );
     bytes[0] = codec.number;
     codec.write(bytes, command);
     return bytes;
   }
-  const bytes = pooledBytes(clientCommandBytes(command));
+  const bytes = allocatePooled(clientCommandBytes(command));
   writeClientCommand(bytes, 0, command);
   return bytes;
 }
@@ -150,13 +152,13 @@ export interface CommandParts extends Pick<ClientCommand, 'session' | 'operation
 
 /** How many bytes `writeClientCommand` writes. */
 export function clientCommandBytes({ operation, guard }: Omit<CommandParts, 'session'>): number {
-  return operationOffset(guard) + operationHeaderBytes + codecFor(operation.kind).size(operation);
+  return operationOffset(guard) + operationHeaderBytes + getOperationCodec(operation.kind).sizeBytes(operation);
 }
 
 /** Like `encodeCommand`, into a buffer that the caller has sized. */
 export function writeClientCommand(bytes: Buffer, at: number, command: CommandParts): void {
   const { session, operation, guard } = command;
-  const codec = codecFor(operation.kind);
+  const codec = getOperationCodec(operation.kind);
   const numberAt = at + operationOffset(guard);
   writeSession(bytes, at, session, guard !== undefined);
   if (guard !== undefined) writeGuard(bytes, at + operationFieldOffset, guard);
@@ -197,10 +199,14 @@ export function readCommand(
   }
   const numberAt = isGuarded ? guardEnd(bytes, at + operationFieldOffset) : at + operationFieldOffset;
   const flags = bytes[numberAt + 1] as number;
-  const operation = codecFor(kind as ClientOperation['kind']).read(bytes, numberAt + operationHeaderBytes, flags);
+  const operation = getOperationCodec(kind as ClientOperation['kind']).read(
+    bytes,
+    numberAt + operationHeaderBytes,
+    flags,
+  );
   const session = hasSlot(bytes, at) ? readSlotHeader(bytes, at) : readIdHeader(bytes, at);
   const guard = isGuarded ? readGuard(bytes, at + operationFieldOffset) : undefined;
-  return clientCommand(session, operation, guard, principal, authorization);
+  return createClientCommand(session, operation, guard, principal, authorization);
 }
 
 /** Like `decodeCommand`, for bytes from a client. Rejects leader-only commands with `PROTOCOL`. */
@@ -232,7 +238,7 @@ export function checkCommand(
   const fields = operation + operationHeaderBytes;
   checkAvailable(at, fields - at, end);
   const kind = operationKinds[bytes[operation] as number];
-  if (kind === undefined) malformedError(`unknown operation code ${bytes[operation]}`);
+  if (kind === undefined) throwMalformed(`unknown operation code ${bytes[operation]}`);
   if (found.usesSessionSlot) {
     // The state machine checks whether the slot exists when it applies the command.
     checkUint(bytes, at + epochIndexOffset, "the session's epoch index");
@@ -242,8 +248,8 @@ export function checkCommand(
     checkUint(bytes, at + sequenceOffset, 'sequence', 1);
   }
   checkUint(bytes, at + acknowledgedOffset, 'acknowledgedThrough');
-  const last = codecFor(kind).check(bytes, fields, end, bytes[operation + 1] as number, found);
-  if (last !== end) malformedError(`the ${kind} has ${end - last} unexpected trailing bytes`);
+  const last = getOperationCodec(kind).check(bytes, fields, end, bytes[operation + 1] as number, found);
+  if (last !== end) throwMalformed(`the ${kind} has ${end - last} unexpected trailing bytes`);
   return kind;
 }
 
@@ -261,17 +267,17 @@ function hasSlot(bytes: Buffer, at: number): boolean {
 }
 
 /** The target level of the validated `raiseFormat` command at `at`. */
-export function readTargetLevel(bytes: Buffer, at: number): number {
+export function readUpgradeLevel(bytes: Buffer, at: number): number {
   return bytes[at + 1] as number;
 }
 
 function checkLeaderCommand(bytes: Buffer, at: number, end: number, found: CommandFeatures): LeaderCommand['kind'] {
   const number = bytes[at] as number;
   const kind = leaderKinds[number];
-  if (kind === undefined) malformedError(`unknown command code ${number}`);
-  const { size, check } = leaderCodecs[kind];
-  if (typeof size === 'number' && at + 1 + size !== end)
-    malformedError(`a ${kind} has ${1 + size} bytes, not ${end - at}`);
+  if (kind === undefined) throwMalformed(`unknown command code ${number}`);
+  const { sizeBytes, check } = leaderCodecs[kind];
+  if (typeof sizeBytes === 'number' && at + 1 + sizeBytes !== end)
+    throwMalformed(`a ${kind} has ${1 + sizeBytes} bytes, not ${end - at}`);
   check(bytes, at + 1, end, found);
   return kind;
 }
@@ -339,6 +345,6 @@ function readIdHeader(bytes: Buffer, at: number): IdSessionHeader {
   };
 }
 
-function codecFor(kind: ClientOperation['kind']): OperationCodec<ClientOperation> {
+function getOperationCodec(kind: ClientOperation['kind']): OperationCodec<ClientOperation> {
   return operationCodecs[kind] as OperationCodec<ClientOperation>;
 }

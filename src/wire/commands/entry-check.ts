@@ -4,10 +4,10 @@
 
 import { asBuffer } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import { checkKnownLevel, type FormatSupport } from '../../kv/format-level.js';
+import { checkSupportedLevel, type FormatSupport } from '../../kv/format-level.js';
 import { commandBytesMax, commandHeaderBytes, entryHeaderBytes, entryLimits } from '../limits.js';
-import { checkCommand, readTargetLevel } from './command-codec.js';
-import { isTime } from './entry-codec.js';
+import { checkCommand, readUpgradeLevel } from './command-codec.js';
+import { isValidTimestamp } from './entry-codec.js';
 import { newCommandFeatures, type CommandFeatures } from './layout.js';
 import { checkPrincipalTag } from './principal.js';
 
@@ -18,27 +18,27 @@ import { checkPrincipalTag } from './principal.js';
 export function checkEntryPayload(payload: Uint8Array, software: FormatSupport): void {
   const buffer = asBuffer(payload);
   const { length } = buffer;
-  if (length < entryHeaderBytes) malformedError(`it has ${length} bytes, less than the header size`, 0);
+  if (length < entryHeaderBytes) throwMalformed(`it has ${length} bytes, less than the header size`, 0);
   const level = buffer[0] as number;
-  if (level === 0) malformedError('the format level is 0', 0);
-  checkKnownLevel(level, software, 'the entry has');
-  if (!isTime(buffer.readDoubleLE(1))) malformedError('the cluster time is invalid', 1);
-  if (!isTime(buffer.readDoubleLE(9))) malformedError('the wall time is invalid', 9);
+  if (level === 0) throwMalformed('the format level is 0', 0);
+  checkSupportedLevel(level, software, 'the entry has');
+  if (!isValidTimestamp(buffer.readDoubleLE(1))) throwMalformed('the cluster time is invalid', 1);
+  if (!isValidTimestamp(buffer.readDoubleLE(9))) throwMalformed('the wall time is invalid', 9);
   const count = buffer.readUInt32LE(17);
-  if (count > entryLimits.commandsMax) malformedError(`it has ${count} commands, over the limit`, 17);
+  if (count > entryLimits.commandsMax) throwMalformed(`it has ${count} commands, over the limit`, 17);
   let offset = entryHeaderBytes;
   for (let i = 0; i < count; i++) {
     const tagAt = offset + commandHeaderBytes;
-    if (tagAt > length) malformedError(`it is truncated before command ${i}`, offset);
+    if (tagAt > length) throwMalformed(`it is truncated before command ${i}`, offset);
     const bytes = buffer.readUInt32LE(offset);
     const start = tagAt + (buffer[offset + 4] as number);
-    if (bytes > commandBytesMax) malformedError(`command ${i} has ${bytes} bytes, over the limit`, offset);
-    if (start + bytes > length) malformedError(`it is truncated inside command ${i}`, offset);
+    if (bytes > commandBytesMax) throwMalformed(`command ${i} has ${bytes} bytes, over the limit`, offset);
+    if (start + bytes > length) throwMalformed(`it is truncated inside command ${i}`, offset);
     checkCommandLevel(buffer, start, start + bytes, level, software);
     if (start > tagAt) checkPrincipalTagAt(buffer, tagAt, start, level, software);
     offset = start + bytes;
   }
-  if (offset !== length) malformedError(`it has ${length - offset} unexpected trailing bytes`, offset);
+  if (offset !== length) throwMalformed(`it has ${length - offset} unexpected trailing bytes`, offset);
 }
 
 function checkCommandLevel(
@@ -57,14 +57,14 @@ function checkCommandLevel(
   if (found.usesSlidingLogin) level = Math.max(level, commandLevels.slidingLogin);
   if (found.isGuarded) level = Math.max(level, commandLevels.guard);
   if (found.usesSessionSlot) level = Math.max(level, commandLevels.sessionSlot);
-  checkKnownLevel(level, software, 'a command in the entry has');
+  checkSupportedLevel(level, software, 'a command in the entry has');
   if (level > entryLevel) {
-    malformedError(`${kind} needs format level ${level}, but its entry has level ${entryLevel}`, start);
+    throwMalformed(`${kind} needs format level ${level}, but its entry has level ${entryLevel}`, start);
   }
   // The target level must equal the entry's level. Otherwise applying the entry would upgrade to a level that
   // was not checked here.
-  if (kind === 'raiseFormat' && readTargetLevel(payload, start) !== entryLevel) {
-    malformedError('raiseFormat and its entry have different format levels', start);
+  if (kind === 'raiseFormat' && readUpgradeLevel(payload, start) !== entryLevel) {
+    throwMalformed('raiseFormat and its entry have different format levels', start);
   }
 }
 
@@ -77,7 +77,7 @@ function checkCommandAt(
   try {
     return checkCommand(payload, start, end, found);
   } catch (error) {
-    return reject(error, start);
+    return rethrowWithOffset(error, start);
   }
 }
 
@@ -91,17 +91,17 @@ function checkPrincipalTagAt(
   try {
     checkPrincipalTag(payload, at, end, entryLevel, software);
   } catch (error) {
-    reject(error, at);
+    rethrowWithOffset(error, at);
   }
 }
 
 /** Rethrows a command's error with its offset in the payload. */
-function reject(error: unknown, offset: number): never {
+function rethrowWithOffset(error: unknown, offset: number): never {
   if (!KvorumError.is(error)) throw error;
-  return malformedError(error.message, offset);
+  return throwMalformed(error.message, offset);
 }
 
-function malformedError(what: string, offset: number): never {
+function throwMalformed(what: string, offset: number): never {
   throw new KvorumError('PROTOCOL', `malformed log entry: ${what} (byte ${offset} of its payload)`, {
     details: { offset },
   });

@@ -12,7 +12,7 @@ import { asBuffer } from '../../base/bytes.js';
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Authorization, Command, EntryTimes, PrincipalName } from '../../kv/commands.js';
-import { checkKnownLevel, type FormatSupport } from '../../kv/format-level.js';
+import { checkSupportedLevel, type FormatSupport } from '../../kv/format-level.js';
 import { arrayAt, asciiAt, bytesAt, checkArity, hexAt, listAt, nodeIdAt, uintAt } from '../checks.js';
 import { packValue, unpackArray } from '../codec.js';
 import {
@@ -23,7 +23,7 @@ import {
   fieldLimits,
   principalTagBytesMax,
 } from '../limits.js';
-import { describe, type WireValue } from '../values.js';
+import { describeValue, type WireValue } from '../values.js';
 import { decodeInitialAccess } from './access.js';
 import { readCommand } from './command-codec.js';
 import { tooLargeError } from './keys.js';
@@ -34,12 +34,12 @@ const bootstrapFormatVersions = { closed: 4, restored: 3, plain: 2 } as const;
 
 export interface EntryContent {
   /** The format level that a reader must support. */
-  readonly level: number;
+  readonly formatLevel: number;
   readonly times: EntryTimes;
   readonly commands: Command[];
 }
 
-export interface FoundingMember {
+export interface BootstrapMember {
   readonly nodeId: NodeId;
   /** Identifies the node's data directory at bootstrap; 32 hexadecimal digits. */
   readonly instanceId: string;
@@ -50,7 +50,7 @@ export interface FoundingMember {
 /** The bootstrap record, entry 1 of every log: the cluster's id and its founding members. */
 export interface BootstrapRecord {
   readonly clusterId: string;
-  readonly members: readonly FoundingMember[];
+  readonly members: readonly BootstrapMember[];
   /** The initial format level, which every founding member supported. At least 1. */
   readonly formatLevel: number;
   /** The clusters that this one was restored from, newest last; absent if there are none. */
@@ -74,17 +74,17 @@ export function encodeEntryPayload(
 ): Uint8Array {
   let commandBytes = 0;
   for (const command of commands) commandBytes += command.length;
-  const tagBytes = principals === undefined ? 0 : totalTagBytes(principals, authorizations);
+  const tagBytes = principals === undefined ? 0 : totalPrincipalTagBytes(principals, authorizations);
   const bytesMax = commands.length > 1 ? entryLimits.bytesMax - tagBytes : commandBytesMax;
   assert(
     commands.length <= entryLimits.commandsMax && commandBytes <= bytesMax,
     () => `an entry of ${commands.length} commands and ${commandBytes + tagBytes} bytes is over its limits`,
   );
   assert(
-    isTime(times.clusterTimeMs) && isTime(times.wallTimeMs),
+    isValidTimestamp(times.clusterTimeMs) && isValidTimestamp(times.wallTimeMs),
     () => `the timestamps of an entry must be integers 0 .. 2^53-1, not ${times.clusterTimeMs} and ${times.wallTimeMs}`,
   );
-  assert(isLevel(level), () => `the format level of an entry must be 1 .. 255, not ${level}`);
+  assert(isValidFormatLevel(level), () => `the format level of an entry must be 1 .. 255, not ${level}`);
   // Avoid Buffer's shared pool: entries stay cached for a long time and would pin it.
   const payload = Buffer.allocUnsafeSlow(
     entryHeaderBytes + commands.length * commandHeaderBytes + tagBytes + commandBytes,
@@ -107,7 +107,7 @@ export function encodeEntryPayload(
   return payload;
 }
 
-function totalTagBytes(
+function totalPrincipalTagBytes(
   principals: readonly (PrincipalName | undefined)[],
   authorizations: readonly (Authorization | undefined)[] | undefined,
 ): number {
@@ -132,8 +132,8 @@ export function decodeEntryPayload(
   software: Pick<FormatSupport, 'formatLevelMax' | 'commandLevels'>,
 ): EntryContent {
   const times = decodeEntryTimes(payload);
-  const level = payload[0] as number;
-  checkKnownLevel(level, software, 'the entry has');
+  const formatLevel = payload[0] as number;
+  checkSupportedLevel(formatLevel, software, 'the entry has');
   const buffer = asBuffer(payload);
   const count = buffer.readUInt32LE(17);
   if (count > entryLimits.commandsMax) throw corruptEntryError(`it has ${count} commands, over the limit`, 17);
@@ -157,7 +157,7 @@ export function decodeEntryPayload(
   }
   if (offset !== buffer.length)
     throw corruptEntryError(`it has ${buffer.length - offset} unexpected trailing bytes`, offset);
-  return { level, times, commands };
+  return { formatLevel, times, commands };
 }
 
 /** Decodes only the times of a payload, at any format level. Throws `CORRUPT` for an invalid header. */
@@ -168,8 +168,8 @@ export function decodeEntryTimes(payload: Uint8Array): EntryTimes {
   if (buffer[0] === 0) throw corruptEntryError('the format level is 0', 0);
   const clusterTimeMs = buffer.readDoubleLE(1);
   const wallTimeMs = buffer.readDoubleLE(9);
-  if (!isTime(clusterTimeMs)) throw corruptEntryError(`the cluster time is ${clusterTimeMs}`, 1);
-  if (!isTime(wallTimeMs)) throw corruptEntryError(`the wall time is ${wallTimeMs}`, 9);
+  if (!isValidTimestamp(clusterTimeMs)) throw corruptEntryError(`the cluster time is ${clusterTimeMs}`, 1);
+  if (!isValidTimestamp(wallTimeMs)) throw corruptEntryError(`the wall time is ${wallTimeMs}`, 9);
   return { clusterTimeMs, wallTimeMs };
 }
 
@@ -204,13 +204,13 @@ export function decodeBootstrap(payload: Uint8Array): BootstrapRecord {
 function readBootstrap(payload: Uint8Array): BootstrapRecord {
   const positions = unpackArray(payload);
   const version = positions[0];
-  if (typeof version !== 'number') throw corruptBootstrapError(`its version is ${describe(version)}`);
+  if (typeof version !== 'number') throw corruptBootstrapError(`its version is ${describeValue(version)}`);
   const { closed, restored, plain } = bootstrapFormatVersions;
   if (version !== closed && version !== restored && version !== plain) throw unknownVersionError(version);
   checkArity(positions, version === plain ? 4 : 5, 'bootstrap');
   const clusterId = asciiAt(positions, 1, 'clusterId', fieldLimits.clusterIdLengthMax);
   const list = listAt(positions, 2, 'members', 3, fieldLimits.membersMax);
-  const members: FoundingMember[] = [];
+  const members: BootstrapMember[] = [];
   const seen = new Set<NodeId>();
   for (let i = 0; i < list.length; i += 3) {
     const nodeId = nodeIdAt(list, i, 'member, nodeId');
@@ -261,11 +261,11 @@ function readLoggedCommand(
   return readCommand(payload, start, end, tags.principal, tags.authorization);
 }
 
-function isLevel(level: number): boolean {
+function isValidFormatLevel(level: number): boolean {
   return Number.isInteger(level) && level >= 1 && level <= fieldLimits.formatLevelMax;
 }
 
-export function isTime(value: number): boolean {
+export function isValidTimestamp(value: number): boolean {
   return Number.isSafeInteger(value) && value >= 0 && !Object.is(value, -0);
 }
 

@@ -14,7 +14,7 @@ import { fieldLimits } from '../limits.js';
 import {
   checkAvailable,
   checkUint,
-  malformedError,
+  throwMalformed,
   readText,
   readUint,
   uintBytes,
@@ -49,7 +49,7 @@ export const keyCodecs: {
       (leaseId === undefined ? 0 : leaseFlag) |
       (keepValue === true ? keepValueFlag : 0) |
       (keepLease === true ? keepLeaseFlag : 0),
-    size: ({ key, value, condition, leaseId }) =>
+    sizeBytes: ({ key, value, condition, leaseId }) =>
       6 + key.length + value.length + conditionBytes(condition) + leaseBytes(leaseId),
     write: (into, at, { key, value, condition, leaseId }) => {
       into.writeUInt16LE(key.length, at);
@@ -77,7 +77,7 @@ export const keyCodecs: {
   delete: {
     number: 2,
     flags: ({ condition }) => (condition === undefined ? 0 : conditionFlag),
-    size: ({ key, condition }) => 2 + key.length + conditionBytes(condition),
+    sizeBytes: ({ key, condition }) => 2 + key.length + conditionBytes(condition),
     write: (into, at, { key, condition }) => {
       into.writeUInt16LE(key.length, at);
       writeCondition(into, writeByteString(into, at + 2, key), condition);
@@ -99,21 +99,21 @@ export const keyCodecs: {
   deleteRange: {
     number: 3,
     flags: ({ end, bulk }) => (end === undefined ? 0 : endKeyFlag) | (bulk === true ? bulkFlag : 0),
-    size: ({ start, end }) => 4 + start.length + (end?.length ?? 0),
+    sizeBytes: ({ start, end }) => 4 + start.length + (end?.length ?? 0),
     write: (into, at, { start, end = '' }) => {
       into.writeUInt16LE(start.length, at);
       into.writeUInt16LE(end.length, at + 2);
       writeByteString(into, writeByteString(into, at + 4, start), end);
     },
     check: (bytes, at, end, flags, found) => {
-      if (flags > (endKeyFlag | bulkFlag)) malformedError(`a deleteRange has invalid flags ${flags}`);
+      if (flags > (endKeyFlag | bulkFlag)) throwMalformed(`a deleteRange has invalid flags ${flags}`);
       if ((flags & bulkFlag) !== 0) found.usesEtcdOption = true;
       checkAvailable(at, 4, end);
       const startBytes = bytes.readUInt16LE(at);
       const endBytes = bytes.readUInt16LE(at + 2);
       checkLength('start of the range', startBytes, fieldLimits.rangeBoundBytesMax);
       checkLength('end of the range', endBytes, fieldLimits.rangeBoundBytesMax);
-      if ((flags & endKeyFlag) === 0 && endBytes > 0) malformedError('a range has an end key but no end flag');
+      if ((flags & endKeyFlag) === 0 && endBytes > 0) throwMalformed('a range has an end key but no end flag');
       checkAvailable(at, 4 + startBytes + endBytes, end);
       return at + 4 + startBytes + endBytes;
     },
@@ -149,9 +149,9 @@ function readPut(bytes: Buffer, at: number, flags: number): PutOperation {
 }
 
 function checkKeepFlags(flags: number, valueBytes: number, found: CommandFeatures): void {
-  if ((flags & keepValueFlag) !== 0 && valueBytes > 0) malformedError('a put keeps the value and also has one');
+  if ((flags & keepValueFlag) !== 0 && valueBytes > 0) throwMalformed('a put keeps the value and also has one');
   if ((flags & keepLeaseFlag) !== 0 && (flags & leaseFlag) !== 0)
-    malformedError('a put keeps the lease and also has one');
+    throwMalformed('a put keeps the lease and also has one');
   found.usesEtcdOption = true;
 }
 

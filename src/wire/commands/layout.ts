@@ -52,7 +52,7 @@ export interface OperationCodec<O extends ClientOperation | TransactionStep> {
   readonly number: number;
   flags(operation: O): number;
   /** The encoded size of the fields. */
-  size(operation: O): number;
+  sizeBytes(operation: O): number;
   write(into: Buffer, at: number, operation: O): void;
   /**
    * Validates the fields in place, updates `found` and returns the offset after them. Throws for any bytes
@@ -101,12 +101,12 @@ function writeUint32Le(into: Buffer, at: number, word: number): void {
 export function checkUint(bytes: Buffer, at: number, name: string, min = 0): void {
   const isSafe = uint32LeAt(bytes, at + 4) <= highWordMax;
   if (isSafe && (min === 0 || readUint(bytes, at) >= min)) return;
-  malformedError(`${name} must be an integer ${min} .. 2^53-1`);
+  throwMalformed(`${name} must be an integer ${min} .. 2^53-1`);
 }
 
 /** Throws `PROTOCOL` unless `bytes` bytes fit between `at` and `end`. */
 export function checkAvailable(at: number, bytes: number, end: number): void {
-  if (at + bytes > end) malformedError('the command is truncated');
+  if (at + bytes > end) throwMalformed('the command is truncated');
 }
 
 export function readText(bytes: Buffer, at: number, end: number): ByteString {
@@ -125,7 +125,7 @@ export function cachingTextReader(): typeof readText {
   };
 }
 
-export function malformedError(what: string): never {
+export function throwMalformed(what: string): never {
   throw new KvorumError('PROTOCOL', `malformed command: ${what}`);
 }
 

@@ -8,20 +8,20 @@ import { KvorumError } from '../../base/errors.js';
 import {
   kvLimits,
   type GrantLeaseOperation,
-  type KeepLeasesOperation,
+  type RenewLeasesOperation,
   type RevokeLeaseOperation,
 } from '../../kv/commands.js';
 import {
   checkAvailable,
   checkUint,
-  malformedError,
+  throwMalformed,
   readUint,
   uintBytes,
   writeUint,
   type OperationCodec,
 } from './layout.js';
 
-type LeaseOperation = GrantLeaseOperation | KeepLeasesOperation | RevokeLeaseOperation;
+type LeaseOperation = GrantLeaseOperation | RenewLeasesOperation | RevokeLeaseOperation;
 
 const sharedFlag = 1;
 
@@ -31,13 +31,13 @@ export const leaseCodecs: {
   grantLease: {
     number: 11,
     flags: ({ shared }) => (shared === true ? sharedFlag : 0),
-    size: () => 2 * uintBytes,
+    sizeBytes: () => 2 * uintBytes,
     write: (into, at, { leaseId, ttlMs }) => {
       writeUint(into, at, leaseId);
       writeUint(into, at + uintBytes, ttlMs);
     },
     check: (bytes, at, end, flags, found) => {
-      if (flags > sharedFlag) malformedError(`a grantLease has invalid flags ${flags}`);
+      if (flags > sharedFlag) throwMalformed(`a grantLease has invalid flags ${flags}`);
       if (flags === sharedFlag) found.usesEtcdOption = true;
       checkAvailable(at, 2 * uintBytes, end);
       checkUint(bytes, at, 'leaseId', 1);
@@ -55,18 +55,18 @@ export const leaseCodecs: {
   keepLeases: {
     number: 12,
     flags: () => 0,
-    size: ({ leaseIds }) => 2 + leaseIds.length * uintBytes,
+    sizeBytes: ({ leaseIds }) => 2 + leaseIds.length * uintBytes,
     write: (into, at, { leaseIds }) => {
       into.writeUInt16LE(leaseIds.length, at);
       for (const [i, id] of leaseIds.entries()) writeUint(into, at + 2 + i * uintBytes, id);
     },
     check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformedError(`a keepLeases has invalid flags ${flags}`);
+      if (flags !== 0) throwMalformed(`a keepLeases has invalid flags ${flags}`);
       checkAvailable(at, 2, end);
       const count = bytes.readUInt16LE(at);
       const { keptLeasesMax } = kvLimits;
       if (count > keptLeasesMax)
-        malformedError(`the keep-alive renews ${count} leases, over the limit of ${keptLeasesMax}`);
+        throwMalformed(`the keep-alive renews ${count} leases, over the limit of ${keptLeasesMax}`);
       checkAvailable(at, 2 + count * uintBytes, end);
       for (let i = 0; i < count; i++) checkUint(bytes, at + 2 + i * uintBytes, 'leaseId', 1);
       return at + 2 + count * uintBytes;
@@ -79,10 +79,10 @@ export const leaseCodecs: {
   revokeLease: {
     number: 13,
     flags: () => 0,
-    size: () => uintBytes,
+    sizeBytes: () => uintBytes,
     write: (into, at, { leaseId }) => writeUint(into, at, leaseId),
     check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformedError(`a revokeLease has invalid flags ${flags}`);
+      if (flags !== 0) throwMalformed(`a revokeLease has invalid flags ${flags}`);
       checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'leaseId', 1);
       return at + uintBytes;

@@ -7,8 +7,19 @@ import { KvorumError } from '../../base/errors.js';
 import type { Configuration } from '../../raft/types.js';
 import { checkArity, uintAt } from '../checks.js';
 import { packValue, unpackArray } from '../codec.js';
-import { arrayField, ascii, boolean, count, hex, rowList, nodeId, optional, row, enumField } from '../fields.js';
-import type { Field, FieldValues } from '../fields.js';
+import {
+  arrayField,
+  ascii,
+  boolean,
+  count,
+  hex,
+  rowListField,
+  nodeId,
+  optional,
+  defineRow,
+  enumField,
+} from '../fields.js';
+import type { FieldCodec, FieldValues } from '../fields.js';
 import { entryLimits, fieldLimits } from '../limits.js';
 import type { BootstrapRecord } from './entry-codec.js';
 
@@ -22,7 +33,7 @@ const memberFieldCount = 4;
  */
 export type MemberRole = 'voter' | 'learner' | 'newcomer' | 'joining' | 'leaving';
 
-export const memberRole: Field<MemberRole> = enumField<MemberRole>({
+export const memberRoleField: FieldCodec<MemberRole> = enumField<MemberRole>({
   voter: 0,
   learner: 1,
   newcomer: 2,
@@ -37,34 +48,34 @@ const memberFields = {
   address: ascii(fieldLimits.addressLengthMax),
   /** A log entry set the address, which overrides cluster files that were not edited since. */
   isMoved: boolean,
-  role: memberRole,
+  role: memberRoleField,
   /** For a `newcomer`: the member that is removed when this one is promoted. */
   replaces: optional(nodeId),
 };
 export type ClusterMember = FieldValues<typeof memberFields>;
-const membersField = rowList(row('member', memberFields), fieldLimits.membersMax);
+const membersField = rowListField(defineRow('member', memberFields), fieldLimits.membersMax);
 
 /** A join token that has been used. It is remembered until it expires, so it cannot be used again. */
 const usedTokenFields = { tokenId: hex(16), nodeId, expiresMs: count };
-export type UsedToken = FieldValues<typeof usedTokenFields>;
-const usedTokens = rowList(row('token', usedTokenFields), fieldLimits.usedTokensMax);
+export type UsedJoinToken = FieldValues<typeof usedTokenFields>;
+const usedTokensField = rowListField(defineRow('token', usedTokenFields), fieldLimits.usedTokensMax);
 
 /** The most recently removed ids. An id is never reused. */
 const removedIdsField = arrayField(nodeId, fieldLimits.removedMembersMax);
 
 export interface ClusterMembers {
   readonly members: readonly ClusterMember[];
-  readonly usedTokens: readonly UsedToken[];
+  readonly usedTokens: readonly UsedJoinToken[];
   /** The ids of former members, oldest first. */
-  readonly removed: readonly NodeId[];
+  readonly removedIds: readonly NodeId[];
 }
 
 export function encodeMembers(given: ClusterMembers): Uint8Array {
   return packValue([
     membersFormatVersion,
     membersField.write(given.members),
-    usedTokens.write(given.usedTokens),
-    removedIdsField.write(given.removed),
+    usedTokensField.write(given.usedTokens),
+    removedIdsField.write(given.removedIds),
   ]);
 }
 
@@ -83,8 +94,8 @@ export function decodeMembers(payload: Uint8Array): ClusterMembers {
     checkArity(positions, memberFieldCount, 'members');
     const found = {
       members: membersField.read(positions, 1, 'members'),
-      usedTokens: usedTokens.read(positions, 2, 'usedTokens'),
-      removed: removedIdsField.read(positions, 3, 'removed'),
+      usedTokens: usedTokensField.read(positions, 2, 'usedTokens'),
+      removedIds: removedIdsField.read(positions, 3, 'removed'),
     };
     checkMembers(found);
     return found;
@@ -102,7 +113,7 @@ export function initialMembers(bootstrap: BootstrapRecord): ClusterMembers {
     role: 'voter' as const,
     replaces: undefined,
   }));
-  return { members: founders, usedTokens: [], removed: [] };
+  return { members: founders, usedTokens: [], removedIds: [] };
 }
 
 /** The Raft configuration for this membership. */
@@ -111,7 +122,11 @@ export function toRaftConfiguration(given: ClusterMembers): Configuration {
     given.members.flatMap((member) => (roles.includes(member.role) ? [member.nodeId] : []));
   const simple = { voters: ids('voter', 'joining'), learners: ids('learner', 'newcomer') };
   if (!isJoint(given)) return simple;
-  return { ...simple, outgoingVoters: ids('voter', 'leaving'), successor: encodeMembers(leaveJoint(given)) };
+  return {
+    ...simple,
+    outgoingVoters: ids('voter', 'leaving'),
+    nextConfigurationPayload: encodeMembers(leaveJoint(given)),
+  };
 }
 
 export function isJoint({ members: all }: ClusterMembers): boolean {
@@ -119,14 +134,14 @@ export function isJoint({ members: all }: ClusterMembers): boolean {
 }
 
 /** The configuration that follows a joint one. */
-function leaveJoint({ members: all, usedTokens: tokens, removed: before }: ClusterMembers): ClusterMembers {
+function leaveJoint({ members: all, usedTokens: tokens, removedIds: before }: ClusterMembers): ClusterMembers {
   const leaving = all.filter(({ role }) => role === 'leaving').map((member) => member.nodeId);
   return {
     members: all
       .filter(({ role }) => role !== 'leaving')
       .map((member) => (member.role === 'joining' ? { ...member, role: 'voter' as const } : member)),
     usedTokens: tokens,
-    removed: appendRemoved(before, leaving),
+    removedIds: appendRemoved(before, leaving),
   };
 }
 

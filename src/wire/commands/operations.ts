@@ -10,7 +10,7 @@ import { leaseCodecs } from './leases.js';
 import {
   checkAvailable,
   checkUint,
-  malformedError,
+  throwMalformed,
   readUint,
   uintBytes,
   writeUint,
@@ -25,10 +25,10 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Operati
   closeSession: {
     number: 4,
     flags: () => 0,
-    size: () => 0,
+    sizeBytes: () => 0,
     write: () => undefined,
     check: (_bytes, at, _end, flags) =>
-      flags === 0 ? at : malformedError(`a closeSession has invalid flags ${flags}`),
+      flags === 0 ? at : throwMalformed(`a closeSession has invalid flags ${flags}`),
     read: () => ({ kind: 'closeSession' }),
   },
   transaction: transactionCodec,
@@ -36,10 +36,10 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Operati
   compact: {
     number: 8,
     flags: ({ keepsChanges }) => (keepsChanges === true ? 1 : 0),
-    size: () => uintBytes,
+    sizeBytes: () => uintBytes,
     write: (into, at, { revision }) => writeUint(into, at, revision),
     check: (bytes, at, end, flags, found) => {
-      if (flags > 1) malformedError(`a compact has invalid flags ${flags}`);
+      if (flags > 1) throwMalformed(`a compact has invalid flags ${flags}`);
       if (flags === 1) found.usesEtcdOption = true;
       checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'revision', 1);
@@ -54,23 +54,23 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Operati
   beginRevisions: {
     number: 30,
     flags: () => 0,
-    size: () => 0,
+    sizeBytes: () => 0,
     write: () => undefined,
     check: (_bytes, at, _end, flags) =>
-      flags === 0 ? at : malformedError(`a beginRevisions has invalid flags ${flags}`),
+      flags === 0 ? at : throwMalformed(`a beginRevisions has invalid flags ${flags}`),
     read: () => ({ kind: 'beginRevisions' }),
   },
   // u64 revision
   raiseRevision: {
     number: 14,
     flags: () => 0,
-    size: () => uintBytes,
+    sizeBytes: () => uintBytes,
     write: (into, at, { revision }) => writeUint(into, at, revision),
     check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformedError(`a raiseRevision has invalid flags ${flags}`);
+      if (flags !== 0) throwMalformed(`a raiseRevision has invalid flags ${flags}`);
       checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'revision', 1);
-      checkRaisedRevision(readUint(bytes, at));
+      checkBumpedRevision(readUint(bytes, at));
       return at + uintBytes;
     },
     read: (bytes, at) => ({ kind: 'raiseRevision', revision: readUint(bytes, at) }),
@@ -83,7 +83,7 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Operati
  * Throws `INVALID_ARGUMENT` if raising the store's revision to `revision` would leave too few revisions for
  * later writes.
  */
-export function checkRaisedRevision(revision: number): void {
+export function checkBumpedRevision(revision: number): void {
   if (revision <= kvLimits.raisedRevisionMax) return;
   throw new KvorumError(
     'INVALID_ARGUMENT',

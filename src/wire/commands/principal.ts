@@ -10,10 +10,10 @@ import type { Authorization, PrincipalName } from '../../kv/commands.js';
 import type { FormatSupport } from '../../kv/format-level.js';
 import { authorizationBytes, principalTagBytesMax } from '../limits.js';
 import { isClientCommand } from './command-codec.js';
-import { checkUint, malformedError, readUint, cachingTextReader, writeUint } from './layout.js';
+import { checkUint, throwMalformed, readUint, cachingTextReader, writeUint } from './layout.js';
 
-const principalKind = 1;
-const authorizedKind = 2;
+const principalTagKind = 1;
+const authorizedTagKind = 2;
 const readName = cachingTextReader();
 
 /** The size of the tag. */
@@ -33,7 +33,7 @@ export class PrincipalTagWriter {
   private principal: PrincipalName | undefined = undefined;
   private authorization: Authorization | undefined = undefined;
   private lastOffset = 0;
-  private length = 0;
+  private lastTagBytes = 0;
 
   constructor(payload: Buffer) {
     this.payload = payload;
@@ -42,18 +42,18 @@ export class PrincipalTagWriter {
 
   /** Returns the offset after the tag. */
   write(at: number, principal: PrincipalName | undefined, authorization: Authorization | undefined): number {
-    const { view, lastOffset, length } = this;
+    const { view, lastOffset, lastTagBytes } = this;
     if (principal !== this.principal || authorization !== this.authorization) {
       this.principal = principal;
       this.authorization = authorization;
       this.lastOffset = at;
-      this.length = writePrincipalTag(this.payload, at, principal, authorization) - at;
-      return at + this.length;
+      this.lastTagBytes = writePrincipalTag(this.payload, at, principal, authorization) - at;
+      return at + this.lastTagBytes;
     }
     let i = 0;
-    for (; i + 4 <= length; i += 4) view.setInt32(at + i, view.getInt32(lastOffset + i, true), true);
-    for (; i < length; i++) view.setUint8(at + i, view.getUint8(lastOffset + i));
-    return at + length;
+    for (; i + 4 <= lastTagBytes; i += 4) view.setInt32(at + i, view.getInt32(lastOffset + i, true), true);
+    for (; i < lastTagBytes; i++) view.setUint8(at + i, view.getUint8(lastOffset + i));
+    return at + lastTagBytes;
   }
 }
 
@@ -65,13 +65,13 @@ function writePrincipalTag(
   authorization?: Authorization,
 ): number {
   if (authorization !== undefined) {
-    into[at] = authorizedKind;
+    into[at] = authorizedTagKind;
     into[at + 1] = authorization.isRoot ? 1 : 0;
     writeUint(into, at + 2, authorization.accessRevision);
     return writeByteString(into, at + 1 + authorizationBytes, principal ?? '');
   }
   if (principal === undefined) return at;
-  into[at] = principalKind;
+  into[at] = principalTagKind;
   return writeByteString(into, at + 1, principal);
 }
 
@@ -87,19 +87,19 @@ export function checkPrincipalTag(
   { commandLevels }: Pick<FormatSupport, 'commandLevels'>,
 ): void {
   const needed = commandLevels.principal;
-  if (level < needed) malformedError(`it has a principal tag, which needs format level ${needed}`);
-  const isAuthorized = bytes[at] === authorizedKind && level >= commandLevels.changeAccess;
+  if (level < needed) throwMalformed(`it has a principal tag, which needs format level ${needed}`);
+  const isAuthorized = bytes[at] === authorizedTagKind && level >= commandLevels.changeAccess;
   if (isAuthorized) checkAuthorization(bytes, at, end);
-  else if (bytes[at] !== principalKind) malformedError(`its principal tag has the unknown kind ${bytes[at]}`);
-  if (end - at === 1) malformedError('its principal tag has an empty name');
+  else if (bytes[at] !== principalTagKind) throwMalformed(`its principal tag has the unknown kind ${bytes[at]}`);
+  if (end - at === 1) throwMalformed('its principal tag has an empty name');
   if (end - at > principalTagBytesMax + (isAuthorized ? authorizationBytes : 0))
-    malformedError(`its principal tag has ${end - at} bytes, over the limit`);
-  if (!isClientCommand(bytes, end)) malformedError('it has a principal tag, which only client commands may have');
+    throwMalformed(`its principal tag has ${end - at} bytes, over the limit`);
+  if (!isClientCommand(bytes, end)) throwMalformed('it has a principal tag, which only client commands may have');
 }
 
 function checkAuthorization(bytes: Buffer, at: number, end: number): void {
-  if (end - at < 1 + authorizationBytes) malformedError('its authorization is truncated');
-  if ((bytes[at + 1] as number) > 1) malformedError(`its authorization has invalid flags ${bytes[at + 1]}`);
+  if (end - at < 1 + authorizationBytes) throwMalformed('its authorization is truncated');
+  if ((bytes[at + 1] as number) > 1) throwMalformed(`its authorization has invalid flags ${bytes[at + 1]}`);
   checkUint(bytes, at + 2, 'the access revision');
 }
 
@@ -112,7 +112,7 @@ export class PrincipalTagReader {
   /** Created for the second tag, so that an entry without tags does not pay for it. */
   private view: DataView | undefined = undefined;
   private lastOffset = 0;
-  private length = 0;
+  private lastTagBytes = 0;
 
   constructor(payload: Buffer) {
     this.payload = payload;
@@ -120,25 +120,25 @@ export class PrincipalTagReader {
 
   /** The tag must have passed `checkPrincipalTag`. */
   read(at: number, end: number): void {
-    if (end - at === this.length && this.isRepeatedAt(at)) return;
+    if (end - at === this.lastTagBytes && this.isRepeatedAt(at)) return;
     const { payload } = this;
-    const isAuthorized = payload[at] === authorizedKind;
+    const isAuthorized = payload[at] === authorizedTagKind;
     const nameAt = at + 1 + (isAuthorized ? authorizationBytes : 0);
     this.principal = nameAt === end ? undefined : readName(payload, nameAt, end);
     this.authorization = isAuthorized
       ? { accessRevision: readUint(payload, at + 2), isRoot: payload[at + 1] === 1 }
       : undefined;
     this.lastOffset = at;
-    this.length = end - at;
+    this.lastTagBytes = end - at;
   }
 
   private isRepeatedAt(at: number): boolean {
-    const { payload, lastOffset, length } = this;
+    const { payload, lastOffset, lastTagBytes } = this;
     const view = (this.view ??= new DataView(payload.buffer, payload.byteOffset, payload.length));
     let i = 0;
-    for (; i + 4 <= length; i += 4)
+    for (; i + 4 <= lastTagBytes; i += 4)
       if (view.getInt32(at + i, true) !== view.getInt32(lastOffset + i, true)) return false;
-    for (; i < length; i++) if (payload[at + i] !== payload[lastOffset + i]) return false;
+    for (; i < lastTagBytes; i++) if (payload[at + i] !== payload[lastOffset + i]) return false;
     return true;
   }
 }

@@ -18,7 +18,7 @@ import {
   type Compare,
   type KeySpan,
   type MutateStep,
-  type Relation,
+  type CompareOperator,
   type TransactionOperation,
   type TransactionStep,
 } from '../../kv/commands.js';
@@ -38,7 +38,7 @@ import {
   kindsByNumber,
   checkAvailable,
   checkUint,
-  malformedError,
+  throwMalformed,
   newCommandFeatures,
   readText,
   readUint,
@@ -62,8 +62,8 @@ const compareNumbers: Readonly<Record<Compare['kind'], number>> = {
 };
 const compareKinds = namesByCode(compareNumbers);
 /** In the two lowest bits of a compare's flags. */
-const relationNumbers: Readonly<Record<Relation, number>> = { '=': 0, '!=': 1, '<': 2, '>': 3 };
-const relations = namesByCode(relationNumbers);
+const operatorNumbers: Readonly<Record<CompareOperator, number>> = { '=': 0, '!=': 1, '<': 2, '>': 3 };
+const operatorsByNumber = namesByCode(operatorNumbers);
 const relationMask = 3;
 const spanFlag = 4;
 const spanEndFlag = 8;
@@ -78,7 +78,7 @@ const mutationNumbers: Readonly<Record<MutateStep['how'], number>> = {
   max: 2,
   append: 3,
 };
-const mutations = namesByCode(mutationNumbers);
+const mutationsByNumber = namesByCode(mutationNumbers);
 
 type Step<K extends TransactionStep['kind']> = Extract<TransactionStep, { readonly kind: K }>;
 type StepCodec<S extends TransactionStep> = Omit<OperationCodec<S>, 'check'> & {
@@ -98,13 +98,13 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
   get: {
     number: 6,
     flags: () => 0,
-    size: ({ key }) => 2 + key.length,
+    sizeBytes: ({ key }) => 2 + key.length,
     write: (into, at, { key }) => {
       into.writeUInt16LE(key.length, at);
       writeByteString(into, at + 2, key);
     },
     check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformedError(`a get has invalid flags ${flags}`);
+      if (flags !== 0) throwMalformed(`a get has invalid flags ${flags}`);
       checkAvailable(at, 2, end);
       const keyBytes = bytes.readUInt16LE(at);
       checkKey(keyBytes);
@@ -117,13 +117,13 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
     number: 7,
     flags: ({ end, reverse, keysOnly }) =>
       (end === undefined ? 0 : endKeyFlag) | (reverse ? reverseFlag : 0) | (keysOnly ? keysOnlyFlag : 0),
-    size: ({ start, end = '' }) => 4 + uintBytes + start.length + end.length,
+    sizeBytes: ({ start, end = '' }) => 4 + uintBytes + start.length + end.length,
     write: (into, at, { start, end = '', limit }) => {
       writeUint(into, at, limit);
       writeSpan(into, at + uintBytes, start, end);
     },
     check: (bytes, at, end, flags, found) => {
-      if (flags > (endKeyFlag | reverseFlag | keysOnlyFlag)) malformedError(`a range has invalid flags ${flags}`);
+      if (flags > (endKeyFlag | reverseFlag | keysOnlyFlag)) throwMalformed(`a range has invalid flags ${flags}`);
       countRangeAgainstLimit(found);
       checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'limit', 1);
@@ -140,27 +140,27 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
   mutate: {
     number: 9,
     flags: ({ how }) => mutationNumbers[how],
-    size: ({ key, operand }) => keyValueBytes(key, operand),
+    sizeBytes: ({ key, operand }) => keyValueBytes(key, operand),
     write: (into, at, { key, operand }) => writeKeyValue(into, at, key, operand),
     check: (bytes, at, end, flags) => {
-      if (mutations[flags] === undefined) malformedError(`a mutate has invalid flags ${flags}`);
+      if (mutationsByNumber[flags] === undefined) throwMalformed(`a mutate has invalid flags ${flags}`);
       return checkKeyValue(bytes, at, end, 1, kvLimits.keyBytesMax);
     },
     read: (bytes, at, flags) => {
       const [key, operand] = readKeyValue(bytes, at);
-      return { kind: 'mutate', key, how: mutations[flags] as MutateStep['how'], operand };
+      return { kind: 'mutate', key, how: mutationsByNumber[flags] as MutateStep['how'], operand };
     },
   },
   putStamped: {
     number: 10,
     flags: ({ leaseId }) => (leaseId === undefined ? 0 : leaseFlag),
-    size: ({ prefix, value, leaseId }) => keyValueBytes(prefix, value) + leaseBytes(leaseId),
+    sizeBytes: ({ prefix, value, leaseId }) => keyValueBytes(prefix, value) + leaseBytes(leaseId),
     write: (into, at, { prefix, value, leaseId }) => {
       writeKeyValue(into, at, prefix, value);
       if (leaseId !== undefined) writeUint(into, at + keyValueBytes(prefix, value), leaseId);
     },
     check: (bytes, at, end, flags, found) => {
-      if ((flags & ~leaseFlag) !== 0) malformedError(`a putStamped has invalid flags ${flags}`);
+      if ((flags & ~leaseFlag) !== 0) throwMalformed(`a putStamped has invalid flags ${flags}`);
       const next = checkKeyValue(bytes, at, end, 0, kvLimits.keyBytesMax - kvLimits.stampBytes);
       return checkLease(bytes, next, end, flags, found);
     },
@@ -178,10 +178,10 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
   readable: {
     number: 31,
     flags: () => 0,
-    size: () => uintBytes,
+    sizeBytes: () => uintBytes,
     write: (into, at, { revision }) => writeUint(into, at, revision),
     check: (bytes, at, end, flags, found) => {
-      if (flags !== 0) malformedError(`a readable has invalid flags ${flags}`);
+      if (flags !== 0) throwMalformed(`a readable has invalid flags ${flags}`);
       checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'revision', 1);
       found.usesEtcdOption = true;
@@ -192,7 +192,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
   transaction: {
     number: 5,
     flags: () => 0,
-    size: transactionBytes,
+    sizeBytes: transactionBytes,
     write: writeTransaction,
     check: checkTransaction,
     read: (bytes, at) => readTransaction(bytes, at).transaction,
@@ -216,11 +216,11 @@ export function encodeTransaction(transaction: TransactionOperation): Uint8Array
 export function decodeTransaction(bytes: Uint8Array): TransactionOperation {
   const buffer = asBuffer(bytes);
   const end = transactionCodec.check(buffer, 0, buffer.length, 0, newCommandFeatures());
-  if (end !== buffer.length) malformedError(`the transaction has ${buffer.length - end} unexpected trailing bytes`);
+  if (end !== buffer.length) throwMalformed(`the transaction has ${buffer.length - end} unexpected trailing bytes`);
   return readTransaction(buffer, 0).transaction;
 }
 
-function codecFor(kind: TransactionStep['kind']): StepCodec<TransactionStep> {
+function getStepCodec(kind: TransactionStep['kind']): StepCodec<TransactionStep> {
   return stepCodecs[kind] as StepCodec<TransactionStep>;
 }
 
@@ -229,9 +229,9 @@ function codecFor(kind: TransactionStep['kind']): StepCodec<TransactionStep> {
 /** The encoded size of the transaction. */
 export function transactionBytes({ compare, success, failure }: TransactionOperation): number {
   let bytes = countsBytes;
-  for (const one of compare) bytes += compareSize(one);
+  for (const one of compare) bytes += compareBytes(one);
   for (const steps of [success, failure]) {
-    for (const step of steps) bytes += headerBytes + codecFor(step.kind).size(step);
+    for (const step of steps) bytes += headerBytes + getStepCodec(step.kind).sizeBytes(step);
   }
   return bytes;
 }
@@ -244,15 +244,15 @@ function writeTransaction(into: Buffer, at: number, transaction: TransactionOper
   let next = at + countsBytes;
   for (const one of compare) {
     writeCompare(into, next, one);
-    next += compareSize(one);
+    next += compareBytes(one);
   }
   for (const steps of [success, failure]) {
     for (const step of steps) {
-      const codec = codecFor(step.kind);
+      const codec = getStepCodec(step.kind);
       into[next] = codec.number;
       into[next + 1] = codec.flags(step);
       codec.write(into, next + headerBytes, step);
-      next += headerBytes + codec.size(step);
+      next += headerBytes + codec.sizeBytes(step);
     }
   }
 }
@@ -267,7 +267,7 @@ function checkTransaction(
   depth: number,
 ): number {
   const { transactionOperationsMax, transactionsMax, transactionDepthMax } = kvLimits;
-  if (flags !== 0) malformedError(`a transaction has invalid flags ${flags}`);
+  if (flags !== 0) throwMalformed(`a transaction has invalid flags ${flags}`);
   checkCount('transactions', ++found.transactionCount, transactionsMax);
   checkCount('levels of nesting', depth, transactionDepthMax);
   checkAvailable(at, countsBytes, end);
@@ -280,9 +280,9 @@ function checkTransaction(
   for (let i = 0; i < steps; i++) {
     checkAvailable(next, headerBytes, end);
     const kind = stepKinds[bytes[next] as number];
-    if (kind === undefined) malformedError(`unknown transaction step code ${bytes[next]}`);
+    if (kind === undefined) throwMalformed(`unknown transaction step code ${bytes[next]}`);
     const stepFlags = bytes[next + 1] as number;
-    next = codecFor(kind).check(bytes, next + headerBytes, end, stepFlags, found, depth + 1);
+    next = getStepCodec(kind).check(bytes, next + headerBytes, end, stepFlags, found, depth + 1);
   }
   return next;
 }
@@ -296,12 +296,12 @@ function readTransaction(
   for (let left = bytes.readUInt16LE(at); left > 0; left--) {
     const one = readCompare(bytes, next);
     compare.push(one);
-    next += compareSize(one);
+    next += compareBytes(one);
   }
   const readSteps = (count: number): TransactionStep[] => {
     const steps: TransactionStep[] = [];
     for (let left = count; left > 0; left--) {
-      const codec = codecFor(stepKinds[bytes[next] as number] as TransactionStep['kind']);
+      const codec = getStepCodec(stepKinds[bytes[next] as number] as TransactionStep['kind']);
       if (codec.number === stepCodecs.transaction.number) {
         const { transaction, end } = readTransaction(bytes, next + headerBytes);
         steps.push(transaction);
@@ -309,7 +309,7 @@ function readTransaction(
       } else {
         const step = codec.read(bytes, next + headerBytes, bytes[next + 1] as number);
         steps.push(step);
-        next += headerBytes + codec.size(step);
+        next += headerBytes + codec.sizeBytes(step);
       }
     }
     return steps;
@@ -321,7 +321,7 @@ function readTransaction(
 
 // ---- compares
 
-function compareSize(compare: Compare): number {
+function compareBytes(compare: Compare): number {
   const { start, end = '' } = toSpan(compare.of);
   const operand = compare.kind === 'value' ? 4 + compare.value.length : uintBytes;
   return headerBytes + 4 + start.length + end.length + operand;
@@ -332,7 +332,7 @@ function writeCompare(into: Buffer, at: number, compare: Compare): void {
   const { start, end } = toSpan(of);
   const ofWhat = typeof of === 'string' ? 0 : spanFlag | (end === undefined ? 0 : spanEndFlag);
   into[at] = compareNumbers[compare.kind];
-  into[at + 1] = ofWhat | (compare.kind === 'unchanged' ? 0 : relationNumbers[compare.relation]);
+  into[at + 1] = ofWhat | (compare.kind === 'unchanged' ? 0 : operatorNumbers[compare.relation]);
   const operandAt = writeSpan(into, at + headerBytes, start, end ?? '');
   if (compare.kind === 'value') {
     into.writeUInt32LE(compare.value.length, operandAt);
@@ -345,12 +345,12 @@ function writeCompare(into: Buffer, at: number, compare: Compare): void {
 function checkCompare(bytes: Buffer, at: number, end: number, found: CommandFeatures): number {
   checkAvailable(at, headerBytes, end);
   const kind = compareKinds[bytes[at] as number];
-  if (kind === undefined) malformedError(`unknown transaction compare code ${bytes[at]}`);
+  if (kind === undefined) throwMalformed(`unknown transaction compare code ${bytes[at]}`);
   const flags = bytes[at + 1] as number;
   const isSpan = (flags & spanFlag) !== 0;
   const isKnown = flags <= (relationMask | spanFlag | spanEndFlag) && (isSpan || flags < spanEndFlag);
   if (!isKnown || (kind === 'unchanged' && (!isSpan || (flags & relationMask) !== 0))) {
-    malformedError(`a compare of ${kind} has invalid flags ${flags}`);
+    throwMalformed(`a compare of ${kind} has invalid flags ${flags}`);
   }
   if (isSpan) countRangeAgainstLimit(found);
   const operandAt = checkSpan(bytes, at + headerBytes, end, (flags & spanEndFlag) !== 0);
@@ -374,7 +374,7 @@ function readCompare(bytes: Buffer, at: number): Compare {
   const operandAt = at + headerBytes + 4 + span.start.length + (span.end?.length ?? 0);
   if (kind === 'unchanged') return { kind, of: span, since: readUint(bytes, operandAt) };
   const of = (flags & spanFlag) === 0 ? span.start : span;
-  const relation = relations[flags & relationMask] as Relation;
+  const relation = operatorsByNumber[flags & relationMask] as CompareOperator;
   if (kind !== 'value') return { kind, of, relation, number: readUint(bytes, operandAt) };
   const valueEnd = operandAt + 4 + bytes.readUInt32LE(operandAt);
   return { kind, of, relation, value: bytes.subarray(operandAt + 4, valueEnd) };
@@ -428,7 +428,7 @@ function checkSpan(bytes: Buffer, at: number, end: number, withEnd: boolean): nu
   const endBytes = bytes.readUInt16LE(at + 2);
   checkLength('start of the range', startBytes, fieldLimits.rangeBoundBytesMax);
   checkLength('end of the range', endBytes, fieldLimits.rangeBoundBytesMax);
-  if (!withEnd && endBytes > 0) malformedError('a range has an end key but no end flag');
+  if (!withEnd && endBytes > 0) throwMalformed('a range has an end key but no end flag');
   checkAvailable(at, 4 + startBytes + endBytes, end);
   return at + 4 + startBytes + endBytes;
 }

@@ -5,7 +5,7 @@ import { termMax } from '../../base/term-limit.js';
 import { formatLevels } from '../../kv/format-level.js';
 import type { Message } from '../../raft/messages.js';
 import { arrayField, boolean, bytes, count, hex, message, nodeId, optional, uint, enumField } from '../fields.js';
-import { frame, extendFrame, hello, type FrameOf, type FrameTable } from '../frame.js';
+import { defineFrame, extendFrame, defineHelloFrame, type FrameValue, type FrameTable } from '../frame.js';
 import { entryLimits, fieldLimits } from '../limits.js';
 import { snapshotFrames, type SnapshotFrame } from '../snapshots/frames.js';
 import { relayFrames, type RelayFrame } from './relay-frames.js';
@@ -19,7 +19,7 @@ const proofField = bytes(proofBytes, proofBytes);
  * authenticated yet, so a member reveals only its name and a fresh nonce. A node that is not yet in a cluster
  * has nothing to hide, and sends more.
  */
-const peerHello = hello(
+const peerHelloFrame = defineHelloFrame(
   1,
   {
     nodeId,
@@ -39,7 +39,7 @@ const peerHello = hello(
     relays: optional(boolean),
   },
 );
-export type PeerHello = FrameOf<typeof peerHello>;
+export type PeerHello = FrameValue<typeof peerHelloFrame>;
 
 /**
  * The acceptor rejects the dialer and then closes the link. `FORMAT`: the dialer's software does not support
@@ -48,17 +48,17 @@ export type PeerHello = FrameOf<typeof peerHello>;
  * `otherData` (its name belongs to a member with another data directory) and `noMember` (no member has its
  * name).
  */
-const rejectionFrame = frame(2, 'refusal', {
+const rejectionFrame = defineFrame(2, 'refusal', {
   code: enumField({ PROTOCOL: 0, IDENTITY: 1, FORMAT: 2, otherData: 3, noMember: 4, removed: 5 }),
   message,
 });
-export type PeerRejection = FrameOf<typeof rejectionFrame>;
+export type PeerRejection = FrameValue<typeof rejectionFrame>;
 
 /**
  * A member's authenticated statement about itself (auth-transcript.ts), sent once the other side has proved its
  * membership: first by the dialer, then by the acceptor.
  */
-const baseProof = frame(3, 'proof', {
+const baseProofFrame = defineFrame(3, 'proof', {
   /** Generated at each process start. */
   incarnation: hex(32),
   /** The format level of the sender's store. */
@@ -74,7 +74,7 @@ const baseProof = frame(3, 'proof', {
  * After a membership change, the proof also carries the current members, so that peers stop looking for
  * former ones.
  */
-const peerProof = extendFrame(baseProof, {
+const peerProofFrame = extendFrame(baseProofFrame, {
   /** The payload of the membership entry in effect on the sender (commands/members.ts). */
   members: bytes(entryLimits.bootstrapBytesMax),
   /** The log index of that entry. */
@@ -82,13 +82,13 @@ const peerProof = extendFrame(baseProof, {
   /** Whether the sender has applied that entry, which means that it is committed. */
   areMembersDecided: boolean,
 });
-export type PeerProof = FrameOf<typeof peerProof>;
+export type PeerProof = FrameValue<typeof peerProofFrame>;
 
 /**
  * Gives the bootstrap record and the cluster secret to a member that missed the bootstrap. Sent only on a
  * link that the sender dialed.
  */
-const baseBootstrap = frame(4, 'bootstrap', {
+const baseBootstrapFrame = defineFrame(4, 'bootstrap', {
   /** Payload of entry 1. */
   bootstrap: bytes(entryLimits.bootstrapBytesMax),
   secret: proofField,
@@ -101,14 +101,14 @@ const baseBootstrap = frame(4, 'bootstrap', {
   echoes: arrayField(proofField, 16),
 });
 /** For a member that joined later, the frame also carries the current members, as a proof does. */
-const peerBootstrap = extendFrame(baseBootstrap, {
+const peerBootstrapFrame = extendFrame(baseBootstrapFrame, {
   members: bytes(entryLimits.bootstrapBytesMax),
   membersIndex: count,
 });
-export type PeerBootstrap = FrameOf<typeof peerBootstrap>;
+export type PeerBootstrap = FrameValue<typeof peerBootstrapFrame>;
 
 /** The sender's state hash at an index. With `asks`, the receiver responds with its own. */
-const stateHash = frame(40, 'stateHash', {
+const stateHashFrame = defineFrame(40, 'stateHash', {
   index: count,
   /** The term of the entry at `index`. Hashes for different entries are not comparable. */
   term: uint(termMax),
@@ -116,7 +116,7 @@ const stateHash = frame(40, 'stateHash', {
   hash: hex(fieldLimits.hashDigits),
   asks: boolean,
 });
-export type StateHashFrame = FrameOf<typeof stateHash>;
+export type StateHashFrame = FrameValue<typeof stateHashFrame>;
 
 /** A Raft message. On the wire it is a top-level frame, without this wrapper. */
 export interface PeerRaftFrame {
@@ -130,15 +130,15 @@ export type HandshakeFrame = PeerHello | PeerRejection | PeerProof | PeerBootstr
 export type PeerFrame = HandshakeFrame | PeerRaftFrame | StateHashFrame | SnapshotFrame | RelayFrame;
 
 export const handshakeFrames = {
-  hello: peerHello,
+  hello: peerHelloFrame,
   refusal: rejectionFrame,
-  proof: peerProof,
-  bootstrap: peerBootstrap,
+  proof: peerProofFrame,
+  bootstrap: peerBootstrapFrame,
 } as const satisfies FrameTable<HandshakeFrame>;
 
 export const peerFrames = {
   ...handshakeFrames,
-  stateHash,
+  stateHash: stateHashFrame,
   ...snapshotFrames,
   ...relayFrames,
 } as const satisfies FrameTable<Exclude<PeerFrame, PeerRaftFrame>>;

@@ -5,8 +5,8 @@ import type { AppendEntries, Heartbeat, HeartbeatResult, Message } from '../../r
 import type { AppendEntriesResult, ReadIndexRequest, ReadIndexResult, VoteRejection } from '../../raft/messages.js';
 import type { EntryKind, LogEntry } from '../../raft/types.js';
 import { booleanAt, bytesAt, listAt, nodeIdAt, uintAt } from '../checks.js';
-import { boolean, count, nodeId, optional, uint, enumField, type Field } from '../fields.js';
-import { withCustomCodec, frame, extendFrame, type Frame, type FrameTable } from '../frame.js';
+import { boolean, count, nodeId, optional, uint, enumField, type FieldCodec } from '../fields.js';
+import { withCustomCodec, defineFrame, extendFrame, type FrameDefinition, type FrameTable } from '../frame.js';
 import { entryLimits } from '../limits.js';
 import type { WireValue } from '../values.js';
 
@@ -28,7 +28,7 @@ const fieldsPerEntry = 3;
  * The entries, flattened into one array. Their indexes are derived from prevLogIndex, which is the preceding
  * field.
  */
-const entriesField: Field<readonly LogEntry[]> = {
+const entriesField: FieldCodec<readonly LogEntry[]> = {
   write: (list) => {
     const positions: WireValue[] = [];
     for (const { term, kind, payload } of list) positions.push(term, entryKind.write(kind), payload);
@@ -50,8 +50,8 @@ const entriesField: Field<readonly LogEntry[]> = {
   },
 };
 
-const appendEntries: Frame<AppendEntries> = withCustomCodec<AppendEntries>(
-  frame(14, 'appendEntries', {
+const appendEntries: FrameDefinition<AppendEntries> = withCustomCodec<AppendEntries>(
+  defineFrame(14, 'appendEntries', {
     ...envelopeFields,
     prevLogTerm: count,
     leaderCommit: count,
@@ -74,8 +74,8 @@ const appendEntries: Frame<AppendEntries> = withCustomCodec<AppendEntries>(
   }),
 );
 
-const appendEntriesResult: Frame<AppendEntriesResult> = withCustomCodec<AppendEntriesResult>(
-  frame(15, 'appendEntriesResult', {
+const appendEntriesResult: FrameDefinition<AppendEntriesResult> = withCustomCodec<AppendEntriesResult>(
+  defineFrame(15, 'appendEntriesResult', {
     ...envelopeFields,
     success: boolean,
     matchIndex: count,
@@ -97,8 +97,8 @@ const appendEntriesResult: Frame<AppendEntriesResult> = withCustomCodec<AppendEn
   }),
 );
 
-const heartbeat: Frame<Heartbeat> = withCustomCodec<Heartbeat>(
-  frame(16, 'heartbeat', { ...envelopeFields, leaderCommit: count, round: count }),
+const heartbeat: FrameDefinition<Heartbeat> = withCustomCodec<Heartbeat>(
+  defineFrame(16, 'heartbeat', { ...envelopeFields, leaderCommit: count, round: count }),
   ({ from, to, term, leaderCommit, round }) => [16, from, to, term, leaderCommit, round],
   (positions) => ({
     kind: 'heartbeat',
@@ -111,7 +111,7 @@ const heartbeat: Frame<Heartbeat> = withCustomCodec<Heartbeat>(
 );
 
 const baseHeartbeatResult = withCustomCodec<Omit<HeartbeatResult, 'promisedMs'>>(
-  frame(17, 'heartbeatResult', { ...envelopeFields, round: count, commitIndex: count, commitTerm: count }),
+  defineFrame(17, 'heartbeatResult', { ...envelopeFields, round: count, commitIndex: count, commitTerm: count }),
   ({ from, to, term, round, commitIndex, commitTerm }) => {
     return [17, from, to, term, round, commitIndex, commitTerm];
   },
@@ -130,10 +130,10 @@ const baseHeartbeatResult = withCustomCodec<Omit<HeartbeatResult, 'promisedMs'>>
  * The extra field is sent only if leader leases are enabled. Versions that cannot decode the field do not
  * support leader leases either.
  */
-const heartbeatResult: Frame<HeartbeatResult> = extendFrame(baseHeartbeatResult, { promisedMs: count });
+const heartbeatResult: FrameDefinition<HeartbeatResult> = extendFrame(baseHeartbeatResult, { promisedMs: count });
 
-const readIndex: Frame<ReadIndexRequest> = withCustomCodec<ReadIndexRequest>(
-  frame(18, 'readIndex', { ...envelopeFields, requestId: count }),
+const readIndex: FrameDefinition<ReadIndexRequest> = withCustomCodec<ReadIndexRequest>(
+  defineFrame(18, 'readIndex', { ...envelopeFields, requestId: count }),
   ({ from, to, term, requestId }) => [18, from, to, term, requestId],
   (positions) => ({
     kind: 'readIndex',
@@ -144,8 +144,8 @@ const readIndex: Frame<ReadIndexRequest> = withCustomCodec<ReadIndexRequest>(
   }),
 );
 
-const readIndexResult: Frame<ReadIndexResult> = withCustomCodec<ReadIndexResult>(
-  frame(19, 'readIndexResult', { ...envelopeFields, requestId: count, readIndex: count }),
+const readIndexResult: FrameDefinition<ReadIndexResult> = withCustomCodec<ReadIndexResult>(
+  defineFrame(19, 'readIndexResult', { ...envelopeFields, requestId: count, readIndex: count }),
   (given) => [19, given.from, given.to, given.term, given.requestId, given.readIndex],
   (positions) => ({
     kind: 'readIndexResult',
@@ -158,16 +158,16 @@ const readIndexResult: Frame<ReadIndexResult> = withCustomCodec<ReadIndexResult>
 );
 
 export const raftFrames = {
-  preVote: frame(10, 'preVote', { ...envelopeFields, ...lastLogFields }),
-  preVoteResult: frame(11, 'preVoteResult', { ...envelopeFields, ...voteResponseFields }),
-  requestVote: frame(12, 'requestVote', { ...envelopeFields, ...lastLogFields, leadershipTransfer: boolean }),
-  requestVoteResult: frame(13, 'requestVoteResult', { ...envelopeFields, ...voteResponseFields }),
+  preVote: defineFrame(10, 'preVote', { ...envelopeFields, ...lastLogFields }),
+  preVoteResult: defineFrame(11, 'preVoteResult', { ...envelopeFields, ...voteResponseFields }),
+  requestVote: defineFrame(12, 'requestVote', { ...envelopeFields, ...lastLogFields, leadershipTransfer: boolean }),
+  requestVoteResult: defineFrame(13, 'requestVoteResult', { ...envelopeFields, ...voteResponseFields }),
   appendEntries,
   appendEntriesResult,
   heartbeat,
   heartbeatResult,
   readIndex,
   readIndexResult,
-  timeoutNow: frame(20, 'timeoutNow', envelopeFields),
-  historyDiffers: frame(21, 'historyDiffers', { ...envelopeFields, index: count, leaderTerm: count }),
+  timeoutNow: defineFrame(20, 'timeoutNow', envelopeFields),
+  historyDiffers: defineFrame(21, 'historyDiffers', { ...envelopeFields, index: count, leaderTerm: count }),
 } as const satisfies FrameTable<Message>;

@@ -3,14 +3,14 @@
 
 import { kvLimits } from '../../kv/commands.js';
 import { ascii, boolean, bytes, byteString, count, optional } from '../fields.js';
-import { frame, type FrameOf, type FrameTable } from '../frame.js';
+import { defineFrame, type FrameValue, type FrameTable } from '../frame.js';
 import { fieldLimits, wireLimits } from '../limits.js';
 
 /** The largest enclosed message, sized so that its frame fits into a message of its own. */
 export const relayedBytesMax: number = wireLimits.messageBytesMax - 1_024;
 
 /** Requests of one caller, whose identity the sending member has verified. */
-const relayRequests = frame(41, 'relayRequests', {
+const relayRequestsFrame = defineFrame(41, 'relayRequests', {
   /** Identifies the caller's connection on the sender, for per-connection limits. */
   callerId: count,
   principal: byteString(kvLimits.principalBytesMax, 1),
@@ -22,14 +22,17 @@ const relayRequests = frame(41, 'relayRequests', {
   /** A client message. Its request ids are the sender's, and unique across callers. */
   message: bytes(relayedBytesMax, 1),
 });
-export type RelayRequests = FrameOf<typeof relayRequests>;
+export type RelayRequests = FrameValue<typeof relayRequestsFrame>;
 
-const relayResponses = frame(42, 'relayResponses', {
+const relayResponsesFrame = defineFrame(42, 'relayResponses', {
   /** A server message. */
   message: bytes(relayedBytesMax, 1),
 });
-export type RelayResponses = FrameOf<typeof relayResponses>;
+export type RelayResponses = FrameValue<typeof relayResponsesFrame>;
 
 export type RelayFrame = RelayRequests | RelayResponses;
 
-export const relayFrames = { relayRequests, relayResponses } as const satisfies FrameTable<RelayFrame>;
+export const relayFrames = {
+  relayRequests: relayRequestsFrame,
+  relayResponses: relayResponsesFrame,
+} as const satisfies FrameTable<RelayFrame>;

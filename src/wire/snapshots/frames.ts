@@ -1,21 +1,32 @@
 // Declares the frames of a snapshot transfer between two nodes.
 
 import type { StoreRecord } from '../../kv/store.js';
-import { byteString, bytes, count, hex, rowList, message, positive, row, uint, enumField } from '../fields.js';
-import type { Row } from '../fields.js';
-import { frame, extendFrame, type FrameOf, type FrameTable } from '../frame.js';
+import {
+  byteString,
+  bytes,
+  count,
+  hex,
+  rowListField,
+  message,
+  positiveUint,
+  defineRow,
+  uint,
+  enumField,
+} from '../fields.js';
+import type { RowCodec } from '../fields.js';
+import { defineFrame, extendFrame, type FrameValue, type FrameTable } from '../frame.js';
 import { fieldLimits, subRevisionMax, wireLimits } from '../limits.js';
 
 /**
  * Identifies a transfer, and is unique within the sender's process. Frames with another id are stale and are
  * ignored.
  */
-const sendingId = count;
+const sendingIdField = count;
 
 /** Offers the state in the sender's store. The response is `snapshotCursor` or a rejection. */
 const snapshotOffer = extendFrame(
-  frame(30, 'snapshotOffer', {
-    sendingId,
+  defineFrame(30, 'snapshotOffer', {
+    sendingId: sendingIdField,
     /**
      * The applied index of the sender's store when the transfer starts. The sender may switch to a later
      * state of its store, which the `end` chunk identifies.
@@ -34,11 +45,15 @@ const snapshotOffer = extendFrame(
     removalDone: count,
   },
 );
-export type SnapshotOffer = FrameOf<typeof snapshotOffer>;
+export type SnapshotOffer = FrameValue<typeof snapshotOffer>;
 
 /** The receiver durably holds history through this position (0, 0 if none). The sender resumes after it. */
-const snapshotCursor = frame(31, 'snapshotCursor', { sendingId, revision: count, sub: uint(subRevisionMax) });
-export type SnapshotCursor = FrameOf<typeof snapshotCursor>;
+const snapshotCursor = defineFrame(31, 'snapshotCursor', {
+  sendingId: sendingIdField,
+  revision: count,
+  sub: uint(subRevisionMax),
+});
+export type SnapshotCursor = FrameValue<typeof snapshotCursor>;
 
 /**
  * A chunk's contents: `history` (versions of keys), `tables` (the store's other records), or `end` (the
@@ -46,38 +61,38 @@ export type SnapshotCursor = FrameOf<typeof snapshotCursor>;
  */
 export type SnapshotPart = 'history' | 'tables' | 'end';
 
-const records: Row<StoreRecord> = row('records', {
+const storeRecordRow: RowCodec<StoreRecord> = defineRow('records', {
   key: byteString(wireLimits.chunkKeyBytesMax, 1),
   value: bytes(wireLimits.chunkValueBytesMax),
 });
 
-const snapshotChunk = frame(32, 'snapshotChunk', {
-  sendingId,
+const snapshotChunk = defineFrame(32, 'snapshotChunk', {
+  sendingId: sendingIdField,
   /** Starts at 1 and increases by one with each chunk. */
-  sequence: positive,
+  sequence: positiveUint,
   part: enumField<SnapshotPart>({ history: 0, tables: 1, end: 2 }),
   /**
    * Raw records of the sender's store, ascending. About 200 KiB at most, unless a single record is larger.
    */
-  records: rowList(records, wireLimits.chunkRecordsMax),
+  records: rowListField(storeRecordRow, wireLimits.chunkRecordsMax),
   /** `hashChunk` of the fields above. */
   hash: hex(fieldLimits.hashDigits),
 });
-export type SnapshotChunk = FrameOf<typeof snapshotChunk>;
+export type SnapshotChunk = FrameValue<typeof snapshotChunk>;
 
 /**
  * `written`: the receiver is ready for more. `staged`: the whole snapshot is durable and verified. `refused`:
  * the receiver aborts the transfer, and `message` says why.
  */
-const snapshotResult = frame(33, 'snapshotResult', {
-  sendingId,
+const snapshotResult = defineFrame(33, 'snapshotResult', {
+  sendingId: sendingIdField,
   /** The chunk that this responds to; 0 for the offer. */
   sequence: count,
   state: enumField({ written: 0, staged: 1, refused: 2 }),
   /** Empty unless the state is `refused`. */
   message,
 });
-export type SnapshotResult = FrameOf<typeof snapshotResult>;
+export type SnapshotResult = FrameValue<typeof snapshotResult>;
 
 export type SnapshotFrame = SnapshotOffer | SnapshotCursor | SnapshotChunk | SnapshotResult;
 

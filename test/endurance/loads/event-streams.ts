@@ -1,7 +1,7 @@
 // Readers of the feed's server-sent events. Each is an EventSource that reconnects to the next node by itself.
 
 import { EventSource, type FetchLike } from 'eventsource';
-import { pause } from '../../../src/chaos/clock.js';
+import { abortableSleep } from '../../../src/chaos/clock.js';
 import type { Rig } from '../rig.js';
 import { burstBytes, FeedReader, feedPrefix, type FeedEvent } from './feed.js';
 
@@ -34,7 +34,7 @@ async function readEventStream(rig: Rig, token: string, span: FeedSpan, index: n
       nextStallMs = rig.elapsedMs + 1.5 * burstIntervalMs;
     }
     pausedMs += delayMs;
-    if (delayMs >= 1) await pause(delayMs, rig.signal);
+    if (delayMs >= 1) await abortableSleep(delayMs, rig.signal);
   }
 
   const fetch: FetchLike = async (url, init) => {

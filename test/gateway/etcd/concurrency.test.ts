@@ -36,7 +36,7 @@ function started<T>(call: Promise<T>): { result?: T; status?: string; ended(): P
 
 function cancellableLock(on: EtcdNode, name: string, lease: number) {
   const call = new EtcdCall({ principal: anonymousPrincipal });
-  return Object.assign(started(on.server.unary('Lock.Lock', { name, lease }, call)), { call });
+  return Object.assign(started(on.server.serveUnary('Lock.Lock', { name, lease }, call)), { call });
 }
 
 test('a native lock and an etcd lock of the same name exclude each other', async () => {

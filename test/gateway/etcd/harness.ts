@@ -12,7 +12,7 @@ import {
   type MethodResponse,
 } from '../../../src/gateway/etcd/proto/methods.js';
 import type { Message, MessageInit, MessageName } from '../../../src/gateway/etcd/proto/schema.js';
-import { encodeShared } from '../../../src/gateway/etcd/proto/shared.js';
+import { encodeCached } from '../../../src/gateway/etcd/proto/shared.js';
 import { RequestQueue } from '../../../src/gateway/etcd/request-queue.js';
 import { EtcdCall, ChunkedResponse, type CallOptions, type ResponseStream } from '../../../src/gateway/etcd/service.js';
 import { createEtcdServer } from '../../../src/gateway/etcd/services.js';
@@ -75,7 +75,11 @@ export class EtcdNode {
   ): Promise<Received<Name>> {
     const call = new EtcdCall({ principal: anonymousPrincipal, acceptsChunks: true, ...options });
     const { request: requestName, response } = methods[name];
-    const result = await this.server.unary(name, throughProtobuf(requestName, request) as MethodRequest<Name>, call);
+    const result = await this.server.serveUnary(
+      name,
+      throughProtobuf(requestName, request) as MethodRequest<Name>,
+      call,
+    );
     if (!(result instanceof ChunkedResponse)) return throughProtobuf(response, result) as Received<Name>;
     this.partedCount++;
     const parts: Uint8Array[] = [];
@@ -125,12 +129,13 @@ export class TestStream<Name extends MethodName> {
       send: (response, shared = []) => {
         if (call.isCancelled) return;
         for (const message of shared) this.shared.add(message);
-        const bytes = Buffer.concat(encodeShared(methods[name].response, response, shared));
+        const bytes = Buffer.concat(encodeCached(methods[name].response, response, shared));
         this.responses.push(decodeMessage(methods[name].response, bytes, Infinity) as Received<Name>);
       },
-      drained: () => (this.out.isWritable ? Promise.resolve() : new Promise((resolve) => this.waiters.push(resolve))),
+      waitForDrain: () =>
+        this.out.isWritable ? Promise.resolve() : new Promise((resolve) => this.waiters.push(resolve)),
     };
-    void statusOf(server.stream(name, this.requests, call, this.out)).then((status) => {
+    void statusOf(server.serveStream(name, this.requests, call, this.out)).then((status) => {
       this.status = status;
       this.cancel();
     });

@@ -25,7 +25,7 @@ beforeEach(async () => {
   node = new EtcdNode(cluster, cluster.leader);
   const server = cluster.machines.find(({ name }) => name === cluster.leader)?.node;
   if (server === undefined) throw new Error('the cluster has no leader');
-  const opened = vi.spyOn(server.local, 'openStream');
+  const opened = vi.spyOn(server.localRequests, 'openStream');
   stream = node.open('Watch.Watch');
   await stream.send(...Array.from({ length: watchCount }, () => ({ create_request: { key: 'a' } }))).take(watchCount);
   const [caller, opening] = opened.mock.lastCall ?? [];

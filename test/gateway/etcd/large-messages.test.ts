@@ -50,10 +50,10 @@ test.each([
 
 function gatewayOf(respond: (call: EtcdCall) => object): JsonGateway {
   const server = {
-    unary: (_name: string, _request: unknown, call: EtcdCall) => Promise.resolve(respond(call)),
+    serveUnary: (_name: string, _request: unknown, call: EtcdCall) => Promise.resolve(respond(call)),
   };
   const env = { clock: systemClock, timers: systemTimers, entropy: systemEntropy };
-  return new JsonGateway(server as EtcdServer, { env, classify: () => 'user' });
+  return new JsonGateway(server as EtcdServer, { env, classifyClient: () => 'user' });
 }
 
 function requestOf(path: string, json: object): ApiRequest {
@@ -67,7 +67,7 @@ function requestOf(path: string, json: object): ApiRequest {
     remote: { address: '127.0.0.1', isLocal: true },
     signal: new AbortController().signal,
     admit: () => undefined,
-    body: () => Promise.resolve(Buffer.from(JSON.stringify(json))),
+    readBodyBytes: () => Promise.resolve(Buffer.from(JSON.stringify(json))),
   };
 }
 
@@ -78,8 +78,8 @@ test('the JSON gateway formats a large response as it is read, and reports the m
     call.heldBytes = largeResponseBytes;
     return { kvs };
   });
-  const { stream, heldBytes } = await gateway.handle(requestOf('/v3/kv/range', {}));
-  expect([counter.highest, heldBytes]).toEqual([0, largeResponseBytes]);
+  const { stream, retainedBytes } = await gateway.handle(requestOf('/v3/kv/range', {}));
+  expect([counter.highest, retainedBytes]).toEqual([0, largeResponseBytes]);
   const body = await collect(stream);
   expect(counter.highest).toBeLessThanOrEqual(1_000);
   expect(contentToText(body)).toBe(JSON.stringify({ kvs: kvs.map(() => ({ version: '1' })) }));

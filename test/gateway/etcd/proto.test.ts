@@ -155,7 +155,7 @@ describe('gRPC framing', () => {
       const reader = new FrameReader(100);
       const found = readAll(reader, Buffer.concat(messages.flatMap((one) => [framePrefix(one.length), one])), sizes);
       return (
-        reader.heldBytes === 0 &&
+        reader.retainedBytes === 0 &&
         found.length === messages.length &&
         messages.every((one, at) => found[at]?.equals(one))
       );
@@ -172,7 +172,7 @@ describe('gRPC framing', () => {
       const reader = new FrameReader(100);
       try {
         readAll(reader, Buffer.from(input), sizes);
-        return reader.heldBytes <= 105;
+        return reader.retainedBytes <= 105;
       } catch (error) {
         return error instanceof EtcdError;
       }

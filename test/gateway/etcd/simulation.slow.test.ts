@@ -3,7 +3,7 @@
 
 import { expect, test } from 'vitest';
 import { Prng } from '../../../src/base/prng.js';
-import { Timeline, type VersionFact } from '../../../src/sim/checkers/clients/timeline.js';
+import { StoreTimeline, type StoredVersion } from '../../../src/sim/checkers/clients/timeline.js';
 import { checkWatches } from '../../../src/sim/checkers/clients/watches.js';
 import { Violations } from '../../../src/sim/checkers/violations.js';
 import {
@@ -56,8 +56,8 @@ async function run(cluster: TestCluster, recording: Recording): Promise<Resuming
 }
 
 /** The store's own history of the keys, read through the native protocol. */
-async function factsOf(kv: KvorumClient, ofKeys: readonly string[]): Promise<VersionFact[]> {
-  const facts: VersionFact[] = [];
+async function factsOf(kv: KvorumClient, ofKeys: readonly string[]): Promise<StoredVersion[]> {
+  const facts: StoredVersion[] = [];
   for (const key of ofKeys) {
     for (const { revision, entry } of await kv.history(key, { limit: 10_000 })) {
       const { createRevision = 0, version = 0 } = entry ?? {};
@@ -93,7 +93,7 @@ test.each(Array.from({ length: seedCount }, (_, i) => i + 1))('etcd clients unde
   );
   expect(violations.list).toEqual([]);
 
-  const timeline = new Timeline(facts);
+  const timeline = new StoreTimeline(facts);
   for (const { revision, start, limit, kvs, count } of listings) {
     const stored = timeline
       .range(start, Infinity, revision)

@@ -17,7 +17,7 @@ import { HttpError, toProblem } from '../../../src/gateway/http/problem.js';
 import { Router } from '../../../src/gateway/http/router.js';
 import { routes } from '../../../src/gateway/http/routes/index.js';
 import { forEachParameter } from '../../../src/gateway/http/target.js';
-import { transactionDocument } from '../../../src/gateway/http/transaction-document.js';
+import { transactionSchema } from '../../../src/gateway/http/transaction-document.js';
 import { parseClusterConfig } from '../../../src/server/config/cluster-file.js';
 import { iterations } from '../../iterations.js';
 import { HttpCaller } from './caller.js';
@@ -283,7 +283,7 @@ describe('fuzzing', () => {
             .slice(1)
             .filter((segment) => /^(\.|%2e){0,2}$/i.test(segment)),
         ).toEqual([]);
-        attempt(() => match.endpoint.parser.parse(match.pathValue, query));
+        attempt(() => match.endpoint.parser.parse(match.pathParameter, query));
       }),
     );
   });
@@ -352,7 +352,7 @@ describe('fuzzing', () => {
     check(
       fc.property(
         documents,
-        (text) => void attempt(() => toTransactionOperation(parseJsonBody(Buffer.from(text), transactionDocument))),
+        (text) => void attempt(() => toTransactionOperation(parseJsonBody(Buffer.from(text), transactionSchema))),
       ),
     );
   });

@@ -104,7 +104,7 @@ export class HttpCaller {
       identity: options.identity,
       signal: options.signal ?? new AbortController().signal,
       admit: options.admit ?? ((): void => undefined),
-      body: (bytesMax) =>
+      readBodyBytes: (bytesMax) =>
         body.length > bytesMax ? Promise.reject(new KvorumError('TOO_LARGE', 'body')) : Promise.resolve(body),
     });
     const text = contentToText(response.body);

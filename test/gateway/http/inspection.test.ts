@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { KvorumClient } from '../../../src/client/index.js';
 import { TaskAdmin } from '../../../src/kit/task/admin.js';
-import { Layout } from '../../../src/kit/task/layout.js';
+import { TaskKeys } from '../../../src/kit/task/layout.js';
 import { backendOf } from '../backends.js';
 import { HttpCaller } from './caller.js';
 
@@ -104,11 +104,11 @@ test('the lists of locks and services stop reading a prefix with much other data
 });
 
 test('the search for tasks in a rare state stops, and reports that there may be more', async () => {
-  const { ended } = new Layout('done/');
+  const { ended } = new TaskKeys('done/');
   await kv.txn({ success: [1, 2, 3].map((at) => ({ put: `${ended}${at}`, value: 'succeeded' })) });
   const admin = new TaskAdmin(kv, 'done/');
-  expect(await admin.listFirst('cancelled', 100, 2)).toEqual({ tasks: [], more: true, lastKey: expect.any(String) });
-  expect(await admin.listFirst('cancelled', 100, 3)).toEqual({ tasks: [], more: false });
+  expect(await admin.listBounded('cancelled', 100, 2)).toEqual({ tasks: [], more: true, lastKey: expect.any(String) });
+  expect(await admin.listBounded('cancelled', 100, 3)).toEqual({ tasks: [], more: false });
 });
 
 test('other data under a kit prefix is a bad request', async () => {

@@ -123,7 +123,7 @@ describeWithProgram('etcd', 'an import from etcd', (program) => {
       await etcd('kv/put', { key: base64('moving'), value: base64(`${++writes}`) });
       return response;
     };
-    const run = (force: boolean) => importFromEtcd(kv, source, { ...common, only: 'all', json: true, force });
+    const run = (force: boolean) => importFromEtcd(kv, source, { ...common, writeCondition: 'all', json: true, force });
     await expect(run(false)).rejects.toMatchObject({
       code: 'CONFLICT',
       message: expect.stringContaining('--force'),
@@ -145,7 +145,7 @@ describeWithProgram('etcd', 'an import from etcd', (program) => {
       return response;
     };
     try {
-      await importFromEtcd(kv, source, { ...common, prefix, only: 'all', json: true, force: false });
+      await importFromEtcd(kv, source, { ...common, prefix, writeCondition: 'all', json: true, force: false });
     } finally {
       source.close();
     }

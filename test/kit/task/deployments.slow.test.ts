@@ -15,7 +15,7 @@ import {
   type TaskHandler,
   type TaskOptions,
 } from '../../../src/kit/index.js';
-import { Layout } from '../../../src/kit/task/layout.js';
+import { TaskKeys } from '../../../src/kit/task/layout.js';
 import { buildMoveToReady } from '../../../src/kit/task/moves.js';
 import { boom, Gate, intercepting, never, setUp, skewed, type Fixture } from './fixture.js';
 
@@ -228,10 +228,10 @@ describe('a saga in progress', () => {
     ['kind of journal entry', '"x"', 'race'],
   ])('of a later %s is left as it is, even if it is cancelled', async (_, payload, kind) => {
     await using f = await setUp({ attempts: 1 });
-    const layout = new Layout('jobs/');
+    const layout = new TaskKeys('jobs/');
     await f.kv.batch([
       { put: 'jobs/t/a', value: Buffer.from(`{"hash":"h","createdMs":0}\n${payload}`, 'latin1') },
-      { put: layout.journalEntry('a', 0), value: JSON.stringify({ kind, name: 'A', step: 0, attempt: 1 }) },
+      { put: layout.journalEntryKey('a', 0), value: JSON.stringify({ kind, name: 'A', step: 0, attempt: 1 }) },
       { put: 'jobs/cancel/a', value: '' },
       buildMoveToReady(layout, { id: 'a', isResumed: true }),
     ]);
@@ -454,7 +454,7 @@ describe('ids and time', () => {
 
   test('a busy ordering key does not hold up a key behind it, and keeps its order', async () => {
     await using f = await setUp();
-    const layout = new Layout('jobs/');
+    const layout = new TaskKeys('jobs/');
     const lane = (key: string): string => layout.lanePrefixFor({ id: '', key });
     const other = Array.from({ length: 200 }, (_, n) => `k${n}`).find((key) => lane(key) === lane('busy'));
     const inputs = Array.from({ length: 150 }, (_, n) => `${n}`);

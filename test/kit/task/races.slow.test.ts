@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { KvorumError, type Kvorum, type TransactionScope } from '../../../src/client/index.js';
 import { requireScopeControl, scopeControl, type DetachedCommit } from '../../../src/client/transactions/control.js';
 import { Fatal, once, type TaskHandler } from '../../../src/kit/index.js';
-import { Layout } from '../../../src/kit/task/layout.js';
+import { TaskKeys } from '../../../src/kit/task/layout.js';
 import { buildMoveToReady } from '../../../src/kit/task/moves.js';
 import { backupOf } from '../faults.js';
 import { boom, deaf, Gate, intercepting, never, overriding, setUp, type Fixture } from './fixture.js';
@@ -130,7 +130,7 @@ test('a task that has left its lane is not parked with its busy key', async () =
 
 test('a task that has returned to its lane is claimed, although its old entry is still buffered', async () => {
   await using f = await setUp();
-  const layout = new Layout('jobs/');
+  const layout = new TaskKeys('jobs/');
   await f.jobs.start('x', { id: 'a' });
   const [old] = await f.kv.range({ prefix: layout.ready }).all();
   await f.kv.batch([buildMoveToReady(layout, { id: 'a', isResumed: true })]);

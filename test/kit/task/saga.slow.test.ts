@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { Fatal, task, type TaskContext, type TaskHandler } from '../../../src/kit/index.js';
-import { Layout } from '../../../src/kit/task/layout.js';
+import { TaskKeys } from '../../../src/kit/task/layout.js';
 import { buildMoveToReady } from '../../../src/kit/task/moves.js';
 import { boom, never, setUp } from './fixture.js';
 
@@ -153,13 +153,13 @@ describe('a saga', () => {
   test('ends although the keys of its journal exceed the size of a transaction', async () => {
     await using f = await setUp();
     const id = 'x'.repeat(1_024);
-    const layout = new Layout(`${id.slice(1)}/`);
+    const layout = new TaskKeys(`${id.slice(1)}/`);
     const steps = 520;
     const entries = Array.from({ length: 2 * steps + 1 }, (_, at) => {
       const step = at % (steps + 1);
       const kind = at === steps ? 'decision' : at < steps ? 'run' : 'confirm';
       return {
-        put: layout.journalEntry(id, at),
+        put: layout.journalEntryKey(id, at),
         value: JSON.stringify({ kind, step, name: 'a', attempt: 1 }),
       };
     });

@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { Fatal, task, TaskError } from '../../../src/kit/index.js';
-import { Layout } from '../../../src/kit/task/layout.js';
+import { TaskKeys } from '../../../src/kit/task/layout.js';
 import { boom, Gate, never, setUp } from './fixture.js';
 
 describe('a task', () => {
@@ -335,7 +335,7 @@ describe('bad input', () => {
 
   test('in a lane does not hide later tasks, even at the end of a full page', async () => {
     await using f = await setUp();
-    const layout = new Layout('jobs/');
+    const layout = new TaskKeys('jobs/');
     const lane = layout.lanePrefixFor({ id: 'last' });
     const ids = Array.from({ length: 2_000 }, (_, n) => `${n}`).filter((id) => layout.lanePrefixFor({ id }) === lane);
     await f.kv.transact((tx) => Promise.all(ids.slice(0, 63).map((id) => f.jobs.in(tx).start('x', { id }))));

@@ -8,7 +8,7 @@ import { Prng } from '../../../src/base/prng.js';
 import { KvorumError, type Kvorum } from '../../../src/client/index.js';
 import { createFormat, schemalessFormat } from '../../../src/kit/common/values.js';
 import type { Task, TaskHandler } from '../../../src/kit/index.js';
-import { parseRecord, type TaskRecord } from '../../../src/kit/task/records.js';
+import { parseTaskRecord, type TaskRecord } from '../../../src/kit/task/records.js';
 import { TaskQueueClient } from '../../../src/kit/task/task.js';
 import { testCluster, type TestCluster } from '../../../src/sim/index.js';
 import { injectFaults } from '../faults.js';
@@ -88,7 +88,7 @@ export class Workload implements AsyncDisposable {
   }
 
   #open(kv: Kvorum): Task<Job> {
-    const formats = { input: createFormat(Job, 'input'), output: schemalessFormat };
+    const formats = { inputFormat: createFormat(Job, 'input'), outputFormat: schemalessFormat };
     return new TaskQueueClient(kv, 'jobs/', formats, { attempts: 3, timeoutMs, backoffMs: 40, keepMs });
   }
 
@@ -97,7 +97,7 @@ export class Workload implements AsyncDisposable {
     const records = new Map<string, TaskRecord>();
     for await (const { kind, events } of this.kv.watch({ prefix: 'jobs/t/' })) {
       for (const { keyText, entry } of events) {
-        if (entry !== undefined) records.set(keyText, parseRecord(entry).header);
+        if (entry !== undefined) records.set(keyText, parseTaskRecord(entry).header);
         if (entry !== undefined || kind === 'resync') continue;
         this.swept++;
         const { outcome = 'dead', endedMs = Infinity } = records.get(keyText) ?? {};

@@ -1,7 +1,7 @@
 // `kvorum access export` and `apply`: the users and roles as one file.
 
 import { readFile, stat } from 'node:fs/promises';
-import { changesBetween, parseDefinitions } from '../../../client/access/difference.js';
+import { diffDefinitions, parseDefinitions } from '../../../client/access/difference.js';
 import { KvorumError, type AccessTable } from '../../../client/index.js';
 import { AtomicFile } from '../../backups/atomic-file.js';
 import { toJsonLine } from '../../../base/escapes.js';
@@ -9,13 +9,13 @@ import { UsageError } from '../../terminal/exit-codes.js';
 import { readStdin, type ClientFlags } from '../../terminal/options.js';
 import { printMessage, requireCompleteOutput, writeData, writeJson, writeLine } from '../../terminal/output.js';
 import { parseAccessFile, tableToJson, tableToYaml, withoutTokenHashes, type AccessFile } from './file.js';
-import { withAccess } from './shared.js';
+import { withAccessApi } from './shared.js';
 
 export interface ApplyFlags extends ClientFlags {
   readonly dryRun?: boolean;
 }
 
-interface Difference {
+interface AccessTableChange {
   readonly action: 'add' | 'change' | 'remove';
   readonly kind: 'user' | 'role';
   readonly name: string;
@@ -25,13 +25,13 @@ const fileBytesMax = 64 * 1_048_576;
 
 export async function runExport(path: string, flags: ClientFlags): Promise<void> {
   requireCompleteOutput();
-  const table = await withAccess(flags, (access) => access.table());
+  const table = await withAccessApi(flags, (access) => access.table());
   const text = flags.json ? `${toJsonLine(tableToJson(table))}\n` : tableToYaml(table);
   if (path === '-') return writeData(text);
   const file = await AtomicFile.create(path);
   try {
     await file.write(Buffer.from(text));
-    await file.finish();
+    await file.commit();
   } catch (error) {
     await file.discard();
     throw error;
@@ -44,7 +44,7 @@ export async function runApply(path: string, flags: ApplyFlags): Promise<void> {
   const { dryRun = false } = flags;
   if (file.users.some(({ tokenHashes = [] }) => tokenHashes.length > 0))
     printMessage('tokenHashes is ignored: it applies only when a cluster is founded or restored');
-  const { version, changes } = await withAccess(flags, async (access) => {
+  const { version, changes } = await withAccessApi(flags, async (access) => {
     const table = await access.table();
     const found = diffAccessTable(table, file);
     // Check the version only if there are changes. A file that is already applied then causes no conflict, so
@@ -86,13 +86,13 @@ function checkVersion({ version }: AccessTable, file: AccessFile, name: string):
   );
 }
 
-function diffAccessTable(table: AccessTable, file: AccessFile): Difference[] {
+function diffAccessTable(table: AccessTable, file: AccessFile): AccessTableChange[] {
   const existing = {
     user: new Set(table.users.map(({ name }) => name)),
     role: new Set(table.roles.map(({ name }) => name)),
   };
-  return changesBetween(parseDefinitions(table), parseDefinitions(withoutTokenHashes(file))).flatMap(
-    (change): Difference[] => {
+  return diffDefinitions(parseDefinitions(table), parseDefinitions(withoutTokenHashes(file))).flatMap(
+    (change): AccessTableChange[] => {
       if (!('name' in change)) return [];
       const { name } = change;
       const kind = change.kind === 'putRole' || change.kind === 'removeRole' ? 'role' : 'user';

@@ -9,7 +9,7 @@ import { exitCodes, UsageError } from '../../terminal/exit-codes.js';
 import { addClientFlags, type ClientFlags } from '../../terminal/options.js';
 import { writeJson, writeLine } from '../../terminal/output.js';
 import { describeGrant, grantToJson } from './grants.js';
-import { withAccess } from './shared.js';
+import { withAccessApi } from './shared.js';
 
 type Right = AccessQuestion['right'];
 
@@ -28,11 +28,11 @@ export function addExplainCommands(access: Command): void {
     )
     .argument('[key]', keyHelp, parseKey)
     .option('--user <name>', 'the user to check (default: you)')
-    .action(explain);
+    .action(runExplain);
 }
 
 async function printIdentity(flags: ClientFlags): Promise<void> {
-  const identity = await withAccess(flags, (access) => access.whoami());
+  const identity = await withAccessApi(flags, (access) => access.whoami());
   const { isEnabled, principal, user, exists, roles, tokenId, expiresMs } = identity;
   if (flags.json)
     return writeJson({
@@ -48,9 +48,9 @@ async function printIdentity(flags: ClientFlags): Promise<void> {
   await writeLine(`access control: ${isEnabled ? 'on' : 'off'}`);
 }
 
-async function explain(right: Right, key: Uint8Array | undefined, flags: ExplainFlags): Promise<void> {
+async function runExplain(right: Right, key: Uint8Array | undefined, flags: ExplainFlags): Promise<void> {
   const question = { user: flags.user, right, ...selectKeys(right, key, flags) };
-  const { isAllowed, reason, roles, grants } = await withAccess(flags, (access) => access.explain(question));
+  const { isAllowed, reason, roles, grants } = await withAccessApi(flags, (access) => access.explain(question));
   if (!isAllowed) process.exitCode = exitCodes.denied;
   if (flags.json) {
     const deciding = grants.map((grant) => ({ role: grant.role, ...grantToJson(grant) }));

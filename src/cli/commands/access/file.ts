@@ -13,15 +13,15 @@ import {
   type AccessTable,
 } from '../../../client/index.js';
 import { quotingAdvice, truncatedValuePattern } from '../../terminal/transaction-yaml.js';
-import { findOffset, parseYamlFile, toPlainValue, type Path, type YamlFile } from '../../terminal/yaml-file.js';
-import { boundNames, grantToJson } from './grants.js';
+import { findOffset, parseYamlFile, toPlainValue, type YamlPath, type YamlFile } from '../../terminal/yaml-file.js';
+import { rangeFieldNames, grantToJson } from './grants.js';
 
 export interface AccessFile extends InitialAccess {
   /** The version of the table that the file was exported from. */
   readonly version: number | undefined;
 }
 
-const textFields = new Set<unknown>(['name', ...boundNames]);
+const textFields = new Set<unknown>(['name', ...rangeFieldNames]);
 
 /** Omits empty fields. */
 export function tableToJson({ version, roles, users }: AccessTable): Record<string, unknown> {
@@ -52,8 +52,8 @@ export function tableToYaml(table: AccessTable): string {
 /** `name` is the file name for error messages. Throws `UsageError`. */
 export function parseAccessFile(bytes: Uint8Array, name: string): AccessFile {
   const file = parseYamlFile(bytes, name);
-  keepTextAsWritten(file);
-  const at = <T>(path: Path, read: () => T): T => {
+  preserveScalarText(file);
+  const at = <T>(path: YamlPath, read: () => T): T => {
     try {
       return read();
     } catch (error) {
@@ -102,7 +102,7 @@ function parseFileUser(given: AccessFile['users'][number]): AccessFile['users'][
 function withDecodedBounds<Grant>(grant: Grant): Grant {
   if (typeof grant !== 'object' || grant === null || Array.isArray(grant)) return grant;
   const entries = Object.entries(grant).map(([field, value]: [string, unknown]) => {
-    const bound = boundNames.find((each) => field === `${each}Base64` && !(each in grant));
+    const bound = rangeFieldNames.find((each) => field === `${each}Base64` && !(each in grant));
     if (bound === undefined) return [field, value];
     const bytes = Buffer.from(String(value), 'base64');
     if (bytes.toString('base64') === value) return [bound, bytes];
@@ -112,7 +112,7 @@ function withDecodedBounds<Grant>(grant: Grant): Grant {
 }
 
 /** Keeps names and bounds such as `007` or `true` as text. */
-function keepTextAsWritten({ document, reject }: YamlFile): void {
+function preserveScalarText({ document, reject }: YamlFile): void {
   const keep = (given: unknown, field: string, offset: number): void => {
     const node = isAlias(given) ? given.resolve(document) : given;
     if (node === null || (isScalar(node) && node.value === null))

@@ -2,18 +2,18 @@
 
 import type { AccessGrant } from '../../../client/index.js';
 import type { BytesLike } from '../../../client/options.js';
-import { decodeText, escapeKey, escapeControls } from '../../../base/escapes.js';
+import { tryDecodeUtf8, escapeKey, escapeControls } from '../../../base/escapes.js';
 
-export const boundNames = ['key', 'prefix', 'start', 'end'] as const;
+export const rangeFieldNames = ['key', 'prefix', 'start', 'end'] as const;
 
 /** A bound that is not printable text is in a field such as `prefixBase64`. Rights that are off are omitted. */
 export function grantToJson(grant: AccessGrant): Record<string, string | boolean> {
   const json: Record<string, string | boolean> = {};
-  for (const name of boundNames) {
+  for (const name of rangeFieldNames) {
     const bound = grant[name];
     if (bound === undefined) continue;
     const bytes = boundToBytes(bound);
-    const text = decodeText(bytes);
+    const text = tryDecodeUtf8(bytes);
     if (text !== undefined && escapeControls(text) === text) json[name] = text;
     else json[`${name}Base64`] = bytes.toString('base64');
   }
@@ -28,7 +28,7 @@ function boundToBytes(bound: BytesLike): Buffer {
 export function describeGrant(grant: AccessGrant): string {
   const right = grant.read && grant.write ? 'read-write' : grant.read ? 'read' : 'write';
   if (grant.prefix === '') return `${right} all keys`;
-  const bounds = boundNames.flatMap((name) => {
+  const bounds = rangeFieldNames.flatMap((name) => {
     const bound = grant[name];
     return bound === undefined ? [] : [`${name} ${escapeKey(boundToBytes(bound)) || '""'}`];
   });

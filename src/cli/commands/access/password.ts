@@ -4,19 +4,19 @@
 import { decodeFileText } from '../../../base/text.js';
 import { UsageError } from '../../terminal/exit-codes.js';
 import { readStdin } from '../../terminal/options.js';
-import { askSecret } from '../../terminal/prompt.js';
+import { promptSecret } from '../../terminal/prompt.js';
 
 /** On a terminal, a new password is typed twice. From stdin, it is one line. Throws `UsageError`. */
 export async function readPassword(user: string, kind: 'new' | 'current'): Promise<string> {
-  const password = process.stdin.isTTY ? await prompt(user, kind) : decodePasswordLine(await readStdin());
+  const password = process.stdin.isTTY ? await promptPassword(user, kind) : decodePasswordLine(await readStdin());
   if (password === '') throw new UsageError('no password was given; type it at the prompt, or pass it on stdin');
   return password;
 }
 
-async function prompt(user: string, kind: 'new' | 'current'): Promise<string> {
-  if (kind === 'current') return askSecret(`Password for ${user}: `);
-  const password = await askSecret(`New password for ${user}: `);
-  if (password === '' || password === (await askSecret('Repeat it: '))) return password;
+async function promptPassword(user: string, kind: 'new' | 'current'): Promise<string> {
+  if (kind === 'current') return promptSecret(`Password for ${user}: `);
+  const password = await promptSecret(`New password for ${user}: `);
+  if (password === '' || password === (await promptSecret('Repeat it: '))) return password;
   throw new UsageError('the two passwords differ; nothing was changed');
 }
 

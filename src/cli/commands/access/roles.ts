@@ -4,11 +4,17 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { AccessGrant, AccessVerb } from '../../../client/index.js';
 import { writeRow } from '../kit/shared.js';
 import { parseKey } from '../../../base/escapes.js';
-import { addClientFlags, wordListParser, type ClientFlags } from '../../terminal/options.js';
+import { addClientFlags, choiceListParser, type ClientFlags } from '../../terminal/options.js';
 import { describeGrant, grantToJson } from './grants.js';
-import { applyChange, addAccessChangeCommand, repeatable, withAccess, type AccessChangeFlags } from './shared.js';
+import {
+  applyChange,
+  addAccessChangeCommand,
+  repeatableParser,
+  withAccessApi,
+  type AccessChangeFlags,
+} from './shared.js';
 
-const rights = {
+const permissionsByName = {
   read: { read: true },
   write: { write: true },
   'read-write': { read: true, write: true },
@@ -18,7 +24,7 @@ interface PutFlags extends AccessChangeFlags {
   readonly read?: Uint8Array[];
   readonly write?: Uint8Array[];
   readonly readWrite?: Uint8Array[];
-  readonly allKeys?: keyof typeof rights;
+  readonly allKeys?: keyof typeof permissionsByName;
   readonly verb?: AccessVerb[];
 }
 
@@ -27,18 +33,22 @@ export function addRoleCommands(access: Command): void {
   addClientFlags(role.command('list'))
     .description('list roles: name, grants and verbs, separated by tabs')
     .action(printRoles);
-  const prefixes = repeatable(parsePrefix);
+  const prefixes = repeatableParser(parsePrefix);
   addAccessChangeCommand(role, 'put')
     .description('create or replace a role; for grants on single keys or ranges, use access apply')
     .argument('<name>', 'the name of the role')
     .option('--read <prefix>', 'allow reading this prefix; repeatable', prefixes)
     .option('--write <prefix>', 'allow plain puts and deletes in this prefix; repeatable', prefixes)
     .option('--read-write <prefix>', 'allow both; repeatable', prefixes)
-    .addOption(new Option('--all-keys <right>', 'grant read or write access to all keys').choices(Object.keys(rights)))
+    .addOption(
+      new Option('--all-keys <right>', 'grant read or write access to all keys').choices(
+        Object.keys(permissionsByName),
+      ),
+    )
     .option(
       '--verb <verb>',
       'allow backup (which reads everything) or operate (compact, scrub, upgrade, change members); repeatable',
-      repeatable(wordListParser<AccessVerb>(['backup', 'operate'])),
+      repeatableParser(choiceListParser<AccessVerb>(['backup', 'operate'])),
     )
     .action((name: string, flags: PutFlags) => {
       const definition = { name, grants: grantsFromFlags(flags), verbs: flags.verb };
@@ -60,15 +70,15 @@ function parsePrefix(text: string): Uint8Array[] {
 
 function grantsFromFlags({ read = [], write = [], readWrite = [], allKeys }: PutFlags): AccessGrant[] {
   return [
-    ...readWrite.map((prefix) => ({ prefix, ...rights['read-write'] })),
-    ...read.map((prefix) => ({ prefix, ...rights.read })),
-    ...write.map((prefix) => ({ prefix, ...rights.write })),
-    ...(allKeys === undefined ? [] : [{ prefix: '', ...rights[allKeys] }]),
+    ...readWrite.map((prefix) => ({ prefix, ...permissionsByName['read-write'] })),
+    ...read.map((prefix) => ({ prefix, ...permissionsByName.read })),
+    ...write.map((prefix) => ({ prefix, ...permissionsByName.write })),
+    ...(allKeys === undefined ? [] : [{ prefix: '', ...permissionsByName[allKeys] }]),
   ];
 }
 
 async function printRoles(flags: ClientFlags): Promise<void> {
-  for (const { name, grants, verbs } of await withAccess(flags, (access) => access.roles())) {
+  for (const { name, grants, verbs } of await withAccessApi(flags, (access) => access.roles())) {
     const cells = [name, grants.map(describeGrant).join(', ') || undefined, verbs.join() || undefined];
     await writeRow(flags, { name, grants: grants.map(grantToJson), verbs }, cells);
   }

@@ -10,7 +10,7 @@ export interface AccessChangeFlags extends ClientFlags {
   readonly ifVersion?: number;
 }
 
-export function withAccess<T>(flags: ClientFlags, action: (access: Access) => Promise<T>): Promise<T> {
+export function withAccessApi<T>(flags: ClientFlags, action: (access: Access) => Promise<T>): Promise<T> {
   return withClient(flags, ({ access }) => action(access));
 }
 
@@ -26,12 +26,12 @@ export async function applyChange(
   done: string,
   action: (access: Access, options: AccessChangeOptions) => Promise<AccessVersion>,
 ): Promise<void> {
-  const { version } = await withAccess(flags, (access) => action(access, { ifVersion: flags.ifVersion }));
+  const { version } = await withAccessApi(flags, (access) => action(access, { ifVersion: flags.ifVersion }));
   await (flags.json ? writeJson({ version }) : writeLine(`${done} (version ${version})`));
 }
 
 /** A parser for an option that may be given several times. */
-export function repeatable<T>(parse: (text: string) => readonly T[]): (text: string, earlier?: T[]) => T[] {
+export function repeatableParser<T>(parse: (text: string) => readonly T[]): (text: string, earlier?: T[]) => T[] {
   return (text, earlier = []) => [...earlier, ...parse(text)];
 }
 

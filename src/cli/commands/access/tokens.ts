@@ -12,7 +12,7 @@ import { addClientFlags, parseMilliseconds, timeOption, type ClientFlags } from 
 import { printMessage, requireCompleteOutput, writeJson, writeLine } from '../../terminal/output.js';
 import { tokenFromEnvironment } from '../../terminal/token.js';
 import { readPassword } from './password.js';
-import { withAccess } from './shared.js';
+import { withAccessApi } from './shared.js';
 
 const ttlDaysMax = 36_500;
 
@@ -25,7 +25,7 @@ export function addTokenCommands(access: Command): void {
     .option('--note <text>', 'what the token is for')
     .action(async (user: string, flags: ClientFlags & { readonly ttl?: number; readonly note?: string }) => {
       const options = { ttlMs: flags.ttl, note: flags.note };
-      await printToken(flags, await withAccess(flags, (client) => client.createToken(user, options)));
+      await printToken(flags, await withAccessApi(flags, (client) => client.createToken(user, options)));
     });
   token
     .command('generate')
@@ -42,7 +42,7 @@ export function addTokenCommands(access: Command): void {
     .description('revoke a token, and close the connections that use it')
     .argument('<id>', 'the ID of the token: the 16 digits after kvt_')
     .action(async (id: string, flags: ClientFlags) => {
-      await withAccess(flags, (client) => client.revokeToken(id));
+      await withAccessApi(flags, (client) => client.revokeToken(id));
       await printRevoked(flags, id);
     });
   addClientFlags(access.command('login'))
@@ -52,7 +52,7 @@ export function addTokenCommands(access: Command): void {
       const password = await readPassword(checkName(user, 'user'), 'current');
       // KVORUM_TOKEN may hold the expired token that this login replaces.
       const guest = { ...flags, tokenVariable: undefined };
-      await printToken(flags, await withAccess(guest, (client) => client.login(user, password)));
+      await printToken(flags, await withAccessApi(guest, (client) => client.login(user, password)));
     });
   addClientFlags(access.command('logout')).description('end the login in KVORUM_TOKEN').action(logOut);
 }
@@ -81,7 +81,7 @@ async function printToken(flags: ClientFlags, { token, id, user, expiresMs }: Ne
 }
 
 async function printTokens(flags: ClientFlags & { readonly user?: string }): Promise<void> {
-  for (const token of await withAccess(flags, (access) => access.tokens({ user: flags.user }))) {
+  for (const token of await withAccessApi(flags, (access) => access.tokens({ user: flags.user }))) {
     const { id, user, isLogin, createdMs, expiresMs, note } = token;
     const times = [formatTime(createdMs), expiresMs === undefined ? undefined : formatTime(expiresMs)];
     const cells = [id, user, isLogin ? 'login' : 'token', ...times, note || undefined];
@@ -93,7 +93,7 @@ async function logOut(flags: ClientFlags): Promise<void> {
   if (isJwt(tokenFromEnvironment() ?? '')) {
     throw new UsageError('a JWT cannot be revoked: it is valid until it expires or its key leaves the JWKS file');
   }
-  const id = await withAccess(flags, async (access) => {
+  const id = await withAccessApi(flags, async (access) => {
     const { tokenId } = await access.whoami();
     if (tokenId === undefined) throw new UsageError('KVORUM_TOKEN is not set, so there is no login to end');
     await access.logout(tokenId);

@@ -8,9 +8,9 @@ import { readPassword } from './password.js';
 import {
   applyChange,
   addAccessChangeCommand,
-  repeatable,
+  repeatableParser,
   splitList,
-  withAccess,
+  withAccessApi,
   type AccessChangeFlags,
 } from './shared.js';
 
@@ -31,11 +31,11 @@ export function addUserCommands(access: Command): void {
   addAccessChangeCommand(user, 'put')
     .description('create a user, or replace its roles and limits; its password and tokens stay')
     .argument('<name>', `${nameHelp}; the user of a certificate has the certificate's name`)
-    .option('--role <name>', 'a role of the user, or root; repeatable', repeatable(splitList))
+    .option('--role <name>', 'a role of the user, or root; repeatable', repeatableParser(splitList))
     .option(
       '--limit <name=n>',
       'a limit: sessions, leases, connections, streams, requestsPerSecond or writeBytesPerSecond; repeatable',
-      repeatable((text) => splitList(text).map(parseLimit)),
+      repeatableParser((text) => splitList(text).map(parseLimit)),
     )
     .action((name: string, flags: PutFlags) => {
       const definition = {
@@ -66,7 +66,7 @@ function parseLimit(text: string): Limit {
 }
 
 async function printUsers(flags: ClientFlags): Promise<void> {
-  for (const user of await withAccess(flags, (access) => access.users())) {
+  for (const user of await withAccessApi(flags, (access) => access.users())) {
     const limits = Object.entries(user.limits).map(([name, value]) => `${name}=${value}`);
     const password = user.hasPassword ? 'password' : undefined;
     await writeRow(flags, user, [user.name, user.roles.join() || undefined, password, limits.join() || undefined]);

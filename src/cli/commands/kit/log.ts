@@ -5,10 +5,10 @@ import { isStamp } from '../../../kit/common/stamps.js';
 import { forgetFollower, skipEvent } from '../../../kit/log/cursors.js';
 import { listEvents, listFollowers } from '../../../kit/log/inspect.js';
 import { LogKeys } from '../../../kit/log/layout.js';
-import { decodeText, escapeBytes, bytesToJson } from '../../../base/escapes.js';
+import { tryDecodeUtf8, escapeBytes, bytesToJson } from '../../../base/escapes.js';
 import { ResultError, UsageError } from '../../terminal/exit-codes.js';
 import { integerParser, parseNonEmpty, withClient, type ClientFlags } from '../../terminal/options.js';
-import { formatError, formatTime, kitCommand, writeRow } from './shared.js';
+import { formatError, formatTime, addKitCommand, writeRow } from './shared.js';
 
 interface EventFlags extends ClientFlags {
   readonly stream?: string;
@@ -19,7 +19,7 @@ interface EventFlags extends ClientFlags {
 
 export function addLogCommands(program: Command): void {
   const log = program.command('log').description('inspect the event logs of kvorum/kit');
-  const command = (name: string): Command => kitCommand(log, name, 'log', 'orders/');
+  const command = (name: string): Command => addKitCommand(log, name, 'log', 'orders/');
   const nameHelp = 'the name given to follow() or on()';
   command('events')
     .description('list events: position, time, ID, type, stream, version and data, separated by tabs')
@@ -77,7 +77,7 @@ async function printEvents(prefix: string, flags: EventFlags): Promise<void> {
 
 /** JSON data, which may follow a version marker, is embedded as `data`. Other bytes are `raw` or `rawBase64`. */
 function dataToJson(body: Uint8Array): Record<string, unknown> {
-  const text = decodeText(body) ?? '';
+  const text = tryDecodeUtf8(body) ?? '';
   const isMarked = text.startsWith('\0kv');
   try {
     const data: unknown = JSON.parse(isMarked ? text.slice(4) : text);

@@ -3,11 +3,11 @@
 import type { Command } from 'commander';
 import { migrationStatus } from '../../../kit/migrate/layout.js';
 import { withClient, type ClientFlags } from '../../terminal/options.js';
-import { formatError, formatTime, kitCommand, writeRow } from './shared.js';
+import { formatError, formatTime, addKitCommand, writeRow } from './shared.js';
 
 export function addMigrationCommands(program: Command): void {
   const migration = program.command('migration').description('inspect the migrations of kvorum/kit');
-  kitCommand(migration, 'status', 'migrate', 'migrations/')
+  addKitCommand(migration, 'status', 'migrate', 'migrations/')
     .description('list the applied migrations and an unfinished one: ID, state, time, entries done and error')
     .action(async (prefix: string, flags: ClientFlags) => {
       const { applied, progress, failure, isRunning } = await withClient(flags, (client) =>

@@ -1,7 +1,7 @@
 // `kvorum task schedules` and `kvorum task unschedule`.
 
 import type { Command } from 'commander';
-import { Layout } from '../../../kit/task/layout.js';
+import { TaskKeys } from '../../../kit/task/layout.js';
 import { readSchedules, removeSchedule } from '../../../kit/task/schedule-records.js';
 import { ResultError } from '../../terminal/exit-codes.js';
 import { parseNonEmpty, withClient, type ClientFlags } from '../../terminal/options.js';
@@ -22,7 +22,7 @@ async function printSchedules(prefix: string, flags: ClientFlags): Promise<void>
   await withClient(flags, async (client) => {
     let after: string | undefined;
     do {
-      const page = await readSchedules(client, new Layout(prefix), { after });
+      const page = await readSchedules(client, new TaskKeys(prefix), { after });
       for (const status of page.schedules) {
         const { name, cron, everyMs, timeZone, nextMs, lastTaskId, skipped } = status;
         const timing = cron ?? `every ${everyMs} ms`;
@@ -34,7 +34,7 @@ async function printSchedules(prefix: string, flags: ClientFlags): Promise<void>
 }
 
 async function unschedule(prefix: string, name: string, flags: ClientFlags): Promise<void> {
-  const existed = await withClient(flags, (client) => removeSchedule(client, new Layout(prefix), name));
+  const existed = await withClient(flags, (client) => removeSchedule(client, new TaskKeys(prefix), name));
   if (!existed) throw new ResultError('keyNotFound', `there is no schedule ${name} below ${prefix}`);
   await writeRow(flags, { name, removed: true }, [`removed ${name}`]);
 }

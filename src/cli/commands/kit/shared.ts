@@ -11,7 +11,7 @@ import { writeJson, writeLine } from '../../terminal/output.js';
 type Cell = string | number | undefined;
 
 /** Adds a subcommand whose first argument is a prefix that was given to the kit's function `owner`. */
-export function kitCommand(group: Command, name: string, owner: string, example: string): Command {
+export function addKitCommand(group: Command, name: string, owner: string, example: string): Command {
   const help = `the prefix given to ${owner}(), such as ${example}`;
   return addClientFlags(group.command(name)).argument('<prefix>', help, parsePrefix);
 }

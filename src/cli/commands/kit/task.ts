@@ -4,14 +4,14 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { escapeControls } from '../../../base/escapes.js';
 import { KvorumError } from '../../../client/index.js';
 import { TaskAdmin } from '../../../kit/task/admin.js';
-import { matchingFailure, type FailureFilter } from '../../../kit/task/failure-filter.js';
+import { createFailurePredicate, type FailureFilter } from '../../../kit/task/failure-filter.js';
 import { taskStates } from '../../../kit/task/layout.js';
 import type { RetryTaskOptions, TaskState, TaskStatus } from '../../../kit/task/types.js';
 import { ResultError, UsageError } from '../../terminal/exit-codes.js';
 import { integerParser, parseNonEmpty, withClient, type ClientFlags } from '../../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
 import { addScheduleCommands } from './schedules.js';
-import { formatError, formatTime, kitCommand, writeRow } from './shared.js';
+import { formatError, formatTime, addKitCommand, writeRow } from './shared.js';
 import { formatTaskDetails } from './task-details.js';
 import { addLimitCommands } from './task-limits.js';
 
@@ -43,7 +43,8 @@ const taskActions = {
 
 export function addTaskCommands(program: Command): void {
   const task = program.command('task').description('inspect and repair the task queues of kvorum/kit');
-  const command = (name: string): Command => kitCommand(task, name, 'task', 'emails/, or LOG/c/NAME/ for log.on(NAME)');
+  const command = (name: string): Command =>
+    addKitCommand(task, name, 'task', 'emails/, or LOG/c/NAME/ for log.on(NAME)');
   command('list')
     .description('list tasks: ID, state, attempts, ordering key, creation time and latest error, separated by tabs')
     .addOption(new Option('--state <state>', 'list this state instead of all unfinished tasks').choices(taskStates))
@@ -64,7 +65,7 @@ export function addTaskCommands(program: Command): void {
     const single = command(name)
       .description(taskActions[name].help)
       .argument('<id>', idHelp, parseNonEmpty)
-      .action((prefix: string, id: string, flags: ClientFlags) => changeTask(name, prefix, id, flags));
+      .action((prefix: string, id: string, flags: ClientFlags) => runTaskAction(name, prefix, id, flags));
     if (name === 'retry') single.addOption(stepsOption());
   }
   for (const name of ['retry', 'discard'] as const) {
@@ -75,7 +76,7 @@ export function addTaskCommands(program: Command): void {
       .option('--after <id>', 'start after this ID', parseNonEmpty)
       .option('--limit <n>', 'examine at most this many dead letters', integerParser(1))
       .option('--dry-run', 'list the selected dead letters, and change nothing')
-      .action((prefix: string, flags: BulkFlags) => changeDeadLetters(name, prefix, flags));
+      .action((prefix: string, flags: BulkFlags) => runDeadLetterAction(name, prefix, flags));
     if (name === 'retry') bulk.addOption(stepsOption());
   }
   command('send')
@@ -168,7 +169,7 @@ async function sendMessage(
 }
 
 /** Prints the task's status after the change. */
-async function changeTask(
+async function runTaskAction(
   action: keyof typeof taskActions,
   prefix: string,
   id: string,
@@ -185,9 +186,9 @@ async function changeTask(
   });
 }
 
-async function changeDeadLetters(action: 'retry' | 'discard', prefix: string, flags: BulkFlags): Promise<void> {
+async function runDeadLetterAction(action: 'retry' | 'discard', prefix: string, flags: BulkFlags): Promise<void> {
   const { after, limit, steps } = flags;
-  const where = matchingFailure(flags);
+  const where = createFailurePredicate(flags);
   await withClient(flags, async (client) => {
     const admin = new TaskAdmin(client, prefix);
     if (flags.dryRun === true) {

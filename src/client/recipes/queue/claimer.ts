@@ -28,7 +28,7 @@ export interface ClaimAttempt {
   /** Ends when no call wants an item any more, or the lease is lost. */
   readonly waitScope: WaitScope;
   /** How many items are wanted at this moment. */
-  wantedCount(): number;
+  wantedItemCount(): number;
   onWaiting(): void;
   /** Called for each claim as soon as it has succeeded. */
   onClaim(claim: Claim): void;
@@ -78,8 +78,11 @@ export class Claimer {
    * until the queue ends.
    */
   async readView(count: number, view = new QueueView(this.#keys), ownKey?: string): Promise<QueueView> {
-    for (let limit = this.#firstPageKeyCount(count); view.hasMore && view.freeCount < view.reservedCount + count;) {
-      const { results, revision } = await this.#kv.txn({ success: view.nextPage(limit) });
+    for (
+      let limit = this.#firstPageKeyCount(count);
+      view.hasMore && view.unclaimedCount < view.reservedCount + count;
+    ) {
+      const { results, revision } = await this.#kv.txn({ success: view.nextPageSteps(limit) });
       view.addPage(results, revision, ownKey);
       limit = Math.min(4 * limit, this.#pageKeysMax);
     }
@@ -93,13 +96,13 @@ export class Claimer {
    */
   async take(round: ClaimAttempt): Promise<void> {
     if (!this.#isContended) {
-      const view = await round.waitScope.race(this.readView(round.wantedCount()));
-      if (view.freeCount > 0 && view.waitersAhead.size === 0) {
-        this.#isContended = !(await this.claim(view.unclaimedIds.slice(0, round.wantedCount()), round));
+      const view = await round.waitScope.race(this.readView(round.wantedItemCount()));
+      if (view.unclaimedCount > 0 && view.earlierWaiterItemCounts.size === 0) {
+        this.#isContended = !(await this.claim(view.unclaimedIds.slice(0, round.wantedItemCount()), round));
         return;
       }
     }
-    await this.#takeInOrder(round);
+    await this.#claimInOrder(round);
   }
 
   /**
@@ -123,34 +126,34 @@ export class Claimer {
     return outcomes.every((outcome) => outcome.status === 'fulfilled' && outcome.value);
   }
 
-  async #takeInOrder(round: ClaimAttempt): Promise<void> {
+  async #claimInOrder(round: ClaimAttempt): Promise<void> {
     const { lease, waitScope: scope } = round;
-    const count = round.wantedCount();
+    const count = round.wantedItemCount();
     if (count === 0) return;
     const key = this.#keys.waitingKey(count, lease.id);
     try {
       let view = new QueueView(this.#keys);
-      const success = [{ put: key, value: '', lease }, ...view.nextPage(this.#firstPageKeyCount(count))];
+      const success = [{ put: key, value: '', lease }, ...view.nextPageSteps(this.#firstPageKeyCount(count))];
       // This write is not cancelled by the scope. Otherwise it could create the waiting key after the cleanup
       // below has deleted it.
       const { results, revision } = await retryTxn(this.#kv, { success }, lease);
       view.addPage(results.slice(1), revision, key);
       await scope.race(this.readView(count, view, key));
-      this.#isContended = view.waitersAhead.size > 0 || view.freeCount === 0;
+      this.#isContended = view.earlierWaiterItemCounts.size > 0 || view.unclaimedCount === 0;
       let end = await this.#waitForItems(view, key, round);
       while (end === 'stale') {
         view = await scope.race(this.readView(count, new QueueView(this.#keys), key));
         // Each poll restarts the timer in `#waitForItems`, so that timer might never fire. A free item that
         // the clients ahead have not claimed is therefore treated as overdue at once.
         end =
-          view.freeCount > 0 && view.freeCount <= view.reservedCount
+          view.unclaimedCount > 0 && view.unclaimedCount <= view.reservedCount
             ? 'overdue'
             : await this.#waitForItems(view, key, round);
       }
       if (end === 'overtaken') return;
       const from = end === 'overdue' ? 0 : view.reservedCount;
-      const ids = view.unclaimedIds.slice(from, from + Math.min(count, round.wantedCount()));
-      const dead = end === 'overdue' ? [...view.waitersAhead.keys()] : [];
+      const ids = view.unclaimedIds.slice(from, from + Math.min(count, round.wantedItemCount()));
+      const dead = end === 'overdue' ? [...view.earlierWaiterItemCounts.keys()] : [];
       if (!(await this.claim(ids, round, [key, ...dead]))) this.#isContended = true;
       if (ids.length > 0) return;
     } catch (error) {
@@ -170,7 +173,7 @@ export class Claimer {
     key: string,
     round: ClaimAttempt,
   ): Promise<'ready' | 'overdue' | 'overtaken' | 'stale'> {
-    if (view.freeCount > view.reservedCount) return 'ready';
+    if (view.unclaimedCount > view.reservedCount) return 'ready';
     round.onWaiting();
     const engine = this.#engine;
     // Watch on the leader. A follower reports a new item later, and the clients queued after this one would
@@ -183,10 +186,10 @@ export class Claimer {
       watch.close();
     });
     try {
-      for (let ahead = view.waitersAhead.size; ; ahead = view.waitersAhead.size) {
+      for (let ahead = view.earlierWaiterItemCounts.size; ; ahead = view.earlierWaiterItemCounts.size) {
         // A client with more clients ahead of it waits longer, so that the waiting clients do not all
         // overtake at once.
-        if (view.freeCount === 0) alarm.clear();
+        if (view.unclaimedCount === 0) alarm.clear();
         else if (!alarm.isSet) alarm.set(engine.nowMs() + skipWaitersAfterMs * Math.log2(1 + ahead));
         const batch = await round.waitScope.race(nextOrStall(engine, watch));
         if (batch === undefined && isOverdue) return 'overdue';
@@ -194,8 +197,8 @@ export class Claimer {
         if (batch === 'stalled' || batch.kind === 'resync') return 'stale';
         for (const event of batch.events) view.apply(event);
         if (batch.events.some(({ kind, keyText }) => kind === 'delete' && keyText === key)) return 'overtaken';
-        if (!batch.more && view.freeCount > view.reservedCount) return 'ready';
-        if (view.waitersAhead.size < ahead) alarm.clear();
+        if (!batch.more && view.unclaimedCount > view.reservedCount) return 'ready';
+        if (view.earlierWaiterItemCounts.size < ahead) alarm.clear();
       }
     } finally {
       alarm.clear();

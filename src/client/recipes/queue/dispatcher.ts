@@ -6,7 +6,7 @@ import type { ClientEngine } from '../../engine/engine.js';
 import type { Timer } from '../../engine/timer-queue.js';
 import type { Kvorum } from '../../api.js';
 import type { OpenLease } from '../../leases/open-lease.js';
-import { isTransient } from '../../leases/ttl-keys.js';
+import { isTimeoutOrUnavailable } from '../../leases/ttl-keys.js';
 import { WaitScope } from '../../wait-scope.js';
 import { Claimer, type Claim } from './claimer.js';
 import { OpenJob } from './job.js';
@@ -16,7 +16,7 @@ export interface JobDispatcherOptions {
   readonly kv: Pick<Kvorum, 'txn' | 'watch'>;
   readonly engine: ClientEngine;
   readonly keys: QueueKeys;
-  grant(): Promise<OpenLease>;
+  grantLease(): Promise<OpenLease>;
   /** Called when the dispatcher shuts down. The dispatcher must not be used afterwards. */
   onRetired(): void;
 }
@@ -36,15 +36,15 @@ interface Consumer {
 /** An unused lease is kept this long for the next `take`. */
 const lingerMs = 1_000;
 /** The most items that one round claims. */
-const batchMax = 100;
+const claimBatchMax = 100;
 
 export class JobDispatcher {
   readonly #options: JobDispatcherOptions;
   readonly #claimer: Claimer;
   readonly #waitingConsumers = new Set<Consumer>();
   /** Calls with `waitMs: 0`. */
-  readonly #nonBlockingCalls = new Set<Consumer>();
-  /** The running `#serve` loop for `#waitingConsumers` and for `#nonBlockingCalls`, if any. */
+  readonly #nonBlockingConsumers = new Set<Consumer>();
+  /** The running `#serve` loop for `#waitingConsumers` and for `#nonBlockingConsumers`, if any. */
   readonly #serveLoops = new Map<Set<Consumer>, Promise<void>>();
   /** Open jobs, with the queue object that took each. */
   readonly #ownersByJob = new Map<OpenJob, object>();
@@ -64,7 +64,7 @@ export class JobDispatcher {
 
   /** Resolves with `undefined` only if `once` is set and no item is free. */
   take(owner: object, once: boolean, scope: WaitScope): Promise<OpenJob | undefined> {
-    const consumers = once ? this.#nonBlockingCalls : this.#waitingConsumers;
+    const consumers = once ? this.#nonBlockingConsumers : this.#waitingConsumers;
     return new Promise((resolve, reject) => {
       const consumer: Consumer = { owner, hasWaited: !once && this.#isWaiting, resolve, reject };
       consumers.add(consumer);
@@ -77,7 +77,7 @@ export class JobDispatcher {
 
   /** Fails the calls of one queue object and gives back its jobs. */
   async dispose(owner: object, error: KvorumError): Promise<void> {
-    for (const consumers of [this.#waitingConsumers, this.#nonBlockingCalls]) {
+    for (const consumers of [this.#waitingConsumers, this.#nonBlockingConsumers]) {
       this.#rejectConsumers(
         consumers,
         [...consumers].filter((consumer) => consumer.owner === owner),
@@ -86,7 +86,7 @@ export class JobDispatcher {
     }
     const jobs = [...this.#ownersByJob].flatMap(([job, consumer]) => (consumer === owner ? [job] : []));
     for (const job of jobs) job.abort(error);
-    if (this.#waitingConsumers.size + this.#nonBlockingCalls.size > 0 || jobs.length < this.#ownersByJob.size) {
+    if (this.#waitingConsumers.size + this.#nonBlockingConsumers.size > 0 || jobs.length < this.#ownersByJob.size) {
       await Promise.all(jobs.map((job) => job[Symbol.asyncDispose]()));
     } else {
       // Revoking the lease also removes any claim or waiting key whose write is still in flight.
@@ -101,8 +101,8 @@ export class JobDispatcher {
       const served = [...consumers];
       let lease: OpenLease | undefined;
       try {
-        if (consumers === this.#nonBlockingCalls) {
-          await this.#tryOnce(served.slice(0, batchMax), async () => (lease = await this.#ensureLease()));
+        if (consumers === this.#nonBlockingConsumers) {
+          await this.#tryClaimOnce(served.slice(0, claimBatchMax), async () => (lease = await this.#ensureLease()));
         } else {
           lease = await this.#ensureLease();
           await this.#waitForJobs(lease);
@@ -113,7 +113,7 @@ export class JobDispatcher {
         else
           this.#rejectConsumers(
             consumers,
-            served.filter(({ hasWaited }) => !hasWaited || !isTransient(error)),
+            served.filter(({ hasWaited }) => !hasWaited || !isTimeoutOrUnavailable(error)),
             error,
           );
       }
@@ -132,7 +132,7 @@ export class JobDispatcher {
       await this.#claimer.take({
         lease,
         waitScope: scope,
-        wantedCount: () => Math.min(consumers.size, batchMax),
+        wantedItemCount: () => Math.min(consumers.size, claimBatchMax),
         onWaiting: () => {
           this.#isWaiting = true;
           for (const consumer of consumers) consumer.hasWaited = true;
@@ -145,19 +145,19 @@ export class JobDispatcher {
     }
   }
 
-  async #tryOnce(consumers: readonly Consumer[], leased: () => Promise<OpenLease>): Promise<void> {
+  async #tryClaimOnce(consumers: readonly Consumer[], leased: () => Promise<OpenLease>): Promise<void> {
     for (let hasLost = false; ; hasLost = true) {
-      const left = consumers.filter((consumer) => this.#nonBlockingCalls.has(consumer));
+      const left = consumers.filter((consumer) => this.#nonBlockingConsumers.has(consumer));
       if (left.length === 0) return;
-      const { unclaimedIds, reservedCount } = await this.#claimer.readView(hasLost ? batchMax : left.length);
+      const { unclaimedIds, reservedCount } = await this.#claimer.readView(hasLost ? claimBatchMax : left.length);
       for (const consumer of left.slice(unclaimedIds.length))
-        if (this.#nonBlockingCalls.delete(consumer)) consumer.resolve(undefined);
+        if (this.#nonBlockingConsumers.delete(consumer)) consumer.resolve(undefined);
       if (unclaimedIds.length === 0) return;
       // After losing a race, start at a random position, to avoid the items that the other clients choose.
       const spare = Math.max(0, unclaimedIds.length - left.length);
       const from = hasLost ? this.#options.engine.randomId() % (spare + 1) : Math.min(reservedCount, spare);
       const lease = await leased();
-      const onClaim = (claim: Claim): void => this.#deliver(this.#nonBlockingCalls, claim, lease);
+      const onClaim = (claim: Claim): void => this.#deliver(this.#nonBlockingConsumers, claim, lease);
       await this.#claimer.claim(unclaimedIds.slice(from, from + left.length), { lease, onClaim });
     }
   }
@@ -184,12 +184,12 @@ export class JobDispatcher {
 
   async #ensureLease(): Promise<OpenLease> {
     if (this.#lease?.isAlive === true) return this.#lease;
-    this.#pendingGrant ??= this.#grant().finally(() => (this.#pendingGrant = undefined));
+    this.#pendingGrant ??= this.#grantLease().finally(() => (this.#pendingGrant = undefined));
     return this.#pendingGrant;
   }
 
-  async #grant(): Promise<OpenLease> {
-    const lease = await this.#options.grant();
+  async #grantLease(): Promise<OpenLease> {
+    const lease = await this.#options.grantLease();
     this.#lease = lease;
     const { signal } = lease;
     signal.addEventListener('abort', () => {

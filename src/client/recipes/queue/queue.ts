@@ -19,9 +19,9 @@ export interface QueueCalls {
    * Returns the dispatcher that this client's `Queue` objects with the same name and TTL share. It is created
    * on demand.
    */
-  dispatcher(): JobDispatcher;
+  getDispatcher(): JobDispatcher;
   /** Validates the options of `take` and returns the cancellation scope for its wait. */
-  scope(options: TakeOptions): WaitScope;
+  openWaitScope(options: TakeOptions): WaitScope;
 }
 
 export class OpenQueue implements Queue {
@@ -42,11 +42,11 @@ export class OpenQueue implements Queue {
   }
 
   async take(options: TakeOptions = {}): Promise<Job> {
-    const scope = this.#calls.scope(options);
+    const scope = this.#calls.openWaitScope(options);
     try {
       if (this.#disposePromise !== undefined) throw this.#closedError();
-      if (scope.end !== undefined) throw scope.end;
-      this.#dispatcher = this.#calls.dispatcher();
+      if (scope.endError !== undefined) throw scope.endError;
+      this.#dispatcher = this.#calls.getDispatcher();
       const job = await this.#dispatcher.take(this, options.waitMs === 0, scope);
       if (job !== undefined) return job;
       throw new KvorumError('TIMEOUT', `queue ${this.name}: no job is available, and waitMs is 0`);

@@ -17,7 +17,7 @@ export class QueueView {
   /** Whether more items follow the last page that was read. */
   hasMore = true;
   /** The waiting keys ahead of this client, with the number of items that each asks for. */
-  readonly waitersAhead = new Map<string, number>();
+  readonly earlierWaiterItemCounts = new Map<string, number>();
   readonly #keys: QueueKeys;
   readonly #unclaimedItemIds = new Set<string>();
   readonly #claimedItemIds = new Set<string>();
@@ -33,7 +33,7 @@ export class QueueView {
     return [...this.#unclaimedItemIds].sort();
   }
 
-  get freeCount(): number {
+  get unclaimedCount(): number {
     return this.#unclaimedItemIds.size;
   }
 
@@ -44,7 +44,7 @@ export class QueueView {
   /** How many of the free items the clients ahead will take. */
   get reservedCount(): number {
     let sum = 0;
-    for (const count of this.waitersAhead.values()) sum += count;
+    for (const count of this.earlierWaiterItemCounts.values()) sum += count;
     return sum;
   }
 
@@ -52,7 +52,7 @@ export class QueueView {
    * Returns the steps that read the next page. They read only keys, because a few large values could exceed
    * the read limit of a transaction.
    */
-  nextPage(limit: number): readonly Step[] {
+  nextPageSteps(limit: number): readonly Step[] {
     const { itemsPrefix, claimsPrefix, waitingPrefix } = this.#keys;
     const from = this.#lastItemId === undefined ? '' : `${this.#lastItemId}\0`;
     // Every claim belongs to an item, so a page of claims with the same start and limit includes all claims
@@ -65,7 +65,7 @@ export class QueueView {
   }
 
   /**
-   * Adds the results of the `nextPage` steps to the view. `ownKey` is this client's waiting key: only older
+   * Adds the results of the `nextPageSteps` steps to the view. `ownKey` is this client's waiting key: only older
    * waiting keys count as ahead.
    */
   addPage([items, claims, waiting]: readonly StepResult[], revision: Revision, ownKey?: string): void {
@@ -82,7 +82,7 @@ export class QueueView {
     const ownToken = others.find(({ keyText }) => keyText === ownKey)?.createRevision ?? Infinity;
     for (const { keyText, leaseId, createRevision } of others) {
       const count = this.#keys.requestedItemCount(keyText, leaseId);
-      if (count > 0 && createRevision < ownToken) this.waitersAhead.set(keyText, count);
+      if (count > 0 && createRevision < ownToken) this.earlierWaiterItemCounts.set(keyText, count);
     }
   }
 
@@ -101,7 +101,7 @@ export class QueueView {
           : [this.#claimedItemIds, this.#unclaimedItemIds];
       if (from.delete(id)) to.add(id);
     } else if (kind === 'delete') {
-      this.waitersAhead.delete(keyText);
+      this.earlierWaiterItemCounts.delete(keyText);
     }
   }
 }

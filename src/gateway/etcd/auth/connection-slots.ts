@@ -11,9 +11,9 @@ export class ConnectionSlots {
   private isClosed = false;
 
   /** Throws `OVERLOADED` if the connection is new to this user, and the user is at its limit. */
-  take(backend: Pick<Backend, 'countConnection'>, principal: Principal): void {
+  acquire(backend: Pick<Backend, 'registerConnection'>, principal: Principal): void {
     if (!this.isClosed && !this.releaseByPrincipal.has(principal.name))
-      this.releaseByPrincipal.set(principal.name, backend.countConnection(principal));
+      this.releaseByPrincipal.set(principal.name, backend.registerConnection(principal));
   }
 
   close(): void {

@@ -48,7 +48,7 @@ export function roleHandlers(context: EtcdContext): Handlers {
       const table = await readTable(context, call);
       const perm = role === rootRole ? [rootPermission] : requireRole(table, role).grants.map(toPermission);
       return {
-        header: context.header(),
+        header: context.buildHeader(),
         perm: perm.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0)),
       };
     },
@@ -56,7 +56,7 @@ export function roleHandlers(context: EtcdContext): Handlers {
       const table = await readTable(context, call);
       const names = table.roles.map(({ name }) => name);
       return {
-        header: context.header(),
+        header: context.buildHeader(),
         roles: rootUsers(table).length > 0 ? [...names, rootRole].sort() : names,
       };
     },

@@ -30,11 +30,11 @@ export function authService(context: EtcdContext): Handlers {
       changeTable(context, call, ({ isEnabled }) => (isEnabled ? [{ kind: 'disable' }] : [])),
     'Auth.AuthStatus': async (_request, call) => {
       const { isEnabled, version } = await readTable(context, call);
-      return { header: context.header(), enabled: isEnabled, authRevision: version };
+      return { header: context.buildHeader(), enabled: isEnabled, authRevision: version };
     },
     'Auth.Authenticate': async ({ name, password }, call) => {
       const token = await logIn(context, call, name, password);
-      return { header: context.header(), token };
+      return { header: context.buildHeader(), token };
     },
   };
 }
@@ -45,9 +45,9 @@ async function logIn(context: EtcdContext, call: EtcdCall, name: string, passwor
   // the leader before returning that error. A node that has missed an upgrade must catch up too, or the login
   // would not be extended.
   if (backend.isAccessEnabled() !== true || context.cluster().formatLevel < commandLevels.slidingLogin)
-    await context.catchUp(call);
+    await context.waitForEarlierWrites(call);
   if (backend.isAccessEnabled() === false) throw etcdErrors.authNotEnabled;
-  const { timeoutMs } = context.backendCall(call, loginWaitMsMax);
+  const { timeoutMs } = context.backendCallOptions(call, loginWaitMsMax);
   const { token } = await backend
     .login(name, password, call.address, { isSliding: true, timeoutMs })
     .catch((error: unknown) => {

@@ -33,7 +33,7 @@ export async function readTable(context: EtcdContext, call: EtcdCall): Promise<A
       for (let after: string | undefined, more = true; more;) {
         const page = await context.backend.query(
           { kind: 'listAccess', section, after, user: undefined },
-          context.backendCall(call),
+          context.backendCallOptions(call),
         );
         pages.push(page);
         [after, more] = [page[section].at(-1)?.name, page.more];
@@ -60,15 +60,15 @@ export async function changeTable(
   for (;;) {
     const table = await readTable(context, call);
     const changes = await decide(table);
-    if (changes.length === 0) return { header: context.header() };
+    if (changes.length === 0) return { header: context.buildHeader() };
     changes.forEach(checkAccessChange);
     const operation = { kind: 'changeAccess', changes, ifVersion: table.version } as const;
-    const step = { ...context.backendCall(call), principal };
+    const step = { ...context.backendCallOptions(call), principal };
     const { code, revision } = await context.backend.execute({ kind: 'write', operation }, step);
     if (code === 'CONFLICT') continue;
     // Wait until this node has applied the change, so that the client's next call here sees the new rules.
     // The change stands even if the wait fails.
     await context.backend.readIndex(step).catch(() => undefined);
-    return { header: context.header(revision) };
+    return { header: context.buildHeader(revision) };
   }
 }

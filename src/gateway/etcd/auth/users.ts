@@ -9,7 +9,7 @@ import type { Handlers } from '../service.js';
 import { authErrors, changeTable, readTable, type AuthTable } from './table.js';
 
 export const rootUser = 'root';
-const hashesWaitingMax = 16;
+const queuedHashJobsMax = 16;
 const hashedPasswordError = new EtcdError(
   grpcCodes.INVALID_ARGUMENT,
   'kvorum: hashed passwords are not supported; send the password itself',
@@ -60,13 +60,15 @@ export function userHandlers(context: EtcdContext): Handlers {
     'Auth.UserGet': async ({ name }, call) => {
       // As in etcd, every user may read its own roles.
       const isSelf = name === principalToUserName(call.principal.name);
-      const self = isSelf ? await context.backend.query({ kind: 'whoami' }, context.backendCall(call)) : undefined;
+      const self = isSelf
+        ? await context.backend.query({ kind: 'whoami' }, context.backendCallOptions(call))
+        : undefined;
       const { roles } = self?.exists === true ? self : requireUser(await readTable(context, call), name);
-      return { header: context.header(), roles };
+      return { header: context.buildHeader(), roles };
     },
     'Auth.UserList': async (_request, call) => {
       const { users } = await readTable(context, call);
-      return { header: context.header(), users: users.map(({ name }) => name) };
+      return { header: context.buildHeader(), users: users.map(({ name }) => name) };
     },
   };
 }
@@ -106,7 +108,7 @@ class PasswordHasher {
     if (request.hashedPassword !== '') throw hashedPasswordError;
     if (password.length > accessLimits.passwordBytesMax) throw passwordTooLongError;
     if (password.length === 0) return undefined;
-    if (this.waitingCount >= hashesWaitingMax) throw etcdErrors.tooManyRequests;
+    if (this.waitingCount >= queuedHashJobsMax) throw etcdErrors.tooManyRequests;
     this.waitingCount++;
     const hashing = this.lastHashJob.then(() =>
       hashPassword(password, this.context.backend.env.entropy.bytes(saltBytes)),

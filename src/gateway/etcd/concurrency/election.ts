@@ -4,7 +4,7 @@
 import { copyBytes } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
 import { kvLimits, type KeyRecord, type KeySpan, type Revision, type TransactionStep } from '../../../kv/commands.js';
-import { SharedReads } from '../../shared-reads.js';
+import { RecordResultCache } from '../../shared-reads.js';
 import type { EtcdContext } from '../context.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import { toKeyValue } from '../kv/keys.js';
@@ -14,7 +14,7 @@ import type { LeaseService } from '../lease/service.js';
 import type { MethodResponse } from '../proto/methods.js';
 import type { Message } from '../proto/schema.js';
 import type { EtcdCall, Handlers, ResponseStream } from '../service.js';
-import { nextChange } from './next-change.js';
+import { waitForNextChange } from './next-change.js';
 import { acquire, singleKeySpan, queueSpan, readHolder, readKey } from './queue.js';
 
 /** An election at one revision. */
@@ -30,7 +30,7 @@ export function electionService(context: EtcdContext, leases: LeaseService): Han
     'Election.Campaign': async (request, call) => {
       const { key, leaseId, createRevision, revision } = await acquire(context, leases, request, call);
       return {
-        header: context.header(revision),
+        header: context.buildHeader(revision),
         leader: { name: request.name, key, rev: createRevision, lease: leaseId },
       };
     },
@@ -44,17 +44,17 @@ export function electionService(context: EtcdContext, leases: LeaseService): Han
         ...lease,
       });
       if (!isLeader) throw etcdErrors.electionNotLeader;
-      return { header: context.header(revision) };
+      return { header: context.buildHeader(revision) };
     },
     'Election.Resign': async ({ leader }, call) => {
       if (leader === undefined) throw leaderMissingError;
       const { revision } = await applyIfLeader(context, call, leader, { kind: 'delete', key: leader.key });
-      return { header: context.header(revision) };
+      return { header: context.buildHeader(revision) };
     },
     'Election.Leader': async ({ name }, call) => {
       const { leader, revision } = await readElection(context, call, queueSpan(name));
       if (leader === undefined) throw etcdErrors.electionNoLeader;
-      return { header: context.header(revision), kv: toKeyValue(leader) };
+      return { header: context.buildHeader(revision), kv: toKeyValue(leader) };
     },
     'Election.Observe': async ({ name }, call, out) => observe(context, call, queueSpan(name), out),
   };
@@ -74,7 +74,7 @@ async function applyIfLeader(
   const operation = { kind: 'transaction', compare, success: [step], failure: [] } as const;
   const { path, revision } = await context.backend.execute(
     { kind: 'transaction', operation },
-    context.backendCall(call),
+    context.backendCallOptions(call),
   );
   return { isLeader: path === '\x01', revision };
 }
@@ -97,11 +97,11 @@ async function observe(
   for (let { leader, revision } = await readElection(context, call, span); !call.isCancelled;) {
     if (leader !== undefined && leader.modRevision !== sentRevision) {
       sentRevision = leader.modRevision;
-      out.send({ header: context.header(revision) }, [sharedLeaderResponse(context, leader)]);
-      await out.drained();
+      out.send({ header: context.buildHeader(revision) }, [cachedLeaderResponse(context, leader)]);
+      await out.waitForDrain();
     }
     const ranges = [leader === undefined ? span : singleKeySpan(leader.key)];
-    const changedAt = await nextChange(context, call, { ranges, only: 'all' }, revision);
+    const changedAt = await waitForNextChange(context, call, { ranges, only: 'all' }, revision);
     const next =
       changedAt === undefined
         ? undefined
@@ -110,11 +110,11 @@ async function observe(
   }
 }
 
-const sharedLeaders = new SharedReads<MethodResponse<'Election.Observe'>>();
+const leaderResponseCache = new RecordResultCache<MethodResponse<'Election.Observe'>>();
 
-function sharedLeaderResponse({ backend }: EtcdContext, leader: KeyRecord): MethodResponse<'Election.Observe'> {
+function cachedLeaderResponse({ backend }: EtcdContext, leader: KeyRecord): MethodResponse<'Election.Observe'> {
   // A copy, so that a remembered value does not retain the memory of its whole page.
-  return sharedLeaders.getOrRead(backend, [leader], () => ({
+  return leaderResponseCache.getOrCreate(backend, [leader], () => ({
     kv: toKeyValue({ ...leader, value: copyBytes(leader.value) }),
   }));
 }

@@ -12,7 +12,7 @@ export function lockService(context: EtcdContext, kv: KvService, leases: LeaseSe
   return {
     'Lock.Lock': async ({ name, lease }, call) => {
       const { key, revision } = await acquire(context, leases, { name, lease, value: emptyValue }, call);
-      return { header: context.header(revision), key };
+      return { header: context.buildHeader(revision), key };
     },
     'Lock.Unlock': async ({ key }, call) => {
       const { header } = await kv.deleteRange({ key, range_end: '', prev_kv: false }, call);

@@ -15,7 +15,7 @@ const creditBytes = 4_096;
  * the latest state instead: the history is compacted, or this node may have been cut off. Rejects when the call
  * is cancelled.
  */
-export function nextChange(
+export function waitForNextChange(
   context: EtcdContext,
   call: EtcdCall,
   watched: { readonly ranges: readonly KeySpan[]; readonly only: WatchRequest['only'] },
@@ -39,14 +39,14 @@ export function nextChange(
     };
     const cancel = (): void => finish(() => reject(etcdErrors.cancelled));
     const watch = context.backend.watch(request, call.principal, creditBytes, {
-      events: (events, bytes) => {
+      onEvents: (events, bytes) => {
         for (const event of events) {
           if (event.kind === 'changes') return finish(() => resolve(event.revision));
           if (event.kind === 'mark' && event.state === 'stalled') return finish(() => resolve(undefined));
         }
-        watch.consumed(bytes);
+        watch.returnCredit(bytes);
       },
-      end: (error) => finish(() => (error.code === 'COMPACTED' ? resolve(undefined) : reject(error))),
+      onEnd: (error) => finish(() => (error.code === 'COMPACTED' ? resolve(undefined) : reject(error))),
     });
     call.signal.addEventListener('abort', cancel);
   });

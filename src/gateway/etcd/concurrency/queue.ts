@@ -4,15 +4,15 @@
 
 import { prefixEnd, type ByteString } from '../../../base/bytes.js';
 import { kvLimits, type KeyRecord, type KeySpan, type LeaseId, type Revision } from '../../../kv/commands.js';
-import { cleanUp } from '../../clean-up.js';
+import { runCleanup } from '../../clean-up.js';
 import { checkMayRead } from '../auth/caller.js';
-import { stepTimeoutMs, type EtcdContext } from '../context.js';
+import { backendTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import { readLatest, type ReadView } from '../kv/view.js';
 import { isLeaseId } from '../lease/ids.js';
 import type { LeaseService } from '../lease/service.js';
 import type { EtcdCall } from '../service.js';
-import { nextChange } from './next-change.js';
+import { waitForNextChange } from './next-change.js';
 
 export interface Contender {
   readonly name: ByteString;
@@ -21,7 +21,7 @@ export interface Contender {
   readonly value: Uint8Array;
 }
 
-export interface Holder {
+export interface LockHolder {
   readonly key: ByteString;
   readonly leaseId: LeaseId;
   readonly createRevision: Revision;
@@ -49,7 +49,7 @@ export async function acquire(
   leases: LeaseService,
   contender: Contender,
   call: EtcdCall,
-): Promise<Holder> {
+): Promise<LockHolder> {
   const span = queueSpan(contender.name);
   // A caller that cannot read the queue would only block the others.
   await checkMayRead(context, call, [span]);
@@ -59,7 +59,9 @@ export async function acquire(
     return await enqueue(context, call, span, { ...contender, lease: leaseId });
   } catch (error) {
     const operation = { kind: 'revokeLease', leaseId } as const;
-    await cleanUp(call.principal, (principal) => context.backend.execute({ kind: 'write', operation }, { principal }));
+    await runCleanup(call.principal, (principal) =>
+      context.backend.execute({ kind: 'write', operation }, { principal }),
+    );
     throw error;
   }
 }
@@ -69,13 +71,13 @@ async function enqueue(
   call: EtcdCall,
   span: KeySpan,
   { lease: leaseId, value }: Contender,
-): Promise<Holder> {
+): Promise<LockHolder> {
   if (!isLeaseId(leaseId)) throw etcdErrors.leaseNotFound;
   const key = `${span.start}${leaseId.toString(16)}`;
   if (key.length > kvLimits.keyBytesMax) throw etcdErrors.requestTooLarge;
   // The put and the delete below ignore the call's deadline, or a key could stay in the queue without a
   // waiter.
-  const detached = { ...context.backendCall(call), timeoutMs: stepTimeoutMs };
+  const detached = { ...context.backendCallOptions(call), timeoutMs: backendTimeoutMs };
   // Write the key even if it exists. It keeps its position in the queue, but gets a new `modRevision`. If an
   // earlier attempt on another node is then cancelled, its conditional delete fails and leaves the key alone.
   const put = { kind: 'put', key, value, leaseId } as const;
@@ -84,7 +86,9 @@ async function enqueue(
     return await waitUntilFirst(context, call, span, key, revision);
   } catch (error) {
     const operation = { kind: 'delete', key, condition: { kind: 'modRevision', revision } } as const;
-    await cleanUp(call.principal, (principal) => context.backend.execute({ kind: 'write', operation }, { principal }));
+    await runCleanup(call.principal, (principal) =>
+      context.backend.execute({ kind: 'write', operation }, { principal }),
+    );
     throw error;
   }
 }
@@ -99,12 +103,12 @@ async function waitUntilFirst(
   span: KeySpan,
   key: ByteString,
   writtenAt: Revision,
-): Promise<Holder> {
+): Promise<LockHolder> {
   for (;;) {
     const { own, predecessor, revision } = await readLatest(context, call, false, async (view) => {
       const found = await readKey(view, key, true);
       if (found === undefined || found.createRevision > writtenAt) throw etcdErrors.sessionExpired;
-      const newestOlder = await pickContender(
+      const newestOlder = await findContender(
         view,
         span,
         (one, best) => isOlder(one, found) && (best === undefined || isOlder(best, one)),
@@ -113,7 +117,7 @@ async function waitUntilFirst(
     });
     if (call.isCancelled) throw etcdErrors.cancelled;
     if (predecessor === undefined) return { key, leaseId: own.leaseId, createRevision: own.createRevision, revision };
-    await nextChange(
+    await waitForNextChange(
       context,
       call,
       { ranges: [singleKeySpan(predecessor.key), singleKeySpan(key)], only: 'deletes' },
@@ -124,7 +128,7 @@ async function waitUntilFirst(
 
 /** The holder's record, with its value. */
 export async function readHolder(view: ReadView, span: KeySpan): Promise<KeyRecord | undefined> {
-  const oldest = await pickContender(view, span, (one, best) => best === undefined || isOlder(one, best));
+  const oldest = await findContender(view, span, (one, best) => best === undefined || isOlder(one, best));
   return oldest === undefined ? undefined : readKey(view, oldest.key, false);
 }
 
@@ -134,7 +138,7 @@ export async function readKey(view: ReadView, key: ByteString, keysOnly: boolean
 }
 
 /** Scans the queue without values, and returns the last record that `isBetter` accepted. */
-async function pickContender(
+async function findContender(
   view: ReadView,
   span: KeySpan,
   isBetter: (record: KeyRecord, best: KeyRecord | undefined) => boolean,

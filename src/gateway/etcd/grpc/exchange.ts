@@ -10,7 +10,7 @@ import { SendQueue } from '../../../transport/send-queue.js';
 import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
 import { decodeMessage, encodeMessage } from '../proto/binary.js';
 import { methods, type MethodName, type MethodRequest, type MethodResponse } from '../proto/methods.js';
-import { encodeShared } from '../proto/shared.js';
+import { encodeCached } from '../proto/shared.js';
 import { totalByteLength, encodeInSlices, largeResponseBytes } from '../proto/slices.js';
 import { RequestQueue } from '../request-queue.js';
 import { ChunkedResponse, requestBytesMax, type EtcdCall, type EtcdServer, type ResponseStream } from '../service.js';
@@ -41,8 +41,8 @@ const sliceBytesMin = 8_192;
 const connectionSliceBudgetBytes = 4 * 1_048_576;
 
 /** The calls of one connection. */
-export interface ConnectionCalls {
-  count(): number;
+export interface ConnectionCallTracker {
+  callCount(): number;
   /** Called when a call's stream has closed and its method's work has ended. */
   onDone(exchange: GrpcExchange): void;
 }
@@ -85,14 +85,14 @@ export class GrpcExchange implements ResponseStream<Response> {
   private readonly stream: ServerHttp2Stream;
   private readonly name: MethodName;
   private readonly server: EtcdServer;
-  private readonly calls: ConnectionCalls;
+  private readonly calls: ConnectionCallTracker;
   private readonly reader = new FrameReader(requestBytesMax);
   /** The requests of a streaming method. */
   private readonly requests: RequestQueue<Request> | undefined;
   /** The request of a unary method. */
-  private request: Buffer | undefined;
+  private unaryRequestBytes: Buffer | undefined;
   /** Set once a response has had shared parts. */
-  private queue: SendQueue | undefined;
+  private sendQueue: SendQueue | undefined;
   private requestCount = 0;
   private trailers: OutgoingHttpHeaders = okTrailers;
   private drainWaiters: (() => void)[] = [];
@@ -101,7 +101,13 @@ export class GrpcExchange implements ResponseStream<Response> {
   private isClosed = false;
   private isMidMessage = false;
 
-  constructor(stream: ServerHttp2Stream, name: MethodName, call: EtcdCall, server: EtcdServer, calls: ConnectionCalls) {
+  constructor(
+    stream: ServerHttp2Stream,
+    name: MethodName,
+    call: EtcdCall,
+    server: EtcdServer,
+    calls: ConnectionCallTracker,
+  ) {
     this.stream = stream;
     this.name = name;
     this.call = call;
@@ -114,35 +120,37 @@ export class GrpcExchange implements ResponseStream<Response> {
     // Node closes a reset stream only after its input is read, and a paused stream would never get that far.
     stream.on('aborted', () => stream.destroy());
     this.requests = new RequestQueue(stream);
-    void this.trackHandler(server.stream(name, this.requests, call, this));
+    void this.trackHandler(server.serveStream(name, this.requests, call, this));
   }
 
-  get heldBytes(): number {
-    const input = this.reader.heldBytes + (this.request?.length ?? this.requests?.heldBytes ?? 0);
+  get retainedBytes(): number {
+    const input = this.reader.retainedBytes + (this.unaryRequestBytes?.length ?? this.requests?.retainedBytes ?? 0);
     const { readableLength, writableLength } = this.stream;
-    const buffered = this.isClosed ? 0 : readableLength + (this.queue?.heldBytes(writableLength) ?? writableLength);
+    const buffered = this.isClosed
+      ? 0
+      : readableLength + (this.sendQueue?.retainedBytes(writableLength) ?? writableLength);
     return input + buffered + this.call.heldBytes;
   }
 
-  get sharedParts(): readonly SharedSendBuffer[] {
-    return this.queue?.sharedParts ?? [];
+  get sharedBuffers(): readonly SharedSendBuffer[] {
+    return this.sendQueue?.sharedBuffers ?? [];
   }
 
   get isWritable(): boolean {
-    return this.hasFinished || this.stream.writableLength + (this.queue?.waitingBytes ?? 0) < unsentBytesMax;
+    return this.hasFinished || this.stream.writableLength + (this.sendQueue?.queuedBytes ?? 0) < unsentBytesMax;
   }
 
   send(response: Response, shared: readonly Response[] = []): void {
     if (this.hasFinished) return;
     const name = methods[this.name].response;
     if (shared.length === 0) return this.write(encodeFrame(name, response));
-    const parts = encodeShared(name, response, shared);
-    this.respond();
-    this.queue ??= this.createQueue();
-    this.queue.sendParts([framePrefix(totalByteLength(parts)), ...parts]);
+    const parts = encodeCached(name, response, shared);
+    this.sendHeaders();
+    this.sendQueue ??= this.createQueue();
+    this.sendQueue.sendParts([framePrefix(totalByteLength(parts)), ...parts]);
   }
 
-  drained(): Promise<void> {
+  waitForDrain(): Promise<void> {
     if (this.isWritable) return Promise.resolve();
     if (this.stream.listenerCount('drain') === 0) this.stream.on('drain', () => this.wakeWriters());
     return new Promise((resolve) => this.drainWaiters.push(resolve));
@@ -158,8 +166,8 @@ export class GrpcExchange implements ResponseStream<Response> {
     // A status cannot follow half a message.
     if (this.isMidMessage) return void stream.destroy(error);
     if (error !== undefined) this.trailers = errorTrailers(error);
-    this.respond();
-    if (this.queue?.isEmpty !== false) stream.end();
+    this.sendHeaders();
+    if (this.sendQueue?.isEmpty !== false) stream.end();
   }
 
   private get hasFinished(): boolean {
@@ -172,7 +180,7 @@ export class GrpcExchange implements ResponseStream<Response> {
     try {
       for (const message of this.reader.read(chunk)) {
         if (++this.requestCount > 1 && kind !== 'bidi') throw requestCountError;
-        if (this.requests === undefined) this.request = message;
+        if (this.requests === undefined) this.unaryRequestBytes = message;
         else this.requests.push(decodeMessage(request, message), message.length);
       }
     } catch (error) {
@@ -182,15 +190,15 @@ export class GrpcExchange implements ResponseStream<Response> {
 
   private receiveEnd(): void {
     if (this.hasFinished) return;
-    if (this.reader.heldBytes > 0) this.end(truncatedError);
+    if (this.reader.retainedBytes > 0) this.end(truncatedError);
     else if (this.requests !== undefined) this.requests.end();
-    else if (this.request === undefined) this.end(requestCountError);
-    else void this.trackHandler(this.serveUnary(this.request));
+    else if (this.unaryRequestBytes === undefined) this.end(requestCountError);
+    else void this.trackHandler(this.serveUnary(this.unaryRequestBytes));
   }
 
   private async serveUnary(bytes: Buffer): Promise<void> {
     const { request } = methods[this.name];
-    const result = await this.server.unary(this.name, decodeMessage(request, bytes), this.call);
+    const result = await this.server.serveUnary(this.name, decodeMessage(request, bytes), this.call);
     if (result instanceof ChunkedResponse) await this.sendParts(result);
     else if (this.call.heldBytes >= largeResponseBytes) await this.sendLarge(result);
     else this.sendWhole(result);
@@ -223,7 +231,7 @@ export class GrpcExchange implements ResponseStream<Response> {
     for await (const part of result.parts) {
       if (this.hasFinished) return;
       this.write(encodeMessage(response, part));
-      await this.drained();
+      await this.waitForDrain();
     }
     this.isMidMessage = false;
   }
@@ -243,9 +251,9 @@ export class GrpcExchange implements ResponseStream<Response> {
   }
 
   private write(bytes: Uint8Array): void {
-    this.respond();
-    if (this.queue === undefined) this.stream.write(bytes);
-    else this.queue.send(bytes);
+    this.sendHeaders();
+    if (this.sendQueue === undefined) this.stream.write(bytes);
+    else this.sendQueue.send(bytes);
   }
 
   private createQueue(): SendQueue {
@@ -253,12 +261,15 @@ export class GrpcExchange implements ResponseStream<Response> {
     return new SendQueue({
       write: (chunk, _isLast, done) => void stream.write(chunk, done),
       sliceBytes: () =>
-        Math.max(sliceBytesMin, Math.min(sliceBytesMax, Math.floor(connectionSliceBudgetBytes / this.calls.count()))),
+        Math.max(
+          sliceBytesMin,
+          Math.min(sliceBytesMax, Math.floor(connectionSliceBudgetBytes / this.calls.callCount())),
+        ),
       onEmptied: () => (this.isEnded ? void stream.end() : this.wakeWriters()),
     });
   }
 
-  private respond(): void {
+  private sendHeaders(): void {
     const { stream } = this;
     if (stream.headersSent) return;
     stream.respond(responseHeaders, responseOptions);
@@ -281,7 +292,7 @@ export class GrpcExchange implements ResponseStream<Response> {
 
   private onClosed(): void {
     this.isClosed = true;
-    this.queue?.clear();
+    this.sendQueue?.clear();
     this.cancel();
     if (!this.isHandlerRunning) this.calls.onDone(this);
   }

@@ -1,6 +1,6 @@
 // gRPC's framing on top of HTTP/2: length-prefixed messages, the timeout header and the status message.
 
-import { asBuffer, pooledCopy } from '../../../base/bytes.js';
+import { asBuffer, copyToPooled } from '../../../base/bytes.js';
 import type { Millis } from '../../../base/env.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import { encodeMessage } from '../proto/binary.js';
@@ -26,7 +26,7 @@ export function framePrefix(length: number): Buffer {
 
 export function encodeFrame<Name extends MessageName>(name: Name, message: MessageInit<Name>): Buffer {
   const bytes = encodeMessage(name, message, blankPrefix);
-  const frame = bytes.length <= inlineBytesMax ? pooledCopy(bytes) : asBuffer(bytes);
+  const frame = bytes.length <= inlineBytesMax ? copyToPooled(bytes) : asBuffer(bytes);
   frame.writeUInt32BE(frame.length - prefixBytes, 1);
   return frame;
 }
@@ -42,7 +42,7 @@ export class FrameReader {
   }
 
   /** The memory taken by an incomplete message; 0 between messages. */
-  get heldBytes(): number {
+  get retainedBytes(): number {
     return this.buffer.length;
   }
 

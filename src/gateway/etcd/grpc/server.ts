@@ -16,18 +16,18 @@ import { mebibyte } from '../../../base/settings.js';
 import { toPrincipal, type Principal } from '../../../server/api/caller.js';
 import type { Http2Connection } from '../../../transport/http2-connection.js';
 import { ConnectionSlots } from '../auth/connection-slots.js';
-import { EtcdError, etcdErrors, grpcCodes, originRefusedError, toEtcdError } from '../errors.js';
+import { EtcdError, etcdErrors, grpcCodes, originRejectedError, toEtcdError } from '../errors.js';
 import { grpcPath, methodNames } from '../proto/methods.js';
 import { EtcdCall, type EtcdServer } from '../service.js';
 import { AuthorityFilter } from './authority.js';
-import { encodedOkTrailers, GrpcExchange, rejectStream, type ConnectionCalls } from './exchange.js';
+import { encodedOkTrailers, GrpcExchange, rejectStream, type ConnectionCallTracker } from './exchange.js';
 import { compressionUnsupportedError, parseTimeout } from './framing.js';
 
 export interface GrpcServerOptions {
   readonly server: EtcdServer;
   readonly clock: Clock;
   /** Default: every caller is a user. */
-  readonly classify?: (principal: Principal) => ClientKind;
+  readonly classifyClient?: (principal: Principal) => ClientKind;
   /** Overrides for tests. */
   readonly limits?: Partial<typeof grpcLimits>;
 }
@@ -59,10 +59,10 @@ interface ClientConnection {
   readonly principal: Principal;
   readonly address: string;
   readonly exchanges: Set<GrpcExchange>;
-  readonly calls: ConnectionCalls;
+  readonly calls: ConnectionCallTracker;
   readonly slots: ConnectionSlots;
   /** When its last call ended, or else when it connected. */
-  quietSinceMs: number;
+  idleSinceMs: number;
   /** Set if the node's limit on client connections rejected this connection. */
   rejection: EtcdError | undefined;
 }
@@ -70,7 +70,7 @@ interface ClientConnection {
 export class GrpcServer {
   private readonly options: GrpcServerOptions;
   private readonly limits: typeof grpcLimits;
-  private readonly http2: Http2Server;
+  private readonly http2Server: Http2Server;
   private readonly sessions = new Set<ServerHttp2Session>();
   private readonly exchangesWithDeadline = new Set<GrpcExchange>();
   private readonly deadlineTimer: NodeJS.Timeout;
@@ -94,7 +94,7 @@ export class GrpcServer {
       streamResetBurst: 16 * streamsMax,
       streamResetRate: streamsMax,
     };
-    this.http2 = createServer(http2Options);
+    this.http2Server = createServer(http2Options);
     this.deadlineTimer = setInterval(() => this.expireCalls(), deadlineCheckMs).unref();
   }
 
@@ -104,8 +104,8 @@ export class GrpcServer {
     connection.filterInput = (piece) => authority.filter(piece);
     connection.output.defaultTrailers = encodedOkTrailers;
     // The session is created synchronously.
-    this.http2.once('session', (session) => this.serve(session, connection));
-    this.http2.emit('connection', connection.stream);
+    this.http2Server.once('session', (session) => this.serve(session, connection));
+    this.http2Server.emit('connection', connection.stream);
   }
 
   /** Sends GOAWAY. Each connection closes when its running calls have ended. */
@@ -117,23 +117,23 @@ export class GrpcServer {
   private serve(session: ServerHttp2Session, connection: Http2Connection): void {
     const principal = toPrincipal(connection.identity);
     const slots = new ConnectionSlots();
-    const quietSinceMs = this.options.clock.nowMs();
+    const idleSinceMs = this.options.clock.nowMs();
     const client: ClientConnection = {
       connection,
       principal,
       slots,
       address: clientAddress(connection.remote),
       exchanges: new Set(),
-      calls: { count: () => client.exchanges.size, onDone: (exchange) => this.endExchange(client, exchange) },
-      quietSinceMs,
+      calls: { callCount: () => client.exchanges.size, onDone: (exchange) => this.endExchange(client, exchange) },
+      idleSinceMs,
       rejection: undefined,
     };
-    connection.countHeldBytes = () => {
+    connection.countRetainedBytes = () => {
       let bytes = 0;
-      for (const exchange of client.exchanges) bytes += exchange.heldBytes;
+      for (const exchange of client.exchanges) bytes += exchange.retainedBytes;
       return bytes;
     };
-    connection.listSharedParts = () => [...client.exchanges].flatMap(({ sharedParts }) => sharedParts);
+    connection.listSharedBuffers = () => [...client.exchanges].flatMap(({ sharedBuffers }) => sharedBuffers);
     const prefaceTimer = setTimeout(() => {
       // When a fleet connects at once, a preface that came in time may still wait behind the input of others.
       if (client.rejection === undefined && connection.hasWaitingInput) prefaceTimer.refresh();
@@ -142,12 +142,12 @@ export class GrpcServer {
     session.once('remoteSettings', () => {
       if (session.destroyed) return;
       session.setLocalWindowSize(this.limits.connectionWindowBytes);
-      const error = connection.admit(() => this.slotUsageOf(client));
+      const error = connection.admit(() => this.computeSlotUsage(client));
       // A rejected connection stays open until `prefaceTimer` fires, which is long enough to report why.
       if (error === undefined) clearTimeout(prefaceTimer);
       else client.rejection = etcdErrors.tooManyRequests;
     });
-    session.on('stream', (stream, headers) => this.open(client, stream, headers));
+    session.on('stream', (stream, headers) => this.onStream(client, stream, headers));
     session.on('error', () => connection.drop());
     this.sessions.add(session);
     connection.stream.once('close', () => {
@@ -159,18 +159,18 @@ export class GrpcServer {
   }
 
   /** Each call has its own credentials, so the connection belongs to a user if its last call or any open one does. */
-  private slotUsageOf({ connection, principal, exchanges, slots, quietSinceMs }: ClientConnection): SlotUsage {
-    const { clock, classify = (): ClientKind => 'user' } = this.options;
-    let client = classify(slots.lastPrincipal ?? principal);
+  private computeSlotUsage({ connection, principal, exchanges, slots, idleSinceMs }: ClientConnection): SlotUsage {
+    const { clock, classifyClient = (): ClientKind => 'user' } = this.options;
+    let client = classifyClient(slots.lastPrincipal ?? principal);
     for (const { call } of exchanges) {
       if (client === 'user') break;
-      if (classify(call.principal) === 'user') client = 'user';
+      if (classifyClient(call.principal) === 'user') client = 'user';
     }
-    const isIdle = clock.nowMs() - quietSinceMs >= connection.idleAfterMs;
+    const isIdle = clock.nowMs() - idleSinceMs >= connection.idleAfterMs;
     return { client, activity: exchanges.size > 0 ? 'busy' : isIdle ? 'idle' : 'quiet' };
   }
 
-  private open(client: ClientConnection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+  private onStream(client: ClientConnection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
     // A reset by the client is an error here. The `close` event follows it.
     stream.on('error', () => undefined);
     if (stream.destroyed || stream.closed) return void stream.destroy();
@@ -192,13 +192,13 @@ export class GrpcServer {
     const path = headers[':path'] ?? '';
     const name = methodsByPath.get(path);
     if (name === undefined) throw new EtcdError(grpcCodes.UNIMPLEMENTED, `unknown method ${path.slice(0, 100)}`);
-    if (headers.origin !== undefined) throw originRefusedError;
+    if (headers.origin !== undefined) throw originRejectedError;
     if ((headers['grpc-encoding'] ?? 'identity') !== 'identity') throw compressionUnsupportedError;
     const call = new EtcdCall({
       principal,
       token: headers['token']?.toString() ?? headers.authorization,
       address,
-      connection: slots,
+      connectionSlots: slots,
       requiresLeader: headers['hasleader'] === 'true',
       deadlineMs: this.options.clock.nowMs() + parseTimeout(headers['grpc-timeout']?.toString()),
       acceptsChunks: true,
@@ -212,7 +212,7 @@ export class GrpcServer {
   private endExchange(client: ClientConnection, exchange: GrpcExchange): void {
     if (client.exchanges.delete(exchange)) this.callCount--;
     this.exchangesWithDeadline.delete(exchange);
-    client.quietSinceMs = this.options.clock.nowMs();
+    client.idleSinceMs = this.options.clock.nowMs();
   }
 
   private expireCalls(): void {

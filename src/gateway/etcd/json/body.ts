@@ -7,7 +7,7 @@ import { decodeLimits } from '../proto/schema.js';
 const [quote, backslash, comma, openBrace, closeBrace, openBracket, closeBracket] = Buffer.from('"\\,{}[]');
 const spaceByte = 0x20;
 const [minus, zero, nine] = [0x2d, 0x30, 0x39];
-const numberBytes = new Set(Buffer.from('0123456789+-.eE'));
+const numberCharacterCodes = new Set(Buffer.from('0123456789+-.eE'));
 /** Every integer with fewer digits is exact as a JavaScript number. */
 const longIntegerDigitsMin = 16;
 const longIntegerPattern = /^-?[1-9]\d{15,19}$/;
@@ -31,7 +31,7 @@ export function parseBody(bytes: Uint8Array): unknown[] {
   for (let at = 0; at < body.length; at++) {
     const byte = body[at] ?? 0;
     if (byte === quote) {
-      at = endOfString(body, at);
+      at = findStringEnd(body, at);
     } else if (byte === openBrace || byte === openBracket || byte === comma) {
       if (++elements > decodeLimits.fieldsMax) throw etcdErrors.requestTooLarge;
       if (byte !== comma) depth++;
@@ -41,7 +41,7 @@ export function parseBody(bytes: Uint8Array): unknown[] {
     } else if (byte <= spaceByte && at === start && head === '') {
       start++;
     } else if (byte === minus || (byte >= zero && byte <= nine)) {
-      const end = endOfNumber(body, at);
+      const end = findNumberEnd(body, at);
       const token = end - at < longIntegerDigitsMin ? '' : body.toString('latin1', at, end);
       if (longIntegerPattern.test(token)) {
         head += body.toString('utf8', start, at) + JSON.stringify(longIntegerPrefix + token);
@@ -55,16 +55,16 @@ export function parseBody(bytes: Uint8Array): unknown[] {
 }
 
 /** The offset of the quote that ends the string which opens at `from`, or the length of the body. */
-function endOfString(body: Buffer, from: number): number {
+function findStringEnd(body: Buffer, from: number): number {
   let at = from + 1;
   while (at < body.length && body[at] !== quote) at += body[at] === backslash ? 2 : 1;
   return at;
 }
 
 /** The offset after the number that begins at `from`, including its fraction and exponent. */
-function endOfNumber(body: Buffer, from: number): number {
+function findNumberEnd(body: Buffer, from: number): number {
   let at = from + 1;
-  while (numberBytes.has(body[at] ?? 0)) at++;
+  while (numberCharacterCodes.has(body[at] ?? 0)) at++;
   return at;
 }
 

@@ -10,7 +10,7 @@ const resultEnd = Buffer.from('}\n');
 
 /** The buffers of one message. */
 type Chunk = readonly Uint8Array[];
-type Format<Response> = (response: Response, shared: readonly Response[]) => Chunk;
+type ResponseFormatter<Response> = (response: Response, shared: readonly Response[]) => Chunk;
 
 export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIterable<Chunk> {
   /**
@@ -18,14 +18,14 @@ export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIte
    * cache if the response stayed open.
    */
   readonly endsWhenIdle = true;
-  private readonly format: Format<Response>;
+  private readonly format: ResponseFormatter<Response>;
   private chunks: Chunk[] = [];
   private unsentBytes = 0;
   private isEnded = false;
   private wakeReader: (() => void) | undefined;
   private readonly drainWaiters: (() => void)[] = [];
 
-  constructor(format: Format<Response>) {
+  constructor(format: ResponseFormatter<Response>) {
     this.format = format;
   }
 
@@ -41,7 +41,7 @@ export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIte
     if (!this.isEnded) this.push([resultStart, ...this.format(response, shared), resultEnd]);
   }
 
-  drained(): Promise<void> {
+  waitForDrain(): Promise<void> {
     if (this.isWritable) return Promise.resolve();
     return new Promise((resolve) => this.drainWaiters.push(resolve));
   }
@@ -55,14 +55,14 @@ export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIte
   }
 
   /** Resolves when there is a chunk, or the stream has ended. */
-  readable(): Promise<void> {
+  waitForReadable(): Promise<void> {
     if (this.chunks.length > 0 || this.isEnded) return Promise.resolve();
     return new Promise((resolve) => (this.wakeReader = resolve));
   }
 
   async *[Symbol.asyncIterator](): AsyncIterator<Chunk> {
     while (this.chunks.length > 0 || !this.isEnded) {
-      await this.readable();
+      await this.waitForReadable();
       const { chunks } = this;
       this.chunks = [];
       for (const chunk of chunks) {

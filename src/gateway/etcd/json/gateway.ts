@@ -7,12 +7,12 @@ import { toPrincipal } from '../../../server/api/caller.js';
 import type { Backend } from '../../backend.js';
 import { largeBodyBytes, ParseQueue } from '../../http/parse-queue.js';
 import { etcdVersion } from '../context.js';
-import { EtcdError, etcdErrors, grpcCodes, originRefusedError, toEtcdError, type GrpcCode } from '../errors.js';
+import { EtcdError, etcdErrors, grpcCodes, originRejectedError, toEtcdError, type GrpcCode } from '../errors.js';
 import { parseTimeout } from '../grpc/framing.js';
 import { encodeMessage } from '../proto/binary.js';
 import { fromJson, toJson } from '../proto/json.js';
 import { methodNames, methods, type MethodName, type MethodRequest, type MethodResponse } from '../proto/methods.js';
-import { stringifyShared } from '../proto/shared.js';
+import { stringifyCached } from '../proto/shared.js';
 import { largeResponseBytes, stringifyInSlices } from '../proto/slices.js';
 import { RequestQueue } from '../request-queue.js';
 import { EtcdCall, ChunkedResponse, requestBytesMax, type EtcdServer } from '../service.js';
@@ -22,11 +22,11 @@ import { ChunkStream } from './chunks.js';
 type Request = MethodRequest<MethodName>;
 
 const bodyBytesMax = 3 * 1_048_576;
-const headers = { 'content-type': 'application/json', 'x-content-type-options': 'nosniff' } as const;
+const responseHeaders = { 'content-type': 'application/json', 'x-content-type-options': 'nosniff' } as const;
 const methodsByPath = new Map(
   methodNames.flatMap((name) => methods[name].jsonPaths.map((path) => [path, name] as const)),
 );
-const httpStatuses: Readonly<Partial<Record<GrpcCode, number>>> = {
+const httpStatusByGrpcCode: Readonly<Partial<Record<GrpcCode, number>>> = {
   [grpcCodes.INVALID_ARGUMENT]: 400,
   [grpcCodes.FAILED_PRECONDITION]: 400,
   [grpcCodes.OUT_OF_RANGE]: 400,
@@ -39,17 +39,17 @@ const httpStatuses: Readonly<Partial<Record<GrpcCode, number>>> = {
 };
 const notFoundError = new EtcdError(grpcCodes.NOT_FOUND, 'Not Found');
 const wrongMethodError = new EtcdError(grpcCodes.UNIMPLEMENTED, 'Method Not Allowed');
-const severalRequestsError = new EtcdError(
+const multipleRequestsError = new EtcdError(
   grpcCodes.INVALID_ARGUMENT,
   'invalid JSON request: this method takes one object',
 );
 
 export class JsonGateway {
   private readonly server: EtcdServer;
-  private readonly backend: Pick<Backend, 'env' | 'classify'>;
+  private readonly backend: Pick<Backend, 'env' | 'classifyClient'>;
   private readonly parseQueue: ParseQueue;
 
-  constructor(server: EtcdServer, backend: Pick<Backend, 'env' | 'classify'>) {
+  constructor(server: EtcdServer, backend: Pick<Backend, 'env' | 'classifyClient'>) {
     this.server = server;
     this.backend = backend;
     this.parseQueue = new ParseQueue(backend.env);
@@ -58,7 +58,7 @@ export class JsonGateway {
   async handle(request: ApiRequest): Promise<ApiResponse> {
     try {
       // Browsers send Origin with every POST. Without this check, any web page could write to a local node.
-      if (request.headers['origin'] !== undefined) throw originRefusedError;
+      if (request.headers['origin'] !== undefined) throw originRejectedError;
       if (request.path === '/version') return serveVersion(request);
       const name = methodsByPath.get(request.path.replace(/^\/v3(beta|alpha)?\//, ''));
       if (name === undefined) throw notFoundError;
@@ -66,8 +66,8 @@ export class JsonGateway {
       // The caller is known once the call has been authenticated.
       const caller: { call?: EtcdCall } = {};
       const certified = toPrincipal(request.identity);
-      request.admit(() => this.backend.classify(caller.call?.principal ?? certified));
-      const body = await request.body(bodyBytesMax);
+      request.admit(() => this.backend.classifyClient(caller.call?.principal ?? certified));
+      const body = await request.readBodyBytes(bodyBytesMax);
       const parse = (): Request[] => parseRequests(name, body);
       const messages = body.length < largeBodyBytes ? parse() : await this.parseQueue.run(parse, request.signal);
       const call = (caller.call = this.createCall(request));
@@ -77,7 +77,7 @@ export class JsonGateway {
     } catch (error) {
       const { code, message } = toEtcdError(error);
       // Older clients read `error`, newer ones `message` (patroni#3525).
-      return respond(toHttpStatus(code), { error: message, code, message });
+      return jsonResponse(toHttpStatus(code), { error: message, code, message });
     }
   }
 
@@ -96,16 +96,16 @@ export class JsonGateway {
   }
 
   private async serveUnary(name: MethodName, [message]: readonly Request[], call: EtcdCall): Promise<ApiResponse> {
-    const result = await this.server.unary(name, message ?? fromJson(methods[name].request, {}), call);
+    const result = await this.server.serveUnary(name, message ?? fromJson(methods[name].request, {}), call);
     assert(!(result instanceof ChunkedResponse), 'the JSON gateway accepts no response in parts');
     const { response } = methods[name];
-    if (call.heldBytes < largeResponseBytes) return respond(200, toJson(response, result));
+    if (call.heldBytes < largeResponseBytes) return jsonResponse(200, toJson(response, result));
     const pause = (): Promise<void> => new Promise((resolve) => this.backend.env.timers.defer(resolve));
     return {
       status: 200,
-      headers,
+      headers: responseHeaders,
       stream: stringifyInSlices(response, result, pause),
-      heldBytes: call.heldBytes,
+      retainedBytes: call.heldBytes,
     };
   }
 
@@ -116,7 +116,7 @@ export class JsonGateway {
     for (const message of messages) requests.push(message);
     if (messages.length === 0 && kind !== 'bidi') requests.push(fromJson(request, {}));
     requests.end();
-    const out = new ChunkStream<MethodResponse<MethodName>>((own, shared) => stringifyShared(response, own, shared));
+    const out = new ChunkStream<MethodResponse<MethodName>>((own, shared) => stringifyCached(response, own, shared));
     let status = 200;
     const fail = ({ code, message }: EtcdError): void => {
       const http_code = toHttpStatus(code);
@@ -131,32 +131,32 @@ export class JsonGateway {
     if (call.isCancelled) abort();
     else call.signal.addEventListener('abort', abort);
     void this.server
-      .stream(name, requests, call, out)
+      .serveStream(name, requests, call, out)
       .then(() => out.end(), fail)
       .finally(() => call.cancel());
-    await out.readable();
-    return { status, headers, stream: out };
+    await out.waitForReadable();
+    return { status, headers: responseHeaders, stream: out };
   }
 }
 
 function serveVersion({ method }: ApiRequest): ApiResponse {
   if (method !== 'GET' && method !== 'HEAD') throw wrongMethodError;
-  return respond(200, { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d+$/, '0') });
+  return jsonResponse(200, { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d+$/, '0') });
 }
 
 function parseRequests(name: MethodName, body: Uint8Array): Request[] {
   const { kind, request } = methods[name];
   const messages = parseBody(body).map((json) => fromJson(request, json));
-  if (messages.length > 1 && kind !== 'bidi') throw severalRequestsError;
+  if (messages.length > 1 && kind !== 'bidi') throw multipleRequestsError;
   const isTooLarge = (message: Request): boolean => encodeMessage(request, message).length > requestBytesMax;
   if (body.length > requestBytesMax && messages.some(isTooLarge)) throw etcdErrors.requestTooLarge;
   return messages;
 }
 
 function toHttpStatus(code: GrpcCode): number {
-  return httpStatuses[code] ?? 500;
+  return httpStatusByGrpcCode[code] ?? 500;
 }
 
-function respond(status: number, json: unknown): ApiResponse {
-  return { status, headers, body: JSON.stringify(json) };
+function jsonResponse(status: number, json: unknown): ApiResponse {
+  return { status, headers: responseHeaders, body: JSON.stringify(json) };
 }

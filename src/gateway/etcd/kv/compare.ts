@@ -1,6 +1,6 @@
 // Translates the compares of etcd's transactions, and evaluates them for transactions that only read.
 
-import { kvLimits, type CompareNumber, type CompareValue, type Relation } from '../../../kv/commands.js';
+import { kvLimits, type CompareNumber, type CompareValue, type CompareOperator } from '../../../kv/commands.js';
 import { numberCompareHolds, valueCompareHolds } from '../../../kv/operations/transactions/compare.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import type { Message } from '../proto/schema.js';
@@ -9,8 +9,11 @@ import type { ReadView } from './view.js';
 
 export type KeyCompare = CompareNumber | CompareValue;
 
-const relations = { EQUAL: '=', GREATER: '>', LESS: '<', NOT_EQUAL: '!=' } as const satisfies Record<string, Relation>;
-const targets = {
+const relationByResult = { EQUAL: '=', GREATER: '>', LESS: '<', NOT_EQUAL: '!=' } as const satisfies Record<
+  string,
+  CompareOperator
+>;
+const compareKindByTarget = {
   VERSION: ['version', 'version'],
   CREATE: ['createRevision', 'create_revision'],
   MOD: ['modRevision', 'mod_revision'],
@@ -26,14 +29,14 @@ export function parseCompare(compare: Message<'Compare'>): KeyCompare | undefine
   const { key, result, target } = compare;
   if (key === '') throw etcdErrors.emptyKey;
   if (typeof result === 'number' || typeof target === 'number') throw invalidCompareError;
-  const relation = relations[result];
+  const relation = relationByResult[result];
   const span = parseSpan(key, compare.range_end);
   const of = span === undefined ? key.slice(0, kvLimits.keyBytesMax) : isOneKey(span) ? span.start : span;
   const never = { kind: 'version', of, relation: '<', number: 0 } as const;
   if (target === 'VALUE') {
     return span === undefined ? never : { kind: 'value', of, relation, value: compare.value ?? new Uint8Array(0) };
   }
-  const [kind, field] = targets[target];
+  const [kind, field] = compareKindByTarget[target];
   const translated = { kind, of, relation, number: compare[field] ?? 0 };
   if (span !== undefined && translated.number >= 0 && Number.isSafeInteger(translated.number)) return translated;
   // Either the number is outside what kvorum stores (negative, or 2^53 and above), or the range can hold no

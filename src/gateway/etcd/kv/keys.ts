@@ -37,12 +37,12 @@ export function toKeyValue(record: KeyRecord, keysOnly = false): KeyValue {
 }
 
 /** The memory that a record takes in a response, including its objects. */
-export function memorySize({ key, value }: KeyRecord): number {
+export function recordMemoryBytes({ key, value }: KeyRecord): number {
   return key.length + value.length + 128;
 }
 
 /** The exact size of `toKeyValue(record, keysOnly)` as a field of a protobuf message. */
-export function encodedSize(record: KeyRecord, keysOnly: boolean): number {
+export function encodedRecordBytes(record: KeyRecord, keysOnly: boolean): number {
   const { key, value, createRevision, modRevision, version, leaseId } = record;
   const valueBytes = keysOnly ? 0 : value.length;
   let bytes = key.length + valueBytes;

@@ -8,7 +8,7 @@ import { etcdErrors } from '../errors.js';
 import { encodeMessage } from '../proto/binary.js';
 import type { Message, MessageInit } from '../proto/schema.js';
 import { ChunkedResponse } from '../service.js';
-import { encodedSize, memorySize, toKeyValue, parseSpan } from './keys.js';
+import { encodedRecordBytes, recordMemoryBytes, toKeyValue, parseSpan } from './keys.js';
 import { spanAfter, ReadView } from './view.js';
 
 export type RangeRequest = Message<'RangeRequest'>;
@@ -25,7 +25,7 @@ export interface RangeResult {
 
 /** A result in key order is kept in memory up to this size, if the transport can send the rest in parts. */
 export const bufferedResultBytesMax = 4 * 1_048_576;
-const partRecordsMax = 1_000;
+const chunkRecordsMax = 1_000;
 /**
  * The most records that are collected between two sorts. Sorting many more at once would block the event
  * loop. The records that are already sorted cost little, because they are only merged with the new ones.
@@ -38,7 +38,7 @@ export function checkRange({ key, sort_order, sort_target }: RangeRequest): void
 }
 
 /** `latest` is the view of the present. A request that names a revision reads that revision instead. */
-export function viewFor(request: RangeRequest, latest: ReadView): ReadView {
+export function selectReadView(request: RangeRequest, latest: ReadView): ReadView {
   if (request.revision <= 0) return latest;
   if (request.revision > latest.revision) throw etcdErrors.futureRevision;
   return new ReadView(latest.context, latest.call, request.revision);
@@ -82,13 +82,13 @@ async function readInKeyOrder(
       scanned++;
       if (!isSelected) continue;
       if (keptBytes < bytesMax) {
-        view.context.reserveBytes(view.call, memorySize(record));
-        keptBytes += memorySize(record);
+        view.context.reserveBytes(view.call, recordMemoryBytes(record));
+        keptBytes += recordMemoryBytes(record);
         records.push(record);
         if (keptBytes >= bytesMax) unread.span = spanAfter(span, record.key, reverse);
       } else {
         unread.length++;
-        unread.bytes += encodedSize(record, keysOnly);
+        unread.bytes += encodedRecordBytes(record, keysOnly);
       }
     }
     if (more) break;
@@ -109,13 +109,13 @@ async function readSorted(view: ReadView, span: KeySpan, request: RangeRequest):
   const keepBest = (): void => {
     selectedAtLastSort = selected;
     for (const dropped of records.sort(compare).splice(limit))
-      view.context.reserveBytes(view.call, -memorySize(dropped));
+      view.context.reserveBytes(view.call, -recordMemoryBytes(dropped));
   };
   for await (const page of view.scan(span, { reverse: false, keysOnly, limit: Infinity })) {
     count += page.length;
     for (const record of page) {
       if (!passesFilters(request, record)) continue;
-      view.context.reserveBytes(view.call, memorySize(record));
+      view.context.reserveBytes(view.call, recordMemoryBytes(record));
       selected++;
       // A copy, so that one kept value does not retain the memory of its whole page.
       records.push(limit === Infinity ? record : { ...record, value: Buffer.from(record.value) });
@@ -170,13 +170,13 @@ export function buildChunkedResponse(
   const { records, more, count, remainder } = result;
   const { keys_only: keysOnly } = request;
   let byteLength = encodeMessage('RangeResponse', { header, more, count }).length + (remainder?.bytes ?? 0);
-  for (const record of records) byteLength += encodedSize(record, keysOnly);
+  for (const record of records) byteLength += encodedRecordBytes(record, keysOnly);
   const partOf = (some: readonly KeyRecord[]): RangeResponse => ({
     kvs: some.map((record) => toKeyValue(record, keysOnly)),
   });
   async function* parts(): AsyncGenerator<RangeResponse> {
     yield { header };
-    for (let at = 0; at < records.length; at += partRecordsMax) yield partOf(records.slice(at, at + partRecordsMax));
+    for (let at = 0; at < records.length; at += chunkRecordsMax) yield partOf(records.slice(at, at + chunkRecordsMax));
     if (remainder !== undefined) {
       let left = remainder.length;
       const options = {

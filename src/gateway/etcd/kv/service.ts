@@ -13,7 +13,7 @@ import {
   passesFilters,
   buildRangeResponse,
   readRange,
-  viewFor,
+  selectReadView,
   type RangeRequest,
   type RangeResponse,
 } from './range.js';
@@ -56,10 +56,10 @@ export class KvService {
     // which.
     const isLocal = request.serializable && request.revision <= context.cluster().revision;
     return readLatest(context, call, isLocal, async (latest) => {
-      const view = viewFor(request, latest);
+      const view = selectReadView(request, latest);
       const result = await readRange(view, request, call.acceptsChunks ? bufferedResultBytesMax : Infinity);
       // Kubernetes watches from this revision, so it must be the one that was read.
-      const header = context.header(latest.revision);
+      const header = context.buildHeader(latest.revision);
       const isChunked = call.acceptsChunks && call.heldBytes >= bufferedResultBytesMax;
       return isChunked
         ? buildChunkedResponse(header, request, result, view)
@@ -78,9 +78,9 @@ export class KvService {
           minRevision: context.reportedRevision,
         } as const)
       : ({ kind: 'get', key } as const);
-    const { revision, record } = await context.backend.query(query, context.backendCall(call));
+    const { revision, record } = await context.backend.query(query, context.backendCallOptions(call));
     const records = record !== undefined && passesFilters(request, record) ? [record] : [];
-    return buildRangeResponse(context.header(revision), request, {
+    return buildRangeResponse(context.buildHeader(revision), request, {
       records,
       more: false,
       count: record === undefined ? 0 : 1,
@@ -93,9 +93,9 @@ export class KvService {
     if (request.prev_kv) await checkMayRead(context, call, [parseSpan(request.key, '')]);
     if (request.prev_kv) checkNotLagging(context);
     const { revision } = await context.backend
-      .execute({ kind: 'write', operation }, context.backendCall(call))
+      .execute({ kind: 'write', operation }, context.backendCallOptions(call))
       .catch(rethrowPutError);
-    const header = context.header(revision);
+    const header = context.buildHeader(revision);
     if (!request.prev_kv) return { header };
     const span = { start: request.key, end: `${request.key}\0` };
     const before = new ReadView(context, call, revision - 1);
@@ -111,15 +111,15 @@ export class KvService {
     if (request.key === '') throw etcdErrors.emptyKey;
     const span = parseSpan(request.key, request.range_end);
     if (span === undefined)
-      return { header: context.header(await context.backend.readIndex(context.backendCall(call))) };
+      return { header: context.buildHeader(await context.backend.readIndex(context.backendCallOptions(call))) };
     if (request.prev_kv) await checkMayRead(context, call, [span]);
     if (request.prev_kv) checkNotLagging(context);
     const command = { kind: 'write', operation: toDeleteOperation(span) } as const;
     const { revision, count: deleted } = await context.backend.execute(
       command,
-      context.backendCall(call, writeTimeoutMs([span])),
+      context.backendCallOptions(call, writeTimeoutMs([span])),
     );
-    const header = context.header(revision);
+    const header = context.buildHeader(revision);
     if (!request.prev_kv || deleted === 0) return { header, deleted };
     const before = new ReadView(context, call, revision - 1);
     return {
@@ -138,11 +138,14 @@ export class KvService {
     if (request.revision <= 0) throw etcdErrors.compacted;
     if (!Number.isSafeInteger(request.revision)) throw etcdErrors.futureRevision;
     const operation = { kind: 'compact', revision: request.revision, keepsChanges: true } as const;
-    const { revision, count } = await context.backend.execute({ kind: 'write', operation }, context.backendCall(call));
+    const { revision, count } = await context.backend.execute(
+      { kind: 'write', operation },
+      context.backendCallOptions(call),
+    );
     if (count === 0) throw etcdErrors.compacted;
     // The client's next watch on this node must see the compaction. A compaction creates no revision to wait
     // for, so use a ReadIndex.
-    await readAfterWrite(context, call, 0, () => context.backend.readIndex(context.backendCall(call)));
-    return { header: context.header(revision) };
+    await readAfterWrite(context, call, 0, () => context.backend.readIndex(context.backendCallOptions(call)));
+    return { header: context.buildHeader(revision) };
   }
 }

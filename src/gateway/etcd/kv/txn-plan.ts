@@ -63,7 +63,7 @@ export function allLeaves({ success, failure }: TxnPlan): LeafStep[] {
 }
 
 /** Throws if the transaction exceeds kvorum's limits, or writes a key twice on any path. */
-export function toCheckedOperation(plan: TxnPlan): TransactionOperation {
+export function toValidationOperation(plan: TxnPlan): TransactionOperation {
   const operation = toTransaction(plan);
   const overLimit = findTransactionLimitError(operation);
   if (overLimit !== undefined)
@@ -76,12 +76,12 @@ function toTransaction({ compare, success, failure }: TxnPlan): TransactionOpera
   return {
     kind: 'transaction',
     compare,
-    success: success.flatMap(toLoggedSteps),
-    failure: failure.flatMap(toLoggedSteps),
+    success: success.flatMap(toTransactionSteps),
+    failure: failure.flatMap(toTransactionSteps),
   };
 }
 
-function toLoggedSteps(step: PlannedStep): TransactionStep[] {
+function toTransactionSteps(step: PlannedStep): TransactionStep[] {
   switch (step.kind) {
     case 'range': {
       // Every replica must reject the whole transaction if this revision cannot be read (etcd#18667).

@@ -11,18 +11,18 @@ import type { Message, MessageInit } from '../proto/schema.js';
 import type { EtcdCall } from '../service.js';
 import { allComparesHold } from './compare.js';
 import { parseSpan } from './keys.js';
-import { buildRangeResponse, readRange, viewFor } from './range.js';
-import { allLeaves, toCheckedOperation, planTxn, type LeafStep, type TxnPlan } from './txn-plan.js';
+import { buildRangeResponse, readRange, selectReadView } from './range.js';
+import { allLeaves, toValidationOperation, planTxn, type LeafStep, type TxnPlan } from './txn-plan.js';
 import { readLatest, ReadView } from './view.js';
 import { checkNotLagging, readAfterWrite, readKeyValues, rethrowPutError, writeTimeoutMs } from './writes.js';
 
 type TxnResponse = MessageInit<'TxnResponse'>;
 
 /** The branch that a transaction took. */
-interface Branch {
+interface SelectedBranch {
   readonly kind: 'branch';
   readonly succeeded: boolean;
-  readonly steps: readonly (LeafStep | Branch)[];
+  readonly steps: readonly (LeafStep | SelectedBranch)[];
 }
 
 export async function runTxn(
@@ -32,34 +32,34 @@ export async function runTxn(
 ): Promise<TxnResponse> {
   const plan = planTxn(context, request);
   const leaves = allLeaves(plan);
-  if (leaves.some(({ kind }) => kind !== 'range')) return write(context, plan, leaves, call);
+  if (leaves.some(({ kind }) => kind !== 'range')) return runWriteTxn(context, plan, leaves, call);
   const applied = context.cluster().revision;
   // A revision beyond this node's may be in the future, or the node may lag. Only a ReadIndex can tell which.
   const isLocal = (step: LeafStep): boolean =>
     step.kind === 'range' && step.request.serializable && step.request.revision <= applied;
   return readLatest(context, call, leaves.length > 0 && leaves.every(isLocal), async (view) => {
     const branch = await selectBranch(plan, ({ compare }) => allComparesHold(view, compare));
-    const response = await new TxnResponseBuilder(view, view.revision, new Map()).respond(branch);
-    return { ...response, header: context.header(view.revision) };
+    const response = await new TxnResponseBuilder(view, view.revision, new Map()).buildResponse(branch);
+    return { ...response, header: context.buildHeader(view.revision) };
   });
 }
 
-async function write(
+async function runWriteTxn(
   context: EtcdContext,
   plan: TxnPlan,
   leaves: readonly LeafStep[],
   call: EtcdCall,
 ): Promise<TxnResponse> {
-  const command = { kind: 'transaction', operation: toCheckedOperation(plan) } as const;
+  const command = { kind: 'transaction', operation: toValidationOperation(plan) } as const;
   if (leaves.some(needsRead)) {
-    await checkMayRead(context, call, leaves.filter(needsRead).map(spanOfStep));
+    await checkMayRead(context, call, leaves.filter(needsRead).map(stepSpan));
     checkNotLagging(context);
   }
   const timeoutMs = writeTimeoutMs(leaves.flatMap((step) => (step.kind === 'delete' ? [step.span] : [])));
   const { revision, path, results } = await context.backend
-    .execute(command, context.backendCall(call, timeoutMs))
+    .execute(command, context.backendCallOptions(call, timeoutMs))
     .catch(rethrowPutError);
-  const header = context.header(revision);
+  const header = context.buildHeader(revision);
   let reached = 0;
   const branch = await selectBranch(plan, () => path[reached++] === '\x01');
   const taken = leafSteps(branch);
@@ -69,12 +69,12 @@ async function write(
   const deleted = new Map(deletes.map((step, at) => [step, results[at]?.count ?? 0]));
   const hasChanged = taken.some((step) => step.kind === 'put' || (deleted.get(step) ?? 0) > 0);
   const view = new ReadView(context, call, hasChanged ? revision - 1 : revision);
-  const respond = (): Promise<TxnResponse> => new TxnResponseBuilder(view, revision, deleted).respond(branch);
+  const respond = (): Promise<TxnResponse> => new TxnResponseBuilder(view, revision, deleted).buildResponse(branch);
   const response = await (taken.some(needsRead) ? readAfterWrite(context, call, revision, respond) : respond());
   return { ...response, header };
 }
 
-function spanOfStep(step: LeafStep): KeySpan | undefined {
+function stepSpan(step: LeafStep): KeySpan | undefined {
   if (step.kind === 'range') return parseSpan(step.request.key, step.request.range_end);
   return step.kind === 'put' ? parseSpan(step.operation.key, '') : step.span;
 }
@@ -84,16 +84,19 @@ function needsRead(step: LeafStep): boolean {
 }
 
 /** Asks `succeeds` for each transaction that is reached, outermost first. */
-async function selectBranch(plan: TxnPlan, succeeds: (plan: TxnPlan) => boolean | Promise<boolean>): Promise<Branch> {
+async function selectBranch(
+  plan: TxnPlan,
+  succeeds: (plan: TxnPlan) => boolean | Promise<boolean>,
+): Promise<SelectedBranch> {
   const succeeded = await succeeds(plan);
-  const steps: (LeafStep | Branch)[] = [];
+  const steps: (LeafStep | SelectedBranch)[] = [];
   for (const step of succeeded ? plan.success : plan.failure) {
     steps.push(step.kind === 'txn' ? await selectBranch(step, succeeds) : step);
   }
   return { kind: 'branch', succeeded, steps };
 }
 
-function leafSteps({ steps }: Branch): LeafStep[] {
+function leafSteps({ steps }: SelectedBranch): LeafStep[] {
   return steps.flatMap((step) => (step.kind === 'branch' ? leafSteps(step) : step));
 }
 
@@ -112,25 +115,25 @@ class TxnResponseBuilder {
     this.revision = view.revision;
   }
 
-  async respond({ succeeded, steps }: Branch): Promise<TxnResponse> {
+  async buildResponse({ succeeded, steps }: SelectedBranch): Promise<TxnResponse> {
     const responses: MessageInit<'ResponseOp'>[] = [];
-    for (const step of steps) responses.push(await this.respondToStep(step));
+    for (const step of steps) responses.push(await this.buildStepResponse(step));
     return { header: {}, succeeded, responses };
   }
 
-  private async respondToStep(step: LeafStep | Branch): Promise<MessageInit<'ResponseOp'>> {
+  private async buildStepResponse(step: LeafStep | SelectedBranch): Promise<MessageInit<'ResponseOp'>> {
     const { view } = this;
     switch (step.kind) {
       case 'branch':
-        return { response_txn: await this.respond(step) };
+        return { response_txn: await this.buildResponse(step) };
       case 'range': {
-        const result = await readRange(viewFor(step.request, view), step.request);
+        const result = await readRange(selectReadView(step.request, view), step.request);
         return { response_range: buildRangeResponse({ revision: this.revision }, step.request, result) };
       }
       case 'put': {
         const { key } = step.operation;
         const [previous] = step.wantsPrevious ? await readKeyValues(view, { start: key, end: `${key}\0` }) : [];
-        view.notePut(key, this.writeRevision);
+        view.recordPut(key, this.writeRevision);
         this.revision = this.writeRevision;
         return { response_put: { header: { revision: this.revision }, prev_kv: previous } };
       }
@@ -139,7 +142,7 @@ class TxnResponseBuilder {
         if (step.span === undefined || deleted === 0)
           return { response_delete_range: { header: { revision: this.revision } } };
         const previous = step.wantsPrevious ? await readKeyValues(view, step.span) : [];
-        view.noteDelete(step.span);
+        view.recordDelete(step.span);
         this.revision = this.writeRevision;
         return {
           response_delete_range: { header: { revision: this.revision }, deleted, prev_kvs: previous },

@@ -13,7 +13,7 @@ import { isOneKey } from './keys.js';
  * Thrown when the revision that a read chose as the latest has been compacted meanwhile. The read can start
  * again.
  */
-export class CompactedDuringRead extends Error {}
+export class CompactedDuringReadError extends Error {}
 
 /** A part of a span that is read at one revision. */
 interface SpanAtRevision extends KeySpan {
@@ -32,7 +32,7 @@ interface WrittenSpan extends KeySpan {
   readonly revision: Revision | undefined;
 }
 
-const serializable = { kind: 'serializable' } as const;
+const serializableConsistency = { kind: 'serializable' } as const;
 const pageRecordsMax = 10_000;
 /** Counting millions of keys takes longer than the time limit of other steps. */
 const countTimeoutMs = 60_000;
@@ -44,7 +44,7 @@ export class ReadView {
   private readonly isLatest: boolean;
   private readonly writtenSpans: WrittenSpan[] = [];
 
-  /** This node must have applied `revision`. With `isLatest`, compaction raises `CompactedDuringRead`. */
+  /** This node must have applied `revision`. With `isLatest`, compaction raises `CompactedDuringReadError`. */
   constructor(context: EtcdContext, call: EtcdCall, revision: Revision, isLatest = false) {
     this.context = context;
     this.call = call;
@@ -53,11 +53,11 @@ export class ReadView {
   }
 
   /** From now on the key is read at the revision that put it. A transaction writes each key at most once. */
-  notePut(key: ByteString, revision: Revision): void {
+  recordPut(key: ByteString, revision: Revision): void {
     this.writtenSpans.push({ start: key, end: `${key}\0`, revision });
   }
 
-  noteDelete({ start, end }: KeySpan): void {
+  recordDelete({ start, end }: KeySpan): void {
     this.writtenSpans.push({ start, end, revision: undefined });
   }
 
@@ -105,8 +105,8 @@ export class ReadView {
   }
 
   private async countSegment({ start, end, revision }: SpanAtRevision): Promise<number> {
-    const query = { kind: 'count', start, end, revision, consistency: serializable } as const;
-    const counting = this.context.backend.query(query, this.context.backendCall(this.call, countTimeoutMs));
+    const query = { kind: 'count', start, end, revision, consistency: serializableConsistency } as const;
+    const counting = this.context.backend.query(query, this.context.backendCallOptions(this.call, countTimeoutMs));
     return (await this.withCompactionCheck(counting)).count;
   }
 
@@ -116,16 +116,16 @@ export class ReadView {
   ): Promise<{ readonly records: readonly KeyRecord[]; readonly more: boolean }> {
     const { start, end, revision } = segment;
     const { backend } = this.context;
-    const step = this.context.backendCall(this.call);
+    const step = this.context.backendCallOptions(this.call);
     if (isOneKey(segment) && !keysOnly) {
       const { record } = await this.withCompactionCheck(
-        backend.query({ kind: 'get', key: start, revision, consistency: serializable }, step),
+        backend.query({ kind: 'get', key: start, revision, consistency: serializableConsistency }, step),
       );
       return { records: record === undefined ? [] : [record], more: false };
     }
     const page = { start, end, reverse, keysOnly, limit: Math.min(limit, pageRecordsMax) };
     return this.withCompactionCheck(
-      backend.query({ kind: 'range', ...page, revision, consistency: serializable }, step),
+      backend.query({ kind: 'range', ...page, revision, consistency: serializableConsistency }, step),
     );
   }
 
@@ -133,7 +133,7 @@ export class ReadView {
     try {
       return await reading;
     } catch (error) {
-      throw this.isLatest && KvorumError.is(error, 'COMPACTED') ? new CompactedDuringRead() : error;
+      throw this.isLatest && KvorumError.is(error, 'COMPACTED') ? new CompactedDuringReadError() : error;
     }
   }
 }
@@ -156,16 +156,19 @@ export async function readLatest<T>(
   const { backend } = context;
   for (;;) {
     if (isSerializable) await awaitApplied(context, call, context.reportedRevision);
-    const revision = isSerializable ? context.cluster().revision : await backend.readIndex(context.backendCall(call));
+    const revision = isSerializable
+      ? context.cluster().revision
+      : await backend.readIndex(context.backendCallOptions(call));
     try {
       return await read(new ReadView(context, call, revision, true));
     } catch (error) {
-      if (!(error instanceof CompactedDuringRead)) throw error;
+      if (!(error instanceof CompactedDuringReadError)) throw error;
       context.reserveBytes(call, -call.heldBytes);
     }
   }
 }
 
 export async function awaitApplied(context: EtcdContext, call: EtcdCall, revision: Revision): Promise<void> {
-  if (context.cluster().revision < revision) await context.backend.waitForRevision(revision, context.backendCall(call));
+  if (context.cluster().revision < revision)
+    await context.backend.waitForRevision(revision, context.backendCallOptions(call));
 }

@@ -9,12 +9,12 @@ import {
   type PutOperation,
   type Revision,
 } from '../../../kv/commands.js';
-import { stepTimeoutMs, type EtcdContext } from '../context.js';
+import { backendTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import { isLeaseId, randomLeaseId } from '../lease/ids.js';
 import type { Message } from '../proto/schema.js';
 import type { EtcdCall } from '../service.js';
-import { memorySize, isOneKey, toKeyValue, type KeyValue } from './keys.js';
+import { recordMemoryBytes, isOneKey, toKeyValue, type KeyValue } from './keys.js';
 import { awaitApplied, type ReadView } from './view.js';
 
 /**
@@ -22,7 +22,7 @@ import { awaitApplied, type ReadView } from './view.js';
  * more lag it could not build the response in time.
  */
 const lagRevisionsMax = 5_000;
-/** Deleting the largest range takes a few seconds of CPU time, and on a busy machine more than `stepTimeoutMs`. */
+/** Deleting the largest range takes a few seconds of CPU time, and on a busy machine more than `backendTimeoutMs`. */
 const rangeDeleteTimeoutMs = 45_000;
 
 export function toPutOperation(context: EtcdContext, request: Message<'PutRequest'>): PutOperation {
@@ -44,7 +44,7 @@ export function toDeleteOperation(span: KeySpan): DeleteOperation | DeleteRangeO
 
 /** The longest wait for a write that deletes these spans. */
 export function writeTimeoutMs(deleted: readonly (KeySpan | undefined)[]): number {
-  return deleted.some((span) => span !== undefined && !isOneKey(span)) ? rangeDeleteTimeoutMs : stepTimeoutMs;
+  return deleted.some((span) => span !== undefined && !isOneKey(span)) ? rangeDeleteTimeoutMs : backendTimeoutMs;
 }
 
 /**
@@ -83,7 +83,7 @@ export async function readKeyValues(view: ReadView, span: KeySpan): Promise<KeyV
   const found: KeyValue[] = [];
   for await (const page of view.scan(span, { reverse: false, keysOnly: false, limit: Infinity })) {
     for (const record of page) {
-      view.context.reserveBytes(view.call, memorySize(record));
+      view.context.reserveBytes(view.call, recordMemoryBytes(record));
       found.push(toKeyValue(record));
     }
   }

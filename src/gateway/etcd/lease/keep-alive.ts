@@ -6,7 +6,7 @@ import { kvLimits, type LeaseId, type Revision } from '../../../kv/commands.js';
 import type { Renewal } from '../../../wire/clients/responses.js';
 import type { Principal } from '../../backend.js';
 import { principalKey } from '../../context.js';
-import { stepTimeoutMs, type EtcdContext } from '../context.js';
+import { backendTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
 import type { MethodRequest, MethodResponse } from '../proto/methods.js';
 import type { EtcdCall, ResponseStream } from '../service.js';
@@ -14,7 +14,7 @@ import { isLeaseId } from './ids.js';
 
 type Response = MethodResponse<'Lease.LeaseKeepAlive'>;
 
-interface Batch {
+interface RenewalBatch {
   /** The position of each lease in the command. */
   readonly indexByLeaseId: Map<LeaseId, number>;
   readonly result: Promise<{ readonly revision: Revision; readonly leases?: readonly Renewal[] | undefined }>;
@@ -28,10 +28,10 @@ const streamPendingRequestsMax = 2_000;
  */
 const nodePendingRequestsMax = 20_000;
 
-export class KeepAlives {
+export class KeepAliveBatcher {
   private readonly context: EtcdContext;
   /** The batch that each principal is still filling. */
-  private readonly batchesByPrincipal = new Map<string, Batch>();
+  private readonly batchesByPrincipal = new Map<string, RenewalBatch>();
   private pendingRequestCount = 0;
 
   constructor(context: EtcdContext) {
@@ -57,7 +57,7 @@ export class KeepAlives {
           responded.catch(reject);
           if (pending >= streamPendingRequestsMax || this.pendingRequestCount >= nodePendingRequestsMax)
             await responded;
-          if (!out.isWritable) await out.drained();
+          if (!out.isWritable) await out.waitForDrain();
         }
         await responded;
       };
@@ -67,9 +67,9 @@ export class KeepAlives {
 
   private async keepAlive(ID: bigint, call: EtcdCall): Promise<Response> {
     const { context } = this;
-    if (!isLeaseId(ID)) return { header: context.header(), ID };
+    if (!isLeaseId(ID)) return { header: context.buildHeader(), ID };
     while (!call.isCancelled) {
-      const { indexByLeaseId, result } = this.batchFor(call.principal);
+      const { indexByLeaseId, result } = this.getOrCreateBatch(call.principal);
       const position = indexByLeaseId.get(Number(ID)) ?? indexByLeaseId.size;
       indexByLeaseId.set(Number(ID), position);
       this.pendingRequestCount++;
@@ -77,16 +77,16 @@ export class KeepAlives {
       const renewal = leases?.[position];
       if (renewal === undefined) throw etcdErrors.timedOut;
       if (renewal.state === 'denied') throw etcdErrors.permissionDenied;
-      if (renewal.state === 'missing') return { header: context.header(revision), ID };
+      if (renewal.state === 'missing') return { header: context.buildHeader(revision), ID };
       // Clients count the TTL from when the response arrives, so report the time that remains. If none
       // remains, renew again.
       if (renewal.remainingMs > 0)
-        return { header: context.header(revision), ID, TTL: Math.ceil(renewal.remainingMs / 1_000) };
+        return { header: context.buildHeader(revision), ID, TTL: Math.ceil(renewal.remainingMs / 1_000) };
     }
     throw etcdErrors.cancelled;
   }
 
-  private batchFor(principal: Principal): Batch {
+  private getOrCreateBatch(principal: Principal): RenewalBatch {
     const name = principalKey(principal);
     const open = this.batchesByPrincipal.get(name);
     if (open !== undefined && open.indexByLeaseId.size < kvLimits.keptLeasesMax) return open;
@@ -98,7 +98,10 @@ export class KeepAlives {
         const operation = { kind: 'keepLeases', leaseIds: [...indexByLeaseId.keys()] } as const;
         // Urgent, because callers share one write queue, and one caller's backlog of writes must not let
         // another's lease expire.
-        return backend.execute({ kind: 'write', operation, isUrgent: true }, { principal, timeoutMs: stepTimeoutMs });
+        return backend.execute(
+          { kind: 'write', operation, isUrgent: true },
+          { principal, timeoutMs: backendTimeoutMs },
+        );
       })
       .catch((error: unknown) => {
         const status = toEtcdError(error);

@@ -8,7 +8,7 @@ import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import type { MethodRequest, MethodResponse } from '../proto/methods.js';
 import type { EtcdCall, Handlers } from '../service.js';
 import { isLeaseId, randomLeaseId } from './ids.js';
-import { KeepAlives } from './keep-alive.js';
+import { KeepAliveBatcher } from './keep-alive.js';
 
 const ttlSecondsMin = 2;
 const pageLimit = 10_000;
@@ -18,18 +18,18 @@ const afterAllKeys = '\xff'.repeat(kvLimits.keyBytesMax);
 
 export class LeaseService {
   private readonly context: EtcdContext;
-  private readonly keepAlives: KeepAlives;
+  private readonly keepAliveBatcher: KeepAliveBatcher;
 
   constructor(context: EtcdContext) {
     this.context = context;
-    this.keepAlives = new KeepAlives(context);
+    this.keepAliveBatcher = new KeepAliveBatcher(context);
   }
 
   get handlers(): Handlers {
     return {
       'Lease.LeaseGrant': (request, call) => this.grant(request, call),
       'Lease.LeaseRevoke': (request, call) => this.revoke(request, call),
-      'Lease.LeaseKeepAlive': (requests, call, out) => this.keepAlives.serve(requests, call, out),
+      'Lease.LeaseKeepAlive': (requests, call, out) => this.keepAliveBatcher.serve(requests, call, out),
       'Lease.LeaseTimeToLive': (request, call) => this.timeToLive(request, call),
       'Lease.LeaseLeases': (_request, call) => this.list(call),
     };
@@ -49,10 +49,10 @@ export class LeaseService {
     const leaseId = ID === 0n ? randomLeaseId(context.backend.env.entropy) : Number(ID);
     const operation = { kind: 'grantLease', leaseId, ttlMs, shared: true } as const;
     const { code, revision } = await context.backend
-      .execute({ kind: 'write', operation }, context.backendCall(call))
+      .execute({ kind: 'write', operation }, context.backendCallOptions(call))
       .catch(rethrowGrantError);
     if (code === 'CONFLICT') throw etcdErrors.leaseExists;
-    return { header: context.header(revision), ID: BigInt(leaseId), TTL: ttlMs / 1_000 };
+    return { header: context.buildHeader(revision), ID: BigInt(leaseId), TTL: ttlMs / 1_000 };
   }
 
   async revoke(
@@ -62,8 +62,8 @@ export class LeaseService {
     const { context } = this;
     if (!isLeaseId(ID)) throw etcdErrors.leaseNotFound;
     const operation = { kind: 'revokeLease', leaseId: Number(ID) } as const;
-    const { revision } = await context.backend.execute({ kind: 'write', operation }, context.backendCall(call));
-    return { header: context.header(revision) };
+    const { revision } = await context.backend.execute({ kind: 'write', operation }, context.backendCallOptions(call));
+    return { header: context.buildHeader(revision) };
   }
 
   /**
@@ -76,7 +76,7 @@ export class LeaseService {
   ): Promise<MethodResponse<'Lease.LeaseTimeToLive'>> {
     const { context } = this;
     const { ID } = request;
-    if (!isLeaseId(ID)) return { header: context.header(), ID, TTL: -1 };
+    if (!isLeaseId(ID)) return { header: context.buildHeader(), ID, TTL: -1 };
     const keys: ByteString[] = [];
     try {
       for (;;) {
@@ -88,17 +88,17 @@ export class LeaseService {
           limit: pageLimit,
           onLeader: true,
         } as const;
-        const page = await context.backend.query(query, context.backendCall(call));
+        const page = await context.backend.query(query, context.backendCallOptions(call));
         for (const { key } of page.keys) {
           context.reserveBytes(call, key.length + listItemBytes);
           keys.push(key);
         }
         if (page.more) continue;
         const [TTL, grantedTTL] = [Math.floor(page.remainingMs / 1_000), Math.ceil(page.ttlMs / 1_000)];
-        return { header: context.header(), ID, TTL, grantedTTL, keys };
+        return { header: context.buildHeader(), ID, TTL, grantedTTL, keys };
       }
     } catch (error) {
-      if (KvorumError.is(error, 'LEASE_NOT_FOUND')) return { header: context.header(), ID, TTL: -1 };
+      if (KvorumError.is(error, 'LEASE_NOT_FOUND')) return { header: context.buildHeader(), ID, TTL: -1 };
       throw error;
     }
   }
@@ -108,10 +108,13 @@ export class LeaseService {
     const leases: { ID: bigint }[] = [];
     for (;;) {
       const after = Number(leases.at(-1)?.ID ?? 0);
-      const page = await context.backend.query({ kind: 'leases', after, limit: pageLimit }, context.backendCall(call));
+      const page = await context.backend.query(
+        { kind: 'leases', after, limit: pageLimit },
+        context.backendCallOptions(call),
+      );
       context.reserveBytes(call, listItemBytes * page.leases.length);
       for (const { leaseId } of page.leases) leases.push({ ID: BigInt(leaseId) });
-      if (!page.more) return { header: context.header(), leases };
+      if (!page.more) return { header: context.buildHeader(), leases };
     }
   }
 }

@@ -4,8 +4,8 @@
 // Besides protobuf's own scalar types there are `key` (bytes as a ByteString), and `bigInt64` and `bigUint64`
 // (as a bigint, for ids that must stay exact). `int64` and `uint64` are numbers, rounded above 2^53.
 
-const header = '1 ResponseHeader';
-const headerOnly = { header } as const;
+const headerField = '1 ResponseHeader';
+const headerOnlyMessage = { header: headerField } as const;
 
 /** The names of each enum's values, from 0. */
 export const enums = {
@@ -52,7 +52,7 @@ const kvMessages = {
     min_create_revision: '12 int64',
     max_create_revision: '13 int64',
   },
-  RangeResponse: { header, kvs: '2 KeyValue[]', more: '3 bool', count: '4 int64' },
+  RangeResponse: { header: headerField, kvs: '2 KeyValue[]', more: '3 bool', count: '4 int64' },
   PutRequest: {
     key: '1 key',
     value: '2 bytes',
@@ -61,9 +61,9 @@ const kvMessages = {
     ignore_value: '5 bool',
     ignore_lease: '6 bool',
   },
-  PutResponse: { header, prev_kv: '2 KeyValue' },
+  PutResponse: { header: headerField, prev_kv: '2 KeyValue' },
   DeleteRangeRequest: { key: '1 key', range_end: '2 key', prev_kv: '3 bool' },
-  DeleteRangeResponse: { header, deleted: '2 int64', prev_kvs: '3 KeyValue[]' },
+  DeleteRangeResponse: { header: headerField, deleted: '2 int64', prev_kvs: '3 KeyValue[]' },
   RequestOp: {
     request_range: '1 RangeRequest?',
     request_put: '2 PutRequest?',
@@ -88,9 +88,9 @@ const kvMessages = {
     range_end: '64 key',
   },
   TxnRequest: { compare: '1 Compare[]', success: '2 RequestOp[]', failure: '3 RequestOp[]' },
-  TxnResponse: { header, succeeded: '2 bool', responses: '3 ResponseOp[]' },
+  TxnResponse: { header: headerField, succeeded: '2 bool', responses: '3 ResponseOp[]' },
   CompactionRequest: { revision: '1 int64', physical: '2 bool' },
-  CompactionResponse: headerOnly,
+  CompactionResponse: headerOnlyMessage,
 } as const;
 
 const watchMessages = {
@@ -113,7 +113,7 @@ const watchMessages = {
   WatchCancelRequest: { watch_id: '1 bigInt64' },
   WatchProgressRequest: {},
   WatchResponse: {
-    header,
+    header: headerField,
     watch_id: '2 bigInt64',
     created: '3 bool',
     canceled: '4 bool',
@@ -126,14 +126,14 @@ const watchMessages = {
 
 const leaseMessages = {
   LeaseGrantRequest: { TTL: '1 int64', ID: '2 bigInt64' },
-  LeaseGrantResponse: { header, ID: '2 bigInt64', TTL: '3 int64', error: '4 string' },
+  LeaseGrantResponse: { header: headerField, ID: '2 bigInt64', TTL: '3 int64', error: '4 string' },
   LeaseRevokeRequest: { ID: '1 bigInt64' },
-  LeaseRevokeResponse: headerOnly,
+  LeaseRevokeResponse: headerOnlyMessage,
   LeaseKeepAliveRequest: { ID: '1 bigInt64' },
-  LeaseKeepAliveResponse: { header, ID: '2 bigInt64', TTL: '3 int64' },
+  LeaseKeepAliveResponse: { header: headerField, ID: '2 bigInt64', TTL: '3 int64' },
   LeaseTimeToLiveRequest: { ID: '1 bigInt64', keys: '2 bool' },
   LeaseTimeToLiveResponse: {
-    header,
+    header: headerField,
     ID: '2 bigInt64',
     TTL: '3 int64',
     grantedTTL: '4 int64',
@@ -141,7 +141,7 @@ const leaseMessages = {
   },
   LeaseLeasesRequest: {},
   LeaseStatus: { ID: '1 bigInt64' },
-  LeaseLeasesResponse: { header, leases: '2 LeaseStatus[]' },
+  LeaseLeasesResponse: { header: headerField, leases: '2 LeaseStatus[]' },
 } as const;
 
 const clusterMessages = {
@@ -153,24 +153,24 @@ const clusterMessages = {
     isLearner: '5 bool',
   },
   MemberAddRequest: { peerURLs: '1 string[]', isLearner: '2 bool' },
-  MemberAddResponse: { header, member: '2 Member', members: '3 Member[]' },
+  MemberAddResponse: { header: headerField, member: '2 Member', members: '3 Member[]' },
   MemberRemoveRequest: { ID: '1 bigUint64' },
-  MemberRemoveResponse: { header, members: '2 Member[]' },
+  MemberRemoveResponse: { header: headerField, members: '2 Member[]' },
   MemberUpdateRequest: { ID: '1 bigUint64', peerURLs: '2 string[]' },
-  MemberUpdateResponse: { header, members: '2 Member[]' },
+  MemberUpdateResponse: { header: headerField, members: '2 Member[]' },
   MemberListRequest: { linearizable: '1 bool' },
-  MemberListResponse: { header, members: '2 Member[]' },
+  MemberListResponse: { header: headerField, members: '2 Member[]' },
   MemberPromoteRequest: { ID: '1 bigUint64' },
-  MemberPromoteResponse: { header, members: '2 Member[]' },
+  MemberPromoteResponse: { header: headerField, members: '2 Member[]' },
 } as const;
 
 const maintenanceMessages = {
   AlarmRequest: { action: '1 AlarmAction', memberID: '2 bigUint64', alarm: '3 AlarmType' },
   AlarmMember: { memberID: '1 bigUint64', alarm: '2 AlarmType' },
-  AlarmResponse: { header, alarms: '2 AlarmMember[]' },
+  AlarmResponse: { header: headerField, alarms: '2 AlarmMember[]' },
   StatusRequest: {},
   StatusResponse: {
-    header,
+    header: headerField,
     version: '2 string',
     dbSize: '3 int64',
     leader: '4 bigUint64',
@@ -184,17 +184,17 @@ const maintenanceMessages = {
     dbSizeQuota: '12 int64',
   },
   DefragmentRequest: {},
-  DefragmentResponse: headerOnly,
+  DefragmentResponse: headerOnlyMessage,
   HashRequest: {},
-  HashResponse: { header, hash: '2 uint32' },
+  HashResponse: { header: headerField, hash: '2 uint32' },
   HashKVRequest: { revision: '1 int64' },
-  HashKVResponse: { header, hash: '2 uint32', compact_revision: '3 int64', hash_revision: '4 int64' },
+  HashKVResponse: { header: headerField, hash: '2 uint32', compact_revision: '3 int64', hash_revision: '4 int64' },
   SnapshotRequest: {},
-  SnapshotResponse: { header, remaining_bytes: '2 uint64', blob: '3 bytes' },
+  SnapshotResponse: { header: headerField, remaining_bytes: '2 uint64', blob: '3 bytes' },
   MoveLeaderRequest: { targetID: '1 bigUint64' },
-  MoveLeaderResponse: headerOnly,
+  MoveLeaderResponse: headerOnlyMessage,
   DowngradeRequest: { action: '1 DowngradeAction', version: '2 string' },
-  DowngradeResponse: { header, version: '2 string' },
+  DowngradeResponse: { header: headerField, version: '2 string' },
   HealthCheckRequest: { service: '1 string' },
   HealthCheckResponse: { status: '1 ServingStatus' },
 } as const;
@@ -203,60 +203,60 @@ const authMessages = {
   Permission: { permType: '1 PermissionType', key: '2 key', range_end: '3 key' },
   UserAddOptions: { no_password: '1 bool' },
   AuthEnableRequest: {},
-  AuthEnableResponse: headerOnly,
+  AuthEnableResponse: headerOnlyMessage,
   AuthDisableRequest: {},
-  AuthDisableResponse: headerOnly,
+  AuthDisableResponse: headerOnlyMessage,
   AuthStatusRequest: {},
-  AuthStatusResponse: { header, enabled: '2 bool', authRevision: '3 uint64' },
+  AuthStatusResponse: { header: headerField, enabled: '2 bool', authRevision: '3 uint64' },
   AuthenticateRequest: { name: '1 string', password: '2 string' },
-  AuthenticateResponse: { header, token: '2 string' },
+  AuthenticateResponse: { header: headerField, token: '2 string' },
   AuthUserAddRequest: {
     name: '1 string',
     password: '2 string',
     options: '3 UserAddOptions',
     hashedPassword: '4 string',
   },
-  AuthUserAddResponse: headerOnly,
+  AuthUserAddResponse: headerOnlyMessage,
   AuthUserGetRequest: { name: '1 string' },
-  AuthUserGetResponse: { header, roles: '2 string[]' },
+  AuthUserGetResponse: { header: headerField, roles: '2 string[]' },
   AuthUserListRequest: {},
-  AuthUserListResponse: { header, users: '2 string[]' },
+  AuthUserListResponse: { header: headerField, users: '2 string[]' },
   AuthUserDeleteRequest: { name: '1 string' },
-  AuthUserDeleteResponse: headerOnly,
+  AuthUserDeleteResponse: headerOnlyMessage,
   AuthUserChangePasswordRequest: { name: '1 string', password: '2 string', hashedPassword: '3 string' },
-  AuthUserChangePasswordResponse: headerOnly,
+  AuthUserChangePasswordResponse: headerOnlyMessage,
   AuthUserGrantRoleRequest: { user: '1 string', role: '2 string' },
-  AuthUserGrantRoleResponse: headerOnly,
+  AuthUserGrantRoleResponse: headerOnlyMessage,
   AuthUserRevokeRoleRequest: { name: '1 string', role: '2 string' },
-  AuthUserRevokeRoleResponse: headerOnly,
+  AuthUserRevokeRoleResponse: headerOnlyMessage,
   AuthRoleAddRequest: { name: '1 string' },
-  AuthRoleAddResponse: headerOnly,
+  AuthRoleAddResponse: headerOnlyMessage,
   AuthRoleGetRequest: { role: '1 string' },
-  AuthRoleGetResponse: { header, perm: '2 Permission[]' },
+  AuthRoleGetResponse: { header: headerField, perm: '2 Permission[]' },
   AuthRoleListRequest: {},
-  AuthRoleListResponse: { header, roles: '2 string[]' },
+  AuthRoleListResponse: { header: headerField, roles: '2 string[]' },
   AuthRoleDeleteRequest: { role: '1 string' },
-  AuthRoleDeleteResponse: headerOnly,
+  AuthRoleDeleteResponse: headerOnlyMessage,
   AuthRoleGrantPermissionRequest: { name: '1 string', perm: '2 Permission' },
-  AuthRoleGrantPermissionResponse: headerOnly,
+  AuthRoleGrantPermissionResponse: headerOnlyMessage,
   AuthRoleRevokePermissionRequest: { role: '1 string', key: '2 key', range_end: '3 key' },
-  AuthRoleRevokePermissionResponse: headerOnly,
+  AuthRoleRevokePermissionResponse: headerOnlyMessage,
 } as const;
 
 const concurrencyMessages = {
   LockRequest: { name: '1 key', lease: '2 int64' },
-  LockResponse: { header, key: '2 key' },
+  LockResponse: { header: headerField, key: '2 key' },
   UnlockRequest: { key: '1 key' },
-  UnlockResponse: headerOnly,
+  UnlockResponse: headerOnlyMessage,
   LeaderKey: { name: '1 key', key: '2 key', rev: '3 int64', lease: '4 int64' },
   CampaignRequest: { name: '1 key', lease: '2 int64', value: '3 bytes' },
-  CampaignResponse: { header, leader: '2 LeaderKey' },
+  CampaignResponse: { header: headerField, leader: '2 LeaderKey' },
   ProclaimRequest: { leader: '1 LeaderKey', value: '2 bytes' },
-  ProclaimResponse: headerOnly,
+  ProclaimResponse: headerOnlyMessage,
   LeaderRequest: { name: '1 key' },
-  LeaderResponse: { header, kv: '2 KeyValue' },
+  LeaderResponse: { header: headerField, kv: '2 KeyValue' },
   ResignRequest: { leader: '1 LeaderKey' },
-  ResignResponse: headerOnly,
+  ResignResponse: headerOnlyMessage,
 } as const;
 
 export const messages = {

@@ -81,7 +81,7 @@ export type MethodResponse<Name extends MethodName> = MessageInit<(typeof method
 export const methodNames = Object.keys(methods) as readonly MethodName[];
 
 /** The protobuf packages of the services that are not in `etcdserverpb`. */
-const packages: Readonly<Record<string, string>> = {
+const packageByService: Readonly<Record<string, string>> = {
   Lock: 'v3lockpb',
   Election: 'v3electionpb',
   Health: 'grpc.health.v1',
@@ -90,5 +90,5 @@ const packages: Readonly<Record<string, string>> = {
 /** The `:path` of a method, such as `/etcdserverpb.KV/Range`. */
 export function grpcPath(name: MethodName): string {
   const [service = '', call = ''] = name.split('.');
-  return `/${packages[service] ?? 'etcdserverpb'}.${service}/${call}`;
+  return `/${packageByService[service] ?? 'etcdserverpb'}.${service}/${call}`;
 }

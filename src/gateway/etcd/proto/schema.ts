@@ -27,15 +27,15 @@ type ScalarValue<Type> = Type extends keyof Scalars
     ? (typeof enums)[Type][number] | number
     : never;
 
-type Decoded<Type> = Type extends MessageName ? Message<Type> : ScalarValue<Type>;
+type DecodedValue<Type> = Type extends MessageName ? Message<Type> : ScalarValue<Type>;
 type InitValue<Type> = Type extends MessageName ? MessageInit<Type> : ScalarValue<Type>;
 
 type DecodedField<Field> = Field extends `${number} ${infer Type}[]`
-  ? readonly Decoded<Type>[]
+  ? readonly DecodedValue<Type>[]
   : Field extends `${number} ${infer Type}?`
-    ? Decoded<Type> | undefined
+    ? DecodedValue<Type> | undefined
     : Field extends `${number} ${infer Type}`
-      ? Decoded<Type> | (Type extends MessageName ? undefined : never)
+      ? DecodedValue<Type> | (Type extends MessageName ? undefined : never)
       : never;
 
 type InitField<Field> = Field extends `${number} ${infer Type}[]`

@@ -17,7 +17,7 @@ const jsonFields = new WeakMap<object, JsonField>();
 const comma = Buffer.from(',');
 
 /** Returns parts that concatenate to the protobuf encoding, in which consecutive messages merge. */
-export function encodeShared<Name extends MessageName>(
+export function encodeCached<Name extends MessageName>(
   name: Name,
   own: MessageInit<Name>,
   shared: readonly MessageInit<Name>[],
@@ -32,7 +32,7 @@ export function encodeShared<Name extends MessageName>(
 }
 
 /** Returns parts that concatenate to the JSON text. */
-export function stringifyShared<Name extends MessageName>(
+export function stringifyCached<Name extends MessageName>(
   name: Name,
   own: MessageInit<Name>,
   shared: readonly MessageInit<Name>[],

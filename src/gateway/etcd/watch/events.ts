@@ -14,7 +14,7 @@ type Event = MessageInit<'Event'>;
 export interface EventGroup {
   readonly message: { readonly events: Event[] };
   /** An upper bound of the encoded size. */
-  bytes: number;
+  sizeBytesMax: number;
   /** The revision of the last event. */
   revision: Revision;
   /** The last revision continues in the next run. */
@@ -34,11 +34,12 @@ export function groupEvents(frames: readonly WatchEvent[]): readonly EventGroup[
     if (frame.kind !== 'changes') continue;
     const { revision, more } = frame;
     let run = runs.at(-1);
-    if (run?.more !== more) runs.push((run = { message: { events: [] }, bytes: 0, revision, more, refCount: 0 }));
+    if (run?.more !== more)
+      runs.push((run = { message: { events: [] }, sizeBytesMax: 0, revision, more, refCount: 0 }));
     run.revision = revision;
     for (const change of frame.changes) {
       run.message.events.push(toEvent(change, revision));
-      run.bytes += sizeUpperBound(change) + (change.previous === undefined ? 0 : sizeUpperBound(change.previous));
+      run.sizeBytesMax += eventBytesMax(change) + (change.previous === undefined ? 0 : eventBytesMax(change.previous));
     }
   }
   groupsByFrames.set(frames, runs);
@@ -65,7 +66,7 @@ function toEvent(change: WatchedChange, revision: Revision): Event {
   };
 }
 
-function sizeUpperBound({ key, value }: Pick<WatchedChange, 'key' | 'value'>): number {
+function eventBytesMax({ key, value }: Pick<WatchedChange, 'key' | 'value'>): number {
   return key.length + value.length + 64;
 }
 
@@ -75,12 +76,12 @@ export function splitIntoFragments(runs: readonly EventGroup[]): EventGroup[][] 
   let fragment: EventGroup[] = [];
   let bytes = Infinity;
   for (const run of runs) {
-    if (bytes + run.bytes > requestBytesMax) {
+    if (bytes + run.sizeBytesMax > requestBytesMax) {
       fragments.push((fragment = []));
       bytes = 0;
     }
     fragment.push(run);
-    bytes += run.bytes;
+    bytes += run.sizeBytesMax;
   }
   return fragments;
 }

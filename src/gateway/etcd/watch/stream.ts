@@ -5,7 +5,7 @@ import type { TimerHandle } from '../../../base/env.js';
 import type { Revision } from '../../../kv/commands.js';
 import type { WatchTransport } from '../../backend.js';
 import { gatewayPrincipal } from '../../context.js';
-import { stepTimeoutMs, type EtcdContext } from '../context.js';
+import { backendTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors, toEtcdError, type EtcdError } from '../errors.js';
 import { parseSpan } from '../kv/keys.js';
 import type { Message } from '../proto/schema.js';
@@ -39,7 +39,7 @@ interface SharedByStreams {
 export function watchService(context: EtcdContext): Handlers {
   const { clock, timers } = context.backend.env;
   // The barrier reveals nothing, so it needs no credentials. Each watch has its own access check.
-  const barrier = new SharedReadBarrier(clock, stepTimeoutMs, (timeoutMs) =>
+  const barrier = new SharedReadBarrier(clock, backendTimeoutMs, (timeoutMs) =>
     context.backend.readIndex({ principal: gatewayPrincipal, timeoutMs }),
   );
   const shared = { permit: new LargeRevisionPermit(), barrier, createBudget: new CreateBudget(timers) };
@@ -69,7 +69,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
   private isProgressDeferred = false;
   private isHalfClosed = false;
   private isEnded = false;
-  private settle: (error?: Error) => void = () => undefined;
+  private finishServing: (error?: Error) => void = () => undefined;
 
   constructor(context: EtcdContext, shared: SharedByStreams, call: EtcdCall, out: ResponseStream<WatchResponse>) {
     this.context = context;
@@ -82,7 +82,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
 
   serve(requests: ReceivedRequests<Message<'WatchRequest'>>): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.settle = (error) => (error === undefined ? resolve() : reject(error));
+      this.finishServing = (error) => (error === undefined ? resolve() : reject(error));
       if (this.call.isCancelled) return this.end();
       this.call.signal.addEventListener('abort', () => this.end());
       this.handleRequests(requests).catch((error: unknown) => this.end(error as Error));
@@ -98,8 +98,8 @@ class WatchStream implements WatcherOwner, WatchTransport {
     return this.pendingProgressRevision !== undefined;
   }
 
-  drained(): Promise<void> {
-    return this.responses.drained();
+  waitForDrain(): Promise<void> {
+    return this.responses.waitForDrain();
   }
 
   fail(error: EtcdError): void {
@@ -108,7 +108,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
 
   rejectCreate(reason: string): void {
     this.responses.send({
-      header: this.context.header(),
+      header: this.context.buildHeader(),
       watch_id: noWatchId,
       created: true,
       canceled: true,
@@ -118,7 +118,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
 
   awaitWritable(watcher: Watcher): void {
     if (this.blockedWatchers.add(watcher).size > 1) return;
-    void this.responses.drained().then(() => {
+    void this.responses.waitForDrain().then(() => {
       const blocked = [...this.blockedWatchers];
       this.blockedWatchers.clear();
       for (const one of blocked) one.returnCredit();
@@ -145,7 +145,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
 
   private async handleRequests(requests: ReceivedRequests<Message<'WatchRequest'>>): Promise<void> {
     for await (const { create_request, cancel_request, progress_request } of requests) {
-      if (!this.responses.isWritable) await this.responses.drained();
+      if (!this.responses.isWritable) await this.responses.waitForDrain();
       if (this.isEnded) return;
       if (create_request !== undefined) await this.create(create_request, requests.batchNumber);
       else if (cancel_request !== undefined) this.watchers.get(cancel_request.watch_id)?.cancel();
@@ -215,10 +215,10 @@ class WatchStream implements WatcherOwner, WatchTransport {
     // Like etcd, a stream without watches does not answer.
     if (this.watchers.size === 0) this.pendingProgressRevision = undefined;
     if (this.pendingProgressRevision === undefined) return;
-    const revision = this.commonRevision();
+    const revision = this.minSyncedRevision();
     if (revision !== undefined && revision >= this.pendingProgressRevision) {
       this.pendingProgressRevision = undefined;
-      this.responses.send({ header: this.context.header(revision), watch_id: noWatchId });
+      this.responses.send({ header: this.context.buildHeader(revision), watch_id: noWatchId });
       return;
     }
     this.progressTimer ??= this.context.backend.env.timers.set(this.progressRetryMs, () => {
@@ -228,7 +228,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
     });
   }
 
-  private commonRevision(): Revision | undefined {
+  private minSyncedRevision(): Revision | undefined {
     let common: Revision | undefined;
     for (const watcher of this.watchers.values()) {
       const revision = watcher.syncedRevision();
@@ -246,7 +246,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
       const silentSinceMs = context.nowMs() - progressMs;
       for (const watcher of this.watchers.values()) {
         if (!watcher.options.wantsProgress) continue;
-        if (watcher.sentAtMs <= silentSinceMs && this.responses.isWritable) watcher.notifyProgress();
+        if (watcher.lastSentMs <= silentSinceMs && this.responses.isWritable) watcher.notifyProgress();
         this.scheduleNotifications();
       }
     });
@@ -262,6 +262,6 @@ class WatchStream implements WatcherOwner, WatchTransport {
     const { timers } = this.context.backend.env;
     for (const timer of [this.progressTimer, this.notifyTimer]) if (timer !== undefined) timers.clear(timer);
     for (const watcher of this.watchers.values()) watcher.close();
-    this.settle(error);
+    this.finishServing(error);
   }
 }

@@ -5,7 +5,7 @@
 import { KvorumError } from '../../../base/errors.js';
 import type { KeySpan, Revision } from '../../../kv/commands.js';
 import { subRevisionMax } from '../../../kv/records/schema.js';
-import type { WatchEvent, WatchHandle, WatchTransport, WatchReader } from '../../backend.js';
+import type { WatchEvent, WatchHandle, WatchTransport, WatchListener } from '../../backend.js';
 import { isTokenExpiredOrRevoked } from '../auth/caller.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors, grpcCodes, toEtcdError, type EtcdError } from '../errors.js';
@@ -56,11 +56,11 @@ const creditBytes = 16_384;
 const smallRevisionBytesMax = 131_072;
 const revisionBytesMax = 128 * 1_048_576;
 
-export class Watcher implements WatchReader, RevisionCollector {
+export class Watcher implements WatchListener, RevisionCollector {
   readonly id: bigint;
   readonly options: WatcherOptions;
   /** The time of the last response. */
-  sentAtMs = 0;
+  lastSentMs = 0;
   private readonly owner: WatcherOwner;
   private readonly dropsAllEvents: boolean;
   private handle: WatchHandle | undefined;
@@ -74,13 +74,13 @@ export class Watcher implements WatchReader, RevisionCollector {
   private partialRevisionGroups: EventGroup[] = [];
   private partialRevisionBytes = 0;
   /** The part of `partialRevisionBytes` that no other watch held before this one, and that its call accounts for. */
-  private chargedBytes = 0;
+  private reservedBytes = 0;
   /**
    * Set if the watch starts at the compacted revision. etcd has no previous values there, and Kubernetes recognizes
    * by their absence that it must list again.
    */
   private compactedStartRevision: Revision | undefined;
-  private unreturnedCredit = 0;
+  private unreturnedCreditBytes = 0;
   private isClosed = false;
 
   /** `reported` is the revision for the `created` response. */
@@ -155,11 +155,11 @@ export class Watcher implements WatchReader, RevisionCollector {
     if (revision !== undefined) this.send({}, revision);
   }
 
-  events(frames: readonly WatchEvent[], bytes: number, hasMore: boolean): void {
+  onEvents(frames: readonly WatchEvent[], bytes: number, hasMore: boolean): void {
     if (this.isClosed) return;
     const { owner } = this;
     this.sendCreated();
-    this.unreturnedCredit += bytes;
+    this.unreturnedCreditBytes += bytes;
     if (frames.some((frame) => frame.kind === 'mark' && frame.state === 'stalled'))
       return owner.fail(owner.call.requiresLeader ? etcdErrors.noLeader : etcdErrors.stopped);
     const visible =
@@ -181,7 +181,7 @@ export class Watcher implements WatchReader, RevisionCollector {
     owner.onDelivered();
   }
 
-  end(error: KvorumError): void {
+  onEnd(error: KvorumError): void {
     if (this.isClosed) return;
     const { owner } = this;
     if (KvorumError.is(error, 'COMPACTED')) {
@@ -214,14 +214,14 @@ export class Watcher implements WatchReader, RevisionCollector {
    */
   returnCredit(): void {
     const { responses, permit } = this.owner;
-    if (this.isClosed || this.unreturnedCredit === 0) return;
+    if (this.isClosed || this.unreturnedCreditBytes === 0) return;
     if (!permit.isHeldBy(this)) {
       if (!responses.isWritable) return this.owner.awaitWritable(this);
       if (this.partialRevisionBytes > smallRevisionBytesMax && !permit.acquire(this)) return;
     }
-    const bytes = this.unreturnedCredit;
-    this.unreturnedCredit = 0;
-    this.handle?.consumed(bytes);
+    const bytes = this.unreturnedCreditBytes;
+    this.unreturnedCreditBytes = 0;
+    this.handle?.returnCredit(bytes);
   }
 
   /** Sends the watch's last response. A part of a revision is dropped. */
@@ -248,19 +248,19 @@ export class Watcher implements WatchReader, RevisionCollector {
 
   private collectEvents(run: EventGroup): void {
     this.partialRevisionGroups.push(run);
-    this.partialRevisionBytes += run.bytes;
+    this.partialRevisionBytes += run.sizeBytesMax;
     if (run.refCount++ > 0) return;
-    this.chargedBytes += run.bytes;
-    this.owner.call.heldBytes += run.bytes;
+    this.reservedBytes += run.sizeBytesMax;
+    this.owner.call.heldBytes += run.sizeBytesMax;
   }
 
   private takePartialRevision(): EventGroup[] {
     const { partialRevisionGroups } = this;
     for (const run of partialRevisionGroups) run.refCount--;
-    this.owner.call.heldBytes -= this.chargedBytes;
+    this.owner.call.heldBytes -= this.reservedBytes;
     this.partialRevisionGroups = [];
     this.partialRevisionBytes = 0;
-    this.chargedBytes = 0;
+    this.reservedBytes = 0;
     this.owner.permit.release(this);
     return partialRevisionGroups;
   }
@@ -282,8 +282,8 @@ export class Watcher implements WatchReader, RevisionCollector {
   private send(response: WatchResponse, revision: Revision, runs: readonly EventGroup[] = []): void {
     const { context, responses } = this.owner;
     this.reportedRevision = revision;
-    this.sentAtMs = context.nowMs();
+    this.lastSentMs = context.nowMs();
     const events = runs.map(({ message }) => message);
-    responses.send({ header: context.header(revision), watch_id: this.id, ...response }, events);
+    responses.send({ header: context.buildHeader(revision), watch_id: this.id, ...response }, events);
   }
 }

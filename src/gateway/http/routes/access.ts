@@ -8,11 +8,11 @@ import { userLimitNames } from '../../../kv/access/model.js';
 import { parseCondition, entityTag } from '../headers.js';
 import { allowFloatNotation } from '../json-body.js';
 import { callParameters } from '../parameters.js';
-import { invalid } from '../problem.js';
+import { invalidArgumentError } from '../problem.js';
 import { jsonReply, type Json, type Reply } from '../reply.js';
-import { route, type Route } from '../route.js';
+import { defineRoute, type Route } from '../route.js';
 import { countSchema, openApiComponent } from '../schemas.js';
-import { bytesFields, arraySchema, mergeBase64 } from '../transaction-document.js';
+import { bytesFields, arraySchema, mergeBase64Fields } from '../transaction-document.js';
 
 const bodyBytesMax = 4 * 1_048_576;
 
@@ -29,7 +29,7 @@ const grantSchema = openApiComponent(
       read: z.boolean().optional(),
       write: z.boolean().optional(),
     })
-    .transform(mergeBase64),
+    .transform(mergeBase64Fields),
 );
 
 const roleSchema = openApiComponent(
@@ -67,20 +67,20 @@ const tableSchema = openApiComponent(
 );
 
 export const accessRoutes: readonly Route[] = [
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/access',
     operationId: 'getAccess',
     summary: 'Read all users and roles',
     parameters: callParameters,
     responses: { 200: { description: 'The table. Its ETag is its version.', schema: tableSchema } },
-    async handle({ backend, call: { principal, timeoutMs } }) {
+    async handle({ backend, callOptions: { principal, timeoutMs } }) {
       const found = await backend.withClient(principal, (client) => client.access.table({ timeoutMs }));
       const roles = found.roles.map((one) => ({ ...one, grants: one.grants.map(grantToJson) }));
       return versionedReply({ ...found, roles });
     },
   }),
-  route({
+  defineRoute({
     method: 'PUT',
     path: '/v1/access',
     operationId: 'replaceAccess',
@@ -96,15 +96,17 @@ export const accessRoutes: readonly Route[] = [
       },
       412: { description: 'The table has another version. Nothing was changed.' },
     },
-    async handle({ backend, request, call: { principal, timeoutMs }, json }) {
+    async handle({ backend, request, callOptions: { principal, timeoutMs }, jsonBody }) {
       const condition = parseCondition(request.headers);
-      const ifVersion = condition?.kind === 'modRevision' ? condition.revision : json.version;
-      if (json.version !== undefined && json.version !== ifVersion)
-        throw invalid(`If-Match names version ${ifVersion}, but the body ${json.version}; give one of them`);
+      const ifVersion = condition?.kind === 'modRevision' ? condition.revision : jsonBody.version;
+      if (jsonBody.version !== undefined && jsonBody.version !== ifVersion)
+        throw invalidArgumentError(
+          `If-Match names version ${ifVersion}, but the body ${jsonBody.version}; give one of them`,
+        );
       const replaced = await backend.withClient(principal, async ({ access }) => {
-        if (json.isEnabled !== undefined && json.isEnabled !== (await access.whoami({ timeoutMs })).isEnabled)
-          throw invalid('PUT /v1/access cannot change isEnabled; use kvorum access enable or disable');
-        return access.replace(json as AccessDefinitions, { ifVersion, timeoutMs });
+        if (jsonBody.isEnabled !== undefined && jsonBody.isEnabled !== (await access.whoami({ timeoutMs })).isEnabled)
+          throw invalidArgumentError('PUT /v1/access cannot change isEnabled; use kvorum access enable or disable');
+        return access.replace(jsonBody as AccessDefinitions, { ifVersion, timeoutMs });
       });
       return versionedReply(replaced);
     },

@@ -4,18 +4,18 @@
 import { z } from 'zod';
 import type { ChangeRecord, KeySpan, Revision } from '../../../kv/commands.js';
 import { subRevisionMax, wireLimits } from '../../../wire/limits.js';
-import { SharedReads } from '../../shared-reads.js';
+import { RecordResultCache } from '../../shared-reads.js';
 import { callParameters, integerSchema, keySchema, parseSpan, spanParameters, waitMsMax } from '../parameters.js';
 import { eventToJson, jsonReply } from '../reply.js';
-import { route, type Context } from '../route.js';
+import { defineRoute, type RouteContext } from '../route.js';
 import { countSchema, eventSchema, openApiComponent } from '../schemas.js';
-import { awaitChanges, changesAfter, type AwaitedChanges } from '../watch-queue.js';
+import { awaitChanges, watchRequestAfter, type AwaitedChanges } from '../watch-queue.js';
 
 const limitMax = 1_000;
-const sharedEvents = new SharedReads<Uint8Array>();
+const encodedEventCache = new RecordResultCache<Uint8Array>();
 const bodyStart = Buffer.from('{"events":');
 
-const changesPage = openApiComponent(
+const changesPageSchema = openApiComponent(
   'ChangesPage',
   z.object({
     events: z.array(eventSchema),
@@ -30,7 +30,7 @@ interface Page {
   readonly more: boolean;
 }
 
-export const changesRoute = route({
+export const changesRoute = defineRoute({
   method: 'GET',
   path: '/v1/changes',
   operationId: 'getChanges',
@@ -50,19 +50,19 @@ export const changesRoute = route({
     ...callParameters,
   },
   responses: {
-    200: { description: 'The changes. The list is empty if the wait timed out.', schema: changesPage },
+    200: { description: 'The changes. The list is empty if the wait timed out.', schema: changesPageSchema },
     410: { description: 'The changes were compacted. Read the range again and continue at its revision.' },
   },
   async handle(context) {
-    const { backend, call, parameters } = context;
+    const { backend, callOptions, parameters } = context;
     const { after, waitMs = 0, limit = limitMax } = parameters;
     const span = parseSpan(parameters);
     const untilMs = backend.env.clock.nowMs() + waitMs;
-    let page = await readPage(context, span, after ?? (await backend.readIndex(call)), limit);
+    let page = await readPage(context, span, after ?? (await backend.readIndex(callOptions)), limit);
     if (page.changes.length === 0 && waitMs > 0)
-      page = toPage(await awaitChanges(context, changesAfter([span], page.position), untilMs), limit);
+      page = toPage(await awaitChanges(context, watchRequestAfter([span], page.position), untilMs), limit);
     const { changes, position, more } = page;
-    const events = sharedEvents.getOrRead(backend, changes, () =>
+    const events = encodedEventCache.getOrCreate(backend, changes, () =>
       Buffer.from(JSON.stringify(changes.map((change) => eventToJson(change)))),
     );
     const bodyEnd = Buffer.from(`,"position":${position},"more":${more}}\n`);
@@ -78,8 +78,8 @@ function toPage({ changes, revision, isSynced }: AwaitedChanges, limit: number):
   return { changes: kept, position, more: kept.length > 0 && (kept.length < changes.length || !isSynced) };
 }
 
-async function readPage(context: Context, span: KeySpan, after: Revision, limit: number): Promise<Page> {
-  const { backend, call } = context;
+async function readPage(context: RouteContext, span: KeySpan, after: Revision, limit: number): Promise<Page> {
+  const { backend, callOptions } = context;
   // One change more than the limit shows whether the last revision within the limit is complete.
   const query = {
     kind: 'changes',
@@ -88,7 +88,7 @@ async function readPage(context: Context, span: KeySpan, after: Revision, limit:
     afterSub: subRevisionMax,
     limit: limit + 1,
   } as const;
-  const first = await backend.query(query, call);
+  const first = await backend.query(query, callOptions);
   const last = first.changes.at(-1);
   if (last === undefined || (!first.more && first.changes.length <= limit))
     return { changes: first.changes, position: first.revision, more: false };
@@ -99,7 +99,7 @@ async function readPage(context: Context, span: KeySpan, after: Revision, limit:
   let { changes, more } = first;
   while (more) {
     const position = { afterRevision: revision, afterSub: changes.at(-1)?.sub ?? 0, revision };
-    const rest = await backend.query({ ...query, ...position, limit: wireLimits.pageRecordsMax }, call);
+    const rest = await backend.query({ ...query, ...position, limit: wireLimits.pageRecordsMax }, callOptions);
     changes = changes.concat(rest.changes);
     ({ more } = rest);
   }

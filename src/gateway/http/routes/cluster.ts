@@ -5,12 +5,12 @@ import { statusToJson } from '../../../client/internal.js';
 import { displayName } from '../authenticate.js';
 import { callParameters } from '../parameters.js';
 import { jsonReply } from '../reply.js';
-import { route, type Route } from '../route.js';
+import { defineRoute, type Route } from '../route.js';
 import { countSchema, openApiComponent } from '../schemas.js';
 
-const nodeIds = z.array(z.string()).nullable();
+const nodeIdsSchema = z.array(z.string()).nullable();
 
-const nodeReport = openApiComponent(
+const nodeReportSchema = openApiComponent(
   'NodeReport',
   z.looseObject({
     id: z.string(),
@@ -31,13 +31,13 @@ const statusSchema = openApiComponent(
     leader: z.string().nullable(),
     term: countSchema,
     principal: z.string().optional(),
-    voters: nodeIds,
-    learners: nodeIds,
-    unavailable: nodeIds,
-    notJoined: nodeIds,
+    voters: nodeIdsSchema,
+    learners: nodeIdsSchema,
+    unavailable: nodeIdsSchema,
+    notJoined: nodeIdsSchema,
     hasQuorum: z.boolean().nullable(),
     failuresTolerated: countSchema.nullable(),
-    nodes: z.array(nodeReport),
+    nodes: z.array(nodeReportSchema),
   }),
 );
 
@@ -47,25 +47,25 @@ const callerSchema = openApiComponent(
 );
 
 export const clusterRoutes: readonly Route[] = [
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/status',
     operationId: 'getStatus',
     summary: 'Describe every node, as this node reaches it',
     parameters: callParameters,
     responses: { 200: { description: 'The status, also without a quorum.', schema: statusSchema } },
-    async handle({ backend, call: { principal, timeoutMs } }) {
+    async handle({ backend, callOptions: { principal, timeoutMs } }) {
       return jsonReply(statusToJson(await backend.withClient(principal, (client) => client.status({ timeoutMs }))));
     },
   }),
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/whoami',
     operationId: 'whoami',
     summary: 'Show the identity of the caller',
     parameters: {},
     responses: { 200: { description: 'The identity.', schema: callerSchema } },
-    handle: ({ call: { principal } }) =>
+    handle: ({ callOptions: { principal } }) =>
       Promise.resolve(jsonReply({ principal: principal.name, user: displayName(principal) })),
   }),
 ];

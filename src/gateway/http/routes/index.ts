@@ -1,9 +1,9 @@
 // The route table of the HTTP API.
 
 import { z } from 'zod';
-import { openApiDocument } from '../openapi.js';
+import { buildOpenApiDocument } from '../openapi.js';
 import { jsonReply, type Json } from '../reply.js';
-import { route, type Route } from '../route.js';
+import { defineRoute, type Route } from '../route.js';
 import { openApiComponent } from '../schemas.js';
 import { accessRoutes } from './access.js';
 import { changesRoute } from './changes.js';
@@ -25,14 +25,14 @@ import { watchRoute } from './watch.js';
 
 let cachedDocument: Json | undefined;
 
-const openApiRoute = route({
+const openApiRoute = defineRoute({
   method: 'GET',
   path: '/v1/openapi.json',
   operationId: 'getOpenApi',
   summary: 'Describe this API',
   parameters: {},
   responses: { 200: { description: 'This document.', schema: openApiComponent('OpenApi', z.looseObject({})) } },
-  handle: () => Promise.resolve(jsonReply((cachedDocument ??= openApiDocument(routes)))),
+  handle: () => Promise.resolve(jsonReply((cachedDocument ??= buildOpenApiDocument(routes)))),
 });
 
 /** The router tries the paths in this order. */

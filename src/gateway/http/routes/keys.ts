@@ -8,9 +8,9 @@ import type { DeleteOperation, Guard, KeyRecord, PutOperation, Revision } from '
 import { parseCondition, entityTag, parseGuard, readHeader, parseIdempotencyKey, parseEntityTags } from '../headers.js';
 import { markIfReplayed, writeOnce } from '../idempotency.js';
 import * as parameter from '../parameters.js';
-import { invalid, createProblem, problemReply } from '../problem.js';
+import { invalidArgumentError, createProblem, problemReply } from '../problem.js';
 import { jsonReply, revisionHeader, type Reply } from '../reply.js';
-import { route, type Context, type Route } from '../route.js';
+import { defineRoute, type RouteContext, type Route } from '../route.js';
 import { writeResultSchema } from '../schemas.js';
 import { toClientOptions, idempotencyErrors } from './writes.js';
 
@@ -28,7 +28,7 @@ const conditionFailedResponse = { description: 'The condition does not hold. Not
 
 function buildKeyRoutes(path: string, suffix: string, description: string): Route[] {
   return [
-    route({
+    defineRoute({
       method: 'GET',
       path,
       operationId: `getKey${suffix}`,
@@ -45,7 +45,7 @@ function buildKeyRoutes(path: string, suffix: string, description: string): Rout
       },
       handle: get,
     }),
-    route({
+    defineRoute({
       method: 'PUT',
       path,
       operationId: `putKey${suffix}`,
@@ -62,7 +62,7 @@ function buildKeyRoutes(path: string, suffix: string, description: string): Rout
       },
       handle: put,
     }),
-    route({
+    defineRoute({
       method: 'DELETE',
       path,
       operationId: `deleteKey${suffix}`,
@@ -85,14 +85,14 @@ export const keyRoutes: readonly Route[] = [
   ...buildKeyRoutes('/v1/kv/{key}', 'ByPath', 'The key may contain slashes, but no empty, "." or ".." segment.'),
 ];
 
-async function get(context: Context<parameter.ParsedParameters<typeof getParameters>>): Promise<Reply> {
-  const { backend, call, parameters, request } = context;
+async function get(context: RouteContext<parameter.ParsedParameters<typeof getParameters>>): Promise<Reply> {
+  const { backend, callOptions, parameters, request } = context;
   const { key, minRevision } = parameters;
   const match = parseEntityTags('If-Match', readHeader(request.headers, 'if-match'));
   const noneMatch = parseEntityTags('If-None-Match', readHeader(request.headers, 'if-none-match'));
   const consistency = parameter.parseConsistency(parameters);
   const query = { kind: 'get', key, consistency, revision: parameters.revision, minRevision } as const;
-  const { record, revision } = await backend.query(query, call);
+  const { record, revision } = await backend.query(query, callOptions);
   if (record === undefined) {
     const notFound = createProblem(404, 'NOT_FOUND', `the key "${formatKey(key)}" does not exist`);
     return problemReply(notFound, { [revisionHeader]: String(revision) });
@@ -121,53 +121,59 @@ function valueHeaders(record: KeyRecord, revision: Revision): Record<string, str
   return headers;
 }
 
-function put(context: Context<parameter.ParsedParameters<typeof putParameters>>): Promise<Reply> {
+function put(context: RouteContext<parameter.ParsedParameters<typeof putParameters>>): Promise<Reply> {
   const { key, lease: leaseId, ttlMs } = context.parameters;
   const { headers } = context.request;
   if (leaseId !== undefined && ttlMs !== undefined)
-    throw invalid('lease and ttlMs exclude each other; give one of them');
+    throw invalidArgumentError('lease and ttlMs exclude each other; give one of them');
   const condition = parseCondition(headers);
-  let operation: PutOperation = { kind: 'put', key, value: context.bytes };
+  let operation: PutOperation = { kind: 'put', key, value: context.bodyBytes };
   if (condition !== undefined) operation = { ...operation, condition };
   if (leaseId !== undefined) operation = { ...operation, leaseId };
   return write(context, operation, parseGuard(headers), ttlMs);
 }
 
-export function deleteKey(context: Context, key: ByteString, guard: Guard | undefined): Promise<Reply> {
+export function deleteKey(context: RouteContext, key: ByteString, guard: Guard | undefined): Promise<Reply> {
   const condition = parseCondition(context.request.headers);
   if (condition === undefined) return write(context, { kind: 'delete', key }, guard);
-  if (condition.revision === 0) throw invalid('If-Match on a delete must be a revision of at least 1, not "0"');
+  if (condition.revision === 0)
+    throw invalidArgumentError('If-Match on a delete must be a revision of at least 1, not "0"');
   return write(context, { kind: 'delete', key, condition }, guard);
 }
 
 type Operation = PutOperation | DeleteOperation;
 
-async function write(context: Context, operation: Operation, guard: Guard | undefined, ttlMs?: number): Promise<Reply> {
+async function write(
+  context: RouteContext,
+  operation: Operation,
+  guard: Guard | undefined,
+  ttlMs?: number,
+): Promise<Reply> {
   const idempotencyKey = parseIdempotencyKey(context.request.headers);
   if (idempotencyKey !== undefined) return writeIdempotently(context, operation, guard, ttlMs, idempotencyKey);
   if (operation.kind === 'put' && ttlMs !== undefined) return putWithTtl(context, operation, guard, ttlMs);
   const command =
     guard === undefined ? ({ kind: 'write', operation } as const) : ({ kind: 'write', operation, guard } as const);
-  const { code, revision, count, current } = await context.backend.execute(command, context.call);
+  const { code, revision, count, current } = await context.backend.execute(command, context.callOptions);
   if (code !== 'OK') return conflictReply(operation.key, revision, current?.modRevision);
-  return writtenReply(operation, revision, count);
+  return writeResultReply(operation, revision, count);
 }
 
 /** The client shares one lease among the keys that expire at about the same time. */
 async function putWithTtl(
-  context: Context,
+  context: RouteContext,
   operation: PutOperation,
   guard: Guard | undefined,
   ttlMs: number,
 ): Promise<Reply> {
-  const { backend, call } = context;
+  const { backend, callOptions } = context;
   const { key, value, condition } = operation;
   const options = { ...toClientOptions(context, guard), ttlMs, ifRevision: condition?.revision };
   try {
-    const { revision } = await backend.withClient(call.principal, (client) =>
+    const { revision } = await backend.withClient(callOptions.principal, (client) =>
       client.put(fromByteString(key), value, options),
     );
-    return writtenReply(operation, revision, 0);
+    return writeResultReply(operation, revision, 0);
   } catch (error) {
     if (!(error instanceof ConflictError)) throw error;
     return conflictReply(key, Number(error.details['revision']), error.current?.modRevision);
@@ -175,7 +181,7 @@ async function putWithTtl(
 }
 
 async function writeIdempotently(
-  context: Context,
+  context: RouteContext,
   operation: Operation,
   guard: Guard | undefined,
   ttlMs: number | undefined,
@@ -195,11 +201,13 @@ async function writeIdempotently(
     ...(kind === 'delete' ? { deletedKey: key } : {}),
   });
   const { succeeded, revision, deleted = 0 } = result;
-  const reply = succeeded ? writtenReply(operation, revision, deleted, true) : conflictReply(operation.key, revision);
+  const reply = succeeded
+    ? writeResultReply(operation, revision, deleted, true)
+    : conflictReply(operation.key, revision);
   return markIfReplayed(reply, result);
 }
 
-function writtenReply({ kind }: Operation, revision: Revision, deleted: number, succeeded?: true): Reply {
+function writeResultReply({ kind }: Operation, revision: Revision, deleted: number, succeeded?: true): Reply {
   if (kind === 'delete') return jsonReply({ deleted, revision, succeeded }, revision);
   const reply = jsonReply({ revision, succeeded }, revision);
   reply.headers['etag'] = entityTag(revision);

@@ -6,9 +6,9 @@ import { KvorumError } from '../../../base/errors.js';
 import type { KvorumClient } from '../../../client/index.js';
 import { taskStates } from '../../../kit/task/layout.js';
 import { integerSchema, keySchema } from '../parameters.js';
-import { HttpError, invalid, toProblem } from '../problem.js';
+import { HttpError, invalidArgumentError, toProblem } from '../problem.js';
 import { decodeUtf8 } from '../reply.js';
-import type { Context } from '../route.js';
+import type { RouteContext } from '../route.js';
 import { countSchema, openApiComponent } from '../schemas.js';
 
 export const prefixSchema = keySchema.describe('The key prefix that was passed to log(), task() or service().');
@@ -88,17 +88,17 @@ export const nameSchema = z.string().min(1, 'must not be empty');
 
 export function decodeText(bytes: ByteString): string {
   const decoded = decodeUtf8(bytes);
-  if (decoded === undefined) throw invalid('prefixes and ids must be UTF-8, as all names in the kit are');
+  if (decoded === undefined) throw invalidArgumentError('prefixes and ids must be UTF-8, as all names in the kit are');
   return decoded;
 }
 
 /** Lends a client with the caller's rights, and gives the kit's errors their HTTP meaning. */
 export async function withKitClient<T>(
-  { backend, call, request }: Context,
+  { backend, callOptions, request }: RouteContext,
   use: (kv: KvorumClient) => Promise<T>,
 ): Promise<T> {
   try {
-    return await backend.withClient(call.principal, use);
+    return await backend.withClient(callOptions.principal, use);
   } catch (cause) {
     if (!KvorumError.is(cause) || cause.outcome !== 'none') throw cause;
     if (cause.code === 'INVALID_VALUE') throw new HttpError(400, cause.code, cause.message);

@@ -8,7 +8,7 @@ import type { KitResponse } from '../kit-idempotency.js';
 import type * as KitWork from '../kit-work.js';
 import { integerSchema, keySchema, waitMsMax } from '../parameters.js';
 import { jsonReply, type Reply } from '../reply.js';
-import { route, type Context, type Route } from '../route.js';
+import { defineRoute, type RouteContext, type Route } from '../route.js';
 import { openApiComponent, countSchema } from '../schemas.js';
 import { decodeText, doneResponse, nameSchema, prefixSchema, taskSchema, withKitClient } from './kit-common.js';
 import { idempotencyErrors } from './writes.js';
@@ -22,7 +22,7 @@ const versionSchema = allowFloatNotation(integerSchema(1, 127))
   .optional()
   .describe('The version of its schema. Default 1.');
 
-const eventRequest = openApiComponent(
+const eventRequestSchema = openApiComponent(
   'EventRequest',
   z.strictObject({
     type: nameSchema,
@@ -34,7 +34,7 @@ const eventRequest = openApiComponent(
       .describe('With stream: its current version; 0 if it is new.'),
   }),
 );
-const startRequest = openApiComponent(
+const startRequestSchema = openApiComponent(
   'StartTaskRequest',
   z.strictObject({
     id: nameSchema.optional().describe('Starting the same id again returns the same task. Default: a new id.'),
@@ -46,7 +46,7 @@ const startRequest = openApiComponent(
       .describe('The earliest time at which it runs, in Unix milliseconds.'),
   }),
 );
-const messageRequest = openApiComponent(
+const messageRequestSchema = openApiComponent(
   'MessageRequest',
   z.strictObject({
     name: nameSchema.describe('The name that the task passes to receive().'),
@@ -54,7 +54,7 @@ const messageRequest = openApiComponent(
     id: nameSchema.optional().describe('A second message with this id is ignored until the task ends.'),
   }),
 );
-const taskOutcome = openApiComponent(
+const taskOutcomeSchema = openApiComponent(
   'TaskOutcome',
   taskSchema.extend({
     result: z.unknown().optional().describe('What the handler returned, once the task has succeeded.'),
@@ -63,7 +63,7 @@ const taskOutcome = openApiComponent(
 );
 
 export const kitWorkRoutes: readonly Route[] = [
-  route({
+  defineRoute({
     method: 'POST',
     path: '/v1/kit/events',
     operationId: 'publishEvent',
@@ -72,7 +72,7 @@ export const kitWorkRoutes: readonly Route[] = [
       "The node cannot validate data. An event that its type's schema rejects blocks the followers of that type until it is skipped, so start a task that publishes if the caller is not trusted.",
     parameters: { prefix: prefixSchema },
     headers: ['Idempotency-Key'],
-    body: { bytesMax: bodyBytesMax, schema: eventRequest },
+    body: { bytesMax: bodyBytesMax, schema: eventRequestSchema },
     responses: {
       200: {
         description: 'The event is stored.',
@@ -83,9 +83,11 @@ export const kitWorkRoutes: readonly Route[] = [
       ...idempotencyErrors,
     },
     handle: (context) =>
-      write(context, (kit, kv) => kit.publishEvent(context, kv, decodeText(context.parameters.prefix), context.json)),
+      runKitWrite(context, (kit, kv) =>
+        kit.publishEvent(context, kv, decodeText(context.parameters.prefix), context.jsonBody),
+      ),
   }),
-  route({
+  defineRoute({
     method: 'POST',
     path: '/v1/kit/tasks',
     operationId: 'startTask',
@@ -93,7 +95,7 @@ export const kitWorkRoutes: readonly Route[] = [
     description: "A task whose input the workers' schema rejects becomes a dead letter.",
     parameters: { prefix: prefixSchema },
     headers: ['Idempotency-Key'],
-    body: { bytesMax: bodyBytesMax, schema: startRequest },
+    body: { bytesMax: bodyBytesMax, schema: startRequestSchema },
     responses: {
       200: {
         description: 'The task is stored.',
@@ -103,9 +105,11 @@ export const kitWorkRoutes: readonly Route[] = [
       ...idempotencyErrors,
     },
     handle: (context) =>
-      write(context, (kit, kv) => kit.startTask(context, kv, decodeText(context.parameters.prefix), context.json)),
+      runKitWrite(context, (kit, kv) =>
+        kit.startTask(context, kv, decodeText(context.parameters.prefix), context.jsonBody),
+      ),
   }),
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/kit/tasks/{id}',
     operationId: 'awaitTask',
@@ -114,7 +118,7 @@ export const kitWorkRoutes: readonly Route[] = [
       ...taskParameters,
       waitMs: integerSchema(0, waitMsMax).optional().describe('How long to wait for it to end or die. Default 0.'),
     },
-    responses: { 200: { description: 'The task, ended or not.', schema: taskOutcome }, 404: notFoundResponse },
+    responses: { 200: { description: 'The task, ended or not.', schema: taskOutcomeSchema }, 404: notFoundResponse },
     async handle(context) {
       const kit = await importKit();
       const { waitMs = 0 } = context.parameters;
@@ -123,14 +127,14 @@ export const kitWorkRoutes: readonly Route[] = [
       );
     },
   }),
-  route({
+  defineRoute({
     method: 'POST',
     path: '/v1/kit/tasks/{id}/send',
     operationId: 'sendMessage',
     summary: 'Send a message to a task',
     parameters: taskParameters,
     headers: ['Idempotency-Key'],
-    body: { bytesMax: bodyBytesMax, schema: messageRequest },
+    body: { bytesMax: bodyBytesMax, schema: messageRequestSchema },
     responses: {
       200: {
         description: 'The message is stored.',
@@ -142,9 +146,9 @@ export const kitWorkRoutes: readonly Route[] = [
       ...idempotencyErrors,
     },
     handle: (context) =>
-      write(context, (kit, kv) => kit.sendMessage(context, kv, decodeTaskRef(context), context.json)),
+      runKitWrite(context, (kit, kv) => kit.sendMessage(context, kv, decodeTaskRef(context), context.jsonBody)),
   }),
-  route({
+  defineRoute({
     method: 'POST',
     path: '/v1/kit/tasks/{id}/cancel',
     operationId: 'cancelTask',
@@ -158,16 +162,16 @@ export const kitWorkRoutes: readonly Route[] = [
       409: { description: 'The task has ended otherwise, is dead, or is confirming.' },
       ...idempotencyErrors,
     },
-    handle: (context) => write(context, (kit, kv) => kit.cancelTask(context, kv, decodeTaskRef(context))),
+    handle: (context) => runKitWrite(context, (kit, kv) => kit.cancelTask(context, kv, decodeTaskRef(context))),
   }),
 ];
 
-function decodeTaskRef({ parameters }: Context<KitWork.TaskRef>): KitWork.TaskRef {
+function decodeTaskRef({ parameters }: RouteContext<KitWork.TaskRef>): KitWork.TaskRef {
   return { prefix: decodeText(parameters.prefix), id: decodeText(parameters.id) };
 }
 
-async function write(
-  context: Context,
+async function runKitWrite(
+  context: RouteContext,
   use: (kit: typeof KitWork, kv: KvorumClient) => Promise<KitResponse>,
 ): Promise<Reply> {
   const kit = await importKit();

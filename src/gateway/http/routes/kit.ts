@@ -8,7 +8,7 @@ import { lazyImport } from '../../lazy-import.js';
 import type * as Kit from '../kit-admin.js';
 import { integerSchema, keySchema, spanParameters } from '../parameters.js';
 import { jsonReply, type Reply } from '../reply.js';
-import { route, type Context, type Route } from '../route.js';
+import { defineRoute, type RouteContext, type Route } from '../route.js';
 import { countSchema, openApiComponent } from '../schemas.js';
 import {
   decodeText,
@@ -53,7 +53,7 @@ const followerSchema = openApiComponent(
 );
 
 const stepSchema = z.object({ kind: z.string(), step: countSchema.optional(), name: z.string().optional() });
-const stepReport = z.object({
+const stepReportSchema = z.object({
   name: z.string(),
   id: z.string(),
   state: z.enum(['begun', 'done', 'confirmed', 'undone']),
@@ -63,7 +63,7 @@ const stepReport = z.object({
   wait: waitSchema.optional(),
   result: taskValueSchema.optional(),
 });
-const taskDetails = openApiComponent(
+const taskDetailsSchema = openApiComponent(
   'TaskDetails',
   z.object({
     task: taskSchema,
@@ -71,14 +71,16 @@ const taskDetails = openApiComponent(
     result: taskValueSchema.optional(),
     eventType: z.string().optional().describe('The type of the event, for a task of log.on.'),
     steps: z.array(stepSchema).describe("A saga's journal. It is empty for a dead letter."),
-    stepReports: z.array(stepReport).describe('The state of each step, with the first 1,000 characters of its result.'),
+    stepReports: z
+      .array(stepReportSchema)
+      .describe('The state of each step, with the first 1,000 characters of its result.'),
   }),
 );
-const deadLetterPage = openApiComponent(
+const deadLetterPageSchema = openApiComponent(
   'DeadLetterPage',
   z.object({ tasks: z.array(taskSchema), next: nextCursorSchema }),
 );
-const deadLetterChanges = openApiComponent(
+const deadLetterChangesSchema = openApiComponent(
   'DeadLetterChanges',
   z.object({
     changed: countSchema,
@@ -87,7 +89,7 @@ const deadLetterChanges = openApiComponent(
     next: nextCursorSchema,
   }),
 );
-const taskList = openApiComponent(
+const taskListSchema = openApiComponent(
   'TaskList',
   z.object({
     counts: z.record(z.string(), countSchema),
@@ -107,11 +109,11 @@ const instanceSchema = openApiComponent(
     ttlMs: countSchema,
   }),
 );
-const instanceList = openApiComponent(
+const instanceListSchema = openApiComponent(
   'ServiceList',
   z.object({ instances: z.array(instanceSchema), more: z.boolean() }),
 );
-const skipRequest = openApiComponent(
+const skipRequestSchema = openApiComponent(
   'SkipRequest',
   z.strictObject({
     prefix: nameSchema,
@@ -123,7 +125,7 @@ const retryStepsSchema = z
   .enum(['keep', 'repeat'])
   .optional()
   .describe('For retry: what to do with a finished step that follows an undone one. Required only then.');
-const taskRequest = openApiComponent(
+const taskRequestSchema = openApiComponent(
   'TaskRequest',
   z.strictObject({
     prefix: nameSchema,
@@ -132,7 +134,7 @@ const taskRequest = openApiComponent(
     steps: retryStepsSchema,
   }),
 );
-const deadLetterRequest = openApiComponent(
+const deadLetterRequestSchema = openApiComponent(
   'DeadLetterRequest',
   z.strictObject({
     prefix: nameSchema,
@@ -145,8 +147,8 @@ const deadLetterRequest = openApiComponent(
   }),
 );
 
-const afterSchema = keySchema.optional().describe('The field next of the previous page.');
-const itemList = openApiComponent(
+const afterCursorSchema = keySchema.optional().describe('The field next of the previous page.');
+const resourceListSchema = openApiComponent(
   'KitItemList',
   z.object({
     items: z.array(z.object({ kind: z.enum(['log', 'queue', 'service']), prefix: z.string() })),
@@ -166,7 +168,7 @@ const storedEventSchema = openApiComponent(
     data: taskValueSchema.describe('Cut at 4,096 characters.'),
   }),
 );
-const eventPage = openApiComponent(
+const eventPageSchema = openApiComponent(
   'EventPage',
   z.object({ events: z.array(storedEventSchema), next: nextCursorSchema }),
 );
@@ -183,23 +185,23 @@ const scheduleSchema = openApiComponent(
     skipped: countSchema.describe('The number of times that were skipped because the previous run had not finished.'),
   }),
 );
-const schedulePage = openApiComponent(
+const schedulePageSchema = openApiComponent(
   'SchedulePage',
   z.object({ schedules: z.array(scheduleSchema), next: nextCursorSchema }),
 );
 
 export const kitRoutes: readonly Route[] = [
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/kit',
     operationId: 'findKitItems',
     summary: 'Find logs, task queues and services by the layout of their keys',
     description: 'Searches about 2,000 directories, from the top.',
     parameters: { start: spanParameters.start, end: spanParameters.end },
-    responses: { 200: { description: 'What was found.', schema: itemList } },
+    responses: { 200: { description: 'What was found.', schema: resourceListSchema } },
     handle: async (context) => jsonReply(await (await importDiscovery()).discoverKit(context, context.parameters)),
   }),
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/kit/events',
     operationId: 'listEvents',
@@ -207,30 +209,30 @@ export const kitRoutes: readonly Route[] = [
     parameters: {
       prefix: prefixSchema,
       stream: keySchema.optional().describe('Only the events of this stream.'),
-      after: afterSchema,
+      after: afterCursorSchema,
       limit: limitSchema,
     },
-    responses: { 200: { description: 'The page.', schema: eventPage } },
+    responses: { 200: { description: 'The page.', schema: eventPageSchema } },
     handle(context) {
       const { prefix, stream, after, limit } = context.parameters;
       const page = { stream: stream && decodeText(stream), after, limit };
       return withKit(context, (kit, kv) => kit.getEvents(kv, decodeText(prefix), page));
     },
   }),
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/kit/schedules',
     operationId: 'listSchedules',
     summary: 'Read a page of the schedules of a queue, ordered by name',
-    parameters: { prefix: prefixSchema, after: afterSchema, limit: limitSchema },
-    responses: { 200: { description: 'The page.', schema: schedulePage } },
+    parameters: { prefix: prefixSchema, after: afterCursorSchema, limit: limitSchema },
+    responses: { 200: { description: 'The page.', schema: schedulePageSchema } },
     handle(context) {
       const { prefix, after, limit } = context.parameters;
       const page = { after: after && decodeText(after), limit };
       return withKit(context, (kit, kv) => kit.getSchedules(kv, decodeText(prefix), page));
     },
   }),
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/kit/followers',
     operationId: 'listFollowers',
@@ -244,34 +246,34 @@ export const kitRoutes: readonly Route[] = [
     },
     handle: (context) => withKit(context, (kit, kv) => kit.getFollowers(kv, decodeText(context.parameters.prefix))),
   }),
-  route({
+  defineRoute({
     method: 'POST',
     path: '/v1/kit/followers',
     operationId: 'skipEvent',
     summary: 'Skip the event that a follower keeps failing on',
     parameters: {},
-    body: { bytesMax: bodyBytesMax, schema: skipRequest },
+    body: { bytesMax: bodyBytesMax, schema: skipRequestSchema },
     responses: {
       200: doneResponse,
       409: { description: 'The log consumer is not blocked by the event with this id.' },
     },
-    handle: (context) => withKit(context, (kit, kv) => kit.skipBlockedEvent(kv, context.json)),
+    handle: (context) => withKit(context, (kit, kv) => kit.skipBlockedEvent(kv, context.jsonBody)),
   }),
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/kit/tasks',
     operationId: 'listTasks',
     summary: 'Count the tasks of a queue, and list those in one state',
     description:
       'One request searches 10,000 tasks of each index that can hold the state. If there are others, more is true.',
-    parameters: { prefix: prefixSchema, state: stateSchema, limit: limitSchema, after: afterSchema },
-    responses: { 200: { description: 'The tasks.', schema: taskList } },
+    parameters: { prefix: prefixSchema, state: stateSchema, limit: limitSchema, after: afterCursorSchema },
+    responses: { 200: { description: 'The tasks.', schema: taskListSchema } },
     handle(context) {
       const given = context.parameters;
       return withKit(context, (kit, kv) => kit.getTasks(kv, decodeText(given.prefix), given));
     },
   }),
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/kit/task',
     operationId: 'getTask',
@@ -284,7 +286,7 @@ export const kitRoutes: readonly Route[] = [
         .describe('The length at which the input and the result are cut. Default 16,384.'),
     },
     responses: {
-      200: { description: 'The task.', schema: taskDetails },
+      200: { description: 'The task.', schema: taskDetailsSchema },
       404: { description: 'No such task.' },
     },
     handle(context) {
@@ -294,22 +296,22 @@ export const kitRoutes: readonly Route[] = [
       );
     },
   }),
-  route({
+  defineRoute({
     method: 'POST',
     path: '/v1/kit/task',
     operationId: 'changeTask',
     summary: 'Retry, cancel or discard a task',
     parameters: {},
-    body: { bytesMax: bodyBytesMax, schema: taskRequest },
+    body: { bytesMax: bodyBytesMax, schema: taskRequestSchema },
     responses: {
       200: doneResponse,
       409: {
         description: 'The task does not exist, its state does not allow this, or the request needs steps.',
       },
     },
-    handle: (context) => withKit(context, (kit, kv) => kit.changeTask(kv, context.json)),
+    handle: (context) => withKit(context, (kit, kv) => kit.applyTaskAction(kv, context.jsonBody)),
   }),
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/kit/dead-letters',
     operationId: 'listDeadLetters',
@@ -319,37 +321,40 @@ export const kitRoutes: readonly Route[] = [
       after: keySchema.optional().describe('Starts after this id.'),
       limit: limitSchema,
     },
-    responses: { 200: { description: 'The page.', schema: deadLetterPage } },
+    responses: { 200: { description: 'The page.', schema: deadLetterPageSchema } },
     handle(context) {
       const given = context.parameters;
       const page = { after: given.after === undefined ? undefined : decodeText(given.after), limit: given.limit };
       return withKit(context, (kit, kv) => kit.getDeadLetters(kv, decodeText(given.prefix), page));
     },
   }),
-  route({
+  defineRoute({
     method: 'POST',
     path: '/v1/kit/dead-letters',
     operationId: 'changeDeadLetters',
     summary: 'Retry or discard a page of dead letters',
     description: 'Each changes in its own transaction, so after an error some may have changed.',
     parameters: {},
-    body: { bytesMax: bodyBytesMax, schema: deadLetterRequest },
-    responses: { 200: { description: 'What was changed.', schema: deadLetterChanges } },
-    handle: (context) => withKit(context, (kit, kv) => kit.changeDeadLetters(kv, context.json)),
+    body: { bytesMax: bodyBytesMax, schema: deadLetterRequestSchema },
+    responses: { 200: { description: 'What was changed.', schema: deadLetterChangesSchema } },
+    handle: (context) => withKit(context, (kit, kv) => kit.retryOrDiscardDeadLetters(kv, context.jsonBody)),
   }),
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/kit/services',
     operationId: 'listServices',
     summary: 'List the instances of the services below a prefix',
     description: 'Reads at most 1,000 keys or 4 MiB below the prefix.',
     parameters: { prefix: prefixSchema },
-    responses: { 200: { description: 'The instances.', schema: instanceList } },
+    responses: { 200: { description: 'The instances.', schema: instanceListSchema } },
     handle: (context) => withKit(context, (kit, kv) => kit.getServices(kv, decodeText(context.parameters.prefix))),
   }),
 ];
 
-async function withKit(context: Context, use: (kit: typeof Kit, kv: KvorumClient) => Promise<object>): Promise<Reply> {
+async function withKit(
+  context: RouteContext,
+  use: (kit: typeof Kit, kv: KvorumClient) => Promise<object>,
+): Promise<Reply> {
   const kit = await importKit();
   return jsonReply(await withKitClient(context, (kv) => use(kit, kv)));
 }

@@ -2,37 +2,41 @@
 
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
-import type { Guard, KeepLeasesOperation, LeaseId, RevokeLeaseOperation } from '../../../kv/commands.js';
+import type { Guard, RenewLeasesOperation, LeaseId, RevokeLeaseOperation } from '../../../kv/commands.js';
 import type { LeaseSummary } from '../../../wire/clients/responses.js';
 import type { Command } from '../../backend.js';
 import { parseGuard } from '../headers.js';
 import { allowFloatNotation } from '../json-body.js';
 import { callParameters, integerSchema, keySchema, leaseIdSchema, ttlMsSchema } from '../parameters.js';
 import { jsonReply, keyToJson, type Json } from '../reply.js';
-import { route, type Context, type Route } from '../route.js';
+import { defineRoute, type RouteContext, type Route } from '../route.js';
 import { countSchema, keyFields, openApiComponent, writeResultSchema } from '../schemas.js';
 import { toClientOptions } from './writes.js';
 
 const pageSize = 1_000;
-const bytesMax = 1_048_576;
+const bodyBytesMax = 1_048_576;
 const notFoundResponse = { description: 'The lease has expired, was revoked or was never granted.' };
 const limitSchema = integerSchema(1, pageSize).optional().describe('The size of the page. Default 1,000.');
 const idParameters = { id: leaseIdSchema, ...callParameters };
 
-const reportFields = {
+const leaseSummaryFields = {
   id: leaseIdSchema,
   ttlMs: countSchema,
   remainingMs: countSchema,
   keys: countSchema.describe('The number of keys that are attached to the lease.'),
 };
 const leaseSchema = openApiComponent('Lease', z.object({ id: leaseIdSchema, ttlMs: countSchema.optional() }));
-const leaseList = openApiComponent(
+const leaseListSchema = openApiComponent(
   'LeaseList',
-  z.object({ leases: z.array(openApiComponent('LeaseReport', z.object(reportFields))), more: z.boolean() }),
+  z.object({ leases: z.array(openApiComponent('LeaseReport', z.object(leaseSummaryFields))), more: z.boolean() }),
 );
-const leaseDetails = openApiComponent(
+const leaseDetailsSchema = openApiComponent(
   'LeaseDetails',
-  z.object({ ...reportFields, attached: z.array(openApiComponent('Key', z.object(keyFields))), more: z.boolean() }),
+  z.object({
+    ...leaseSummaryFields,
+    attached: z.array(openApiComponent('Key', z.object(keyFields))),
+    more: z.boolean(),
+  }),
 );
 
 function leaseToJson({ leaseId: id, ttlMs: ttl, remainingMs, keyCount: keys }: LeaseSummary): Json {
@@ -40,20 +44,20 @@ function leaseToJson({ leaseId: id, ttlMs: ttl, remainingMs, keyCount: keys }: L
 }
 
 function buildCommand(
-  operation: KeepLeasesOperation | RevokeLeaseOperation,
+  operation: RenewLeasesOperation | RevokeLeaseOperation,
   guard: Guard | undefined,
 ): Extract<Command, { kind: 'write' }> {
   return guard === undefined ? { kind: 'write', operation } : { kind: 'write', operation, guard };
 }
 
 /** `undefined` if the lease cannot be read, which must not fail a renewal that was applied. */
-async function readTtl({ backend, call }: Context, id: LeaseId): Promise<number | undefined> {
-  const page = await backend.query({ kind: 'leases', after: id - 1, limit: 1 }, call).catch(() => undefined);
+async function readTtlMs({ backend, callOptions }: RouteContext, id: LeaseId): Promise<number | undefined> {
+  const page = await backend.query({ kind: 'leases', after: id - 1, limit: 1 }, callOptions).catch(() => undefined);
   return page?.leases.find((one) => one.leaseId === id)?.ttlMs;
 }
 
 export const leaseRoutes: readonly Route[] = [
-  route({
+  defineRoute({
     method: 'POST',
     path: '/v1/leases',
     operationId: 'grantLease',
@@ -61,18 +65,18 @@ export const leaseRoutes: readonly Route[] = [
     parameters: callParameters,
     headers: ['Kvorum-Guard'],
     body: {
-      bytesMax,
+      bytesMax: bodyBytesMax,
       schema: openApiComponent('GrantLease', z.strictObject({ ttlMs: allowFloatNotation(ttlMsSchema) })),
     },
     responses: { 200: { description: 'The lease. Renew it about every third of its TTL.', schema: leaseSchema } },
     async handle(context) {
-      const { backend, call, request, json } = context;
-      const options = { ...toClientOptions(context, parseGuard(request.headers)), ttlMs: json.ttlMs };
-      const id = await backend.withClient(call.principal, (client) => client.grantLease(options));
-      return jsonReply({ id, ttlMs: json.ttlMs });
+      const { backend, callOptions, request, jsonBody } = context;
+      const options = { ...toClientOptions(context, parseGuard(request.headers)), ttlMs: jsonBody.ttlMs };
+      const id = await backend.withClient(callOptions.principal, (client) => client.grantLease(options));
+      return jsonReply({ id, ttlMs: jsonBody.ttlMs });
     },
   }),
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/leases',
     operationId: 'listLeases',
@@ -82,18 +86,18 @@ export const leaseRoutes: readonly Route[] = [
       limit: limitSchema,
       ...callParameters,
     },
-    responses: { 200: { description: 'One page of leases.', schema: leaseList } },
-    async handle({ backend, call, parameters }) {
+    responses: { 200: { description: 'One page of leases.', schema: leaseListSchema } },
+    async handle({ backend, callOptions, parameters }) {
       const query = {
         kind: 'leases',
         after: parameters.after ?? 0,
         limit: parameters.limit ?? pageSize,
       } as const;
-      const { leases, more } = await backend.query(query, call);
+      const { leases, more } = await backend.query(query, callOptions);
       return jsonReply({ leases: leases.map(leaseToJson), more });
     },
   }),
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/leases/{id}',
     operationId: 'getLease',
@@ -103,15 +107,15 @@ export const leaseRoutes: readonly Route[] = [
       after: keySchema.optional().describe('The last key of the previous page.'),
       limit: limitSchema,
     },
-    responses: { 200: { description: 'The lease.', schema: leaseDetails }, 404: notFoundResponse },
-    async handle({ backend, call, parameters }) {
+    responses: { 200: { description: 'The lease.', schema: leaseDetailsSchema }, 404: notFoundResponse },
+    async handle({ backend, callOptions, parameters }) {
       const page = { after: parameters.after ?? '', limit: parameters.limit ?? pageSize };
-      const found = await backend.query({ kind: 'leaseKeys', leaseId: parameters.id, ...page }, call);
+      const found = await backend.query({ kind: 'leaseKeys', leaseId: parameters.id, ...page }, callOptions);
       const attached = found.keys.map((one) => keyToJson(one.key));
       return jsonReply({ ...leaseToJson(found), attached, more: found.more });
     },
   }),
-  route({
+  defineRoute({
     method: 'DELETE',
     path: '/v1/leases/{id}',
     operationId: 'revokeLease',
@@ -119,27 +123,27 @@ export const leaseRoutes: readonly Route[] = [
     parameters: idParameters,
     headers: ['Kvorum-Guard'],
     responses: { 200: { description: 'The lease was revoked.', schema: writeResultSchema }, 404: notFoundResponse },
-    async handle({ backend, call, request, parameters }) {
+    async handle({ backend, callOptions, request, parameters }) {
       const command = buildCommand({ kind: 'revokeLease', leaseId: parameters.id }, parseGuard(request.headers));
-      const { count: deleted, revision } = await backend.execute(command, call);
+      const { count: deleted, revision } = await backend.execute(command, callOptions);
       return jsonReply({ deleted, revision }, revision);
     },
   }),
-  route({
+  defineRoute({
     method: 'POST',
     path: '/v1/leases/{id}/keep',
     operationId: 'keepLease',
     summary: 'Restart the TTL of a lease',
     parameters: idParameters,
     headers: ['Kvorum-Guard'],
-    body: { bytesMax, schema: openApiComponent('KeepLease', z.strictObject({})) },
+    body: { bytesMax: bodyBytesMax, schema: openApiComponent('KeepLease', z.strictObject({})) },
     responses: { 200: { description: 'The lease was renewed.', schema: leaseSchema }, 404: notFoundResponse },
     async handle(context) {
-      const { backend, call, request, parameters } = context;
+      const { backend, callOptions, request, parameters } = context;
       const { id } = parameters;
       const command = buildCommand({ kind: 'keepLeases', leaseIds: [id] }, parseGuard(request.headers));
-      const { count: renewed, revision } = await backend.execute(command, call);
-      if (renewed > 0) return jsonReply({ id, ttlMs: await readTtl(context, id) }, revision);
+      const { count: renewed, revision } = await backend.execute(command, callOptions);
+      if (renewed > 0) return jsonReply({ id, ttlMs: await readTtlMs(context, id) }, revision);
       const message = `lease ${id} not found (expired, revoked, never granted, owned by another user, or with keys that this user may not write)`;
       throw new KvorumError('LEASE_NOT_FOUND', message);
     },

@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
 import type { Entry } from '../../../client/index.js';
 import {
-  conflicts,
+  modesConflict,
   parseContenders,
   permitCount,
   type Contender,
@@ -13,9 +13,9 @@ import {
 } from '../../../client/internal.js';
 import type { LeaseId } from '../../../kv/commands.js';
 import { callParameters, integerSchema, keySchema } from '../parameters.js';
-import { invalid } from '../problem.js';
+import { invalidArgumentError } from '../problem.js';
 import { jsonReply, decodeUtf8, type Json } from '../reply.js';
-import { route, type Context } from '../route.js';
+import { defineRoute, type RouteContext } from '../route.js';
 import { countSchema, openApiComponent } from '../schemas.js';
 
 const leasesMax = 200;
@@ -24,13 +24,13 @@ const locksMax = 1_000;
 
 /** How much may still be read. Any amount of other data can share the prefix of a lock's keys. */
 interface ReadBudget {
-  keys: number;
+  keyCount: number;
   bytes: number;
 }
 
-const requestBudget: Readonly<ReadBudget> = { keys: 10_000, bytes: 8 * 1_048_576 };
+const requestBudget: Readonly<ReadBudget> = { keyCount: 10_000, bytes: 8 * 1_048_576 };
 /** Each lock may read this much, even after earlier locks have used up the request's budget. */
-const lockBudgetMin: Readonly<ReadBudget> = { keys: 100, bytes: 16_384 };
+const lockBudgetMin: Readonly<ReadBudget> = { keyCount: 100, bytes: 16_384 };
 
 const contenderSchema = openApiComponent(
   'LockContender',
@@ -43,7 +43,7 @@ const contenderSchema = openApiComponent(
   }),
 );
 
-const lockQueue = openApiComponent(
+const lockQueueSchema = openApiComponent(
   'LockQueue',
   z.object({
     name: z.string(),
@@ -54,17 +54,17 @@ const lockQueue = openApiComponent(
   }),
 );
 
-const lockList = openApiComponent(
+const lockListSchema = openApiComponent(
   'LockList',
   z.object({
-    locks: z.array(lockQueue),
+    locks: z.array(lockQueueSchema),
     next: countSchema
       .nullable()
       .describe('Pass this as the parameter `after` to get the next page. Null on the last page.'),
   }),
 );
 
-export const lockListRoute = route({
+export const lockListRoute = defineRoute({
   method: 'GET',
   path: '/v1/locks',
   operationId: 'listLocks',
@@ -76,35 +76,36 @@ export const lockListRoute = route({
     after: integerSchema(0).optional().describe('The field `next` of the previous page.'),
     ...callParameters,
   },
-  responses: { 200: { description: 'The locks.', schema: lockList } },
+  responses: { 200: { description: 'The locks.', schema: lockListSchema } },
   async handle(context) {
     const { name, after } = context.parameters;
     const budget = { ...requestBudget };
     if (name !== undefined) {
       const text = decodeUtf8(name);
-      if (text === undefined) throw invalid('name must be UTF-8, as the name of every lock is');
-      if (after !== undefined) throw invalid('name and after exclude each other; give one of them');
+      if (text === undefined) throw invalidArgumentError('name must be UTF-8, as the name of every lock is');
+      if (after !== undefined) throw invalidArgumentError('name and after exclude each other; give one of them');
       return jsonReply({ locks: await readLock(context, text, budget), next: null });
     }
     const { names, next } = await findLockNames(context, after ?? 0);
     const locks: Json[] = [];
-    for (const one of [...names].sort()) locks.push(...(await readLock(context, one, budget).catch(skipUnavailable)));
+    for (const one of [...names].sort())
+      locks.push(...(await readLock(context, one, budget).catch(emptyIfUnavailable)));
     return jsonReply({ locks, next });
   },
 });
 
 async function findLockNames(
-  { backend, call }: Context,
+  { backend, callOptions }: RouteContext,
   after: LeaseId,
 ): Promise<{ names: Set<string>; next: LeaseId | null }> {
-  const { leases, more } = await backend.query({ kind: 'leases', after, limit: leasesMax }, call);
+  const { leases, more } = await backend.query({ kind: 'leases', after, limit: leasesMax }, callOptions);
   const names = new Set<string>();
   for (const { leaseId, keyCount } of leases) {
     if (keyCount === 0) continue;
     // The list of leases was linearizable, so this node has applied at least that state.
     const consistency = { kind: 'serializable' } as const;
     const query = { kind: 'leaseKeys', leaseId, after: '', limit: keysPerLeaseMax, consistency } as const;
-    const keys = await backend.query(query, call).then((page) => page.keys, skipUnavailable);
+    const keys = await backend.query(query, callOptions).then((page) => page.keys, emptyIfUnavailable);
     const suffix = `/${leaseId.toString(16)}`;
     for (const one of keys) {
       const name = one.key.endsWith(suffix) ? decodeUtf8(one.key.slice(0, -suffix.length)) : undefined;
@@ -116,13 +117,13 @@ async function findLockNames(
 }
 
 /** Leaves out a lease that has ended meanwhile, and what the caller may not read. */
-function skipUnavailable(error: unknown): never[] {
+function emptyIfUnavailable(error: unknown): never[] {
   if (KvorumError.is(error, 'LEASE_NOT_FOUND') || KvorumError.is(error, 'DENIED')) return [];
   throw error;
 }
 
 /** The lock, or nothing if it has no contenders. */
-async function readLock(context: Context, name: string, budget: ReadBudget): Promise<Json[]> {
+async function readLock(context: RouteContext, name: string, budget: ReadBudget): Promise<Json[]> {
   const contenders = await readContenders(context, `${name}/`, budget);
   // Keys do not sort by arrival, so a part of the wait queue would not show who holds the lock.
   if (contenders === undefined) return [{ name, contenders: [], isTooLarge: true }];
@@ -130,7 +131,7 @@ async function readLock(context: Context, name: string, budget: ReadBudget): Pro
   const described = contenders.map((one) => {
     const mode = parseLockMode(one);
     let blockers = 0;
-    for (const [other, times] of earlier) if (conflicts(mode, other)) blockers += times;
+    for (const [other, times] of earlier) if (modesConflict(mode, other)) blockers += times;
     earlier.set(mode, (earlier.get(mode) ?? 0) + 1);
     const isHolder = blockers < permitCount(mode);
     return { key: one.key, lease: one.entry.leaseId, token: one.token, mode, isHolder };
@@ -140,19 +141,19 @@ async function readLock(context: Context, name: string, budget: ReadBudget): Pro
 
 /** `undefined` if the keys below the prefix exceed the budget. */
 function readContenders(
-  { backend, call, request }: Context,
+  { backend, callOptions, request }: RouteContext,
   prefix: string,
   budget: ReadBudget,
 ): Promise<readonly Contender[] | undefined> {
-  budget.keys = Math.max(budget.keys, lockBudgetMin.keys);
+  budget.keyCount = Math.max(budget.keyCount, lockBudgetMin.keyCount);
   budget.bytes = Math.max(budget.bytes, lockBudgetMin.bytes);
-  const options = { prefix, limit: budget.keys + 1, timeoutMs: call.timeoutMs, signal: request.signal };
-  return backend.withClient(call.principal, async (client) => {
+  const options = { prefix, limit: budget.keyCount + 1, timeoutMs: callOptions.timeoutMs, signal: request.signal };
+  return backend.withClient(callOptions.principal, async (client) => {
     const entries: Entry[] = [];
     for await (const entry of client.range(options)) {
-      budget.keys--;
+      budget.keyCount--;
       budget.bytes -= entry.value.length;
-      if (budget.keys < 0 || budget.bytes < 0) return undefined;
+      if (budget.keyCount < 0 || budget.bytes < 0) return undefined;
       entries.push(entry);
     }
     return parseContenders(prefix, entries);

@@ -14,15 +14,15 @@ import {
   type WaitQueueState,
 } from '../../../client/internal.js';
 import type { KeySpan, Revision } from '../../../kv/commands.js';
-import { cleanUp } from '../../clean-up.js';
+import { runCleanup } from '../../clean-up.js';
 import { allowFloatNotation } from '../json-body.js';
-import { leaveQueue } from '../lock-cleanup.js';
+import { leaveLockQueue } from '../lock-cleanup.js';
 import { callParameters, integerSchema, keySchema as keyParameter, leaseIdSchema, waitMsMax } from '../parameters.js';
-import { HttpError, invalid, toProblem } from '../problem.js';
+import { HttpError, invalidArgumentError, toProblem } from '../problem.js';
 import { jsonReply, decodeUtf8, type Reply } from '../reply.js';
-import { route, type Context, type Route } from '../route.js';
+import { defineRoute, type RouteContext, type Route } from '../route.js';
 import { countSchema, openApiComponent, writeResultSchema } from '../schemas.js';
-import { awaitChanges, changesAfter } from '../watch-queue.js';
+import { awaitChanges, watchRequestAfter } from '../watch-queue.js';
 import { deleteKey } from './keys.js';
 import { idempotencyErrors } from './writes.js';
 
@@ -31,7 +31,7 @@ const lockMode = 'exclusive';
 /** How often a call without a wait tries again while other keys appear under the lock's name. */
 const attemptsMax = 8;
 
-const lockRequest = openApiComponent(
+const lockRequestSchema = openApiComponent(
   'LockRequest',
   z.strictObject({
     name: z.string(),
@@ -42,17 +42,17 @@ const lockRequest = openApiComponent(
   }),
 );
 
-type LockContext = Context<unknown, z.output<typeof lockRequest>>;
+type LockContext = RouteContext<unknown, z.output<typeof lockRequestSchema>>;
 
 export const lockRoutes: readonly Route[] = [
-  route({
+  defineRoute({
     method: 'POST',
     path: '/v1/locks',
     operationId: 'acquireLock',
     summary: 'Acquire a lock, or wait for it',
     description: 'Repeating the request with the same lease is safe, and keeps the position in the queue.',
     parameters: callParameters,
-    body: { bytesMax: 1_048_576, schema: lockRequest },
+    body: { bytesMax: 1_048_576, schema: lockRequestSchema },
     responses: {
       200: {
         description: 'The lock is held.',
@@ -67,7 +67,7 @@ export const lockRoutes: readonly Route[] = [
     },
     handle: acquire,
   }),
-  route({
+  defineRoute({
     method: 'DELETE',
     path: '/v1/locks',
     operationId: 'releaseLock',
@@ -85,14 +85,15 @@ export const lockRoutes: readonly Route[] = [
     },
     handle(context) {
       const { key, token } = context.parameters;
-      if (decodeUtf8(key) === undefined) throw invalid(`key must be the key of a lock, not "${formatKey(key)}"`);
+      if (decodeUtf8(key) === undefined)
+        throw invalidArgumentError(`key must be the key of a lock, not "${formatKey(key)}"`);
       return deleteKey(context, key, { key, createRevision: token });
     },
   }),
 ];
 
 async function acquire(context: LockContext): Promise<Reply> {
-  const { name, lease, waitMs = defaultWaitMs } = context.json;
+  const { name, lease, waitMs = defaultWaitMs } = context.jsonBody;
   const key = `${checkLockName(name)}/${lease.toString(16)}`;
   const untilMs = context.backend.env.clock.nowMs() + waitMs;
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
@@ -111,14 +112,14 @@ async function acquire(context: LockContext): Promise<Reply> {
     const mustBeFirst = isFree && (waitMs === 0 || attempt === 0);
     const token = await enqueueContender(context, key, mustBeFirst ? queue.revision : undefined);
     if (token === undefined) continue;
-    return mustBeFirst ? jsonReply({ key, token }, token) : awaitOrLeave(context, key, token, untilMs);
+    return mustBeFirst ? jsonReply({ key, token }, token) : awaitLockOrDequeue(context, key, token, untilMs);
   }
   throw new HttpError(409, 'CONFLICT', `the lock ${JSON.stringify(name)} is not free; retry, or give waitMs to queue`);
 }
 
-function readQueue({ backend, call, json }: LockContext): Promise<WaitQueueState> {
-  const options = { timeoutMs: call.timeoutMs };
-  return backend.withClient(call.principal, (client) => readWaitQueue(client, `${json.name}/`, options));
+function readQueue({ backend, callOptions, jsonBody }: LockContext): Promise<WaitQueueState> {
+  const options = { timeoutMs: callOptions.timeoutMs };
+  return backend.withClient(callOptions.principal, (client) => readWaitQueue(client, `${jsonBody.name}/`, options));
 }
 
 /**
@@ -130,33 +131,33 @@ async function enqueueContender(
   key: string,
   emptyAt: Revision | undefined,
 ): Promise<Revision | undefined> {
-  const { backend, call, json } = context;
-  const isAlone = emptyAt === undefined ? [] : [{ prefix: `${json.name}/`, createRevision: { '<': emptyAt + 1 } }];
+  const { backend, callOptions, jsonBody } = context;
+  const isAlone = emptyAt === undefined ? [] : [{ prefix: `${jsonBody.name}/`, createRevision: { '<': emptyAt + 1 } }];
   const transaction = {
     compare: [{ key, exists: false }, ...isAlone],
-    success: [{ put: key, value: lockMode, lease: json.lease }],
+    success: [{ put: key, value: lockMode, lease: jsonBody.lease }],
   };
   try {
-    const { succeeded, revision } = await backend.withClient(call.principal, (client) =>
-      client.txn(transaction, { timeoutMs: call.timeoutMs }),
+    const { succeeded, revision } = await backend.withClient(callOptions.principal, (client) =>
+      client.txn(transaction, { timeoutMs: callOptions.timeoutMs }),
     );
     return succeeded ? revision : undefined;
   } catch (error) {
     // There are more keys under the name than a transaction may compare. The next attempt queues instead.
-    if (KvorumError.is(error, 'TOO_LARGE') && emptyAt !== undefined && json.waitMs !== 0) return undefined;
+    if (KvorumError.is(error, 'TOO_LARGE') && emptyAt !== undefined && jsonBody.waitMs !== 0) return undefined;
     throw error;
   }
 }
 
 /** Waits with a key that this request has written. */
-async function awaitOrLeave(context: LockContext, key: string, token: Revision, untilMs: number): Promise<Reply> {
-  const { backend, call, json } = context;
+async function awaitLockOrDequeue(context: LockContext, key: string, token: Revision, untilMs: number): Promise<Reply> {
+  const { backend, callOptions, jsonBody } = context;
   try {
     return await awaitLock(context, key, untilMs, undefined);
   } catch (error) {
     if (!KvorumError.is(error, 'DENIED')) throw error;
-    await cleanUp(call.principal, (principal) =>
-      backend.withClient(principal, (client) => leaveQueue(client, json.name, key, token)),
+    await runCleanup(callOptions.principal, (principal) =>
+      backend.withClient(principal, (client) => leaveLockQueue(client, jsonBody.name, key, token)),
     );
     throw error;
   }
@@ -173,11 +174,11 @@ async function awaitLock(
     for (let queue = known ?? (await readQueue(context)); ; queue = await readQueue(context)) {
       const at = queue.contenders.findIndex((contender) => contender.key === key);
       const [own, blocker] = [queue.contenders[at], queue.contenders[at - 1]];
-      if (own === undefined) return await rejectLostKey(context, key);
+      if (own === undefined) return await throwLockKeyLost(context, key);
       if (own.entry.text() === 'shared')
         throw new HttpError(409, 'CONFLICT', `the lease already has a shared lock at ${key}; use another lease`);
       if (blocker === undefined) return jsonReply({ key, token: own.token }, queue.revision);
-      const watch = changesAfter([spanOfKey(key), spanOfKey(blocker.key)], queue.revision);
+      const watch = watchRequestAfter([singleKeySpan(key), singleKeySpan(blocker.key)], queue.revision);
       const deletes = { ...watch, only: 'deletes', keysOnly: true } as const;
       if ((await awaitChanges(context, deletes, untilMs)).changes.length === 0) break;
     }
@@ -190,18 +191,18 @@ async function awaitLock(
   return jsonReply({ key }, undefined, 202);
 }
 
-function spanOfKey(key: string): KeySpan {
+function singleKeySpan(key: string): KeySpan {
   const start = checkKey(key);
   return { start, end: nextKey(start) };
 }
 
 /** Throws `LEASE_NOT_FOUND` if the lease has ended, and `DENIED` if it is another user's. */
-async function checkLease({ backend, call, json }: LockContext): Promise<void> {
-  await backend.query({ kind: 'leaseKeys', leaseId: json.lease, after: '', limit: 1 }, call);
+async function checkLease({ backend, callOptions, jsonBody }: LockContext): Promise<void> {
+  await backend.query({ kind: 'leaseKeys', leaseId: jsonBody.lease, after: '', limit: 1 }, callOptions);
 }
 
 /** Throws `LEASE_NOT_FOUND` if the lease has ended, and otherwise `GUARD_FAILED`. */
-async function rejectLostKey(context: LockContext, key: string): Promise<never> {
+async function throwLockKeyLost(context: LockContext, key: string): Promise<never> {
   await checkLease(context);
   throw new KvorumError('GUARD_FAILED', `the key ${JSON.stringify(key)} was deleted during the wait for the lock`);
 }

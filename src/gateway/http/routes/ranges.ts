@@ -12,15 +12,15 @@ import {
   parseSpan,
   spanParameters,
 } from '../parameters.js';
-import { invalid } from '../problem.js';
+import { invalidArgumentError } from '../problem.js';
 import { jsonReply, recordToJson } from '../reply.js';
-import { route, type Route } from '../route.js';
+import { defineRoute, type Route } from '../route.js';
 import { countSchema, entrySchema, openApiComponent } from '../schemas.js';
 
 const defaultLimit = 100;
 const compactedResponse = { description: 'The revision was compacted.' };
 
-const rangePage = openApiComponent(
+const rangePageSchema = openApiComponent(
   'RangePage',
   z.object({
     revision: countSchema,
@@ -29,7 +29,7 @@ const rangePage = openApiComponent(
   }),
 );
 
-const rangeRoute = route({
+const rangeRoute = defineRoute({
   method: 'GET',
   path: '/v1/range',
   operationId: 'getRange',
@@ -46,13 +46,15 @@ const rangeRoute = route({
       .describe('The field `next` of the previous page. Pass the same other parameters as before.'),
     ...readParameters,
   },
-  responses: { 200: { description: 'The page.', schema: rangePage }, 410: compactedResponse },
-  async handle({ backend, call, parameters }) {
+  responses: { 200: { description: 'The page.', schema: rangePageSchema }, 410: compactedResponse },
+  async handle({ backend, callOptions, parameters }) {
     const { limit = defaultLimit, reverse = false, keysOnly = false } = parameters;
     const cursor = parameters.cursor === undefined ? undefined : decodeCursor(parameters.cursor);
     const revision = cursor?.revision ?? parameters.revision;
     if (revision !== (parameters.revision ?? revision))
-      throw invalid(`the cursor is of revision ${revision}, not ${parameters.revision}; leave out revision`);
+      throw invalidArgumentError(
+        `the cursor is of revision ${revision}, not ${parameters.revision}; leave out revision`,
+      );
     const whole = parseSpan(parameters);
     const span = cursor === undefined ? whole : remainingRange(whole, cursor.key, reverse);
     if (span === undefined) return jsonReply({ revision, entries: [], next: null }, revision);
@@ -70,7 +72,7 @@ const rangeRoute = route({
       revision,
       minRevision,
     } as const;
-    const page = await backend.query(query, call);
+    const page = await backend.query(query, callOptions);
     const last = page.more ? page.records.at(-1) : undefined;
     const next = last === undefined ? null : encodeCursor({ revision: page.revision, key: last.key });
     const entries = page.records.map((record) => recordToJson(record, keysOnly));
@@ -78,7 +80,7 @@ const rangeRoute = route({
   },
 });
 
-const countRoute = route({
+const countRoute = defineRoute({
   method: 'GET',
   path: '/v1/count',
   operationId: 'countKeys',
@@ -88,10 +90,10 @@ const countRoute = route({
     200: { description: 'The count.', schema: openApiComponent('Count', z.object({ count: countSchema })) },
     410: compactedResponse,
   },
-  async handle({ backend, call, parameters }) {
+  async handle({ backend, callOptions, parameters }) {
     const { revision, minRevision } = parameters;
     const point = { consistency: parseConsistency(parameters), revision, minRevision };
-    const counted = await backend.query({ kind: 'count', ...parseSpan(parameters), ...point }, call);
+    const counted = await backend.query({ kind: 'count', ...parseSpan(parameters), ...point }, callOptions);
     return jsonReply({ count: counted.count }, counted.revision);
   },
 });
@@ -116,7 +118,7 @@ const historySchema = openApiComponent(
   }),
 );
 
-const historyRoute = route({
+const historyRoute = defineRoute({
   method: 'GET',
   path: '/v1/history',
   operationId: 'getHistory',
@@ -127,10 +129,10 @@ const historyRoute = route({
     ...readParameters,
   },
   responses: { 200: { description: 'The changes.', schema: historySchema }, 410: compactedResponse },
-  async handle({ backend, call, parameters }) {
+  async handle({ backend, callOptions, parameters }) {
     const { limit = defaultLimit, revision, minRevision } = parameters;
     const point = { consistency: parseConsistency(parameters), revision, minRevision };
-    const page = await backend.query({ kind: 'history', key: parameters.key, limit, ...point }, call);
+    const page = await backend.query({ kind: 'history', key: parameters.key, limit, ...point }, callOptions);
     const changes = page.changes.map((record) => ({
       revision: record.modRevision,
       timeMs: backend.writtenAtMs(record.modRevision),

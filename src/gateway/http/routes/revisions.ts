@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import { callParameters, integerSchema } from '../parameters.js';
 import { jsonReply } from '../reply.js';
-import { route } from '../route.js';
+import { defineRoute } from '../route.js';
 import { countSchema, openApiComponent } from '../schemas.js';
 
 const revisionsSchema = openApiComponent(
@@ -15,7 +15,7 @@ const revisionsSchema = openApiComponent(
   }),
 );
 
-export const revisionsRoute = route({
+export const revisionsRoute = defineRoute({
   method: 'GET',
   path: '/v1/revisions',
   operationId: 'getRevisions',
@@ -25,10 +25,10 @@ export const revisionsRoute = route({
     200: { description: 'The revisions.', schema: revisionsSchema },
     410: { description: 'The history at that time was compacted.' },
   },
-  async handle({ backend, call, parameters: { timeMs } }) {
+  async handle({ backend, callOptions, parameters: { timeMs } }) {
     const found =
-      timeMs === undefined ? undefined : await backend.query({ kind: 'revisionAt', wallTimeMs: timeMs }, call);
-    const current = await backend.readIndex(call);
+      timeMs === undefined ? undefined : await backend.query({ kind: 'revisionAt', wallTimeMs: timeMs }, callOptions);
+    const current = await backend.readIndex(callOptions);
     const oldest = backend.cluster()?.compactedRevision ?? 0;
     return jsonReply({ current, oldest, at: found?.revision }, current);
   },

@@ -7,9 +7,9 @@ import type { UserPermissions } from '../../../kv/access/permissions.js';
 import type { KeySpan } from '../../../kv/commands.js';
 import { displayName } from '../authenticate.js';
 import { callParameters, keySchema, spanParameters } from '../parameters.js';
-import { invalid } from '../problem.js';
+import { invalidArgumentError } from '../problem.js';
 import { jsonReply, decodeUtf8, type Json } from '../reply.js';
-import { route, type Route } from '../route.js';
+import { defineRoute, type Route } from '../route.js';
 import { openApiComponent } from '../schemas.js';
 
 const spansMax = 1_000;
@@ -20,7 +20,7 @@ const spanSchema = openApiComponent(
   z.object({ start: boundSchema, startBase64: boundSchema, end: boundSchema, endBase64: boundSchema }),
 );
 
-const selfSchema = openApiComponent(
+const accessSelfSchema = openApiComponent(
   'AccessSelf',
   z.object({
     isEnabled: z.boolean().describe('Whether access control is on.'),
@@ -38,17 +38,17 @@ const explanationSchema = openApiComponent(
 );
 
 export const rightsRoutes: readonly Route[] = [
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/access/self',
     operationId: 'getOwnAccess',
     summary: "Show the caller's roles and the keys that it may read",
     description: 'The node responds from its own copy of the access table, also without a quorum.',
     parameters: {},
-    responses: { 200: { description: 'The roles and ranges.', schema: selfSchema } },
-    handle({ backend, call: { principal } }) {
+    responses: { 200: { description: 'The roles and ranges.', schema: accessSelfSchema } },
+    handle({ backend, callOptions: { principal } }) {
       const isEnabled = backend.isAccessEnabled() === true;
-      const permissions = backend.permissionsOf(principal);
+      const permissions = backend.getPermissions(principal);
       const isUnlimited = !isEnabled || permissions?.isRoot === true;
       const readable = (isUnlimited ? [{ start: '', end: undefined }] : grantedSpans(permissions)).map(
         ({ start, end }) => ({ ...boundToJson('start', start), ...boundToJson('end', end) }),
@@ -57,7 +57,7 @@ export const rightsRoutes: readonly Route[] = [
       return Promise.resolve(jsonReply({ isEnabled, user: displayName(principal), roles, readable }));
     },
   }),
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/access/explain',
     operationId: 'explainAccess',
@@ -71,14 +71,14 @@ export const rightsRoutes: readonly Route[] = [
       ...callParameters,
     },
     responses: { 200: { description: 'The decision and its reason.', schema: explanationSchema } },
-    async handle({ backend, call: { principal, timeoutMs }, parameters }) {
+    async handle({ backend, callOptions: { principal, timeoutMs }, parameters }) {
       const { right, user } = parameters;
       const keys = (['key', 'prefix', 'start', 'end'] as const).flatMap((name) => {
         const given = parameters[name];
         return given === undefined ? [] : [[name, fromByteString(given)] as const];
       });
       if (keys.length > 0 && (right === 'backup' || right === 'operate'))
-        throw invalid(`${right} does not depend on keys; omit the key and the range`);
+        throw invalidArgumentError(`${right} does not depend on keys; omit the key and the range`);
       const { isAllowed, reason, roles } = await backend.withClient(principal, ({ access }) =>
         access.explain({ right, user, ...Object.fromEntries(keys) }, { timeoutMs }),
       );

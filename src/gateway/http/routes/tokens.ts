@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { allowFloatNotation } from '../json-body.js';
 import { callParameters, integerSchema } from '../parameters.js';
 import { jsonReply } from '../reply.js';
-import { route, type Route } from '../route.js';
+import { defineRoute, type Route } from '../route.js';
 import { countSchema, openApiComponent } from '../schemas.js';
 
 const tokenIdSchema = z.string().describe('Identifies the token. It is not secret.');
@@ -22,7 +22,7 @@ const tokenSchema = openApiComponent(
   }),
 );
 
-const tokenRequest = openApiComponent(
+const tokenRequestSchema = openApiComponent(
   'TokenRequest',
   z.strictObject({
     user: z.string(),
@@ -32,7 +32,7 @@ const tokenRequest = openApiComponent(
 );
 
 export const tokenRoutes: readonly Route[] = [
-  route({
+  defineRoute({
     method: 'GET',
     path: '/v1/access/tokens',
     operationId: 'listTokens',
@@ -44,19 +44,19 @@ export const tokenRoutes: readonly Route[] = [
         schema: openApiComponent('TokenList', z.object({ tokens: z.array(tokenSchema) })),
       },
     },
-    async handle({ backend, call: { principal, timeoutMs } }) {
+    async handle({ backend, callOptions: { principal, timeoutMs } }) {
       return jsonReply({
         tokens: await backend.withClient(principal, ({ access }) => access.tokens({ timeoutMs })),
       });
     },
   }),
-  route({
+  defineRoute({
     method: 'POST',
     path: '/v1/access/tokens',
     operationId: 'createToken',
     summary: 'Create a token for a user',
     parameters: callParameters,
-    body: { bytesMax: 8_192, schema: tokenRequest },
+    body: { bytesMax: 8_192, schema: tokenRequestSchema },
     responses: {
       200: {
         description: 'The token. Its secret cannot be read again.',
@@ -66,13 +66,13 @@ export const tokenRoutes: readonly Route[] = [
         ),
       },
     },
-    async handle({ backend, call: { principal, timeoutMs }, json: { user, ...options } }) {
+    async handle({ backend, callOptions: { principal, timeoutMs }, jsonBody: { user, ...options } }) {
       return jsonReply(
         await backend.withClient(principal, ({ access }) => access.createToken(user, { ...options, timeoutMs })),
       );
     },
   }),
-  route({
+  defineRoute({
     method: 'DELETE',
     path: '/v1/access/tokens/{id}',
     operationId: 'revokeToken',
@@ -84,7 +84,7 @@ export const tokenRoutes: readonly Route[] = [
         schema: openApiComponent('RevokedToken', z.object({ id: tokenIdSchema })),
       },
     },
-    async handle({ backend, call: { principal, timeoutMs }, parameters }) {
+    async handle({ backend, callOptions: { principal, timeoutMs }, parameters }) {
       await backend.withClient(principal, ({ access }) => access.revokeToken(parameters.id, { timeoutMs }));
       return jsonReply({ id: parameters.id });
     },

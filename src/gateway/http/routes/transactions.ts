@@ -7,14 +7,14 @@ import { outcomeToJson, toTransactionOperation } from '../../../client/internal.
 import { parseGuard, parseIdempotencyKey } from '../headers.js';
 import { markIfReplayed, writeOnce } from '../idempotency.js';
 import { callParameters } from '../parameters.js';
-import { invalid } from '../problem.js';
+import { invalidArgumentError } from '../problem.js';
 import { jsonReply, type Reply } from '../reply.js';
-import { route, type Context } from '../route.js';
+import { defineRoute, type RouteContext } from '../route.js';
 import { countSchema, entrySchema, openApiComponent } from '../schemas.js';
-import { transactionDocument } from '../transaction-document.js';
+import { transactionSchema } from '../transaction-document.js';
 import { toClientOptions, idempotencyErrors } from './writes.js';
 
-const stepResult: z.ZodType = openApiComponent(
+const stepResultSchema: z.ZodType = openApiComponent(
   'StepResult',
   z.object({
     entry: entrySchema.nullable().optional(),
@@ -30,7 +30,7 @@ const stepResult: z.ZodType = openApiComponent(
 
 const outcomeSchema = openApiComponent(
   'TransactionOutcome',
-  z.object({ succeeded: z.boolean(), results: z.array(stepResult) }),
+  z.object({ succeeded: z.boolean(), results: z.array(stepResultSchema) }),
 );
 
 const resultSchema = openApiComponent(
@@ -39,13 +39,13 @@ const resultSchema = openApiComponent(
     revision: countSchema,
     succeeded: z.boolean().describe('Whether all compares held.'),
     results: z
-      .array(stepResult)
+      .array(stepResultSchema)
       .optional()
       .describe('One for each step that ran. Absent for a repeated Idempotency-Key, or if they were compacted.'),
   }),
 );
 
-export const transactionRoute = route({
+export const transactionRoute = defineRoute({
   method: 'POST',
   path: '/v1/txn',
   operationId: 'runTransaction',
@@ -53,7 +53,7 @@ export const transactionRoute = route({
   description: 'Runs the success steps if every compare holds, and the failure steps otherwise.',
   parameters: callParameters,
   headers: ['Kvorum-Guard', 'Idempotency-Key'],
-  body: { bytesMax: 4 * 1_048_576, schema: transactionDocument },
+  body: { bytesMax: 4 * 1_048_576, schema: transactionSchema },
   responses: {
     200: { description: 'One of the branches ran.', schema: resultSchema },
     404: { description: 'A lease does not exist.' },
@@ -62,13 +62,15 @@ export const transactionRoute = route({
   handle: runTransaction,
 });
 
-async function runTransaction(context: Context<unknown, Transaction>): Promise<Reply> {
-  const { backend, call, request, bytes, json: transaction } = context;
-  if (bytes.length === 0) throw invalid('the body is empty; send a transaction with compare, success and failure');
+async function runTransaction(context: RouteContext<unknown, Transaction>): Promise<Reply> {
+  const { backend, callOptions, request, bodyBytes, jsonBody: transaction } = context;
+  if (bodyBytes.length === 0)
+    throw invalidArgumentError('the body is empty; send a transaction with compare, success and failure');
   const guard = parseGuard(request.headers);
   const idempotencyKey = parseIdempotencyKey(request.headers);
   // A user that may write no key can only read, which is safe to repeat, and it may not store a record.
-  const mayWrite = backend.isAccessEnabled() !== true || backend.permissionsOf(call.principal)?.write.size !== 0;
+  const mayWrite =
+    backend.isAccessEnabled() !== true || backend.getPermissions(callOptions.principal)?.write.size !== 0;
   if (idempotencyKey !== undefined && mayWrite) {
     // Validate it alone first, so that errors name the caller's steps and not those of the wrapper.
     toTransactionOperation(transaction);
@@ -79,7 +81,7 @@ async function runTransaction(context: Context<unknown, Transaction>): Promise<R
   }
   try {
     const options = toClientOptions(context, guard);
-    const done = await backend.withClient(call.principal, (client) => client.txn(transaction, options));
+    const done = await backend.withClient(callOptions.principal, (client) => client.txn(transaction, options));
     return jsonReply({ revision: done.revision, ...outcomeToJson(done) }, done.revision);
   } catch (error) {
     if (!KvorumError.is(error, 'RESULT_GONE')) throw error;

@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { asBuffer } from '../../../base/bytes.js';
 import { callParameters, integerSchema, keySchema } from '../parameters.js';
 import { jsonReply, keyToJson, recordToJson, type Json } from '../reply.js';
-import { route } from '../route.js';
+import { defineRoute } from '../route.js';
 import { countSchema, keyFields, openApiComponent } from '../schemas.js';
 import { readChildren, type TreeChild } from '../tree-level.js';
 
@@ -34,7 +34,7 @@ const childSchema = openApiComponent(
   }),
 );
 
-export const treeRoute = route({
+export const treeRoute = defineRoute({
   method: 'GET',
   path: '/v1/tree',
   operationId: 'getTree',

@@ -5,10 +5,10 @@ import { KvorumError } from '../../../base/errors.js';
 import { EventEncoder, eventStreamHeaders } from '../event-stream.js';
 import { parseLastEventId } from '../headers.js';
 import { flagSchema, integerSchema, keySchema, parseSpan, spanParameters } from '../parameters.js';
-import { invalid } from '../problem.js';
-import { route } from '../route.js';
+import { invalidArgumentError } from '../problem.js';
+import { defineRoute } from '../route.js';
 import { countSchema, eventSchema, openApiComponent } from '../schemas.js';
-import { changesAfter, stalledError, WatchQueue, type WatchEventBatch } from '../watch-queue.js';
+import { watchRequestAfter, watchStalledError, WatchQueue, type WatchEventBatch } from '../watch-queue.js';
 
 /** How long a new watch waits for the node to confirm the current revision. */
 const startTimeoutMs = 10_000;
@@ -24,7 +24,7 @@ openApiComponent(
   }),
 );
 
-export const watchRoute = route({
+export const watchRoute = defineRoute({
   method: 'GET',
   path: '/v1/watch',
   operationId: 'watch',
@@ -45,10 +45,10 @@ export const watchRoute = route({
     const { parameters, request, backend } = context;
     const { current = false, keysOnly = false, previous = false } = parameters;
     if (current && parameters.after !== undefined)
-      throw invalid('current and after exclude each other; give one of them');
+      throw invalidArgumentError('current and after exclude each other; give one of them');
     const after = parseLastEventId(request.headers) ?? parameters.after;
     const from = after !== undefined ? 'place' : current ? 'current' : 'now';
-    const watch = changesAfter([parseSpan(parameters)], after ?? 0);
+    const watch = watchRequestAfter([parseSpan(parameters)], after ?? 0);
     const queue = new WatchQueue(context, { ...watch, from, keysOnly, previous, resync: true });
     const first = await awaitFirstEvents(queue);
     return {
@@ -67,7 +67,7 @@ async function awaitFirstEvents(queue: WatchQueue): Promise<WatchEventBatch[]> {
     if (events.some(({ kind }) => kind !== 'mark')) return deliveries;
     if (events.length === 0 || events.some((event) => event.kind === 'mark' && event.state === 'stalled')) {
       queue.close();
-      throw stalledError();
+      throw watchStalledError();
     }
   }
 }

@@ -20,10 +20,10 @@ export const changeAccess: OperationRule<ChangeAccessOperation> = {
 
   apply({ txn, tables: { access } }, context, { changes, ifVersion }) {
     const { version } = access.state;
-    if (ifVersion !== undefined && ifVersion !== version) return txn.result('CONFLICT', version);
+    if (ifVersion !== undefined && ifVersion !== version) return txn.buildResult('CONFLICT', version);
     const reject = (rejection: AccessRejection, position: number): CachedResult => {
       access.rollBack();
-      return txn.result('INVALID_ARGUMENT', packRejection(rejection, position));
+      return txn.buildResult('INVALID_ARGUMENT', packRejection(rejection, position));
     };
     const edit = new AccessEdit(access, principalToUserName(context.principal), context.wallTimeMs);
     for (const [position, one] of changes.entries()) {
@@ -31,6 +31,6 @@ export const changeAccess: OperationRule<ChangeAccessOperation> = {
       if (rejection !== undefined) return reject(rejection, position);
     }
     const rejection = edit.finish(context.effectsHash);
-    return rejection === undefined ? txn.result('OK', access.state.version) : reject(rejection, 0);
+    return rejection === undefined ? txn.buildResult('OK', access.state.version) : reject(rejection, 0);
   },
 };

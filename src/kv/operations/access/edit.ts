@@ -23,15 +23,15 @@ type EditResult = AccessRejection | undefined;
 export class AccessEdit {
   private readonly table: AccessTable;
   /** The user that sent the command. */
-  private readonly sender: string | undefined;
+  private readonly callerName: string | undefined;
   private readonly wallTimeMs: number;
   private isEnabled: boolean;
   private changesDefinitions = false;
   private revokesRights = false;
 
-  constructor(table: AccessTable, sender: string | undefined, wallTimeMs: number) {
+  constructor(table: AccessTable, callerName: string | undefined, wallTimeMs: number) {
     this.table = table;
-    this.sender = sender;
+    this.callerName = callerName;
     this.wallTimeMs = wallTimeMs;
     this.isEnabled = table.state.isEnabled;
   }
@@ -61,7 +61,7 @@ export class AccessEdit {
         return this.table.tokens.has(change.id) ? this.revoke([change]) : 'unknownToken';
       case 'logout': {
         const token = this.table.tokens.get(change.id);
-        return token?.isLogin === true && token.user === this.sender ? this.revoke([token]) : 'unknownToken';
+        return token?.isLogin === true && token.user === this.callerName ? this.revoke([token]) : 'unknownToken';
       }
       case 'extendLogin':
         return this.extendLogin(change);
@@ -123,7 +123,7 @@ export class AccessEdit {
   /** The sender must be root already, so that enabling cannot lock everyone out. */
   private enable(): EditResult {
     if (this.isEnabled) return undefined;
-    if (!isRoot(this.table.users.get(this.sender ?? ''))) return 'senderNotRoot';
+    if (!isRoot(this.table.users.get(this.callerName ?? ''))) return 'senderNotRoot';
     this.isEnabled = true;
     this.changesDefinitions = true;
     this.revokesRights = true;
@@ -163,7 +163,7 @@ export class AccessEdit {
     const before = table.roles.get(name);
     if (before === undefined && table.roles.size >= accessLimits.rolesMax) return 'tooManyRoles';
     const role = { name, grants, verbs };
-    this.revokesRights ||= before !== undefined && !keepsRights(before, role);
+    this.revokesRights ||= before !== undefined && !isRightsSuperset(before, role);
     this.changesDefinitions = true;
     table.put({ kind: 'role', role });
     return undefined;
@@ -207,7 +207,7 @@ function olderToken(a: Token, b: Token): Token {
 }
 
 /** Whether `after` repeats every grant and verb of `before`. A false negative only costs a reauthorization. */
-function keepsRights(before: Role, after: Role): boolean {
+function isRightsSuperset(before: Role, after: Role): boolean {
   const isKept = (old: Grant): boolean =>
     after.grants.some(
       ({ form, start, end, read, write }) =>

@@ -7,10 +7,10 @@ import { AccessEdit } from './edit.js';
 
 export const login: LeaderCommandRule<LoginCommand> = {
   apply({ txn, tables: { access } }, { effectsHash, wallTimeMs }, { token, passwordHash }) {
-    if (access.users.get(token.user)?.passwordHash !== passwordHash) return txn.result('DENIED', 0);
+    if (access.users.get(token.user)?.passwordHash !== passwordHash) return txn.buildResult('DENIED', 0);
     const edit = new AccessEdit(access, token.user, wallTimeMs);
-    if ((edit.addToken(token) ?? edit.finish(effectsHash)) === undefined) return txn.result('OK', 0);
+    if ((edit.addToken(token) ?? edit.finish(effectsHash)) === undefined) return txn.buildResult('OK', 0);
     access.rollBack();
-    return txn.result('TOO_LARGE', 0);
+    return txn.buildResult('TOO_LARGE', 0);
   },
 };

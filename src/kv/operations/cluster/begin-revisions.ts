@@ -14,6 +14,6 @@ export const beginRevisions: OperationRule<BeginRevisionsOperation> = {
 
   apply({ txn }) {
     if (txn.revision === 0) txn.skipToRevision(1);
-    return txn.result('OK', 0);
+    return txn.buildResult('OK', 0);
   },
 };

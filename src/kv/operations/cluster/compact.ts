@@ -18,20 +18,20 @@ export const compact: OperationRule<CompactOperation> = {
   },
 
   apply({ txn }, context, { revision, keepsChanges = false }) {
-    if (revision > txn.revision) return txn.result('CONFLICT', 0);
+    if (revision > txn.revision) return txn.buildResult('CONFLICT', 0);
     const advances = revision > txn.compactedRevision;
     txn.compact(revision, keepsChanges);
-    context.effectsHash.number(txn.compactedRevision);
-    if (keepsChanges) context.effectsHash.number(txn.prunedRevision);
-    return txn.result('OK', keepsChanges && advances ? 1 : 0);
+    context.effectsHash.addNumber(txn.compactedRevision);
+    if (keepsChanges) context.effectsHash.addNumber(txn.prunedRevision);
+    return txn.buildResult('OK', keepsChanges && advances ? 1 : 0);
   },
 };
 
 export const compactHistory: LeaderCommandRule<CompactHistoryCommand> = {
-  apply({ txn, software }, context, { revision }) {
-    const keepsChanges = software.commandLevels.etcdOption <= context.formatLevel;
+  apply({ txn, formatSupport }, context, { revision }) {
+    const keepsChanges = formatSupport.commandLevels.etcdOption <= context.formatLevel;
     txn.compact(Math.min(revision, txn.revision), keepsChanges);
-    context.effectsHash.number(txn.compactedRevision);
-    return txn.result('OK', 0);
+    context.effectsHash.addNumber(txn.compactedRevision);
+    return txn.buildResult('OK', 0);
   },
 };

@@ -6,7 +6,7 @@ import type { LeaderCommandRule } from '../rule.js';
 
 export const expireTables: LeaderCommandRule<ExpireTablesCommand> = {
   apply({ txn, tables }, context) {
-    for (const table of tables.all) table.expire(context.clusterTimeMs, context.effectsHash);
-    return txn.result('OK', 0);
+    for (const table of tables.allTables) table.expire(context.clusterTimeMs, context.effectsHash);
+    return txn.buildResult('OK', 0);
   },
 };

@@ -2,11 +2,11 @@
 // sequential keys and fencing tokens exceed those of another cluster. History stays readable: a read at a
 // skipped revision returns the state before this operation.
 
-import type { RaiseRevisionOperation } from '../../commands.js';
+import type { BumpRevisionOperation } from '../../commands.js';
 import { roundUpToBumpUnit } from '../../revision-gaps.js';
 import type { OperationRule } from '../rule.js';
 
-export const raiseRevision: OperationRule<RaiseRevisionOperation> = {
+export const bumpRevision: OperationRule<BumpRevisionOperation> = {
   growsStore: () => false,
   endsSession: false,
   cachesResult: true,
@@ -17,6 +17,6 @@ export const raiseRevision: OperationRule<RaiseRevisionOperation> = {
 
   apply({ txn }, _run, { revision }) {
     if (revision > txn.revision) txn.skipToRevision(roundUpToBumpUnit(revision));
-    return txn.result('OK', 0);
+    return txn.buildResult('OK', 0);
   },
 };

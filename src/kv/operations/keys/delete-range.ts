@@ -4,7 +4,7 @@
 import { assert } from '../../../base/assert.js';
 import type { DeleteRangeOperation } from '../../commands.js';
 import type { OperationRule } from '../rule.js';
-import { bulkLimitsAt, RangePrefetch } from './range-prefetch.js';
+import { bulkLimitsForLevel, RangePrefetch } from './range-prefetch.js';
 
 /** A bulk delete yields after this many keys. Each takes a few microseconds. */
 const bulkKeysPerTickMax = 1_000;
@@ -15,21 +15,21 @@ export const deleteRange: OperationRule<DeleteRangeOperation> = {
   cachesResult: true,
 
   visitKeys({ start, end }, visitor) {
-    visitor.range('write', start, end);
+    visitor.visitRange('write', start, end);
   },
 
-  neededRange({ memtables, software }, context, operation) {
-    const limits = operation.bulk === true ? bulkLimitsAt(context.formatLevel, software.commandLevels) : {};
+  nextFetch({ memtables, formatSupport }, context, operation) {
+    const limits = operation.bulk === true ? bulkLimitsForLevel(context.formatLevel, formatSupport.commandLevels) : {};
     context.prefetch ??= new RangePrefetch(memtables, operation, limits);
-    return context.prefetch.neededRange();
+    return context.prefetch.nextFetch();
   },
 
   apply({ txn }, context, { bulk }) {
     assert(context.prefetch instanceof RangePrefetch, 'the keys of a delete range were not loaded');
-    const { foundKeys, tooLarge } = context.prefetch;
-    if (tooLarge) return txn.result('TOO_LARGE', foundKeys.length);
+    const { foundKeys, isTooLarge } = context.prefetch;
+    if (isTooLarge) return txn.buildResult('TOO_LARGE', foundKeys.length);
     const next = bulk === true ? foundKeys.slice(txn.writeCount, txn.writeCount + bulkKeysPerTickMax) : foundKeys;
     for (const { key, head } of next) txn.delete(key, head);
-    return txn.writeCount < foundKeys.length ? undefined : txn.result('OK', txn.writeCount);
+    return txn.writeCount < foundKeys.length ? undefined : txn.buildResult('OK', txn.writeCount);
   },
 };

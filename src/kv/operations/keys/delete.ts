@@ -10,13 +10,13 @@ export const deleteKey: OperationRule<DeleteOperation> = {
   cachesResult: true,
 
   visitKeys({ key }, visitor) {
-    visitor.key('write', key);
+    visitor.visitKey('write', key);
   },
 
   apply({ memtables, txn }, _run, { key, condition }) {
     const existing = liveHead(memtables.head(key));
-    if (!conditionHolds(condition, existing)) return txn.result('CONFLICT', 0);
+    if (!conditionHolds(condition, existing)) return txn.buildResult('CONFLICT', 0);
     if (existing !== undefined) txn.delete(key, existing);
-    return txn.result('OK', txn.writeCount);
+    return txn.buildResult('OK', txn.writeCount);
   },
 };

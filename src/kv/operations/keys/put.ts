@@ -11,7 +11,7 @@ export const put: OperationRule<PutOperation> = {
   cachesResult: true,
 
   visitKeys({ key }, visitor) {
-    visitor.key('write', key);
+    visitor.visitKey('write', key);
   },
 
   visitValueReads({ key, keepValue }, visit) {
@@ -22,21 +22,21 @@ export const put: OperationRule<PutOperation> = {
     const { key, value, condition, leaseId = 0, keepValue = false, keepLease = false } = operation;
     // Request validation checks this too. Checking here guarantees that stored records are well formed.
     if (key.length > kvLimits.keyBytesMax || value.length > kvLimits.largeValueBytesMax) {
-      return txn.result('TOO_LARGE', 0);
+      return txn.buildResult('TOO_LARGE', 0);
     }
     const previous = memtables.head(key);
-    if (!conditionHolds(condition, liveHead(previous))) return txn.result('CONFLICT', 0);
+    if (!conditionHolds(condition, liveHead(previous))) return txn.buildResult('CONFLICT', 0);
     const rejection =
       leaseId === 0 ? undefined : createAttachCheck(tables).checkAttach(leaseId, key, context.principal);
-    if (rejection !== undefined) return txn.result(rejection, 0);
+    if (rejection !== undefined) return txn.buildResult(rejection, 0);
     if (keepValue || keepLease) {
       const existing = liveHead(previous);
-      if (existing === undefined) return txn.result('INVALID_ARGUMENT', 0);
-      const written = keepValue ? memtables.version(key, existing.modRevision, existing.sub).value : value;
+      if (existing === undefined) return txn.buildResult('INVALID_ARGUMENT', 0);
+      const written = keepValue ? memtables.readVersion(key, existing.modRevision, existing.sub).value : value;
       txn.put(key, written, previous, keepLease ? existing.leaseId : leaseId);
     } else {
       txn.put(key, value, previous, leaseId);
     }
-    return txn.result('OK', 0);
+    return txn.buildResult('OK', 0);
   },
 };

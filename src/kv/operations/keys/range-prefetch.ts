@@ -5,7 +5,7 @@
 
 import { kvLimits, type KeySpan, type Revision } from '../../commands.js';
 import type { CommandLevels } from '../../format-level.js';
-import type { KeyWithHead, FetchHold, Memtables } from '../../memtables.js';
+import type { KeyWithHead, FetchPin, Memtables } from '../../memtables.js';
 import { liveRange, tombstoneRange } from '../../records/schema.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
 import type { Prefetch } from '../prefetch.js';
@@ -32,7 +32,7 @@ export interface RangePrefetchOptions {
 export type BulkLimits = Required<Pick<RangePrefetchOptions, 'keysMax' | 'bytesMax'>>;
 
 /** The limits depend on the state's format level, so a replay of the log gives each command its first result. */
-export function bulkLimitsAt(formatLevel: number, levels: CommandLevels): BulkLimits {
+export function bulkLimitsForLevel(formatLevel: number, levels: CommandLevels): BulkLimits {
   const keysMax = formatLevel >= levels.largeBulkDelete ? kvLimits.bulkDeleteKeysMax : kvLimits.smallBulkDeleteKeysMax;
   return { keysMax, bytesMax: kvLimits.bulkDeleteBytesMax };
 }
@@ -40,7 +40,7 @@ export function bulkLimitsAt(formatLevel: number, levels: CommandLevels): BulkLi
 export class RangePrefetch implements Prefetch {
   private readonly memtables: Memtables;
   private readonly span: KeySpan;
-  private readonly hold: FetchHold;
+  private readonly pin: FetchPin;
   private readonly keysMax: number;
   private readonly bytesMax: number;
   private readonly reverse: boolean;
@@ -50,7 +50,7 @@ export class RangePrefetch implements Prefetch {
   /** The part of the span that remains to be merged. */
   private remainingSpan: KeySpan;
   private keyBytes = 0;
-  private overLimit = false;
+  private isOverLimit = false;
   /** The live keys and any requested tombstones, in order. Holds at most one more than the limit. */
   readonly foundKeys: KeyWithHead[] = [];
 
@@ -64,7 +64,7 @@ export class RangePrefetch implements Prefetch {
     this.remainingSpan = this.span;
     // The hold keeps flushed memtables in memory. It stays open until the command is done, because fetched
     // records are merged with the memtables later.
-    this.hold = memtables.openHold();
+    this.pin = memtables.acquirePin();
     const known = this.deletedAfter === undefined ? memtables.cachedKeysInSpan(this.span) : undefined;
     if (known === undefined) return;
     this.remainingSpan = emptySpan;
@@ -72,8 +72,8 @@ export class RangePrefetch implements Prefetch {
   }
 
   /** Whether the range exceeds the limit on keys or key bytes. If so, `foundKeys` holds only the first keys. */
-  get tooLarge(): boolean {
-    return this.overLimit;
+  get isTooLarge(): boolean {
+    return this.isOverLimit;
   }
 
   /** The total length of the keys in `foundKeys`. */
@@ -82,17 +82,17 @@ export class RangePrefetch implements Prefetch {
   }
 
   /** What must be fetched from the store next; `undefined` when `foundKeys` is final. */
-  neededRange(): StoreRange | undefined {
+  nextFetch(): StoreRange | undefined {
     const { start, end } = this.remainingSpan;
-    if (this.overLimit || (end !== undefined && start >= end)) return undefined;
+    if (this.isOverLimit || (end !== undefined && start >= end)) return undefined;
     const wanted = Math.min(Math.max(this.keysMax + 1 - this.foundKeys.length, fetchKeysMin), fetchKeysMax);
     return this.liveRecords === undefined
       ? liveRange(start, end, wanted, this.reverse)
       : tombstoneRange(start, end, wanted, this.reverse);
   }
 
-  /** Accepts the records of the range that `neededRange` returned. Throws CORRUPT. */
-  provide(range: StoreRange, records: readonly StoreRecord[]): void {
+  /** Accepts the records of the range that `nextFetch` returned. Throws CORRUPT. */
+  provideRecords(range: StoreRange, records: readonly StoreRecord[]): void {
     const { reverse, deletedAfter = Infinity } = this;
     if (deletedAfter < Infinity && this.liveRecords === undefined) {
       this.liveRecords = records;
@@ -102,18 +102,18 @@ export class RangePrefetch implements Prefetch {
     this.liveRecords = undefined;
     const { coveredSpan, candidates } = this.memtables.merge(this.remainingSpan, range.limit, reverse, live, deleted);
     this.addRecords(reverse ? candidates.reverse() : candidates);
-    if (this.overLimit) return;
+    if (this.isOverLimit) return;
     if (reverse) this.remainingSpan = { start: this.remainingSpan.start, end: coveredSpan.start };
     else
       this.remainingSpan =
         coveredSpan.end === undefined ? emptySpan : { start: coveredSpan.end, end: this.remainingSpan.end };
-    const isComplete = this.neededRange() === undefined;
+    const isComplete = this.nextFetch() === undefined;
     if (isComplete && this.deletedAfter === undefined) this.memtables.cacheKeysInSpan(this.span, this.foundKeys);
   }
 
   /** Releases the hold when the command is done. */
   close(): void {
-    this.memtables.closeHold(this.hold);
+    this.memtables.releasePin(this.pin);
   }
 
   /** Adds candidates, given in scan order, until the limit is exceeded. */
@@ -124,7 +124,7 @@ export class RangePrefetch implements Prefetch {
       this.foundKeys.push(candidate);
       this.keyBytes += candidate.key.length;
       if (this.foundKeys.length > this.keysMax || this.keyBytes > this.bytesMax) {
-        this.overLimit = true;
+        this.isOverLimit = true;
         return;
       }
     }

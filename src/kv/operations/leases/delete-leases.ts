@@ -45,11 +45,11 @@ export class LeaseDeletion implements Prefetch {
     return this.keys.slice(this.deletedCount, this.deletedCount + keysPerTickMax);
   }
 
-  neededRange(): PendingFetch | undefined {
+  nextFetch(): PendingFetch | undefined {
     return undefined;
   }
 
-  provide(): void {
+  provideRecords(): void {
     assert(false, 'lease deletion does not prefetch');
   }
 

@@ -15,7 +15,7 @@ export const expireLeases: LeaderCommandRule<ExpireLeasesCommand> = {
       context.prefetch = new LeaseDeletion(selectLeasesToExpire(tables.leases.expiredLeases(context.clusterTimeMs)));
     }
     assert(context.prefetch instanceof LeaseDeletion, 'another command is in progress');
-    return context.prefetch.advance(scope) ? txn.result('OK', txn.writeCount) : undefined;
+    return context.prefetch.advance(scope) ? txn.buildResult('OK', txn.writeCount) : undefined;
   },
 };
 

@@ -1,10 +1,10 @@
 // Renews leases by restarting their TTL.
 
-import type { KeepLeasesOperation } from '../../commands.js';
+import type { RenewLeasesOperation } from '../../commands.js';
 import { mayRenew } from '../lease-access.js';
 import type { OperationRule } from '../rule.js';
 
-export const keepLeases: OperationRule<KeepLeasesOperation> = {
+export const renewLeases: OperationRule<RenewLeasesOperation> = {
   growsStore: () => false,
   endsSession: false,
   cachesResult: true,
@@ -13,9 +13,9 @@ export const keepLeases: OperationRule<KeepLeasesOperation> = {
     // This operation touches no key.
   },
 
-  apply({ txn, tables, software }, { clusterTimeMs, principal, formatLevel }, { leaseIds }) {
-    const hasPages = software.commandLevels.deadlinePages <= formatLevel;
-    const checksKeys = software.commandLevels.renewalRights <= formatLevel;
+  apply({ txn, tables, formatSupport }, { clusterTimeMs, principal, formatLevel }, { leaseIds }) {
+    const hasPages = formatSupport.commandLevels.deadlinePages <= formatLevel;
+    const checksKeys = formatSupport.commandLevels.renewalRights <= formatLevel;
     let renewed = 0;
     for (const id of leaseIds) {
       const lease = tables.leases.get(id);
@@ -23,6 +23,6 @@ export const keepLeases: OperationRule<KeepLeasesOperation> = {
       tables.leases.renew(id, clusterTimeMs, hasPages);
       renewed++;
     }
-    return txn.result('OK', renewed);
+    return txn.buildResult('OK', renewed);
   },
 };

@@ -19,11 +19,11 @@ export const revokeLease: OperationRule<RevokeLeaseOperation> = {
   apply(scope, context, { leaseId }) {
     const { txn, tables } = scope;
     const lease = tables.leases.get(leaseId);
-    if (lease === undefined) return txn.result('LEASE_NOT_FOUND', 0);
+    if (lease === undefined) return txn.buildResult('LEASE_NOT_FOUND', 0);
     // A large lease is deleted over several calls of this function. Only the first checks the permission.
-    if (context.prefetch === undefined && !mayRevoke(tables, lease, context)) return txn.result('DENIED', 0);
+    if (context.prefetch === undefined && !mayRevoke(tables, lease, context)) return txn.buildResult('DENIED', 0);
     context.prefetch ??= new LeaseDeletion([lease]);
     assert(context.prefetch instanceof LeaseDeletion, 'another command is in progress');
-    return context.prefetch.advance(scope) ? txn.result('OK', txn.writeCount) : undefined;
+    return context.prefetch.advance(scope) ? txn.buildResult('OK', txn.writeCount) : undefined;
   },
 };

@@ -14,6 +14,6 @@ export const closeSession: OperationRule<CloseSessionOperation> = {
 
   apply({ txn, tables }, context, _operation, session) {
     tables.sessions.close(session, context.clusterTimeMs);
-    return txn.result('OK', 0);
+    return txn.buildResult('OK', 0);
   },
 };

@@ -3,7 +3,7 @@
 
 import { assertNever } from '../../../base/assert.js';
 import { asBuffer } from '../../../base/bytes.js';
-import type { CompareNumber, CompareValue, Relation } from '../../commands.js';
+import type { CompareNumber, CompareValue, CompareOperator } from '../../commands.js';
 import type { KeyHead } from '../../records/schema.js';
 
 /** `existing` is `undefined` for a missing key. */
@@ -19,7 +19,7 @@ export function valueCompareHolds(compare: CompareValue, value: Uint8Array): boo
 }
 
 /** `order` is negative if the actual value is less than the operand, and 0 if they are equal. */
-function satisfiesRelation(relation: Relation, order: number): boolean {
+function satisfiesRelation(relation: CompareOperator, order: number): boolean {
   switch (relation) {
     case '=':
       return order === 0;

@@ -24,12 +24,12 @@ class WriteSet {
   private readonly puts = new KeySet();
   private readonly deletes = new KeySet();
   /** The transaction limits keep this list short. */
-  private readonly ranges: KeySpan[] = [];
+  private readonly deletedRanges: KeySpan[] = [];
   /**
    * Prefixes of sequential keys. These keys never collide with each other, but may collide with any other
    * write under the prefix.
    */
-  private readonly prefixes = new PrefixSet();
+  private readonly sequentialPrefixes = new PrefixSet();
 
   addSteps(steps: readonly TransactionStep[]): ByteString | undefined {
     for (const step of steps) {
@@ -73,19 +73,19 @@ class WriteSet {
 
   private addAll(...branches: readonly WriteSet[]): ByteString | undefined {
     for (const branch of branches) {
-      for (const key of branch.puts.all) if (this.isWritten(key)) return key;
-      for (const prefix of branch.prefixes.all) if (this.hasWriteUnder(prefix)) return prefix;
-      for (const key of branch.deletes.all) if (this.isPut(key)) return key;
-      for (const range of branch.ranges) {
+      for (const key of branch.puts.keys) if (this.isWritten(key)) return key;
+      for (const prefix of branch.sequentialPrefixes.sortedPrefixes) if (this.hasWriteUnder(prefix)) return prefix;
+      for (const key of branch.deletes.keys) if (this.isPut(key)) return key;
+      for (const range of branch.deletedRanges) {
         const key = this.findPutWithin(range);
         if (key !== undefined) return key;
       }
     }
-    for (const { puts, deletes, ranges, prefixes } of branches) {
-      for (const prefix of prefixes.all) this.prefixes.add(prefix);
-      for (const key of puts.all) this.puts.add(key);
-      for (const key of deletes.all) this.deletes.add(key);
-      this.ranges.push(...ranges);
+    for (const { puts, deletes, deletedRanges, sequentialPrefixes } of branches) {
+      for (const prefix of sequentialPrefixes.sortedPrefixes) this.sequentialPrefixes.add(prefix);
+      for (const key of puts.keys) this.puts.add(key);
+      for (const key of deletes.keys) this.deletes.add(key);
+      this.deletedRanges.push(...deletedRanges);
     }
     return undefined;
   }
@@ -103,66 +103,66 @@ class WriteSet {
   }
 
   private deleteRange(range: KeySpan): ByteString | undefined {
-    this.ranges.push(range);
+    this.deletedRanges.push(range);
     return this.findPutWithin(range);
   }
 
   private findPutUnder(prefix: ByteString): ByteString | undefined {
     if (this.hasWriteUnder(prefix)) return prefix;
-    this.prefixes.add(prefix);
+    this.sequentialPrefixes.add(prefix);
     return undefined;
   }
 
   private isWritten(key: ByteString): boolean {
-    return this.isPut(key) || this.deletes.all.has(key) || this.ranges.some((range) => isInSpan(key, range));
+    return this.isPut(key) || this.deletes.keys.has(key) || this.deletedRanges.some((range) => isInSpan(key, range));
   }
 
   private isPut(key: ByteString): boolean {
-    return this.puts.all.has(key) || this.prefixes.covers(key);
+    return this.puts.keys.has(key) || this.sequentialPrefixes.covers(key);
   }
 
   private hasWriteUnder(prefix: ByteString): boolean {
     const span = prefixSpan(prefix);
     const key = this.puts.firstWithin(span) ?? this.deletes.firstWithin(span);
-    return key !== undefined || this.ranges.some((range) => overlaps(range, span));
+    return key !== undefined || this.deletedRanges.some((range) => overlaps(range, span));
   }
 
   private findPutWithin(range: KeySpan): ByteString | undefined {
-    return this.puts.firstWithin(range) ?? this.prefixes.firstOverlapping(range);
+    return this.puts.firstWithin(range) ?? this.sequentialPrefixes.firstOverlapping(range);
   }
 }
 
 class KeySet {
-  readonly all = new Set<ByteString>();
+  readonly keys = new Set<ByteString>();
   /** Built on the first span query. Most transactions never need it. */
-  private sorted: ByteString[] | undefined;
+  private sortedKeys: ByteString[] | undefined;
 
   add(key: ByteString): void {
-    this.all.add(key);
-    this.sorted?.splice(lowerBound(this.sorted, key), 0, key);
+    this.keys.add(key);
+    this.sortedKeys?.splice(lowerBound(this.sortedKeys, key), 0, key);
   }
 
   firstWithin(span: KeySpan): ByteString | undefined {
-    this.sorted ??= [...this.all].sort();
-    const key = this.sorted[lowerBound(this.sorted, span.start)];
+    this.sortedKeys ??= [...this.keys].sort();
+    const key = this.sortedKeys[lowerBound(this.sortedKeys, span.start)];
     return key !== undefined && isInSpan(key, span) ? key : undefined;
   }
 }
 
 class PrefixSet {
   /** Sorted, and no prefix contains another, so only the last prefix at or below a key can cover it. */
-  readonly all: ByteString[] = [];
+  readonly sortedPrefixes: ByteString[] = [];
 
   add(prefix: ByteString): void {
     if (this.covers(prefix)) return;
     const { end } = prefixSpan(prefix);
-    const from = lowerBound(this.all, prefix);
-    const to = end === undefined ? this.all.length : lowerBound(this.all, end);
-    this.all.splice(from, to - from, prefix);
+    const from = lowerBound(this.sortedPrefixes, prefix);
+    const to = end === undefined ? this.sortedPrefixes.length : lowerBound(this.sortedPrefixes, end);
+    this.sortedPrefixes.splice(from, to - from, prefix);
   }
 
   covers(key: ByteString): boolean {
-    return this.all.length > 0 && this.adjacentPrefixes(key).some((prefix) => key.startsWith(prefix));
+    return this.sortedPrefixes.length > 0 && this.adjacentPrefixes(key).some((prefix) => key.startsWith(prefix));
   }
 
   firstOverlapping(range: KeySpan): ByteString | undefined {
@@ -171,7 +171,7 @@ class PrefixSet {
 
   /** The last prefix below the key and the first at or above it. */
   private adjacentPrefixes(key: ByteString): ByteString[] {
-    const next = lowerBound(this.all, key);
-    return this.all.slice(Math.max(0, next - 1), next + 1);
+    const next = lowerBound(this.sortedPrefixes, key);
+    return this.sortedPrefixes.slice(Math.max(0, next - 1), next + 1);
   }
 }

@@ -15,18 +15,18 @@ export class TransactionKeyCounter {
    * The number of key uses, including repeats. It is limited to bound the work, because ranges may cover the
    * same keys many times.
    */
-  private useCount = 0;
+  private keyUseCount = 0;
   /**
    * The number of entries that the steps may return. It is limited because the response must fit in one
    * message.
    */
-  private returnedCount = 0;
+  private returnedEntryCount = 0;
 
   constructor(countsDistinctKeys: boolean) {
     this.seenKeys = countsDistinctKeys ? new Set() : undefined;
   }
 
-  get keys(): number {
+  get keyCount(): number {
     return this.distinctCount;
   }
 
@@ -34,7 +34,8 @@ export class TransactionKeyCounter {
     const { commandKeysMax, transactionKeyUsesMax } = kvLimits;
     if (this.distinctCount > commandKeysMax) return true;
     return (
-      this.seenKeys !== undefined && (this.useCount > transactionKeyUsesMax || this.returnedCount > commandKeysMax)
+      this.seenKeys !== undefined &&
+      (this.keyUseCount > transactionKeyUsesMax || this.returnedEntryCount > commandKeysMax)
     );
   }
 
@@ -43,14 +44,14 @@ export class TransactionKeyCounter {
    * generated yet, which differs from all other keys.
    */
   countKey(key: ByteString | undefined): void {
-    this.useCount++;
+    this.keyUseCount++;
     if (key !== undefined && this.seenKeys?.has(key) === true) return;
     if (key !== undefined) this.seenKeys?.add(key);
     this.distinctCount++;
   }
 
   /** Counts a step that returns up to `entries` entries. */
-  addReturned(entries: number): void {
-    this.returnedCount += entries;
+  countReturnedEntries(entries: number): void {
+    this.returnedEntryCount += entries;
   }
 }

@@ -3,7 +3,7 @@
 // both execution time and response size. The counts depend only on the replicated state, so all replicas
 // agree. Planning yields to the event loop regularly.
 
-import { assertNever, defined } from '../../../base/assert.js';
+import { assertNever, assertDefined } from '../../../base/assert.js';
 import type { ByteString } from '../../../base/bytes.js';
 import {
   kvLimits,
@@ -44,7 +44,7 @@ export interface PlannedWrite {
 export interface PlanRejection {
   readonly code: Extract<ExecutedResultCode, 'INVALID_ARGUMENT' | 'COMPACTED' | 'FUTURE_REVISION'> | LeaseRejection;
   /** The index of the failing step among the steps of the branches taken. */
-  readonly step: number;
+  readonly stepIndex: number;
 }
 
 /** The write of a sequential key, which is generated once all earlier writes are known. */
@@ -78,7 +78,7 @@ export class TransactionPlan implements Prefetch {
   /** The first `readable` step that failed. As in etcd, it counts only if no write is rejected. */
   private readRejection: PlanRejection | undefined;
   /** What the bulk deletes have found so far. */
-  private bulkKeys = 0;
+  private bulkKeyCount = 0;
   private bulkBytes = 0;
   private readonly bulkLimits: BulkLimits;
   private readonly memtables: Memtables;
@@ -98,7 +98,7 @@ export class TransactionPlan implements Prefetch {
   private isPlanned = false;
   /** Whether a compared or deleted span exceeds the limits of one command. */
   private isSpanTooLarge = false;
-  private readonly keyCount: TransactionKeyCounter;
+  private readonly keyCounter: TransactionKeyCounter;
   private bytesRead = 0;
   private keysThisTick = 0;
   private awaitedRange: StoreRange | undefined;
@@ -115,7 +115,7 @@ export class TransactionPlan implements Prefetch {
     bulkLimits: BulkLimits,
   ) {
     this.bulkLimits = bulkLimits;
-    this.keyCount = count;
+    this.keyCounter = count;
     this.memtables = memtables;
     this.leases = leases;
     this.principal = principal;
@@ -132,12 +132,12 @@ export class TransactionPlan implements Prefetch {
 
   /** The number of keys examined so far. */
   get examinedKeyCount(): number {
-    return this.keyCount.keys + this.bulkKeys;
+    return this.keyCounter.keyCount + this.bulkKeyCount;
   }
 
   /** Whether the transaction exceeds the limits of one command. If so, it has no effect. */
   get isTooLarge(): boolean {
-    return this.isSpanTooLarge || this.keyCount.isOverLimit || this.bytesRead > kvLimits.transactionReadBytesMax;
+    return this.isSpanTooLarge || this.keyCounter.isOverLimit || this.bytesRead > kvLimits.transactionReadBytesMax;
   }
 
   /** Set if a step of a branch taken is invalid. The transaction then has no effect. */
@@ -156,7 +156,7 @@ export class TransactionPlan implements Prefetch {
     return this.writes.slice(this.nextWriteIndex, this.nextWriteIndex + writesPerTickMax).map(({ key }) => key);
   }
 
-  neededRange(): PendingFetch | undefined {
+  nextFetch(): PendingFetch | undefined {
     if (this.awaitedRange !== undefined) return this.awaitedRange;
     const { done, value } = this.coroutine.next();
     if (done === true || this.hasFailed) return undefined;
@@ -164,9 +164,9 @@ export class TransactionPlan implements Prefetch {
     return value;
   }
 
-  provide(range: StoreRange, records: readonly StoreRecord[]): void {
+  provideRecords(range: StoreRange, records: readonly StoreRecord[]): void {
     this.awaitedRange = undefined;
-    defined(this.activePrefetch, 'the prefetch of a transaction').provide(range, records);
+    assertDefined(this.activePrefetch, 'the prefetch of a transaction').provideRecords(range, records);
   }
 
   close(): void {
@@ -181,7 +181,7 @@ export class TransactionPlan implements Prefetch {
   private *buildPlan(): Generator<PendingFetch, void, void> {
     yield* this.planTransaction(this.operation);
     this.writeRejection ??= this.readRejection;
-    if (this.sequentialWrites.size > 0 && this.bulkKeys > 0)
+    if (this.sequentialWrites.size > 0 && this.bulkKeyCount > 0)
       this.isSpanTooLarge ||= this.writes.length > sequentialWritesMax;
     if (this.sequentialWrites.size > 0 && !this.isTooLarge) yield* this.assignSequentialKeys();
     this.isPlanned = true;
@@ -209,7 +209,7 @@ export class TransactionPlan implements Prefetch {
     if (compare.kind === 'unchanged') return yield* this.isUnchanged(compare);
     const { of } = compare;
     if (!isSpan(of)) {
-      const head = liveHead(yield* this.head(of));
+      const head = liveHead(yield* this.loadHead(of));
       if (compare.kind !== 'value') return numberCompareHolds(compare, head);
       if (head === undefined) return false;
       return valueCompareHolds(compare, yield* this.loadValue({ key: of, head, version: undefined }));
@@ -231,7 +231,7 @@ export class TransactionPlan implements Prefetch {
     switch (step.kind) {
       case 'put':
         if (step.keepValue === true || step.keepLease === true) return yield* this.planPutKeepingFields(step);
-        this.keyCount.countKey(step.key);
+        this.keyCounter.countKey(step.key);
         this.planLeaseAttachment(step.key, step.leaseId);
         this.writes.push(step);
         this.putBytesByKey.set(step.key, step.key.length + step.value.length);
@@ -241,8 +241,8 @@ export class TransactionPlan implements Prefetch {
         return;
       case 'putStamped': {
         const { prefix, value, leaseId = 0 } = step;
-        this.keyCount.countKey(undefined);
-        this.keyCount.addReturned(1);
+        this.keyCounter.countKey(undefined);
+        this.keyCounter.countReturnedEntries(1);
         this.planLeaseAttachment(prefix, step.leaseId);
         this.sequentialWrites.set(this.writes.length, { prefix, value, leaseId, stepIndex: this.stepCount });
         this.writes.push({ key: prefix, value });
@@ -250,22 +250,24 @@ export class TransactionPlan implements Prefetch {
         return;
       }
       case 'delete':
-        this.keyCount.countKey(step.key);
+        this.keyCounter.countKey(step.key);
         this.writes.push({ key: step.key, value: undefined });
         return;
       case 'deleteRange': {
-        const { foundKeys } = step.bulk === true ? yield* this.loadBulk(step) : yield* this.loadWholeSpan(step);
+        const { foundKeys } =
+          step.bulk === true ? yield* this.loadBulkDeleteSpan(step) : yield* this.loadWholeSpan(step);
         for (const { key } of foundKeys) this.writes.push({ key, value: undefined });
         return;
       }
       case 'readable':
         if (step.revision > this.newestRevision)
-          this.readRejection ??= { code: 'FUTURE_REVISION', step: this.stepCount };
-        if (step.revision < this.compactedRevision) this.readRejection ??= { code: 'COMPACTED', step: this.stepCount };
+          this.readRejection ??= { code: 'FUTURE_REVISION', stepIndex: this.stepCount };
+        if (step.revision < this.compactedRevision)
+          this.readRejection ??= { code: 'COMPACTED', stepIndex: this.stepCount };
         return;
       case 'get': {
-        const head = liveHead(yield* this.head(step.key));
-        this.keyCount.addReturned(1);
+        const head = liveHead(yield* this.loadHead(step.key));
+        this.keyCounter.countReturnedEntries(1);
         this.bytesRead += this.putBytesByKey.get(step.key) ?? step.key.length + (head?.valueBytes ?? 0);
         return;
       }
@@ -283,15 +285,15 @@ export class TransactionPlan implements Prefetch {
     const others = this.keyCountByLease.get(leaseId) ?? 0;
     this.keyCountByLease.set(leaseId, others + 1);
     const code = this.leases.checkAttach(leaseId, key, this.principal, others);
-    if (code !== undefined) this.writeRejection ??= { code, step: this.stepCount };
+    if (code !== undefined) this.writeRejection ??= { code, stepIndex: this.stepCount };
   }
 
   /** Plans a put that keeps the key's value, its lease or both. */
   private *planPutKeepingFields(step: PutOperation): Generator<PendingFetch, void, void> {
     const { key } = step;
-    const head = liveHead(yield* this.head(key));
+    const head = liveHead(yield* this.loadHead(key));
     if (head === undefined) {
-      this.writeRejection = { code: 'INVALID_ARGUMENT', step: this.stepCount };
+      this.writeRejection = { code: 'INVALID_ARGUMENT', stepIndex: this.stepCount };
       return;
     }
     this.planLeaseAttachment(key, step.leaseId);
@@ -302,17 +304,17 @@ export class TransactionPlan implements Prefetch {
 
   private *mutate(step: MutateStep): Generator<PendingFetch, void, void> {
     const { key } = step;
-    const head = liveHead(yield* this.head(key));
+    const head = liveHead(yield* this.loadHead(key));
     const before = head === undefined ? undefined : yield* this.loadValue({ key, head, version: undefined });
     const value = applyMutation(step, before);
     if (value === undefined) {
-      this.writeRejection = { code: 'INVALID_ARGUMENT', step: this.stepCount };
+      this.writeRejection = { code: 'INVALID_ARGUMENT', stepIndex: this.stepCount };
       return;
     }
     this.writes.push({ key, value, leaseId: head?.leaseId ?? 0 });
     this.putBytesByKey.set(key, key.length + value.length);
     // The response includes the new value.
-    this.keyCount.addReturned(1);
+    this.keyCounter.countReturnedEntries(1);
     this.bytesRead += key.length + value.length;
   }
 
@@ -339,7 +341,7 @@ export class TransactionPlan implements Prefetch {
       yield* this.yieldIfTickBudgetSpent();
       // A client has already written this future key explicitly.
       if (liveHead(this.memtables.head(generated)) !== undefined) {
-        this.writeRejection ??= { code: 'INVALID_ARGUMENT', step: sequential.stepIndex };
+        this.writeRejection ??= { code: 'INVALID_ARGUMENT', stepIndex: sequential.stepIndex };
       }
       writes.push({ key: generated, value: sequential.value, leaseId: sequential.leaseId });
     }
@@ -352,18 +354,18 @@ export class TransactionPlan implements Prefetch {
     const deleted = own.filter(({ value }) => value === undefined);
     const keysMax = Math.min(step.limit + deleted.length, kvLimits.commandKeysMax);
     const { foundKeys } = yield* this.load(step, { keysMax, reverse: step.reverse });
-    this.keyCount.addReturned(Math.min(step.limit, foundKeys.length + own.length));
+    this.keyCounter.countReturnedEntries(Math.min(step.limit, foundKeys.length + own.length));
     for (const { key, head } of foundKeys.slice(0, keysMax)) {
       this.bytesRead += key.length + (step.keysOnly ? 0 : head.valueBytes);
     }
     for (const { key, value } of own) {
-      this.keyCount.countKey(key);
+      this.keyCounter.countKey(key);
       this.bytesRead += key.length + (value?.length ?? 0);
     }
   }
 
-  private *head(key: ByteString): Generator<PendingFetch, KeyHead | undefined, void> {
-    this.keyCount.countKey(key);
+  private *loadHead(key: ByteString): Generator<PendingFetch, KeyHead | undefined, void> {
+    this.keyCounter.countKey(key);
     yield* this.yieldIfTickBudgetSpent();
     return this.memtables.head(key);
   }
@@ -381,40 +383,40 @@ export class TransactionPlan implements Prefetch {
 
   private *loadWholeSpan(span: KeySpan): Generator<PendingFetch, RangePrefetch, void> {
     const load = yield* this.load(span, {});
-    this.isSpanTooLarge ||= load.tooLarge;
+    this.isSpanTooLarge ||= load.isTooLarge;
     return load;
   }
 
-  private *loadBulk(span: KeySpan): Generator<PendingFetch, RangePrefetch, void> {
+  private *loadBulkDeleteSpan(span: KeySpan): Generator<PendingFetch, RangePrefetch, void> {
     const left = {
-      keysMax: this.bulkLimits.keysMax - this.bulkKeys,
+      keysMax: this.bulkLimits.keysMax - this.bulkKeyCount,
       bytesMax: this.bulkLimits.bytesMax - this.bulkBytes,
     };
     const load = new RangePrefetch(this.memtables, span, left);
     yield* this.runPrefetch(load);
-    this.bulkKeys += load.foundKeys.length;
+    this.bulkKeyCount += load.foundKeys.length;
     this.bulkBytes += load.foundBytes;
-    this.isSpanTooLarge ||= load.tooLarge;
+    this.isSpanTooLarge ||= load.isTooLarge;
     return load;
   }
 
   private *load(span: KeySpan, plan: RangePrefetchOptions): Generator<PendingFetch, RangePrefetch, void> {
     const load = new RangePrefetch(this.memtables, span, plan);
     yield* this.runPrefetch(load);
-    for (const { key } of load.foundKeys) this.keyCount.countKey(key);
+    for (const { key } of load.foundKeys) this.keyCounter.countKey(key);
     return load;
   }
 
   private *runPrefetch(load: Prefetch): Generator<PendingFetch, void, void> {
     this.activePrefetch = load;
-    for (let needed = load.neededRange(); needed !== undefined; needed = load.neededRange()) yield needed;
+    for (let needed = load.nextFetch(); needed !== undefined; needed = load.nextFetch()) yield needed;
     this.close();
   }
 
   private *loadValue({ key, head, version }: KeyWithHead): Generator<PendingFetch, Uint8Array, void> {
     this.bytesRead += head.valueBytes;
     yield* this.yieldIfTickBudgetSpent();
-    return (version ?? this.memtables.version(key, head.modRevision, head.sub)).value;
+    return (version ?? this.memtables.readVersion(key, head.modRevision, head.sub)).value;
   }
 
   /** Checks the span's keys and tombstones if there are few, and otherwise the writes after `since`. */
@@ -424,7 +426,7 @@ export class TransactionPlan implements Prefetch {
     const limits = { keysMax: kvLimits.transactionSinceMax, deletedAfter: this.compactedRevision };
     const load = new RangePrefetch(this.memtables, of, limits);
     yield* this.runPrefetch(load);
-    if (!load.tooLarge) return !load.foundKeys.some(({ head }) => head.modRevision > since);
+    if (!load.isTooLarge) return !load.foundKeys.some(({ head }) => head.modRevision > since);
     if (this.recentWrites === undefined) {
       const since = Math.max(oldestSinceRevision(this.operation), this.compactedRevision);
       this.recentWrites = new RecentWrites(this.memtables, since, this.newestRevision);

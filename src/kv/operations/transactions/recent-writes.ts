@@ -41,13 +41,13 @@ export class RecentWrites implements Prefetch {
     return this.writes.length > transactionSinceMax || this.valueBytes > commandBytesMax;
   }
 
-  neededRange(): StoreRange | undefined {
+  nextFetch(): StoreRange | undefined {
     if (this.isAtEnd || this.exceedsLimits) return undefined;
     return historyPageRange(this.position, this.throughRevision);
   }
 
   /** Throws CORRUPT. */
-  provide(_range: StoreRange, records: readonly StoreRecord[]): void {
+  provideRecords(_range: StoreRange, records: readonly StoreRecord[]): void {
     this.isAtEnd = records.length === 0;
     for (const { key: storeKey, value } of records) {
       this.position = parseHistoryKey(storeKey) ?? this.position;

@@ -4,13 +4,13 @@
 import { prefixEnd, type ByteString } from '../../../base/bytes.js';
 import { kvLimits, type KeySpan, type Revision } from '../../commands.js';
 
-const subDigits = 4;
+const subRevisionDigits = 4;
 /** The number of writes in one revision that a sequential key can tell apart. */
-export const sequentialWritesMax = 16 ** subDigits;
-const revisionDigits = kvLimits.stampBytes - subDigits;
+export const sequentialWritesMax = 16 ** subRevisionDigits;
+const revisionDigits = kvLimits.stampBytes - subRevisionDigits;
 
 export function sequentialKey(prefix: ByteString, revision: Revision, sub: number): ByteString {
-  const suffix = sub.toString(16).padStart(subDigits, '0');
+  const suffix = sub.toString(16).padStart(subRevisionDigits, '0');
   return prefix + revision.toString(16).padStart(revisionDigits, '0') + suffix;
 }
 

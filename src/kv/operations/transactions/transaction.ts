@@ -4,7 +4,7 @@
 import { assert } from '../../../base/assert.js';
 import type { TransactionOperation } from '../../commands.js';
 import { liveHead } from '../keys/condition.js';
-import { bulkLimitsAt } from '../keys/range-prefetch.js';
+import { bulkLimitsForLevel } from '../keys/range-prefetch.js';
 import { createAttachCheck } from '../lease-access.js';
 import type { OperationRule } from '../rule.js';
 import { TransactionKeyCounter } from './key-count.js';
@@ -22,8 +22,8 @@ export const transaction: OperationRule<TransactionOperation> = {
   visitKeys: visitTransaction,
   visitValueReads,
 
-  neededRange({ memtables, txn, tables, software }, context, operation) {
-    const isDistinct = software.commandLevels.distinctKeys <= context.formatLevel;
+  nextFetch({ memtables, txn, tables, formatSupport }, context, operation) {
+    const isDistinct = formatSupport.commandLevels.distinctKeys <= context.formatLevel;
     context.prefetch ??= new TransactionPlan(
       memtables,
       createAttachCheck(tables),
@@ -31,20 +31,20 @@ export const transaction: OperationRule<TransactionOperation> = {
       operation,
       context.principal,
       new TransactionKeyCounter(isDistinct),
-      bulkLimitsAt(context.formatLevel, software.commandLevels),
+      bulkLimitsForLevel(context.formatLevel, formatSupport.commandLevels),
     );
-    return context.prefetch.neededRange();
+    return context.prefetch.nextFetch();
   },
 
   apply({ memtables, txn }, context) {
     const plan = context.prefetch;
     assert(plan instanceof TransactionPlan, 'a transaction was executed before its branches were planned');
-    if (plan.isTooLarge) return txn.result('TOO_LARGE', plan.examinedKeyCount);
+    if (plan.isTooLarge) return txn.buildResult('TOO_LARGE', plan.examinedKeyCount);
     const { rejection } = plan;
-    if (rejection !== undefined) return txn.result(rejection.code, rejection.step, plan.path);
+    if (rejection !== undefined) return txn.buildResult(rejection.code, rejection.stepIndex, plan.path);
     for (let i = 0; i < writesPerTickMax && !memtables.reader.hasBlocked; i++) {
       const write = plan.nextWrite();
-      if (write === undefined) return txn.result('OK', txn.writeCount, plan.path);
+      if (write === undefined) return txn.buildResult('OK', txn.writeCount, plan.path);
       const { key, value, leaseId = 0 } = write;
       const previous = memtables.head(key);
       const existing = liveHead(previous);

@@ -52,8 +52,8 @@ export function visitTransaction(
   visitor: TouchedKeyVisitor,
 ): void {
   for (const { of } of compare) {
-    if (isSpan(of)) visitor.range('read', of.start, of.end);
-    else visitor.key('read', of);
+    if (isSpan(of)) visitor.visitRange('read', of.start, of.end);
+    else visitor.visitKey('read', of);
   }
   for (const step of [...success, ...failure]) visitStep(step, visitor);
 }
@@ -75,21 +75,21 @@ function visitStep(step: TransactionStep, visitor: TouchedKeyVisitor): void {
     case 'put':
     case 'delete':
     case 'mutate':
-      visitor.key('write', step.key);
+      visitor.visitKey('write', step.key);
       return;
     case 'putStamped': {
       const { start, end } = prefixSpan(step.prefix);
-      visitor.range('write', start, end);
+      visitor.visitRange('write', start, end);
       return;
     }
     case 'deleteRange':
-      visitor.range('write', step.start, step.end);
+      visitor.visitRange('write', step.start, step.end);
       return;
     case 'get':
-      visitor.key('read', step.key);
+      visitor.visitKey('read', step.key);
       return;
     case 'range':
-      visitor.range('read', step.start, step.end);
+      visitor.visitRange('read', step.start, step.end);
       return;
     case 'readable':
       return;

@@ -7,7 +7,7 @@ import { assertNever } from '../../../base/assert.js';
 import { mayBeStale, type OperationCall, type OperationRecord } from '../../history/history.js';
 import type { HistoryOperation } from '../../history/file.js';
 import { checkLinearizability } from './linearizability.js';
-import type { VersionFact } from './timeline.js';
+import type { StoredVersion } from './timeline.js';
 import type { Violations } from '../violations.js';
 
 /** The step limit of the search. Simulated runs are small, so exceeding it suggests a bug in the checker. */
@@ -15,9 +15,9 @@ const stepsMax = 50_000_000;
 const nsPerUs = 1_000;
 
 /** `facts` is the store's history, used to translate revision conditions into expected values. */
-export function checkBlackBox(
+export function checkRunLinearizability(
   operations: readonly OperationRecord[],
-  facts: readonly VersionFact[],
+  facts: readonly StoredVersion[],
   violations: Violations,
 ): void {
   const found = checkLinearizability(toHistory(operations, facts), { stepsMax });
@@ -27,7 +27,7 @@ export function checkBlackBox(
 }
 
 /** Produces one operation per key touched. A client's operations may overlap. */
-function toHistory(operations: readonly OperationRecord[], facts: readonly VersionFact[]): HistoryOperation[] {
+function toHistory(operations: readonly OperationRecord[], facts: readonly StoredVersion[]): HistoryOperation[] {
   const keys = new Set(facts.map(({ key }) => key));
   const values = new Map(facts.map(({ key, revision, value }) => [`${revision} ${key}`, value]));
   return operations.flatMap((operation) => {
@@ -63,7 +63,7 @@ function toHistoryWrite(
   const hadNoEffect = result?.kind === 'failed' ? result.outcome === 'none' : false;
   // A conflict does not report the value that was found.
   if (hadNoEffect || (result?.kind === 'written' && result.code === 'CONFLICT')) return [];
-  const times = historyTimes(operation, call.key);
+  const times = commonHistoryFields(operation, call.key);
   const out = { st: result?.kind === 'written' ? 'ok' : 'unknown' } as const;
   const v = call.kind === 'put' ? call.value : null;
   if (call.condition === undefined) {
@@ -95,7 +95,7 @@ function toHistoryReads(operation: OperationRecord, keys: readonly string[]): Hi
   if (result?.kind !== 'read') return [];
   const found = new Map(result.records.map(({ key, value }) => [key, value]));
   return keys.map((key) => ({
-    ...historyTimes(operation, key),
+    ...commonHistoryFields(operation, key),
     op: 'get',
     out: { st: 'ok', v: found.get(key) ?? null },
   }));
@@ -113,7 +113,10 @@ function toHistoryRange(operation: OperationRecord, call: RangeCall, known: Read
   return toHistoryReads(operation, requested);
 }
 
-function historyTimes(operation: OperationRecord, key: string): Pick<HistoryOperation, 'c' | 'k' | 'call' | 'ret'> {
+function commonHistoryFields(
+  operation: OperationRecord,
+  key: string,
+): Pick<HistoryOperation, 'c' | 'k' | 'call' | 'ret'> {
   const { client, calledUs, returnedUs } = operation;
   const ret = returnedUs === undefined ? null : Math.round(returnedUs * nsPerUs);
   return { c: client, k: key, call: Math.round(calledUs * nsPerUs), ret };

@@ -8,17 +8,23 @@
 import { describeOperation, type OperationRecord, tookEffect } from '../../history/history.js';
 import type { HistoryOperation } from '../../history/file.js';
 import { type Finding, Findings } from '../findings.js';
-import { evidenceByKey, type KeyEvidence, type KnownVersion, reportedVersion, valueWritten } from './known-versions.js';
+import {
+  collectEvidencePerKey,
+  type KeyEvidence,
+  type KnownVersion,
+  reportedVersion,
+  valueWritten,
+} from './known-versions.js';
 import { RevisionSpace } from './revision-space.js';
-import type { Timeline } from './timeline.js';
+import type { StoreTimeline } from './timeline.js';
 import { checkVersionCount } from './version-count.js';
 import type { Violations } from '../violations.js';
 
 /** Checks one simulated write against the store's history. */
-export function checkWrittenOnce(operation: OperationRecord, timeline: Timeline, violations: Violations): void {
+export function checkWrittenOnce(operation: OperationRecord, timeline: StoreTimeline, violations: Violations): void {
   const { call, result, client } = operation;
   if (call.kind !== 'put') return;
-  const all = timeline.withValue(call.value);
+  const all = timeline.versionsWithValue(call.value);
   const written = all.filter(({ key }) => key === call.key);
   const revisionsOf = (facts: typeof all): string => facts.map(({ revision }) => revision).join(', ');
   const ofTwin = revisionsOf(all.filter(({ key }) => key === call.twin));
@@ -78,7 +84,7 @@ export class UniqueRevisionChecker {
 export function checkExactlyOnce(operations: readonly HistoryOperation[]): Finding[] {
   const findings = new Findings();
   const space = new RevisionSpace(operations);
-  const perKey = evidenceByKey(operations);
+  const perKey = collectEvidencePerKey(operations);
   checkUniqueRevisions(perKey, findings);
   for (const evidence of perKey) {
     checkValuesWrittenOnce(evidence, findings);

@@ -2,7 +2,7 @@
 // memory grow. The check runs when the leader's state changes, not on every send, so an excess is seen at the
 // latest with the next entry.
 
-import type { Observation, RaftChecker } from '../raft/node-view.js';
+import type { RaftObservation, RaftChecker } from '../raft/node-view.js';
 import type { Violations } from '../violations.js';
 
 /** Limits per follower, as in the Raft configuration. */
@@ -24,7 +24,7 @@ export class InFlightLimitChecker implements RaftChecker {
     this.limits = limits;
   }
 
-  observe(now: Observation): void {
+  observe(now: RaftObservation): void {
     if (now.role !== 'leader') return;
     const { inFlightMessagesMax, inFlightBytesMax, appendBytesMax } = this.limits;
     const bytesMax = inFlightBytesMax + Math.max(appendBytesMax, entryBytesMax);

@@ -13,7 +13,7 @@ export interface KnownVersion {
   /** The version number; `undefined` if no response reported it. */
   readonly version: number | undefined;
   /** The operation that reported `version`. */
-  readonly versionReporter: HistoryOperation;
+  readonly versionSource: HistoryOperation;
   /** The operation that reported this revision. */
   readonly source: HistoryOperation;
   /** True if `source` wrote this version, false if it only read it. */
@@ -30,10 +30,10 @@ export interface KeyEvidence {
   /** Writes with an unknown revision or an unknown outcome. */
   readonly unorderedWrites: readonly HistoryOperation[];
   /** The earliest call time among those writes, by written value (null for a deletion). */
-  readonly firstUnorderedCallByValue: ReadonlyMap<string | null, number>;
+  readonly firstUnorderedCallNsByValue: ReadonlyMap<string | null, number>;
 }
 
-export function evidenceByKey(operations: readonly HistoryOperation[]): KeyEvidence[] {
+export function collectEvidencePerKey(operations: readonly HistoryOperation[]): KeyEvidence[] {
   const byKey = new Map<string, HistoryOperation[]>();
   const inTransactions = new Set<string>();
   for (const operation of operations) {
@@ -59,25 +59,25 @@ function collectEvidence(key: string, operations: readonly HistoryOperation[]): 
       continue;
     }
     const known = versions.get(reported.revision);
-    if (known !== undefined && conflicts(known, reported)) contradictions.push([reported, known]);
-    versions.set(reported.revision, known === undefined ? reported : merge(known, reported));
+    if (known !== undefined && areConflicting(known, reported)) contradictions.push([reported, known]);
+    versions.set(reported.revision, known === undefined ? reported : mergeVersionReports(known, reported));
   }
-  const firstUnorderedCallByValue = new Map<string | null, number>();
+  const firstUnorderedCallNsByValue = new Map<string | null, number>();
   for (const write of unorderedWrites) {
     const value = valueWritten(write);
-    firstUnorderedCallByValue.set(value, Math.min(firstUnorderedCallByValue.get(value) ?? Infinity, write.call));
+    firstUnorderedCallNsByValue.set(value, Math.min(firstUnorderedCallNsByValue.get(value) ?? Infinity, write.call));
   }
   const ascending = [...versions.values()].sort((a, b) => a.revision - b.revision);
-  return { key, operations, versions: ascending, contradictions, unorderedWrites, firstUnorderedCallByValue };
+  return { key, operations, versions: ascending, contradictions, unorderedWrites, firstUnorderedCallNsByValue };
 }
 
 /**
  * Merges two reports of one version. The writer is preferred as the source, but often only a reader knows the
  * version number. A second writer has already been recorded as a contradiction.
  */
-function merge(known: KnownVersion, reported: KnownVersion): KnownVersion {
-  const { version, versionReporter } = known.version === undefined ? reported : known;
-  return { ...(reported.isWrittenBySource && !known.isWrittenBySource ? reported : known), version, versionReporter };
+function mergeVersionReports(known: KnownVersion, reported: KnownVersion): KnownVersion {
+  const { version, versionSource } = known.version === undefined ? reported : known;
+  return { ...(reported.isWrittenBySource && !known.isWrittenBySource ? reported : known), version, versionSource };
 }
 
 /** The version that the operation wrote or read, if its response reports one. */
@@ -90,14 +90,14 @@ export function reportedVersion(source: HistoryOperation): KnownVersion | undefi
       revision: rev,
       value,
       version: value === null ? undefined : ver,
-      versionReporter: source,
+      versionSource: source,
       source,
       isWrittenBySource: true,
     };
   }
   const found = valueRead(source);
   if (found === undefined || found === null || mod === undefined) return undefined;
-  return { revision: mod, value: found, version: ver, versionReporter: source, source, isWrittenBySource: false };
+  return { revision: mod, value: found, version: ver, versionSource: source, source, isWrittenBySource: false };
 }
 
 /** The value that the operation read: null if the key was absent, `undefined` if not reported. */
@@ -126,7 +126,7 @@ export function valueWritten({ op, v }: HistoryOperation): string | null {
 }
 
 /** The newest known version at or below a revision. */
-export function newestAt(evidence: KeyEvidence, revision: number): KnownVersion | undefined {
+export function newestVersionAt(evidence: KeyEvidence, revision: number): KnownVersion | undefined {
   return evidence.versions[countVersions(evidence, revision) - 1];
 }
 
@@ -135,7 +135,7 @@ export function countVersions({ versions }: KeyEvidence, revision: number): numb
   return partitionPoint(versions, (known) => known.revision <= revision);
 }
 
-function conflicts(a: KnownVersion, b: KnownVersion): boolean {
+function areConflicting(a: KnownVersion, b: KnownVersion): boolean {
   const sameVersion = a.version === undefined || b.version === undefined || a.version === b.version;
   return a.value !== b.value || !sameVersion || (a.isWrittenBySource && b.isWrittenBySource);
 }

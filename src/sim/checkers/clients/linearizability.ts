@@ -11,10 +11,10 @@ import { KvorumError } from '../../../base/errors.js';
 import { compareTimes, type HistoryOperation } from '../../history/file.js';
 import { explainViolation } from '../search/explanation.js';
 import { searchLinearization } from '../search/linearization-search.js';
-import { type KeyWithFixedDelete, deletePlacements, isMultiKeyDelete } from './multi-key-deletes.js';
-import { absentValue, noValue, prune, type Register, buildRegister } from './register-model.js';
+import { type KeyWithPinnedDelete, deletePlacements, isMultiKeyDelete } from './multi-key-deletes.js';
+import { absentValueId, noValueId, pruneRegister, type Register, buildRegister } from './register-model.js';
 import { SearchBudget, type SearchLimits } from '../search/search-budget.js';
-import { smallestViolation } from '../search/smallest-violation.js';
+import { findSmallestViolation } from '../search/smallest-violation.js';
 
 export type { SearchLimits } from '../search/search-budget.js';
 
@@ -54,7 +54,7 @@ export function checkLinearizability(
 ): LinearizabilityResult {
   checkLimits(limits);
   const budget = new SearchBudget(limits);
-  const ofKeys = byKey(operations);
+  const ofKeys = groupByKey(operations);
   let undecided: LinearizabilityResult | undefined;
   for (const [key, ofKey] of ofKeys) {
     const result = checkKey(key, ofKey, budget, limits);
@@ -77,7 +77,7 @@ function checkMultiKeyDelete(
   limits: SearchLimits,
 ): LinearizabilityResult {
   const key = deletion.k;
-  const refuted: KeyWithFixedDelete[] = [];
+  const refuted: KeyWithPinnedDelete[] = [];
   for (const keys of deletePlacements(deletion, ofKeys)) {
     const wrong = keys.find(({ operations }) => {
       budget.refundAllConfigurations();
@@ -108,7 +108,7 @@ function checkKey(
     const reason = 'a transaction touches it, and transactions cannot be checked key by key';
     return { result: 'undecided', key, reason };
   }
-  const divergence = operations.find(isContradiction);
+  const divergence = operations.find(isSpuriousCasFailure);
   if (divergence !== undefined) {
     const explanation = `cas by ${divergence.c} failed although the key had the expected value`;
     return { result: 'violation', key, smallest: [divergence], explanation };
@@ -119,7 +119,7 @@ function checkKey(
   if (found.kind === 'linearizable') return { result: 'linearizable' };
   if (found.kind === 'undecided') return { result: 'undecided', key, reason: found.reason };
   // Minimization gets its own budget. Running out only leaves the counterexample longer.
-  const evidence = smallestViolation(found.register, found.until, new SearchBudget(limits));
+  const evidence = findSmallestViolation(found.register, found.untilNs, new SearchBudget(limits));
   const smallest = evidence.map(({ source }) => source);
   return { result: 'violation', key, smallest, explanation: explainViolation(evidence, register.operations) };
 }
@@ -129,7 +129,7 @@ type KeyVerdict =
   | {
       readonly kind: 'violation';
       readonly register: Register;
-      readonly until: number;
+      readonly untilNs: number;
     }
   | { readonly kind: 'undecided'; readonly reason: string };
 
@@ -138,25 +138,27 @@ type KeyVerdict =
  * only after trying every earlier order.
  */
 function checkRegister(register: Register, budget: SearchBudget): KeyVerdict {
-  const written = new Set(register.operations.map(({ writtenValue }) => writtenValue)).add(absentValue).add(noValue);
+  const written = new Set(register.operations.map(({ writtenValue }) => writtenValue))
+    .add(absentValueId)
+    .add(noValueId);
   const neverWritten = register.operations.find(
     ({ expectedValue, isOptional }) => !isOptional && !written.has(expectedValue),
   );
   if (neverWritten !== undefined) {
-    const operation = { ...neverWritten, writtenValue: noValue };
-    return { kind: 'violation', register: { ...register, operations: [operation] }, until: operation.ret };
+    const operation = { ...neverWritten, writtenValue: noValueId };
+    return { kind: 'violation', register: { ...register, operations: [operation] }, untilNs: operation.returnNs };
   }
-  const result = searchLinearization(prune(register), budget);
+  const result = searchLinearization(pruneRegister(register), budget);
   return result.kind === 'violation' ? { ...result, register } : result;
 }
 
 /** Whether a cas failed although it found the expected value. */
-function isContradiction({ op, exp, out }: HistoryOperation): boolean {
+function isSpuriousCasFailure({ op, exp, out }: HistoryOperation): boolean {
   return op === 'cas' && out.st === 'fail' && out.v !== undefined && out.v === exp;
 }
 
 /** Groups operations by key, in order of first use. */
-function byKey(operations: readonly HistoryOperation[]): Map<string, HistoryOperation[]> {
+function groupByKey(operations: readonly HistoryOperation[]): Map<string, HistoryOperation[]> {
   const keys = new Map<string, HistoryOperation[]>();
   for (const operation of operations) {
     // A failed transaction touches no key.

@@ -10,7 +10,9 @@ export interface LockTenure {
 }
 
 /** Mutual exclusion: returns the tenures that ended while the holder could still rely on the lock. */
-export function findEarlyLosses<T extends LockTenure>(tenures: readonly T[]): (T & { readonly earlyMs: number })[] {
+export function findPrematureLockLosses<T extends LockTenure>(
+  tenures: readonly T[],
+): (T & { readonly earlyMs: number })[] {
   return tenures
     .filter(({ validUntilNs, lostAtNs }) => lostAtNs < validUntilNs)
     .map((tenure) => ({ ...tenure, earlyMs: Math.ceil((tenure.validUntilNs - tenure.lostAtNs) / 1e6) }));
@@ -30,13 +32,13 @@ export interface FencedWrite {
 export function findStaleWrites<T extends FencedWrite>(
   writes: readonly T[],
   holderAt?: (revision: number) => number | undefined,
-): (T & { readonly holder: number | undefined })[] {
+): (T & { readonly holderToken: number | undefined })[] {
   let highest = 0;
   return writes
     .toSorted((a, b) => a.revision - b.revision)
     .flatMap((write) => {
       highest = Math.max(highest, write.token);
-      const holder = holderAt === undefined ? highest : holderAt(write.revision);
-      return holder === write.token ? [] : [{ ...write, holder }];
+      const holderToken = holderAt === undefined ? highest : holderAt(write.revision);
+      return holderToken === write.token ? [] : [{ ...write, holderToken }];
     });
 }

@@ -3,7 +3,7 @@
 // Also checks that log base <= durably applied <= applied <= committed <= last index, so the log is compacted
 // only up to what the store holds durably (§5.1).
 
-import { isRebuilt, type Observation, type RaftChecker } from '../raft/node-view.js';
+import { isRebuilt, type RaftObservation, type RaftChecker } from '../raft/node-view.js';
 import type { Violations } from '../violations.js';
 
 export class MonotonicChecker implements RaftChecker {
@@ -13,7 +13,7 @@ export class MonotonicChecker implements RaftChecker {
     this.violations = violations;
   }
 
-  observe(now: Observation, before: Observation | undefined, earlier: Observation | undefined): void {
+  observe(now: RaftObservation, before: RaftObservation | undefined, earlier: RaftObservation | undefined): void {
     this.checkLogBase(now);
     if (earlier !== undefined) this.checkRestart(now, earlier);
     if (now.commitIndex > now.lastIndex || now.appliedIndex > now.commitIndex) {
@@ -35,14 +35,14 @@ export class MonotonicChecker implements RaftChecker {
     }
   }
 
-  private checkLogBase(now: Observation): void {
+  private checkLogBase(now: RaftObservation): void {
     const { baseIndex, durableAppliedIndex, lastIndex, stateMachine } = now;
     if (baseIndex <= lastIndex && (stateMachine === undefined || baseIndex <= durableAppliedIndex)) return;
     const message = `the log (baseIndex ${baseIndex}, lastIndex ${lastIndex}) does not cover the durable applied index ${durableAppliedIndex}`;
     this.violations.add('indexOrder', now.nodeId, message);
   }
 
-  private checkRestart(now: Observation, earlier: Observation): void {
+  private checkRestart(now: RaftObservation, earlier: RaftObservation): void {
     // A member that was repaired after disk corruption may have lost its store as well as its log.
     if (now.stateMachine === undefined || isRebuilt(now, earlier)) return;
     const appliedIndex = now.stateMachine.appliedIndex;

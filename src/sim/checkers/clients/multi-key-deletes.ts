@@ -10,10 +10,10 @@ import type { HistoryOperation } from '../../history/file.js';
 type OperationsByKey = ReadonlyMap<string, readonly HistoryOperation[]>;
 
 /** The time at which a delete took effect. A delete with an unknown outcome may never have taken effect. */
-type Instant = number | 'never';
+type EffectTime = number | 'never';
 
 /** One key's operations, with the delete fixed at one instant. */
-export interface KeyWithFixedDelete {
+export interface KeyWithPinnedDelete {
   readonly key: string;
   readonly operations: readonly HistoryOperation[];
 }
@@ -23,14 +23,17 @@ export function isMultiKeyDelete({ op, keys, out }: HistoryOperation): boolean {
 }
 
 /** Yields, for each candidate instant of the delete, its keys with the delete fixed there. */
-export function* deletePlacements(deletion: HistoryOperation, byKey: OperationsByKey): Generator<KeyWithFixedDelete[]> {
+export function* deletePlacements(
+  deletion: HistoryOperation,
+  byKey: OperationsByKey,
+): Generator<KeyWithPinnedDelete[]> {
   const { keys = [] } = deletion;
-  for (const instant of candidateInstants(deletion, byKey)) {
+  for (const instant of candidateEffectTimes(deletion, byKey)) {
     yield keys.map((key) => ({ key, operations: withDeleteAt(byKey.get(key) ?? [], deletion, instant) }));
   }
 }
 
-function candidateInstants(deletion: HistoryOperation, byKey: OperationsByKey): Instant[] {
+function candidateEffectTimes(deletion: HistoryOperation, byKey: OperationsByKey): EffectTime[] {
   const isOpen = deletion.out.st === 'unknown';
   const end = isOpen ? Infinity : (deletion.ret ?? Infinity);
   const returns = (deletion.keys ?? []).flatMap((key) => (byKey.get(key) ?? []).map(({ ret }) => ret ?? Infinity));
@@ -41,7 +44,7 @@ function candidateInstants(deletion: HistoryOperation, byKey: OperationsByKey): 
 function withDeleteAt(
   operations: readonly HistoryOperation[],
   deletion: HistoryOperation,
-  instant: Instant,
+  instant: EffectTime,
 ): HistoryOperation[] {
   const others = operations.filter((other) => other !== deletion);
   if (instant === 'never') return others;

@@ -10,7 +10,7 @@ import { checkRealTimeOrder, type TimedOperation } from './real-time.js';
  * `clockFrozenMs` is the total time for which node clocks were frozen; staleness may exceed its bound by that
  * much.
  */
-export function checkReadLevels(
+export function checkReadConsistency(
   operations: readonly OperationRecord[],
   clockFrozenMs: number,
   violations: Violations,
@@ -19,13 +19,15 @@ export function checkReadLevels(
   if (!succeeded.some(mayBeStale)) return;
   for (const client of new Set(succeeded.map((operation) => operation.client))) {
     const own = succeeded.filter((operation) => operation.client === client);
-    const placed = own.map((operation) => toTimed(operation, mayBeStale(operation) ? 0 : undefined));
+    const placed = own.map((operation) => toTimedOperation(operation, mayBeStale(operation) ? 0 : undefined));
     checkRealTimeOrder(placed, (stale, before) => {
       const both = `${describeOperation(stale)} is older than the same client's earlier ${describeOperation(before)}`;
       violations.add('ownWrites', client, both);
     });
   }
-  const placed = succeeded.map((operation) => toTimed(operation, allowedStalenessMs(operation, clockFrozenMs)));
+  const placed = succeeded.map((operation) =>
+    toTimedOperation(operation, allowedStalenessMs(operation, clockFrozenMs)),
+  );
   checkRealTimeOrder(placed, (stale, before) => {
     const both = `${describeOperation(stale)} exceeds its staleness bound: it misses ${describeOperation(before)}`;
     violations.add('staleness', stale.client, both);
@@ -42,14 +44,14 @@ function allowedStalenessMs({ call }: OperationRecord, clockFrozenMs: number): n
  * `ageMs` is how stale the operation may be. Without it, the operation is not checked itself and serves only
  * as evidence against others.
  */
-function toTimed(operation: OperationRecord, ageMs: number | undefined): TimedOperation<OperationRecord> {
+function toTimedOperation(operation: OperationRecord, ageMs: number | undefined): TimedOperation<OperationRecord> {
   const { calledUs, returnedUs = Infinity, result } = operation;
   return {
     operation,
-    called: calledUs - (ageMs ?? 0) * 1_000,
-    returned: returnedUs,
+    callTime: calledUs - (ageMs ?? 0) * 1_000,
+    returnTime: returnedUs,
     revision: result !== undefined && 'revision' in result ? result.revision : 0,
     isWrite: tookEffect(operation),
-    isChecked: ageMs !== undefined,
+    mustBeFresh: ageMs !== undefined,
   };
 }

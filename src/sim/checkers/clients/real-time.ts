@@ -6,13 +6,13 @@
 export interface TimedOperation<T> {
   readonly operation: T;
   /** Any time unit, as long as all operations use the same one. */
-  readonly called: number;
-  readonly returned: number;
+  readonly callTime: number;
+  readonly returnTime: number;
   readonly revision: number;
   /** The operation created the revision. */
   readonly isWrite: boolean;
   /** If false, the operation serves only as evidence and may itself be stale. */
-  readonly isChecked?: boolean;
+  readonly mustBeFresh?: boolean;
 }
 
 /** Calls `onStale` for each operation that is stale relative to one that returned before it was called. */
@@ -20,18 +20,18 @@ export function checkRealTimeOrder<T>(
   timed: readonly TimedOperation<T>[],
   onStale: (stale: T, returnedBefore: T) => void,
 ): void {
-  const byReturn = [...timed].sort((a, b) => a.returned - b.returned);
-  const byCall = [...timed].sort((a, b) => a.called - b.called);
+  const byReturn = [...timed].sort((a, b) => a.returnTime - b.returnTime);
+  const byCall = [...timed].sort((a, b) => a.callTime - b.callTime);
   let next = 0;
   let newest: TimedOperation<T> | undefined;
-  for (const { operation, called, revision, isWrite, isChecked = true } of byCall) {
+  for (const { operation, callTime, revision, isWrite, mustBeFresh = true } of byCall) {
     for (;;) {
       const candidate = byReturn[next];
-      if (candidate === undefined || candidate.returned >= called) break;
+      if (candidate === undefined || candidate.returnTime >= callTime) break;
       next++;
       if (newest === undefined || candidate.revision >= newest.revision) newest = candidate;
     }
-    if (newest === undefined || !isChecked) continue;
+    if (newest === undefined || !mustBeFresh) continue;
     const isStale = isWrite ? revision <= newest.revision : revision < newest.revision;
     if (isStale) onStale(operation, newest.operation);
   }

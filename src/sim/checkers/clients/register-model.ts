@@ -8,19 +8,19 @@
 import type { HistoryOperation } from '../../history/file.js';
 
 /** Value number of an absent key. */
-export const absentValue = 0;
+export const absentValueId = 0;
 /** Used instead of a value number when an operation reads nothing or writes nothing. */
-export const noValue = -1;
+export const noValueId = -1;
 
 export interface RegisterOperation {
   readonly source: HistoryOperation;
-  /** The value it read, or `noValue`. */
+  /** The value it read, or `noValueId`. */
   readonly expectedValue: number;
-  /** The value it wrote, or `noValue`. */
+  /** The value it wrote, or `noValueId`. */
   readonly writtenValue: number;
-  readonly call: number;
+  readonly callNs: number;
   /** Infinity for one that may take effect at any time. */
-  readonly ret: number;
+  readonly returnNs: number;
   /** The outcome is unknown, so it may never have happened. */
   readonly isOptional: boolean;
 }
@@ -45,7 +45,7 @@ export interface PrunedRegister {
   readonly definiteOperations: readonly RegisterOperation[];
   readonly optionalWriteGroups: readonly OptionalWriteGroup[];
   /** The highest value number. It stands for every value that is never read. */
-  readonly unreadValue: number;
+  readonly neverReadValueId: number;
 }
 
 /**
@@ -53,7 +53,7 @@ export interface PrunedRegister {
  * comparison failed counts as a read, and so does a delete that found nothing.
  */
 export function buildRegister(operations: readonly HistoryOperation[]): Register {
-  const numbers = new Map<string | null, number>([[null, absentValue]]);
+  const numbers = new Map<string | null, number>([[null, absentValueId]]);
   const numberOf = (value: string | null | undefined): number => {
     const known = numbers.get(value ?? null);
     if (known !== undefined) return known;
@@ -64,26 +64,26 @@ export function buildRegister(operations: readonly HistoryOperation[]): Register
   for (const source of operations) {
     const { op, v, exp, call, out } = source;
     const isOptional = out.st === 'unknown';
-    const ret = isOptional ? Infinity : (source.ret ?? Infinity);
-    const base = { source, call, ret, isOptional };
+    const returnNs = isOptional ? Infinity : (source.ret ?? Infinity);
+    const base = { source, callNs: call, returnNs, isOptional };
     if (out.st === 'fail') {
       if (op === 'cas' && out.v !== undefined) {
-        found.push({ ...base, expectedValue: numberOf(out.v), writtenValue: noValue });
+        found.push({ ...base, expectedValue: numberOf(out.v), writtenValue: noValueId });
       }
     } else if (op === 'get') {
-      if (!isOptional) found.push({ ...base, expectedValue: numberOf(out.v), writtenValue: noValue });
+      if (!isOptional) found.push({ ...base, expectedValue: numberOf(out.v), writtenValue: noValueId });
     } else if (op === 'put' || op === 'delete') {
       const isRead = op === 'delete' && out.n === 0;
-      const writtenValue = isRead ? noValue : op === 'put' ? numberOf(v) : absentValue;
-      found.push({ ...base, expectedValue: isRead ? absentValue : noValue, writtenValue });
+      const writtenValue = isRead ? noValueId : op === 'put' ? numberOf(v) : absentValueId;
+      found.push({ ...base, expectedValue: isRead ? absentValueId : noValueId, writtenValue });
     } else if (op === 'cas') {
       // A cas that writes the expected value is a read, and is irrelevant if its outcome is unknown.
       const isRead = v === exp;
       if (isRead && isOptional) continue;
-      found.push({ ...base, expectedValue: numberOf(exp), writtenValue: isRead ? noValue : numberOf(v) });
+      found.push({ ...base, expectedValue: numberOf(exp), writtenValue: isRead ? noValueId : numberOf(v) });
     }
   }
-  found.sort((a, b) => a.call - b.call || (a.ret < b.ret ? -1 : a.ret > b.ret ? 1 : 0));
+  found.sort((a, b) => a.callNs - b.callNs || (a.returnNs < b.returnNs ? -1 : a.returnNs > b.returnNs ? 1 : 0));
   return { operations: found, valueCount: numbers.size };
 }
 
@@ -91,27 +91,30 @@ export function buildRegister(operations: readonly HistoryOperation[]): Register
 class ValueCounts {
   /** The number of definite reads of the value, and their earliest return time. */
   readonly definiteReadCounts: Int32Array;
-  readonly earliestReadReturns: Float64Array;
+  readonly earliestReadReturnsNs: Float64Array;
   /** The number of definite and optional operations that require the value. */
   readonly readerCounts: Int32Array;
-  /** The initial state counts as a writer of `absentValue`. */
+  /** The initial state counts as a writer of `absentValueId`. */
   readonly writerCounts: Int32Array;
 
   constructor(operations: Iterable<RegisterOperation>, valueCount: number) {
     this.definiteReadCounts = new Int32Array(valueCount);
-    this.earliestReadReturns = new Float64Array(valueCount).fill(Infinity);
+    this.earliestReadReturnsNs = new Float64Array(valueCount).fill(Infinity);
     this.readerCounts = new Int32Array(valueCount);
     this.writerCounts = new Int32Array(valueCount);
-    this.writerCounts[absentValue] = 1;
-    for (const { expectedValue, writtenValue, ret, isOptional } of operations) {
-      if (expectedValue !== noValue) {
-        add(this.readerCounts, expectedValue);
+    this.writerCounts[absentValueId] = 1;
+    for (const { expectedValue, writtenValue, returnNs, isOptional } of operations) {
+      if (expectedValue !== noValueId) {
+        incrementCount(this.readerCounts, expectedValue);
         if (!isOptional) {
-          add(this.definiteReadCounts, expectedValue);
-          this.earliestReadReturns[expectedValue] = Math.min(this.earliestReadReturns[expectedValue] ?? Infinity, ret);
+          incrementCount(this.definiteReadCounts, expectedValue);
+          this.earliestReadReturnsNs[expectedValue] = Math.min(
+            this.earliestReadReturnsNs[expectedValue] ?? Infinity,
+            returnNs,
+          );
         }
       }
-      if (writtenValue !== noValue) add(this.writerCounts, writtenValue);
+      if (writtenValue !== noValueId) incrementCount(this.writerCounts, writtenValue);
     }
   }
 }
@@ -124,50 +127,50 @@ class ValueCounts {
  *
  * Definite writes that are never read stay, and share one value number.
  */
-export function prune({ operations, valueCount }: Register): PrunedRegister {
+export function pruneRegister({ operations, valueCount }: Register): PrunedRegister {
   let definite = operations.filter(({ isOptional }) => !isOptional);
   let open = operations.filter(({ isOptional }) => isOptional);
   let counts = new ValueCounts(operations, valueCount);
   for (;;) {
-    const decided = open.filter(({ writtenValue }) => isDecided(counts, writtenValue));
+    const decided = open.filter(({ writtenValue }) => isReadWithSingleWriter(counts, writtenValue));
     const kept = open.filter(
-      ({ writtenValue }) => counts.readerCounts[writtenValue] !== 0 && !isDecided(counts, writtenValue),
+      ({ writtenValue }) => counts.readerCounts[writtenValue] !== 0 && !isReadWithSingleWriter(counts, writtenValue),
     );
     if (kept.length === open.length) break;
     const happened = decided.map((operation) => ({
       ...operation,
       isOptional: false,
-      ret: Math.max(operation.call, counts.earliestReadReturns[operation.writtenValue] ?? Infinity),
+      returnNs: Math.max(operation.callNs, counts.earliestReadReturnsNs[operation.writtenValue] ?? Infinity),
     }));
     definite = [...definite, ...happened];
     open = kept;
     counts = new ValueCounts([...definite, ...open], valueCount);
   }
   const visible = definite.map((operation) =>
-    operation.writtenValue !== noValue && counts.readerCounts[operation.writtenValue] === 0
+    operation.writtenValue !== noValueId && counts.readerCounts[operation.writtenValue] === 0
       ? { ...operation, writtenValue: valueCount }
       : operation,
   );
-  visible.sort((a, b) => a.call - b.call || a.ret - b.ret);
-  return { definiteOperations: visible, optionalWriteGroups: groupOptionalWrites(open), unreadValue: valueCount };
+  visible.sort((a, b) => a.callNs - b.callNs || a.returnNs - b.returnNs);
+  return { definiteOperations: visible, optionalWriteGroups: groupOptionalWrites(open), neverReadValueId: valueCount };
 }
 
-function isDecided(counts: ValueCounts, value: number): boolean {
+function isReadWithSingleWriter(counts: ValueCounts, value: number): boolean {
   return counts.definiteReadCounts[value] !== 0 && counts.writerCounts[value] === 1;
 }
 
 function groupOptionalWrites(open: readonly RegisterOperation[]): OptionalWriteGroup[] {
   const classes = new Map<string, { expectedValue: number; writtenValue: number; callTimes: number[] }>();
-  for (const { expectedValue, writtenValue, call } of open) {
+  for (const { expectedValue, writtenValue, callNs } of open) {
     const name = `${expectedValue} ${writtenValue}`;
     const known = classes.get(name);
-    if (known === undefined) classes.set(name, { expectedValue, writtenValue, callTimes: [call] });
-    else known.callTimes.push(call);
+    if (known === undefined) classes.set(name, { expectedValue, writtenValue, callTimes: [callNs] });
+    else known.callTimes.push(callNs);
   }
   for (const { callTimes } of classes.values()) callTimes.sort((a, b) => a - b);
   return [...classes.values()];
 }
 
-function add(counts: Int32Array, value: number): void {
+function incrementCount(counts: Int32Array, value: number): void {
   counts[value] = (counts[value] ?? 0) + 1;
 }

@@ -7,16 +7,16 @@ import { checkAcknowledged } from '../raft/durability.js';
 import { checkWrittenOnce, UniqueRevisionChecker } from './exactly-once.js';
 import { checkClientErrors } from '../raft/client-errors.js';
 import { checkResponses, checkRevisionSequence, checkRevisionsRealTime } from './revisions.js';
-import { Timeline, type VersionFact } from './timeline.js';
+import { StoreTimeline, type StoredVersion } from './timeline.js';
 import type { Violations } from '../violations.js';
 
 /** Checks a whole run. `facts`: the complete history of the store, by ascending revision. */
 export function checkHistory(
   operations: readonly OperationRecord[],
-  facts: readonly VersionFact[],
+  facts: readonly StoredVersion[],
   violations: Violations,
 ): void {
-  const timeline = new Timeline(facts);
+  const timeline = new StoreTimeline(facts);
   checkRevisionSequence(timeline, violations);
   const revisions = new UniqueRevisionChecker(violations);
   for (const operation of operations) {

@@ -8,7 +8,7 @@ import { didCreateRevision, reportedVersion } from './known-versions.js';
 
 export class RevisionSpace {
   /** Ascending, without duplicates. */
-  private readonly takenRevisions: readonly number[];
+  private readonly reportedRevisions: readonly number[];
   /** Ascending return times. `highest[i]` is the highest revision reported up to `returnTimes[i]`. */
   private readonly returnTimes: readonly number[];
   private readonly highestRevisions: readonly number[];
@@ -34,7 +34,7 @@ export class RevisionSpace {
       const before = didCreateRevision(operation) ? 1 : 0;
       if (out.rev !== undefined) requests.push({ call: operation.call, revision: out.rev - before });
     }
-    this.takenRevisions = [...taken].sort((a, b) => a - b);
+    this.reportedRevisions = [...taken].sort((a, b) => a - b);
     responses.sort((a, b) => a.ret - b.ret);
     this.returnTimes = responses.map(({ ret }) => ret);
     let highest = 0;
@@ -46,18 +46,18 @@ export class RevisionSpace {
   }
 
   /** Counts the revisions strictly between `from` and `to` that no response reports. */
-  countFreeBetween(from: number, to: number): number {
+  countUnreportedBetween(from: number, to: number): number {
     if (to - from < 2) return 0;
-    return to - from - 1 - (countBelow(this.takenRevisions, to) - countBelow(this.takenRevisions, from + 1));
+    return to - from - 1 - (countBelow(this.reportedRevisions, to) - countBelow(this.reportedRevisions, from + 1));
   }
 
   /** The highest revision returned to any client before `time`; 0 if none. */
-  highestBefore(time: number): number {
+  highestRevisionBefore(time: number): number {
     return this.highestRevisions[countBelow(this.returnTimes, time) - 1] ?? 0;
   }
 
   /** An upper bound on the store's revision at `time`, derived from later calls. */
-  upperBoundAt(time: number): number {
+  revisionUpperBoundAt(time: number): number {
     return this.lowestRevisions[countBelow(this.callTimes, time + 1)] ?? Infinity;
   }
 }

@@ -9,34 +9,34 @@ import {
   describeOperation,
   mayBeStale,
   type OperationRecord,
-  type RecordSeen,
+  type ObservedRecord,
   tookEffect,
 } from '../../history/history.js';
 import type { HistoryOperation } from '../../history/file.js';
 import { type Finding, Findings } from '../findings.js';
 import {
   countVersions,
-  evidenceByKey,
+  collectEvidencePerKey,
   valueRead,
   didCreateRevision,
   type KeyEvidence,
   reportedVersion,
-  newestAt,
+  newestVersionAt,
   valueWritten,
 } from './known-versions.js';
 import { checkRealTimeOrder, type TimedOperation } from './real-time.js';
 import { RevisionSpace } from './revision-space.js';
-import type { Timeline, VersionFact } from './timeline.js';
+import type { StoreTimeline, StoredVersion } from './timeline.js';
 import type { Violations } from '../violations.js';
 
 /**
  * Checks that each mutating entry adds exactly 1 to the revision, and that `createRevision` and `version`
  * follow from earlier writes.
  */
-export function checkRevisionSequence(timeline: Timeline, violations: Violations): void {
+export function checkRevisionSequence(timeline: StoreTimeline, violations: Violations): void {
   // `beginRevisions` leaves revision 1 empty.
-  let previous = timeline.facts[0]?.revision === 2 ? 1 : 0;
-  for (const fact of timeline.facts) {
+  let previous = timeline.versions[0]?.revision === 2 ? 1 : 0;
+  for (const fact of timeline.versions) {
     if (fact.revision !== previous && fact.revision !== previous + 1) {
       violations.add(
         'revisionSequence',
@@ -46,7 +46,7 @@ export function checkRevisionSequence(timeline: Timeline, violations: Violations
     }
     previous = fact.revision;
     if (fact.deleted) continue;
-    const before = timeline.at(fact.key, fact.revision - 1);
+    const before = timeline.versionAt(fact.key, fact.revision - 1);
     const version = (before?.version ?? 0) + 1;
     const createRevision = before?.createRevision ?? fact.revision;
     if (fact.version !== version || fact.createRevision !== createRevision) {
@@ -57,7 +57,7 @@ export function checkRevisionSequence(timeline: Timeline, violations: Violations
 }
 
 /** Checks the records returned by a read, or the result of a write's condition. */
-export function checkResponses(operation: OperationRecord, timeline: Timeline, violations: Violations): void {
+export function checkResponses(operation: OperationRecord, timeline: StoreTimeline, violations: Violations): void {
   const { call, result, client } = operation;
   if (result?.kind === 'read') {
     checkRead(operation, timeline, violations);
@@ -65,7 +65,7 @@ export function checkResponses(operation: OperationRecord, timeline: Timeline, v
     checkCondition(operation, timeline, violations);
     checkTransactionReads(operation, timeline, violations);
     const foundNothing = call.kind === 'delete' && result.code === 'OK' && result.count === 0;
-    if (!foundNothing || timeline.at(call.key, result.revision) === undefined) return;
+    if (!foundNothing || timeline.versionAt(call.key, result.revision) === undefined) return;
     violations.add(
       'readValue',
       client,
@@ -75,7 +75,7 @@ export function checkResponses(operation: OperationRecord, timeline: Timeline, v
 }
 
 /** Checks that a transaction's steps read the state before its revision, plus its own writes. */
-function checkTransactionReads(operation: OperationRecord, timeline: Timeline, violations: Violations): void {
+function checkTransactionReads(operation: OperationRecord, timeline: StoreTimeline, violations: Violations): void {
   const { call, result, client } = operation;
   if (call.kind !== 'put' || call.twin === undefined || result?.kind !== 'written') return;
   const { code, revision, found } = result;
@@ -83,8 +83,8 @@ function checkTransactionReads(operation: OperationRecord, timeline: Timeline, v
   if (found === undefined) return;
   const expected =
     code === 'OK'
-      ? [timeline.at(call.key, revision - 1), timeline.at(call.twin, revision)]
-      : [timeline.at(call.key, revision)];
+      ? [timeline.versionAt(call.key, revision - 1), timeline.versionAt(call.twin, revision)]
+      : [timeline.versionAt(call.key, revision)];
   const isSame =
     found.length === expected.length &&
     expected.every((fact, i) => (fact === undefined ? found[i] === null : isSameRecord(fact, found[i] ?? undefined)));
@@ -97,7 +97,7 @@ function checkTransactionReads(operation: OperationRecord, timeline: Timeline, v
   );
 }
 
-function checkCondition(operation: OperationRecord, timeline: Timeline, violations: Violations): void {
+function checkCondition(operation: OperationRecord, timeline: StoreTimeline, violations: Violations): void {
   const { call, result, client } = operation;
   if (result?.kind !== 'written' || (call.kind !== 'put' && call.kind !== 'delete')) return;
   if (call.condition === undefined) {
@@ -113,7 +113,7 @@ function checkCondition(operation: OperationRecord, timeline: Timeline, violatio
   // A successful write was evaluated just before its own revision. A rejected write, or a delete that found
   // nothing, creates no revision and was evaluated at the one it reports.
   const evaluatedAt = tookEffect(operation) ? result.revision - 1 : result.revision;
-  const actual = timeline.at(call.key, evaluatedAt)?.revision ?? 0;
+  const actual = timeline.versionAt(call.key, evaluatedAt)?.revision ?? 0;
   if ((actual === call.condition) !== (result.code === 'OK')) {
     violations.add(
       'conditionJudged',
@@ -123,13 +123,13 @@ function checkCondition(operation: OperationRecord, timeline: Timeline, violatio
   }
 }
 
-function checkRead(operation: OperationRecord, timeline: Timeline, violations: Violations): void {
+function checkRead(operation: OperationRecord, timeline: StoreTimeline, violations: Violations): void {
   const { call, result, client } = operation;
   if (result?.kind !== 'read' || (call.kind !== 'get' && call.kind !== 'range')) return;
   const expected =
     call.kind === 'range'
       ? timeline.range(call.start, call.limit, result.revision)
-      : [timeline.at(call.key, result.revision)].filter((fact) => fact !== undefined);
+      : [timeline.versionAt(call.key, result.revision)].filter((fact) => fact !== undefined);
   const isSame =
     expected.length === result.records.length && expected.every((fact, i) => isSameRecord(fact, result.records[i]));
   if (isSame) return;
@@ -137,7 +137,7 @@ function checkRead(operation: OperationRecord, timeline: Timeline, violations: V
   violations.add('readValue', client, `${describeOperation(operation)}; the store's history has [${description}]`);
 }
 
-function isSameRecord(fact: VersionFact, seen: RecordSeen | undefined): boolean {
+function isSameRecord(fact: StoredVersion, seen: ObservedRecord | undefined): boolean {
   return (
     seen !== undefined &&
     fact.key === seen.key &&
@@ -156,8 +156,8 @@ export function checkRevisionsRealTime(operations: readonly OperationRecord[], v
     if (result === undefined || result.kind === 'failed') continue;
     const { revision } = result;
     const isWrite = tookEffect(operation);
-    const times = { called: calledUs, returned: returnedUs ?? 0 };
-    timed.push({ operation, ...times, revision, isWrite, isChecked: !mayBeStale(operation) });
+    const times = { callTime: calledUs, returnTime: returnedUs ?? 0 };
+    timed.push({ operation, ...times, revision, isWrite, mustBeFresh: !mayBeStale(operation) });
   }
   checkRealTimeOrder(timed, (stale, returnedBefore) => {
     const returned = `${describeOperation(returnedBefore)} returned`;
@@ -181,7 +181,7 @@ export function checkRevisionsRealTime(operations: readonly OperationRecord[], v
  */
 export function checkByRevisions(operations: readonly HistoryOperation[]): Finding[] {
   const findings = new Findings();
-  const evidence = evidenceByKey(operations);
+  const evidence = collectEvidencePerKey(operations);
   const space = new RevisionSpace(operations);
   for (const ofKey of evidence) {
     for (const [one, other] of ofKey.contradictions) {
@@ -225,7 +225,7 @@ function checkValueRead(operation: HistoryOperation, evidence: KeyEvidence, find
   if (found === undefined || out.rev === undefined) return;
   // The replaced value was current just before the write's revision.
   const at = isSwap && didCreateRevision(operation) ? out.rev - 1 : out.rev;
-  const newest = newestAt(evidence, at);
+  const newest = newestVersionAt(evidence, at);
   const id = isSwap ? 'conditionJudged' : 'readValue';
   const named = isSwap ? undefined : reportedVersion(operation);
   if (named !== undefined && named.revision > at) {
@@ -257,7 +257,7 @@ function checkAbsentDuringCall(
 ): void {
   const { call, ret, out } = operation;
   if (valueRead(operation) !== null || out.rev !== undefined || ret === null) return;
-  const [from, to] = [space.highestBefore(call), space.upperBoundAt(ret)];
+  const [from, to] = [space.highestRevisionBefore(call), space.revisionUpperBoundAt(ret)];
   const before = countVersions(evidence, from);
   if (before === 0 || mayComeFromUnknownWrite(null, operation, evidence)) return;
   const within = evidence.versions.slice(before - 1, countVersions(evidence, to));
@@ -280,9 +280,9 @@ function checkVersionWriters(evidence: KeyEvidence, findings: Findings): void {
 function mayComeFromUnknownWrite(
   value: string | null,
   finder: HistoryOperation,
-  { firstUnorderedCallByValue }: KeyEvidence,
+  { firstUnorderedCallNsByValue }: KeyEvidence,
 ): boolean {
-  return (firstUnorderedCallByValue.get(value) ?? Infinity) <= (finder.ret ?? 0);
+  return (firstUnorderedCallNsByValue.get(value) ?? Infinity) <= (finder.ret ?? 0);
 }
 
 /** Checks that one key's versions respect real time, including reads that report only a modRevision. */
@@ -291,8 +291,8 @@ function checkKeyRealTime({ operations }: KeyEvidence, findings: Findings): void
   for (const operation of operations) {
     const named = reportedVersion(operation);
     if (named === undefined || operation.ret === null) continue;
-    const { call: called, ret: returned } = operation;
-    timed.push({ operation, called, returned, revision: named.revision, isWrite: named.isWrittenBySource });
+    const { call: callTime, ret: returnTime } = operation;
+    timed.push({ operation, callTime, returnTime, revision: named.revision, isWrite: named.isWrittenBySource });
   }
   checkRealTimeOrder(timed, (stale, returnedBefore) => {
     findings.add(
@@ -308,9 +308,9 @@ function checkKeyRealTime({ operations }: KeyEvidence, findings: Findings): void
 function checkStoreRealTime(evidence: readonly KeyEvidence[], findings: Findings): void {
   const timed: TimedOperation<HistoryOperation>[] = [];
   for (const operation of evidence.flatMap(({ operations }) => operations)) {
-    const { call: called, ret: returned, out } = operation;
-    if (out.rev === undefined || returned === null || out.st === 'unknown') continue;
-    timed.push({ operation, called, returned, revision: out.rev, isWrite: didCreateRevision(operation) });
+    const { call: callTime, ret: returnTime, out } = operation;
+    if (out.rev === undefined || returnTime === null || out.st === 'unknown') continue;
+    timed.push({ operation, callTime, returnTime, revision: out.rev, isWrite: didCreateRevision(operation) });
   }
   checkRealTimeOrder(timed, (stale, returnedBefore) => {
     findings.add(

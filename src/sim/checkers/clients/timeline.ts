@@ -4,7 +4,7 @@
 import { appendTo, partitionPoint } from '../../../base/collections.js';
 
 /** One version of one key, or its deletion, in the store's history. */
-export interface VersionFact {
+export interface StoredVersion {
   readonly revision: number;
   readonly key: string;
   readonly deleted: boolean;
@@ -13,47 +13,47 @@ export interface VersionFact {
   readonly version: number;
 }
 
-export class Timeline {
+export class StoreTimeline {
   /** By ascending revision. */
-  readonly facts: readonly VersionFact[];
-  private readonly byKey = new Map<string, VersionFact[]>();
-  private readonly byRevision = new Map<number, VersionFact[]>();
-  private readonly byValue = new Map<string, VersionFact[]>();
+  readonly versions: readonly StoredVersion[];
+  private readonly versionsByKey = new Map<string, StoredVersion[]>();
+  private readonly versionsByRevision = new Map<number, StoredVersion[]>();
+  private readonly versionsByValue = new Map<string, StoredVersion[]>();
   private readonly keys: string[];
 
-  /** `facts`: the complete history, by ascending revision. */
-  constructor(facts: readonly VersionFact[]) {
-    this.facts = facts;
-    for (const fact of facts) {
-      appendTo(this.byKey, fact.key, fact);
-      appendTo(this.byRevision, fact.revision, fact);
-      if (!fact.deleted) appendTo(this.byValue, fact.value, fact);
+  /** `versions`: the complete history, by ascending revision. */
+  constructor(versions: readonly StoredVersion[]) {
+    this.versions = versions;
+    for (const fact of versions) {
+      appendTo(this.versionsByKey, fact.key, fact);
+      appendTo(this.versionsByRevision, fact.revision, fact);
+      if (!fact.deleted) appendTo(this.versionsByValue, fact.value, fact);
     }
-    this.keys = [...this.byKey.keys()].sort();
+    this.keys = [...this.versionsByKey.keys()].sort();
   }
 
   /** The newest version of a key at a revision; `undefined` when it does not exist then. */
-  at(key: string, revision: number): VersionFact | undefined {
-    const ofKey = this.byKey.get(key) ?? [];
+  versionAt(key: string, revision: number): StoredVersion | undefined {
+    const ofKey = this.versionsByKey.get(key) ?? [];
     const newest = ofKey[partitionPoint(ofKey, (fact) => fact.revision <= revision) - 1];
     return newest?.deleted === false ? newest : undefined;
   }
 
   /** Up to `limit` keys from `start` on that exist at the revision, ascending. */
-  range(start: string, limit: number, revision: number): VersionFact[] {
-    const found: VersionFact[] = [];
+  range(start: string, limit: number, revision: number): StoredVersion[] {
+    const found: StoredVersion[] = [];
     for (const key of this.keys) {
-      const fact = key >= start ? this.at(key, revision) : undefined;
+      const fact = key >= start ? this.versionAt(key, revision) : undefined;
       if (fact !== undefined && found.length < limit) found.push(fact);
     }
     return found;
   }
 
-  writtenAt(revision: number): readonly VersionFact[] {
-    return this.byRevision.get(revision) ?? [];
+  versionsWrittenAt(revision: number): readonly StoredVersion[] {
+    return this.versionsByRevision.get(revision) ?? [];
   }
 
-  withValue(value: string): readonly VersionFact[] {
-    return this.byValue.get(value) ?? [];
+  versionsWithValue(value: string): readonly StoredVersion[] {
+    return this.versionsByValue.get(value) ?? [];
   }
 }

@@ -26,9 +26,9 @@ export function checkVersionCount(
       const expected = (last?.version ?? 0) + puts.length;
       const deletions = version < expected ? 1 : 0;
       const missing = deletions === 0 ? version - expected : Math.max(0, version - puts.length);
-      const freeRevisions = space.countFreeBetween(last?.revision ?? 0, revision);
+      const freeRevisions = space.countUnreportedBetween(last?.revision ?? 0, revision);
       if (missing > sparePuts || deletions > spareDeletions || missing + deletions > freeRevisions) {
-        report(known, last, puts, findings);
+        reportVersionMismatch(known, last, puts, findings);
       } else {
         sparePuts -= missing;
         spareDeletions -= deletions;
@@ -39,13 +39,13 @@ export function checkVersionCount(
   }
 }
 
-function report(
+function reportVersionMismatch(
   known: KnownVersion,
   last: KnownVersion | undefined,
   puts: readonly KnownVersion[],
   findings: Findings,
 ): void {
-  const { version = 0, versionReporter } = known;
+  const { version = 0, versionSource } = known;
   const before = last?.version ?? 0;
   const isLost = version < before + puts.length;
   const count = puts.length === 1 ? '1 write is' : `${puts.length} writes are`;
@@ -54,6 +54,6 @@ function report(
     ? `the key's version is ${version}, which is too low: ${writes}, and the key was not deleted`
     : `the key's version is ${version}, which is too high: only ${writes}, and no other write can explain the difference`;
   const others = [...(last === undefined ? [] : [last]), ...puts].map((one) => one.source);
-  const evidence = new Set(others.filter((one) => one !== versionReporter));
-  findings.add(isLost ? 'acknowledgedWriteLost' : 'appliedTwice', reason, versionReporter, ...evidence);
+  const evidence = new Set(others.filter((one) => one !== versionSource));
+  findings.add(isLost ? 'acknowledgedWriteLost' : 'appliedTwice', reason, versionSource, ...evidence);
 }

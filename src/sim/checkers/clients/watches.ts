@@ -5,19 +5,25 @@
 
 import { assertNever } from '../../../base/assert.js';
 import type { WatchPosition } from '../../../client/options.js';
-import type { OperationRecord, RecordSeen } from '../../history/history.js';
-import type { BatchSeen, EventSeen, WatchSession, WatchObservation, WatchRecord } from '../../history/watches.js';
+import type { OperationRecord, ObservedRecord } from '../../history/history.js';
+import type {
+  ObservedBatch,
+  ObservedEvent,
+  WatchSession,
+  WatchObservation,
+  WatchRecord,
+} from '../../history/watches.js';
 import type { InvariantId, Violations } from '../violations.js';
-import { Timeline, type VersionFact } from './timeline.js';
+import { StoreTimeline, type StoredVersion } from './timeline.js';
 
 /** `facts`: the complete history of the store, by ascending revision. */
 export function checkWatches(
   watches: readonly WatchRecord[],
   operations: readonly OperationRecord[],
-  facts: readonly VersionFact[],
+  facts: readonly StoredVersion[],
   violations: Violations,
 ): void {
-  const timeline = new Timeline(facts);
+  const timeline = new StoreTimeline(facts);
   for (const watch of watches) new WatchChecker(watch, operations, timeline).check(violations);
 }
 
@@ -26,7 +32,7 @@ interface Problem {
   readonly message: string;
 }
 
-interface SubRevisionFact extends VersionFact {
+interface VersionWithSubRevision extends StoredVersion {
   /** Its position among the writes of its revision. */
   readonly sub: number;
 }
@@ -36,22 +42,22 @@ const createProblem = (message: string): Problem => ({ id: 'watchEvents', messag
 class WatchChecker {
   private readonly watch: WatchRecord;
   private readonly operations: readonly OperationRecord[];
-  private readonly timeline: Timeline;
+  private readonly timeline: StoreTimeline;
   /** The writes to the watched keys. */
-  private readonly watchedWrites: readonly SubRevisionFact[];
+  private readonly watchedWrites: readonly VersionWithSubRevision[];
   /** The index of the first undelivered write; `undefined` until the watch's start is known. */
   private nextWriteIndex: number | undefined;
   /** Everything through this revision has been delivered. */
   private deliveredRevision = 0;
   /** The part of a resync's state that has arrived so far. */
-  private partialResync: { readonly revision: number; readonly records: RecordSeen[] } | undefined;
+  private partialResync: { readonly revision: number; readonly records: ObservedRecord[] } | undefined;
 
-  constructor(watch: WatchRecord, operations: readonly OperationRecord[], timeline: Timeline) {
+  constructor(watch: WatchRecord, operations: readonly OperationRecord[], timeline: StoreTimeline) {
     this.watch = watch;
     this.operations = operations;
     this.timeline = timeline;
-    this.watchedWrites = timeline.facts
-      .map((fact) => ({ ...fact, sub: timeline.writtenAt(fact.revision).indexOf(fact) }))
+    this.watchedWrites = timeline.versions
+      .map((fact) => ({ ...fact, sub: timeline.versionsWrittenAt(fact.revision).indexOf(fact) }))
       .filter(({ key }) => key.startsWith(watch.prefix));
   }
 
@@ -60,7 +66,8 @@ class WatchChecker {
     const { name, prefix, sessions } = this.watch;
     let read: number | undefined;
     for (const [i, session] of sessions.entries()) {
-      const found = this.begin(session, i === 0, read) ?? this.checkObservations(session, (next) => (read = next));
+      const found =
+        this.beginSession(session, i === 0, read) ?? this.checkObservations(session, (next) => (read = next));
       if (found === undefined) continue;
       violations.add(found.id, name, `the watcher of ${prefix}* (process ${i + 1}): ${found.message}`);
       return;
@@ -71,13 +78,13 @@ class WatchChecker {
    * Starts checking a new watcher process. `read` is the index in `watchedWrites` up to which the previous process had
    * read.
    */
-  private begin({ position }: WatchSession, isFirst: boolean, read: number | undefined): Problem | undefined {
+  private beginSession({ position }: WatchSession, isFirst: boolean, read: number | undefined): Problem | undefined {
     this.partialResync = undefined;
-    this.nextWriteIndex = position === undefined ? undefined : this.indexAfter(position);
+    this.nextWriteIndex = position === undefined ? undefined : this.writeIndexAfter(position);
     this.deliveredRevision = position === undefined ? 0 : position.revision - (position.sub === undefined ? 0 : 1);
     if (isFirst || read === undefined || this.nextWriteIndex === read) return undefined;
     return createProblem(
-      `resumes after revision ${position?.revision}, position ${position?.sub}, but its next unread event is ${describe(this.watchedWrites[read])}`,
+      `resumes after revision ${position?.revision}, position ${position?.sub}, but its next unread event is ${describeVersion(this.watchedWrites[read])}`,
     );
   }
 
@@ -93,7 +100,7 @@ class WatchChecker {
       if (found !== undefined) return found;
       if (note.kind === 'batch') batches++;
       // A partly read resync counts for nothing, so the watch must resync again.
-      if (batches <= session.readCount) reads(this.partialResync === undefined ? this.nextWriteIndex : 0);
+      if (batches <= session.readBatchCount) reads(this.partialResync === undefined ? this.nextWriteIndex : 0);
     }
     return undefined;
   }
@@ -111,7 +118,7 @@ class WatchChecker {
       case 'batch':
         return note.batch.kind === 'changes'
           ? this.checkChanges(note.batch)
-          : this.checkEntries(note.batch, note.compactedRevision, session);
+          : this.checkResyncBatch(note.batch, note.compactedRevision, session);
       case 'refused':
         return createProblem(`rejected a message from a node: ${note.message}`);
       case 'ended':
@@ -121,13 +128,13 @@ class WatchChecker {
     }
   }
 
-  private startAt(revision: number, { openedUs }: WatchSession): Problem | undefined {
+  private startAt(revision: number, { openedAtUs }: WatchSession): Problem | undefined {
     let newest = 0;
     for (const { returnedUs, result } of this.operations) {
-      if (returnedUs === undefined || returnedUs > openedUs) continue;
+      if (returnedUs === undefined || returnedUs > openedAtUs) continue;
       if (result !== undefined && result.kind !== 'failed') newest = Math.max(newest, result.revision);
     }
-    this.nextWriteIndex = this.indexAfter({ revision });
+    this.nextWriteIndex = this.writeIndexAfter({ revision });
     this.deliveredRevision = revision;
     if (revision >= newest) return undefined;
     return createProblem(
@@ -139,11 +146,11 @@ class WatchChecker {
     const missing = this.watchedWrites[this.nextWriteIndex ?? this.watchedWrites.length];
     this.deliveredRevision = revision;
     if (missing === undefined || missing.revision > revision) return undefined;
-    const message = `reports progress through ${revision}, but did not receive ${describe(missing)}`;
+    const message = `reports progress through ${revision}, but did not receive ${describeVersion(missing)}`;
     return { id: 'watchMark', message };
   }
 
-  private checkChanges({ revision, events, more, isFirst }: BatchSeen): Problem | undefined {
+  private checkChanges({ revision, events, more, isFirst }: ObservedBatch): Problem | undefined {
     // An interrupted resync is discarded.
     this.partialResync = undefined;
     if (this.nextWriteIndex === undefined)
@@ -154,7 +161,7 @@ class WatchChecker {
       );
     }
     for (const event of events) {
-      const found = this.compare(event, revision, this.nextWriteIndex);
+      const found = this.checkEvent(event, revision, this.nextWriteIndex);
       if (found !== undefined) return found;
       this.nextWriteIndex++;
     }
@@ -164,11 +171,11 @@ class WatchChecker {
     return createProblem(
       more
         ? `is still waiting for the remaining events of revision ${revision}`
-        : `treated revision ${revision} as complete without ${describe(next)}`,
+        : `treated revision ${revision} as complete without ${describeVersion(next)}`,
     );
   }
 
-  private compare(event: EventSeen, revision: number, next: number): Problem | undefined {
+  private checkEvent(event: ObservedEvent, revision: number, next: number): Problem | undefined {
     const { key, entry, previous } = event;
     const expected = this.watchedWrites[next];
     const label = `revision ${event.revision}, key ${key}`;
@@ -176,20 +183,24 @@ class WatchChecker {
       const at = this.watchedWrites.findIndex((fact) => fact.key === key && fact.revision === event.revision);
       if (at < 0) return createProblem(`received ${label}, which was never written`);
       return createProblem(
-        at < next ? `received ${label} twice` : `missed ${describe(expected)}: it received ${label}`,
+        at < next ? `received ${label} twice` : `missed ${describeVersion(expected)}: it received ${label}`,
       );
     }
-    if (!matchesFact(entry, expected.deleted ? undefined : expected)) {
+    if (!matchesVersion(entry, expected.deleted ? undefined : expected)) {
       return createProblem(`received ${label} as ${formatRecord(entry)}, not ${formatRecord(expected)}`);
     }
-    const before = this.watch.previous ? this.timeline.at(key, revision - 1) : undefined;
-    if (matchesFact(previous, before)) return undefined;
+    const before = this.watch.previous ? this.timeline.versionAt(key, revision - 1) : undefined;
+    if (matchesVersion(previous, before)) return undefined;
     return createProblem(
       `received the previous value of ${label} as ${formatRecord(previous)}, not ${formatRecord(before)}`,
     );
   }
 
-  private checkEntries(batch: BatchSeen, compactedRevision: number, session: WatchSession): Problem | undefined {
+  private checkResyncBatch(
+    batch: ObservedBatch,
+    compactedRevision: number,
+    session: WatchSession,
+  ): Problem | undefined {
     const { revision, events, more, isFirst, reason } = batch;
     const resync = (message: string): Problem => ({ id: 'watchResync', message });
     if (isFirst) {
@@ -209,13 +220,13 @@ class WatchChecker {
     if (revision < this.deliveredRevision)
       return resync(`went back from revision ${this.deliveredRevision} to ${revision}`);
     const late = this.nextWriteIndex === undefined ? this.startAt(revision, session) : undefined;
-    this.nextWriteIndex = this.indexAfter({ revision });
+    this.nextWriteIndex = this.writeIndexAfter({ revision });
     this.deliveredRevision = revision;
     return late ?? this.compareResync(records, revision, resync);
   }
 
   private compareResync(
-    records: readonly RecordSeen[],
+    records: readonly ObservedRecord[],
     revision: number,
     resync: (message: string) => Problem,
   ): Problem | undefined {
@@ -224,14 +235,14 @@ class WatchChecker {
       .filter(({ key }) => key.startsWith(this.watch.prefix));
     for (let at = 0; at < Math.max(records.length, expected.length); at++) {
       const [record, fact] = [records[at], expected[at]];
-      if (record?.key === fact?.key && matchesFact(record, fact)) continue;
+      if (record?.key === fact?.key && matchesVersion(record, fact)) continue;
       const position = `entry ${at + 1} at revision ${revision}`;
       return resync(`${position} is ${formatRecord(record)}, not ${formatRecord(fact)}`);
     }
     return undefined;
   }
 
-  private indexAfter({ revision, sub = Infinity }: WatchPosition): number {
+  private writeIndexAfter({ revision, sub = Infinity }: WatchPosition): number {
     const at = this.watchedWrites.findIndex(
       (fact) => fact.revision > revision || (fact.revision === revision && fact.sub > sub),
     );
@@ -239,7 +250,7 @@ class WatchChecker {
   }
 }
 
-function matchesFact(record: RecordSeen | undefined, fact: VersionFact | undefined): boolean {
+function matchesVersion(record: ObservedRecord | undefined, fact: StoredVersion | undefined): boolean {
   if (record === undefined || fact === undefined) return record === fact;
   return (
     record.modRevision === fact.revision &&
@@ -249,12 +260,12 @@ function matchesFact(record: RecordSeen | undefined, fact: VersionFact | undefin
   );
 }
 
-function describe(fact: VersionFact | undefined): string {
+function describeVersion(fact: StoredVersion | undefined): string {
   if (fact === undefined) return 'nothing';
   return `${fact.deleted ? 'the deletion at ' : ''}revision ${fact.revision}, key ${fact.key}`;
 }
 
-function formatRecord(entry: RecordSeen | VersionFact | undefined): string {
+function formatRecord(entry: ObservedRecord | StoredVersion | undefined): string {
   if (entry === undefined || ('deleted' in entry && entry.deleted)) return 'nothing';
   const { key, value, createRevision, version } = entry;
   const revision = 'revision' in entry ? entry.revision : entry.modRevision;

@@ -15,57 +15,58 @@ const peerInputKinds: readonly Input['kind'][] = ['message', 'peerDown', 'peerUp
 
 export class AttackerChecker {
   private readonly violations: Violations;
-  private readonly attacker: string;
+  private readonly attackerHost: string;
   private readonly isMember: (nodeId: string) => boolean;
   /** Whether the cluster uses mTLS. If so, the attacker must receive nothing at all. */
   usesMutualTls = false;
   /** The node that is handling the attacker's input in the current event. */
-  private receiver: NodeId | undefined;
+  private receivingNode: NodeId | undefined;
   /** Maps each secret value to its description. */
-  private readonly secrets = new Map<string, string>();
+  private readonly descriptionBySecret = new Map<string, string>();
 
   /**
    * `attacker` is the attacker's host name. `isMember` returns whether a node belongs to a cluster; one that
    * does not has nothing to hide, and no secret to authenticate peers with.
    */
-  constructor(violations: Violations, attacker: string, isMember: (nodeId: string) => boolean) {
+  constructor(violations: Violations, attackerHost: string, isMember: (nodeId: string) => boolean) {
     this.violations = violations;
-    this.attacker = attacker;
+    this.attackerHost = attackerHost;
     this.isMember = isMember;
   }
 
   onEventStart(): void {
-    this.receiver = undefined;
+    this.receivingNode = undefined;
   }
 
   onReceived(from: string, by: NodeId): void {
-    if (from === this.attacker) this.receiver = by;
+    if (from === this.attackerHost) this.receivingNode = by;
   }
 
   /** Called when a node closes a peer link. */
-  closed(by: NodeId, to: string, reason: string): void {
-    if (to === this.attacker) this.checkNoLeak(by, reason);
-    else if (this.receiver === by && this.isMember(by))
+  onLinkClosed(by: NodeId, to: string, reason: string): void {
+    if (to === this.attackerHost) this.checkNoLeak(by, reason);
+    else if (this.receivingNode === by && this.isMember(by))
       this.addViolation(by, `the node closed its link with ${to} as a result: ${reason}`);
   }
 
   /** Called after each Raft step. */
   onRaftStep(nodeId: NodeId, input: Input): void {
-    if (this.receiver !== nodeId || !peerInputKinds.includes(input.kind)) return;
+    if (this.receivingNode !== nodeId || !peerInputKinds.includes(input.kind)) return;
     const what = input.kind === 'message' ? `a ${input.message.kind}` : input.kind;
     this.addViolation(nodeId, `Raft received ${what} as a result`);
   }
 
   /** Records the secrets in a bootstrap frame, which the attacker must never receive. */
   recordSecrets({ bootstrap, secret }: PeerBootstrap): void {
-    if (this.secrets.size > 0) return;
+    if (this.descriptionBySecret.size > 0) return;
     const { clusterId, members } = decodeBootstrap(bootstrap);
-    this.secrets.set(toHex(secret), 'the secret of the cluster');
-    this.secrets.set(clusterId, "the cluster's id");
-    for (const { nodeId, instanceId } of members) this.secrets.set(instanceId, `the instance id of ${nodeId}`);
+    this.descriptionBySecret.set(toHex(secret), 'the secret of the cluster');
+    this.descriptionBySecret.set(clusterId, "the cluster's id");
+    for (const { nodeId, instanceId } of members)
+      this.descriptionBySecret.set(instanceId, `the instance id of ${nodeId}`);
   }
 
-  sentToAttacker(by: NodeId, frame: PeerFrame): void {
+  onSentToAttacker(by: NodeId, frame: PeerFrame): void {
     if (this.usesMutualTls)
       this.addViolation(by, `the node sent a ${frame.kind} frame to the attacker, which has no member certificate`);
     else if (frame.kind === 'refusal') this.checkNoLeak(by, frame.message);
@@ -76,7 +77,7 @@ export class AttackerChecker {
   }
 
   private checkNoLeak(by: NodeId, text: string): void {
-    for (const [secret, what] of this.secrets)
+    for (const [secret, what] of this.descriptionBySecret)
       if (text.includes(secret)) this.addViolation(by, `the node revealed ${what}`);
     if (/\bterm \d/.test(text)) this.addViolation(by, `the node revealed its Raft term: ${text}`);
   }

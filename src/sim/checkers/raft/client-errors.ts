@@ -5,7 +5,7 @@ import { describeOperation, type OperationCall, type OperationRecord } from '../
 import type { Violations } from '../violations.js';
 
 /** The errors that faults may cause. Any other error for a valid request is a bug. */
-const expectedErrors = new Set([
+const expectedErrorCodes = new Set([
   'TIMEOUT',
   'UNAVAILABLE',
   'OVERLOADED',
@@ -14,7 +14,7 @@ const expectedErrors = new Set([
   'SESSION_LIMIT',
 ]);
 /** Whether the call needs the newer format level in a mixed-version run (world/machine/versions.ts). */
-const needsNewerLevel = (call: OperationCall): boolean =>
+const needsNewerFormatLevel = (call: OperationCall): boolean =>
   call.kind === 'delete' || call.kind === 'transaction' || (call.kind === 'put' && call.twin !== undefined);
 /** The allowed delay past a deadline. It is small because simulated clients are never busy. */
 const deadlineSlackUs = 50_000;
@@ -26,8 +26,8 @@ export function checkClientErrors(operation: OperationRecord, violations: Violat
     const message = `${describeOperation(operation)}; ${took}, but its timeout was ${timeoutMs} ms`;
     violations.add('deadline', client, message);
   }
-  if (result?.kind !== 'failed' || expectedErrors.has(result.code)) return;
-  if (result.code !== 'UNSUPPORTED' || !needsNewerLevel(call)) {
+  if (result?.kind !== 'failed' || expectedErrorCodes.has(result.code)) return;
+  if (result.code !== 'UNSUPPORTED' || !needsNewerFormatLevel(call)) {
     violations.add('unexpectedError', client, describeOperation(operation));
   }
 }

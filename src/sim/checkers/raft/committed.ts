@@ -10,7 +10,7 @@
 
 import type { NodeId } from '../../../base/env.js';
 import type { Configuration, LogIndex, Term } from '../../../raft/types.js';
-import { isMajority, isRebuilt, type Observation, type RaftChecker, type RaftView } from './node-view.js';
+import { isMajority, isRebuilt, type RaftObservation, type RaftChecker, type RaftView } from './node-view.js';
 import type { Violations } from '../violations.js';
 
 interface CommittedEntry {
@@ -32,22 +32,22 @@ export class CommittedChecker implements RaftChecker {
   private readonly violations: Violations;
   private readonly acknowledgedIndexFor: (nodeId: NodeId) => LogIndex;
   /** Each member's last observation. For a member that is down, it shows what its disk holds. */
-  private readonly lastObservations = new Map<NodeId, Observation>();
+  private readonly lastObservationByNode = new Map<NodeId, RaftObservation>();
   /** Position 0 stands for "before the first entry". */
   private readonly committedEntries: CommittedEntry[] = [{ logHash: 0, term: 0, committedInTerm: 0 }];
   /** The state hash after each entry, from the first node that applied it. */
-  private readonly stateHashes = new Map<LogIndex, string>();
+  private readonly stateHashByIndex = new Map<LogIndex, string>();
   /**
    * For each member that was repaired after disk corruption and is still catching up, the commit index at the
    * time of the repair.
    */
-  private readonly catchUpTargets = new Map<NodeId, LogIndex>();
+  private readonly catchUpIndexByNode = new Map<NodeId, LogIndex>();
   /** Nodes whose state was altered by an injected fault and has not been rebuilt yet. */
-  private readonly alteredNodes = new Set<NodeId>();
+  private readonly nodesWithAlteredState = new Set<NodeId>();
   /** What each node's Raft steps have committed since its last observation. */
-  private readonly commitProgress = new Map<NodeId, CommitProgress>();
+  private readonly commitProgressByNode = new Map<NodeId, CommitProgress>();
   /** The last index at which each node's current state machine was compared. */
-  private readonly checkedThrough = new Map<NodeId, LogIndex>();
+  private readonly lastCheckedIndexByNode = new Map<NodeId, LogIndex>();
 
   /** `acknowledgedBy` returns the last index that a member acknowledged and has not replaced since. */
   constructor(violations: Violations, acknowledgedBy: (nodeId: NodeId) => LogIndex) {
@@ -56,7 +56,7 @@ export class CommittedChecker implements RaftChecker {
   }
 
   /** The last index that any node ever showed as committed. */
-  get lastIndex(): LogIndex {
+  get highestCommitIndex(): LogIndex {
     return this.committedEntries.length - 1;
   }
 
@@ -76,18 +76,18 @@ export class CommittedChecker implements RaftChecker {
 
   /** Records that an injected fault altered the node's state. */
   markStateAltered(nodeId: NodeId): void {
-    this.alteredNodes.add(nodeId);
+    this.nodesWithAlteredState.add(nodeId);
     this.hasAlteredState = true;
   }
 
   /** Records the initial state of a new replica. */
-  replicaStarted(nodeId: NodeId, { commitIndex, configuration }: RaftView): void {
-    this.commitProgress.set(nodeId, { commitIndex, configuration, commitAdvances: [] });
+  onReplicaStarted(nodeId: NodeId, { commitIndex, configuration }: RaftView): void {
+    this.commitProgressByNode.set(nodeId, { commitIndex, configuration, commitAdvances: [] });
   }
 
   /** Records the state after a Raft step. */
   onRaftStep(nodeId: NodeId, { role, commitIndex, configuration }: RaftView): void {
-    const before = this.commitProgress.get(nodeId);
+    const before = this.commitProgressByNode.get(nodeId);
     if (before === undefined) return;
     if (role === 'leader' && commitIndex > before.commitIndex)
       before.commitAdvances.push({ index: commitIndex, configuration: before.configuration });
@@ -96,24 +96,24 @@ export class CommittedChecker implements RaftChecker {
   }
 
   /** Records that the node's disk was rolled back without its knowledge. */
-  forget(nodeId: NodeId): void {
-    this.catchUpTargets.delete(nodeId);
+  forgetNode(nodeId: NodeId): void {
+    this.catchUpIndexByNode.delete(nodeId);
   }
 
-  observe(now: Observation, before: Observation | undefined, earlier: Observation | undefined): void {
-    this.lastObservations.set(now.nodeId, now);
+  observe(now: RaftObservation, before: RaftObservation | undefined, earlier: RaftObservation | undefined): void {
+    this.lastObservationByNode.set(now.nodeId, now);
     if (before === undefined && isRebuilt(now, earlier)) {
-      this.catchUpTargets.set(now.nodeId, this.lastIndex);
-      this.alteredNodes.delete(now.nodeId);
+      this.catchUpIndexByNode.set(now.nodeId, this.highestCommitIndex);
+      this.nodesWithAlteredState.delete(now.nodeId);
     }
-    if (!now.isCatchingUp && this.catchUpTargets.size > 0) this.checkCaughtUp(now);
+    if (!now.isCatchingUp && this.catchUpIndexByNode.size > 0) this.checkCaughtUp(now);
     this.checkCommitRule(now, before);
     const seenThrough = Math.min(before?.commitIndex ?? 0, now.commitIndex);
     // "All entries that the snapshot covers are committed" (§5.1): a log begins after a committed entry.
     const from = Math.max(seenThrough + 1, now.log.baseIndex, 1);
     for (let index = from; index <= now.commitIndex; index++) this.checkCommitted(now, index);
     const tookOver = before?.role !== 'leader' || before.currentTerm !== now.currentTerm;
-    if (now.role === 'leader' && tookOver) this.checkCompleteness(now);
+    if (now.role === 'leader' && tookOver) this.checkLeaderCompleteness(now);
     if (now.truncatedFrom !== undefined && before !== undefined && now.truncatedFrom <= before.commitIndex) {
       const message = `entries from ${now.truncatedFrom} on were removed, but the log was committed through ${before.commitIndex}`;
       this.violations.add('stateMachineSafety', now.nodeId, message);
@@ -125,17 +125,17 @@ export class CommittedChecker implements RaftChecker {
    * A member that lost its disk may have helped to commit any entry committed by then, so it may vote again
    * only when all of those entries are durable on its disk.
    */
-  private checkCaughtUp({ nodeId, durableIndex }: Observation): void {
-    const catchUpTargets = this.catchUpTargets.get(nodeId);
+  private checkCaughtUp({ nodeId, durableIndex }: RaftObservation): void {
+    const catchUpTargets = this.catchUpIndexByNode.get(nodeId);
     if (catchUpTargets === undefined) return;
-    this.catchUpTargets.delete(nodeId);
+    this.catchUpIndexByNode.delete(nodeId);
     if (durableIndex >= catchUpTargets) return;
     const message = `the node resumed voting after a repair, but its log is durable only up to ${durableIndex}, although entries up to ${catchUpTargets} were committed before the repair`;
     this.violations.add('durableAcknowledgement', nodeId, message);
   }
 
-  private checkCommitRule(now: Observation, before: Observation | undefined): void {
-    const decisions = this.commitProgress.get(now.nodeId)?.commitAdvances.splice(0) ?? [
+  private checkCommitRule(now: RaftObservation, before: RaftObservation | undefined): void {
+    const decisions = this.commitProgressByNode.get(now.nodeId)?.commitAdvances.splice(0) ?? [
       { index: now.commitIndex, configuration: now.raft.configuration },
     ];
     if (before === undefined || now.role !== 'leader' || before.role !== 'leader') return;
@@ -146,7 +146,7 @@ export class CommittedChecker implements RaftChecker {
       this.violations.add('commitRule', now.nodeId, message);
     }
     for (const { index, configuration } of decisions) {
-      const isHeld = (nodeId: NodeId): boolean => this.holdsDurably(nodeId, now, index);
+      const isHeld = (nodeId: NodeId): boolean => this.hasDurableEntry(nodeId, now, index);
       if (isMajority(configuration, isHeld)) continue;
       const { voters, outgoingVoters = [] } = configuration;
       const holders = [...new Set([...voters, ...outgoingVoters])].filter(isHeld);
@@ -159,8 +159,8 @@ export class CommittedChecker implements RaftChecker {
   }
 
   /** Whether the leader's entry at the index is on the disk of that member. */
-  private holdsDurably(nodeId: NodeId, leader: Observation, index: LogIndex): boolean {
-    const seen = this.lastObservations.get(nodeId);
+  private hasDurableEntry(nodeId: NodeId, leader: RaftObservation, index: LogIndex): boolean {
+    const seen = this.lastObservationByNode.get(nodeId);
     // A member that crashed right after acknowledging was not observed again. The acknowledgement is verified
     // when it restarts.
     const durableIndex = Math.max(seen?.durableIndex ?? 0, this.acknowledgedIndexFor(nodeId));
@@ -170,12 +170,12 @@ export class CommittedChecker implements RaftChecker {
     return seen.log.hashAt(index) === leader.log.hashAt(index);
   }
 
-  private checkCommitted(now: Observation, index: LogIndex): void {
+  private checkCommitted(now: RaftObservation, index: LogIndex): void {
     const logHash = now.log.hashAt(index);
     const term = now.log.termAt(index) ?? 0;
     const known = this.committedEntries[index];
     if (index > this.committedEntries.length || (known === undefined && index === now.log.baseIndex)) {
-      const message = `the log is compacted through entry ${index}, but only ${this.lastIndex} entries are committed`;
+      const message = `the log is compacted through entry ${index}, but only ${this.highestCommitIndex} entries are committed`;
       this.violations.add('stateMachineSafety', now.nodeId, message);
     } else if (known === undefined) {
       this.committedEntries[index] = { logHash, term, committedInTerm: now.currentTerm };
@@ -185,8 +185,8 @@ export class CommittedChecker implements RaftChecker {
     }
   }
 
-  private checkCompleteness(now: Observation): void {
-    let index = this.lastIndex;
+  private checkLeaderCompleteness(now: RaftObservation): void {
+    let index = this.highestCommitIndex;
     // A leader may learn of its election late, so entries that were committed in its own term or a later one
     // may be missing from its log. Skip those entries.
     while (index > 0 && (this.committedEntries[index]?.committedInTerm ?? 0) >= now.currentTerm) index--;
@@ -197,21 +197,21 @@ export class CommittedChecker implements RaftChecker {
     this.violations.add('leaderCompleteness', now.nodeId, message);
   }
 
-  private checkApplied(now: Observation, before: Observation | undefined): void {
+  private checkApplied(now: RaftObservation, before: RaftObservation | undefined): void {
     const { stateMachine } = now;
-    if (stateMachine === undefined || this.alteredNodes.has(now.nodeId)) return;
+    if (stateMachine === undefined || this.nodesWithAlteredState.has(now.nodeId)) return;
     const last = stateMachine.appliedIndex;
-    const first = before?.stateMachine === stateMachine ? (this.checkedThrough.get(now.nodeId) ?? 0) + 1 : 1;
+    const first = before?.stateMachine === stateMachine ? (this.lastCheckedIndexByNode.get(now.nodeId) ?? 0) + 1 : 1;
     for (let index = Math.max(first, last - 1_000, 1); index <= last; index++) {
       const hash = stateMachine.stateHashAt(index);
       if (hash === undefined) continue;
-      const known = this.stateHashes.get(index);
-      if (known === undefined) this.stateHashes.set(index, hash);
+      const known = this.stateHashByIndex.get(index);
+      if (known === undefined) this.stateHashByIndex.set(index, hash);
       else if (known !== hash) {
         const message = `the state hash after entry ${index} is ${hash} on this node, but ${known} on another`;
         this.violations.add('stateMachineSafety', now.nodeId, message);
       }
     }
-    this.checkedThrough.set(now.nodeId, last);
+    this.lastCheckedIndexByNode.set(now.nodeId, last);
   }
 }

@@ -5,18 +5,18 @@
 import { describeOperation, type OperationRecord } from '../../history/history.js';
 import type { HistoryOperation } from '../../history/file.js';
 import { type Finding, Findings } from '../findings.js';
-import { evidenceByKey, didCreateRevision, type KeyEvidence, valueWritten } from '../clients/known-versions.js';
-import type { Timeline } from '../clients/timeline.js';
+import { collectEvidencePerKey, didCreateRevision, type KeyEvidence, valueWritten } from '../clients/known-versions.js';
+import type { StoreTimeline } from '../clients/timeline.js';
 import type { Violations } from '../violations.js';
 
 /** Checks one acknowledged write against the store's history. */
-export function checkAcknowledged(operation: OperationRecord, timeline: Timeline, violations: Violations): void {
+export function checkAcknowledged(operation: OperationRecord, timeline: StoreTimeline, violations: Violations): void {
   const { call, result, client } = operation;
   if (call.kind !== 'put' && call.kind !== 'delete') return;
   if (result?.kind !== 'written' || result.code !== 'OK') return;
   if (call.kind === 'delete' && result.count === 0) return;
   const isThere = timeline
-    .writtenAt(result.revision)
+    .versionsWrittenAt(result.revision)
     .some((fact) => fact.key === call.key && (call.kind === 'put' ? fact.value === call.value : fact.deleted));
   if (isThere) return;
   violations.add(
@@ -55,7 +55,7 @@ export function checkDurability(
   final: ReadonlyMap<string, FinalState>,
 ): Finding[] {
   const findings = new Findings();
-  for (const evidence of evidenceByKey(operations)) {
+  for (const evidence of collectEvidencePerKey(operations)) {
     const found = final.get(evidence.key) ?? { value: null, version: 0, rev: 0 };
     checkFinalState(evidence, found, findings);
   }
@@ -100,12 +100,12 @@ function describeLoss(
     if (final.rev === own && isOther) return `in the end ${found}, version ${final.version}`;
   }
   if (final.value === valueWritten(write)) return undefined;
-  const isExplained = finalWrites.some((other) => canFollow(other, write));
+  const isExplained = finalWrites.some((other) => mayTakeEffectAfter(other, write));
   return isExplained ? undefined : `in the end ${found}, and no later write explains that`;
 }
 
 /** Whether `other` can have taken effect after `write`. */
-function canFollow(other: HistoryOperation, write: HistoryOperation): boolean {
+function mayTakeEffectAfter(other: HistoryOperation, write: HistoryOperation): boolean {
   const [later, earlier] = [other.out.rev, write.out.rev];
   const bothNamed = didCreateRevision(other) && didCreateRevision(write);
   if (bothNamed && later !== undefined && earlier !== undefined) return later > earlier;

@@ -10,14 +10,14 @@ import { assertNever } from '../../../base/assert.js';
 import type { NodeId } from '../../../base/env.js';
 import type { Message } from '../../../raft/messages.js';
 import type { LogIndex, Term } from '../../../raft/types.js';
-import { isRebuilt, type Observation, type RaftChecker } from './node-view.js';
+import { isRebuilt, type RaftObservation, type RaftChecker } from './node-view.js';
 import type { Violations } from '../violations.js';
 
 interface NodeVotesAndAcks {
   /** The highest term in any message that the node sent, excluding pre-votes. */
-  term: Term;
+  highestSentTerm: Term;
   /** Its vote in each term. */
-  readonly votes: Map<Term, NodeId>;
+  readonly votedForByTerm: Map<Term, NodeId>;
   /** The last entry acknowledged and not replaced since, and the hash of the log up to it. */
   acknowledgedIndex: LogIndex;
   acknowledgedHash: number | undefined;
@@ -27,7 +27,7 @@ interface NodeVotesAndAcks {
 
 export class DurableAckChecker implements RaftChecker {
   private readonly violations: Violations;
-  private readonly byNode = new Map<NodeId, NodeVotesAndAcks>();
+  private readonly votesAndAcksByNode = new Map<NodeId, NodeVotesAndAcks>();
 
   constructor(violations: Violations) {
     this.violations = violations;
@@ -35,37 +35,37 @@ export class DurableAckChecker implements RaftChecker {
 
   /** The last entry that the node acknowledged and did not replace since. */
   acknowledgedIndexFor(nodeId: NodeId): LogIndex {
-    return this.commitmentsFor(nodeId).acknowledgedIndex;
+    return this.getVotesAndAcks(nodeId).acknowledgedIndex;
   }
 
   /**
    * Records an outgoing message; `node` is the sender's last observation. `isCutShort` means that the sender
    * crashed during the event, so its disk may be ahead of that observation.
    */
-  sent(message: Message, node: Observation, isCutShort: boolean): void {
-    const commitments = this.commitmentsFor(message.from);
+  onMessageSent(message: Message, node: RaftObservation, isCutShort: boolean): void {
+    const commitments = this.getVotesAndAcks(message.from);
     if (node.isCatchingUp && isVoteOrCandidacy(message)) {
       const text = `sends ${message.kind} of term ${message.term}, but it is still catching up after a repair`;
       this.violations.add('catchingUpVote', message.from, text);
     }
     const recordTerm = (): void => {
-      commitments.term = Math.max(commitments.term, message.term);
+      commitments.highestSentTerm = Math.max(commitments.highestSentTerm, message.term);
     };
     switch (message.kind) {
       case 'preVote':
       case 'preVoteResult':
         return;
       case 'requestVote':
-        this.vote(commitments, message.from, message.term, message.from);
+        this.recordVote(commitments, message.from, message.term, message.from);
         return recordTerm();
       case 'requestVoteResult':
-        if (message.voteGranted) this.vote(commitments, message.from, message.term, message.to);
+        if (message.voteGranted) this.recordVote(commitments, message.from, message.term, message.to);
         return recordTerm();
       case 'appendEntriesResult':
         recordTerm();
         if (!message.success) return;
         commitments.highestAckTerm = Math.max(commitments.highestAckTerm, message.term);
-        this.acknowledge(commitments, message.matchIndex, message.term, node, isCutShort);
+        this.recordAck(commitments, message.matchIndex, message.term, node, isCutShort);
         return;
       case 'appendEntries':
       case 'heartbeat':
@@ -80,8 +80,8 @@ export class DurableAckChecker implements RaftChecker {
     }
   }
 
-  observe(now: Observation, before: Observation | undefined, earlier: Observation | undefined): void {
-    const commitments = this.commitmentsFor(now.nodeId);
+  observe(now: RaftObservation, before: RaftObservation | undefined, earlier: RaftObservation | undefined): void {
+    const commitments = this.getVotesAndAcks(now.nodeId);
     if (before !== undefined) {
       if (now.truncatedFrom === undefined || now.truncatedFrom > commitments.acknowledgedIndex) return;
       this.setAcknowledged(commitments, now.truncatedFrom - 1, now);
@@ -89,10 +89,11 @@ export class DurableAckChecker implements RaftChecker {
       this.checkRebuild(now, commitments);
       // Forget votes in terms above the node's starting term: no peer knows such a term, so those votes never
       // counted. Earlier votes are kept, because a second vote in the same term would still be a violation.
-      for (const term of commitments.votes.keys()) if (term > now.currentTerm) commitments.votes.delete(term);
+      for (const term of commitments.votedForByTerm.keys())
+        if (term > now.currentTerm) commitments.votedForByTerm.delete(term);
       // The node starts with a vote for itself, so it cannot vote again in that term.
-      if (now.votedFor !== undefined) commitments.votes.set(now.currentTerm, now.votedFor);
-      commitments.term = now.currentTerm;
+      if (now.votedFor !== undefined) commitments.votedForByTerm.set(now.currentTerm, now.votedFor);
+      commitments.highestSentTerm = now.currentTerm;
       this.setAcknowledged(commitments, Math.min(commitments.acknowledgedIndex, now.lastIndex), now);
     } else {
       this.checkRestart(now, commitments, earlier);
@@ -105,22 +106,22 @@ export class DurableAckChecker implements RaftChecker {
    * at least that leader's term. The member must not be free to vote in a term in which it may already have
    * voted.
    */
-  private checkRebuild({ nodeId, currentTerm, votedFor }: Observation, commitments: NodeVotesAndAcks): void {
+  private checkRebuild({ nodeId, currentTerm, votedFor }: RaftObservation, commitments: NodeVotesAndAcks): void {
     if (currentTerm < commitments.highestAckTerm) {
       const message = `was repaired with term ${currentTerm}, although it had followed the leader of term ${commitments.highestAckTerm}`;
       this.violations.add('durableVote', nodeId, message);
     }
-    const vote = commitments.votes.get(currentTerm);
+    const vote = commitments.votedForByTerm.get(currentTerm);
     if (vote === undefined || votedFor !== undefined) return;
     const message = `was repaired with no recorded vote in term ${currentTerm}, although it had voted for ${vote}`;
     this.violations.add('durableVote', nodeId, message);
   }
 
-  private acknowledge(
+  private recordAck(
     commitments: NodeVotesAndAcks,
     matchIndex: LogIndex,
     term: Term,
-    node: Observation,
+    node: RaftObservation,
     isCutShort: boolean,
   ): void {
     // A response to a former leader may refer to entries that a newer leader has since replaced.
@@ -134,12 +135,16 @@ export class DurableAckChecker implements RaftChecker {
     }
   }
 
-  private checkRestart(now: Observation, commitments: NodeVotesAndAcks, earlier: Observation | undefined): void {
-    if (now.currentTerm < commitments.term) {
-      const message = `restarted in term ${now.currentTerm} after sending messages in term ${commitments.term}`;
+  private checkRestart(
+    now: RaftObservation,
+    commitments: NodeVotesAndAcks,
+    earlier: RaftObservation | undefined,
+  ): void {
+    if (now.currentTerm < commitments.highestSentTerm) {
+      const message = `restarted in term ${now.currentTerm} after sending messages in term ${commitments.highestSentTerm}`;
       this.violations.add('durableVote', now.nodeId, message);
     }
-    const vote = commitments.votes.get(now.currentTerm);
+    const vote = commitments.votedForByTerm.get(now.currentTerm);
     if (vote !== undefined && now.votedFor !== vote) {
       const message = `forgot its vote for ${vote} in term ${now.currentTerm}; votedFor is now ${now.votedFor}`;
       this.violations.add('durableVote', now.nodeId, message);
@@ -160,41 +165,41 @@ export class DurableAckChecker implements RaftChecker {
    * "If existing log entry has same index and term as snapshot's last included entry, retain log entries
    * following it" (Figure 5.3): a snapshot may replace only a log that conflicts with it.
    */
-  private isReplacedBySnapshot(now: Observation, earlier: Observation | undefined): boolean {
+  private isReplacedBySnapshot(now: RaftObservation, earlier: RaftObservation | undefined): boolean {
     const { baseIndex } = now.log;
     if (earlier === undefined || baseIndex === 0 || earlier.log.baseIndex > baseIndex) return false;
     return earlier.log.hashAt(baseIndex) !== now.log.hashAt(baseIndex);
   }
 
-  private setAcknowledged(commitments: NodeVotesAndAcks, index: LogIndex, node: Observation): void {
+  private setAcknowledged(commitments: NodeVotesAndAcks, index: LogIndex, node: RaftObservation): void {
     commitments.acknowledgedIndex = index;
     commitments.acknowledgedHash = node.log.hashAt(index);
   }
 
-  private vote(commitments: NodeVotesAndAcks, nodeId: NodeId, term: Term, candidate: NodeId): void {
-    const known = commitments.votes.get(term);
-    if (known === undefined) commitments.votes.set(term, candidate);
+  private recordVote(commitments: NodeVotesAndAcks, nodeId: NodeId, term: Term, candidate: NodeId): void {
+    const known = commitments.votedForByTerm.get(term);
+    if (known === undefined) commitments.votedForByTerm.set(term, candidate);
     else if (known !== candidate) {
       this.violations.add('durableVote', nodeId, `voted for ${known} and for ${candidate} in term ${term}`);
     }
   }
 
   /** Discards the node's recorded votes and acknowledgements. */
-  forget(nodeId: NodeId): void {
-    this.byNode.delete(nodeId);
+  forgetNode(nodeId: NodeId): void {
+    this.votesAndAcksByNode.delete(nodeId);
   }
 
-  private commitmentsFor(nodeId: NodeId): NodeVotesAndAcks {
-    let commitments = this.byNode.get(nodeId);
+  private getVotesAndAcks(nodeId: NodeId): NodeVotesAndAcks {
+    let commitments = this.votesAndAcksByNode.get(nodeId);
     if (commitments === undefined) {
       commitments = {
-        term: 0,
-        votes: new Map(),
+        highestSentTerm: 0,
+        votedForByTerm: new Map(),
         acknowledgedIndex: 0,
         acknowledgedHash: 0,
         highestAckTerm: 0,
       };
-      this.byNode.set(nodeId, commitments);
+      this.votesAndAcksByNode.set(nodeId, commitments);
     }
     return commitments;
   }

@@ -3,7 +3,7 @@
 // as durable the entries that replaced it and are still in flight (the ABA race; etcd-io/raft
 // async_storage_writes_append_aba_race).
 
-import { defined } from '../../../base/assert.js';
+import { assertDefined } from '../../../base/assert.js';
 import type { NodeId } from '../../../base/env.js';
 import type { Input, Output } from '../../../raft/io.js';
 import type { LogEntry, LogIndex, Term } from '../../../raft/types.js';
@@ -22,33 +22,33 @@ interface DiskLog {
   readonly baseIndex: LogIndex;
   readonly terms: Term[];
   /** The WAL writes in flight, oldest first. */
-  readonly inFlight: WalWrite[];
+  readonly inFlightWrites: WalWrite[];
 }
 
 export class DurableLogChecker {
   private readonly violations: Violations;
-  private readonly disks = new Map<NodeId, DiskLog>();
+  private readonly diskLogByNode = new Map<NodeId, DiskLog>();
 
   constructor(violations: Violations) {
     this.violations = violations;
   }
 
   /** The log that a replica starts with was read from disk, so it is durable. */
-  replicaStarted(nodeId: NodeId, raft: RaftView): void {
+  onReplicaStarted(nodeId: NodeId, raft: RaftView): void {
     const { baseIndex, lastIndex } = raft;
     const terms: Term[] = [];
     for (let index = baseIndex; index <= lastIndex; index++) terms.push(raft.termAt(index) ?? 0);
-    this.disks.set(nodeId, { raft, baseIndex, terms, inFlight: [] });
+    this.diskLogByNode.set(nodeId, { raft, baseIndex, terms, inFlightWrites: [] });
   }
 
   onRaftStep(nodeId: NodeId, input: Input, output: Output): void {
-    const disk = this.disks.get(nodeId);
+    const disk = this.diskLogByNode.get(nodeId);
     if (disk === undefined) return;
-    const { persist, truncateSuffix, entries } = output;
-    if (persist !== undefined) disk.inFlight.push({ sequence: persist.sequence, truncateSuffix, entries });
+    const { walWriteId, truncateSuffix, entries } = output;
+    if (walWriteId !== undefined) disk.inFlightWrites.push({ sequence: walWriteId.sequence, truncateSuffix, entries });
     if (input.kind !== 'persisted') return;
-    while ((disk.inFlight[0]?.sequence ?? Infinity) <= input.sequence) {
-      applyWalWrite(disk, defined(disk.inFlight.shift(), 'WAL write in flight'));
+    while ((disk.inFlightWrites[0]?.sequence ?? Infinity) <= input.sequence) {
+      applyWalWrite(disk, assertDefined(disk.inFlightWrites.shift(), 'WAL write in flight'));
     }
     const { durableIndex } = disk.raft;
     if (durableIndex <= disk.baseIndex) return;

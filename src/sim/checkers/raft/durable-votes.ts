@@ -21,19 +21,19 @@ interface NodeVotes {
 
 export class DurableVoteChecker {
   private readonly violations: Violations;
-  private readonly votes = new Map<NodeId, NodeVotes>();
+  private readonly votesByNode = new Map<NodeId, NodeVotes>();
 
   constructor(violations: Violations) {
     this.violations = violations;
   }
 
   /** A new replica starts with the vote on its disk. Its predecessor's pending writes are dropped. */
-  replicaStarted(nodeId: NodeId, term: Term, votedFor: NodeId | undefined): void {
-    this.votes.set(nodeId, { savedVote: { term, votedFor }, unsavedVotes: [] });
+  onReplicaStarted(nodeId: NodeId, term: Term, votedFor: NodeId | undefined): void {
+    this.votesByNode.set(nodeId, { savedVote: { term, votedFor }, unsavedVotes: [] });
   }
 
   onRaftStep(nodeId: NodeId, input: Input, output: Output): void {
-    const votes = this.votes.get(nodeId);
+    const votes = this.votesByNode.get(nodeId);
     if (votes === undefined) return;
     if (input.kind === 'persisted') {
       for (;;) {
@@ -43,17 +43,17 @@ export class DurableVoteChecker {
         votes.unsavedVotes.shift();
       }
     }
-    const { persist, hardState } = output;
-    if (persist === undefined || hardState === undefined) return;
+    const { walWriteId, hardState } = output;
+    if (walWriteId === undefined || hardState === undefined) return;
     const { currentTerm: term, votedFor } = hardState;
-    votes.unsavedVotes.push({ sequence: persist.sequence, term, votedFor });
+    votes.unsavedVotes.push({ sequence: walWriteId.sequence, term, votedFor });
   }
 
   /** Checks a message sent during an event that ran to completion. */
-  sent(message: Message): void {
+  onMessageSent(message: Message): void {
     const candidate = findCandidate(message);
     if (candidate === undefined) return;
-    const votes = this.votes.get(message.from);
+    const votes = this.votesByNode.get(message.from);
     const isThis = ({ term, votedFor }: Vote): boolean => term === message.term && votedFor === candidate;
     // A vote that is already durable may also be in flight, because the hard state is written again with each
     // later commit index.

@@ -4,13 +4,13 @@
 
 import type { NodeId } from '../../../base/env.js';
 import type { Term } from '../../../raft/types.js';
-import type { Observation, RaftChecker } from './node-view.js';
+import type { RaftObservation, RaftChecker } from './node-view.js';
 import type { Violations } from '../violations.js';
 
 const termsMax = 1_000_000;
 
 export class ElectionChecker implements RaftChecker {
-  private readonly leaders = new Map<Term, { readonly nodeId: NodeId; readonly incarnation: number }>();
+  private readonly leaderByTerm = new Map<Term, { readonly nodeId: NodeId; readonly incarnation: number }>();
   private readonly violations: Violations;
 
   constructor(violations: Violations) {
@@ -19,10 +19,10 @@ export class ElectionChecker implements RaftChecker {
 
   /** The number of terms that had a leader. */
   get electionCount(): number {
-    return this.leaders.size;
+    return this.leaderByTerm.size;
   }
 
-  observe(now: Observation): void {
+  observe(now: RaftObservation): void {
     if (now.currentTerm > termsMax) {
       this.violations.add(
         'termJump',
@@ -31,9 +31,9 @@ export class ElectionChecker implements RaftChecker {
       );
     }
     if (now.role !== 'leader') return;
-    const known = this.leaders.get(now.currentTerm);
+    const known = this.leaderByTerm.get(now.currentTerm);
     if (known === undefined) {
-      this.leaders.set(now.currentTerm, { nodeId: now.nodeId, incarnation: now.incarnation });
+      this.leaderByTerm.set(now.currentTerm, { nodeId: now.nodeId, incarnation: now.incarnation });
     } else if (known.nodeId !== now.nodeId || known.incarnation !== now.incarnation) {
       const message = `${now.nodeId} (start ${now.incarnation}) leads term ${now.currentTerm}, which ${known.nodeId} (start ${known.incarnation}) already led`;
       this.violations.add('electionSafety', now.nodeId, message);

@@ -4,17 +4,17 @@
 
 import type { NodeId } from '../../../base/env.js';
 import type { Violations } from '../violations.js';
-import type { Observation, RaftChecker } from './node-view.js';
+import type { RaftObservation, RaftChecker } from './node-view.js';
 
 interface SupportedLevels {
   /** The highest level supported by the current process, and by any process that ran on the node. */
   readonly formatLevelMax: number;
-  readonly highestEverLevelMax: number;
+  readonly highestEverSupportedLevel: number;
 }
 
 export class FormatLevelChecker implements RaftChecker {
   private readonly violations: Violations;
-  private readonly supportedLevels = new Map<NodeId, SupportedLevels>();
+  private readonly supportedLevelsByNode = new Map<NodeId, SupportedLevels>();
   /** The highest level of any state or entry so far. */
   private highestSeenLevel = 0;
 
@@ -28,19 +28,22 @@ export class FormatLevelChecker implements RaftChecker {
   }
 
   /** Records that a process started with support for levels up to `formatLevelMax`. */
-  processStarted(nodeId: NodeId, formatLevelMax: number): void {
-    const highestEverLevelMax = Math.max(formatLevelMax, this.supportedLevels.get(nodeId)?.highestEverLevelMax ?? 0);
-    this.supportedLevels.set(nodeId, { formatLevelMax, highestEverLevelMax });
+  onProcessStarted(nodeId: NodeId, formatLevelMax: number): void {
+    const highestEverSupportedLevel = Math.max(
+      formatLevelMax,
+      this.supportedLevelsByNode.get(nodeId)?.highestEverSupportedLevel ?? 0,
+    );
+    this.supportedLevelsByNode.set(nodeId, { formatLevelMax, highestEverSupportedLevel });
   }
 
-  observe(now: Observation, before: Observation | undefined, earlier: Observation | undefined): void {
-    const known = this.supportedLevels.get(now.nodeId);
+  observe(now: RaftObservation, before: RaftObservation | undefined, earlier: RaftObservation | undefined): void {
+    const known = this.supportedLevelsByNode.get(now.nodeId);
     if (known === undefined) return;
     this.checkEntries(now, known);
     this.checkState(now, known, before ?? earlier);
   }
 
-  private checkEntries(now: Observation, known: SupportedLevels): void {
+  private checkEntries(now: RaftObservation, known: SupportedLevels): void {
     const { nodeId, raft, appendedFrom, lastIndex } = now;
     for (let index = appendedFrom; index <= lastIndex; index++) {
       const entry = raft.entry(index);
@@ -57,7 +60,7 @@ export class FormatLevelChecker implements RaftChecker {
     }
   }
 
-  private checkState(now: Observation, known: SupportedLevels, previous: Observation | undefined): void {
+  private checkState(now: RaftObservation, known: SupportedLevels, previous: RaftObservation | undefined): void {
     const { nodeId, stateMachine } = now;
     if (stateMachine === undefined) return;
     const level = stateMachine.formatLevel;
@@ -75,11 +78,11 @@ export class FormatLevelChecker implements RaftChecker {
   }
 
   /** When a level first appears, every voter must already have run software that supports it. */
-  private checkNewLevel({ nodeId, raft }: Observation, level: number): void {
+  private checkNewLevel({ nodeId, raft }: RaftObservation, level: number): void {
     if (level <= this.highestSeenLevel) return;
     this.highestSeenLevel = level;
     for (const member of raft.configuration.voters) {
-      const newest = this.supportedLevels.get(member)?.highestEverLevelMax ?? 0;
+      const newest = this.supportedLevelsByNode.get(member)?.highestEverSupportedLevel ?? 0;
       if (newest >= level) continue;
       this.violations.add(
         'formatLevel',

@@ -11,11 +11,11 @@ interface Member {
   readonly raft: { readonly role: string; readonly currentTerm: Term } | undefined;
 }
 
-export class LeaseChecker {
+export class LeaderLeaseChecker {
   private readonly violations: Violations;
   private readonly members: () => readonly Member[];
   /** The number of lease reads that each node had served at the last check. */
-  private readonly servedReads = new Map<NodeId, number>();
+  private readonly leaseReadCountByNode = new Map<NodeId, number>();
 
   constructor(violations: Violations, members: () => readonly Member[]) {
     this.violations = violations;
@@ -24,9 +24,9 @@ export class LeaseChecker {
 
   /** Call after each event of the node. Returns whether it served a lease read in that event. */
   observe({ name, raft }: Member, leaseReads: number): boolean {
-    const before = this.servedReads.get(name) ?? 0;
+    const before = this.leaseReadCountByNode.get(name) ?? 0;
     if (leaseReads === before) return false;
-    this.servedReads.set(name, leaseReads);
+    this.leaseReadCountByNode.set(name, leaseReads);
     // The counter resets with a new process or replica.
     if (leaseReads === 0) return false;
     const term = raft?.currentTerm ?? 0;

@@ -9,9 +9,9 @@ import type { NodeId } from '../../../base/env.js';
 import type { LogIndex, Term } from '../../../raft/types.js';
 import { decodeMembers, type ClusterMembers, type MemberRole } from '../../../wire/commands/members.js';
 import type { Violations } from '../violations.js';
-import type { Observation, RaftChecker } from './node-view.js';
+import type { RaftObservation, RaftChecker } from './node-view.js';
 
-interface IndexedMembers {
+interface ConfigurationEntry {
   readonly index: LogIndex;
   readonly payload: Uint8Array;
 }
@@ -19,19 +19,19 @@ interface IndexedMembers {
 export class MembersChecker implements RaftChecker {
   private readonly violations: Violations;
   /** Every configuration entry seen in any log, by index and term. */
-  private readonly appendedConfigurations = new Map<string, Uint8Array>();
+  private readonly configurationByEntryId = new Map<string, Uint8Array>();
   /** The committed configuration entries, ascending. */
-  private readonly committedConfigurations: IndexedMembers[] = [];
-  private committedThrough: LogIndex = 0;
+  private readonly committedConfigurations: ConfigurationEntry[] = [];
+  private lastCommittedIndex: LogIndex = 0;
   /** The latest committed membership; `undefined` if it has not changed since bootstrap. */
   latestMembers: ClusterMembers | undefined;
-  private readonly instanceIds = new Map<NodeId, string>();
-  private readonly tokens = new Map<string, NodeId>();
+  private readonly instanceIdByNode = new Map<NodeId, string>();
+  private readonly nodeByJoinTokenId = new Map<string, NodeId>();
   /** The index of the entry that added each node. */
-  private readonly joinIndexes = new Map<NodeId, LogIndex>();
+  private readonly joinIndexByNode = new Map<NodeId, LogIndex>();
   /** Each node's durable index. */
-  private readonly durableIndexes = new Map<NodeId, LogIndex>();
-  private readonly promotionsRequested = new Set<NodeId>();
+  private readonly durableIndexByNode = new Map<NodeId, LogIndex>();
+  private readonly manuallyPromotedNodes = new Set<NodeId>();
 
   constructor(violations: Violations) {
     this.violations = violations;
@@ -39,20 +39,20 @@ export class MembersChecker implements RaftChecker {
 
   /** Whether the node's removal is committed. */
   isRemoved(nodeId: NodeId): boolean {
-    return this.latestMembers?.removed.includes(nodeId) ?? false;
+    return this.latestMembers?.removedIds.includes(nodeId) ?? false;
   }
 
   /** Records that an operator asked to promote the node immediately. */
   allowPromotion(nodeId: NodeId): void {
-    this.promotionsRequested.add(nodeId);
+    this.manuallyPromotedNodes.add(nodeId);
   }
 
-  observe(now: Observation): void {
-    this.durableIndexes.set(now.nodeId, now.durableIndex);
+  observe(now: RaftObservation): void {
+    this.durableIndexByNode.set(now.nodeId, now.durableIndex);
     for (let index = Math.max(2, now.appendedFrom); index <= now.lastIndex; index++) {
       const entry = now.raft.entry(index);
       if (entry?.kind !== 'configuration') continue;
-      this.appendedConfigurations.set(formatEntryId(index, entry.term), entry.payload);
+      this.configurationByEntryId.set(formatEntryId(index, entry.term), entry.payload);
       if (now.role !== 'leader' || entry.term !== now.currentTerm) continue;
       this.checkPromotions(now.nodeId, index, decodeMembers(entry.payload));
       // A leader must commit an entry of its own term before it changes the membership. Otherwise two leaders
@@ -64,29 +64,29 @@ export class MembersChecker implements RaftChecker {
         );
     }
     this.checkActiveConfiguration(now);
-    for (let index = this.committedThrough + 1; index <= now.commitIndex; index++) this.commit(now, index);
+    for (let index = this.lastCommittedIndex + 1; index <= now.commitIndex; index++) this.onFirstCommit(now, index);
     this.checkApplied(now);
   }
 
   private checkPromotions(leader: NodeId, index: LogIndex, { members }: ClusterMembers): void {
     for (const { nodeId, role } of members) {
-      const joined = this.joinIndexes.get(nodeId);
-      if (joined === undefined) this.joinIndexes.set(nodeId, index);
+      const joined = this.joinIndexByNode.get(nodeId);
+      if (joined === undefined) this.joinIndexByNode.set(nodeId, index);
       else if (
         role === 'joining' &&
-        !this.promotionsRequested.has(nodeId) &&
-        (this.durableIndexes.get(nodeId) ?? 0) < joined
+        !this.manuallyPromotedNodes.has(nodeId) &&
+        (this.durableIndexByNode.get(nodeId) ?? 0) < joined
       ) {
         this.addViolation(
           leader,
-          `promotes ${nodeId}, which has entries only up to ${this.durableIndexes.get(nodeId) ?? 0} but joined at entry ${joined}`,
+          `promotes ${nodeId}, which has entries only up to ${this.durableIndexByNode.get(nodeId) ?? 0} but joined at entry ${joined}`,
         );
       }
     }
   }
 
   /** A node's configuration must be the latest configuration entry in its log. */
-  private checkActiveConfiguration({ nodeId, raft, lastIndex, baseIndex, appendedFrom, log }: Observation): void {
+  private checkActiveConfiguration({ nodeId, raft, lastIndex, baseIndex, appendedFrom, log }: RaftObservation): void {
     const { configurationIndex } = raft;
     for (let index = Math.max(configurationIndex + 1, appendedFrom, 2); index <= lastIndex; index++) {
       if (raft.entry(index)?.kind !== 'configuration') continue;
@@ -96,14 +96,14 @@ export class MembersChecker implements RaftChecker {
       );
     }
     if (configurationIndex <= Math.max(1, baseIndex)) return;
-    if (this.appendedConfigurations.has(formatEntryId(configurationIndex, log.termAt(configurationIndex) ?? 0))) return;
+    if (this.configurationByEntryId.has(formatEntryId(configurationIndex, log.termAt(configurationIndex) ?? 0))) return;
     this.addViolation(nodeId, `uses the configuration of entry ${configurationIndex}, which its log does not have`);
   }
 
   /** Called when the first node shows the entry as committed. */
-  private commit({ nodeId, log }: Observation, index: LogIndex): void {
-    this.committedThrough = index;
-    const payload = this.appendedConfigurations.get(formatEntryId(index, log.termAt(index) ?? 0));
+  private onFirstCommit({ nodeId, log }: RaftObservation, index: LogIndex): void {
+    this.lastCommittedIndex = index;
+    const payload = this.configurationByEntryId.get(formatEntryId(index, log.termAt(index) ?? 0));
     if (payload === undefined) return;
     const next = decodeMembers(payload);
     if (this.latestMembers !== undefined && !isLegalSuccessor(this.latestMembers, next)) {
@@ -116,27 +116,28 @@ export class MembersChecker implements RaftChecker {
 
   private checkIdentities(where: NodeId, { members, usedTokens }: ClusterMembers): void {
     for (const { nodeId, instanceId } of members) {
-      const known = this.instanceIds.get(nodeId);
-      if (known === undefined) this.instanceIds.set(nodeId, instanceId);
+      const known = this.instanceIdByNode.get(nodeId);
+      if (known === undefined) this.instanceIdByNode.set(nodeId, instanceId);
       else if (known !== instanceId) {
         this.violations.add('identity', where, `the id ${nodeId} is used by a second node`);
       }
     }
     for (const { tokenId, nodeId } of usedTokens) {
-      const known = this.tokens.get(tokenId);
-      if (known === undefined) this.tokens.set(tokenId, nodeId);
+      const known = this.nodeByJoinTokenId.get(tokenId);
+      if (known === undefined) this.nodeByJoinTokenId.set(tokenId, nodeId);
       else if (known !== nodeId) {
         this.violations.add('identity', where, `one join token admitted both ${known} and ${nodeId}`);
       }
     }
   }
 
-  private checkApplied({ nodeId, stateMachine, raft }: Observation): void {
-    if (stateMachine === undefined || stateMachine.appliedIndex > this.committedThrough) return;
+  private checkApplied({ nodeId, stateMachine, raft }: RaftObservation): void {
+    if (stateMachine === undefined || stateMachine.appliedIndex > this.lastCommittedIndex) return;
     const { appliedIndex, configuration } = stateMachine;
     // Search from the end, because most nodes have applied the latest configuration.
     let position = this.committedConfigurations.length - 1;
-    while (position >= 0 && (this.committedConfigurations[position] as IndexedMembers).index > appliedIndex) position--;
+    while (position >= 0 && (this.committedConfigurations[position] as ConfigurationEntry).index > appliedIndex)
+      position--;
     const expected = this.committedConfigurations[position];
     const isSame =
       configuration?.index === expected?.index &&

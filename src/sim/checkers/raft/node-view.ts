@@ -56,7 +56,7 @@ export interface StateMachineView {
 }
 
 /** A node's state after one event, with the changes to its log since the previous observation. */
-export interface Observation {
+export interface RaftObservation {
   readonly nodeId: NodeId;
   /**
    * The integer part counts process starts, from 1. The fraction counts replica replacements within the
@@ -77,7 +77,7 @@ export interface Observation {
   readonly isCatchingUp: boolean;
   /** The number of disk repairs started on this node. */
   readonly repairsBegun: number;
-  readonly log: LogMirror;
+  readonly log: ShadowLog;
   /** The first index truncated since the previous observation, if any. */
   readonly truncatedFrom: LogIndex | undefined;
   /** The first index appended since the previous observation; `lastIndex + 1` if none. */
@@ -93,7 +93,7 @@ export interface RaftChecker {
    * `before` is the previous observation of the same incarnation, or `undefined` right after a start. In that
    * case `earlier` is the last observation of the previous incarnation, if there was one.
    */
-  observe(now: Observation, before: Observation | undefined, earlier: Observation | undefined): void;
+  observe(now: RaftObservation, before: RaftObservation | undefined, earlier: RaftObservation | undefined): void;
 }
 
 /**
@@ -101,7 +101,7 @@ export interface RaftChecker {
  * acknowledgements. It is enough to know that a repair began: an interrupted repair starts no replica and
  * leaves the corruption to be detected again, so the repair must have completed.
  */
-export function isRebuilt(now: Observation, earlier: Observation | undefined): boolean {
+export function isRebuilt(now: RaftObservation, earlier: RaftObservation | undefined): boolean {
   return now.isCatchingUp && now.repairsBegun > (earlier?.repairsBegun ?? 0);
 }
 
@@ -116,7 +116,7 @@ export function isMajority(
   return [voters, outgoingVoters].every((all) => 2 * all.filter(predicate).length > all.length);
 }
 
-export class LogMirror {
+export class ShadowLog {
   /** The base index when the log was first observed (array position 0). Entries compacted later are kept. */
   readonly baseIndex: LogIndex;
   private readonly terms: Term[];
@@ -175,8 +175,9 @@ export class LogMirror {
 }
 
 function hashEntry(previous: number, term: Term, entry: LogEntry | undefined): number {
-  const hash = new Hash64().number(previous).number(term);
-  if (entry !== undefined) hash.text(entry.kind).number(entry.term).number(entry.index).bytes(entry.payload);
-  const [high, low] = hash.words();
+  const hash = new Hash64().addNumber(previous).addNumber(term);
+  if (entry !== undefined)
+    hash.addText(entry.kind).addNumber(entry.term).addNumber(entry.index).addBytes(entry.payload);
+  const [high, low] = hash.toWords();
   return (high >>> 11) * 0x1_0000_0000 + low;
 }

@@ -19,79 +19,85 @@ interface LeaderContactState {
    * When each voter was last heard from, by the leader's clock. Starts at the election or at the voter's
    * promotion.
    */
-  readonly lastContactMs: Map<NodeId, number>;
+  readonly lastContactMsByVoter: Map<NodeId, number>;
   /** The time of the leader's last step, and its timer deadline after that step. */
   lastStepMs: number;
   deadlineMs: number;
   /** How long the leader has been active, not paused, since its timer last fired. */
-  awakeMs: number;
+  activeMs: number;
 }
 
 /**
  * The most that one gap between two steps counts as active time, because a longer gap may have been a pause.
  */
-const idleMsMax = 50;
+const countedGapMsMax = 50;
 
 export class QuorumContactChecker {
   private readonly violations: Violations;
-  private readonly silenceMsMax: number;
-  private readonly leaderships = new Map<NodeId, LeaderContactState>();
+  private readonly noContactMsMax: number;
+  private readonly contactStateByLeader = new Map<NodeId, LeaderContactState>();
 
-  /** `silenceMsMax`: the largest election timeout. */
-  constructor(violations: Violations, silenceMsMax: number) {
+  /** `noContactMsMax`: the largest election timeout. */
+  constructor(violations: Violations, noContactMsMax: number) {
     this.violations = violations;
-    this.silenceMsMax = silenceMsMax;
+    this.noContactMsMax = noContactMsMax;
   }
 
-  replicaStarted(nodeId: NodeId): void {
-    this.leaderships.delete(nodeId);
+  onReplicaStarted(nodeId: NodeId): void {
+    this.contactStateByLeader.delete(nodeId);
   }
 
   /** `raft` is the state after the step. */
   onRaftStep(nodeId: NodeId, input: Input, raft: RaftView): void {
     if (raft.role !== 'leader') {
-      this.leaderships.delete(nodeId);
+      this.contactStateByLeader.delete(nodeId);
       return;
     }
-    const known = this.leaderships.get(nodeId);
+    const known = this.contactStateByLeader.get(nodeId);
     if (known?.term !== raft.currentTerm) {
-      this.leaderships.set(nodeId, {
+      this.contactStateByLeader.set(nodeId, {
         term: raft.currentTerm,
-        lastContactMs: new Map(listVoters(raft).map((voter) => [voter, input.now])),
-        lastStepMs: input.now,
+        lastContactMsByVoter: new Map(listVoters(raft).map((voter) => [voter, input.nowMs])),
+        lastStepMs: input.nowMs,
         deadlineMs: raft.deadlineMs,
-        awakeMs: 0,
+        activeMs: 0,
       });
       return;
     }
     for (const voter of listVoters(raft)) {
-      if (!known.lastContactMs.has(voter)) known.lastContactMs.set(voter, input.now);
+      if (!known.lastContactMsByVoter.has(voter)) known.lastContactMsByVoter.set(voter, input.nowMs);
     }
     if (input.kind === 'message' && isFromFollower(input.message, known.term)) {
-      known.lastContactMs.set(input.message.from, input.now);
+      known.lastContactMsByVoter.set(input.message.from, input.nowMs);
     }
     // Time past the timer's deadline is caused by an overloaded event loop, so it does not count as active
     // time. This also holds if the step is the late timer itself, which postpones the quorum check to the
     // next timer.
-    const waitedMs = Math.min(input.now, known.deadlineMs) - known.lastStepMs;
-    known.awakeMs += Math.max(0, Math.min(waitedMs, idleMsMax));
-    known.lastStepMs = input.now;
+    const waitedMs = Math.min(input.nowMs, known.deadlineMs) - known.lastStepMs;
+    known.activeMs += Math.max(0, Math.min(waitedMs, countedGapMsMax));
+    known.lastStepMs = input.nowMs;
     known.deadlineMs = raft.deadlineMs;
     if (input.kind === 'timeout' && input.isLate !== true) {
-      known.awakeMs = 0;
-      this.checkSilence(raft, nodeId, known, input.now);
+      known.activeMs = 0;
+      this.checkQuorumContact(raft, nodeId, known, input.nowMs);
     }
-    if (known.awakeMs > this.silenceMsMax) {
-      const message = `is the leader of term ${known.term}, but ran for ${known.awakeMs} ms without checking its quorum`;
+    if (known.activeMs > this.noContactMsMax) {
+      const message = `is the leader of term ${known.term}, but ran for ${known.activeMs} ms without checking its quorum`;
       this.violations.add('leaderUnchecked', nodeId, message);
     }
   }
 
-  private checkSilence(raft: RaftView, nodeId: NodeId, { term, lastContactMs }: LeaderContactState, now: number): void {
-    const isReachable = (voter: NodeId): boolean => now - (lastContactMs.get(voter) ?? now) <= this.silenceMsMax;
+  private checkQuorumContact(
+    raft: RaftView,
+    nodeId: NodeId,
+    { term, lastContactMsByVoter }: LeaderContactState,
+    now: number,
+  ): void {
+    const isReachable = (voter: NodeId): boolean =>
+      now - (lastContactMsByVoter.get(voter) ?? now) <= this.noContactMsMax;
     if (isMajority(raft.configuration, (voter) => voter === nodeId || isReachable(voter))) return;
     const heard = listVoters(raft).filter((voter) => voter !== nodeId && isReachable(voter)).length;
-    const message = `leads term ${term} but heard from only ${heard} other voters in the last ${this.silenceMsMax} ms`;
+    const message = `leads term ${term} but heard from only ${heard} other voters in the last ${this.noContactMsMax} ms`;
     this.violations.add('leaderWithoutQuorum', nodeId, message);
   }
 }

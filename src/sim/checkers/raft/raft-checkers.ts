@@ -14,21 +14,27 @@ import { FormatLevelChecker } from './format-levels.js';
 import { LogChecker } from './log.js';
 import { MembersChecker } from './members.js';
 import { MonotonicChecker } from '../clients/monotonic.js';
-import { LogMirror, type Observation, type RaftChecker, type RaftView, type StateMachineView } from './node-view.js';
+import {
+  ShadowLog,
+  type RaftObservation,
+  type RaftChecker,
+  type RaftView,
+  type StateMachineView,
+} from './node-view.js';
 import { DurableAckChecker } from './durable-acks.js';
 import { QuorumContactChecker } from './quorum-contact.js';
 import { ReadIndexChecker } from './read-index.js';
 import type { Violations } from '../violations.js';
 import { VoteCountChecker } from './vote-count.js';
 
-interface WatchedNode {
+interface TrackedNode {
   readonly incarnation: number;
-  readonly log: LogMirror;
-  lastObservation: Observation | undefined;
-  lastTerm: number | undefined;
+  readonly log: ShadowLog;
+  lastObservation: RaftObservation | undefined;
+  lastLogTerm: number | undefined;
   stateAppliedIndex: number;
   /** The last observation of the incarnation before. */
-  readonly preRestartObservation: Observation | undefined;
+  readonly preRestartObservation: RaftObservation | undefined;
 }
 
 /** The configured limits that Raft must respect. */
@@ -38,54 +44,56 @@ export interface CheckedLimits {
 }
 
 export class RaftCheckers {
-  readonly elections: ElectionChecker;
-  readonly logs: LogChecker;
-  readonly committed: CommittedChecker;
-  readonly formatLevels: FormatLevelChecker;
-  readonly members: MembersChecker;
-  private readonly durableAcks: DurableAckChecker;
-  private readonly durableVotes: DurableVoteChecker;
-  private readonly durableLogs: DurableLogChecker;
-  private readonly voteCounts: VoteCountChecker;
-  private readonly readIndexes: ReadIndexChecker;
-  private readonly quorumContacts: QuorumContactChecker;
+  readonly electionChecker: ElectionChecker;
+  readonly logChecker: LogChecker;
+  readonly committedChecker: CommittedChecker;
+  readonly formatLevelChecker: FormatLevelChecker;
+  readonly membersChecker: MembersChecker;
+  private readonly durableAckChecker: DurableAckChecker;
+  private readonly durableVoteChecker: DurableVoteChecker;
+  private readonly durableLogChecker: DurableLogChecker;
+  private readonly voteCountChecker: VoteCountChecker;
+  private readonly readIndexChecker: ReadIndexChecker;
+  private readonly quorumContactChecker: QuorumContactChecker;
   private readonly checkers: readonly RaftChecker[];
-  private readonly watchedNodes = new Map<NodeId, WatchedNode>();
-  private readonly repairsBegun = new Map<NodeId, number>();
+  private readonly trackedNodeById = new Map<NodeId, TrackedNode>();
+  private readonly repairCountByNode = new Map<NodeId, number>();
 
   constructor(violations: Violations, limits: CheckedLimits) {
-    this.durableVotes = new DurableVoteChecker(violations);
-    this.durableLogs = new DurableLogChecker(violations);
-    this.voteCounts = new VoteCountChecker(violations);
-    this.elections = new ElectionChecker(violations);
-    this.logs = new LogChecker(violations);
-    this.durableAcks = new DurableAckChecker(violations);
-    this.committed = new CommittedChecker(violations, (nodeId) => this.durableAcks.acknowledgedIndexFor(nodeId));
-    this.formatLevels = new FormatLevelChecker(violations);
-    this.members = new MembersChecker(violations);
-    this.quorumContacts = new QuorumContactChecker(violations, limits.electionTimeoutMsMax);
-    this.readIndexes = new ReadIndexChecker(violations, () => this.committed.lastIndex);
+    this.durableVoteChecker = new DurableVoteChecker(violations);
+    this.durableLogChecker = new DurableLogChecker(violations);
+    this.voteCountChecker = new VoteCountChecker(violations);
+    this.electionChecker = new ElectionChecker(violations);
+    this.logChecker = new LogChecker(violations);
+    this.durableAckChecker = new DurableAckChecker(violations);
+    this.committedChecker = new CommittedChecker(violations, (nodeId) =>
+      this.durableAckChecker.acknowledgedIndexFor(nodeId),
+    );
+    this.formatLevelChecker = new FormatLevelChecker(violations);
+    this.membersChecker = new MembersChecker(violations);
+    this.quorumContactChecker = new QuorumContactChecker(violations, limits.electionTimeoutMsMax);
+    this.readIndexChecker = new ReadIndexChecker(violations, () => this.committedChecker.highestCommitIndex);
     this.checkers = [
       new MonotonicChecker(violations),
-      this.elections,
-      this.voteCounts,
-      this.logs,
-      this.committed,
-      this.durableAcks,
-      this.formatLevels,
-      this.members,
+      this.electionChecker,
+      this.voteCountChecker,
+      this.logChecker,
+      this.committedChecker,
+      this.durableAckChecker,
+      this.formatLevelChecker,
+      this.membersChecker,
       new InFlightLimitChecker(violations, limits.inFlight),
     ];
   }
 
   /** Starts a restored cluster's log after an entry that no node has. */
   startRestoredLogAfter(index: LogIndex, term: Term): void {
-    this.logs.startRestoredLogAfter(index, term);
-    this.committed.startRestoredLogAfter(index, term);
+    this.logChecker.startRestoredLogAfter(index, term);
+    this.committedChecker.startRestoredLogAfter(index, term);
   }
 
   /**
-   * Checks a node after one of its events. See `Observation` for `incarnation`. Returns the new and previous
+   * Checks a node after one of its events. See `RaftObservation` for `incarnation`. Returns the new and previous
    * observations, or `undefined` if nothing changed.
    */
   observe(
@@ -93,12 +101,14 @@ export class RaftCheckers {
     incarnation: number,
     raft: RaftView,
     stateMachine: StateMachineView | undefined,
-  ): { readonly now: Observation; readonly before: Observation | undefined } | undefined {
-    const watched = this.watch(nodeId, incarnation, raft);
+  ): { readonly now: RaftObservation; readonly before: RaftObservation | undefined } | undefined {
+    const watched = this.trackNode(nodeId, incarnation, raft);
     if (watched.lastObservation !== undefined && isUnchanged(watched, raft, stateMachine)) return undefined;
-    const { truncatedFrom, appendedFrom } = watched.log.update(raft, (index, term) => this.logs.hashAt(index, term));
+    const { truncatedFrom, appendedFrom } = watched.log.update(raft, (index, term) =>
+      this.logChecker.hashAt(index, term),
+    );
     // Built field by field: this runs several times per entry, and spreading costs five times as much.
-    const now: Observation = {
+    const now: RaftObservation = {
       nodeId,
       incarnation,
       role: raft.role,
@@ -112,7 +122,7 @@ export class RaftCheckers {
       lastIndex: raft.lastIndex,
       durableIndex: raft.durableIndex,
       isCatchingUp: raft.isCatchingUp,
-      repairsBegun: this.repairsBegun.get(nodeId) ?? 0,
+      repairsBegun: this.repairCountByNode.get(nodeId) ?? 0,
       log: watched.log,
       truncatedFrom,
       appendedFrom,
@@ -121,7 +131,7 @@ export class RaftCheckers {
     };
     const before = watched.lastObservation;
     watched.lastObservation = now;
-    watched.lastTerm = raft.termAt(raft.lastIndex);
+    watched.lastLogTerm = raft.termAt(raft.lastIndex);
     watched.stateAppliedIndex = stateMachine?.appliedIndex ?? 0;
     for (const checker of this.checkers)
       checker.observe(now, before, before === undefined ? watched.preRestartObservation : undefined);
@@ -132,65 +142,65 @@ export class RaftCheckers {
    * Checks an outgoing message against the sender's last observed state. `isCutShort` means that the sender
    * crashed during the event that produced the message, so that state is from before the event.
    */
-  sent(message: Message, isCutShort = false): void {
-    const node = this.watchedNodes.get(message.from)?.lastObservation;
-    if (node !== undefined) this.durableAcks.sent(message, node, isCutShort);
-    if (!isCutShort) this.durableVotes.sent(message);
+  onMessageSent(message: Message, isCutShort = false): void {
+    const node = this.trackedNodeById.get(message.from)?.lastObservation;
+    if (node !== undefined) this.durableAckChecker.onMessageSent(message, node, isCutShort);
+    if (!isCutShort) this.durableVoteChecker.onMessageSent(message);
   }
 
   /** Records that a node is about to repair its corrupt disk. It does not run Raft at that time. */
-  repairBegins(nodeId: NodeId): void {
-    this.repairsBegun.set(nodeId, (this.repairsBegun.get(nodeId) ?? 0) + 1);
+  onRepairStarted(nodeId: NodeId): void {
+    this.repairCountByNode.set(nodeId, (this.repairCountByNode.get(nodeId) ?? 0) + 1);
   }
 
   /** Records the initial state of a new replica. Its steps are then reported through `onRaftStep`. */
-  replicaStarted(nodeId: NodeId, raft: RaftView): void {
-    this.durableVotes.replicaStarted(nodeId, raft.currentTerm, raft.votedFor);
-    this.durableLogs.replicaStarted(nodeId, raft);
-    this.voteCounts.replicaStarted(nodeId);
-    this.committed.replicaStarted(nodeId, raft);
-    this.quorumContacts.replicaStarted(nodeId);
-    this.readIndexes.replicaStarted(nodeId);
+  onReplicaStarted(nodeId: NodeId, raft: RaftView): void {
+    this.durableVoteChecker.onReplicaStarted(nodeId, raft.currentTerm, raft.votedFor);
+    this.durableLogChecker.onReplicaStarted(nodeId, raft);
+    this.voteCountChecker.onReplicaStarted(nodeId);
+    this.committedChecker.onReplicaStarted(nodeId, raft);
+    this.quorumContactChecker.onReplicaStarted(nodeId);
+    this.readIndexChecker.onReplicaStarted(nodeId);
   }
 
   /** Checks one Raft step; `raft` is the state after it. */
   onRaftStep(nodeId: NodeId, input: Input, output: Output, raft: RaftView): void {
-    this.durableVotes.onRaftStep(nodeId, input, output);
-    this.durableLogs.onRaftStep(nodeId, input, output);
-    this.voteCounts.onRaftStep(nodeId, input);
-    this.committed.onRaftStep(nodeId, raft);
-    this.quorumContacts.onRaftStep(nodeId, input, raft);
-    this.readIndexes.onRaftStep(nodeId, input, output);
+    this.durableVoteChecker.onRaftStep(nodeId, input, output);
+    this.durableLogChecker.onRaftStep(nodeId, input, output);
+    this.voteCountChecker.onRaftStep(nodeId, input);
+    this.committedChecker.onRaftStep(nodeId, raft);
+    this.quorumContactChecker.onRaftStep(nodeId, input, raft);
+    this.readIndexChecker.onRaftStep(nodeId, input, output);
   }
 
   /**
    * Discards the node's votes and acknowledgements after an injected disk rollback, which it cannot detect.
    */
-  forget(nodeId: NodeId): void {
-    this.watchedNodes.delete(nodeId);
-    this.durableAcks.forget(nodeId);
-    this.committed.forget(nodeId);
+  forgetNode(nodeId: NodeId): void {
+    this.trackedNodeById.delete(nodeId);
+    this.durableAckChecker.forgetNode(nodeId);
+    this.committedChecker.forgetNode(nodeId);
   }
 
-  private watch(nodeId: NodeId, incarnation: number, { baseIndex, baseTerm }: RaftView): WatchedNode {
-    const known = this.watchedNodes.get(nodeId);
+  private trackNode(nodeId: NodeId, incarnation: number, { baseIndex, baseTerm }: RaftView): TrackedNode {
+    const known = this.trackedNodeById.get(nodeId);
     if (known?.incarnation === incarnation) return known;
-    const baseHash = baseIndex === 0 ? 0 : this.logs.hashAt(baseIndex, baseTerm);
-    const fresh: WatchedNode = {
+    const baseHash = baseIndex === 0 ? 0 : this.logChecker.hashAt(baseIndex, baseTerm);
+    const fresh: TrackedNode = {
       incarnation,
-      log: new LogMirror(baseIndex, baseTerm, baseHash),
+      log: new ShadowLog(baseIndex, baseTerm, baseHash),
       lastObservation: undefined,
-      lastTerm: 0,
+      lastLogTerm: 0,
       stateAppliedIndex: 0,
       preRestartObservation: known?.lastObservation ?? known?.preRestartObservation,
     };
-    this.watchedNodes.set(nodeId, fresh);
+    this.trackedNodeById.set(nodeId, fresh);
     return fresh;
   }
 }
 
-function isUnchanged(watched: WatchedNode, raft: RaftView, stateMachine: StateMachineView | undefined): boolean {
-  const last = watched.lastObservation as Observation;
+function isUnchanged(watched: TrackedNode, raft: RaftView, stateMachine: StateMachineView | undefined): boolean {
+  const last = watched.lastObservation as RaftObservation;
   return (
     last.role === raft.role &&
     last.currentTerm === raft.currentTerm &&
@@ -201,7 +211,7 @@ function isUnchanged(watched: WatchedNode, raft: RaftView, stateMachine: StateMa
     last.isCatchingUp === raft.isCatchingUp &&
     last.lastIndex === raft.lastIndex &&
     last.durableIndex === raft.durableIndex &&
-    watched.lastTerm === raft.termAt(raft.lastIndex) &&
+    watched.lastLogTerm === raft.termAt(raft.lastIndex) &&
     watched.stateAppliedIndex === (stateMachine?.appliedIndex ?? 0)
   );
 }

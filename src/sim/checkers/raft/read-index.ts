@@ -15,7 +15,7 @@ export class ReadIndexChecker {
    * For each pending read, by node and request id, the global commit index when it was requested. Bounded by
    * `readsMax`.
    */
-  private readonly pendingReads = new Map<NodeId, Map<number, LogIndex>>();
+  private readonly pendingReadsByNode = new Map<NodeId, Map<number, LogIndex>>();
 
   /** `committedIndex`: the last index that any node ever showed as committed. */
   constructor(violations: Violations, committedIndex: () => LogIndex) {
@@ -23,21 +23,21 @@ export class ReadIndexChecker {
     this.committedIndex = committedIndex;
   }
 
-  replicaStarted(nodeId: NodeId): void {
-    this.pendingReads.set(nodeId, new Map());
+  onReplicaStarted(nodeId: NodeId): void {
+    this.pendingReadsByNode.set(nodeId, new Map());
   }
 
   onRaftStep(nodeId: NodeId, input: Input, output: Output): void {
-    const pending = this.pendingReads.get(nodeId);
+    const pending = this.pendingReadsByNode.get(nodeId);
     if (pending === undefined) return;
     if (input.kind === 'readIndex') pending.set(input.requestId, this.committedIndex());
-    for (const { requestId, readIndex } of output.reads) {
+    for (const { requestId, readIndex } of output.confirmedReads) {
       const committed = pending.get(requestId);
       pending.delete(requestId);
       if (committed === undefined || readIndex >= committed) continue;
       const message = `a read got read index ${readIndex}, but entry ${committed} was committed before it was requested`;
       this.violations.add('readIndex', nodeId, message);
     }
-    for (const requestId of output.readsFailed) pending.delete(requestId);
+    for (const requestId of output.failedReadIds) pending.delete(requestId);
   }
 }

@@ -8,7 +8,7 @@
 
 import type { ByteString } from '../../../base/bytes.js';
 import { findRecordKind } from '../../../kv/record-kinds.js';
-import { clearCompactedLinks, unknownHeadLinks } from '../../../kv/records/skip-list.js';
+import { clearCompactedLinks, placeholderHeadLinks } from '../../../kv/records/skip-list.js';
 import {
   appliedKey,
   decodeApplied,
@@ -19,7 +19,7 @@ import {
   tombstoneKey,
   type Version,
 } from '../../../kv/records/schema.js';
-import { ContentHash, hashHex, hashRecord } from '../../../kv/state-hash.js';
+import { ContentHash, formatHashHex, hashRecord } from '../../../kv/state-hash.js';
 import type { StoreRecord } from '../../../kv/store.js';
 import { hashTableRecord } from '../../../kv/tables/table.js';
 import { decodeVersion, withHeadLinks } from '../../../kv/records/version-record.js';
@@ -48,7 +48,7 @@ export function checkReplicas(replicas: readonly Replica[], violations: Violatio
       firstAt.set(index, replica);
       continue;
     }
-    const position = firstDifference(first.records, replica.records);
+    const position = firstDifferingKey(first.records, replica.records);
     if (position === undefined) continue;
     const message = `at index ${index} the store differs from that of ${first.name} in record ${JSON.stringify(position)}`;
     violations.add('replicaEquality', replica.name, message);
@@ -75,7 +75,7 @@ function readAppliedIndex({ records }: Replica): number {
 }
 
 /** The key of the first record that the two do not share. */
-function firstDifference(a: readonly StoreRecord[], b: readonly StoreRecord[]): ByteString | undefined {
+function firstDifferingKey(a: readonly StoreRecord[], b: readonly StoreRecord[]): ByteString | undefined {
   for (let i = 0; i < Math.max(a.length, b.length); i++) {
     const [one, other] = [a[i], b[i]];
     if (one === undefined || other === undefined) return (one ?? other)?.key;
@@ -120,7 +120,7 @@ function findInconsistency(records: readonly StoreRecord[]): string | undefined 
     if (!isNext && !(before === undefined && mayMiss)) {
       return `revision ${position.revision} of a key links to revision ${version.previousRevision}, which is not the key's previous version`;
     }
-    const headLinks = before?.headLinks ?? unknownHeadLinks(version.historyLength - 1);
+    const headLinks = before?.headLinks ?? placeholderHeadLinks(version.historyLength - 1);
     const head = withHeadLinks(version, headLinks);
     newest.set(version.key, { ...head, headLinks: clearCompactedLinks(head.headLinks, compacted) });
     lastRevision = Math.max(lastRevision, position.revision);
@@ -131,23 +131,23 @@ function findInconsistency(records: readonly StoreRecord[]): string | undefined 
   }
   const content = new ContentHash();
   for (const [key, version] of newest) {
-    if (!isHeadOf(key, version, byKey))
+    if (!isLatestVersion(key, version, byKey))
       return `the current record of key ${JSON.stringify(key)} is not its newest version`;
     if (version.deleted) continue;
     const { value, createRevision, modRevision, version: number, leaseId } = version;
     content.add(...hashRecord(key, value, createRevision, modRevision, number, leaseId));
   }
   if (heads !== newest.size) return `the store has ${heads} current records for ${newest.size} keys`;
-  const found = hashHex(content.high, content.low);
-  const expected = hashHex(applied.contentHashHigh, applied.contentHashLow);
+  const found = formatHashHex(content.high, content.low);
+  const expected = formatHashHex(applied.contentHashHigh, applied.contentHashLow);
   if (found !== expected) return `the store's content hash is ${expected}, but its records hash to ${found}`;
-  const tablesFound = hashHex(tables.high, tables.low);
-  const tablesExpected = hashHex(applied.tablesHashHigh, applied.tablesHashLow);
+  const tablesFound = formatHashHex(tables.high, tables.low);
+  const tablesExpected = formatHashHex(applied.tablesHashHigh, applied.tablesHashLow);
   if (tablesFound === tablesExpected) return undefined;
   return `the store's table hash is ${tablesExpected}, but its table records hash to ${tablesFound}`;
 }
 
-function isHeadOf(key: ByteString, version: Version, byKey: ReadonlyMap<ByteString, Uint8Array>): boolean {
+function isLatestVersion(key: ByteString, version: Version, byKey: ReadonlyMap<ByteString, Uint8Array>): boolean {
   const [live, tombstone] = [byKey.get(liveKey(key)), byKey.get(tombstoneKey(key))];
   const [head, other] = version.deleted ? [tombstone, live] : [live, tombstone];
   const expected = version.deleted ? encodeTombstone(version) : encodeLive(version);

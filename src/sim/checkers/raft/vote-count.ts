@@ -5,7 +5,7 @@
 import type { NodeId } from '../../../base/env.js';
 import type { Input } from '../../../raft/io.js';
 import type { Term } from '../../../raft/types.js';
-import { isMajority, type Observation, type RaftChecker } from './node-view.js';
+import { isMajority, type RaftObservation, type RaftChecker } from './node-view.js';
 import type { Violations } from '../violations.js';
 
 interface GrantedVotes {
@@ -16,29 +16,29 @@ interface GrantedVotes {
 export class VoteCountChecker implements RaftChecker {
   private readonly violations: Violations;
   /** The votes that each replica has received, for the latest term in which it received any. */
-  private readonly grantedVotes = new Map<NodeId, GrantedVotes>();
+  private readonly grantedVotesByNode = new Map<NodeId, GrantedVotes>();
 
   constructor(violations: Violations) {
     this.violations = violations;
   }
 
-  replicaStarted(nodeId: NodeId): void {
-    this.grantedVotes.set(nodeId, { term: 0, voters: new Set() });
+  onReplicaStarted(nodeId: NodeId): void {
+    this.grantedVotesByNode.set(nodeId, { term: 0, voters: new Set() });
   }
 
   onRaftStep(nodeId: NodeId, input: Input): void {
     if (input.kind !== 'message' || input.message.kind !== 'requestVoteResult') return;
     const { voteGranted, term, from } = input.message;
-    const granted = this.grantedVotes.get(nodeId);
+    const granted = this.grantedVotesByNode.get(nodeId);
     if (!voteGranted || granted === undefined || term < granted.term) return;
     if (term > granted.term) granted.voters.clear();
     granted.term = term;
     granted.voters.add(from);
   }
 
-  observe(now: Observation, before: Observation | undefined): void {
+  observe(now: RaftObservation, before: RaftObservation | undefined): void {
     const tookOver = before?.role !== 'leader' || before.currentTerm !== now.currentTerm;
-    const granted = this.grantedVotes.get(now.nodeId);
+    const granted = this.grantedVotesByNode.get(now.nodeId);
     if (now.role !== 'leader' || !tookOver || granted === undefined) return;
     const voters = new Set(granted.term === now.currentTerm ? granted.voters : []).add(now.nodeId);
     if (isMajority(now.raft.configuration, (nodeId) => voters.has(nodeId))) return;

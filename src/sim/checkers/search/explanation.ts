@@ -2,7 +2,7 @@
 // specific explanations; other counterexamples are small enough to check by hand.
 
 import { quote } from '../../history/file.js';
-import { absentValue, noValue, type RegisterOperation } from '../clients/register-model.js';
+import { absentValueId, noValueId, type RegisterOperation } from '../clients/register-model.js';
 import type { CounterexampleOperation } from './smallest-violation.js';
 
 /** `evidence` is a non-linearizable subset of the register's operations, sorted by call time. */
@@ -10,8 +10,8 @@ export function explainViolation(
   evidence: readonly CounterexampleOperation[],
   operations: readonly RegisterOperation[],
 ): string {
-  const readers = evidence.filter(({ expectedValue }) => expectedValue !== noValue);
-  const writers = evidence.filter(({ writtenValue }) => writtenValue !== noValue);
+  const readers = evidence.filter(({ expectedValue }) => expectedValue !== noValueId);
+  const writers = evidence.filter(({ writtenValue }) => writtenValue !== noValueId);
   return (
     explainNeverWritten(readers, operations) ??
     explainDoubleCompareAndSwap(readers) ??
@@ -27,8 +27,8 @@ function explainNeverWritten(
   operations: readonly RegisterOperation[],
 ): string | undefined {
   for (const reader of readers) {
-    if (reader.expectedValue === absentValue) continue;
-    if (findWriters(reader.expectedValue, operations).some(({ call }) => call <= reader.ret)) continue;
+    if (reader.expectedValue === absentValueId) continue;
+    if (findWriters(reader.expectedValue, operations).some(({ callNs }) => callNs <= reader.returnNs)) continue;
     return `${describeRead(reader)}, but no write of that value had started before it returned`;
   }
   return undefined;
@@ -39,7 +39,9 @@ function explainDoubleCompareAndSwap(readers: readonly CounterexampleOperation[]
   const [first, second] = readers;
   if (readers.length !== 2 || first === undefined || second === undefined) return undefined;
   const bothReplace =
-    first.writtenValue !== noValue && second.writtenValue !== noValue && first.expectedValue === second.expectedValue;
+    first.writtenValue !== noValueId &&
+    second.writtenValue !== noValueId &&
+    first.expectedValue === second.expectedValue;
   if (!bothReplace) return undefined;
   const once = 'but the earlier operation had replaced that value, and no write can have restored it in between';
   return `${describeRead(first)}, and ${describeRead(second)}, ${once}`;
@@ -52,12 +54,13 @@ function explainStaleRead(
   operations: readonly RegisterOperation[],
 ): string | undefined {
   for (const reader of readers) {
-    const own = findWriters(reader.expectedValue, operations).filter(({ call }) => call <= reader.ret);
+    const own = findWriters(reader.expectedValue, operations).filter(({ callNs }) => callNs <= reader.returnNs);
     for (const overwrite of writers) {
       const isBetween =
         overwrite.writtenValue !== reader.expectedValue && isAfter(reader, overwrite) && !overwrite.isOptional;
       if (!isBetween || !own.every((writer) => isAfter(overwrite, writer))) continue;
-      const before = own.length === 0 ? 'no delete had started by then' : `${describeNewest(own)} had returned before`;
+      const before =
+        own.length === 0 ? 'no delete had started by then' : `${describeNewestOperations(own)} had returned before`;
       return `${describeRead(reader)}, but ${describeWrite(overwrite)} had been acknowledged before it was called, and ${before} that write was called: the value it read had been overwritten`;
     }
   }
@@ -70,14 +73,15 @@ function explainReadRegression(
   writers: readonly CounterexampleOperation[],
 ): string | undefined {
   for (const later of readers) {
-    const own = findWriters(later.expectedValue, writers).filter(({ call }) => call <= later.ret);
+    const own = findWriters(later.expectedValue, writers).filter(({ callNs }) => callNs <= later.returnNs);
     for (const earlier of readers) {
       if (earlier.expectedValue === later.expectedValue || !isAfter(later, earlier)) continue;
       const newer = findWriters(earlier.expectedValue, writers);
       const isOlder = newer.length > 0 && newer.every((write) => own.every((old) => isAfter(write, old)));
       if (!isOlder) continue;
-      const before = own.length === 0 ? 'which was true only before' : `written by ${describeNewest(own)} before`;
-      return `${describeRead(later)}, ${before} ${describeNewest(newer)}, but ${describeRead(earlier)}, and that read returned before the other started: the later read is stale`;
+      const before =
+        own.length === 0 ? 'which was true only before' : `written by ${describeNewestOperations(own)} before`;
+      return `${describeRead(later)}, ${before} ${describeNewestOperations(newer)}, but ${describeRead(earlier)}, and that read returned before the other started: the later read is stale`;
     }
   }
   return undefined;
@@ -89,7 +93,8 @@ function explainReappearingValue(
   writers: readonly CounterexampleOperation[],
 ): string | undefined {
   for (const again of readers) {
-    if (findWriters(again.expectedValue, writers).length + (again.expectedValue === absentValue ? 1 : 0) > 1) continue;
+    if (findWriters(again.expectedValue, writers).length + (again.expectedValue === absentValueId ? 1 : 0) > 1)
+      continue;
     for (const between of readers) {
       if (between.expectedValue === again.expectedValue || !isAfter(again, between)) continue;
       const first = readers.find(
@@ -102,8 +107,8 @@ function explainReappearingValue(
   return undefined;
 }
 
-function isAfter(later: { readonly call: number }, earlier: { readonly ret: number }): boolean {
-  return earlier.ret < later.call;
+function isAfter(later: { readonly callNs: number }, earlier: { readonly returnNs: number }): boolean {
+  return earlier.returnNs < later.callNs;
 }
 
 function findWriters(value: number, operations: readonly RegisterOperation[]): RegisterOperation[] {
@@ -111,7 +116,7 @@ function findWriters(value: number, operations: readonly RegisterOperation[]): R
 }
 
 /** Lists the two newest operations, which are the most relevant. */
-function describeNewest(operations: readonly RegisterOperation[]): string {
+function describeNewestOperations(operations: readonly RegisterOperation[]): string {
   const parts = operations.slice(-2).map(describeWrite);
   if (operations.length > 2) parts.push(`${operations.length - 2} more`);
   return parts.join(' and ');
@@ -123,13 +128,13 @@ function describeWrite({ source: { c, op, v, out } }: RegisterOperation): string
 }
 
 function describeRead({ source: { c, op, v, exp, out } }: CounterexampleOperation): string {
-  if (op !== 'cas') return `${op} by ${c} ${foundValue(out.v)}`;
-  if (out.st === 'fail') return `cas by ${c} failed because it ${foundValue(out.v)}`;
+  if (op !== 'cas') return `${op} by ${c} ${describeFoundValue(out.v)}`;
+  if (out.st === 'fail') return `cas by ${c} failed because it ${describeFoundValue(out.v)}`;
   const to = v === undefined || v === null ? 'nothing' : quote(v);
   const from = exp === undefined || exp === null ? 'an absent key' : quote(exp);
   return `cas by ${c} replaced ${from} by ${to}`;
 }
 
-function foundValue(value: string | null | undefined): string {
+function describeFoundValue(value: string | null | undefined): string {
   return value === undefined || value === null ? 'found the key absent' : `returned ${quote(value)}`;
 }

@@ -10,16 +10,16 @@
 // The search is bounded by steps and configurations, never by time alone. Source: J. M. Wing, C. Gong,
 // "Testing and Verifying Concurrent Objects" (1993); G. Lowe, "Testing for Linearizability" (2017).
 
-import { absentValue, noValue, type OptionalWriteGroup, type PrunedRegister } from '../clients/register-model.js';
+import { absentValueId, noValueId, type OptionalWriteGroup, type PrunedRegister } from '../clients/register-model.js';
 import type { SearchBudget } from './search-budget.js';
 import { VisitedConfigurations } from './visited-configurations.js';
 
 export type SearchResult =
   | { readonly kind: 'linearizable' }
   /**
-   * `until` is a hint: the time by which the operations that blocked the deepest search path had returned.
+   * `untilNs` is a hint: the time by which the operations that blocked the deepest search path had returned.
    */
-  | { readonly kind: 'violation'; readonly until: number }
+  | { readonly kind: 'violation'; readonly untilNs: number }
   | { readonly kind: 'undecided'; readonly reason: string };
 
 /**
@@ -47,19 +47,19 @@ type OptionalWriteMode = 'once' | 'repeatable';
 class LinearizationSearch {
   private readonly register: PrunedRegister;
   private readonly budget: SearchBudget;
-  private readonly optionalMode: OptionalWriteMode;
+  private readonly optionalWriteMode: OptionalWriteMode;
   private readonly operationCount: number;
   private readonly expectedValues: Int32Array;
   private readonly writtenValues: Int32Array;
-  private readonly next: Int32Array;
-  private readonly previous: Int32Array;
+  private readonly nextNode: Int32Array;
+  private readonly previousNode: Int32Array;
   /**
    * Per value, the number of listed operations that need it. `writerCounts` counts listed and unused optional
    * writes.
    */
   private readonly readerCounts: Int32Array;
   /** By value: 1 if optional operations need it. */
-  private readonly neededByOptional: Uint8Array;
+  private readonly isNeededByOptionalWrite: Uint8Array;
   private readonly writerCounts: Int32Array;
   /**
    * The number of uses of each optional class, a group of interchangeable optional operations. `repeatCount`
@@ -69,39 +69,42 @@ class LinearizationSearch {
   private repeatCount = 0;
   /** Operations lifted, in order. */
   private readonly linearizedIndexes: number[] = [];
-  private value = absentValue;
+  private currentValue = absentValueId;
   /** The highest index, in call order, of a lifted operation; -1 if none. */
-  private highestIndex = -1;
+  private highestLinearizedIndex = -1;
   private readonly frames: SearchFrame[] = [];
-  private readonly visited: VisitedConfigurations;
+  private readonly visitedConfigurations: VisitedConfigurations;
   /** The deepest point reached: the number of linearized operations, the value, and the next return time. */
   private furthestDepth = -1;
-  private furthestValue = absentValue;
-  private furthestReturn = 0;
+  private furthestValue = absentValueId;
+  private furthestReturnNs = 0;
 
   constructor(register: PrunedRegister, budget: SearchBudget, optionals: OptionalWriteMode) {
-    const { definiteOperations, optionalWriteGroups, unreadValue } = register;
+    const { definiteOperations, optionalWriteGroups, neverReadValueId } = register;
     this.register = register;
     this.budget = budget;
-    this.optionalMode = optionals;
+    this.optionalWriteMode = optionals;
     this.operationCount = definiteOperations.length;
     this.expectedValues = Int32Array.from(definiteOperations, ({ expectedValue }) => expectedValue);
     this.writtenValues = Int32Array.from(definiteOperations, ({ writtenValue }) => writtenValue);
-    this.readerCounts = new Int32Array(unreadValue + 1);
-    this.writerCounts = new Int32Array(unreadValue + 1);
+    this.readerCounts = new Int32Array(neverReadValueId + 1);
+    this.writerCounts = new Int32Array(neverReadValueId + 1);
     for (const { expectedValue, writtenValue } of definiteOperations) {
-      if (expectedValue !== noValue) addToCount(this.readerCounts, expectedValue, 1);
-      if (writtenValue !== noValue) addToCount(this.writerCounts, writtenValue, 1);
+      if (expectedValue !== noValueId) addToCount(this.readerCounts, expectedValue, 1);
+      if (writtenValue !== noValueId) addToCount(this.writerCounts, writtenValue, 1);
     }
-    this.neededByOptional = new Uint8Array(unreadValue + 1);
+    this.isNeededByOptionalWrite = new Uint8Array(neverReadValueId + 1);
     for (const { expectedValue, writtenValue, callTimes } of optionalWriteGroups) {
       addToCount(this.writerCounts, writtenValue, callTimes.length);
-      if (expectedValue !== noValue) this.neededByOptional[expectedValue] = 1;
+      if (expectedValue !== noValueId) this.isNeededByOptionalWrite[expectedValue] = 1;
     }
     this.optionalUseCounts = optionalWriteGroups.map(() => 0);
-    this.visited = new VisitedConfigurations(budget, Math.max(this.operationCount, unreadValue) >= 0xffff);
-    this.next = new Int32Array(2 * this.operationCount + 1);
-    this.previous = new Int32Array(2 * this.operationCount + 1);
+    this.visitedConfigurations = new VisitedConfigurations(
+      budget,
+      Math.max(this.operationCount, neverReadValueId) >= 0xffff,
+    );
+    this.nextNode = new Int32Array(2 * this.operationCount + 1);
+    this.previousNode = new Int32Array(2 * this.operationCount + 1);
     this.linkByTime();
   }
 
@@ -109,10 +112,10 @@ class LinearizationSearch {
     this.pushFrame(0, -1, false);
     for (;;) {
       const isNew = this.completeFrame();
-      if (this.next[0] === 0) return { kind: this.repeatCount > 0 ? 'repeats' : 'linearizable' };
+      if (this.nextNode[0] === 0) return { kind: this.repeatCount > 0 ? 'repeats' : 'linearizable' };
       if (!isNew) this.backtrack();
-      while (!this.advance()) {
-        if (this.frames.length === 1) return { kind: 'violation', until: this.furthestReturnTime() };
+      while (!this.tryNextChoice()) {
+        if (this.frames.length === 1) return { kind: 'violation', untilNs: this.blockingReturnTimeNs() };
         this.backtrack();
       }
       const reason = this.budget.exhaustionReason;
@@ -123,33 +126,33 @@ class LinearizationSearch {
   private linkByTime(): void {
     const { definiteOperations } = this.register;
     const returns = Array.from(definiteOperations.keys()).sort(
-      (a, b) => this.returnNode(a) - this.returnNode(b) || a - b,
+      (a, b) => this.returnTimeNs(a) - this.returnTimeNs(b) || a - b,
     );
     let last = 0;
     let nextReturn = 0;
     const link = (node: number): void => {
-      this.next[last] = node;
-      this.previous[node] = last;
+      this.nextNode[last] = node;
+      this.previousNode[node] = last;
       last = node;
     };
     const linkReturnsBefore = (time: number): void => {
       for (; nextReturn < returns.length; nextReturn++) {
         const operation = returns[nextReturn] ?? 0;
-        if (this.returnNode(operation) >= time) return;
+        if (this.returnTimeNs(operation) >= time) return;
         link(operation + 1 + this.operationCount);
       }
     };
-    for (const [i, { call }] of definiteOperations.entries()) {
-      linkReturnsBefore(call);
+    for (const [i, { callNs }] of definiteOperations.entries()) {
+      linkReturnsBefore(callNs);
       link(i + 1);
     }
     linkReturnsBefore(Infinity);
-    this.next[last] = 0;
-    this.previous[0] = last;
+    this.nextNode[last] = 0;
+    this.previousNode[0] = last;
   }
 
-  private returnNode(operation: number): number {
-    return this.register.definiteOperations[operation]?.ret ?? Infinity;
+  private returnTimeNs(operation: number): number {
+    return this.register.definiteOperations[operation]?.returnNs ?? Infinity;
   }
 
   /**
@@ -160,58 +163,59 @@ class LinearizationSearch {
   private completeFrame(): boolean {
     const frame = this.topFrame();
     const liftedBefore = this.linearizedIndexes.length;
-    this.linearizeWhere(this.value, noValue, -1);
+    this.linearizeWhere(this.currentValue, noValueId, -1);
     frame.isWriteUnobserved = frame.optionalGroupIndex >= 0 && this.linearizedIndexes.length === liftedBefore;
-    frame.highestIndex = this.highestIndex;
-    frame.cursor = this.nodeAfter(0);
+    frame.highestLinearizedIndex = this.highestLinearizedIndex;
+    frame.nextNodeToTry = this.nodeAfter(0);
     const pending: number[] = [];
-    let node = frame.cursor;
+    let node = frame.nextNodeToTry;
     for (; node !== 0 && node <= this.operationCount; node = this.nodeAfter(node)) {
-      if (node <= this.highestIndex) pending.push(node);
+      if (node <= this.highestLinearizedIndex) pending.push(node);
     }
     if (this.linearizedIndexes.length > this.furthestDepth) {
       this.furthestDepth = this.linearizedIndexes.length;
-      this.furthestValue = this.value;
-      this.furthestReturn = this.returnNode(node - 1 - this.operationCount);
+      this.furthestValue = this.currentValue;
+      this.furthestReturnNs = this.returnTimeNs(node - 1 - this.operationCount);
     }
-    const used = this.optionalMode === 'once' ? this.optionalUseCounts : [];
+    const used = this.optionalWriteMode === 'once' ? this.optionalUseCounts : [];
     this.budget.chargeSteps(used.length);
-    return this.visited.add(this.value, this.highestIndex, pending, used);
+    return this.visitedConfigurations.add(this.currentValue, this.highestLinearizedIndex, pending, used);
   }
 
   /** The search was blocked either by the next return, or by a later read of the current value. */
-  private furthestReturnTime(): number {
-    if (this.furthestValue === absentValue) return this.furthestReturn;
+  private blockingReturnTimeNs(): number {
+    if (this.furthestValue === absentValueId) return this.furthestReturnNs;
     const readers = this.register.definiteOperations.filter(
       ({ expectedValue }) => expectedValue === this.furthestValue,
     );
-    return readers.reduce((latest, { ret }) => Math.max(latest, ret), this.furthestReturn);
+    return readers.reduce((latest, { returnNs }) => Math.max(latest, returnNs), this.furthestReturnNs);
   }
 
   /** Takes the top frame's next choice and pushes a new frame. Returns false if no choice is left. */
-  private advance(): boolean {
+  private tryNextChoice(): boolean {
     const frame = this.topFrame();
-    let node = frame.cursor;
+    let node = frame.nextNodeToTry;
     for (; node !== 0 && node <= this.operationCount; node = this.nodeAfter(node)) {
       const operation = node - 1;
       const needs = this.expectedValues[operation] ?? 0;
-      if (frame.isWriteUnobserved && needs === noValue) continue;
+      if (frame.isWriteUnobserved && needs === noValueId) continue;
       if (!this.canChoose(needs, this.writtenValues[operation] ?? 0, 1)) continue;
-      frame.cursor = this.nodeAfter(node);
+      frame.nextNodeToTry = this.nodeAfter(node);
       this.choose(operation);
       return true;
     }
-    frame.cursor = node;
+    frame.nextNodeToTry = node;
     const first = node - 1 - this.operationCount;
     const { optionalWriteGroups } = this.register;
-    while (frame.choice < optionalWriteGroups.length) {
+    while (frame.nextOptionalGroup < optionalWriteGroups.length) {
       this.budget.chargeSteps();
-      const i = frame.choice++;
+      const i = frame.nextOptionalGroup++;
       const { expectedValue, writtenValue, callTimes } = optionalWriteGroups[i] as OptionalWriteGroup;
-      const isThere = (callTimes[this.optionalUseCounts[i] ?? 0] ?? Infinity) <= this.returnNode(first);
-      const mayRepeat = this.optionalMode === 'repeatable' && (callTimes[0] ?? Infinity) <= this.returnNode(first);
+      const isThere = (callTimes[this.optionalUseCounts[i] ?? 0] ?? Infinity) <= this.returnTimeNs(first);
+      const mayRepeat =
+        this.optionalWriteMode === 'repeatable' && (callTimes[0] ?? Infinity) <= this.returnTimeNs(first);
       if (!(isThere || mayRepeat) || !this.isValueNeeded(writtenValue)) continue;
-      if ((frame.isWriteUnobserved && expectedValue === noValue) || !this.canChoose(expectedValue, writtenValue, 0))
+      if ((frame.isWriteUnobserved && expectedValue === noValueId) || !this.canChoose(expectedValue, writtenValue, 0))
         continue;
       this.chooseOptional(i, expectedValue, writtenValue, !isThere);
       return true;
@@ -221,8 +225,8 @@ class LinearizationSearch {
 
   /** Whether a remaining operation, definite or optional, needs the value of an optional write. */
   private isValueNeeded(writes: number): boolean {
-    if (writes === this.value) return false;
-    return this.readerCounts[writes] !== 0 || this.neededByOptional[writes] !== 0;
+    if (writes === this.currentValue) return false;
+    return this.readerCounts[writes] !== 0 || this.isNeededByOptionalWrite[writes] !== 0;
   }
 
   /**
@@ -230,25 +234,25 @@ class LinearizationSearch {
    * operation in the linked list, because such an operation is itself counted in `readerCounts`.
    */
   private canChoose(needs: number, writes: number, own: 0 | 1): boolean {
-    if (needs !== noValue && needs !== this.value) return false;
-    if (writes === noValue) return false;
-    if (writes === this.value) return true;
-    const others = (this.readerCounts[this.value] ?? 0) - (needs === noValue ? 0 : own);
-    return others === 0 || (this.writerCounts[this.value] ?? 0) > 0;
+    if (needs !== noValueId && needs !== this.currentValue) return false;
+    if (writes === noValueId) return false;
+    if (writes === this.currentValue) return true;
+    const others = (this.readerCounts[this.currentValue] ?? 0) - (needs === noValueId ? 0 : own);
+    return others === 0 || (this.writerCounts[this.currentValue] ?? 0) > 0;
   }
 
   private choose(operation: number): void {
     const linearizedCount = this.linearizedIndexes.length;
-    if (this.expectedValues[operation] === noValue) this.linearizeUnreadWrites(operation);
+    if (this.expectedValues[operation] === noValueId) this.linearizeUnreadWrites(operation);
     this.linearize(operation);
-    this.value = this.writtenValues[operation] ?? 0;
+    this.currentValue = this.writtenValues[operation] ?? 0;
     this.pushFrame(linearizedCount, -1, false);
   }
 
   private chooseOptional(i: number, needs: number, writes: number, isRepeat: boolean): void {
     const linearizedCount = this.linearizedIndexes.length;
-    if (needs === noValue) this.linearizeUnreadWrites(-1);
-    this.value = writes;
+    if (needs === noValueId) this.linearizeUnreadWrites(-1);
+    this.currentValue = writes;
     this.pushFrame(linearizedCount, i, isRepeat);
     this.adjustOptionalUseCount(i, 1);
   }
@@ -256,7 +260,7 @@ class LinearizationSearch {
   private adjustOptionalUseCount(i: number, by: 1 | -1): void {
     if (this.topFrame().isRepeat) this.repeatCount += by;
     addToCount(this.optionalUseCounts, i, by);
-    if (this.optionalMode === 'once')
+    if (this.optionalWriteMode === 'once')
       addToCount(this.writerCounts, this.register.optionalWriteGroups[i]?.writtenValue ?? 0, -by);
   }
 
@@ -265,7 +269,7 @@ class LinearizationSearch {
    * because nothing reads between them and the write that follows.
    */
   private linearizeUnreadWrites(except: number): void {
-    this.linearizeWhere(noValue, this.register.unreadValue, except);
+    this.linearizeWhere(noValueId, this.register.neverReadValueId, except);
   }
 
   /** Lifts every candidate with exactly these `needs` and `writes`, including those that this unblocks. */
@@ -283,16 +287,16 @@ class LinearizationSearch {
   }
 
   private pushFrame(linearizedCount: number, optionalGroupIndex: number, isRepeat: boolean): void {
-    const { value, highestIndex } = this;
+    const { currentValue, highestLinearizedIndex } = this;
     this.frames.push({
-      value,
-      highestIndex,
+      value: currentValue,
+      highestLinearizedIndex,
       linearizedCount,
       optionalGroupIndex,
       isRepeat,
       isWriteUnobserved: false,
-      cursor: 0,
-      choice: 0,
+      nextNodeToTry: 0,
+      nextOptionalGroup: 0,
     });
   }
 
@@ -302,9 +306,9 @@ class LinearizationSearch {
     while (this.linearizedIndexes.length > linearizedCount) this.undoLinearize(this.linearizedIndexes.pop() ?? 0);
     if (optionalGroupIndex >= 0) this.adjustOptionalUseCount(optionalGroupIndex, -1);
     this.frames.pop();
-    const { value, highestIndex } = this.topFrame();
-    this.value = value;
-    this.highestIndex = highestIndex;
+    const { value, highestLinearizedIndex } = this.topFrame();
+    this.currentValue = value;
+    this.highestLinearizedIndex = highestLinearizedIndex;
   }
 
   private topFrame(): SearchFrame {
@@ -313,7 +317,7 @@ class LinearizationSearch {
 
   private nodeAfter(node: number): number {
     this.budget.chargeSteps();
-    return this.next[node] ?? 0;
+    return this.nextNode[node] ?? 0;
   }
 
   private linearize(operation: number): void {
@@ -321,7 +325,7 @@ class LinearizationSearch {
     this.unlink(operation + 1 + this.operationCount);
     this.linearizedIndexes.push(operation);
     this.adjustCounts(operation, -1);
-    if (operation > this.highestIndex) this.highestIndex = operation;
+    if (operation > this.highestLinearizedIndex) this.highestLinearizedIndex = operation;
   }
 
   private undoLinearize(operation: number): void {
@@ -331,28 +335,28 @@ class LinearizationSearch {
   }
 
   private adjustCounts(operation: number, by: number): void {
-    const needs = this.expectedValues[operation] ?? noValue;
-    const writes = this.writtenValues[operation] ?? noValue;
-    if (needs !== noValue) addToCount(this.readerCounts, needs, by);
-    if (writes !== noValue) addToCount(this.writerCounts, writes, by);
+    const needs = this.expectedValues[operation] ?? noValueId;
+    const writes = this.writtenValues[operation] ?? noValueId;
+    if (needs !== noValueId) addToCount(this.readerCounts, needs, by);
+    if (writes !== noValueId) addToCount(this.writerCounts, writes, by);
   }
 
   private unlink(node: number): void {
-    const [before, after] = [this.previous[node] ?? 0, this.next[node] ?? 0];
-    this.next[before] = after;
-    this.previous[after] = before;
+    const [before, after] = [this.previousNode[node] ?? 0, this.nextNode[node] ?? 0];
+    this.nextNode[before] = after;
+    this.previousNode[after] = before;
   }
 
   private relink(node: number): void {
-    this.next[this.previous[node] ?? 0] = node;
-    this.previous[this.next[node] ?? 0] = node;
+    this.nextNode[this.previousNode[node] ?? 0] = node;
+    this.previousNode[this.nextNode[node] ?? 0] = node;
   }
 }
 
-/** One configuration on the search path. `cursor` and `choice` record which choices have been tried. */
+/** One configuration on the search path. `nextNodeToTry` and `nextOptionalGroup` record which choices have been tried. */
 interface SearchFrame {
   readonly value: number;
-  highestIndex: number;
+  highestLinearizedIndex: number;
   /** The trail's length before the choice that led here. */
   readonly linearizedCount: number;
   /** The optional class chosen to get here, or -1. */
@@ -366,9 +370,9 @@ interface SearchFrame {
    */
   isWriteUnobserved: boolean;
   /** The next list node to try. */
-  cursor: number;
+  nextNodeToTry: number;
   /** The next optional class to try. */
-  choice: number;
+  nextOptionalGroup: number;
 }
 
 function addToCount(counts: Int32Array | number[], value: number, by: number): void {

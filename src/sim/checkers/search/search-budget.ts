@@ -27,7 +27,7 @@ export class SearchBudget {
   private readonly deadlineMs: number;
   private stepsLeft: number;
   private configurationsLeft: number;
-  private nextClockCheck: number;
+  private clockCheckAtStepsLeft: number;
   private isPastDeadline = false;
 
   constructor(limits: SearchLimits = {}) {
@@ -35,7 +35,7 @@ export class SearchBudget {
     this.stepsLeft = limits.stepsMax ?? stepsMaxDefault;
     this.configurationsLeft = limits.configurationsMax ?? configurationsMaxDefault;
     this.deadlineMs = (limits.nowMs?.() ?? 0) + (limits.budgetMs ?? Infinity);
-    this.nextClockCheck = this.stepsLeft - stepsPerClockCheck;
+    this.clockCheckAtStepsLeft = this.stepsLeft - stepsPerClockCheck;
   }
 
   /** The reason to give up; `undefined` while budget remains. */
@@ -44,8 +44,8 @@ export class SearchBudget {
     if (this.configurationsLeft <= 0) {
       return `gave up after ${this.limits.configurationsMax ?? configurationsMaxDefault} configurations`;
     }
-    if (this.stepsLeft < this.nextClockCheck) {
-      this.nextClockCheck = this.stepsLeft - stepsPerClockCheck;
+    if (this.stepsLeft < this.clockCheckAtStepsLeft) {
+      this.clockCheckAtStepsLeft = this.stepsLeft - stepsPerClockCheck;
       this.isPastDeadline ||= (this.limits.nowMs?.() ?? 0) > this.deadlineMs;
     }
     return this.isPastDeadline ? `gave up after ${this.limits.budgetMs} ms` : undefined;

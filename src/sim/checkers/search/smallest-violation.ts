@@ -13,20 +13,20 @@
 
 import { countBelow, partitionPoint } from '../../../base/collections.js';
 import { searchLinearization } from './linearization-search.js';
-import { noValue, prune, type Register, type RegisterOperation } from '../clients/register-model.js';
+import { noValueId, pruneRegister, type Register, type RegisterOperation } from '../clients/register-model.js';
 import type { SearchBudget } from './search-budget.js';
 
-/** One operation of the counterexample. `expectedValue` or `writes` is `noValue` if that side was dropped. */
+/** One operation of the counterexample. `expectedValue` or `writes` is `noValueId` if that side was dropped. */
 export type CounterexampleOperation = RegisterOperation;
 
 /** Side 2i is the read of operation i, and side 2i + 1 is its write. */
-type OperationHalf = number;
+type ReadOrWriteIndex = number;
 
 /**
  * Returns a non-linearizable subset of a non-linearizable register, sorted by call time and as small as
  * `budget` allows. `until` is the search's hint.
  */
-export function smallestViolation(
+export function findSmallestViolation(
   register: Register,
   until: number,
   budget: SearchBudget,
@@ -40,39 +40,39 @@ class CounterexampleShrinker {
   private readonly budget: SearchBudget;
   private readonly writersByValue = new Map<number, WritesOfValue>();
   /** The smallest set of sides proven non-linearizable so far, ascending. */
-  private keptHalves: readonly OperationHalf[];
+  private keptReadsAndWrites: readonly ReadOrWriteIndex[];
 
   constructor({ operations, valueCount }: Register, budget: SearchBudget) {
     this.operations = operations;
     this.valueCount = valueCount;
     this.budget = budget;
-    const sides: OperationHalf[] = [];
+    const sides: ReadOrWriteIndex[] = [];
     for (const [i, { expectedValue, writtenValue }] of operations.entries()) {
-      if (expectedValue !== noValue) sides.push(2 * i);
-      if (writtenValue === noValue) continue;
+      if (expectedValue !== noValueId) sides.push(2 * i);
+      if (writtenValue === noValueId) continue;
       sides.push(2 * i + 1);
       const writers = this.writersByValue.get(writtenValue) ?? new WritesOfValue();
       this.writersByValue.set(writtenValue, writers);
       writers.add(i, operations[i] as RegisterOperation);
     }
-    this.keptHalves = sides;
+    this.keptReadsAndWrites = sides;
   }
 
   run(until: number): readonly CounterexampleOperation[] {
     this.tryWindowsAround(until);
-    let size = Math.ceil(this.keptHalves.length / 2);
+    let size = Math.ceil(this.keptReadsAndWrites.length / 2);
     while (size >= 1 && this.budget.exhaustionReason === undefined) {
-      const lengthBefore = this.keptHalves.length;
-      for (let end = this.keptHalves.length; end > 0; end -= size) {
-        end = Math.min(end, this.keptHalves.length);
+      const lengthBefore = this.keptReadsAndWrites.length;
+      for (let end = this.keptReadsAndWrites.length; end > 0; end -= size) {
+        end = Math.min(end, this.keptReadsAndWrites.length);
         const start = Math.max(0, end - size);
-        this.trySubset([...this.keptHalves.slice(0, start), ...this.keptHalves.slice(end)]);
+        this.trySubset([...this.keptReadsAndWrites.slice(0, start), ...this.keptReadsAndWrites.slice(end)]);
       }
       // At size 1, repeat until no side can be removed.
       if (size > 1) size = Math.ceil(size / 2);
-      else if (this.keptHalves.length === lengthBefore) break;
+      else if (this.keptReadsAndWrites.length === lengthBefore) break;
     }
-    return collectEvidence(this.operations, this.keptHalves);
+    return toCounterexample(this.operations, this.keptReadsAndWrites);
   }
 
   /**
@@ -80,12 +80,12 @@ class CounterexampleShrinker {
    * short histories are cheaper to search.
    */
   private tryWindowsAround(until: number): void {
-    const all = this.keptHalves;
-    const later = all.findIndex((side) => (this.operations[side >>> 1]?.call ?? 0) > until);
+    const all = this.keptReadsAndWrites;
+    const later = all.findIndex((side) => (this.operations[side >>> 1]?.callNs ?? 0) > until);
     const index = later < 0 ? all.length : later;
     for (let length = 16; length < all.length; length *= 4) {
       const around = all.slice(Math.max(0, index - length), index + length);
-      if (this.trySubset(this.dropUnsupportedReads(around))) return;
+      if (this.trySubset(this.dropReadsWithoutWriter(around))) return;
     }
   }
 
@@ -93,29 +93,29 @@ class CounterexampleShrinker {
    * Drops each read that has no preceding write in the subset. Keeping such a read would require keeping
    * every earlier write of its value.
    */
-  private dropUnsupportedReads(part: readonly OperationHalf[]): OperationHalf[] {
+  private dropReadsWithoutWriter(part: readonly ReadOrWriteIndex[]): ReadOrWriteIndex[] {
     const covers = new DefiniteWrites(this.operations, part);
     return part.filter((side) => {
       if (side % 2 === 1) return true;
-      return covers.latestCallBefore(this.operations[side >>> 1]?.call ?? 0) > -Infinity;
+      return covers.latestCallBefore(this.operations[side >>> 1]?.callNs ?? 0) > -Infinity;
     });
   }
 
   /** Adopts the subset and its required writes if the result is smaller and still not linearizable. */
-  private trySubset(part: readonly OperationHalf[]): boolean {
+  private trySubset(part: readonly ReadOrWriteIndex[]): boolean {
     if (this.budget.exhaustionReason !== undefined) return false;
     const closed = this.withObservedWrites(part);
-    if (closed.length >= this.keptHalves.length) return false;
-    const operations = collectEvidence(this.operations, closed);
+    if (closed.length >= this.keptReadsAndWrites.length) return false;
+    const operations = toCounterexample(this.operations, closed);
     this.budget.refundAllConfigurations();
-    const pruned = prune({ operations, valueCount: this.valueCount });
+    const pruned = pruneRegister({ operations, valueCount: this.valueCount });
     if (searchLinearization(pruned, this.budget).kind !== 'violation') return false;
-    this.keptHalves = closed;
+    this.keptReadsAndWrites = closed;
     return true;
   }
 
   /** Adds every write that one of the subset's reads may have observed. */
-  private withObservedWrites(part: readonly OperationHalf[]): OperationHalf[] {
+  private withObservedWrites(part: readonly ReadOrWriteIndex[]): ReadOrWriteIndex[] {
     const closed = new Set(part);
     const covers = new DefiniteWrites(this.operations, part);
     const lastReturns = new Map<number, number>();
@@ -125,9 +125,11 @@ class CounterexampleShrinker {
     for (const side of part) {
       const found = side % 2 === 0 ? this.operations[side >>> 1] : undefined;
       if (found === undefined) continue;
-      const { expectedValue, call, ret } = found;
-      this.writersByValue.get(expectedValue)?.visitDefiniteOverlapping(covers.latestCallBefore(call), ret, keepWrite);
-      lastReturns.set(expectedValue, Math.max(lastReturns.get(expectedValue) ?? 0, ret));
+      const { expectedValue, callNs, returnNs } = found;
+      this.writersByValue
+        .get(expectedValue)
+        ?.visitDefiniteOverlapping(covers.latestCallBefore(callNs), returnNs, keepWrite);
+      lastReturns.set(expectedValue, Math.max(lastReturns.get(expectedValue) ?? 0, returnNs));
     }
     for (const [value, ret] of lastReturns) this.writersByValue.get(value)?.visitOptionalUntil(ret, keepWrite);
     return [...closed].sort((a, b) => a - b);
@@ -143,7 +145,7 @@ class WritesOfValue {
   private readonly definiteIndexes: number[] = [];
   private readonly definiteWrites: RegisterOperation[] = [];
   /** The running maximum of the return times in `operations`. */
-  private readonly latestReturns: number[] = [];
+  private readonly maxReturnTimesNs: number[] = [];
 
   add(index: number, operation: RegisterOperation): void {
     if (operation.isOptional) {
@@ -151,7 +153,7 @@ class WritesOfValue {
       this.optionalWrites.push(operation);
       return;
     }
-    this.latestReturns.push(Math.max(this.latestReturns.at(-1) ?? -Infinity, operation.ret));
+    this.maxReturnTimesNs.push(Math.max(this.maxReturnTimesNs.at(-1) ?? -Infinity, operation.returnNs));
     this.definiteIndexes.push(index);
     this.definiteWrites.push(operation);
   }
@@ -164,15 +166,15 @@ class WritesOfValue {
   /** Visits the definite writes called at or before `end` that did not return before `start`. */
   visitDefiniteOverlapping(start: number, end: number, visit: (index: number) => void): void {
     let i = countCalledUpTo(this.definiteWrites, end) - 1;
-    for (; i >= 0 && (this.latestReturns[i] ?? 0) >= start; i--) {
-      if ((this.definiteWrites[i]?.ret ?? 0) >= start) visit(this.definiteIndexes[i] ?? 0);
+    for (; i >= 0 && (this.maxReturnTimesNs[i] ?? 0) >= start; i--) {
+      if ((this.definiteWrites[i]?.returnNs ?? 0) >= start) visit(this.definiteIndexes[i] ?? 0);
     }
   }
 }
 
 /** Counts the operations called at or before `end`. The list is sorted by call time. */
 function countCalledUpTo(operations: readonly RegisterOperation[], end: number): number {
-  return partitionPoint(operations, ({ call }) => call <= end);
+  return partitionPoint(operations, ({ callNs }) => callNs <= end);
 }
 
 /** Indexes the subset's definite writes by return time. */
@@ -181,16 +183,16 @@ class DefiniteWrites {
   /** The running maximum of the call times, in the order of `returnTimes`. */
   private readonly callTimes: number[] = [];
 
-  constructor(operations: readonly RegisterOperation[], part: readonly OperationHalf[]) {
+  constructor(operations: readonly RegisterOperation[], part: readonly ReadOrWriteIndex[]) {
     const writes = part
       .filter((side) => side % 2 === 1)
       .map((side) => operations[side >>> 1] as RegisterOperation)
       .filter(({ isOptional }) => !isOptional)
-      .sort((a, b) => a.ret - b.ret);
+      .sort((a, b) => a.returnNs - b.returnNs);
     let latest = -Infinity;
-    for (const { call, ret } of writes) {
-      latest = Math.max(latest, call);
-      this.returnTimes.push(ret);
+    for (const { callNs, returnNs } of writes) {
+      latest = Math.max(latest, callNs);
+      this.returnTimes.push(returnNs);
       this.callTimes.push(latest);
     }
   }
@@ -204,9 +206,9 @@ class DefiniteWrites {
   }
 }
 
-function collectEvidence(
+function toCounterexample(
   operations: readonly RegisterOperation[],
-  sides: readonly OperationHalf[],
+  sides: readonly ReadOrWriteIndex[],
 ): CounterexampleOperation[] {
   const evidence: CounterexampleOperation[] = [];
   for (const [position, side] of sides.entries()) {
@@ -216,7 +218,7 @@ function collectEvidence(
       // The operation's read side already added an entry.
       evidence[evidence.length - 1] = operation;
     } else {
-      evidence.push({ ...operation, ...(isFound ? { writtenValue: noValue } : { expectedValue: noValue }) });
+      evidence.push({ ...operation, ...(isFound ? { writtenValue: noValueId } : { expectedValue: noValueId }) });
     }
   }
   return evidence;

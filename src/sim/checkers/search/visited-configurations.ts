@@ -26,35 +26,35 @@ const spreadArgumentsMax = 10_000;
  */
 export class VisitedConfigurations {
   private readonly budget: SearchBudget;
-  private readonly usesTwoWordsPerIndex: boolean;
-  private readonly usedCountsByKey = new Map<string, UseCountVectors>();
+  private readonly hasWideIndexes: boolean;
+  private readonly useCountsByKey = new Map<string, UseCountVectors>();
   private readonly visitedKeys = new Set<string>();
 
   constructor(budget: SearchBudget, isWide: boolean) {
     this.budget = budget;
-    this.usesTwoWordsPerIndex = isWide;
+    this.hasWideIndexes = isWide;
   }
 
   /** Returns false if an earlier visit already covers everything reachable from this configuration. */
   add(value: number, highest: number, pending: readonly number[], used: readonly number[]): boolean {
     const numbers = [value, highest + 1, ...pending];
-    const name = numbers.length > spreadArgumentsMax ? numbers.join() : this.pack(numbers);
+    const name = numbers.length > spreadArgumentsMax ? numbers.join() : this.encodeKey(numbers);
     if (used.length === 0) {
       if (this.visitedKeys.has(name)) return false;
       this.visitedKeys.add(name);
       this.budget.chargeConfiguration(2 * name.length);
       return true;
     }
-    let known = this.usedCountsByKey.get(name);
+    let known = this.useCountsByKey.get(name);
     if (known === undefined) {
       known = new UseCountVectors(used.length, 2 * name.length, this.budget);
-      this.usedCountsByKey.set(name, known);
+      this.useCountsByKey.set(name, known);
     }
     return known.add(used);
   }
 
-  private pack(numbers: readonly number[]): string {
-    return String.fromCharCode(...(this.usesTwoWordsPerIndex ? numbers.flatMap(splitUint32) : numbers));
+  private encodeKey(numbers: readonly number[]): string {
+    return String.fromCharCode(...(this.hasWideIndexes ? numbers.flatMap(splitUint32) : numbers));
   }
 }
 
@@ -66,29 +66,29 @@ export class VisitedConfigurations {
 class UseCountVectors {
   /** The vectors, concatenated; each has one count per class. */
   private readonly counts: number[] = [];
-  private readonly classCount: number;
-  private readonly bytes: number;
+  private readonly groupCount: number;
+  private readonly vectorBytes: number;
   private readonly budget: SearchBudget;
 
   /** `nameBytes` is the size of the configuration's key. */
   constructor(classes: number, nameBytes: number, budget: SearchBudget) {
-    this.classCount = classes;
-    this.bytes = nameBytes + 8 * classes;
+    this.groupCount = classes;
+    this.vectorBytes = nameBytes + 8 * classes;
     this.budget = budget;
   }
 
   /** Returns false if an earlier visit used no more of any class. */
   add(used: readonly number[]): boolean {
-    const { counts, classCount, budget } = this;
+    const { counts, groupCount, budget } = this;
     let start = 0;
     while (start < counts.length) {
       const order = this.compare(start, used);
       if (order === 'no more') return false;
-      if (order === 'more') this.drop(start);
-      else start += classCount;
+      if (order === 'more') this.removeVectorAt(start);
+      else start += groupCount;
     }
-    if (counts.length >= classCount * useCountVectorsMax) return true;
-    budget.chargeConfiguration(this.bytes);
+    if (counts.length >= groupCount * useCountVectorsMax) return true;
+    budget.chargeConfiguration(this.vectorBytes);
     for (const count of used) counts.push(count);
     return true;
   }
@@ -101,7 +101,7 @@ class UseCountVectors {
     let hasMore = false;
     let hasFewer = false;
     let i = 0;
-    for (; i < this.classCount && !(hasMore && hasFewer); i++) {
+    for (; i < this.groupCount && !(hasMore && hasFewer); i++) {
       const difference = (this.counts[start + i] ?? 0) - (used[i] ?? 0);
       hasMore ||= difference > 0;
       hasFewer ||= difference < 0;
@@ -112,12 +112,12 @@ class UseCountVectors {
   }
 
   /** Removes the vector at `start` by moving the last one there. */
-  private drop(start: number): void {
-    const { counts, classCount } = this;
-    const last = counts.length - classCount;
+  private removeVectorAt(start: number): void {
+    const { counts, groupCount } = this;
+    const last = counts.length - groupCount;
     counts.copyWithin(start, last);
     counts.length = last;
-    this.budget.refundConfiguration(this.bytes);
+    this.budget.refundConfiguration(this.vectorBytes);
   }
 }
 

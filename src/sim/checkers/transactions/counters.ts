@@ -95,11 +95,11 @@ function toTimedOperation({
   valueBefore,
   incrementCount,
 }: CounterReading): TimedOperation<HistoryOperation> {
-  const { call: called, ret } = operation;
+  const { call: callTime, ret } = operation;
   return {
     operation,
-    called,
-    returned: ret ?? Infinity,
+    callTime,
+    returnTime: ret ?? Infinity,
     revision: valueBefore + incrementCount,
     isWrite: incrementCount > 0,
   };

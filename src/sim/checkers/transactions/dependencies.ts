@@ -3,7 +3,7 @@
 // with the number of dependencies. Source: Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from
 // Experimental Observations".
 
-import { defined } from '../../../base/assert.js';
+import { assertDefined } from '../../../base/assert.js';
 import type { HistoryOperation } from '../../history/file.js';
 
 /**
@@ -32,16 +32,16 @@ const cycleSearchOrder: readonly (readonly DependencyKind[])[] = [
 const startNodesMax = 100;
 
 export class DependencyGraph {
-  private readonly nodeIndexes = new Map<HistoryOperation, number>();
+  private readonly nodeIndexByOperation = new Map<HistoryOperation, number>();
   private readonly operations: HistoryOperation[] = [];
-  private readonly dependencies: Dependency[][] = [];
+  private readonly dependenciesByNode: Dependency[][] = [];
 
   /** Returns the transaction's node number, adding it if it is new. */
   private add(operation: HistoryOperation): number {
-    const known = this.nodeIndexes.get(operation);
+    const known = this.nodeIndexByOperation.get(operation);
     if (known !== undefined) return known;
-    this.nodeIndexes.set(operation, this.operations.length);
-    this.dependencies.push([]);
+    this.nodeIndexByOperation.set(operation, this.operations.length);
+    this.dependenciesByNode.push([]);
     return this.operations.push(operation) - 1;
   }
 
@@ -50,7 +50,7 @@ export class DependencyGraph {
     if (from === to) return;
     const number = this.add(from);
     this.add(to);
-    this.dependencies[number]?.push({ kind, from, to, explanation });
+    this.dependenciesByNode[number]?.push({ kind, from, to, explanation });
   }
 
   /** Returns a short cycle as consecutive edges, or `undefined` if the graph is acyclic. */
@@ -64,18 +64,18 @@ export class DependencyGraph {
 
   /** Uses only edges of the given kinds. */
   private shortestCycle(kinds: readonly DependencyKind[]): Dependency[] | undefined {
-    const successors = this.dependencies.map((ofOne) =>
+    const successors = this.dependenciesByNode.map((ofOne) =>
       ofOne.filter(({ kind }) => kinds.includes(kind)).map(({ to }) => this.add(to)),
     );
     if (kinds.includes('realTime')) this.addTimeNodes(successors);
     const isLeft = successors.map(() => true);
-    removeSources(successors, isLeft);
-    removeSources(reverseGraph(successors), isLeft);
+    removeSourceNodes(successors, isLeft);
+    removeSourceNodes(reverseGraph(successors), isLeft);
     let shortest: number[] | undefined;
     let tried = 0;
     for (const start of this.operations.keys()) {
       if (isLeft[start] !== true) continue;
-      const cycle = cycleFrom(start, successors, isLeft, this.operations.length);
+      const cycle = findCycleThrough(start, successors, isLeft, this.operations.length);
       if (cycle !== undefined && cycle.length < (shortest?.length ?? Infinity)) shortest = cycle;
       if (shortest?.length === 2 || ++tried === startNodesMax) break;
     }
@@ -84,12 +84,12 @@ export class DependencyGraph {
 
   private findDependency(from: number, to: number, kinds: readonly DependencyKind[]): Dependency {
     const [first, second] = [this.operationAt(from), this.operationAt(to)];
-    const known = this.dependencies[from]?.find((one) => one.to === second && kinds.includes(one.kind));
+    const known = this.dependenciesByNode[from]?.find((one) => one.to === second && kinds.includes(one.kind));
     return known ?? { kind: 'realTime', from: first, to: second, explanation: 'returned before the call of' };
   }
 
   private operationAt(number: number): HistoryOperation {
-    return defined(this.operations[number], 'a transaction of the graph');
+    return assertDefined(this.operations[number], 'a transaction of the graph');
   }
 
   /**
@@ -116,7 +116,7 @@ export class DependencyGraph {
 }
 
 /** Repeatedly removes nodes without incoming edges, which cannot be in a cycle. */
-function removeSources(successors: readonly (readonly number[])[], isLeft: boolean[]): void {
+function removeSourceNodes(successors: readonly (readonly number[])[], isLeft: boolean[]): void {
   const incoming = new Int32Array(successors.length);
   const left = [...successors.keys()].filter((one) => isLeft[one]);
   for (const from of left) for (const to of successors[from] ?? []) incoming[to] = (incoming[to] ?? 0) + 1;
@@ -137,7 +137,7 @@ function reverseGraph(successors: readonly (readonly number[])[]): number[][] {
 }
 
 /** The transactions of a shortest cycle through `start`. Nodes from `count` on are return times. */
-function cycleFrom(
+function findCycleThrough(
   start: number,
   successors: readonly (readonly number[])[],
   isLeft: readonly boolean[],

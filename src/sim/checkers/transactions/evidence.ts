@@ -7,7 +7,7 @@ import type { HistoryOperation } from '../../history/file.js';
  * Records the writer of a list or set element. Throws INVALID_ARGUMENT for a second writer, because reads of
  * the element would be ambiguous.
  */
-export function noteWriter(
+export function recordWriter(
   writers: Map<string, HistoryOperation>,
   key: string,
   element: string,

@@ -6,7 +6,7 @@
 import type { HistoryOperation } from '../../history/file.js';
 import type { Findings } from '../findings.js';
 import { type Dependency, DependencyGraph } from './dependencies.js';
-import { noteWriter, quote } from './evidence.js';
+import { recordWriter, quote } from './evidence.js';
 
 interface ListRead {
   readonly operation: HistoryOperation;
@@ -16,7 +16,7 @@ interface ListRead {
 interface ListEvidence {
   readonly key: string;
   /** The writer of each element. */
-  readonly appends: Map<string, HistoryOperation>;
+  readonly writerByElement: Map<string, HistoryOperation>;
   readonly reads: ListRead[];
 }
 
@@ -24,7 +24,7 @@ interface ListEvidence {
 export function checkListAppend(operations: readonly HistoryOperation[], findings: Findings): void {
   const graph = new DependencyGraph();
   for (const evidence of collectEvidence(operations, findings)) {
-    const order = longestList(evidence, findings);
+    const order = findLongestList(evidence, findings);
     if (order !== undefined) addDependencies(graph, evidence, order, findings);
   }
   const cycle = graph.findCycle();
@@ -38,10 +38,10 @@ function collectEvidence(operations: readonly HistoryOperation[], findings: Find
     for (const step of operation.steps ?? []) {
       if (step.op !== 'append' && step.op !== 'list') continue;
       const { k: key } = step;
-      const list: ListEvidence = lists.get(key) ?? { key, appends: new Map(), reads: [] };
+      const list: ListEvidence = lists.get(key) ?? { key, writerByElement: new Map(), reads: [] };
       lists.set(key, list);
       if (step.op === 'append') {
-        noteWriter(list.appends, key, step.v, operation);
+        recordWriter(list.writerByElement, key, step.v, operation);
         own.set(key, [...(own.get(key) ?? []), step.v]);
       } else if (step.v !== undefined && operation.out.st === 'ok') {
         const appended = own.get(key) ?? [];
@@ -64,7 +64,10 @@ function collectEvidence(operations: readonly HistoryOperation[], findings: Find
  * Returns the longest list read, of which every other read must be a prefix; `undefined` if a read is
  * invalid.
  */
-function longestList({ key, appends, reads }: ListEvidence, findings: Findings): readonly string[] | undefined {
+function findLongestList(
+  { key, writerByElement, reads }: ListEvidence,
+  findings: Findings,
+): readonly string[] | undefined {
   const before = findings.list.length;
   const byLength = [...reads].sort((a, b) => b.elements.length - a.elements.length);
   const [longest] = byLength;
@@ -73,7 +76,7 @@ function longestList({ key, appends, reads }: ListEvidence, findings: Findings):
     const { operation, elements } = read;
     const differs = elements.findIndex((element, i) => element !== longest.elements[i]);
     const isPrefix = differs < 0 && read !== longest;
-    if (isPrefix || !checkElements(read, key, appends, findings) || differs < 0) continue;
+    if (isPrefix || !checkElements(read, key, writerByElement, findings) || differs < 0) continue;
     const [here, there] = [elements[differs], longest.elements[differs]].map(quote);
     const reason = `in the list ${quote(key)} this transaction read ${here}, where another read ${there}:`;
     findings.add('strictSerializability', reason, operation, longest.operation);
@@ -114,8 +117,8 @@ function addDependencies(
   order: readonly string[],
   findings: Findings,
 ): void {
-  const { key, appends, reads } = evidence;
-  const writers = order.flatMap((element) => appends.get(element) ?? []);
+  const { key, writerByElement, reads } = evidence;
+  const writers = order.flatMap((element) => writerByElement.get(element) ?? []);
   const name = quote(key);
   for (const [i, writer] of writers.entries()) {
     const next = writers[i + 1];
@@ -134,14 +137,14 @@ function addDependencies(
 /** An acknowledged element that was never read is either lost or was appended after every read. */
 function addUnreadAppends(
   graph: DependencyGraph,
-  { key, appends }: ListEvidence,
+  { key, writerByElement }: ListEvidence,
   read: ReadonlySet<string>,
   last: readonly ListRead[],
   findings: Findings,
 ): void {
   const calledLast = last.reduce((latest, { operation }) => Math.max(latest, operation.call), 0);
   const reader = last.find(({ operation }) => operation.call === calledLast)?.operation;
-  for (const [element, writer] of appends) {
+  for (const [element, writer] of writerByElement) {
     if (writer.out.st !== 'ok' || read.has(element)) continue;
     if (reader !== undefined && calledLast > (writer.ret ?? Infinity)) {
       const reason = `${quote(element)} is not in the list ${quote(key)} that was read later:`;

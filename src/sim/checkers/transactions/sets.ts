@@ -5,7 +5,7 @@
 import type { HistoryOperation } from '../../history/file.js';
 import { checkRealTimeOrder, type TimedOperation } from '../clients/real-time.js';
 import type { Findings } from '../findings.js';
-import { noteWriter, quote } from './evidence.js';
+import { recordWriter, quote } from './evidence.js';
 
 interface SetRead {
   readonly operation: HistoryOperation;
@@ -16,7 +16,7 @@ interface SetRead {
 interface SetEvidence {
   readonly key: string;
   /** The writer of each member. */
-  readonly adds: Map<string, HistoryOperation>;
+  readonly writerByMember: Map<string, HistoryOperation>;
   readonly reads: SetRead[];
 }
 
@@ -37,11 +37,11 @@ function collectEvidence(operations: readonly HistoryOperation[], findings: Find
     for (const step of operation.steps ?? []) {
       if (step.op !== 'add' && step.op !== 'set') continue;
       const { k: key } = step;
-      const set = sets.get(key) ?? { key, adds: new Map(), reads: [] };
+      const set = sets.get(key) ?? { key, writerByMember: new Map(), reads: [] };
       sets.set(key, set);
       const added = own.get(key) ?? [];
       if (step.op === 'add') {
-        noteWriter(set.adds, key, step.v, operation);
+        recordWriter(set.writerByMember, key, step.v, operation);
         own.set(key, [...added, step.v]);
       } else if (step.v !== undefined && operation.out.st === 'ok') {
         read.set(key, step.v);
@@ -61,9 +61,9 @@ function collectEvidence(operations: readonly HistoryOperation[], findings: Find
 }
 
 /** Checks that each member has a writer that did not fail. */
-function checkMembers({ operation, members }: SetRead, { key, adds }: SetEvidence, findings: Findings): void {
+function checkMembers({ operation, members }: SetRead, { key, writerByMember }: SetEvidence, findings: Findings): void {
   for (const member of members) {
-    const writer = adds.get(member);
+    const writer = writerByMember.get(member);
     const what = `${quote(member)} in the set ${quote(key)}`;
     if (writer === undefined) findings.add('readValue', `no transaction added ${what}`, operation);
     else if (writer.out.st === 'fail') {
@@ -77,7 +77,7 @@ function checkMembers({ operation, members }: SetRead, { key, adds }: SetEvidenc
   }
 }
 
-function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void {
+function checkOrder({ key, writerByMember, reads }: SetEvidence, findings: Findings): void {
   const bySize = [...reads].sort((a, b) => a.members.size - b.members.size);
   /** For each member, the size of the smallest read that contains it. */
   const sizes = new Map<string, number>();
@@ -93,7 +93,7 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
   }
   const timed = reads.map(({ operation, members }) => toTimedOperation(operation, members.size));
   const sizeOf = new Map<HistoryOperation, number>();
-  for (const [member, operation] of adds) {
+  for (const [member, operation] of writerByMember) {
     const size = sizes.get(member) ?? Infinity;
     if ((sizeOf.get(operation) ?? size) !== size) {
       findings.add(
@@ -119,8 +119,8 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
 }
 
 function toTimedOperation(operation: HistoryOperation, revision: number): TimedOperation<HistoryOperation> {
-  const { call: called, ret, out } = operation;
+  const { call: callTime, ret, out } = operation;
   // A transaction with an unknown outcome may take effect after it returned.
-  const returned = ret === null || out.st !== 'ok' ? Infinity : ret;
-  return { operation, called, returned, revision, isWrite: false };
+  const returnTime = ret === null || out.st !== 'ok' ? Infinity : ret;
+  return { operation, callTime, returnTime, revision, isWrite: false };
 }

@@ -6,21 +6,21 @@ import type { HistoryOperation, HistoryStatus } from '../../history/file.js';
 import type { OperationRecord } from '../../history/history.js';
 import type { HistoryStep } from '../../history/steps.js';
 import { memberKey, toReadStep } from '../../workloads/steps.js';
-import type { VersionFact } from '../clients/timeline.js';
+import type { StoredVersion } from '../clients/timeline.js';
 import type { Violations } from '../violations.js';
 import { checkTransactions } from './transactions.js';
 
 const nsPerUs = 1_000;
 
 /** `facts`: the complete history of the store, by ascending revision. */
-export function checkTransactionsOfRun(
+export function checkRunTransactions(
   operations: readonly OperationRecord[],
-  facts: readonly VersionFact[],
+  facts: readonly StoredVersion[],
   violations: Violations,
 ): void {
   const history = operations.flatMap(toHistory);
   if (history.length === 0) return;
-  for (const { id, message, operations: proof } of checkTransactions([...history, finalRead(history, facts)])) {
+  for (const { id, message, operations: proof } of checkTransactions([...history, buildFinalRead(history, facts)])) {
     violations.add(id, proof[0]?.c ?? '', message);
   }
 }
@@ -48,7 +48,7 @@ function toHistory({ client, call, calledUs, returnedUs, result }: OperationReco
   return result.code === 'OK' ? [read] : [toOperation('fail', call.steps), read];
 }
 
-function finalRead(history: readonly HistoryOperation[], facts: readonly VersionFact[]): HistoryOperation {
+function buildFinalRead(history: readonly HistoryOperation[], facts: readonly StoredVersion[]): HistoryOperation {
   const newest = new Map(facts.map((fact) => [fact.key, fact]));
   const live = [...newest.values()].filter(({ deleted }) => !deleted);
   const touched = new Map(history.flatMap(({ steps = [] }) => steps.map((step) => [step.k, step])));

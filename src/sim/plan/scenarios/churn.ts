@@ -12,7 +12,7 @@ import type { MachinePlan, Plan } from '../plan.js';
 type ChurnScenario = Partial<Plan> & { readonly faults: readonly Fault[] };
 
 /** The cluster has bootstrapped by this time. */
-const bootstrappedMs = 2_000;
+const bootstrapDoneAtMs = 2_000;
 /** No change is requested this close to the end of the safety phase. */
 const endMarginMs = 1_500;
 
@@ -26,12 +26,12 @@ const compatibleFamilies = familyNames.filter(
 
 /** The machines that a fault can target. */
 interface TargetMachines {
-  readonly founders: number;
+  readonly initialMemberCount: number;
   /** Names of all machines, spare ones last. */
   readonly names: readonly string[];
 }
 
-export function churn(random: Prng, plan: Plan): ChurnScenario {
+export function membershipChurn(random: Prng, plan: Plan): ChurnScenario {
   const { safetyMs, peerMode, clients } = plan;
   const founders = plan.machines.slice(0, random.pick([1, 1, 2, 3, 3, 3, 3, 5]));
   const count = random.integer(2, Math.min(4, membersMax - founders.length));
@@ -40,7 +40,7 @@ export function churn(random: Prng, plan: Plan): ChurnScenario {
     return { ...template, name: `s${i + 1}`, clockStartMs: random.integer(0, 1_000_000), startAtMs: 0 };
   });
   const names = [...founders, ...spares].map(({ name }) => name);
-  const targets = { founders: founders.length, names };
+  const targets = { initialMemberCount: founders.length, names };
   const families = Array.from({ length: random.pick([0, 1, 1, 2, 3]) }, () => random.pick(compatibleFamilies));
   const hosts = { nodes: names, clients: clients.map(({ name }) => name) };
   const others = planFaults(random, { safetyMs, peerMode, ...hosts, families });
@@ -48,8 +48,8 @@ export function churn(random: Prng, plan: Plan): ChurnScenario {
   const isDamaged = founders.length >= 3 && random.chance(0.4);
   const members = isScripted
     ? growAndShrink(random, targets, safetyMs)
-    : randomRequests(random, targets, safetyMs, !isDamaged && random.chance(0.4));
-  const damages = isDamaged ? corruptionFaults(random, targets, safetyMs) : [];
+    : randomMemberFaults(random, targets, safetyMs, !isDamaged && random.chance(0.4));
+  const damages = isDamaged ? planCorruptionFaults(random, targets, safetyMs) : [];
   const changed = random.chance(0.15) ? withMixedVersions(random, founders, spares, safetyMs) : undefined;
   const faults = [...others.faults, ...members, ...damages, ...(changed?.faults ?? [])];
   const isCut = random.chance(0.5);
@@ -63,12 +63,12 @@ export function churn(random: Prng, plan: Plan): ChurnScenario {
 }
 
 /** Adds every spare machine, then removes members, sometimes the leader, until one is left. */
-function growAndShrink(random: Prng, { founders, names }: TargetMachines, safetyMs: number): MemberFault[] {
-  const stepMs = (safetyMs - bootstrappedMs - endMarginMs) / (2 * names.length);
-  let atMs = bootstrappedMs;
+function growAndShrink(random: Prng, { initialMemberCount, names }: TargetMachines, safetyMs: number): MemberFault[] {
+  const stepMs = (safetyMs - bootstrapDoneAtMs - endMarginMs) / (2 * names.length);
+  let atMs = bootstrapDoneAtMs;
   const next = (): number => Math.floor((atMs += random.integer(stepMs / 2, stepMs)));
-  const joins = names.slice(founders).map((name, i): MemberFault => {
-    return { kind: 'join', atMs: next(), node: founders + i, name };
+  const joins = names.slice(initialMemberCount).map((name, i): MemberFault => {
+    return { kind: 'join', atMs: next(), node: initialMemberCount + i, name };
   });
   const leaves = names.slice(1).map((_, i): MemberFault => {
     const node = random.chance(0.4) ? leaderPlaceholder.position : i;
@@ -78,22 +78,27 @@ function growAndShrink(random: Prng, { founders, names }: TargetMachines, safety
 }
 
 /** Generates random membership requests, some concurrent and some duplicated. */
-function randomRequests(random: Prng, targets: TargetMachines, safetyMs: number, hasLosses: boolean): MemberFault[] {
+function randomMemberFaults(
+  random: Prng,
+  targets: TargetMachines,
+  safetyMs: number,
+  hasLosses: boolean,
+): MemberFault[] {
   const faults: MemberFault[] = [];
   const meanGapMs = random.pick([300, 1_000, 2_500]);
-  let atMs = bootstrappedMs;
+  let atMs = bootstrapDoneAtMs;
   for (;;) {
     atMs += random.integer(1, 2 * meanGapMs);
     if (atMs >= safetyMs - endMarginMs) return faults;
     const drawn =
-      hasLosses && random.chance(0.2) ? loseMachine(random, targets, atMs) : [randomRequest(random, targets, atMs)];
+      hasLosses && random.chance(0.2) ? loseMachine(random, targets, atMs) : [randomMemberFault(random, targets, atMs)];
     faults.push(...drawn);
     if (random.chance(0.2)) faults.push({ ...(drawn[0] as MemberFault), atMs: atMs + random.integer(0, 200) });
-    if (random.chance(0.2)) faults.push(randomRequest(random, targets, atMs));
+    if (random.chance(0.2)) faults.push(randomMemberFault(random, targets, atMs));
   }
 }
 
-function randomRequest(random: Prng, targets: TargetMachines, atMs: number): MemberFault {
+function randomMemberFault(random: Prng, targets: TargetMachines, atMs: number): MemberFault {
   const randomNode = (): number => random.integer(0, targets.names.length - 1);
   const node = random.chance(0.3) ? leaderPlaceholder.position : randomNode();
   const sample = random.fraction();
@@ -103,9 +108,9 @@ function randomRequest(random: Prng, targets: TargetMachines, atMs: number): Mem
   return { kind: 'changeMember', atMs, node, change: random.pick(['promote', 'transfer', 'move'] as const) };
 }
 
-function createJoinFault(random: Prng, { founders, names }: TargetMachines, atMs: number): MemberJoin {
+function createJoinFault(random: Prng, { initialMemberCount, names }: TargetMachines, atMs: number): MemberJoin {
   // Rarely pick a founding machine, which can join only after its removal.
-  const node = random.integer(random.chance(0.3) ? 0 : founders, names.length - 1);
+  const node = random.integer(random.chance(0.3) ? 0 : initialMemberCount, names.length - 1);
   const replaces = random.integer(0, names.length - 1);
   const reusesName = random.chance(0.4);
   const name = names[reusesName ? replaces : node] ?? '';
@@ -124,10 +129,10 @@ function createJoinFault(random: Prng, { founders, names }: TargetMachines, atMs
  * Corrupts one machine's disk up to three times, usually keeping it down until the membership has changed. A
  * repair waits for every voter, so this is never combined with the loss of a machine.
  */
-function corruptionFaults(random: Prng, { founders }: TargetMachines, safetyMs: number): Fault[] {
-  const node = random.integer(0, founders - 1);
+function planCorruptionFaults(random: Prng, { initialMemberCount }: TargetMachines, safetyMs: number): Fault[] {
+  const node = random.integer(0, initialMemberCount - 1);
   return Array.from({ length: random.integer(1, 3) }, (): Fault => {
-    const atMs = random.integer(bootstrappedMs + 500, safetyMs - 3_000);
+    const atMs = random.integer(bootstrapDoneAtMs + 500, safetyMs - 3_000);
     const downMs = random.pick([200, 2_000, 5_000]);
     const kind = random.pick(['bitFlip', 'misdirected', 'storeOpen', 'storeValue'] as const);
     return { kind: 'damage', atMs, node, downMs, damage: kind, position: random.fraction() };
@@ -135,9 +140,9 @@ function corruptionFaults(random: Prng, { founders }: TargetMachines, safetyMs: 
 }
 
 /** Destroys a machine, and replaces it with a node of the same name on the same or another machine. */
-function loseMachine(random: Prng, { founders, names }: TargetMachines, atMs: number): MemberFault[] {
+function loseMachine(random: Prng, { initialMemberCount, names }: TargetMachines, atMs: number): MemberFault[] {
   const lost = random.integer(0, names.length - 1);
-  const node = random.chance(0.5) ? lost : random.integer(founders, names.length - 1);
+  const node = random.chance(0.5) ? lost : random.integer(initialMemberCount, names.length - 1);
   const soonMs = atMs + random.integer(100, 1_400);
   return [
     { kind: 'loss', atMs, node: lost },
@@ -157,11 +162,11 @@ function withMixedVersions(
     return { ...machine, formatLevelMax: random.chance(0.4) ? futureFormatLevel : older };
   };
   const faults = [...founders, ...spares].map((_, node): Fault => {
-    const atMs = random.integer(bootstrappedMs, safetyMs - endMarginMs);
+    const atMs = random.integer(bootstrapDoneAtMs, safetyMs - endMarginMs);
     const downMs = random.integer(50, 500);
     return { kind: 'replaceSoftware', atMs, node, formatLevelMax: futureFormatLevel, downMs };
   });
-  for (let atMs = bootstrappedMs; atMs < safetyMs - 1; atMs += random.integer(500, 3_000)) {
+  for (let atMs = bootstrapDoneAtMs; atMs < safetyMs - 1; atMs += random.integer(500, 3_000)) {
     faults.push({ kind: 'raiseFormat', atMs, level: futureFormatLevel });
   }
   return { machines: founders.map(begin), spares: spares.map(begin), faults };

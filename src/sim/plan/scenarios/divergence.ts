@@ -2,10 +2,10 @@
 // a member's state no longer matches its log. ../README.md lists the guarantees that remain.
 
 import type { Prng } from '../../../base/prng.js';
-import { forceLeader } from '../compound-faults.js';
+import { forceLeaderFaults } from '../compound-faults.js';
 import type { Fault } from '../faults.js';
 import type { Knobs, Plan } from '../plan.js';
-import { isolate } from '../topologies.js';
+import { isolateNode } from '../topologies.js';
 
 type DivergenceScenario = Partial<Plan> & { readonly faults: readonly Fault[] };
 
@@ -17,7 +17,7 @@ const longLogSettings: Partial<Knobs> = { snapshotLogEntriesMax: 100_000, snapsh
  * rolled back. They elect a leader that lacks acknowledged writes, continue, and finally reconnect to the old
  * leader.
  */
-export function lostHistory(random: Prng, plan: Plan): DivergenceScenario {
+export function lostCommittedEntries(random: Prng, plan: Plan): DivergenceScenario {
   const machines = plan.machines.slice(0, 3);
   const names = machines.map(({ name }) => name);
   const leader = random.integer(0, 2);
@@ -36,15 +36,15 @@ export function lostHistory(random: Prng, plan: Plan): DivergenceScenario {
     atMs: copyMs + 1,
     untilMs: backAtMs,
     refuses: true,
-    ways: isolate(names[late] ?? '', names),
+    ways: isolateNode(names[late] ?? '', names),
   };
   return {
     machines,
     faults: [
-      ...forceLeader(3, leader, 2_500, 800),
+      ...forceLeaderFaults(3, leader, 2_500, 800),
       rollBack(helper),
       isMajority ? rollBack(late) : cutOffLateNode,
-      { kind: 'cut', atMs: backAtMs - 2, untilMs, refuses: true, ways: isolate(names[leader] ?? '', names) },
+      { kind: 'cut', atMs: backAtMs - 2, untilMs, refuses: true, ways: isolateNode(names[leader] ?? '', names) },
     ],
     core: { nodes: [...others].sort(), others: [{ node: leader, state: 'sick' }] },
     // No compaction: the checker could not distinguish records compacted from the lost history from records
@@ -55,7 +55,7 @@ export function lostHistory(random: Prng, plan: Plan): DivergenceScenario {
 }
 
 /** Twice alters one member's state, so that it matches neither its log nor its peers. */
-export function alteredStates(random: Prng, plan: Plan): DivergenceScenario {
+export function divergedStateMachines(random: Prng, plan: Plan): DivergenceScenario {
   const node = random.integer(0, plan.machines.length - 1);
   const faults = [5_000, 12_000].map((atMs): Fault => {
     const when = { atMs: atMs + random.integer(0, 2_000), downMs: random.integer(50, 1_000) };

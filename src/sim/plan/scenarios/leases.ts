@@ -3,7 +3,7 @@
 // no other node, so it does not learn of the new leader first.
 
 import type { Prng } from '../../../base/prng.js';
-import { forceLeader } from '../compound-faults.js';
+import { forceLeaderFaults } from '../compound-faults.js';
 import type { Fault, Route } from '../faults.js';
 import type { ClientPlan, Plan, PlannedOperation } from '../plan.js';
 import { defaultReplicationSettings } from '../timings.js';
@@ -18,7 +18,7 @@ interface IsolationRound {
   readonly followers: readonly [number, number];
   readonly names: readonly string[];
   /** The clients that write. While they are cut off, all logs stay equal. */
-  readonly writers: readonly string[];
+  readonly writerClients: readonly string[];
   /** The routes from the leader to the followers; `inboundRoutes` has the reverse routes. */
   readonly outboundRoutes: readonly Route[];
   readonly inboundRoutes: readonly Route[];
@@ -40,8 +40,8 @@ const roundMs = 3_500;
  * How long the followers are paused to make the chosen node the leader. It is long enough for them to forget
  * the previous leader, and they see the vote request first when they resume.
  */
-const forceLeaderMs = 700;
-const isolatedMs = 1_500;
+const followerPauseMs = 700;
+const isolationMs = 1_500;
 
 /** Applies the scenario to a plan with at least three machines, keeping its first three and its clients. */
 export function leaderLeaseScenario(random: Prng, drawn: Plan): Plan {
@@ -53,18 +53,18 @@ export function leaderLeaseScenario(random: Prng, drawn: Plan): Plan {
   const clients = plan.clients.map(({ name }): ClientPlan => {
     return { name, consistency: { kind: 'leaderLease' }, concurrency: 50, timeoutMs: 3_000 };
   });
-  const [reader = '', ...writers] = clients.map(({ name }) => name);
+  const [reader = '', ...writerClients] = clients.map(({ name }) => name);
   const faults: Fault[] = [];
   for (let beginMs = firstRoundMs; beginMs + roundMs <= safetyMs; beginMs += roundMs) {
     const names = machines.map(({ name }) => name);
-    const round = { ...generateRound(random, beginMs + forceLeaderMs + 300, leader, names), writers };
+    const round = { ...generateRound(random, beginMs + followerPauseMs + 300, leader, names), writerClients };
     const ofOthers = round.outboundRoutes.map(([, other]) => other);
     faults.push(
-      ...forceLeader(3, leader, beginMs, forceLeaderMs),
+      ...forceLeaderFaults(3, leader, beginMs, followerPauseMs),
       // Entries queued for a paused follower would reach its log before the vote request.
-      cutOffWriters(round, beginMs - 50, beginMs + forceLeaderMs + 50),
+      cutOffWriters(round, beginMs - 50, beginMs + followerPauseMs + 50),
       { kind: 'cut', atMs: round.atMs - 20, untilMs: round.untilMs, ways: routesBetween([reader], ofOthers) },
-      ...random.pick(roundKinds)(random, round),
+      ...random.pick(roundGenerators)(random, round),
     );
   }
   return {
@@ -87,19 +87,19 @@ function generateRound(
   fromMs: number,
   leader: number,
   names: readonly string[],
-): Omit<IsolationRound, 'writers'> {
+): Omit<IsolationRound, 'writerClients'> {
   const atMs = fromMs + random.integer(0, leaseTiming.heartbeatIntervalMs);
   const offset = random.integer(1, 2);
   const followers = [(leader + offset) % 3, (leader + 3 - offset) % 3] as const;
   const outboundRoutes = followers.map((other): Route => [names[leader] ?? '', names[other] ?? '']);
   const inboundRoutes = outboundRoutes.map(([from, to]): Route => [to, from]);
-  return { atMs, untilMs: atMs + isolatedMs, leader, followers, names, outboundRoutes, inboundRoutes };
+  return { atMs, untilMs: atMs + isolationMs, leader, followers, names, outboundRoutes, inboundRoutes };
 }
 
-const roundKinds: readonly ((random: Prng, round: IsolationRound) => Fault[])[] = [
+const roundGenerators: readonly ((random: Prng, round: IsolationRound) => Fault[])[] = [
   suddenIsolation,
   lateAcknowledgements,
-  transfersLeadership,
+  leadershipTransfer,
   followerRestarts,
   clockFreezes,
   slowApply,
@@ -121,7 +121,7 @@ function lateAcknowledgements(random: Prng, round: IsolationRound): Fault[] {
 }
 
 /** The leader shuts down gracefully, and never hears that its successor has taken over. */
-function transfersLeadership(random: Prng, round: IsolationRound): Fault[] {
+function leadershipTransfer(random: Prng, round: IsolationRound): Fault[] {
   const { atMs, untilMs, leader, inboundRoutes } = round;
   return [
     cutOffWriters(round, atMs - 50, untilMs),
@@ -153,7 +153,7 @@ function clockFreezes(random: Prng, round: IsolationRound): Fault[] {
   const { atMs, leader } = round;
   return [
     isolateLeader(round, atMs, random.chance(0.5)),
-    { kind: 'freezeClock', atMs: atMs + random.integer(-20, 20), node: leader, forMs: isolatedMs - 100 },
+    { kind: 'freezeClock', atMs: atMs + random.integer(-20, 20), node: leader, forMs: isolationMs - 100 },
   ];
 }
 
@@ -169,8 +169,8 @@ function slowApply(random: Prng, round: IsolationRound): Fault[] {
   ];
 }
 
-function cutOffWriters({ writers, names }: IsolationRound, atMs: number, untilMs: number): Fault {
-  return { kind: 'cut', atMs, untilMs, ways: routesBetween(writers, names) };
+function cutOffWriters({ writerClients, names }: IsolationRound, atMs: number, untilMs: number): Fault {
+  return { kind: 'cut', atMs, untilMs, ways: routesBetween(writerClients, names) };
 }
 
 function isolateLeader(

@@ -8,7 +8,7 @@ export interface Pause {
 }
 
 /** Nearly all messages of the `starved` scenario arrive within this time. */
-const messageMsMax = 5;
+const messageDelayMsMax = 5;
 /** A machine's clock runs at most this much faster than simulated time. */
 const clockRateMax = 1.01;
 
@@ -17,7 +17,7 @@ const clockRateMax = 1.01;
  * `timeoutMs`. This is an upper bound for the real leader. Each node's pauses must be sorted. A leader is
  * assumed to send heartbeats whenever it resumes, which holds after any pause of a heartbeat interval.
  */
-export function countQuorumGaps(pausesByNode: readonly (readonly Pause[])[], timeoutMs: number): number {
+export function countQuorumTimeouts(pausesByNode: readonly (readonly Pause[])[], timeoutMs: number): number {
   const responsesNeeded = Math.floor(pausesByNode.length / 2);
   if (responsesNeeded === 0) return 0;
   let gaps = 0;
@@ -51,15 +51,15 @@ function heartbeatResponseTimes(
   peer: readonly Pause[],
 ): { earliestMs: number; latestMs: number }[] {
   const readMs = (sentMs: number, messageMs: number): number =>
-    nextRunningMs(leader, nextRunningMs(peer, sentMs + messageMs) + messageMs);
+    nextUnpausedAtMs(leader, nextUnpausedAtMs(peer, sentMs + messageMs) + messageMs);
   return leader.map(({ atMs, forMs }) => ({
     earliestMs: readMs(atMs + forMs, 0),
-    latestMs: readMs(atMs + forMs, messageMsMax),
+    latestMs: readMs(atMs + forMs, messageDelayMsMax),
   }));
 }
 
 /** The first time from `fromMs` on at which the process runs. */
-function nextRunningMs(pauses: readonly Pause[], fromMs: number): number {
+function nextUnpausedAtMs(pauses: readonly Pause[], fromMs: number): number {
   const pause = pauses.find(({ atMs, forMs }) => atMs <= fromMs && fromMs < atMs + forMs);
   return pause === undefined ? fromMs : pause.atMs + pause.forMs;
 }

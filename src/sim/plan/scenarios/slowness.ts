@@ -8,15 +8,15 @@ import { defaultRaftConfig } from '../../../raft/config.js';
 import { leaderPlaceholder, type Fault } from '../faults.js';
 import type { Knobs, Plan, PlannedOperation, AvailabilityGoal } from '../plan.js';
 import { defaultReplicationSettings } from '../timings.js';
-import { countQuorumGaps, type Pause } from './quorum-gaps.js';
+import { countQuorumTimeouts, type Pause } from './quorum-gaps.js';
 
 /** The plan fields that these scenarios override. */
 type SlowScenario = Pick<Plan, 'safetyMs' | 'faults' | 'knobs' | 'operations' | 'clients' | 'steady'> & Partial<Plan>;
 
 const safetyMs = 60_000;
 /** By this time even a cluster with very slow syncs has bootstrapped and elected a leader. */
-const bootstrappedMs = 30_000;
-const killMs = 38_000;
+const bootstrapDoneAtMs = 30_000;
+const killAtMs = 38_000;
 
 /** Every sync on every machine is slow. In half of the runs the leader is also killed. */
 export function slowDisks(random: Prng, plan: Plan): SlowScenario {
@@ -46,8 +46,8 @@ export function cpuStarvation(random: Prng, plan: Plan): SlowScenario {
     }
     return pauses;
   });
-  const electionsMax = countQuorumGaps(pausesByNode, defaultRaftConfig.electionTimeoutMsMin);
-  return steadyScenario(random, plan, pausesByNode.flat(), { fromMs, electionsMax, silenceMsMax: 6_000 });
+  const electionsMax = countQuorumTimeouts(pausesByNode, defaultRaftConfig.electionTimeoutMsMin);
+  return steadyLoadScenario(random, plan, pausesByNode.flat(), { fromMs, electionsMax, silenceMsMax: 6_000 });
 }
 
 /**
@@ -78,7 +78,7 @@ export function leaderKilledWhileStalled(random: Prng, plan: Plan): SlowScenario
   const kill = killFault(atMs, safetyMs - atMs - 2_000);
   const silenceMsMax = stallMs + 10_000;
   const steady = { fromMs: atMs - 3_000, electionsMax: 6, silenceMsMax };
-  return { ...steadyScenario(random, plan, [kill, ...stalls, ...breaks], steady), machines };
+  return { ...steadyLoadScenario(random, plan, [kill, ...stalls, ...breaks], steady), machines };
 }
 
 const losslessConditions = { loss: 0, duplication: 0, reordering: 0 };
@@ -86,15 +86,20 @@ const losslessConditions = { loss: 0, duplication: 0, reordering: 0 };
 /** `silenceMsMax` is the limit without the kill; it is doubled if the leader is killed. */
 function slowScenario(random: Prng, plan: Plan, silenceMsMax: number): SlowScenario {
   const isKilled = random.chance(0.5);
-  const faults = isKilled ? [killFault(killMs, 15_000)] : [];
-  return steadyScenario(random, plan, faults, {
-    fromMs: bootstrappedMs,
+  const faults = isKilled ? [killFault(killAtMs, 15_000)] : [];
+  return steadyLoadScenario(random, plan, faults, {
+    fromMs: bootstrapDoneAtMs,
     electionsMax: isKilled ? 1 : 0,
     silenceMsMax: isKilled ? 2 * silenceMsMax : silenceMsMax,
   });
 }
 
-function steadyScenario(random: Prng, plan: Plan, faults: readonly Fault[], steady: AvailabilityGoal): SlowScenario {
+function steadyLoadScenario(
+  random: Prng,
+  plan: Plan,
+  faults: readonly Fault[],
+  steady: AvailabilityGoal,
+): SlowScenario {
   const clients = plan.clients.map((client) => ({ ...client, concurrency: 8, timeoutMs: 20_000 }));
   const operations = clients.flatMap((_, client) =>
     Array.from({ length: safetyMs / 500 }, (__, i): PlannedOperation => {
@@ -112,7 +117,7 @@ function steadyScenario(random: Prng, plan: Plan, faults: readonly Fault[], stea
     peerMode: 'tcp',
     conditions: { ...losslessConditions, latencyUsMin: 200, latencyUsMean: 500 },
     disk: { ...plan.disk, syncUsMin: 50, syncUsMean: 1_000 },
-    knobs: atProductionTiming(plan.knobs),
+    knobs: withProductionTiming(plan.knobs),
     machines: plan.machines.map((machine) => ({ ...machine, eventCostUs: 0, clockReadCostUs: 0 })),
   };
 }
@@ -122,7 +127,7 @@ function killFault(atMs: number, downMs: number): Fault {
   return { kind: 'crash', atMs, node: leaderPlaceholder.position, downMs, afterEffects: 0, ...fates };
 }
 
-function atProductionTiming(knobs: Knobs): Knobs {
+function withProductionTiming(knobs: Knobs): Knobs {
   const { heartbeatIntervalMs, electionTimeoutMsMin, electionTimeoutMsMax, diskHungMs, ...rest } = knobs;
   void [heartbeatIntervalMs, electionTimeoutMsMin, electionTimeoutMsMax, diskHungMs];
   // Use default batch sizes. One entry per round trip or sync would measure the settings, not the

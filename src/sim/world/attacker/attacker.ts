@@ -4,10 +4,10 @@
 import type { LinkId, Network, NetworkHandler } from '../../../base/env.js';
 import { decodePeerFrames, encodePeerFrames } from '../../../wire/peers/codec.js';
 import type { PeerFrame } from '../../../wire/peers/frames.js';
-import { streamIdFor } from '../hash-rng.js';
+import { deriveStreamId } from '../hash-rng.js';
 import { VirtualProcess } from '../machine/process.js';
 import type { VirtualNetwork } from '../network/network.js';
-import { forge, reflectHandshake, type ForgedIdentity, type Forgery } from './forgeries.js';
+import { forgeOpeningMessages, reflectHandshake, type ForgedIdentity, type Forgery } from './forgeries.js';
 
 /** The attacker's host name, which no machine or client uses. */
 export const attackerName = 'stranger';
@@ -21,26 +21,26 @@ interface AttackerConnection {
   readonly forgedIdentity: ForgedIdentity;
   readonly forgery: Forgery;
   /** Whether it has already replayed the node's proof. */
-  hasReflected: boolean;
+  hasReplayedProof: boolean;
 }
 
 export class Attacker {
-  private readonly world: VirtualNetwork;
+  private readonly virtualNetwork: VirtualNetwork;
   private readonly process: VirtualProcess;
   private readonly network: Network;
-  private readonly dials = new Map<string, AttackerConnection>();
-  private readonly connections = new Map<LinkId, AttackerConnection | undefined>();
+  private readonly connectionByDialId = new Map<string, AttackerConnection>();
+  private readonly connectionByLink = new Map<LinkId, AttackerConnection | undefined>();
   /** By the name of the impersonated node. */
-  private readonly impersonations = new Map<string, { readonly address: string; readonly forgery: Forgery }>();
-  private attemptCounter = 0;
+  private readonly impersonationByNode = new Map<string, { readonly address: string; readonly forgery: Forgery }>();
+  private attemptCount = 0;
 
-  constructor(world: VirtualNetwork, seed: number) {
-    this.world = world;
+  constructor(virtualNetwork: VirtualNetwork, seed: number) {
+    this.virtualNetwork = virtualNetwork;
     const clock = { clockRate: 1, clockStartMs: 0, wallOffsetMs: 0, eventCostUs: 0, clockReadCostUs: 0 };
-    const own = { name: attackerName, ordinal: attackerProcessOrdinal, seed: seed ^ streamIdFor(attackerName) };
-    this.process = new VirtualProcess(world.scheduler, { ...own, ...clock });
+    const own = { name: attackerName, ordinal: attackerProcessOrdinal, seed: seed ^ deriveStreamId(attackerName) };
+    this.process = new VirtualProcess(virtualNetwork.scheduler, { ...own, ...clock });
     const handler = this.createHandler();
-    this.network = world.attachNode(
+    this.network = virtualNetwork.attachNode(
       this.process,
       ownAddress,
       () => handler,
@@ -50,73 +50,77 @@ export class Attacker {
 
   /** Connects to node `to` at `address`, impersonating `from`. */
   dialAs(from: string, to: string, address: string, forgery: Forgery): void {
-    const visit = `visit ${++this.attemptCounter}`;
-    this.dials.set(visit, { forgedIdentity: this.forgeIdentity(from, to), forgery, hasReflected: false });
+    const visit = `visit ${++this.attemptCount}`;
+    this.connectionByDialId.set(visit, {
+      forgedIdentity: this.forgeIdentity(from, to),
+      forgery,
+      hasReplayedProof: false,
+    });
     this.network.dial(visit, address);
   }
 
   /** Starts accepting connections at the address whenever node `name` is unreachable. */
   impersonate(name: string, address: string, forgery: Forgery): void {
-    this.impersonations.set(name, { address, forgery });
-    this.world.impersonate(address, ownAddress);
+    this.impersonationByNode.set(name, { address, forgery });
+    this.virtualNetwork.impersonate(address, ownAddress);
   }
 
   stopImpersonating(name: string): void {
-    const impersonation = this.impersonations.get(name);
-    if (impersonation !== undefined) this.world.impersonate(impersonation.address, undefined);
-    this.impersonations.delete(name);
+    const impersonation = this.impersonationByNode.get(name);
+    if (impersonation !== undefined) this.virtualNetwork.impersonate(impersonation.address, undefined);
+    this.impersonationByNode.delete(name);
   }
 
   /** Stops all impersonation and closes all links. */
   disconnect(): void {
-    for (const name of [...this.impersonations.keys()]) this.stopImpersonating(name);
-    for (const link of [...this.connections.keys()]) this.close(link);
+    for (const name of [...this.impersonationByNode.keys()]) this.stopImpersonating(name);
+    for (const link of [...this.connectionByLink.keys()]) this.close(link);
   }
 
   private createHandler(): NetworkHandler {
     return {
       onPeerDialed: (link, visit) => {
-        const connection = this.dials.get(visit);
+        const connection = this.connectionByDialId.get(visit);
         this.endDial(visit);
         if (connection === undefined) return;
         this.trackConnection(link, connection);
-        this.send(link, forge(connection.forgery, connection.forgedIdentity));
+        this.send(link, forgeOpeningMessages(connection.forgery, connection.forgedIdentity));
       },
       onPeerUnreachable: (visit) => this.endDial(visit),
       onPeerAccepted: (link) => this.trackConnection(link, undefined),
       onClientAccepted: (link) => this.network.close(link, ''),
       onClientDrained: () => undefined,
       onMessage: (link, message) => this.receive(link, decodePeerFrames(message)),
-      onClosed: (link) => void this.connections.delete(link),
+      onClosed: (link) => void this.connectionByLink.delete(link),
     };
   }
 
   private trackConnection(link: LinkId, connection: AttackerConnection | undefined): void {
-    this.connections.set(link, connection);
+    this.connectionByLink.set(link, connection);
     this.process.timers.set(lingerMs, () => this.close(link));
   }
 
   private receive(link: LinkId, frames: readonly PeerFrame[]): void {
-    const connection = this.connections.get(link) ?? this.respond(link, frames);
-    if (connection?.forgery !== 'reflectedProof' || connection.hasReflected) return;
+    const connection = this.connectionByLink.get(link) ?? this.respond(link, frames);
+    if (connection?.forgery !== 'reflectedProof' || connection.hasReplayedProof) return;
     const reflected = reflectHandshake(frames, connection.forgedIdentity);
-    connection.hasReflected = reflected.length > 0;
+    connection.hasReplayedProof = reflected.length > 0;
     this.send(link, reflected);
   }
 
   /** Responds to a node that dialed an impersonated address. Its hello names the intended peer. */
   private respond(link: LinkId, frames: readonly PeerFrame[]): AttackerConnection | undefined {
     const hello = frames.find((frame) => frame.kind === 'hello');
-    const forgery = this.impersonations.get(hello?.to ?? '')?.forgery;
+    const forgery = this.impersonationByNode.get(hello?.to ?? '')?.forgery;
     if (hello === undefined || forgery === undefined) return undefined;
-    const connection = { forgedIdentity: this.forgeIdentity(hello.to, hello.nodeId), forgery, hasReflected: false };
-    this.connections.set(link, connection);
-    this.send(link, forge(forgery, connection.forgedIdentity));
+    const connection = { forgedIdentity: this.forgeIdentity(hello.to, hello.nodeId), forgery, hasReplayedProof: false };
+    this.connectionByLink.set(link, connection);
+    this.send(link, forgeOpeningMessages(forgery, connection.forgedIdentity));
     return connection;
   }
 
   private forgeIdentity(from: string, to: string): ForgedIdentity {
-    return { from, to, term: 1_000 + this.attemptCounter, firstFrameIndex: this.attemptCounter++ };
+    return { from, to, term: 1_000 + this.attemptCount, firstFrameIndex: this.attemptCount++ };
   }
 
   private send(link: LinkId, messages: readonly (readonly PeerFrame[])[]): void {
@@ -124,11 +128,11 @@ export class Attacker {
   }
 
   private endDial(visit: string): void {
-    this.dials.delete(visit);
+    this.connectionByDialId.delete(visit);
     this.network.stopDialing(visit);
   }
 
   private close(link: LinkId): void {
-    if (this.connections.delete(link)) this.network.close(link, '');
+    if (this.connectionByLink.delete(link)) this.network.close(link, '');
   }
 }

@@ -9,7 +9,7 @@ import { proofBytes, type PeerFrame, type PeerHello } from '../../../wire/peers/
 import { localVersions } from '../../../wire/versions.js';
 
 /** The attacker's strategies. */
-export const forgeries = [
+export const forgeryKinds = [
   /** Peer frames without a handshake. */
   'noGreeting',
   /** Peer frames in the same message as the hello. */
@@ -26,7 +26,7 @@ export const forgeries = [
   /** Rejects the node with a code that it recognizes. */
   'refusal',
 ] as const;
-export type Forgery = (typeof forgeries)[number];
+export type Forgery = (typeof forgeryKinds)[number];
 
 export interface ForgedIdentity {
   /** The impersonated node. */
@@ -43,7 +43,7 @@ export interface ForgedIdentity {
 }
 
 /** The messages that the attacker sends without waiting for a response. */
-export function forge(forgery: Forgery, identity: ForgedIdentity): readonly (readonly PeerFrame[])[] {
+export function forgeOpeningMessages(forgery: Forgery, identity: ForgedIdentity): readonly (readonly PeerFrame[])[] {
   const hello = forgedHello(identity);
   const frames = forgedFrames(identity);
   switch (forgery) {
@@ -101,7 +101,7 @@ function forgedFrames({ from, to, term, firstFrameIndex }: ForgedIdentity): read
   const hash = 'f'.repeat(16);
   const others: { readonly [K in Exclude<PeerFrame['kind'], 'raft' | 'hello'>]: PeerFrameByKind<K> } = {
     refusal: { kind: 'refusal', code: 'FORMAT', message: 'too old' },
-    proof: { kind: 'proof', incarnation: 'e'.repeat(32), ...claimedState, proof: fakeProof },
+    proof: { kind: 'proof', incarnation: 'e'.repeat(32), ...forgedNodeState, proof: fakeProof },
     bootstrap: {
       kind: 'bootstrap',
       bootstrap: fakeProof,
@@ -141,7 +141,7 @@ function forgedFrames({ from, to, term, firstFrameIndex }: ForgedIdentity): read
 
 type PeerFrameByKind<K extends PeerFrame['kind']> = Extract<PeerFrame, { readonly kind: K }>;
 
-const claimedState = { formatLevel: formatLevels.max, currentTerm: 2 ** 45, catchingUp: true };
+const forgedNodeState = { formatLevel: formatLevels.max, currentTerm: 2 ** 45, catchingUp: true };
 
 /** One Raft message of each kind, including forged votes, unreadable entries and a conflicting history. */
 function forgedMessages(from: string, to: string, term: number): Message[] {

@@ -11,7 +11,7 @@ import type { ServerFrame } from '../../../wire/clients/responses.js';
 import { decodeClientFrames, encodeClientFrames } from '../../../wire/clients/request-codec.js';
 import { decodeClientCommand, encodeCommand } from '../../../wire/commands/command-codec.js';
 import { localVersions } from '../../../wire/versions.js';
-import { clientProcess } from '../client.js';
+import { createClientProcess } from '../client.js';
 import { virtualClusterName, type VirtualNetwork } from '../network/network.js';
 import type { VirtualProcess } from '../machine/process.js';
 
@@ -32,30 +32,37 @@ export class SessionHijacker {
   private readonly network: ClientNetwork;
   private readonly onResponse: (client: string, response: ServerFrame) => void;
   /** The clients whose next write it will intercept, each with the address to send the misuse to. */
-  private readonly targetClients = new Map<string, () => string>();
+  private readonly targetAddressByClient = new Map<string, () => string>();
   /** For each client, the session header of its last write that used the session id. */
-  private readonly idHeaders = new Map<string, IdSessionHeader>();
-  private readonly dials = new Map<LinkId, HijackAttempt>();
+  private readonly sessionHeaderByClient = new Map<string, IdSessionHeader>();
+  private readonly attemptByLink = new Map<LinkId, HijackAttempt>();
 
   /** `onResponse` receives each response, with the name of the client whose session was used. */
   constructor(world: VirtualNetwork, seed: number, onResponse: (client: string, response: ServerFrame) => void) {
     const handler: ClientNetworkHandler = {
       onOpen: (link) => this.onConnected(link),
       onMessage: (link, message) => this.receive(link, message),
-      onClosed: (link) => void this.dials.delete(link),
+      onClosed: (link) => void this.attemptByLink.delete(link),
     };
     const { scheduler } = world;
-    const { process, env } = clientProcess(scheduler, world, seed, hijackerName, hijackerProcessOrdinal, () => handler);
+    const { process, env } = createClientProcess(
+      scheduler,
+      world,
+      seed,
+      hijackerName,
+      hijackerProcessOrdinal,
+      () => handler,
+    );
     this.process = process;
     this.network = env.network;
     this.onResponse = onResponse;
-    world.identities.set(hijackerName, { cluster: virtualClusterName, kind: 'user', name: hijackerName });
+    world.identityByHost.set(hijackerName, { cluster: virtualClusterName, kind: 'user', name: hijackerName });
     world.clientTap = (client, message) => this.intercept(client, message);
   }
 
   /** Misuses the session of the client's next write, at the address that `addressOf` returns then. */
   hijack(client: string, addressOf: () => string): void {
-    this.targetClients.set(client, addressOf);
+    this.targetAddressByClient.set(client, addressOf);
   }
 
   private intercept(client: string, message: Uint8Array): void {
@@ -63,26 +70,26 @@ export class SessionHijacker {
       if (frame.kind !== 'write') continue;
       const command = decodeClientCommand(frame.command);
       const { session } = command;
-      if (!usesSlot(session)) this.idHeaders.set(client, session);
-      const addressOf = this.targetClients.get(client);
+      if (!usesSlot(session)) this.sessionHeaderByClient.set(client, session);
+      const addressOf = this.targetAddressByClient.get(client);
       // Skip the first write: it opens the session, which belongs to the first user to send it.
       if (addressOf === undefined || session.sequence === 1) continue;
-      this.targetClients.delete(client);
-      const message = forgeMessage(command, usesSlot(session) ? this.idHeaders.get(client) : undefined);
-      this.dials.set(this.network.open(addressOf()), { client, message });
+      this.targetAddressByClient.delete(client);
+      const message = forgeMessage(command, usesSlot(session) ? this.sessionHeaderByClient.get(client) : undefined);
+      this.attemptByLink.set(this.network.open(addressOf()), { client, message });
     }
   }
 
   private onConnected(link: LinkId): void {
-    const visit = this.dials.get(link);
+    const visit = this.attemptByLink.get(link);
     if (visit !== undefined) this.network.send(link, visit.message);
     this.process.timers.set(lingerMs, () => {
-      if (this.dials.delete(link)) this.network.close(link, '');
+      if (this.attemptByLink.delete(link)) this.network.close(link, '');
     });
   }
 
   private receive(link: LinkId, message: Uint8Array): void {
-    const visit = this.dials.get(link);
+    const visit = this.attemptByLink.get(link);
     if (visit === undefined) return;
     for (const frame of decodeServerFrames(message)) if ('requestId' in frame) this.onResponse(visit.client, frame);
   }

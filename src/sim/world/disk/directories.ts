@@ -11,12 +11,12 @@ import { defaultWriteAtomicity, type WriteAtomicity, VirtualFile } from './file.
 type FileOrDirectory = VirtualFile | Directory;
 
 interface DirectoryChange {
-  readonly set: readonly (readonly [name: string, node: FileOrDirectory])[];
-  readonly remove: readonly string[];
+  readonly addedEntries: readonly (readonly [name: string, node: FileOrDirectory])[];
+  readonly removedNames: readonly string[];
 }
 
 /** Which unsynced directory changes survive a power loss. */
-export type SurvivingEntries = 'none' | 'prefix' | 'subset' | 'all';
+export type SurvivingDirEntries = 'none' | 'prefix' | 'subset' | 'all';
 
 class Directory {
   readonly currentEntries = new Map<string, FileOrDirectory>();
@@ -24,21 +24,21 @@ class Directory {
   /** Changes in `currentEntries` that are not in `durableEntries`, oldest first. */
   private pendingChanges: DirectoryChange[] = [];
   /** The number of changes that have left `pendingChanges` since the directory was created. */
-  private settledCount = 0;
+  private settledChangeCount = 0;
 
   applyChange(change: DirectoryChange): void {
-    apply(change, this.currentEntries);
+    applyToEntries(change, this.currentEntries);
     this.pendingChanges.push(change);
   }
 
   syncMark(): number {
-    return this.settledCount + this.pendingChanges.length;
+    return this.settledChangeCount + this.pendingChanges.length;
   }
 
   syncUpTo(mark: number): void {
-    const covered = this.pendingChanges.splice(0, Math.max(0, mark - this.settledCount));
-    this.settledCount += covered.length;
-    for (const change of covered) apply(change, this.durableEntries);
+    const covered = this.pendingChanges.splice(0, Math.max(0, mark - this.settledChangeCount));
+    this.settledChangeCount += covered.length;
+    for (const change of covered) applyToEntries(change, this.durableEntries);
   }
 
   copy(): Directory {
@@ -51,15 +51,15 @@ class Directory {
     return copy;
   }
 
-  losePower(fate: SurvivingEntries, rng: HashRng): void {
-    for (const change of this.survivingChanges(fate, rng)) apply(change, this.durableEntries);
-    this.settledCount += this.pendingChanges.length;
+  losePower(fate: SurvivingDirEntries, rng: HashRng): void {
+    for (const change of this.survivingChanges(fate, rng)) applyToEntries(change, this.durableEntries);
+    this.settledChangeCount += this.pendingChanges.length;
     this.pendingChanges = [];
     this.currentEntries.clear();
     for (const [name, node] of this.durableEntries) this.currentEntries.set(name, node);
   }
 
-  private survivingChanges(fate: SurvivingEntries, rng: HashRng): readonly DirectoryChange[] {
+  private survivingChanges(fate: SurvivingDirEntries, rng: HashRng): readonly DirectoryChange[] {
     const { pendingChanges } = this;
     switch (fate) {
       case 'all':
@@ -78,17 +78,17 @@ class Directory {
 
 export class VirtualDirectories {
   private readonly root: Directory;
-  private readonly sectors: WriteAtomicity;
+  private readonly writeAtomicity: WriteAtomicity;
   private nextOrdinal = 1;
 
-  constructor(sectors: WriteAtomicity = defaultWriteAtomicity, root = new Directory()) {
-    this.sectors = sectors;
+  constructor(writeAtomicity: WriteAtomicity = defaultWriteAtomicity, root = new Directory()) {
+    this.writeAtomicity = writeAtomicity;
     this.root = root;
   }
 
   /** Returns a copy of the current directory tree, in which everything is durable. */
   copy(): VirtualDirectories {
-    const copy = new VirtualDirectories(this.sectors, this.root.copy());
+    const copy = new VirtualDirectories(this.writeAtomicity, this.root.copy());
     copy.nextOrdinal = this.nextOrdinal;
     return copy;
   }
@@ -110,36 +110,36 @@ export class VirtualDirectories {
 
   create(path: string): VirtualFile {
     if (this.exists(path)) throw diskError('EEXIST', 'create', path);
-    const { directory: dir, name } = this.parent(path);
-    const file = new VirtualFile(this.nextOrdinal++, this.sectors);
-    dir.applyChange({ set: [[name, file]], remove: [] });
+    const { directory: dir, name } = this.resolveParent(path);
+    const file = new VirtualFile(this.nextOrdinal++, this.writeAtomicity);
+    dir.applyChange({ addedEntries: [[name, file]], removedNames: [] });
     return file;
   }
 
   makeDirectory(path: string): void {
     if (this.findNode(path) instanceof Directory) return;
     if (this.exists(path)) throw diskError('EEXIST', 'mkdir', path);
-    const { directory: dir, name } = this.parent(path);
-    dir.applyChange({ set: [[name, new Directory()]], remove: [] });
+    const { directory: dir, name } = this.resolveParent(path);
+    dir.applyChange({ addedEntries: [[name, new Directory()]], removedNames: [] });
   }
 
   rename(from: string, to: string): void {
     const node = this.findNode(from);
     if (node === undefined) throw diskError('ENOENT', 'rename', from);
-    const source = this.parent(from);
-    const target = this.parent(to);
+    const source = this.resolveParent(from);
+    const target = this.resolveParent(to);
     if (source.directory === target.directory) {
-      source.directory.applyChange({ set: [[target.name, node]], remove: [source.name] });
+      source.directory.applyChange({ addedEntries: [[target.name, node]], removedNames: [source.name] });
       return;
     }
-    target.directory.applyChange({ set: [[target.name, node]], remove: [] });
-    source.directory.applyChange({ set: [], remove: [source.name] });
+    target.directory.applyChange({ addedEntries: [[target.name, node]], removedNames: [] });
+    source.directory.applyChange({ addedEntries: [], removedNames: [source.name] });
   }
 
   remove(path: string): void {
     if (!this.exists(path)) throw diskError('ENOENT', 'unlink', path);
-    const { directory: dir, name } = this.parent(path);
-    dir.applyChange({ set: [], remove: [name] });
+    const { directory: dir, name } = this.resolveParent(path);
+    dir.applyChange({ addedEntries: [], removedNames: [name] });
   }
 
   /** A mark for `syncUpTo` that covers all changes to the directory so far. */
@@ -152,7 +152,7 @@ export class VirtualDirectories {
     this.findDirectory(directory).syncUpTo(mark);
   }
 
-  losePower(fate: SurvivingEntries, rng: HashRng): void {
+  losePower(fate: SurvivingDirEntries, rng: HashRng): void {
     const visit = (dir: Directory): void => {
       dir.losePower(fate, rng);
       for (const node of dir.currentEntries.values()) if (node instanceof Directory) visit(node);
@@ -188,7 +188,7 @@ export class VirtualDirectories {
     return node;
   }
 
-  private parent(path: string): { directory: Directory; name: string } {
+  private resolveParent(path: string): { directory: Directory; name: string } {
     const names = splitPath(path);
     const name = names.pop();
     if (name === undefined) throw diskError('EINVAL', 'use as a file', path);
@@ -205,7 +205,7 @@ function splitPath(path: string): string[] {
   return path.split('/').filter((name) => name !== '' && name !== '.');
 }
 
-function apply(change: DirectoryChange, names: Map<string, FileOrDirectory>): void {
-  for (const name of change.remove) names.delete(name);
-  for (const [name, node] of change.set) names.set(name, node);
+function applyToEntries(change: DirectoryChange, names: Map<string, FileOrDirectory>): void {
+  for (const name of change.removedNames) names.delete(name);
+  for (const [name, node] of change.addedEntries) names.set(name, node);
 }

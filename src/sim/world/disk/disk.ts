@@ -3,12 +3,12 @@
 // before it was called. A process crash keeps the page cache. A power loss keeps durable data and a random
 // part of the rest.
 
-import type { Disk, DiskFile, Done } from '../../../base/env.js';
+import type { Disk, DiskFile, DoneCallback } from '../../../base/env.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { HashRng } from '../hash-rng.js';
 import type { Scheduler } from '../scheduler.js';
 import { sectorBytes, type SurvivingWrites, type VirtualFile } from './file.js';
-import { diskError, type SurvivingEntries, VirtualDirectories } from './directories.js';
+import { diskError, type SurvivingDirEntries, VirtualDirectories } from './directories.js';
 import type { VirtualProcess } from '../machine/process.js';
 
 export interface DiskTimes {
@@ -26,7 +26,7 @@ export interface DiskTimes {
 /** How a machine goes down. `kill` ends only the process, so the page cache survives. */
 export type DiskCrash =
   | { readonly kind: 'kill' }
-  | { readonly kind: 'power'; readonly unsynced: SurvivingWrites; readonly entries: SurvivingEntries };
+  | { readonly kind: 'power'; readonly unsynced: SurvivingWrites; readonly entries: SurvivingDirEntries };
 
 interface InFlightWrite {
   readonly file: VirtualFile;
@@ -36,7 +36,7 @@ interface InFlightWrite {
 }
 
 /** Caps the latency of a slow disk, so that operations started before healing complete soon after it. */
-export const largestDelayUs = 3_000_000;
+export const latencyUsMax = 3_000_000;
 
 export class VirtualDisk {
   private readonly scheduler: Scheduler;
@@ -55,7 +55,7 @@ export class VirtualDisk {
   /** Fault: the next read fails with EIO. */
   failNextRead = false;
   /** Fault: with probability `chance`, an operation takes `spikeUs` longer. */
-  spikes: { readonly chance: number; readonly spikeUs: number } | undefined;
+  latencySpikes: { readonly chance: number; readonly spikeUs: number } | undefined;
   /** Size of the file system in bytes. */
   capacityBytes = Number.POSITIVE_INFINITY;
   /** Called before each mutating operation, so that the simulator can crash a process between two of them. */
@@ -143,7 +143,7 @@ export class VirtualDisk {
   sync(file: VirtualFile, path: string, mark: number): void {
     if (this.failNextSync) {
       this.failNextSync = false;
-      file.forgetPending();
+      file.dropPendingWrites();
       throw diskError('EIO', 'sync', path);
     }
     file.syncUpTo(mark);
@@ -164,9 +164,9 @@ export class VirtualDisk {
     const { writeUsMin, writeUsMean, syncUsMin, syncUsMean } = this.times;
     const [min, mean] = sort === 'sync' ? [syncUsMin, syncUsMean] : [writeUsMin, writeUsMean];
     const exponential = -Math.log(1 - this.rng.fraction()) * mean;
-    const { spikes } = this;
-    const spikeUs = spikes !== undefined && this.rng.chance(spikes.chance) ? spikes.spikeUs : 0;
-    const delayUs = Math.min(largestDelayUs, (min + exponential) * this.slowdownFactor + spikeUs);
+    const { latencySpikes } = this;
+    const spikeUs = latencySpikes !== undefined && this.rng.chance(latencySpikes.chance) ? latencySpikes.spikeUs : 0;
+    const delayUs = Math.min(latencyUsMax, (min + exponential) * this.slowdownFactor + spikeUs);
     const stuckUs = this.stuckUntilUs - this.scheduler.nowUs;
     this.scheduler.schedule(Math.max(delayUs, stuckUs), 'disk', process, action);
   }
@@ -189,7 +189,7 @@ class ProcessDisk implements Disk {
 
   openSync(path: string, options: { create: boolean }): DiskFile {
     if (options.create) {
-      this.noteSideEffect('create', path);
+      this.beginSideEffect('create', path);
       return new ProcessFile(this.disk, this.process, path, this.disk.directories.create(path));
     }
     const file = this.disk.directories.file(path);
@@ -209,14 +209,14 @@ class ProcessDisk implements Disk {
     this.disk.afterLatency('sync', this.process, () => {
       const filled = captureResult(() => {
         const { opened, inode } = file();
-        this.noteSideEffect('write', path);
+        this.beginSideEffect('write', path);
         const zeros = new Uint8Array(bytes);
         this.disk.checkWrite(inode, path, 0, [zeros]);
         inode.write(0, zeros);
         this.disk.sync(inode, path, inode.syncMark());
         return opened;
       });
-      deliver(filled, done);
+      callBackWithResult(filled, done);
     });
   }
 
@@ -229,33 +229,33 @@ class ProcessDisk implements Disk {
   }
 
   makeDirectorySync(directory: string): void {
-    this.noteSideEffect('mkdir', directory);
+    this.beginSideEffect('mkdir', directory);
     this.disk.directories.makeDirectory(directory);
   }
 
   renameSync(from: string, to: string): void {
-    this.noteSideEffect('rename', from);
+    this.beginSideEffect('rename', from);
     this.disk.directories.rename(from, to);
   }
 
   removeSync(path: string): void {
-    this.noteSideEffect('unlink', path);
+    this.beginSideEffect('unlink', path);
     this.disk.directories.remove(path);
   }
 
   syncDirectorySync(directory: string): void {
-    this.noteSideEffect('sync', directory);
+    this.beginSideEffect('sync', directory);
     this.disk.directories.syncUpTo(directory, this.disk.directories.syncMark(directory));
   }
 
-  syncDirectory(directory: string, done: Done): void {
+  syncDirectory(directory: string, done: DoneCallback): void {
     const mark = captureResult(() => this.disk.directories.syncMark(directory));
     this.disk.afterLatency('sync', this.process, () => {
       const synced = captureResult(() => {
-        this.noteSideEffect('sync', directory);
+        this.beginSideEffect('sync', directory);
         this.disk.directories.syncUpTo(directory, mark());
       });
-      deliver(synced, done);
+      callBackWithResult(synced, done);
     });
   }
 
@@ -263,7 +263,7 @@ class ProcessDisk implements Disk {
     this.disk.afterLatency('read', this.process, () => done(undefined, this.disk.freeBytes()));
   }
 
-  private noteSideEffect(action: string, path: string): void {
+  private beginSideEffect(action: string, path: string): void {
     this.disk.beforeSideEffect();
     if (!this.process.canCauseSideEffects) throw diskError('EIO', action, path);
   }
@@ -274,7 +274,7 @@ class ProcessFile implements DiskFile {
   private readonly disk: VirtualDisk;
   private readonly process: VirtualProcess;
   private readonly file: VirtualFile;
-  private closed = false;
+  private isClosed = false;
 
   constructor(disk: VirtualDisk, process: VirtualProcess, path: string, file: VirtualFile) {
     this.disk = disk;
@@ -301,11 +301,11 @@ class ProcessFile implements DiskFile {
         this.disk.checkRead(this.path);
         return this.file.read(offset, length);
       });
-      deliver(read, (error, bytes) => done(error, bytes ?? new Uint8Array(0)));
+      callBackWithResult(read, (error, bytes) => done(error, bytes ?? new Uint8Array(0)));
     });
   }
 
-  write(offset: number, parts: readonly Uint8Array[], done: Done): void {
+  write(offset: number, parts: readonly Uint8Array[], done: DoneCallback): void {
     this.checkOpen('write');
     this.disk.beforeSideEffect();
     if (!this.process.canCauseSideEffects) return;
@@ -314,7 +314,7 @@ class ProcessFile implements DiskFile {
       return this.disk.beginWrite(this.file, offset, parts);
     });
     this.disk.afterLatency('write', this.process, () => {
-      deliver(
+      callBackWithResult(
         captureResult(() => checked()()),
         done,
       );
@@ -323,18 +323,18 @@ class ProcessFile implements DiskFile {
 
   writeSync(offset: number, bytes: Uint8Array): void {
     this.checkOpen('write');
-    this.noteSideEffect('write');
+    this.beginSideEffect('write');
     this.disk.checkWrite(this.file, this.path, offset, [bytes]);
     this.file.write(offset, bytes);
   }
 
-  sync(done: Done): void {
+  sync(done: DoneCallback): void {
     this.checkOpen('sync');
     this.disk.beforeSideEffect();
     if (!this.process.canCauseSideEffects) return;
     const mark = this.file.syncMark();
     this.disk.afterLatency('sync', this.process, () => {
-      deliver(
+      callBackWithResult(
         captureResult(() => this.disk.sync(this.file, this.path, mark)),
         done,
       );
@@ -343,20 +343,20 @@ class ProcessFile implements DiskFile {
 
   syncSync(): void {
     this.checkOpen('sync');
-    this.noteSideEffect('sync');
+    this.beginSideEffect('sync');
     this.disk.sync(this.file, this.path, this.file.syncMark());
   }
 
   closeSync(): void {
     this.checkOpen('close');
-    this.closed = true;
+    this.isClosed = true;
   }
 
   private checkOpen(action: string): void {
-    if (this.closed) throw diskError('EBADF', action, this.path);
+    if (this.isClosed) throw diskError('EBADF', action, this.path);
   }
 
-  private noteSideEffect(action: string): void {
+  private beginSideEffect(action: string): void {
     this.disk.beforeSideEffect();
     if (!this.process.canCauseSideEffects) throw diskError('EIO', action, this.path);
   }
@@ -374,7 +374,7 @@ function captureResult<T>(action: () => T): () => T {
   }
 }
 
-function deliver<T>(result: () => T, done: (error: Error | undefined, value: T | undefined) => void): void {
+function callBackWithResult<T>(result: () => T, done: (error: Error | undefined, value: T | undefined) => void): void {
   let value: T | undefined;
   let failure: Error | undefined;
   try {

@@ -22,7 +22,7 @@ export interface WriteAtomicity {
 export const defaultWriteAtomicity: WriteAtomicity = { unitBytes: sectorBytes, tearsUnits: false };
 
 /** Data from this many most recent syncs is never corrupted. */
-const protectedSyncCount = 3;
+const uncorruptibleSyncCount = 3;
 
 /** Which unsynced writes survive a power loss. */
 export type SurvivingWrites = 'none' | 'prefix' | 'subset' | 'all';
@@ -45,13 +45,13 @@ export class VirtualFile {
   private pendingWrites: PendingWrite[] = [];
   /** Writes that have left `pendingWrites` since the file was made. */
   private settledWriteCount = 0;
-  private readonly sectors: WriteAtomicity;
+  private readonly writeAtomicity: WriteAtomicity;
   /** The offset of the last write in each recent sync, newest first. Corruption stays below them. */
-  private readonly recentSyncEnds: number[] = [];
+  private readonly recentSyncOffsets: number[] = [];
 
-  constructor(ordinal: number, sectors: WriteAtomicity = defaultWriteAtomicity) {
+  constructor(ordinal: number, writeAtomicity: WriteAtomicity = defaultWriteAtomicity) {
     this.ordinal = ordinal;
-    this.sectors = sectors;
+    this.writeAtomicity = writeAtomicity;
   }
 
   read(offset: number, length: number): Uint8Array {
@@ -78,12 +78,12 @@ export class VirtualFile {
     this.settledWriteCount += covered.length;
     for (const { offset, bytes } of covered) this.makeDurable(offset, bytes);
     const last = covered.at(-1);
-    if (last !== undefined) this.recentSyncEnds.unshift(last.offset);
-    this.recentSyncEnds.length = Math.min(this.recentSyncEnds.length, protectedSyncCount);
+    if (last !== undefined) this.recentSyncOffsets.unshift(last.offset);
+    this.recentSyncOffsets.length = Math.min(this.recentSyncOffsets.length, uncorruptibleSyncCount);
   }
 
   /** A sync failed: the kernel marks the pages clean, so no later sync writes them. */
-  forgetPending(): void {
+  dropPendingWrites(): void {
     this.settledWriteCount += this.pendingWrites.length;
     this.pendingWrites = [];
   }
@@ -100,17 +100,17 @@ export class VirtualFile {
         this.syncUpTo(this.syncMark());
         break;
       case 'prefix':
-        this.keepPrefix(rng);
+        this.persistRandomPrefix(rng);
         break;
       case 'subset':
-        this.keepSubset(rng);
+        this.persistRandomSubset(rng);
         // The size is metadata, so it may survive without the data, which then reads as zeros.
         if (this.size > this.durableSize && rng.chance(0.3)) this.setDurableSize(this.size);
         break;
       default:
         assertNever(fate);
     }
-    this.forgetPending();
+    this.dropPendingWrites();
     this.cachedData = Buffer.from(this.durableBytes());
     this.size = this.durableSize;
   }
@@ -121,22 +121,22 @@ export class VirtualFile {
     if (kept > 0) this.write(offset, bytes.subarray(0, kept));
   }
 
-  private keepPrefix(rng: HashRng): void {
+  private persistRandomPrefix(rng: HashRng): void {
     const whole = rng.integer(0, this.pendingWrites.length);
     const torn = this.pendingWrites[whole];
     this.syncUpTo(this.settledWriteCount + whole);
     if (torn === undefined) return;
     const length = rng.integer(0, torn.bytes.length);
-    const { unitBytes, tearsUnits } = this.sectors;
+    const { unitBytes, tearsUnits } = this.writeAtomicity;
     const kept = tearsUnits ? length : sectorFloor(torn.offset, length, unitBytes);
     if (kept > 0) this.makeDurable(torn.offset, torn.bytes.subarray(0, kept));
   }
 
-  private keepSubset(rng: HashRng): void {
+  private persistRandomSubset(rng: HashRng): void {
     // Each sector keeps a prefix of its own writes: once it has lost one, it receives no later ones.
     const cutOff = new Set<number>();
     const survival = rng.fraction();
-    const { unitBytes } = this.sectors;
+    const { unitBytes } = this.writeAtomicity;
     for (const { offset, bytes } of this.pendingWrites) {
       let position = 0;
       while (position < bytes.length) {
@@ -153,7 +153,9 @@ export class VirtualFile {
 
   /** The length of the prefix that was synced long ago. Only this part may be corrupted. */
   get corruptibleBytes(): number {
-    return this.recentSyncEnds.length < protectedSyncCount ? 0 : Math.min(this.durableSize, ...this.recentSyncEnds);
+    return this.recentSyncOffsets.length < uncorruptibleSyncCount
+      ? 0
+      : Math.min(this.durableSize, ...this.recentSyncOffsets);
   }
 
   /** Fault: flips one bit in both the page cache and the durable data. Call only while the file is closed. */
@@ -177,7 +179,7 @@ export class VirtualFile {
    * durable.
    */
   copy(): VirtualFile {
-    const copy = new VirtualFile(this.ordinal, this.sectors);
+    const copy = new VirtualFile(this.ordinal, this.writeAtomicity);
     copy.write(0, this.cachedData.subarray(0, this.size));
     copy.syncUpTo(copy.syncMark());
     return copy;

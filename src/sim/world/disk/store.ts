@@ -9,7 +9,7 @@
 
 import { assert, assertNever } from '../../../base/assert.js';
 import { lowerBound, type ByteString } from '../../../base/bytes.js';
-import type { Done } from '../../../base/env.js';
+import type { DoneCallback } from '../../../base/env.js';
 import {
   truncatePage,
   type HistoryPrefix,
@@ -21,7 +21,7 @@ import {
 import { SnapshotGate, SnapshotOverlapChecker, type GatedOperation } from '../../../storage/leveldb/snapshot-gate.js';
 import { HashRng } from '../hash-rng.js';
 import type { Scheduler } from '../scheduler.js';
-import { largestDelayUs } from './disk.js';
+import { latencyUsMax } from './disk.js';
 import { diskError } from './directories.js';
 import type { VirtualProcess } from '../machine/process.js';
 
@@ -33,7 +33,7 @@ export interface StoreTimes {
   readonly batchUsMean: number;
 }
 
-const historyEnd = 'V0';
+const historyPrefixEnd = 'V0';
 
 /** The share of stores whose reads are slow about half of the time, and how often that may change. */
 const oftenSlowShare = 0.25;
@@ -50,7 +50,7 @@ type Databases = Readonly<Record<'main' | 'history', VirtualDatabase>>;
 interface InFlightBatch {
   readonly operations: readonly StoreOperation[];
   /** Set once the batch is visible: the values that it replaced, oldest first. */
-  undo: { readonly key: ByteString; readonly value: Uint8Array | undefined }[] | undefined;
+  undoLog: { readonly key: ByteString; readonly value: Uint8Array | undefined }[] | undefined;
 }
 
 export class VirtualStore {
@@ -64,7 +64,7 @@ export class VirtualStore {
   private readonly keys: ByteString[] = [];
   /** The highest key of history that the store has ever held. */
   private highestHistoryKey: ByteString = '';
-  private batch: InFlightBatch | undefined;
+  private inFlightBatch: InFlightBatch | undefined;
   /** Set while `close` waits for the batch in flight. */
   private onIdle: (() => void) | undefined;
   /** Fault: the next batch fails; it may have been written or not. */
@@ -101,9 +101,9 @@ export class VirtualStore {
       // A scan that continues after `close` gets an error instead of failing an assertion.
       fetchRange: (range, done) => {
         const used = [];
-        if (range.start < historyPrefix || range.end > historyEnd) used.push(main);
-        if (range.start < historyEnd && range.end > historyPrefix) used.push(history);
-        this.fetch(process, used, () => {
+        if (range.start < historyPrefix || range.end > historyPrefixEnd) used.push(main);
+        if (range.start < historyPrefixEnd && range.end > historyPrefix) used.push(history);
+        this.readWithSnapshots(process, used, () => {
           const records = isOpen ? this.range(range) : [];
           const error = isOpen ? undefined : closedError();
           return () => done(error, records);
@@ -113,7 +113,7 @@ export class VirtualStore {
         const used = [];
         if (!keys.every(isHistoryKey)) used.push(main);
         if (keys.some(isHistoryKey)) used.push(history);
-        this.fetch(process, used, () => {
+        this.readWithSnapshots(process, used, () => {
           const values = isOpen ? keys.map((key) => this.values.get(key)) : [];
           const error = isOpen ? undefined : closedError();
           return () => done(error, values);
@@ -134,8 +134,8 @@ export class VirtualStore {
 
   /** Simulates the crash of the process that uses the store, and settles its batch in flight. */
   crash(): void {
-    const batch = this.batch;
-    this.batch = undefined;
+    const batch = this.inFlightBatch;
+    this.inFlightBatch = undefined;
     this.onIdle = undefined;
     if (batch !== undefined) this.decideBatchAfterCrash(batch);
   }
@@ -145,16 +145,16 @@ export class VirtualStore {
     const roll = this.rng.fraction();
     const history = batch.operations.filter(({ key }) => key.startsWith(historyPrefix));
     if (roll < 0.5) {
-      if (batch.undo === undefined) this.apply(batch);
+      if (batch.undoLog === undefined) this.applyBatch(batch);
       // History deletions are written last and atomically, so they can be lost separately.
       if (roll < 0.25) this.restoreDeletedHistory(batch);
       return;
     }
-    this.revert(batch);
+    this.revertBatch(batch);
     // Keep a prefix of the history records, with each length about equally likely.
     const left = Math.floor((roll - 0.5) * 2 * (history.length + 2)) - 1;
     for (const operation of history.slice(0, Math.max(0, left))) {
-      if (operation.type === 'put') this.put(operation.key, new Uint8Array(operation.value));
+      if (operation.type === 'put') this.setOrDelete(operation.key, new Uint8Array(operation.value));
     }
   }
 
@@ -172,7 +172,7 @@ export class VirtualStore {
   replace(records: readonly StoreRecord[]): void {
     this.values.clear();
     this.keys.length = 0;
-    for (const { key, value } of records) this.put(key, value);
+    for (const { key, value } of records) this.setOrDelete(key, value);
   }
 
   /** All records, ascending. */
@@ -184,12 +184,12 @@ export class VirtualStore {
    * Simulates a read that holds a snapshot of each database in `used`. `read` runs once the snapshots are
    * open, and returns a function that delivers the result after the read latency.
    */
-  private fetch(process: VirtualProcess, used: readonly VirtualDatabase[], read: () => () => void): void {
-    awaitGates(used, 'read', (release) => {
-      for (const { overlapChecker } of used) overlapChecker.snapshotOpened();
+  private readWithSnapshots(process: VirtualProcess, used: readonly VirtualDatabase[], read: () => () => void): void {
+    awaitSnapshotGates(used, 'read', (release) => {
+      for (const { overlapChecker } of used) overlapChecker.onSnapshotOpened();
       const deliver = read();
       this.afterLatency(process, this.times.readUsMean, () => {
-        for (const { overlapChecker } of used) overlapChecker.snapshotClosed();
+        for (const { overlapChecker } of used) overlapChecker.onSnapshotClosed();
         release();
         deliver();
       });
@@ -205,7 +205,7 @@ export class VirtualStore {
 
   /** Calls `action` when no batch is in flight. */
   private whenIdle(action: () => void): void {
-    if (this.batch === undefined) action();
+    if (this.inFlightBatch === undefined) action();
     else this.onIdle = action;
   }
 
@@ -213,57 +213,57 @@ export class VirtualStore {
     process: VirtualProcess,
     { main, history }: Databases,
     operations: Iterable<StoreOperation>,
-    done: Done,
+    done: DoneCallback,
   ): void {
     this.beforeSideEffect();
     if (!process.canCauseSideEffects) return;
-    assert(this.batch === undefined, 'a second batch was started while one was in flight');
-    const batch: InFlightBatch = { operations: [...operations], undo: undefined };
-    this.batch = batch;
-    const changesHistory = batch.operations.some(
+    assert(this.inFlightBatch === undefined, 'a second batch was started while one was in flight');
+    const inFlightBatch: InFlightBatch = { operations: [...operations], undoLog: undefined };
+    this.inFlightBatch = inFlightBatch;
+    const changesHistory = inFlightBatch.operations.some(
       ({ type, key }) => isHistoryKey(key) && (type === 'delete' || key <= this.highestHistoryKey),
     );
     const used = changesHistory ? [main, history] : [main];
-    awaitGates(used, 'write', (release) => {
-      for (const { overlapChecker } of used) overlapChecker.writeStarted();
-      if (this.rng.chance(0.5)) this.apply(batch);
-      const finished: Done = (error) => {
-        for (const { overlapChecker } of used) overlapChecker.writeFinished();
+    awaitSnapshotGates(used, 'write', (release) => {
+      for (const { overlapChecker } of used) overlapChecker.onWriteStarted();
+      if (this.rng.chance(0.5)) this.applyBatch(inFlightBatch);
+      const finished: DoneCallback = (error) => {
+        for (const { overlapChecker } of used) overlapChecker.onWriteFinished();
         release();
         done(error);
       };
       const { batchUsMin, batchUsMean } = this.times;
-      this.afterLatency(process, batchUsMean, () => this.finish(batch, finished), batchUsMin);
+      this.afterLatency(process, batchUsMean, () => this.completeBatch(inFlightBatch, finished), batchUsMin);
     });
   }
 
   /** Completes the batch, and then a pending `close`. A failed batch is settled as after a crash. */
-  private finish(batch: InFlightBatch, done: Done): void {
-    this.batch = undefined;
+  private completeBatch(batch: InFlightBatch, done: DoneCallback): void {
+    this.inFlightBatch = undefined;
     const fails = this.failNextBatch;
     this.failNextBatch = false;
     if (fails) this.decideBatchAfterCrash(batch);
-    else if (batch.undo === undefined) this.apply(batch);
+    else if (batch.undoLog === undefined) this.applyBatch(batch);
     done(fails ? diskError('EIO', 'write a batch to', 'the store') : undefined);
     const { onIdle } = this;
     this.onIdle = undefined;
     onIdle?.();
   }
 
-  private apply(batch: InFlightBatch): void {
-    batch.undo = [];
+  private applyBatch(batch: InFlightBatch): void {
+    batch.undoLog = [];
     for (const operation of batch.operations) {
       const { key } = operation;
-      batch.undo.push({ key, value: this.values.get(key) });
+      batch.undoLog.push({ key, value: this.values.get(key) });
       switch (operation.type) {
         case 'put':
           // Copied: the writer may reuse its buffers once the batch is done.
-          this.put(key, new Uint8Array(operation.value));
+          this.setOrDelete(key, new Uint8Array(operation.value));
           break;
         case 'delete': {
           const value = this.values.get(key);
           if (value !== undefined && key.startsWith(historyPrefix)) this.onHistoryRemoved({ key, value });
-          this.put(key, undefined);
+          this.setOrDelete(key, undefined);
           break;
         }
         default:
@@ -273,17 +273,17 @@ export class VirtualStore {
   }
 
   /** Restores the history records that the batch deleted. */
-  private restoreDeletedHistory({ undo = [] }: InFlightBatch): void {
-    for (const { key, value } of undo) {
-      if (value !== undefined && key.startsWith(historyPrefix) && !this.values.has(key)) this.put(key, value);
+  private restoreDeletedHistory({ undoLog = [] }: InFlightBatch): void {
+    for (const { key, value } of undoLog) {
+      if (value !== undefined && key.startsWith(historyPrefix) && !this.values.has(key)) this.setOrDelete(key, value);
     }
   }
 
-  private revert(batch: InFlightBatch): void {
-    for (const { key, value } of (batch.undo ?? []).reverse()) this.put(key, value);
+  private revertBatch(batch: InFlightBatch): void {
+    for (const { key, value } of (batch.undoLog ?? []).reverse()) this.setOrDelete(key, value);
   }
 
-  private put(key: ByteString, value: Uint8Array | undefined): void {
+  private setOrDelete(key: ByteString, value: Uint8Array | undefined): void {
     const known = this.values.has(key);
     if (key > this.highestHistoryKey && isHistoryKey(key)) this.highestHistoryKey = key;
     if (value !== undefined) {
@@ -306,7 +306,7 @@ export class VirtualStore {
   private afterLatency(process: VirtualProcess, meanUs: number, action: () => void, minUs = 5): void {
     const delayUs = (minUs - Math.log(1 - this.rng.fraction()) * meanUs) * this.slowdownFactor;
     const stuckUs = this.stuckUntilUs - this.scheduler.nowUs;
-    this.scheduler.schedule(Math.max(stuckUs, Math.min(largestDelayUs, delayUs)), 'store', process, action);
+    this.scheduler.schedule(Math.max(stuckUs, Math.min(latencyUsMax, delayUs)), 'store', process, action);
   }
 }
 
@@ -322,11 +322,11 @@ function isHistoryKey(key: ByteString): boolean {
  * Calls `start` once the gate of every database in `used` has admitted the access. Every caller lists the
  * main database first, so callers cannot deadlock.
  */
-function awaitGates(used: readonly VirtualDatabase[], access: 'read' | 'write', start: GatedOperation): void {
+function awaitSnapshotGates(used: readonly VirtualDatabase[], access: 'read' | 'write', start: GatedOperation): void {
   const [first, ...others] = used;
   if (first === undefined) return start(() => undefined);
   first.snapshotGate[access]((releaseFirst) => {
-    awaitGates(others, access, (releaseOthers) => {
+    awaitSnapshotGates(others, access, (releaseOthers) => {
       start(() => {
         releaseOthers();
         releaseFirst();

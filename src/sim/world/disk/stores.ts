@@ -1,11 +1,11 @@
-// A simulated `Stores` (src/kv/store.ts): the named stores of one virtual machine, which outlive its
+// A simulated `StoreManager` (src/kv/store.ts): the named stores of one virtual machine, which outlive its
 // processes. A store that is being created or removed during a crash may or may not exist afterwards.
 
 import { assert } from '../../../base/assert.js';
 import type { ByteString } from '../../../base/bytes.js';
-import type { Done } from '../../../base/env.js';
+import type { DoneCallback } from '../../../base/env.js';
 import { KvorumError } from '../../../base/errors.js';
-import type { ClosableStore, StoreRecord, Stores } from '../../../kv/store.js';
+import type { ClosableStore, StoreRecord, StoreManager } from '../../../kv/store.js';
 import { HashRng } from '../hash-rng.js';
 import type { Scheduler } from '../scheduler.js';
 import type { VirtualProcess } from '../machine/process.js';
@@ -22,16 +22,16 @@ export class VirtualStores {
   private readonly name: string;
   private readonly times: StoreTimes;
   private readonly rng: HashRng;
-  private readonly stores = new Map<string, VirtualStore>();
-  private readonly openNames = new Set<string>();
+  private readonly storeByName = new Map<string, VirtualStore>();
+  private readonly openStoreNames = new Set<string>();
   /** The stores that fail to open. */
-  private readonly corruptStores = new Set<string>();
+  private readonly corruptStoreNames = new Set<string>();
   /** The stores that the current process is removing. */
-  private readonly removingNames = new Set<string>();
+  private readonly storesBeingRemoved = new Set<string>();
   private readonly removedRecords = new Map<ByteString, RemovedRecord>();
   private currentSlowdownFactor = 1;
   /** Whether `failNextBatch` was set while no store was open. */
-  private failsNextStoreBatch = false;
+  private isBatchFailurePending = false;
   /** Called before each mutating operation, so that the simulator can crash a process just before one. */
   beforeSideEffect: () => void = () => undefined;
 
@@ -45,8 +45,8 @@ export class VirtualStores {
 
   /** Fault: the next batch of an open store fails; it may have been written or not. */
   set failNextBatch(fails: boolean) {
-    this.failsNextStoreBatch = fails && this.openNames.size === 0;
-    for (const [name, store] of this.stores) store.failNextBatch = fails && this.openNames.has(name);
+    this.isBatchFailurePending = fails && this.openStoreNames.size === 0;
+    for (const [name, store] of this.storeByName) store.failNextBatch = fails && this.openStoreNames.has(name);
   }
 
   /** Fault: work is slower by this factor, 1 or more. */
@@ -56,16 +56,16 @@ export class VirtualStores {
 
   set slowdownFactor(factor: number) {
     this.currentSlowdownFactor = factor;
-    for (const store of this.stores.values()) store.slowdownFactor = factor;
+    for (const store of this.storeByName.values()) store.slowdownFactor = factor;
   }
 
   /** Fault: no store completes anything before this moment. Microseconds of virtual time. */
   set stuckUntilUs(timeUs: number) {
-    for (const store of this.stores.values()) store.stuckUntilUs = timeUs;
+    for (const store of this.storeByName.values()) store.stuckUntilUs = timeUs;
   }
 
   /** The stores as `process` sees them. */
-  attach(process: VirtualProcess): Stores {
+  attach(process: VirtualProcess): StoreManager {
     return {
       open: (name, done) => this.openStore(process, name, done),
       list: (done) => this.afterLatency(process, () => done(undefined, this.names())),
@@ -75,12 +75,12 @@ export class VirtualStores {
 
   /** The names of all stores, ascending. */
   names(): string[] {
-    return [...this.stores.keys()].sort();
+    return [...this.storeByName.keys()].sort();
   }
 
   /** All records of one store, ascending; none when there is no such store. */
   records(name: string): StoreRecord[] {
-    return this.stores.get(name)?.records() ?? [];
+    return this.storeByName.get(name)?.records() ?? [];
   }
 
   /** All history records ever removed, with the latest removal for each key. */
@@ -90,14 +90,14 @@ export class VirtualStores {
 
   /** Fault: makes the store fail to open. Call only while no process runs. */
   corrupt(name: string): void {
-    if (this.stores.has(name)) this.corruptStores.add(name);
+    if (this.storeByName.has(name)) this.corruptStoreNames.add(name);
   }
 
   /**
    * Fault: flips one bit of a value. Returns false if there is no such byte. Call only while no process runs.
    */
   flipBit(name: string, key: ByteString, offset: number, bit: number): boolean {
-    return this.stores.get(name)?.flipBit(key, offset, bit) ?? false;
+    return this.storeByName.get(name)?.flipBit(key, offset, bit) ?? false;
   }
 
   /** The records of every store, as they are now. */
@@ -113,15 +113,15 @@ export class VirtualStores {
 
   /** Fault: deletes all stores. Call only while no process runs. */
   wipe(): void {
-    for (const name of this.names()) this.forget(name);
+    for (const name of this.names()) this.deleteStore(name);
   }
 
   /** Simulates the crash of the process that uses the stores. */
   crash(): void {
-    this.openNames.clear();
-    for (const name of this.removingNames) if (this.rng.chance(0.5)) this.forget(name);
-    this.removingNames.clear();
-    for (const store of this.stores.values()) store.crash();
+    this.openStoreNames.clear();
+    for (const name of this.storesBeingRemoved) if (this.rng.chance(0.5)) this.deleteStore(name);
+    this.storesBeingRemoved.clear();
+    for (const store of this.storeByName.values()) store.crash();
   }
 
   private openStore(
@@ -131,23 +131,23 @@ export class VirtualStores {
   ): void {
     this.beforeSideEffect();
     if (!process.canCauseSideEffects) return;
-    assert(!this.openNames.has(name), () => `the store ${name} is open already`);
-    assert(!this.removingNames.has(name), () => `the store ${name} is being removed`);
-    this.openNames.add(name);
+    assert(!this.openStoreNames.has(name), () => `the store ${name} is open already`);
+    assert(!this.storesBeingRemoved.has(name), () => `the store ${name} is being removed`);
+    this.openStoreNames.add(name);
     this.afterLatency(process, () => {
-      if (this.corruptStores.has(name)) {
-        this.openNames.delete(name);
+      if (this.corruptStoreNames.has(name)) {
+        this.openStoreNames.delete(name);
         const message = `the store ${name} is corrupt (injected fault)`;
         done(new KvorumError('CORRUPT', message, { details: { store: name } }), undefined);
         return;
       }
-      const virtual = this.stores.get(name) ?? this.createStore(name);
-      if (this.failsNextStoreBatch) virtual.failNextBatch = true;
-      this.failsNextStoreBatch = false;
+      const virtual = this.storeByName.get(name) ?? this.createStore(name);
+      if (this.isBatchFailurePending) virtual.failNextBatch = true;
+      this.isBatchFailurePending = false;
       const store = virtual.attach(process);
-      const close = (closed: Done): void => {
+      const close = (closed: DoneCallback): void => {
         store.close((error) => {
-          this.openNames.delete(name);
+          this.openStoreNames.delete(name);
           closed(error);
         });
       };
@@ -165,25 +165,25 @@ export class VirtualStores {
     store.onHistoryRemoved = (record) => {
       this.removedRecords.set(record.key, { ...record, atUs: this.scheduler.nowUs });
     };
-    this.stores.set(name, store);
+    this.storeByName.set(name, store);
     return store;
   }
 
-  private remove(process: VirtualProcess, name: string, done: Done): void {
+  private remove(process: VirtualProcess, name: string, done: DoneCallback): void {
     this.beforeSideEffect();
     if (!process.canCauseSideEffects) return;
-    assert(!this.openNames.has(name), () => `the store ${name} is removed while it is open`);
-    this.removingNames.add(name);
+    assert(!this.openStoreNames.has(name), () => `the store ${name} is removed while it is open`);
+    this.storesBeingRemoved.add(name);
     this.afterLatency(process, () => {
-      this.removingNames.delete(name);
-      this.forget(name);
+      this.storesBeingRemoved.delete(name);
+      this.deleteStore(name);
       done(undefined);
     });
   }
 
-  private forget(name: string): void {
-    this.stores.delete(name);
-    this.corruptStores.delete(name);
+  private deleteStore(name: string): void {
+    this.storeByName.delete(name);
+    this.corruptStoreNames.delete(name);
   }
 
   private afterLatency(process: VirtualProcess, action: () => void): void {

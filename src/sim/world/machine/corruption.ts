@@ -15,11 +15,11 @@ export interface CorruptionResult {
   /** A description for the trace. */
   readonly description: string;
   /** The store record that was corrupted, if any. */
-  readonly corrupted?: CorruptedRecord;
+  readonly corruptedRecord?: CorruptedRecord;
 }
 
 export interface CorruptedRecord {
-  readonly written: StoreRecord;
+  readonly originalRecord: StoreRecord;
   /** The corrupted value. */
   readonly corruptedValue: Uint8Array;
 }
@@ -73,8 +73,8 @@ export function corruptDisk(
 
 /** Whether `records` still contain one of the corrupted records. */
 export function hasCorruptedRecord(records: readonly StoreRecord[], corrupted: readonly CorruptedRecord[]): boolean {
-  return corrupted.some(({ written, corruptedValue }) =>
-    records.some(({ key, value }) => key === written.key && isSameBytes(value, corruptedValue)),
+  return corrupted.some(({ originalRecord, corruptedValue }) =>
+    records.some(({ key, value }) => key === originalRecord.key && isSameBytes(value, corruptedValue)),
   );
 }
 
@@ -116,5 +116,5 @@ function corruptRecord(position: number, stores: VirtualStores): CorruptionResul
   const description = `bit ${bit} of byte ${offset} of ${JSON.stringify(record.key)} in the store ${name} flips`;
   return corruptedValue === undefined
     ? { description }
-    : { description, corrupted: { written: record, corruptedValue } };
+    : { description, corruptedRecord: { originalRecord: record, corruptedValue } };
 }

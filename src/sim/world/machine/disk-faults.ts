@@ -5,7 +5,7 @@ import type { DiskOperation } from '../../plan/faults.js';
 import type { VirtualDisk } from '../disk/disk.js';
 import type { VirtualStores } from '../disk/stores.js';
 
-export function failNext(operation: DiskOperation, disk: VirtualDisk, stores: VirtualStores): void {
+export function failNextOperation(operation: DiskOperation, disk: VirtualDisk, stores: VirtualStores): void {
   switch (operation) {
     case 'write':
       disk.failNextWrite = 'none';
@@ -27,11 +27,11 @@ export function failNext(operation: DiskOperation, disk: VirtualDisk, stores: Vi
   }
 }
 
-export function repairDisk(disk: VirtualDisk, stores: VirtualStores): void {
+export function clearDiskFaults(disk: VirtualDisk, stores: VirtualStores): void {
   disk.failNextSync = false;
   disk.failNextWrite = undefined;
   disk.failNextRead = false;
-  disk.spikes = undefined;
+  disk.latencySpikes = undefined;
   stores.failNextBatch = false;
   disk.slowdownFactor = 1;
   stores.slowdownFactor = 1;

@@ -30,7 +30,7 @@ export interface ExitContext {
  * Maps each error code to a function that decides whether the exit was expected. An exit with any other code
  * is unexpected.
  */
-const exitReasons: {
+const exitClassifierByCode: {
   readonly [Code in ErrorCode]?: (context: ExitContext, error: KvorumError) => ExitReason | undefined;
 } = {
   // The node and its disk are fine; it stays down until it gets newer software.
@@ -51,5 +51,5 @@ const exitReasons: {
 
 /** Classifies an exit. Returns `undefined` if it was unexpected. */
 export function classifyExit(error: Error, context: ExitContext): ExitReason | undefined {
-  return KvorumError.is(error) ? exitReasons[error.code]?.(context, error) : undefined;
+  return KvorumError.is(error) ? exitClassifierByCode[error.code]?.(context, error) : undefined;
 }

@@ -8,7 +8,7 @@ import { ClientEngine } from '../../../client/engine/engine.js';
 import { writeClusterRecord } from '../../../server/cluster/cluster-record.js';
 import { readLocalMember, type LocalMember } from '../../../server/lifecycle/join.js';
 import { JoinHandshake, type JoiningNode } from '../../../server/members/join-handshake.js';
-import { readToken } from '../../../server/members/token.js';
+import { parseJoinToken } from '../../../server/members/token.js';
 import { openDataDirectory } from '../../../storage/data-dir/identity.js';
 import { VirtualClientNetwork } from '../network/client-network.js';
 import type { VirtualNetwork } from '../network/network.js';
@@ -21,7 +21,7 @@ export interface JoinArguments {
   /** As `kvorum member token` prints it. */
   readonly token: string;
   readonly isLearner: boolean;
-  readonly replaces: NodeId | undefined;
+  readonly replacedNodeId: NodeId | undefined;
   /** Returns the cluster's current addresses. */
   endpoints(): readonly string[];
 }
@@ -32,51 +32,51 @@ export interface JoiningProcess {
   readonly network: VirtualNetwork;
   readonly localNode: Pick<JoiningNode, 'address' | 'formatLevelMax'>;
   /** Called when the data directory belongs to a member. */
-  joined(directory: LocalMember): void;
-  refused(error: KvorumError): void;
+  onJoined(directory: LocalMember): void;
+  onRejected(error: KvorumError): void;
   /** Called for any other failure, usually of the disk. */
-  failed(error: Error): void;
+  onFailed(error: Error): void;
 }
 
 /** The same timeout as the command line uses. */
 const joinTimeoutMs = 30_000;
 
 /** Final rejections, which a retry would not change. */
-const finalRejections: readonly KvorumError['code'][] = ['DENIED', 'CONFLICT', 'INVALID_ARGUMENT', 'FORMAT'];
+const nonRetryableCodes: readonly KvorumError['code'][] = ['DENIED', 'CONFLICT', 'INVALID_ARGUMENT', 'FORMAT'];
 
-export function isFinalRejection({ code }: KvorumError): boolean {
-  return finalRejections.includes(code);
+export function isNonRetryable({ code }: KvorumError): boolean {
+  return nonRetryableCodes.includes(code);
 }
 
 /** Joins the cluster, unless the disk shows that the node has already joined. */
-export function joinUnlessJoined(joining: JoiningProcess, args: JoinArguments): void {
-  const { process, disk, joined, failed } = joining;
+export function ensureJoined(joining: JoiningProcess, args: JoinArguments): void {
+  const { process, disk, onJoined, onFailed } = joining;
   const contain = (run: () => void): void => {
     try {
       run();
     } catch (error) {
-      failed(error instanceof Error ? error : new Error(String(error)));
+      onFailed(error instanceof Error ? error : new Error(String(error)));
     }
   };
   process.timers.defer(() => {
     contain(() => {
       const directory = readLocalMember(disk);
       if (directory === undefined) requestJoin(joining, args, contain);
-      else joined(directory);
+      else onJoined(directory);
     });
   });
 }
 
 function requestJoin(
-  { process, disk, network, localNode, joined, refused }: JoiningProcess,
+  { process, disk, network, localNode, onJoined, onRejected }: JoiningProcess,
   args: JoinArguments,
   contain: (run: () => void) => void,
 ): void {
-  const { name, token, isLearner, replaces } = args;
+  const { name, token, isLearner, replacedNodeId } = args;
   const { clock, timers, entropy } = process;
   const { instanceId } = openDataDirectory({ disk, entropy, nodeId: name });
-  const newcomer: JoiningNode = { name, instanceId, ...localNode, isLearner, replaces };
-  const handshake = new JoinHandshake(newcomer, readToken(token), entropy);
+  const newcomer: JoiningNode = { name, instanceId, ...localNode, isLearner, replaces: replacedNodeId };
+  const handshake = new JoinHandshake(newcomer, parseJoinToken(token), entropy);
   const links = new VirtualClientNetwork(network, process, () => engine.handler);
   const engine: ClientEngine = new ClientEngine(
     { clock, timers, entropy, network: links },
@@ -86,12 +86,12 @@ function requestJoin(
   engine.submit({ kind: 'join', ...handshake.request }, joinTimeoutMs, (response) => {
     engine.close(() => undefined);
     contain(() => {
-      if (KvorumError.is(response)) return refused(response);
+      if (KvorumError.is(response)) return onRejected(response);
       if (response.kind !== 'joined') throw new Error(`unexpected response to a join: ${response.kind}`);
       writeClusterRecord(disk, { state: 'forming', ...handshake.decryptMembership(response) });
       const directory = readLocalMember(disk);
       if (directory === undefined) throw new Error('the node joined, but its data directory has no record of that');
-      joined(directory);
+      onJoined(directory);
     });
   });
 }

@@ -17,23 +17,23 @@ import { ServerNode } from '../../../server/node.js';
 import { EventLog } from '../../../server/observability/event-log.js';
 import type { Member } from '../../../wire/clients/responses.js';
 import type { Violations } from '../../checkers/violations.js';
-import { hashUint32, streamIdFor } from '../hash-rng.js';
-import { corruptionOutcomes } from '../../plan/fault-rules.js';
-import { type CrashFault, type CrashPhase, type CorruptionFault, nextCrash } from '../../plan/faults.js';
+import { hashUint32, deriveStreamId } from '../hash-rng.js';
+import { outcomeByCorruptionKind } from '../../plan/fault-rules.js';
+import { type CrashFault, type CrashPhase, type CorruptionFault, crashLoopFault } from '../../plan/faults.js';
 import { corruptDisk, hasCorruptedRecord, type CorruptedRecord } from './corruption.js';
-import { repairDisk } from './disk-faults.js';
+import { clearDiskFaults } from './disk-faults.js';
 import type { MachinePlan, Plan } from '../../plan/plan.js';
 import type { CounterName } from '../../run/coverage.js';
 import type { ScheduledEvent, Scheduler } from '../scheduler.js';
 import { type DiskCrash, VirtualDisk } from '../disk/disk.js';
 import type { VirtualDirectories } from '../disk/directories.js';
 import { virtualClusterName, type VirtualNetwork } from '../network/network.js';
-import { type LogSink, type ResumeOrder, VirtualProcess, virtualLogger } from './process.js';
+import { type LogSink, type ResumeOrder, VirtualProcess, createVirtualLogger } from './process.js';
 import { buildNodeConfig } from './config.js';
 import { classifyExit } from './expected-exits.js';
-import { isFinalRejection, joinUnlessJoined, type JoiningProcess, type JoinArguments } from './joining.js';
+import { isNonRetryable, ensureJoined, type JoiningProcess, type JoinArguments } from './joining.js';
 import { restoreFrom, type BootstrapOptions } from './restoring.js';
-import { futureFormatLevel, softwareAtLevel } from './versions.js';
+import { futureFormatLevel, formatSupportAtLevel } from './versions.js';
 import { VirtualStores, type RemovedRecord } from '../disk/stores.js';
 
 /** What a machine needs from the simulation. */
@@ -42,25 +42,25 @@ export interface MachineContext {
   readonly network: VirtualNetwork;
   readonly violations: Violations;
   /** The founding members. */
-  readonly members: readonly Member[];
+  readonly initialMembers: readonly Member[];
   readonly plan: Plan;
   /** The stream topics that the nodes serve. */
   readonly topics: StreamTopics;
   readonly log: LogSink;
   /** Reports that a process started with support for levels up to `formatLevelMax`. */
-  processStarted(machine: Machine, formatLevelMax: number): void;
+  onProcessStarted(machine: Machine, formatLevelMax: number): void;
   /** The highest format level of any state or entry so far. */
   highestFormatLevel(): number;
   /** Reports that an injected fault altered the machine's state. */
   onStateAltered(machine: Machine): void;
   /** Whether an injected fault may have lost committed entries. */
-  isHistoryLost(): boolean;
+  mayHaveLostCommits(): boolean;
   /** Reports that a cluster is about to start from a restored store. */
   onStoreRestored(store: RestoredStore): void;
   /** Whether the node's removal is committed. */
   isRemoved(nodeId: NodeId): boolean;
   /** Reports a node event. */
-  event(machine: Machine, event: NodeEvent): void;
+  onNodeEvent(machine: Machine, event: NodeEvent): void;
   countCoverage(name: CounterName): void;
 }
 
@@ -72,7 +72,7 @@ interface DiskCopy {
 }
 
 /** The event that starts each phase that a crash can target. */
-const phaseStartEvents: Readonly<Record<CrashPhase, NodeEventKind>> = {
+const startEventByCrashPhase: Readonly<Record<CrashPhase, NodeEventKind>> = {
   install: 'snapshotArrived',
   recovery: 'repairBegins',
   // The node's own snapshot has reached a peer, which is about to install it.
@@ -85,7 +85,7 @@ const restartAfterExitMs = 700;
  * The maximum number of times that a removed node is restarted. This models an operator who is unaware of the
  * removal.
  */
-const removedRestartsMax = 2;
+const restartsAfterRemovalMax = 2;
 
 /** A process's identity, and the members that it knows before reading its disk. */
 interface NodeIdentity {
@@ -114,7 +114,7 @@ export class Machine {
   /** The machine's addresses, newest first. */
   private readonly addresses: string[];
   private wallOffsetMs: number;
-  private software: FormatSupport;
+  private formatSupport: FormatSupport;
   private startEvent: ScheduledEvent | undefined;
   /**
    * For a mid-event crash, the number of effects (writes, syncs, messages and so on) still allowed before the
@@ -125,7 +125,7 @@ export class Machine {
   private isStopping = false;
   private midEventCrash: CrashFault | undefined;
   /** A crash that waits for the node to enter a phase. */
-  private crashAwaitingPhase: CrashFault | undefined;
+  private pendingPhaseCrash: CrashFault | undefined;
   /** A crash loop: the crash, and the number of effects that each of the next starts is allowed. */
   private crashLoop: { readonly fault: CrashFault; readonly nextStarts: number[] } | undefined;
   private diskCopy: DiskCopy | undefined;
@@ -145,7 +145,7 @@ export class Machine {
   /** Whether it has stopped permanently and is never restarted. */
   isPermanentlyDown = false;
   /** Whether its latest exit since being wiped was caused by a disk error. */
-  isStoppedByDisk = false;
+  didExitOnDiskError = false;
   /** Whether it has ever been a member of a bootstrapped cluster. */
   wasMember = false;
   /** Its join arguments; `undefined` for a founding member or an idle spare. */
@@ -154,7 +154,7 @@ export class Machine {
   /** `undefined` unless its node is a founding member. */
   private bootstrapOptions: BootstrapOptions | undefined;
   /** How often its node has exited because it was removed. */
-  private removedExitCount = 0;
+  private exitsAfterRemovalCount = 0;
 
   constructor(context: MachineContext, plan: MachinePlan, ordinal: number, address: string) {
     const { scheduler } = context;
@@ -163,13 +163,13 @@ export class Machine {
     this.plan = plan;
     this.name = plan.name;
     this.nodeId = plan.name;
-    const { members } = context;
-    if (members.some(({ nodeId }) => nodeId === plan.name)) this.bootstrapOptions = { members };
+    const { initialMembers } = context;
+    if (initialMembers.some(({ nodeId }) => nodeId === plan.name)) this.bootstrapOptions = { members: initialMembers };
     this.ordinal = ordinal;
     this.addresses = [address];
     this.wallOffsetMs = plan.wallOffsetMs;
     this.config = buildNodeConfig(context.plan.knobs, plan.snapshotLogEntriesMax);
-    this.software = softwareAtLevel(plan.formatLevelMax);
+    this.formatSupport = formatSupportAtLevel(plan.formatLevelMax);
     this.disk = new VirtualDisk(scheduler, seed, plan.name, disk);
     this.stores = new VirtualStores(scheduler, seed, plan.name, store);
     this.disk.beforeSideEffect = () => this.beforeSideEffect();
@@ -191,7 +191,7 @@ export class Machine {
   }
 
   /** Schedules a start. With `Infinity` the node stays down until it is started explicitly. */
-  startIn(delayMs: number): void {
+  scheduleStart(delayMs: number): void {
     if (this.startEvent !== undefined) this.startEvent.cancelled = true;
     if (delayMs === Infinity) return;
     this.startEvent = this.context.scheduler.schedule(delayMs * 1000, 'fault', undefined, () => this.start());
@@ -210,10 +210,10 @@ export class Machine {
       wallOffsetMs: this.wallOffsetMs,
       // A restarted process has another monotonic clock.
       clockStartMs: this.plan.clockStartMs + 7_919 * this.incarnation,
-      seed: hashUint32(plan.seed, streamIdFor(`process ${this.name}`), this.incarnation),
+      seed: hashUint32(plan.seed, deriveStreamId(`process ${this.name}`), this.incarnation),
     });
     if (this.joinArguments !== undefined) this.startJoining(process, this.joinArguments);
-    else if (this.bootstrapOptions !== undefined) this.startAsFounder(process, this.bootstrapOptions);
+    else if (this.bootstrapOptions !== undefined) this.startAsInitialMember(process, this.bootstrapOptions);
   }
 
   /** Its current address. */
@@ -247,19 +247,19 @@ export class Machine {
     // Its certificate is issued for the node's name.
     const { plan, network } = this.context;
     const identity = { cluster: virtualClusterName, kind: 'node', name: order.name } as const;
-    if (plan.knobs.certificates === true) network.identities.set(this.name, identity);
+    if (plan.knobs.certificates === true) network.identityByHost.set(this.name, identity);
     this.context.log(this.name, 'world', `will join as node ${order.name}`, {});
-    this.startIn(0);
+    this.scheduleStart(0);
     return true;
   }
 
   /** Wipes the machine and makes it a founding member of a new cluster. */
-  resetAsFounder(founding: BootstrapOptions): void {
+  resetAsInitialMember(founding: BootstrapOptions): void {
     this.wipe();
     this.joinArguments = undefined;
     this.wasMember = false;
     this.bootstrapOptions = founding;
-    this.startIn(0);
+    this.scheduleStart(0);
   }
 
   /** Stops the node, wipes the disk and resets the fault state. */
@@ -273,7 +273,7 @@ export class Machine {
     this.hasJoined = false;
     this.wasCorrupted = false;
     this.hasLostAckedData = false;
-    this.removedExitCount = 0;
+    this.exitsAfterRemovalCount = 0;
   }
 
   /** Adds an address, which the node advertises from its next start. */
@@ -283,53 +283,53 @@ export class Machine {
   }
 
   /** Makes the old addresses unreachable for peers, once they all know the new one. */
-  leaveOldAddresses(): void {
+  closeOldAddressesToPeers(): void {
     for (const address of this.addresses.slice(1)) this.context.network.closeToPeers(address);
   }
 
   private startJoining(process: VirtualProcess, order: JoinArguments): void {
-    const { context, address, software } = this;
+    const { context, address, formatSupport } = this;
     this.process = process;
     const joining: JoiningProcess = {
       process,
       disk: this.disk.attach(process),
       network: context.network,
-      localNode: { address, formatLevelMax: software.formatLevelMax },
-      joined: ({ nodeId, name }) => {
+      localNode: { address, formatLevelMax: formatSupport.formatLevelMax },
+      onJoined: ({ nodeId, name }) => {
         if (!this.hasJoined) context.countCoverage('node joined');
         this.hasJoined = true;
-        this.run(process, { nodeId, name, members: [{ nodeId: name, address }] });
+        this.startNode(process, { nodeId, name, members: [{ nodeId: name, address }] });
       },
-      refused: (error) => {
+      onRejected: (error) => {
         context.log(this.name, 'world', `failed to join: ${error.message}`, {});
-        context.countCoverage(isFinalRejection(error) ? 'join refused' : 'join tried again');
-        this.isPermanentlyDown = isFinalRejection(error);
+        context.countCoverage(isNonRetryable(error) ? 'join refused' : 'join tried again');
+        this.isPermanentlyDown = isNonRetryable(error);
         this.endAfterEvent(process, 'kill');
       },
-      failed: (error) => this.onStopped(process, software, error),
+      onFailed: (error) => this.onStopped(process, formatSupport, error),
     };
-    joinUnlessJoined(joining, order);
+    ensureJoined(joining, order);
   }
 
-  private startAsFounder(process: VirtualProcess, { members, backup }: BootstrapOptions): void {
-    const { name, address, context, software } = this;
-    const run = (): void => this.run(process, { nodeId: name, name, members });
+  private startAsInitialMember(process: VirtualProcess, { members, backup }: BootstrapOptions): void {
+    const { name, address, context, formatSupport } = this;
+    const run = (): void => this.startNode(process, { nodeId: name, name, members });
     if (backup === undefined) return run();
     this.process = process;
     restoreFrom(backup, {
       process,
       disk: this.disk.attach(process),
       stores: this.stores.attach(process),
-      software,
+      formatSupport,
       localMember: { nodeId: name, address },
       members,
-      restored: (store) => context.onStoreRestored(store),
-      done: run,
-      failed: (error) => this.onStopped(process, software, error),
+      onRestored: (store) => context.onStoreRestored(store),
+      onDone: run,
+      onFailed: (error) => this.onStopped(process, formatSupport, error),
     });
   }
 
-  private run(process: VirtualProcess, { nodeId, name, members }: NodeIdentity): void {
+  private startNode(process: VirtualProcess, { nodeId, name, members }: NodeIdentity): void {
     const { network, plan, log } = this.context;
     this.nodeId = nodeId;
     const nodeNetwork = network.attachNode(
@@ -340,7 +340,7 @@ export class Machine {
     );
     for (const former of this.addresses.slice(1)) network.addAlias(this.address, former);
     const { clock, timers } = process;
-    const eventLog = new EventLog({ logger: virtualLogger(this.name, log), clock, timers });
+    const eventLog = new EventLog({ logger: createVirtualLogger(this.name, log), clock, timers });
     const env: ServerEnv = {
       clock,
       timers,
@@ -353,7 +353,7 @@ export class Machine {
       },
     };
     // The installed software can be replaced while this process still runs.
-    const { software } = this;
+    const { formatSupport } = this;
     const node: ServerNode = new ServerNode({
       env,
       nodeId,
@@ -364,15 +364,15 @@ export class Machine {
       topics: this.context.topics,
       certifiedCluster: plan.knobs.certificates === true ? virtualClusterName : undefined,
       hashPassword: blockingHasher,
-      software,
+      formatSupport,
       version: 'simulated',
       pid: this.incarnation,
-      onStopped: (error) => this.onStopped(process, software, error),
+      onStopped: (error) => this.onStopped(process, formatSupport, error),
     });
     this.process = process;
     this.node = node;
     log(this.name, 'world', `starts (incarnation ${this.incarnation})`, {});
-    this.context.processStarted(this, this.software.formatLevelMax);
+    this.context.onProcessStarted(this, this.formatSupport.formatLevelMax);
     const again = this.crashLoop?.nextStarts.shift();
     if (again === undefined) this.crashLoop = undefined;
     else if (this.crashLoop !== undefined) this.armCrash(this.crashLoop.fault, again);
@@ -383,8 +383,8 @@ export class Machine {
   crash(fault: CrashFault): void {
     if (this.process === undefined) return;
     const { nextStarts } = fault;
-    if (nextStarts !== undefined) this.crashLoop = { fault: nextCrash(fault), nextStarts: [...nextStarts] };
-    if (fault.during !== undefined) this.crashAwaitingPhase = fault;
+    if (nextStarts !== undefined) this.crashLoop = { fault: crashLoopFault(fault), nextStarts: [...nextStarts] };
+    if (fault.during !== undefined) this.pendingPhaseCrash = fault;
     else if (fault.afterEffects === 0) this.crashNow(fault);
     else this.armCrash(fault, fault.afterEffects);
   }
@@ -408,10 +408,10 @@ export class Machine {
       this.mayDiverge = true;
       this.context.onStateAltered(this);
     }
-    if (done?.corrupted !== undefined) this.corruptedRecords.push(done.corrupted);
-    this.isWiped = corruptionOutcomes[corrupt] === 'stops';
-    this.isStoppedByDisk = false;
-    this.startIn(downMs);
+    if (done?.corruptedRecord !== undefined) this.corruptedRecords.push(done.corruptedRecord);
+    this.isWiped = outcomeByCorruptionKind[corrupt] === 'stops';
+    this.didExitOnDiskError = false;
+    this.scheduleStart(downMs);
   }
 
   /** Saves a copy of the disk for `rollBack`. */
@@ -441,14 +441,14 @@ export class Machine {
     this.mayDiverge = true;
     this.context.log(this.name, 'world', 'its disk is rolled back', {});
     this.context.countCoverage('rolled back');
-    this.startIn(downMs);
+    this.scheduleStart(downMs);
     return true;
   }
 
   /** Takes the machine down permanently. */
   destroy(): void {
     this.isPermanentlyDown = true;
-    this.startIn(Infinity);
+    this.scheduleStart(Infinity);
     this.takeDown({ kind: 'power', unsynced: 'none', entries: 'none' });
     this.context.log(this.name, 'world', 'is down permanently', {});
   }
@@ -472,23 +472,23 @@ export class Machine {
       if (this.process !== process) return;
       this.takeDown({ kind: 'kill' });
       this.context.countCoverage('stopped in order');
-      this.startIn(downMs);
+      this.scheduleStart(downMs);
     });
   }
 
   /** Restarts the machine with software that supports levels up to `formatLevelMax`. */
   replaceSoftware(formatLevelMax: number, downMs: number): void {
-    this.software = softwareAtLevel(formatLevelMax);
+    this.formatSupport = formatSupportAtLevel(formatLevelMax);
     this.context.log(this.name, 'world', `switches to a version that supports format level ${formatLevelMax}`, {});
     if (this.isUp) this.restart(downMs);
-    else this.startIn(downMs);
+    else this.scheduleStart(downMs);
   }
 
   /** In a mixed-version run, switches to the newest version. */
   private upgradeSoftware(): void {
-    const isOld = this.plan.formatLevelMax !== undefined && this.software.formatLevelMax < futureFormatLevel;
+    const isOld = this.plan.formatLevelMax !== undefined && this.formatSupport.formatLevelMax < futureFormatLevel;
     if (!isOld) return;
-    this.software = softwareAtLevel(futureFormatLevel);
+    this.formatSupport = formatSupportAtLevel(futureFormatLevel);
     this.takeDown({ kind: 'kill' });
   }
 
@@ -515,9 +515,9 @@ export class Machine {
   /** Clears all of the machine's faults and makes sure that the node runs. */
   heal(): void {
     this.midEventCrash = undefined;
-    this.crashAwaitingPhase = undefined;
+    this.pendingPhaseCrash = undefined;
     this.crashLoop = undefined;
-    repairDisk(this.disk, this.stores);
+    clearDiskFaults(this.disk, this.stores);
     this.slowDownCpu(0);
     this.resume('messagesFirst');
     this.upgradeSoftware();
@@ -534,7 +534,7 @@ export class Machine {
     if (this.node?.raft === undefined) this.context.countCoverage('crash during start');
     if (fault.during !== undefined) this.context.countCoverage(`crash during ${fault.during}`);
     this.takeDown(machine === 'kill' ? { kind: 'kill' } : { kind: 'power', unsynced, entries });
-    this.startIn(downMs);
+    this.scheduleStart(downMs);
   }
 
   private onStopped(process: VirtualProcess, software: FormatSupport, error: Error | undefined): void {
@@ -545,13 +545,13 @@ export class Machine {
       isWiped,
       isRemoved: context.isRemoved(this.nodeId),
       hasCorruptedRecord: this.corruptedRecords.length > 0,
-      mayDiverge: this.mayDiverge || context.isHistoryLost(),
+      mayDiverge: this.mayDiverge || context.mayHaveLostCommits(),
       isStopping: this.isStopping,
     });
-    if (exitReason === 'as removed') this.removedExitCount++;
-    if (exitReason === 'without its identity' || this.removedExitCount > removedRestartsMax)
+    if (exitReason === 'as removed') this.exitsAfterRemovalCount++;
+    if (exitReason === 'without its identity' || this.exitsAfterRemovalCount > restartsAfterRemovalMax)
       this.isPermanentlyDown = true;
-    this.isStoppedByDisk = KvorumError.is(error, 'DISK');
+    this.didExitOnDiskError = KvorumError.is(error, 'DISK');
     if (exitReason === undefined) context.violations.add('unexpectedStop', this.name, error.stack ?? error.message);
     context.countCoverage(`stopped ${exitReason ?? 'by an error'}`);
     // After a failed sync the kernel may have dropped dirty pages. Assume the worst case, that it dropped
@@ -596,7 +596,7 @@ export class Machine {
   }
 
   private onEvent(event: NodeEvent): void {
-    this.context.event(this, event);
+    this.context.onNodeEvent(this, event);
     // A repair of the log keeps the store, with any corruption that is still undetected.
     if (event.kind === 'votesAgain') this.hasLostAckedData = hasCorruptedRecord(this.records(), this.corruptedRecords);
     if (event.kind === 'damageFound' && !this.wasCorrupted) {
@@ -609,9 +609,9 @@ export class Machine {
         `reported corruption although none was injected: ${message}`,
       );
     }
-    const fault = this.crashAwaitingPhase;
-    if (fault?.during === undefined || phaseStartEvents[fault.during] !== event.kind) return;
-    this.crashAwaitingPhase = undefined;
+    const fault = this.pendingPhaseCrash;
+    if (fault?.during === undefined || startEventByCrashPhase[fault.during] !== event.kind) return;
+    this.pendingPhaseCrash = undefined;
     this.armCrash(fault, fault.afterEffects);
   }
 

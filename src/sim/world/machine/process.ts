@@ -42,11 +42,11 @@ export class VirtualProcess {
   busyUntilUs = 0;
   /** CPU time per event, in virtual microseconds. Faults change it. */
   eventCostUs: number;
-  /** The period in which the monotonic clock is frozen. `lagUs` is the total of earlier freezes. */
+  /** The period in which the monotonic clock is frozen. `totalFrozenUs` is the total of earlier freezes. */
   private clockFreeze: { readonly sinceUs: number; readonly untilUs: number } | undefined;
-  private lagUs = 0;
+  private totalFrozenUs = 0;
   /** Events that came due during the pause, in order. */
-  private heldEvents: ScheduledEvent[] = [];
+  private deferredEvents: ScheduledEvent[] = [];
   private readonly scheduler: Scheduler;
 
   constructor(scheduler: Scheduler, options: ProcessOptions) {
@@ -98,12 +98,12 @@ export class VirtualProcess {
   /** `localUs` minus the time for which the monotonic clock was frozen. */
   private get monotonicUs(): number {
     const { localUs, clockFreeze } = this;
-    if (clockFreeze === undefined) return localUs - this.lagUs;
+    if (clockFreeze === undefined) return localUs - this.totalFrozenUs;
     const frozenUs = Math.max(0, Math.min(localUs, clockFreeze.untilUs) - clockFreeze.sinceUs);
-    if (localUs < clockFreeze.untilUs) return localUs - frozenUs - this.lagUs;
-    this.lagUs += clockFreeze.untilUs - clockFreeze.sinceUs;
+    if (localUs < clockFreeze.untilUs) return localUs - frozenUs - this.totalFrozenUs;
+    this.totalFrozenUs += clockFreeze.untilUs - clockFreeze.sinceUs;
     this.clockFreeze = undefined;
-    return localUs - this.lagUs;
+    return localUs - this.totalFrozenUs;
   }
 
   /**
@@ -111,19 +111,19 @@ export class VirtualProcess {
    * the clock is already frozen.
    */
   freezeClock(forUs: number): void {
-    const nowUs = this.monotonicUs + this.lagUs;
+    const nowUs = this.monotonicUs + this.totalFrozenUs;
     if (this.clockFreeze !== undefined || this.state === 'dead') return;
     this.clockFreeze = { sinceUs: nowUs, untilUs: nowUs + forUs };
     this.scheduler.postponeTimers(this, forUs);
   }
 
   /** Charges the CPU time of one event. */
-  spend(): void {
+  chargeEventCost(): void {
     if (this.eventCostUs > 0) this.busyUntilUs = this.localUs + this.eventCostUs;
   }
 
-  hold(event: ScheduledEvent): void {
-    this.heldEvents.push(event);
+  deferEvent(event: ScheduledEvent): void {
+    this.deferredEvents.push(event);
   }
 
   pause(): void {
@@ -134,18 +134,18 @@ export class VirtualProcess {
   resume(order: ResumeOrder): void {
     if (this.state !== 'paused') return;
     this.state = 'running';
-    const held = this.heldEvents;
-    this.heldEvents = [];
+    const held = this.deferredEvents;
+    this.deferredEvents = [];
     const timers = held.filter((event) => event.kind === 'timer');
     const deferred = held.filter((event) => event.kind === 'defer');
     const input = held.filter((event) => event.kind !== 'timer' && event.kind !== 'defer');
     const groups = order === 'timersFirst' ? [timers, input, deferred] : [input, deferred, timers];
-    this.scheduler.release(groups.flat());
+    this.scheduler.requeueDeferred(groups.flat());
   }
 
   kill(): void {
     this.state = 'dead';
-    this.heldEvents = [];
+    this.deferredEvents = [];
   }
 }
 
@@ -153,7 +153,7 @@ export class VirtualProcess {
 export type LogSink = (processName: string, level: string, message: string, fields: unknown) => void;
 
 /** A logger that hands everything but `debug` to the sink. */
-export function virtualLogger(processName: string, sink: LogSink): Logger {
+export function createVirtualLogger(processName: string, sink: LogSink): Logger {
   return {
     debug: () => undefined,
     info: (fields, message) => sink(processName, 'info', message, fields),

@@ -4,7 +4,7 @@
 import { toHex } from '../../../base/bytes.js';
 import type { Disk } from '../../../base/env.js';
 import type { FormatSupport } from '../../../kv/format-level.js';
-import type { Stores } from '../../../kv/store.js';
+import type { StoreManager } from '../../../kv/store.js';
 import { restoreStore, type RestoredStore } from '../../../server/backup/restore.js';
 import { readClusterRecord, writeClusterRecord } from '../../../server/cluster/cluster-record.js';
 import { ClusterSecret } from '../../../server/peers/secret.js';
@@ -25,41 +25,41 @@ export interface BootstrapOptions {
 export interface RestoringProcess {
   readonly process: VirtualProcess;
   readonly disk: Disk;
-  readonly stores: Stores;
-  readonly software: FormatSupport;
+  readonly stores: StoreManager;
+  readonly formatSupport: FormatSupport;
   readonly localMember: Member;
   /** The members of the new cluster, which replicate from this node. */
   readonly members: readonly Member[];
   /** Called when the store is restored, before the node becomes a member of the new cluster. */
-  restored(store: RestoredStore): void;
+  onRestored(store: RestoredStore): void;
   /** Called when the data directory belongs to a member. */
-  done(): void;
-  failed(error: Error): void;
+  onDone(): void;
+  onFailed(error: Error): void;
 }
 
 const idBytes = 16;
 
 /** Initializes the data directory as the first member's, unless the disk shows that this is done. */
 export function restoreFrom(backup: readonly Uint8Array[], restoring: RestoringProcess): void {
-  const { process, disk, stores, software, done, failed } = restoring;
+  const { process, disk, stores, formatSupport, onDone, onFailed } = restoring;
   const { clock, timers } = process;
   timers.defer(() => {
-    if (readClusterRecord(disk) !== undefined) return done();
+    if (readClusterRecord(disk) !== undefined) return onDone();
     let taken = 0;
     const options = {
       stores,
       storeName: initialCurrentFile.store,
-      software,
+      formatSupport,
       wallTimeMs: Math.round(clock.wallMs()),
       read: (take: (error: undefined, piece: Uint8Array | undefined) => void) => {
         timers.defer(() => take(undefined, backup[taken++]));
       },
     };
     restoreStore(options, (error, store) => {
-      if (store === undefined) return failed(error ?? new Error('nothing was restored'));
-      restoring.restored(store);
+      if (store === undefined) return onFailed(error ?? new Error('nothing was restored'));
+      restoring.onRestored(store);
       writeNewClusterRecord(restoring, store);
-      done();
+      onDone();
     });
   });
 }

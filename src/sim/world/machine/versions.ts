@@ -9,7 +9,7 @@ import { commandLevels, formatLevels, currentFormatSupport, type FormatSupport }
 export const futureFormatLevel = formatLevels.max + 1;
 
 /** Returns a machine's software. `formatLevelMax` is set only in mixed-version runs. */
-export function softwareAtLevel(formatLevelMax: number | undefined): FormatSupport {
+export function formatSupportAtLevel(formatLevelMax: number | undefined): FormatSupport {
   if (formatLevelMax === undefined) return currentFormatSupport;
   const newer = {
     delete: futureFormatLevel,

@@ -9,34 +9,34 @@ import { connectTimeoutUs, type VirtualNetwork } from './network.js';
 import type { VirtualProcess } from '../machine/process.js';
 
 export class VirtualClientNetwork implements ClientNetwork {
-  private readonly world: VirtualNetwork;
+  private readonly virtualNetwork: VirtualNetwork;
   private readonly process: VirtualProcess;
   private readonly handler: () => ClientNetworkHandler;
-  private readonly table = new LinkTable();
+  private readonly linkTable = new LinkTable();
   /** Links that are still connecting. Closing one removes it from this set. */
   private readonly connectingLinks = new Set<LinkId>();
 
-  constructor(world: VirtualNetwork, process: VirtualProcess, handler: () => ClientNetworkHandler) {
-    this.world = world;
+  constructor(virtualNetwork: VirtualNetwork, process: VirtualProcess, handler: () => ClientNetworkHandler) {
+    this.virtualNetwork = virtualNetwork;
     this.process = process;
     this.handler = handler;
   }
 
   open(address: string): LinkId {
-    const { world, process } = this;
-    const link = this.table.newLink();
+    const { virtualNetwork, process } = this;
+    const link = this.linkTable.allocateLinkId();
     this.connectingLinks.add(link);
-    world.scheduler.schedule(2 * world.latencyUs(), 'link', process, () => {
+    virtualNetwork.scheduler.schedule(2 * virtualNetwork.latencyUs(), 'link', process, () => {
       if (!this.connectingLinks.has(link)) return;
-      const found = world.probe(process.name, address);
+      const found = virtualNetwork.probe(process.name, address);
       if (found === 'silent') {
-        world.scheduler.schedule(connectTimeoutUs, 'link', process, () => this.fail(link, 'ETIMEDOUT'));
+        virtualNetwork.scheduler.schedule(connectTimeoutUs, 'link', process, () => this.failConnect(link, 'ETIMEDOUT'));
       } else if (found === 'refused') {
-        this.fail(link, 'ECONNREFUSED');
+        this.failConnect(link, 'ECONNREFUSED');
       } else {
         this.connectingLinks.delete(link);
-        const endpoint = this.endpoint(link);
-        this.table.add(endpoint, world.connect('tcp', endpoint, found, 'client'), false);
+        const endpoint = this.createEndpoint(link);
+        this.linkTable.add(endpoint, virtualNetwork.connect('tcp', endpoint, found, 'client'), false);
         this.handler().onOpen(link);
       }
     });
@@ -44,39 +44,39 @@ export class VirtualClientNetwork implements ClientNetwork {
   }
 
   send(link: LinkId, message: Uint8Array): boolean {
-    this.world.clientTap?.(this.process.name, message);
-    const entry = this.table.get(link);
+    this.virtualNetwork.clientTap?.(this.process.name, message);
+    const entry = this.linkTable.get(link);
     return entry !== undefined && this.process.canCauseSideEffects && entry.connection.send(entry.endpoint, message);
   }
 
   bufferedBytes(link: LinkId): number {
-    const entry = this.table.get(link);
+    const entry = this.linkTable.get(link);
     return entry === undefined ? 0 : entry.connection.bufferedBytes(entry.endpoint);
   }
 
   close(link: LinkId, _reason: string): void {
     this.connectingLinks.delete(link);
-    const entry = this.table.get(link);
+    const entry = this.linkTable.get(link);
     if (entry === undefined) return;
-    this.table.remove(link);
+    this.linkTable.remove(link);
     entry.connection.close(entry.endpoint);
   }
 
-  private endpoint(link: LinkId): Endpoint {
+  private createEndpoint(link: LinkId): Endpoint {
     return {
       hostName: this.process.name,
       process: this.process,
       link,
-      open: true,
+      isOpen: true,
       onMessage: (message) => this.handler().onMessage(link, message),
       onClosed: () => {
-        this.table.remove(link);
+        this.linkTable.remove(link);
         this.handler().onClosed(link, 'connection lost');
       },
     };
   }
 
-  private fail(link: LinkId, reason: string): void {
+  private failConnect(link: LinkId, reason: string): void {
     if (this.connectingLinks.delete(link)) this.handler().onClosed(link, reason);
   }
 }

@@ -6,8 +6,8 @@
 // Raft must survive it. Snapshot transfer relies on ordering, so its frames stay ordered in both modes.
 
 import { linkBacklogBytes, type LinkId } from '../../../base/env.js';
-import { beginsWithSnapshot } from '../../../wire/snapshots/codec.js';
-import { hashFraction, streamIdFor } from '../hash-rng.js';
+import { startsWithSnapshotFrame } from '../../../wire/snapshots/codec.js';
+import { hashFraction, deriveStreamId } from '../hash-rng.js';
 import type { ScheduledEvent, Scheduler } from '../scheduler.js';
 import type { VirtualProcess } from '../machine/process.js';
 import type { NetworkConditions, RouteState } from './routes.js';
@@ -25,7 +25,7 @@ export interface ConnectionContext {
   /** Reports that an end received a message or a close from the other end in this event. */
   onReceived(fromHost: string, byHost: string): void;
   /** Reports that both ends of the connection are closed. */
-  forget(connection: Connection): void;
+  removeConnection(connection: Connection): void;
 }
 
 /** One end: the link as one process sees it. */
@@ -34,7 +34,7 @@ export interface Endpoint {
   readonly process: VirtualProcess;
   readonly link: LinkId;
   /** True until the process closes the link or is notified that it is closed. */
-  open: boolean;
+  isOpen: boolean;
   readonly onMessage: (message: Uint8Array) => void;
   readonly onClosed: () => void;
   /** Set on the server's end of a client link. */
@@ -45,7 +45,7 @@ interface Direction {
   readonly from: Endpoint;
   readonly to: Endpoint;
   readonly route: RouteState;
-  readonly rngStream: number;
+  readonly rngStreamId: number;
   /** Whether everything sent is silently dropped. */
   isBlackholed: boolean;
   /** The number of messages passed to `send`. */
@@ -56,22 +56,22 @@ interface Direction {
   /** Whether the backlog threshold was exceeded and `onDrained` has not been called since. */
   hasBacklog: boolean;
   /** Messages held until the route reopens. `undefined` marks the end of the stream. */
-  readonly heldMessages: (Uint8Array | undefined)[];
+  readonly queuedMessages: (Uint8Array | undefined)[];
 }
 
 /** The first messages in each direction are the handshake, which per-message faults do not affect. */
-const handshakeMessages = 2;
+const handshakeMessageCount = 2;
 
 export class Connection {
   private readonly context: ConnectionContext;
   private readonly mode: LinkMode;
   private readonly directions: readonly [Direction, Direction];
   /** Once set, nothing more that is sent arrives, and both ends are notified. */
-  private broken = false;
+  private isBroken = false;
   private resetEvent: ScheduledEvent | undefined;
   private randomDrawCount = 0;
   /** When the acceptor learns of the link. No other notification for it comes earlier. */
-  private acceptedUs = 0;
+  private acceptedAtUs = 0;
 
   /** `name` must be unique among all connections, and the same in every run of the plan. */
   constructor(context: ConnectionContext, mode: LinkMode, name: string, dialer: Endpoint, acceptor: Endpoint) {
@@ -81,13 +81,13 @@ export class Connection {
       from,
       to,
       route: context.routeBetween(from.hostName, to.hostName),
-      rngStream: streamIdFor(`${name} ${from.hostName}>${to.hostName}`),
+      rngStreamId: deriveStreamId(`${name} ${from.hostName}>${to.hostName}`),
       isBlackholed: false,
       sentCount: 0,
       lastDeliveryUs: context.scheduler.nowUs,
       undeliveredBytes: 0,
       hasBacklog: false,
-      heldMessages: [],
+      queuedMessages: [],
     });
     this.directions = [direction(dialer, acceptor), direction(acceptor, dialer)];
   }
@@ -98,7 +98,7 @@ export class Connection {
 
   /** Sets the time at which the acceptor learns of the link. No message arrives before it. */
   acceptAt(timeUs: number): void {
-    this.acceptedUs = timeUs;
+    this.acceptedAtUs = timeUs;
     for (const direction of this.directions) direction.lastDeliveryUs = timeUs;
   }
 
@@ -106,46 +106,46 @@ export class Connection {
   send(from: Endpoint, message: Uint8Array): boolean {
     const direction = this.directionFrom(from);
     const { route } = direction;
-    if (!from.open || direction.undeliveredBytes + message.length > route.bufferBytesMax) return false;
+    if (!from.isOpen || direction.undeliveredBytes + message.length > route.bufferBytesMax) return false;
     const counter = direction.sentCount++;
-    if (this.broken) return true;
+    if (this.isBroken) return true;
     if (direction.isBlackholed) {
       direction.undeliveredBytes += message.length;
       return true;
     }
     const { loss, duplication } = route.conditions ?? this.context.conditions;
     const exposed = this.isSubjectToFaults(message, counter);
-    if (exposed && hashFraction(this.context.seed, direction.rngStream, 4 * counter) < loss) {
+    if (exposed && hashFraction(this.context.seed, direction.rngStreamId, 4 * counter) < loss) {
       if (this.mode === 'tcp') this.reset();
       return true;
     }
     this.transmit(direction, message, counter);
-    const doubled = hashFraction(this.context.seed, direction.rngStream, 4 * counter + 1) < duplication;
+    const doubled = hashFraction(this.context.seed, direction.rngStreamId, 4 * counter + 1) < duplication;
     if (exposed && this.mode === 'datagram' && doubled) this.transmit(direction, message, counter);
     return true;
   }
 
   bufferedBytes(from: Endpoint): number {
-    return from.open ? this.directionFrom(from).undeliveredBytes : 0;
+    return from.isOpen ? this.directionFrom(from).undeliveredBytes : 0;
   }
 
   /** Closes this end. Messages already sent still arrive, and then the other end is notified. */
   close(end: Endpoint): void {
-    if (!end.open) return;
-    end.open = false;
+    if (!end.isOpen) return;
+    end.isOpen = false;
     const direction = this.directionFrom(end);
     if (direction.isBlackholed) return;
-    if (this.isHeld(direction)) direction.heldMessages.push(undefined);
+    if (this.mustQueue(direction)) direction.queuedMessages.push(undefined);
     else this.notifyClosed(direction.to, this.arrivalUs(direction, 0) - this.context.scheduler.nowUs);
   }
 
   /** The process at this end died; the other end learns it after `delayUs`. */
   onProcessDied(end: Endpoint, delayUs: number): void {
-    end.open = false;
-    this.broken = true;
+    end.isOpen = false;
+    this.isBroken = true;
     const other = this.directionFrom(end).to;
-    if (other.open) this.notifyClosed(other, delayUs);
-    else this.context.forget(this);
+    if (other.isOpen) this.notifyClosed(other, delayUs);
+    else this.context.removeConnection(this);
   }
 
   /**
@@ -153,10 +153,10 @@ export class Connection {
    * arrive.
    */
   reset(): void {
-    if (this.broken) return;
-    this.broken = true;
+    if (this.isBroken) return;
+    this.isBroken = true;
     for (const direction of this.directions) {
-      direction.heldMessages.length = 0;
+      direction.queuedMessages.length = 0;
       direction.undeliveredBytes = 0;
       this.notifyClosed(direction.to, this.drawFraction() ** 3 * 500_000);
     }
@@ -172,7 +172,7 @@ export class Connection {
 
   /** Called when a route between the ends is cut. The link breaks unless the route is restored soon. */
   onRouteCut(refuses: boolean): void {
-    if (this.broken) return;
+    if (this.isBroken) return;
     if (this.resetEvent !== undefined) {
       if (!refuses) return;
       this.resetEvent.cancelled = true;
@@ -192,12 +192,12 @@ export class Connection {
       this.resetEvent.cancelled = true;
       this.resetEvent = undefined;
     }
-    for (const direction of this.directions) this.flush(direction);
+    for (const direction of this.directions) this.flushQueuedMessages(direction);
   }
 
-  private flush(direction: Direction): void {
+  private flushQueuedMessages(direction: Direction): void {
     if (direction.route.cutCount > 0 || direction.route.clogCount > 0) return;
-    for (const message of direction.heldMessages.splice(0)) {
+    for (const message of direction.queuedMessages.splice(0)) {
       const arrivalUs = this.arrivalUs(direction, direction.sentCount, message?.length);
       if (message === undefined) this.notifyClosed(direction.to, arrivalUs - this.context.scheduler.nowUs);
       else this.deliver(direction, message, arrivalUs);
@@ -205,7 +205,7 @@ export class Connection {
   }
 
   private transmit(direction: Direction, message: Uint8Array, counter: number): void {
-    const isHeld = this.isHeld(direction);
+    const isHeld = this.mustQueue(direction);
     const isLost = isHeld && direction.route.cutCount > 0 && this.isSubjectToFaults(message, counter);
     if (this.mode === 'datagram' && isLost) return;
     direction.undeliveredBytes += message.length;
@@ -213,7 +213,7 @@ export class Connection {
       direction.hasBacklog = true;
     }
     if (isHeld) {
-      direction.heldMessages.push(message);
+      direction.queuedMessages.push(message);
       return;
     }
     const isAlone = this.mode === 'datagram' && this.isSubjectToFaults(message, counter);
@@ -224,22 +224,22 @@ export class Connection {
    * Whether per-message faults apply. Handshakes are exempt, and so are snapshot frames in `datagram` mode.
    */
   private isSubjectToFaults(message: Uint8Array, counter: number): boolean {
-    if (counter < handshakeMessages) return false;
-    return this.mode === 'tcp' || !beginsWithSnapshot(message);
+    if (counter < handshakeMessageCount) return false;
+    return this.mode === 'tcp' || !startsWithSnapshotFrame(message);
   }
 
   private deliver(direction: Direction, sent: Uint8Array, arrivalUs: number): void {
     const { to, route } = direction;
     const { scheduler } = this.context;
     let message = sent;
-    if (route.wrongTermBit !== undefined) {
-      message = withFlippedTermBit(sent, route.wrongTermBit) ?? sent;
-      if (message !== sent) route.wrongTermBit = undefined;
+    if (route.termBitToFlip !== undefined) {
+      message = withFlippedTermBit(sent, route.termBitToFlip) ?? sent;
+      if (message !== sent) route.termBitToFlip = undefined;
     }
     const arrive = (): void => {
       this.onDelivered(direction, sent.length);
       // Deliver a copy: processes share no memory, and the sender may reuse its buffer.
-      if (!to.open) return;
+      if (!to.isOpen) return;
       this.context.onReceived(direction.from.hostName, to.hostName);
       to.onMessage(new Uint8Array(message));
     };
@@ -252,7 +252,7 @@ export class Connection {
     direction.hasBacklog = false;
     const { from } = direction;
     this.context.scheduler.schedule(0, 'link', from.process, () => {
-      if (from.open) from.onDrained?.();
+      if (from.isOpen) from.onDrained?.();
     });
   }
 
@@ -261,7 +261,7 @@ export class Connection {
     const { route } = direction;
     const { seed, scheduler } = this.context;
     const { latencyUsMin, latencyUsMean, reordering } = route.conditions ?? this.context.conditions;
-    const exponential = -Math.log(1 - hashFraction(seed, direction.rngStream, 4 * counter + 2)) * latencyUsMean;
+    const exponential = -Math.log(1 - hashFraction(seed, direction.rngStreamId, 4 * counter + 2)) * latencyUsMean;
     const travelUs = latencyUsMin + Math.min(exponential, 1_000_000);
     let leavesUs = scheduler.nowUs;
     if (route.bytesPerSecond !== Infinity) {
@@ -283,11 +283,11 @@ export class Connection {
 
   private notifyClosed(end: Endpoint, delayUs: number): void {
     const { scheduler } = this.context;
-    const timeUs = Math.max(scheduler.nowUs + Math.max(0, delayUs), this.acceptedUs);
+    const timeUs = Math.max(scheduler.nowUs + Math.max(0, delayUs), this.acceptedAtUs);
     scheduler.scheduleAt(timeUs, 'link', end.process, () => {
-      const wasOpen = end.open;
-      end.open = false;
-      if (this.endpoints.every(({ open }) => !open)) this.context.forget(this);
+      const wasOpen = end.isOpen;
+      end.isOpen = false;
+      if (this.endpoints.every(({ isOpen }) => !isOpen)) this.context.removeConnection(this);
       if (!wasOpen) return;
       this.context.onReceived(this.directionFrom(end).to.hostName, end.hostName);
       end.onClosed();
@@ -295,8 +295,8 @@ export class Connection {
   }
 
   /** Whether a new message must wait, because the route is blocked or earlier messages are held. */
-  private isHeld({ heldMessages, route }: Direction): boolean {
-    return heldMessages.length > 0 || route.cutCount > 0 || route.clogCount > 0;
+  private mustQueue({ queuedMessages, route }: Direction): boolean {
+    return queuedMessages.length > 0 || route.cutCount > 0 || route.clogCount > 0;
   }
 
   private directionFrom(end: Endpoint): Direction {
@@ -304,7 +304,7 @@ export class Connection {
   }
 
   private drawFraction(): number {
-    return hashFraction(this.context.seed, this.directions[0].rngStream ^ 0x5bd1e995, this.randomDrawCount++);
+    return hashFraction(this.context.seed, this.directions[0].rngStreamId ^ 0x5bd1e995, this.randomDrawCount++);
   }
 }
 

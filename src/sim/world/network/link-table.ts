@@ -7,20 +7,20 @@ interface Link {
   readonly endpoint: Endpoint;
   readonly connection: Connection;
   /** Whether the link connects two nodes. */
-  readonly toPeer: boolean;
+  readonly isPeerLink: boolean;
 }
 
 /** The open links of one process, by id. */
 export class LinkTable {
   private readonly links = new Map<LinkId, Link>();
-  private nextLink: LinkId = 1;
+  private nextLinkId: LinkId = 1;
 
-  newLink(): LinkId {
-    return this.nextLink++;
+  allocateLinkId(): LinkId {
+    return this.nextLinkId++;
   }
 
-  add(endpoint: Endpoint, connection: Connection, toPeer: boolean): void {
-    this.links.set(endpoint.link, { endpoint, connection, toPeer });
+  add(endpoint: Endpoint, connection: Connection, isPeerLink: boolean): void {
+    this.links.set(endpoint.link, { endpoint, connection, isPeerLink });
   }
 
   get(link: LinkId): Link | undefined {

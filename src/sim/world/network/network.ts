@@ -2,8 +2,8 @@
 // dial and accept links. A partition is a set of directed host pairs, so any topology is possible, including
 // one-way cuts.
 
-import type { Identity, LinkId, Network, NetworkHandler, NodeId, Origin } from '../../../base/env.js';
-import { HashRng, streamIdFor } from '../hash-rng.js';
+import type { Identity, LinkId, Network, NetworkHandler, NodeId, RemoteOrigin } from '../../../base/env.js';
+import { HashRng, deriveStreamId } from '../hash-rng.js';
 import { LinkTable } from './link-table.js';
 import type { Scheduler } from '../scheduler.js';
 import { Connection, type Endpoint, type LinkMode } from './connection.js';
@@ -19,7 +19,7 @@ export type ClientTap = (fromHost: string, message: Uint8Array) => void;
 /** Observes which host receives from which in an event, and which peer links are closed and why. */
 export interface LinkObserver {
   onReceived(fromHost: string, byHost: string): void;
-  closed(byHost: string, toHost: string, reason: string): void;
+  onLinkClosed(byHost: string, toHost: string, reason: string): void;
 }
 
 type HostPair = readonly [from: string, to: string];
@@ -51,23 +51,23 @@ export class VirtualNetwork {
   /** Set by the session hijacker. */
   clientTap: ClientTap | undefined;
   /** The certificate identity of each host. Unlisted hosts are unauthenticated. */
-  readonly identities = new Map<string, Identity>();
+  readonly identityByHost = new Map<string, Identity>();
   /** The bearer token that each client host presents. */
-  readonly tokens = new Map<string, string>();
-  private readonly listeners = new Map<string, Listener>();
+  readonly tokenByHost = new Map<string, string>();
+  private readonly listenerByAddress = new Map<string, Listener>();
   /** Addresses of machines without power, where connections time out instead of being refused. */
-  private readonly unpoweredAddresses = new Set<string>();
+  private readonly poweredOffAddresses = new Set<string>();
   /** Old addresses that peers can no longer reach. */
   private readonly formerAddresses = new Set<string>();
   /** Maps a node's address to the attacker's, which takes its connections while the node is unreachable. */
-  private readonly impostors = new Map<string, string>();
+  private readonly attackerAddressByAddress = new Map<string, string>();
   private readonly routes = new Routes();
   private readonly connections = new Set<Connection>();
-  private readonly connectionCounts = new Map<string, number>();
+  private readonly connectionCountByHostPair = new Map<string, number>();
 
   constructor(scheduler: Scheduler, seed: number, peerMode: LinkMode, conditions: NetworkConditions) {
     this.scheduler = scheduler;
-    this.seed = seed ^ streamIdFor('network');
+    this.seed = seed ^ deriveStreamId('network');
     this.peerMode = peerMode;
     this.conditions = conditions;
     this.rng = new HashRng(this.seed, 'dialing');
@@ -78,21 +78,21 @@ export class VirtualNetwork {
    */
   attachNode(process: VirtualProcess, address: string, handler: () => NetworkHandler, onEffect: () => void): Network {
     const network = new NodeNetwork(this, process, handler, onEffect);
-    this.listeners.set(address, { hostName: process.name, process, handler, network });
-    this.unpoweredAddresses.delete(address);
+    this.listenerByAddress.set(address, { hostName: process.name, process, handler, network });
+    this.poweredOffAddresses.delete(address);
     return network;
   }
 
   /** Makes the listener at `address` reachable at `other` too. */
   addAlias(address: string, other: string): void {
-    const listener = this.listeners.get(address);
-    if (listener !== undefined) this.listeners.set(other, listener);
+    const listener = this.listenerByAddress.get(address);
+    if (listener !== undefined) this.listenerByAddress.set(other, listener);
   }
 
   /** Stops listening at the address. Existing links stay open. */
   stopListening(address: string): void {
-    this.listeners.delete(address);
-    this.unpoweredAddresses.delete(address);
+    this.listenerByAddress.delete(address);
+    this.poweredOffAddresses.delete(address);
   }
 
   /**
@@ -105,8 +105,8 @@ export class VirtualNetwork {
 
   /** Removes a dead process. After a power loss its peers are not notified, and find out by timeout. */
   detach(process: VirtualProcess, address: string, kind: 'kill' | 'power'): void {
-    this.listeners.delete(address);
-    if (kind === 'power') this.unpoweredAddresses.add(address);
+    this.listenerByAddress.delete(address);
+    if (kind === 'power') this.poweredOffAddresses.add(address);
     for (const connection of [...this.connections]) {
       const end = connection.endpoints.find((candidate) => candidate.process === process);
       if (end === undefined) continue;
@@ -162,7 +162,7 @@ export class VirtualNetwork {
 
   /** Flips this bit in the next term sent on each route. */
   flipTermBit(pairs: readonly HostPair[], bit: number): void {
-    for (const route of this.resolveRoutes(pairs)) route.wrongTermBit = bit;
+    for (const route of this.resolveRoutes(pairs)) route.termBitToFlip = bit;
   }
 
   /** Limits the routes' bandwidth and buffer size; `undefined` removes the limit. */
@@ -174,7 +174,7 @@ export class VirtualNetwork {
     return this.routes.getOrCreate(fromHost, toHost).cutCount > 0;
   }
 
-  forget(connection: Connection): void {
+  removeConnection(connection: Connection): void {
     this.connections.delete(connection);
   }
 
@@ -189,17 +189,17 @@ export class VirtualNetwork {
    * that.
    */
   impersonate(address: string, by: string | undefined): void {
-    if (by === undefined) this.impostors.delete(address);
-    else this.impostors.set(address, by);
+    if (by === undefined) this.attackerAddressByAddress.delete(address);
+    else this.attackerAddressByAddress.set(address, by);
   }
 
   /** The result of a node dialing a peer's address now. */
   probePeer(fromHost: string, address: string): Listener | 'refused' | 'silent' {
     if (this.formerAddresses.has(address)) return 'refused';
     const found = this.probe(fromHost, address);
-    const impostor = this.impostors.size === 0 ? undefined : this.impostors.get(address);
+    const impostor = this.attackerAddressByAddress.size === 0 ? undefined : this.attackerAddressByAddress.get(address);
     if (typeof found !== 'string' || impostor === undefined) return found;
-    const impostorListener = this.listeners.get(impostor);
+    const impostorListener = this.listenerByAddress.get(impostor);
     return impostorListener === undefined || impostorListener.hostName === fromHost ? found : impostorListener;
   }
 
@@ -209,8 +209,8 @@ export class VirtualNetwork {
 
   /** The result of connecting to `address` now. */
   probe(fromHost: string, address: string): Listener | 'refused' | 'silent' {
-    const listener = this.listeners.get(address);
-    if (listener === undefined) return this.unpoweredAddresses.has(address) ? 'silent' : 'refused';
+    const listener = this.listenerByAddress.get(address);
+    if (listener === undefined) return this.poweredOffAddresses.has(address) ? 'silent' : 'refused';
     const { hostName, process } = listener;
     const cut = this.isBlocked(fromHost, hostName) || this.isBlocked(hostName, fromHost);
     return cut || process.state !== 'running' ? 'silent' : listener;
@@ -219,17 +219,17 @@ export class VirtualNetwork {
   /** Creates the connection. The listener is notified after one network latency. */
   connect(mode: LinkMode, dialer: Endpoint, listener: Listener, accept: 'peer' | 'client'): Connection {
     const pair = `${dialer.hostName}>${listener.hostName}`;
-    const ordinal = (this.connectionCounts.get(pair) ?? 0) + 1;
-    this.connectionCounts.set(pair, ordinal);
+    const ordinal = (this.connectionCountByHostPair.get(pair) ?? 0) + 1;
+    this.connectionCountByHostPair.set(pair, ordinal);
     const { handler, network, process } = listener;
     const acceptor = network.newEndpoint(listener.hostName, accept === 'client');
     const connection = new Connection(this, mode, `${pair} ${ordinal}`, dialer, acceptor);
     this.connections.add(connection);
-    network.register(acceptor, connection, accept === 'peer');
+    network.registerLink(acceptor, connection, accept === 'peer');
     const acceptUs = Math.ceil(this.scheduler.nowUs + this.latencyUs());
     connection.acceptAt(acceptUs);
     this.scheduler.scheduleAt(acceptUs, 'link', process, () => {
-      if (!acceptor.open) return;
+      if (!acceptor.isOpen) return;
       if (accept === 'peer') handler().onPeerAccepted(acceptor.link);
       else handler().onClientAccepted(acceptor.link);
     });
@@ -252,56 +252,62 @@ export class VirtualNetwork {
 interface DialState {
   readonly address: string;
   /** The number of failed attempts since the last successful connection. */
-  failures: number;
+  failureCount: number;
   link: LinkId | undefined;
-  stopped: boolean;
+  isStopped: boolean;
 }
 
 class NodeNetwork implements Network {
-  private readonly world: VirtualNetwork;
+  private readonly virtualNetwork: VirtualNetwork;
   private readonly process: VirtualProcess;
   private readonly handler: () => NetworkHandler;
   private readonly beforeSideEffect: () => void;
-  private readonly table = new LinkTable();
-  private readonly dialStates = new Map<NodeId, DialState>();
+  private readonly linkTable = new LinkTable();
+  private readonly dialStateByPeer = new Map<NodeId, DialState>();
 
-  constructor(world: VirtualNetwork, process: VirtualProcess, handler: () => NetworkHandler, onEffect: () => void) {
-    this.world = world;
+  constructor(
+    virtualNetwork: VirtualNetwork,
+    process: VirtualProcess,
+    handler: () => NetworkHandler,
+    onEffect: () => void,
+  ) {
+    this.virtualNetwork = virtualNetwork;
     this.process = process;
     this.handler = handler;
     this.beforeSideEffect = onEffect;
   }
 
   dial(peerId: NodeId, address: string): void {
-    const before = this.dialStates.get(peerId);
+    const before = this.dialStateByPeer.get(peerId);
     if (before?.address === address) return;
     this.stopDialing(peerId);
     if (before?.link !== undefined) this.close(before.link, 'the peer is not at this address');
-    const dialing: DialState = { address, failures: 0, link: undefined, stopped: false };
-    this.dialStates.set(peerId, dialing);
+    const dialing: DialState = { address, failureCount: 0, link: undefined, isStopped: false };
+    this.dialStateByPeer.set(peerId, dialing);
     this.tryToConnect(peerId, dialing, 0);
   }
 
   stopDialing(peerId: NodeId): void {
-    const dialing = this.dialStates.get(peerId);
+    const dialing = this.dialStateByPeer.get(peerId);
     if (dialing === undefined) return;
-    dialing.stopped = true;
-    this.dialStates.delete(peerId);
+    dialing.isStopped = true;
+    this.dialStateByPeer.delete(peerId);
   }
 
   send(link: LinkId, message: Uint8Array): boolean {
     this.beforeSideEffect();
-    const entry = this.table.get(link);
+    const entry = this.linkTable.get(link);
     if (entry === undefined) return false;
     if (!this.process.canCauseSideEffects) return true;
-    const { endpoint, connection, toPeer } = entry;
+    const { endpoint, connection, isPeerLink } = entry;
     const accepted = connection.send(endpoint, message);
-    if (accepted && toPeer) this.world.peerTap(this.process.name, otherEnd(connection, endpoint).hostName, message);
+    if (accepted && isPeerLink)
+      this.virtualNetwork.peerTap(this.process.name, otherEnd(connection, endpoint).hostName, message);
     return accepted;
   }
 
   bufferedBytes(link: LinkId): number {
-    const entry = this.table.get(link);
+    const entry = this.linkTable.get(link);
     return entry === undefined ? 0 : entry.connection.bufferedBytes(entry.endpoint);
   }
 
@@ -318,42 +324,47 @@ class NodeNetwork implements Network {
     // Nothing to do, because `pause` has no effect.
   }
 
-  originOf(link: LinkId): Origin | undefined {
-    const entry = this.table.get(link);
+  getOrigin(link: LinkId): RemoteOrigin | undefined {
+    const entry = this.linkTable.get(link);
     if (entry === undefined) return undefined;
     return { address: otherEnd(entry.connection, entry.endpoint).hostName, isLocal: false };
   }
 
-  identityOf(link: LinkId): Identity | undefined {
-    const entry = this.table.get(link);
-    return entry && this.world.identities.get(otherEnd(entry.connection, entry.endpoint).hostName);
+  getIdentity(link: LinkId): Identity | undefined {
+    const entry = this.linkTable.get(link);
+    return entry && this.virtualNetwork.identityByHost.get(otherEnd(entry.connection, entry.endpoint).hostName);
   }
 
   takeToken(link: LinkId): string | undefined {
-    const entry = this.table.get(link);
-    return entry && this.world.tokens.get(otherEnd(entry.connection, entry.endpoint).hostName);
+    const entry = this.linkTable.get(link);
+    return entry && this.virtualNetwork.tokenByHost.get(otherEnd(entry.connection, entry.endpoint).hostName);
   }
 
   close(link: LinkId, reason: string): void {
-    const entry = this.table.get(link);
+    const entry = this.linkTable.get(link);
     if (entry === undefined || !this.process.canCauseSideEffects) return;
-    const { connection, endpoint, toPeer } = entry;
-    if (toPeer) this.world.linkObserver?.closed(this.process.name, otherEnd(connection, endpoint).hostName, reason);
-    this.table.remove(link);
+    const { connection, endpoint, isPeerLink } = entry;
+    if (isPeerLink)
+      this.virtualNetwork.linkObserver?.onLinkClosed(
+        this.process.name,
+        otherEnd(connection, endpoint).hostName,
+        reason,
+      );
+    this.linkTable.remove(link);
     entry.connection.close(entry.endpoint);
     this.redial(link);
   }
 
   newEndpoint(hostName: string, isClient = false): Endpoint {
-    const link = this.table.newLink();
+    const link = this.linkTable.allocateLinkId();
     return {
       hostName,
       process: this.process,
       link,
-      open: true,
+      isOpen: true,
       onMessage: (message) => this.handler().onMessage(link, message),
       onClosed: () => {
-        this.table.remove(link);
+        this.linkTable.remove(link);
         this.redial(link);
         this.handler().onClosed(link);
       },
@@ -361,39 +372,43 @@ class NodeNetwork implements Network {
     };
   }
 
-  register(endpoint: Endpoint, connection: Connection, toPeer: boolean): void {
-    this.table.add(endpoint, connection, toPeer);
+  registerLink(endpoint: Endpoint, connection: Connection, toPeer: boolean): void {
+    this.linkTable.add(endpoint, connection, toPeer);
   }
 
   private tryToConnect(peerId: NodeId, dialing: DialState, delayUs: number): void {
-    const { scheduler } = this.world;
+    const { scheduler } = this.virtualNetwork;
     const { process } = this;
-    scheduler.schedule(delayUs + 2 * this.world.latencyUs(), 'link', process, () => {
-      if (dialing.stopped) return;
-      const found = this.world.probePeer(process.name, dialing.address);
+    scheduler.schedule(delayUs + 2 * this.virtualNetwork.latencyUs(), 'link', process, () => {
+      if (dialing.isStopped) return;
+      const found = this.virtualNetwork.probePeer(process.name, dialing.address);
       if (found === 'silent') {
-        scheduler.schedule(connectTimeoutUs, 'link', process, () => this.unreachable(peerId, dialing));
+        scheduler.schedule(connectTimeoutUs, 'link', process, () => this.onDialFailed(peerId, dialing));
       } else if (found === 'refused') {
-        this.unreachable(peerId, dialing);
+        this.onDialFailed(peerId, dialing);
       } else {
         const endpoint = this.newEndpoint(process.name);
         dialing.link = endpoint.link;
-        dialing.failures = 0;
-        this.register(endpoint, this.world.connect(this.world.peerMode, endpoint, found, 'peer'), true);
+        dialing.failureCount = 0;
+        this.registerLink(
+          endpoint,
+          this.virtualNetwork.connect(this.virtualNetwork.peerMode, endpoint, found, 'peer'),
+          true,
+        );
         this.handler().onPeerDialed(endpoint.link, peerId);
       }
     });
   }
 
-  private unreachable(peerId: NodeId, dialing: DialState): void {
-    if (dialing.stopped) return;
-    dialing.failures++;
+  private onDialFailed(peerId: NodeId, dialing: DialState): void {
+    if (dialing.isStopped) return;
+    dialing.failureCount++;
     this.tryToConnect(peerId, dialing, this.backOffUs(dialing));
     this.handler().onPeerUnreachable(peerId);
   }
 
   private redial(link: LinkId): void {
-    for (const [peerId, dialing] of this.dialStates) {
+    for (const [peerId, dialing] of this.dialStateByPeer) {
       if (dialing.link !== link) continue;
       dialing.link = undefined;
       this.tryToConnect(peerId, dialing, this.backOffUs(dialing));
@@ -402,8 +417,8 @@ class NodeNetwork implements Network {
 
   /** Doubles with each failure up to a bound; half of it is jitter. */
   private backOffUs(dialing: DialState): number {
-    const longest = Math.min(redialUsMax, redialUsMin * 2 ** dialing.failures);
-    return longest / 2 + (this.world.rng.fraction() * longest) / 2;
+    const longest = Math.min(redialUsMax, redialUsMin * 2 ** dialing.failureCount);
+    return longest / 2 + (this.virtualNetwork.rng.fraction() * longest) / 2;
   }
 }
 

@@ -28,7 +28,7 @@ export interface RouteState {
   /** A throttled route is busy until this virtual time. */
   busyUntilUs: number;
   /** The bit to flip in the term of the next Raft message. */
-  wrongTermBit: number | undefined;
+  termBitToFlip: number | undefined;
   /** Overrides the global conditions. */
   conditions: Readonly<NetworkConditions> | undefined;
 }
@@ -37,16 +37,16 @@ export interface RouteState {
 const bufferBytesMax = 16 * 1024 * 1024;
 
 export class Routes {
-  private readonly states = new Map<string, RouteState>();
+  private readonly stateByRoute = new Map<string, RouteState>();
 
   /** Returns the route's shared state, creating it on first use. */
   getOrCreate(from: string, to: string): RouteState {
     const name = `${from}>${to}`;
-    let state = this.states.get(name);
+    let state = this.stateByRoute.get(name);
     if (state === undefined) {
       const open = { cutCount: 0, clogCount: 0, bytesPerSecond: Infinity, busyUntilUs: 0 };
-      state = { from, to, bufferBytesMax, ...open, wrongTermBit: undefined, conditions: undefined };
-      this.states.set(name, state);
+      state = { from, to, bufferBytesMax, ...open, termBitToFlip: undefined, conditions: undefined };
+      this.stateByRoute.set(name, state);
     }
     return state;
   }
@@ -59,6 +59,6 @@ export class Routes {
   }
 
   clearConditionOverrides(): void {
-    for (const route of this.states.values()) route.conditions = undefined;
+    for (const route of this.stateByRoute.values()) route.conditions = undefined;
   }
 }

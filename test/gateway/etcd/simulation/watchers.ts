@@ -2,13 +2,13 @@
 // form that the watch checker takes.
 
 import type { Message } from '../../../../src/gateway/etcd/proto/schema.js';
-import type { RecordSeen } from '../../../../src/sim/history/history.js';
+import type { ObservedRecord } from '../../../../src/sim/history/history.js';
 import type { WatchObservation, WatchRecord } from '../../../../src/sim/history/watches.js';
 import { text, type Received, type TestStream } from '../harness.js';
 import { allKeys } from './callers.js';
 import type { Connection, Server } from './connection.js';
 
-export function recordOf(kv: Message<'KeyValue'>): RecordSeen {
+export function recordOf(kv: Message<'KeyValue'>): ObservedRecord {
   const { key, mod_revision: modRevision, create_revision: createRevision, version } = kv;
   return { key, value: text(kv.value), modRevision, createRevision, version };
 }
@@ -35,10 +35,10 @@ export class ResumingWatcher {
     this.through = kind === 'go' ? 0 : undefined;
     const position = kind === 'go' ? { revision: 0 } : undefined;
     const session = {
-      openedUs: connection.cluster.now * 1_000,
+      openedAtUs: connection.cluster.now * 1_000,
       position,
       observations: this.observations,
-      readCount: Infinity,
+      readBatchCount: Infinity,
     };
     this.record = { name: kind, prefix: allKeys.key, from: 'now', previous: true, sessions: [session] };
   }
