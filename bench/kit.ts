@@ -19,7 +19,7 @@ import { CpuMeter, type NodeProcess } from '../src/cli/bench/processes.js';
 import { integerParser } from '../src/cli/terminal/options.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
 import type { Kvorum } from '../src/client/index.js';
-import { createFormat, schemalessFormat } from '../src/kit/common/values.js';
+import { createValueSerializer, schemalessSerializer } from '../src/kit/common/values.js';
 import { parseRetryOptions } from '../src/kit/task/settings.js';
 import { TaskQueueClient } from '../src/kit/task/task.js';
 import { cleanUpAll, startCluster } from '../test/e2e/processes.js';
@@ -118,7 +118,7 @@ async function runLong(kv: Kvorum, nodes: readonly NodeProcess[], total: number,
   const jobs = new TaskQueueClient(
     kv,
     'long/',
-    { inputFormat: createFormat(Payload, 'input'), outputFormat: schemalessFormat },
+    { inputFormat: createValueSerializer(Payload, 'input'), outputFormat: schemalessSerializer },
     settings,
   );
   let ticks = countdown(0);

@@ -35,7 +35,7 @@ function connectAndGet(): Promise<unknown> {
   const network = new WebSocketClient({ bufferedBytesMax, keepsProcessAlive: true, credentials });
   const env = { clock: systemClock, timers: systemTimers, entropy: { bytes: randomBytes }, network };
   const engine = new ClientEngine(env, { endpoints: [address], endpointsOnly: true, limits });
-  network.attach(engine.handler);
+  network.attach(engine.networkHandler);
   const client = new KvorumClient(engine, 30_000, (done) => network.whenDrained(done));
   engine.start();
   return client.get('bench/key');

@@ -23,7 +23,7 @@ interface PendingFrame {
 export class BackupCompressor {
   private readonly writer = new FrameWriter();
   private readonly pendingFrames: PendingFrame[] = [];
-  private incompressibleCount = 0;
+  private incompressibleFramesInARow = 0;
   private readonly inFlightFramesMax: number;
 
   /** With `inFlightFramesMax` 0, one frame is deflated at a time and none is held back. */
@@ -37,9 +37,9 @@ export class BackupCompressor {
    */
   async compressFrame(frame: Frame): Promise<Uint8Array[]> {
     const { kind, compression, body, frameNumber } = frame;
-    this.writer.version = frame.version;
+    this.writer.formatVersion = frame.version;
     const isSkipped =
-      this.incompressibleCount >= incompressibleFramesMax && frameNumber % incompressibleFramesMax !== 0;
+      this.incompressibleFramesInARow >= incompressibleFramesMax && frameNumber % incompressibleFramesMax !== 0;
     const isTried =
       kind === 'versions' && compression === 'plain' && body.length >= compressibleBodyBytesMin && !isSkipped;
     const compressed = isTried ? deflateBody(body) : undefined;
@@ -56,7 +56,7 @@ export class BackupCompressor {
   private write({ kind, compression, body }: Frame, compressed: Uint8Array | undefined): Uint8Array {
     if (compressed === undefined) return this.writer.write(kind, body, compression);
     const savesEnough = compressed.length < (body.length * 7) / 8;
-    this.incompressibleCount = savesEnough ? 0 : this.incompressibleCount + 1;
+    this.incompressibleFramesInARow = savesEnough ? 0 : this.incompressibleFramesInARow + 1;
     return savesEnough ? this.writer.write(kind, compressed, 'deflated') : this.writer.write(kind, body);
   }
 }

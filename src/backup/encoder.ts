@@ -22,7 +22,7 @@ export class BackupEncoder {
 
   /** Encodes the header frame. Call this first. */
   encodePreamble(header: BackupHeader): Uint8Array {
-    this.frameWriter.version = requiredFormatVersion(header);
+    this.frameWriter.formatVersion = requiredFormatVersion(header);
     return this.frameWriter.write('header', encodeHeader(header));
   }
 

@@ -53,7 +53,7 @@ export interface Frame {
 /** Numbers and checksums consecutive frames. */
 export class FrameWriter {
   /** The format version of the file. Set it before the first frame. */
-  version = 1;
+  formatVersion = 1;
   private checksum = 0;
   private frameCount = 0;
 
@@ -63,7 +63,7 @@ export class FrameWriter {
     const bytes = Buffer.allocUnsafe(begin + frameHeaderBytes + body.length);
     if (begin > 0) {
       bytes.set(backupMagic);
-      bytes.writeUInt32BE(this.version, backupMagic.length);
+      bytes.writeUInt32BE(this.formatVersion, backupMagic.length);
       this.checksum = crc32(bytes.subarray(0, begin));
     }
     bytes.writeUInt32BE(body.length, begin + 4);
@@ -87,7 +87,7 @@ export class FrameReader {
   private checksum: number | undefined;
   private frameCount = 0;
   private offset = 0;
-  private version = 0;
+  private formatVersion = 0;
   private hasEnded = false;
 
   /** Bytes of the file parsed so far. */
@@ -111,7 +111,7 @@ export class FrameReader {
       }
       if (this.checksum === undefined) {
         this.checksum = checkPreamble(window);
-        this.version = window.readUInt32BE(backupMagic.length);
+        this.formatVersion = window.readUInt32BE(backupMagic.length);
         this.consumeBytes(window, preambleBytes, frameHeaderBytes);
         continue;
       }
@@ -161,8 +161,15 @@ export class FrameReader {
     this.frameCount++;
     this.hasEnded = kind === 'end';
     const body = bytes.subarray(frameHeaderBytes);
-    const { offset, version } = this;
-    return { kind, compression: packing === 1 ? 'deflated' : 'plain', body, frameNumber, offset, version };
+    const { offset, formatVersion } = this;
+    return {
+      kind,
+      compression: packing === 1 ? 'deflated' : 'plain',
+      body,
+      frameNumber,
+      offset,
+      version: formatVersion,
+    };
   }
 }
 

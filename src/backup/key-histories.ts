@@ -32,8 +32,8 @@ const yieldIntervalBytes = 32 * blockBytes;
 interface Partition {
   /** The numbers of its full blocks in the spool. */
   readonly blockNumbers: number[];
-  tail: Buffer;
-  tailBytes: number;
+  partialBlock: Buffer;
+  partialBlockBytes: number;
 }
 
 interface VersionDigest extends Pick<SavedVersion, 'deleted' | 'revision' | 'createRevision' | 'version'> {
@@ -57,22 +57,22 @@ export class KeyHistoryChecker {
   async add(versions: readonly SavedVersion[]): Promise<void> {
     for (const version of versions) {
       const partition = this.append(version);
-      if (partition.tailBytes < blockBytes) continue;
-      partition.blockNumbers.push(await this.spool.append(partition.tail));
-      partition.tail = Buffer.allocUnsafe(blockBytes);
-      partition.tailBytes = 0;
+      if (partition.partialBlockBytes < blockBytes) continue;
+      partition.blockNumbers.push(await this.spool.append(partition.partialBlock));
+      partition.partialBlock = Buffer.allocUnsafe(blockBytes);
+      partition.partialBlockBytes = 0;
     }
   }
 
   /** Returns the content hash of the live keys. Rejects with `CORRUPT` if a key's history has a gap. */
-  async replay(compactedRevision: Revision): Promise<ContentHash> {
+  async verifyAndHashLiveKeys(compactedRevision: Revision): Promise<ContentHash> {
     const content = new ContentHash();
     for (const partition of this.partitions.values()) {
       // A slice holds the keys whose hash leaves this remainder. One with too many keys is halved.
       const slices = [{ divisor: 1, remainder: 0 }];
       for (let slice = slices.pop(); slice !== undefined; slice = slices.pop()) {
         const { divisor, remainder } = slice;
-        const live = await this.replaySlice(partition, divisor, remainder, compactedRevision);
+        const live = await this.replayPartitionSlice(partition, divisor, remainder, compactedRevision);
         for (const { hashHigh, hashLow } of live?.values() ?? []) content.add(hashHigh, hashLow);
         if (live !== undefined) continue;
         for (const offset of [0, divisor]) slices.push({ divisor: 2 * divisor, remainder: remainder + offset });
@@ -92,25 +92,25 @@ export class KeyHistoryChecker {
     const index = second[1] & (partitionCount - 1);
     let partition = this.partitions.get(index);
     if (partition === undefined) {
-      partition = { blockNumbers: [], tail: Buffer.allocUnsafe(blockBytes), tailBytes: 0 };
+      partition = { blockNumbers: [], partialBlock: Buffer.allocUnsafe(blockBytes), partialBlockBytes: 0 };
       this.partitions.set(index, partition);
     }
-    const { tail } = partition;
-    let at = partition.tailBytes;
+    const { partialBlock } = partition;
+    let at = partition.partialBlockBytes;
     for (const description of [first, second, hashSavedVersion(saved)]) {
-      at = tail.writeInt32BE(description[1], tail.writeInt32BE(description[0], at));
+      at = partialBlock.writeInt32BE(description[1], partialBlock.writeInt32BE(description[0], at));
     }
-    putUint64(tail, saved.revision, at);
-    putUint64(tail, saved.createRevision, at + 8);
-    putUint64(tail, saved.version, at + 16);
-    tail[at + 24] = saved.deleted ? 1 : 0;
-    partition.tailBytes += digestBytes;
+    putUint64(partialBlock, saved.revision, at);
+    putUint64(partialBlock, saved.createRevision, at + 8);
+    putUint64(partialBlock, saved.version, at + 16);
+    partialBlock[at + 24] = saved.deleted ? 1 : 0;
+    partition.partialBlockBytes += digestBytes;
     return partition;
   }
 
   /** Returns the last digest of each live key, or `undefined` if the slice has too many keys. */
-  private async replaySlice(
-    { blockNumbers, tail, tailBytes }: Partition,
+  private async replayPartitionSlice(
+    { blockNumbers, partialBlock, partialBlockBytes }: Partition,
     divisor: number,
     remainder: number,
     compactedRevision: Revision,
@@ -118,7 +118,7 @@ export class KeyHistoryChecker {
     const { keysMax = keysMaxDefault, yieldToEventLoop } = this.options;
     const live = new Map<string, VersionDigest>();
     for (const number of [...blockNumbers, undefined]) {
-      const block = number === undefined ? tail.subarray(0, tailBytes) : await this.spool.read(number);
+      const block = number === undefined ? partialBlock.subarray(0, partialBlockBytes) : await this.spool.read(number);
       for (let at = 0; at < block.length; at += digestBytes) {
         if (block.readUIntBE(at, 6) % divisor !== remainder) continue;
         const key = block.toString('latin1', at, at + keyHashBytes);

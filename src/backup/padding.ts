@@ -11,7 +11,12 @@ const blockHeaderBytes = 5;
  * Returns `body` as a deflate stream, such that a file with `bytesBefore` bytes before this last frame has
  * `remainder` bytes beyond a multiple of `modulus`, a power of two.
  */
-export function padEndBody(body: Uint8Array, bytesBefore: number, modulus: number, remainder: number): Uint8Array {
+export function padFinalFrameBody(
+  body: Uint8Array,
+  bytesBefore: number,
+  modulus: number,
+  remainder: number,
+): Uint8Array {
   const blocks = [uncompressedBlock(body, true)];
   const empty = uncompressedBlock(new Uint8Array(0), false);
   // The size of an empty block is odd, so its multiples reach every remainder.

@@ -100,7 +100,7 @@ export class BackupVerifier {
         }
         return;
       case 'end': {
-        const content = await this.histories.replay(this.requiredHeader.compactedRevision);
+        const content = await this.histories.verifyAndHashLiveKeys(this.requiredHeader.compactedRevision);
         return checkContentMatchesHeader(this.requiredHeader, this.position.revision, content);
       }
       default:

@@ -6,15 +6,15 @@
 import { assert } from './assert.js';
 
 /** The arrays are compacted when deleted slots outnumber live ones by more than this. */
-const deletedSlotsMin = 32;
+const compactionSlackSlots = 32;
 
 export class AscendingMap<Value extends object> {
   // Parallel arrays. An `undefined` item is a deleted slot.
   private readonly slotKeys: number[] = [];
   private readonly slotValues: (Value | undefined)[] = [];
-  /** `start` is the first live slot, and `end` is one past the last slot set. */
-  private start = 0;
-  private end = 0;
+  /** `startSlot` is the first live slot, and `endSlot` is one past the last slot set. */
+  private startSlot = 0;
+  private endSlot = 0;
   private count = 0;
 
   get size(): number {
@@ -23,17 +23,17 @@ export class AscendingMap<Value extends object> {
 
   /** The value with the lowest key. */
   get first(): Value | undefined {
-    return this.count === 0 ? undefined : this.slotValues[this.start];
+    return this.count === 0 ? undefined : this.slotValues[this.startSlot];
   }
 
   /** `number` must exceed every key set since the map was last empty. */
   set(number: number, value: Value): void {
     assert(
-      this.end === 0 || number > (this.slotKeys[this.end - 1] as number),
+      this.endSlot === 0 || number > (this.slotKeys[this.endSlot - 1] as number),
       'AscendingMap keys must be inserted in ascending order',
     );
-    this.slotKeys[this.end] = number;
-    this.slotValues[this.end++] = value;
+    this.slotKeys[this.endSlot] = number;
+    this.slotValues[this.endSlot++] = value;
     this.count++;
   }
 
@@ -48,27 +48,27 @@ export class AscendingMap<Value extends object> {
     if (at < 0 || this.slotValues[at] === undefined) return false;
     this.slotValues[at] = undefined;
     this.count--;
-    while (this.start < this.end && this.slotValues[this.start] === undefined) this.start++;
-    if (this.count === 0 || this.end > 2 * this.count + deletedSlotsMin) this.compact();
+    while (this.startSlot < this.endSlot && this.slotValues[this.startSlot] === undefined) this.startSlot++;
+    if (this.count === 0 || this.endSlot > 2 * this.count + compactionSlackSlots) this.compact();
     return true;
   }
 
   /** A copy of the values in key order. */
   values(): Value[] {
-    return this.slotValues.slice(this.start, this.end).filter((item) => item !== undefined);
+    return this.slotValues.slice(this.startSlot, this.endSlot).filter((item) => item !== undefined);
   }
 
   clear(): void {
-    this.slotValues.fill(undefined, this.start, this.end);
-    this.start = 0;
-    this.end = 0;
+    this.slotValues.fill(undefined, this.startSlot, this.endSlot);
+    this.startSlot = 0;
+    this.endSlot = 0;
     this.count = 0;
   }
 
   /** The slot of a key, or -1. */
   private findSlot(number: number): number {
-    let low = this.start;
-    let high = this.end;
+    let low = this.startSlot;
+    let high = this.endSlot;
     if (low < high && this.slotKeys[low] === number) return low;
     while (low < high) {
       const middle = (low + high) >>> 1;
@@ -83,14 +83,14 @@ export class AscendingMap<Value extends object> {
   private compact(): void {
     const { slotKeys, slotValues } = this;
     let to = 0;
-    for (let from = this.start; from < this.end; from++) {
+    for (let from = this.startSlot; from < this.endSlot; from++) {
       const item = slotValues[from];
       if (item === undefined) continue;
       slotValues[from] = undefined;
       slotValues[to] = item;
       slotKeys[to++] = slotKeys[from] as number;
     }
-    this.start = 0;
-    this.end = to;
+    this.startSlot = 0;
+    this.endSlot = to;
   }
 }

@@ -126,7 +126,7 @@ export interface RemoteOrigin {
 export type ClientKind = 'user' | 'anonymous' | 'none';
 
 /** How a client uses its connection slot now. It decides which connection gives way when the slots run out. */
-export interface SlotUsage {
+export interface ConnectionSlotUsage {
   readonly client: ClientKind;
   /** `busy`: a request or stream is open. `idle`: none has been for a while. `quiet`: in between. */
   readonly activity: 'busy' | 'quiet' | 'idle';
@@ -189,7 +189,7 @@ export interface Network {
    * was accepted. Until then the link counts as unauthenticated and may be evicted by newer connections.
    * Returns an error if no slot is free. Without `usage`, the link is never evicted from its slot.
    */
-  admit(link: LinkId, usage?: () => SlotUsage): KvorumError | undefined;
+  admit(link: LinkId, usage?: () => ConnectionSlotUsage): KvorumError | undefined;
   /** The link's remote origin; `undefined` if it is closed. */
   getOrigin(link: LinkId): RemoteOrigin | undefined;
   /**

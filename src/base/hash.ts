@@ -34,7 +34,7 @@ export class Hash64 {
     const length = end - start;
     const whole = length & ~3;
     if (isLittleEndian && length > scratchBytes.length) this.addWordsInPieces(bytes, start, start + whole);
-    else if (isLittleEndian && length === bytes.length) this.addWordsByCopy(bytes, whole >> 2);
+    else if (isLittleEndian && length === bytes.length) this.addWordsViaScratchBuffer(bytes, whole >> 2);
     else this.addWordsByByte(bytes, start, start + whole);
     this.length += whole >> 2;
     let rest = 0;
@@ -88,7 +88,7 @@ export class Hash64 {
 
   private addWordsByByte(bytes: Uint8Array, start: number, end: number): void {
     // The two halves of the hash state stay in local variables because this loop is hot: every value read
-    // passes through this loop or the one in `addWordsByCopy`.
+    // passes through this loop or the one in `addWordsViaScratchBuffer`.
     let { high, low } = this;
     for (let i = start; i < end; i += 4) {
       const word =
@@ -106,11 +106,11 @@ export class Hash64 {
   private addWordsInPieces(bytes: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end; at += scratchBytes.length) {
       const piece = bytes.subarray(at, Math.min(at + scratchBytes.length, end));
-      this.addWordsByCopy(piece, piece.length >> 2);
+      this.addWordsViaScratchBuffer(piece, piece.length >> 2);
     }
   }
 
-  private addWordsByCopy(bytes: Uint8Array, count: number): void {
+  private addWordsViaScratchBuffer(bytes: Uint8Array, count: number): void {
     scratchBytes.set(bytes);
     let { high, low } = this;
     for (let i = 0; i < count; i++) {

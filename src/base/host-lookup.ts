@@ -22,13 +22,13 @@ export interface HostLookupOptions {
 
 interface HostEntry {
   addresses: LookupAddress[] | undefined;
-  /** Its current or last look-up took longer than `slowAfterMs`. */
+  /** Its current or last look-up took longer than `slowLookupThresholdMs`. */
   isSlow: boolean;
   /** The callers that wait for the look-up in progress; `undefined` if there is none. */
   waiters: ResolveCallback[] | undefined;
 }
 
-const slowAfterMs = 250;
+const slowLookupThresholdMs = 250;
 const cachedHostsMax = 1_024;
 /** Callers give up without notice, so the oldest are failed while a look-up hangs. */
 const waitersMax = 16_384;
@@ -70,7 +70,7 @@ export class HostLookup {
       notifyWaiters(name, waiters, error);
     });
     name.waiters = waiters;
-    const cancelTimer = this.options.setTimer(slowAfterMs, () => {
+    const cancelTimer = this.options.setTimer(slowLookupThresholdMs, () => {
       isLate = name.isSlow = true;
       if (name.addresses !== undefined) notifyWaiters(name, waiters.splice(0), null);
     });

@@ -60,7 +60,7 @@ export interface ApiResponse {
 export type ApiHandler = (request: ApiRequest) => Promise<ApiResponse>;
 
 /** Stands for a kvorum token that was sent without the scheme `Bearer`. It is always refused. */
-export const nonBearerToken = 'no-bearer';
+export const missingBearerPlaceholder = 'no-bearer';
 
 /**
  * Returns the unverified bearer token of a request. An `Authorization` header with another scheme, such as
@@ -70,7 +70,7 @@ export const nonBearerToken = 'no-bearer';
 export function parseBearerToken(headers: ApiRequest['headers']): string | undefined {
   const header = headers['authorization']?.toString() ?? '';
   const token = /^bearer\b(.*)$/is.exec(header)?.[1]?.trim();
-  return token ?? (/kvt_[0-9a-f]{16}_/.test(header) ? nonBearerToken : undefined);
+  return token ?? (/kvt_[0-9a-f]{16}_/.test(header) ? missingBearerPlaceholder : undefined);
 }
 
 /** The address for per-address limits and the audit log. Empty for a loopback connection. */

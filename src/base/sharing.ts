@@ -1,7 +1,7 @@
 // Helps to encode a large message once for many readers, who then all hold the same buffer.
 
 /** A smaller encoding is copied for each reader, which costs less than sharing it. */
-export const sharedBytesMin = 8_192;
+export const sharedEncodingBytesMin = 8_192;
 
 /** Remembers the most recently used values, up to a total size. Equal names must mean equal content. */
 export class LruValueCache<Value> {
@@ -39,7 +39,7 @@ export class LruValueCache<Value> {
 export function joinSmallParts(parts: readonly Uint8Array[]): Uint8Array[] {
   const joined: Uint8Array[] = [];
   for (let start = 0, end = 0; start < parts.length; start = end) {
-    while ((parts[end]?.length ?? Infinity) < sharedBytesMin) end++;
+    while ((parts[end]?.length ?? Infinity) < sharedEncodingBytesMin) end++;
     if (end === start) end++;
     joined.push(end === start + 1 ? (parts[start] as Uint8Array) : Buffer.concat(parts.slice(start, end)));
   }

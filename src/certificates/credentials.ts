@@ -7,20 +7,20 @@ import { KvorumError } from '../base/errors.js';
 import { buildChain, isTrustAnchor, type CertificateChain } from './chain.js';
 import { allowsPurpose, findConstraintProblem, type KeyPurpose } from './constraints.js';
 import { encodeObjectId, encodeSequence } from './der.js';
-import { encodePem, readCertificates, readKey, type NamedText } from './pem.js';
+import { encodePem, readCertificates, readKey, type TextWithSource } from './pem.js';
 import { parseExpiryMs, isCaCertificate, isSelfIssued, formatDistinguishedName, purposeOids } from './x509.js';
 
-export type { NamedText };
+export type { TextWithSource };
 
 export interface CredentialPems {
   /** One or more trusted CAs, roots or intermediates. */
-  readonly ca: NamedText;
+  readonly ca: TextWithSource;
   /**
    * This side's certificate and its intermediate CAs, in any order. Give it together with `key`, or omit
    * both.
    */
-  readonly certificate?: NamedText | undefined;
-  readonly key?: NamedText | undefined;
+  readonly certificate?: TextWithSource | undefined;
+  readonly key?: TextWithSource | undefined;
   /** The passphrase of an encrypted key. */
   readonly passphrase?: string | undefined;
 }

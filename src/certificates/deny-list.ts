@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../base/errors.js';
 import { parseIdentityUri } from './identity.js';
-import type { NamedText } from './pem.js';
+import type { TextWithSource } from './pem.js';
 
 export interface DenyList {
   /** The entries, in the form of `IdentityRules.denied`. */
@@ -19,14 +19,14 @@ const fingerprintLabel = /^sha2?-?256(?: fingerprint|\(.*\))?\s*[=:]/i;
  * The entries of the list. Throws `CONFIG` for a line that is not valid or names another cluster than
  * `cluster`, because the certificate it was meant to deny would still be trusted.
  */
-export function checkDenyList(file: NamedText, cluster?: string): Set<string> {
+export function checkDenyList(file: TextWithSource, cluster?: string): Set<string> {
   const { entries, problem } = parseDenyList(file, cluster);
   if (problem !== undefined) throw new KvorumError('CONFIG', problem);
   return entries;
 }
 
 /** As `checkDenyList`, but returns the valid entries even if other lines are not valid. */
-export function parseDenyList({ source, text }: NamedText, cluster?: string): DenyList {
+export function parseDenyList({ source, text }: TextWithSource, cluster?: string): DenyList {
   const entries = new Set<string>();
   let problem: string | undefined;
   for (const [index, line] of text.split(/\r\n|[\r\n\u0085\u2028\u2029]/).entries()) {

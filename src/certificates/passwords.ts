@@ -6,7 +6,7 @@ import { fromByteString, toByteString, type ByteString } from '../base/bytes.js'
 
 export const saltBytes = 16;
 
-const schemeByte = '\x01';
+const hashSchemePrefix = '\x01';
 const derivedKeyBytes = 32;
 /** 16 MiB of memory per hash. */
 const scryptCost = { N: 2 ** 14, r: 8, p: 1 } as const;
@@ -36,5 +36,5 @@ export function isSameHash(a: ByteString, b: ByteString): boolean {
 }
 
 function encodeHash(salt: Uint8Array, key: Uint8Array): ByteString {
-  return schemeByte + toByteString(salt) + toByteString(key);
+  return hashSchemePrefix + toByteString(salt) + toByteString(key);
 }

@@ -7,7 +7,7 @@ import { KvorumError } from '../base/errors.js';
 import { decodeFileText } from '../base/text.js';
 
 /** A text and its source (a file or an option), for error messages. */
-export interface NamedText {
+export interface TextWithSource {
   readonly source: string;
   readonly text: string;
 }
@@ -36,7 +36,7 @@ export function decodePemText(bytes: Uint8Array): string {
  * Returns all certificates in the text, in order, and ignores other blocks. Throws `CONFIG` if there is no
  * certificate or one is invalid.
  */
-export function readCertificates(file: NamedText): X509Certificate[] {
+export function readCertificates(file: TextWithSource): X509Certificate[] {
   const { source } = file;
   const blocks = parsePemBlocks(file);
   const withTrust = blocks.find(({ label }) => label === 'TRUSTED CERTIFICATE');
@@ -56,7 +56,7 @@ export function readCertificates(file: NamedText): X509Certificate[] {
 }
 
 /** The first private key of the text: PKCS #8, PKCS #1 or SEC 1, encrypted or not. Throws `CONFIG`. */
-export function readKey(file: NamedText, passphrase?: string): KeyObject {
+export function readKey(file: TextWithSource, passphrase?: string): KeyObject {
   const { source } = file;
   const blocks = parsePemBlocks(file);
   const block = blocks.find(isPrivateKey);
@@ -93,7 +93,7 @@ export function encodePem(label: string, bytes: Uint8Array, headers = ''): strin
   return `-----BEGIN ${label}-----\n${headers}${lines}-----END ${label}-----\n`;
 }
 
-function parsePemBlocks({ source, text }: NamedText): PemBlock[] {
+function parsePemBlocks({ source, text }: TextWithSource): PemBlock[] {
   const blocks: PemBlock[] = [];
   let open: PemBlock | undefined;
   const unfinished = ({ label, line }: PemBlock): KvorumError =>
@@ -149,7 +149,7 @@ function isPrivateKey({ label }: PemBlock): boolean {
 /**
  * Describes what the file contains instead of the expected block. The result is appended to an error message.
  */
-function describeContent({ text }: NamedText, [first]: readonly PemBlock[]): string {
+function describeContent({ text }: TextWithSource, [first]: readonly PemBlock[]): string {
   if (first?.label === 'PKCS7') return ': it is PKCS #7; convert it with openssl pkcs7 -print_certs';
   if (first?.label.endsWith('REQUEST') === true) return ': it is a signing request that a CA has yet to sign';
   if (first !== undefined) return `: it has -----BEGIN ${first.label}-----`;

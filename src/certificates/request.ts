@@ -14,7 +14,7 @@
 
 import { createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
-import type { NamedText } from './pem.js';
+import type { TextWithSource } from './pem.js';
 import { normalizeHost, hostsMax } from './hosts.js';
 import { parseIdentityUri, identityUri } from './identity.js';
 import type { Subject } from './issue.js';
@@ -39,7 +39,7 @@ export function createSigningRequest({ identity, hosts }: Omit<Subject, 'publicK
 }
 
 /** Parses and verifies a request. Throws `CONFIG`, naming the file and the problem. */
-export function parseSigningRequest({ source, text }: NamedText): Subject {
+export function parseSigningRequest({ source, text }: TextWithSource): Subject {
   const reject = (problem: string): KvorumError => new KvorumError('CONFIG', `${source} ${problem}`);
   const [, signedText, uri = '', hostList = '', keyText = '', signature = ''] =
     requestPemPattern.exec(text.replaceAll('\r\n', '\n')) ?? [];

@@ -6,7 +6,7 @@ import { computeStats, type ChaosStats } from './report/stats.js';
 import { analyzeLeadership, type LeaderChange, type LeaderGap, type LeadershipAnalysis } from './leadership.js';
 import { OutageIndex } from './fault-attribution.js';
 import { faultSpecByName, type PlannedFault } from './plan.js';
-import { operationsPerSecond, type ChaosEvidence } from './run.js';
+import { targetOperationsPerSecond, type ChaosEvidence } from './run.js';
 import { formatCount, formatDuration, formatNumber, formatElapsedTime, formatPercent } from './format.js';
 
 /** A count and its required minimum. */
@@ -47,7 +47,7 @@ export interface Coverage {
  * The fraction of the nominal request rate that must be acknowledged. Half of the nominal requests are
  * writes.
  */
-const acknowledgedShareMin = 1 / 50;
+const acknowledgedRequestFractionMin = 1 / 50;
 /** The required fraction of planned faults. Some are skipped because no node is available. */
 const injectedFaultShareMin = 1 / 2;
 /**
@@ -91,7 +91,10 @@ function computeMeasures(
   const due = plan.faults.filter(({ atMs }) => atMs < lengthMs);
   // A command that exits before the first fault has been tested by none.
   const faultsMin = programs === undefined ? 0 : Math.min(1, plan.faults.length);
-  const half = Math.max(1, Math.ceil((lengthMs / 1_000) * (operationsPerSecond / 2) * acknowledgedShareMin));
+  const half = Math.max(
+    1,
+    Math.ceil((lengthMs / 1_000) * (targetOperationsPerSecond / 2) * acknowledgedRequestFractionMin),
+  );
   const endsLeader = ({ kind, scope }: PlannedFault): boolean =>
     scope === 'leader' && faultSpecByName[kind].exclusiveResource === 'process' && kind !== 'pause';
   return [

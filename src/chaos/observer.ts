@@ -47,7 +47,7 @@ export interface NodeWarning {
 const statusPollIntervalMs = 100;
 const statusTimeoutMs = 400;
 /** The number of indexes whose state hash is remembered. The oldest are evicted first. */
-const hashesMax = 50_000;
+const stateHashesMax = 50_000;
 const statePeriodsMax = 200_000;
 const warningsMax = 50_000;
 const problemsMax = 20;
@@ -68,7 +68,7 @@ export class ClusterObserver {
   private readonly statusRequestedAtNsByNode = new Map<string, number>();
   private readonly latestStatePeriodByNode = new Map<string, NodeStatePeriod>();
   private readonly latestWarningByNode = new Map<string, NodeWarning>();
-  private readonly hashByIndex = new Map<number, { readonly hash: string; readonly node: string }>();
+  private readonly stateHashByLogIndex = new Map<number, { readonly hash: string; readonly node: string }>();
   private readonly stopController = new AbortController();
   private pollingPromise: Promise<unknown> = Promise.resolve();
 
@@ -194,7 +194,7 @@ export class ClusterObserver {
     if (role === 'leader') this.recordLeader(nodeId, term, nowNs);
     else this.recordLeaderLoss(nodeId, nowNs);
     this.recordWarning(nodeId, report.trouble ?? '', nowNs);
-    this.recordHash(nodeId, report);
+    this.recordStateHash(nodeId, report);
   }
 
   private recordLeader(node: string, term: number, nowNs: number): void {
@@ -229,13 +229,14 @@ export class ClusterObserver {
   }
 
   /** The state hash at an index must be the same on every node and at all times. */
-  private recordHash(node: string, { stateHash, stateHashIndex }: NodeReport): void {
+  private recordStateHash(node: string, { stateHash, stateHashIndex }: NodeReport): void {
     if (stateHash === undefined || stateHashIndex === undefined) return;
-    const known = this.hashByIndex.get(stateHashIndex);
+    const known = this.stateHashByLogIndex.get(stateHashIndex);
     if (known === undefined) {
-      this.hashByIndex.set(stateHashIndex, { hash: stateHash, node });
-      const oldest = this.hashByIndex.size > hashesMax ? this.hashByIndex.keys().next().value : undefined;
-      if (oldest !== undefined) this.hashByIndex.delete(oldest);
+      this.stateHashByLogIndex.set(stateHashIndex, { hash: stateHash, node });
+      const oldest =
+        this.stateHashByLogIndex.size > stateHashesMax ? this.stateHashByLogIndex.keys().next().value : undefined;
+      if (oldest !== undefined) this.stateHashByLogIndex.delete(oldest);
     } else if (known.hash !== stateHash) {
       this.addProblem(
         `state hashes differ at index ${stateHashIndex}: ${known.node} has ${known.hash}, ${node} has ${stateHash}`,

@@ -17,7 +17,7 @@ interface FaultSpec {
   readonly durationRangeMs: readonly [number, number];
   readonly scopes: readonly FaultScope[];
   /** `all`: the fault targets every node, regardless of its scope. */
-  readonly targets: 'scope' | 'all';
+  readonly targetSelection: 'scope' | 'all';
   /** `process`: while it is active, no other fault may stop, pause or start its nodes. */
   readonly exclusiveResource: 'process' | 'nothing';
   /** True if it destroys durable data, and so may affect at most a minority. */
@@ -28,7 +28,7 @@ interface FaultSpec {
 
 /** The defaults of a fault that stops or pauses its nodes, and of one that leaves them running. */
 const processFaultDefaults = {
-  targets: 'scope',
+  targetSelection: 'scope',
   exclusiveResource: 'process',
   destroysData: false,
   needsManagedCluster: true,
@@ -97,7 +97,7 @@ export const faultSpecByName = {
     durationRangeMs: [1_000, 8_000],
     scopes: ['any'],
     ...runningNodeFaultDefaults,
-    targets: 'all',
+    targetSelection: 'all',
   },
   ring: {
     description: 'each node reaches only its two neighbors (with three nodes, in one direction only)',
@@ -106,7 +106,7 @@ export const faultSpecByName = {
     durationRangeMs: [1_000, 6_000],
     scopes: ['any'],
     ...runningNodeFaultDefaults,
-    targets: 'all',
+    targetSelection: 'all',
   },
   flapping: {
     description: 'one node is repeatedly cut off and reconnected, at about the election timeout',
@@ -168,7 +168,7 @@ export const faultSpecByName = {
     durationRangeMs: [500, 3_000],
     scopes: ['all'],
     ...runningNodeFaultDefaults,
-    targets: 'all',
+    targetSelection: 'all',
   },
   'torn-tail': {
     description: 'SIGKILL, then some or all of the unsynced tail of the log is lost or corrupted',
@@ -211,7 +211,7 @@ export const faultSpecByName = {
     durationRangeMs: [1_000, 4_000],
     scopes: ['all'],
     ...processFaultDefaults,
-    targets: 'all',
+    targetSelection: 'all',
   },
   rescue: {
     description: 'once: a majority is lost permanently, and the cluster is restored from a surviving node',
@@ -220,7 +220,7 @@ export const faultSpecByName = {
     durationRangeMs: [1_000, 3_000],
     scopes: ['all'],
     ...processFaultDefaults,
-    targets: 'all',
+    targetSelection: 'all',
   },
   'app-kill': {
     description: 'SIGKILL to a service of --app, then a restart',

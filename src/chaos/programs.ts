@@ -22,7 +22,7 @@ export function appId(index: number): string {
 }
 
 /** The programs that run during the faults. Each has its own links to the nodes. */
-export function dialingProgramIds({ command, appCommands }: ProgramSettings): string[] {
+export function programIdsWithOwnLinks({ command, appCommands }: ProgramSettings): string[] {
   return [...(command.length === 0 ? [] : [commandProgramId]), ...appCommands.map((_, index) => appId(index))];
 }
 

@@ -54,7 +54,7 @@ export function splitAtRestore(operations: readonly HistoryOperation[], loss: Cl
       beforeRestore.push(operation);
       if (ret < backedUpBeforeNs) afterRestore.push(operation);
     } else if (revision > revisionBumpMin) {
-      if (!expectsLostRevision(operation)) afterRestore.push(operation);
+      if (!isCasOnLostRevision(operation)) afterRestore.push(operation);
     } else {
       beforeRestore.push(operation);
       const isKept = revision <= loss.backupRevision;
@@ -121,6 +121,6 @@ function shiftRevisions(operation: HistoryOperation, shift: number): HistoryOper
  * Whether a compare-and-swap found the expected value but failed because its revision came from the lost
  * cluster.
  */
-function expectsLostRevision({ op, exp, out }: HistoryOperation): boolean {
+function isCasOnLostRevision({ op, exp, out }: HistoryOperation): boolean {
   return op === 'cas' && out.st === 'fail' && exp !== null && out.v === exp;
 }

@@ -60,7 +60,7 @@ export interface ChaosOptions {
   readonly programs: ProgramControl | undefined;
   /** The command line that repeats the plan. */
   readonly repeatCommand: string;
-  readonly scenario?: Pick<ChaosScenario, 'run' | 'loadShare' | 'statusPollIntervalMs'> | undefined;
+  readonly scenario?: Pick<ChaosScenario, 'run' | 'requestRateScale' | 'statusPollIntervalMs'> | undefined;
   readonly launchLoad: LaunchLoad;
   onOperations(operations: readonly HistoryOperation[]): void;
   onOrders(orders: readonly OrderRecord[]): void;
@@ -137,7 +137,7 @@ const expiryTimeoutMs = 90_000;
 const loadStopTimeoutMs = 12_000;
 const keyTtlMs = 12_000;
 /** The approximate total request rate against a cluster that responds immediately. */
-export const operationsPerSecond = 400;
+export const targetOperationsPerSecond = 400;
 export const finalReadClientId = 'final';
 
 export class ChaosRun {
@@ -405,7 +405,7 @@ export class ChaosRun {
    * retried across the restore may rightly be applied in both clusters, and a history cannot express that as
    * one operation.
    */
-  private httpMode(): 'plain' | 'idempotent' | undefined {
+  private chooseHttpLoadMode(): 'plain' | 'idempotent' | undefined {
     const { control, plan } = this.options;
     if (control === undefined) return undefined;
     return plan.faults.some(({ kind }) => clusterLossFaults.includes(kind)) ? 'plain' : 'idempotent';
@@ -413,7 +413,7 @@ export class ChaosRun {
 
   private async startLoadProcesses(): Promise<void> {
     const { plan, loadProcessIds, clientCount, keyCount, keyPrefix, nodes, links, tls, launchLoad } = this.options;
-    const { loadShare = 1 } = this.options.scenario ?? {};
+    const { requestRateScale = 1 } = this.options.scenario ?? {};
     const seeds = new Prng(plan.seed ^ 0x10ad);
     const hasLongTimeouts = plan.faults.length > 0 && plan.faults.every(({ kind }) => kind === 'certificates');
     await Promise.all(
@@ -429,11 +429,11 @@ export class ChaosRun {
           endpoints: nodes.map((node) => links.addressSeenBy(id, node.id)),
           tls,
           hasLongTimeouts,
-          http: hasLongTimeouts ? undefined : this.httpMode(),
+          http: hasLongTimeouts ? undefined : this.chooseHttpLoadMode(),
           seed: seeds.uint32(),
           clockBase: this.clock.serializedOrigin,
-          pauseMs: (clientCount / operationsPerSecond / loadShare) * 1_000,
-          pauseScale: 1 / loadShare,
+          pauseMs: (clientCount / targetOperationsPerSecond / requestRateScale) * 1_000,
+          pauseScale: 1 / requestRateScale,
           // Compaction would also remove the history of the programs' keys.
           compacts: this.options.control !== undefined && this.options.programs === undefined,
         };

@@ -29,7 +29,7 @@ export interface ChaosScenario {
   readonly plan: ChaosPlan;
   readonly repeatCommand: string;
   /** Scales the request rate of the load processes. */
-  readonly loadShare: number;
+  readonly requestRateScale: number;
   /** The pause between two requests for a node's status. */
   readonly statusPollIntervalMs: number;
   /** The settings of the cluster file, in place of the small logs of a chaos run. */

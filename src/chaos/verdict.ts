@@ -206,7 +206,7 @@ function checkRevisions({ operations }: ChaosEvidence): CheckOutcome {
  * The most revisions that the deletion of idempotency records may have created. It starts after an hour, and
  * deletes each hour's records in batches of 1,000.
  */
-function cleanupRevisionsMax({ operations, endNs }: ChaosEvidence): number {
+function idempotencyCleanupRevisionsMax({ operations, endNs }: ChaosEvidence): number {
   const hours = Math.floor(endNs / 3.6e12);
   return hours === 0 ? 0 : hours + Math.ceil(operations.length / 1_000);
 }
@@ -228,7 +228,7 @@ function checkAppliedOnce(evidence: ChaosEvidence): CheckOutcome {
   const check = findingsToOutcome(name, checkExactlyOnce(operations), description);
   if (check.result !== 'holds' || finalRevision === undefined) return check;
   const others = finalRevision - acknowledged;
-  if (others < 0 || others > unknown + cleanupRevisionsMax(evidence)) {
+  if (others < 0 || others > unknown + idempotencyCleanupRevisionsMax(evidence)) {
     const sum = `the final revision implies ${formatCount(finalRevision, 'write')}; ${formatNumber(acknowledged)} were acknowledged and ${formatNumber(unknown)} had an unknown outcome`;
     return { name, result: 'violated', words: sum, proof: [] };
   }
@@ -443,7 +443,7 @@ function checkCorruption({ faults, detectedCorruptions, isInterrupted }: ChaosEv
   if (done.length === 0) return [];
   const missed = done.filter(({ nodes, fromNs }) => {
     const next = Math.min(
-      ...done.filter((other) => targetsNodesAfter(other, nodes, fromNs)).map((other) => other.fromNs),
+      ...done.filter((other) => isLaterFaultOnNodes(other, nodes, fromNs)).map((other) => other.fromNs),
     );
     return !detectedCorruptions.some(({ nodeId, atNs }) => nodes.includes(nodeId) && atNs > fromNs && atNs < next);
   });
@@ -455,6 +455,6 @@ function checkCorruption({ faults, detectedCorruptions, isInterrupted }: ChaosEv
   return [{ name, result: missed.length > 0 ? 'skipped' : 'holds', words, proof: [] }];
 }
 
-function targetsNodesAfter({ nodes, fromNs }: FaultRecord, of: readonly string[], afterNs: number): boolean {
+function isLaterFaultOnNodes({ nodes, fromNs }: FaultRecord, of: readonly string[], afterNs: number): boolean {
   return fromNs > afterNs && nodes.some((node) => of.includes(node));
 }

@@ -177,14 +177,14 @@ export function isKey(value: unknown): value is BytesLike {
 
 /** Validates a key of 1 to 4,096 bytes. */
 export function checkKey(value: unknown, name = 'key'): ByteString {
-  const key = checkBound(value, name);
+  const key = checkRangeBound(value, name);
   if (key.length === 0)
     throw invalidArgumentError(`${name} must not be empty; it must have 1 .. ${storeLimits.keyBytesMax} bytes`);
   return key;
 }
 
 /** Validates a range bound or a prefix, which may be empty. */
-export function checkBound(value: unknown, name: string): ByteString {
+export function checkRangeBound(value: unknown, name: string): ByteString {
   // Fast path: most keys are ASCII text, which is already a byte string.
   const bytes = typeof value === 'string' && !nonAsciiPattern.test(value) ? value : checkBytes(value, name);
   const { keyBytesMax } = storeLimits;
@@ -208,7 +208,7 @@ export function checkValue(value: unknown, name = 'value'): Uint8Array {
 }
 
 /** Whether a put has options that rule out the fast path of one plain write. */
-export function needsFullPutPath({ previous, lease, ttlMs, guard }: PutOptions): boolean {
+export function hasAdvancedPutOptions({ previous, lease, ttlMs, guard }: PutOptions): boolean {
   return previous !== undefined || lease !== undefined || ttlMs !== undefined || guard !== undefined;
 }
 
@@ -327,12 +327,12 @@ export function checkRange(selection: RangeSelection): { start: ByteString; end:
     if (start !== undefined || end !== undefined) {
       throw invalidArgumentError('prefix cannot be combined with start or end; give either prefix, or start and end');
     }
-    const bytes = checkBound(prefix, 'prefix');
+    const bytes = checkRangeBound(prefix, 'prefix');
     return { start: bytes, end: prefixEnd(bytes) };
   }
-  const from = start === undefined ? '' : checkBound(start, 'start');
+  const from = start === undefined ? '' : checkRangeBound(start, 'start');
   if (end === undefined) return { start: from, end: undefined };
-  const to = checkBound(end, 'end');
+  const to = checkRangeBound(end, 'end');
   if (from < to) return { start: from, end: to };
   throw invalidArgumentError(`start must sort before end in byte order; end is exclusive`);
 }
@@ -361,7 +361,7 @@ export function checkDeleteRange(given: RangeSelection): { start: ByteString; en
 }
 
 /** Validates `attemptsMax`, the maximum number of runs of a transaction function. */
-export function checkAttempts(value: unknown): number {
+export function checkAttemptsMax(value: unknown): number {
   if (value === undefined) return Infinity;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= 1_000) return value;
   throw invalidArgumentError(`attemptsMax must be an integer 1 .. 1000, not ${describeArgument(value)}`);
@@ -529,7 +529,7 @@ export function requireLeaseId(value: unknown): LeaseId {
  * Validates a lease object of this client. An id is not enough, because the caller needs the lease's TTL
  * state.
  */
-export function checkOwnLease(value: unknown): LeaseState {
+export function checkLeaseObject(value: unknown): LeaseState {
   if (typeof value === 'object' && value !== null && readUntrustedObject('lease', () => 'isAlive' in value)) {
     requireLeaseId(value);
     return value as LeaseState;
@@ -600,7 +600,7 @@ export function checkLockMode(options: LockOptions): 'exclusive' | 'shared' | `p
 }
 
 /** Validates the number of participants of a barrier. */
-export function checkParties(value: unknown): number {
+export function checkBarrierPartyCount(value: unknown): number {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= 1_000) return value;
   throw invalidArgumentError(`parties must be an integer 1 .. 1000, not ${describeArgument(value)}`);
 }

@@ -115,10 +115,10 @@ export class KvorumClient implements Kvorum {
   readonly #releaseNetwork: (done: () => void) => void;
   readonly #timeoutMs: number;
   readonly #requester: Requester;
-  readonly #updates: UpdateRunner;
+  readonly #updateRunner: UpdateRunner;
   readonly #leases: Leases;
   readonly #ttlKeys: TtlKeys;
-  readonly #recipes: Recipes;
+  readonly #coordinationRecipes: Recipes;
   readonly #listeners = new Listeners();
   #closePromise: Promise<void> | undefined;
 
@@ -142,7 +142,7 @@ export class KvorumClient implements Kvorum {
       commit: (operation, options) => this.#commit(operation, options),
     };
     this.access = new AccessClient(this.#requester, this.clock);
-    this.#updates = new UpdateRunner(engine);
+    this.#updateRunner = new UpdateRunner(engine);
     this.#leases = new Leases(engine, {
       write: (operation, options) => this.#write(operation, options),
       listLeases: (after, limit, options) =>
@@ -166,7 +166,7 @@ export class KvorumClient implements Kvorum {
         return first?.leaseId === id ? first.keyCount : undefined;
       },
     });
-    this.#recipes = new Recipes(this, engine, this.#leases, timeoutMs);
+    this.#coordinationRecipes = new Recipes(this, engine, this.#leases, timeoutMs);
   }
 
   async put(key: BytesLike, value: BytesLike, options: PutOptions = check.noOptions): Promise<PutResult> {
@@ -174,7 +174,7 @@ export class KvorumClient implements Kvorum {
     const condition = check.checkCondition(given);
     const plain = { kind: 'put', key: check.checkKey(key), value: check.checkValue(value) } as const;
     const operation = condition === undefined ? plain : { ...plain, condition };
-    if (check.needsFullPutPath(given)) return this.#putWithOptions(operation, given);
+    if (check.hasAdvancedPutOptions(given)) return this.#putWithOptions(operation, given);
     // This is `#write`, inlined to save a promise.
     const request = { kind: 'write', operation } as const;
     const { revision } = writeResultOrThrow(await this.#call<'write'>(request, given), request);
@@ -213,7 +213,7 @@ export class KvorumClient implements Kvorum {
     const keyBytes = check.checkKey(key);
     const signal = check.checkSignal(given.signal);
     const guard = check.checkGuard(given.guard);
-    return this.#updates.run({
+    return this.#updateRunner.run({
       key: keyBytes,
       fn: check.checkUpdateFunction(fn),
       timeoutMs: check.checkTimeout(given.timeoutMs, this.#timeoutMs),
@@ -467,31 +467,31 @@ export class KvorumClient implements Kvorum {
   }
 
   lock(name: string, options: LockOptions = check.noOptions): Promise<Lock> {
-    return this.#recipes.lock(name, options);
+    return this.#coordinationRecipes.lock(name, options);
   }
 
   tryLock(name: string, options: TryLockOptions = check.noOptions): Promise<Lock | undefined> {
-    return this.#recipes.tryLock(name, options);
+    return this.#coordinationRecipes.tryLock(name, options);
   }
 
   withLock<T>(name: string, fn: LockedFunction<T>, options: LockOptions = check.noOptions): Promise<T> {
-    return this.#recipes.withLock(name, fn, options);
+    return this.#coordinationRecipes.withLock(name, fn, options);
   }
 
   lead<T>(name: string, fn: LeadFunction<T>, options: LeadOptions = check.noOptions): Promise<T> {
-    return this.#recipes.lead(name, fn, options);
+    return this.#coordinationRecipes.lead(name, fn, options);
   }
 
   leader(name: string, options: LeaderOptions = check.noOptions): AsyncGenerator<Leader | undefined, void> {
-    return this.#recipes.leader(name, options);
+    return this.#coordinationRecipes.leader(name, options);
   }
 
   barrier(name: string, options: BarrierOptions): Promise<void> {
-    return this.#recipes.barrier(name, options);
+    return this.#coordinationRecipes.barrier(name, options);
   }
 
   queue(name: string, options: QueueOptions = check.noOptions): Queue {
-    return this.#recipes.queue(name, options);
+    return this.#coordinationRecipes.queue(name, options);
   }
 
   range(options: RangeOptions = check.noOptions): EntryRange {
@@ -605,7 +605,7 @@ export class KvorumClient implements Kvorum {
   #transact<T>(fn: TransactionFunction<T>, given: TransactOptions): Promise<TransactResult<T>> {
     const timeoutMs = check.checkTimeout(given.timeoutMs, this.#timeoutMs);
     const signal = check.checkSignal(given.signal);
-    const attemptsMax = check.checkAttempts(given.attemptsMax);
+    const attemptsMax = check.checkAttemptsMax(given.attemptsMax);
     const guard = check.checkGuard(given.guard);
     const within = (timeLeftMs: number): CallOptions => ({ timeoutMs: timeLeftMs, signal });
     const calls: TransactCalls = {
@@ -615,7 +615,7 @@ export class KvorumClient implements Kvorum {
         this.#callOrThrow<'range'>({ kind: 'range', ...page, ...readFieldsAtRevision(revision) }, within(timeLeftMs)),
       isWithinLimits: (operation) => findLimitErrorWithLeases(operation, guard) === undefined,
       commit: (operation, timeLeftMs) => this.#commit(operation, { timeoutMs: timeLeftMs, signal, guard: given.guard }),
-      commitDetached: (operation, limitMs) => this.#commit(operation, { timeoutMs: limitMs, guard: given.guard }),
+      commitIgnoringAbort: (operation, limitMs) => this.#commit(operation, { timeoutMs: limitMs, guard: given.guard }),
     };
     const run = check.checkTransactionFunction<T>(fn);
     return transact(run, this.#engine, this.#conflictQueues, calls, { timeoutMs, attemptsMax, signal });
@@ -661,7 +661,7 @@ export class KvorumClient implements Kvorum {
   ): Promise<EngineResponses[Kind] | KvorumError> {
     const response = await this.#call<Kind>(request, options);
     return response instanceof KvorumError && response.code === 'GUARD_FAILED'
-      ? this.#recipes.onGuardFailed(guard, response)
+      ? this.#coordinationRecipes.onGuardFailed(guard, response)
       : response;
   }
 

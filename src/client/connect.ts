@@ -28,7 +28,7 @@ import { WebSocketClient } from './links/web-socket-client.js';
 import type { ConnectOptions } from './options.js';
 
 /** A read that only a leader with a quorum can serve. Whether the key exists does not matter. */
-const leaderProbe: EngineGet = {
+const leaderProbeRequest: EngineGet = {
   kind: 'get',
   key: '\0',
   consistency: { kind: 'linearizable' },
@@ -83,7 +83,7 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
   const engine = allowExitOnIdle
     ? new IdleExitEngine(createRealEnv(network, unrefTimeout), addresses, (done) => network.whenDrained(done))
     : new ClientEngine(createRealEnv(network, platform.setTimeout), addresses);
-  network.attach(engine.handler);
+  network.attach(engine.networkHandler);
   const client = new KvorumClient(engine, timeoutMs, (done) => network.whenDrained(done));
   engine.start();
   if (lazy) return client;
@@ -170,8 +170,8 @@ function waitForLeaderResponse(
 ): Promise<KvorumError | undefined> {
   return new Promise((resolve) => {
     const done: EngineCallback = (result) => resolve(result instanceof KvorumError ? result : undefined);
-    if (signal === undefined) engine.submit(leaderProbe, timeoutMs, done);
-    else submitAbortable(engine, leaderProbe, timeoutMs, signal, done);
+    if (signal === undefined) engine.submit(leaderProbeRequest, timeoutMs, done);
+    else submitAbortable(engine, leaderProbeRequest, timeoutMs, signal, done);
   });
 }
 

@@ -3,7 +3,7 @@
 
 import { toUnpooledBytes, prefixEnd as endOfPrefix, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
-import { checkBound, checkKey } from './arguments.js';
+import { checkRangeBound, checkKey } from './arguments.js';
 import { storeLimits } from './engine/limits.js';
 import type { BytesLike } from './options.js';
 
@@ -42,7 +42,7 @@ export function remainingRange({ start, end }: KeyRange, key: ByteString, revers
  * ```
  */
 export function prefixEnd(prefix: BytesLike): Uint8Array | undefined {
-  const end = endOfPrefix(checkBound(prefix, 'prefix'));
+  const end = endOfPrefix(checkRangeBound(prefix, 'prefix'));
   return end === undefined ? undefined : toUnpooledBytes(end);
 }
 

@@ -10,7 +10,7 @@ export type { ScrubReport };
 /** The symbol that names the client's scrub method, which is not part of the public API. */
 export const scrubMethod = Symbol('scrub');
 
-const windowBytes = 65_536;
+const streamCreditBytes = 65_536;
 
 /**
  * Resolves with the last report, whose state is `intact` or `corrupt`. Rejects with UNSUPPORTED when the node
@@ -40,7 +40,7 @@ export function scrubNode(
       onProgress(report);
     };
     const stream = engine.openStream(
-      { topic: scrubTopic, argument: new Uint8Array(), creditBytes: windowBytes, nodeId },
+      { topic: scrubTopic, argument: new Uint8Array(), creditBytes: streamCreditBytes, nodeId },
       { data, onEnd: (error) => end(scrubError(nodeId, error)) },
     );
     idleTimeout.set(engine.nowMs() + timeoutMs);

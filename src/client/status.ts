@@ -32,7 +32,7 @@ export async function readStatus(
           id: status.nodeId,
           address,
           reachable: true,
-          ...reportFields(status),
+          ...toNodeReportFields(status),
           ...capacityFields(health),
         };
       } catch (error) {
@@ -132,7 +132,7 @@ function capacityFields(health: NodeHealth | undefined): Partial<NodeReport> {
 }
 
 /** The fields of a node's status that appear in its report. */
-function reportFields(status: NodeStatus): Partial<NodeReport> {
+function toNodeReportFields(status: NodeStatus): Partial<NodeReport> {
   return {
     role: status.role,
     state: status.state,

@@ -17,7 +17,7 @@ import { isAborted, abortReason, stopListening, cancelOnAbort } from './abort-si
 import * as check from './arguments.js';
 import { withUpdateContext } from './call-errors.js';
 import type { ClientEngine } from './engine/engine.js';
-import { idleUpdateQueuesMax, updatesWaitingMax } from './engine/limits.js';
+import { idleUpdateQueuesMax, queuedUpdateCallsMax } from './engine/limits.js';
 import { Entry } from './entry.js';
 import type { UpdateFunction } from './api.js';
 
@@ -39,9 +39,9 @@ interface UpdateQueue {
   /** In arrival order. */
   readonly waiters: Set<Waiter>;
   /** The number of writes in the current burst. */
-  burstWriteCount: number;
+  consecutiveWriteCount: number;
   /** The total duration of those writes. */
-  burstMs: number;
+  consecutiveWritesMs: number;
   /** The preceding update's write, within a burst. */
   lastWrite: CompletedWrite | undefined;
 }
@@ -61,11 +61,11 @@ interface CasResult {
   readonly completedWrite: CompletedWrite | undefined;
 }
 
-const burstWritesMax = 16;
+const consecutiveWritesMax = 16;
 /** After this many polls the update writes anyway: a key that changes constantly may never become stable. */
-const pollsMax = 32;
+const stabilityPollsMax = 32;
 /** The cap on the estimated duration of a write. */
-const writeEstimateMsMax = 1_000;
+const writeDurationEstimateMsMax = 1_000;
 
 /** Runs the updates of one client. */
 export class UpdateRunner {
@@ -94,14 +94,14 @@ export class UpdateRunner {
       const { record, completedWrite } = await this.#casLoop(update, calledMs, before);
       if (completedWrite !== undefined) {
         // A win after a conflict means that another client's burst has ended and a new one starts here.
-        if (completedWrite.conflictCount > 0) beginBurst(queue);
-        queue.burstWriteCount++;
-        queue.burstMs += this.#cappedElapsedMs(completedWrite.sentAtMs);
-        if (queue.burstWriteCount < burstWritesMax) {
+        if (completedWrite.conflictCount > 0) resetConsecutiveWrites(queue);
+        queue.consecutiveWriteCount++;
+        queue.consecutiveWritesMs += this.#cappedElapsedMs(completedWrite.sentAtMs);
+        if (queue.consecutiveWriteCount < consecutiveWritesMax) {
           queue.lastWrite = completedWrite;
         } else {
-          yieldMs = queue.burstMs / queue.burstWriteCount;
-          beginBurst(queue);
+          yieldMs = queue.consecutiveWritesMs / queue.consecutiveWriteCount;
+          resetConsecutiveWrites(queue);
         }
       }
       return copyToEntry(record);
@@ -144,7 +144,7 @@ export class UpdateRunner {
   }
 
   /**
-   * Polls until the key has been unchanged for longer than a write takes, at most `pollsMax` times, and
+   * Polls until the key has been unchanged for longer than a write takes, at most `stabilityPollsMax` times, and
    * returns it.
    */
   async #pollUntilStable(
@@ -155,7 +155,7 @@ export class UpdateRunner {
   ): Promise<KeyRecord | undefined> {
     let record = seen;
     let paceMs = writeMs;
-    for (let polls = 0; polls < pollsMax; polls++) {
+    for (let polls = 0; polls < stabilityPollsMax; polls++) {
       const polledMs = this.#engine.nowMs();
       await sleepRandom(this.#engine, paceMs, 2 * paceMs);
       if (this.#engine.nowMs() >= deadlineMs) break;
@@ -180,14 +180,14 @@ export class UpdateRunner {
   }
 
   #cappedElapsedMs(beforeMs: number): number {
-    return Math.min(this.#engine.nowMs() - beforeMs, writeEstimateMsMax);
+    return Math.min(this.#engine.nowMs() - beforeMs, writeDurationEstimateMsMax);
   }
 
   #acquireQueue(key: ByteString): UpdateQueue {
     const queue = this.#idleQueues.get(key) ?? {
       waiters: new Set(),
-      burstWriteCount: 0,
-      burstMs: 0,
+      consecutiveWriteCount: 0,
+      consecutiveWritesMs: 0,
       lastWrite: undefined,
     };
     this.#idleQueues.delete(key);
@@ -211,9 +211,11 @@ export class UpdateRunner {
 
   /** Resolves with `undefined` when the update may run, or with the error that ended its wait. */
   #wait({ waiters }: UpdateQueue, { timeoutMs, signal }: UpdateCall): Promise<KvorumError | undefined> {
-    if (this.#waiterCount >= updatesWaitingMax) {
-      const message = `${updatesWaitingMax} updates of this client are already queued, which is the limit; wait for some to finish`;
-      return Promise.resolve(new KvorumError('OVERLOADED', message, { details: { updatesWaitingMax } }));
+    if (this.#waiterCount >= queuedUpdateCallsMax) {
+      const message = `${queuedUpdateCallsMax} updates of this client are already queued, which is the limit; wait for some to finish`;
+      return Promise.resolve(
+        new KvorumError('OVERLOADED', message, { details: { updatesWaitingMax: queuedUpdateCallsMax } }),
+      );
     }
     return new Promise((resolve) => {
       const end: Waiter = (error) => {
@@ -242,9 +244,9 @@ export class UpdateRunner {
   }
 }
 
-function beginBurst(queue: UpdateQueue): void {
-  queue.burstWriteCount = 0;
-  queue.burstMs = 0;
+function resetConsecutiveWrites(queue: UpdateQueue): void {
+  queue.consecutiveWriteCount = 0;
+  queue.consecutiveWritesMs = 0;
 }
 
 /** Copies the value, so that a caller that modifies it does not affect the next update. */

@@ -3,7 +3,7 @@
 import { render } from 'preact';
 import { App } from './app.js';
 import { asApiError, fetchJson } from './data/api.js';
-import { startPolling } from './data/cluster.js';
+import { startClusterPolling } from './data/cluster.js';
 import { config, consoleSession, type PageConfig } from './data/session.js';
 import { buildJsonCall } from './text/curl.js';
 import { EmptyState } from './ui/parts.js';
@@ -20,7 +20,7 @@ async function start(): Promise<void> {
   }
   if (config.value.needsSession && consoleSession.value === '')
     throw new Error('this tab has no console session; open the newest link in the terminal');
-  startPolling();
+  startClusterPolling();
   render(<App />, document.body);
 }
 

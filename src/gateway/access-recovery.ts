@@ -58,7 +58,7 @@ async function recoverRootAccess(backend: Backend, parts: NodeParts, table: Acce
   const name = tokenUri(parts.options.cluster.tls?.cluster, user);
   const options = { ttlMs: tokenTtlMs, note: `--recover-access on ${parts.options.nodeId}` };
   const { token, id } = await backend.withClient({ name }, (kv) => kv.access.createToken(user, options));
-  parts.node.access.reportRecovery({ name, tokenId: id });
+  parts.node.access.reportLockoutRecovery({ name, tokenId: id });
   const partial = `${path}.partial`;
   await rm(partial, { force: true });
   await writeFile(partial, `${token}\n`, { mode: 0o600, flag: 'wx' });

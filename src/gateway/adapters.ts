@@ -25,7 +25,7 @@ export function mountAdapters(backend: Backend, parts: NodeParts, devOrigin?: st
     config,
     addresses,
     report: parts.report,
-    responseCountByStatus: parts.metrics.httpResponses,
+    responseCountByStatus: parts.metrics.httpResponseCounts,
   });
   if (config?.enabled !== false) {
     const { network } = parts.listeners;

@@ -16,7 +16,7 @@ import { GatewayEngine } from './engine.js';
 export const enginesMax = 512;
 
 /** The tokens and addresses that an engine remembers. Forgetting one costs only its cached TTL leases. */
-const viewsMax = 4_096;
+const principalViewsPerEngineMax = 4_096;
 
 /**
  * An unused engine is closed after one to two such periods, and no engine is evicted before it is this old. A
@@ -55,14 +55,14 @@ export class PooledEngine {
     this.engine.start();
   }
 
-  getOrCreateView(principal: Principal): PrincipalEngineView {
+  getOrCreatePrincipalView(principal: Principal): PrincipalEngineView {
     const key = principalKey(principal);
     let view = this.viewsByPrincipal.get(key);
     if (view === undefined) {
       const requester = { principal: withoutAddress(principal), address: principal.address ?? '' };
-      view = new PrincipalEngineView(key === principal.name ? this.engine : this.engine.createView(requester));
+      view = new PrincipalEngineView(key === principal.name ? this.engine : this.engine.createRequesterView(requester));
       const [oldest = key] = this.viewsByPrincipal.keys();
-      if (this.viewsByPrincipal.size >= viewsMax) this.viewsByPrincipal.delete(oldest);
+      if (this.viewsByPrincipal.size >= principalViewsPerEngineMax) this.viewsByPrincipal.delete(oldest);
       this.viewsByPrincipal.set(key, view);
     }
     view.wasUsedSinceSweep = true;
@@ -70,7 +70,7 @@ export class PooledEngine {
   }
 
   /** Forgets the views that were not used since the last call. */
-  sweepViews(): void {
+  sweepPrincipalViews(): void {
     for (const [key, view] of this.viewsByPrincipal) {
       if (!view.wasUsedSinceSweep) this.viewsByPrincipal.delete(key);
       view.wasUsedSinceSweep = false;
@@ -147,7 +147,7 @@ export class EnginePool {
       for (const [key, pooled] of this.enginesByPrincipal) {
         if (pooled.refCount === 0 && !pooled.wasUsedSinceSweep) this.remove(key, pooled);
         pooled.wasUsedSinceSweep = false;
-        pooled.sweepViews();
+        pooled.sweepPrincipalViews();
       }
       this.scheduleSweep();
     });

@@ -89,14 +89,14 @@ export class GatewayEngine extends ClientEngine {
   /** Resolves once the first attempt to connect has ended, after which the members are known. */
   readonly firstDialCompleted: Promise<void>;
   private onDialed: () => void = () => undefined;
-  private readonly gateway: GatewayContext;
+  private readonly gatewayContext: GatewayContext;
   private readonly network: InProcessNetwork;
 
-  constructor(gateway: GatewayContext, principal: Principal) {
-    const network: InProcessNetwork = new InProcessNetwork(gateway, principal, () => this.handler);
+  constructor(gatewayContext: GatewayContext, principal: Principal) {
+    const network: InProcessNetwork = new InProcessNetwork(gatewayContext, principal, () => this.networkHandler);
     const limits = { requestBytesMax: engineBytesMax };
-    super({ ...gateway.env, network }, { endpoints: ['local'], dialsMembers: false, limits });
-    this.gateway = gateway;
+    super({ ...gatewayContext.env, network }, { endpoints: ['local'], dialsMembers: false, limits });
+    this.gatewayContext = gatewayContext;
     this.network = network;
     this.firstDialCompleted = new Promise((resolve) => (this.onDialed = resolve));
   }
@@ -105,7 +105,7 @@ export class GatewayEngine extends ClientEngine {
    * The engine as one of the user's tokens or addresses sees it: its requests are made by `requester`. Streams
    * cannot be attributed like that, and would outlive the token, so it opens none.
    */
-  createView(requester: LinkRequester): ClientEngine {
+  createRequesterView(requester: LinkRequester): ClientEngine {
     const submitCancellable: ClientEngine['submitCancellable'] = (request, timeoutMs, done) => {
       // The engine sends nothing before the end of the tick.
       const pending = this.submitCancellable(request, timeoutMs, done);
@@ -148,7 +148,9 @@ export class GatewayEngine extends ClientEngine {
 
   /** Retrying cannot help while the leader runs a version that accepts no relayed requests. */
   protected override findRejection(request: PendingRequest): KvorumError | undefined {
-    const obstacle = requestTraits(request.request).isMutation ? this.gateway.node.versionMismatch : undefined;
+    const obstacle = requestTraits(request.request).isMutation
+      ? this.gatewayContext.node.leaderVersionWarning
+      : undefined;
     if (obstacle === undefined) return super.findRejection(request);
     return new KvorumError('UNAVAILABLE', obstacle, { details: { cause: 'UNSUPPORTED' } });
   }
@@ -168,7 +170,7 @@ export class GatewayEngine extends ClientEngine {
   }
 
   protected override wrapCallback(_request: EngineRequest, done: EngineCallback): EngineCallback {
-    const { waitTracker } = this.gateway;
+    const { waitTracker } = this.gatewayContext;
     if (waitTracker === undefined) return done;
     waitTracker.beginWait();
     return (result) => {
@@ -178,10 +180,10 @@ export class GatewayEngine extends ClientEngine {
   }
 
   override beginCallerWait(): void {
-    this.gateway.waitTracker?.beginWait();
+    this.gatewayContext.waitTracker?.beginWait();
   }
 
   override endCallerWait(): void {
-    this.gateway.waitTracker?.endWait();
+    this.gatewayContext.waitTracker?.endWait();
   }
 }

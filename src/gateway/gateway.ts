@@ -74,7 +74,7 @@ export class Gateway implements Backend {
         if (result instanceof KvorumError) reject(closedToUnavailable(result));
         else resolve(result as unknown as RequestResult<Request>);
       };
-      const { engine } = pooled.getOrCreateView(call.principal);
+      const { engine } = pooled.getOrCreatePrincipalView(call.principal);
       if (call.signal === undefined) engine.submit(command, timeoutMs, done);
       else submitAbortable(engine, command, timeoutMs, call.signal, done);
     });
@@ -109,7 +109,7 @@ export class Gateway implements Backend {
     const pooled = this.engines.acquire(principal);
     try {
       await this.trackWait(pooled.engine.firstDialCompleted);
-      return await use(pooled.getOrCreateView(principal).client);
+      return await use(pooled.getOrCreatePrincipalView(principal).client);
     } catch (error) {
       throw KvorumError.is(error) ? closedToUnavailable(error) : error;
     } finally {
@@ -164,19 +164,19 @@ export class Gateway implements Backend {
   }
 
   cluster(): ClusterInfo | undefined {
-    const { serving } = this.context.node;
-    if (serving === undefined) return undefined;
-    const { raft } = serving.replica;
-    const { revision, compactedRevision, prunedRevision } = serving.openedStore.stateMachine;
+    const { stateIfServing } = this.context.node;
+    if (stateIfServing === undefined) return undefined;
+    const { raft } = stateIfServing.replica;
+    const { revision, compactedRevision, prunedRevision } = stateIfServing.openedStore.stateMachine;
     return {
-      clusterId: serving.bootstrap.clusterId,
-      nodeId: serving.localIdentity.nodeId,
+      clusterId: stateIfServing.bootstrap.clusterId,
+      nodeId: stateIfServing.localIdentity.nodeId,
       leaderId: raft.leaderId,
       term: raft.currentTerm,
       revision,
       compactedRevision,
       oldestWatchRevision: prunedRevision + 1,
-      formatLevel: findFormatLevel(serving),
+      formatLevel: findFormatLevel(stateIfServing),
     };
   }
 

@@ -6,7 +6,7 @@ import type { LinkRequester } from '../server/api/delegated-caller.js';
 /** The engine's limit on pending requests bounds the queue. */
 export class RequesterQueue {
   private items: { readonly requestId: number; readonly requester: LinkRequester | undefined }[] = [];
-  private head = 0;
+  private headIndex = 0;
 
   /** The ids must ascend. */
   add(requestId: number, requester: LinkRequester | undefined): void {
@@ -18,12 +18,12 @@ export class RequesterQueue {
    * must not be served without its token.
    */
   take(requestId: number): LinkRequester | undefined {
-    while ((this.items[this.head]?.requestId ?? Infinity) < requestId) this.head++;
-    const item = this.items[this.head];
+    while ((this.items[this.headIndex]?.requestId ?? Infinity) < requestId) this.headIndex++;
+    const item = this.items[this.headIndex];
     if (item?.requestId !== requestId) throw new KvorumError('INTERNAL', `request ${requestId} has no requester`);
-    if (2 * ++this.head >= this.items.length) {
-      this.items = this.items.slice(this.head);
-      this.head = 0;
+    if (2 * ++this.headIndex >= this.items.length) {
+      this.items = this.items.slice(this.headIndex);
+      this.headIndex = 0;
     }
     return item.requester;
   }

@@ -1,7 +1,7 @@
 // Shares the result of a read among the callers that one change has woken, such as long polls. Each caller
 // runs its own query first, so it gets only what it may read.
 
-import { sharedBytesMin, LruValueCache } from '../base/sharing.js';
+import { sharedEncodingBytesMin, LruValueCache } from '../base/sharing.js';
 import type { KeyRecord } from '../kv/commands.js';
 import type { Backend } from './backend.js';
 
@@ -16,7 +16,7 @@ export class RecordResultCache<Result> {
   /** The result for exactly these records. `create` must depend on nothing else. */
   getOrCreate(backend: Backend, records: readonly (KeyRecord & { sub?: number })[], create: () => Result): Result {
     const bytes = records.reduce((sum, { key, value }) => sum + key.length + value.length + recordOverheadBytes, 0);
-    if (bytes < sharedBytesMin) return create();
+    if (bytes < sharedEncodingBytesMin) return create();
     const values = this.cachesByBackend.get(backend) ?? new LruValueCache<Result>(cacheBytesMax);
     this.cachesByBackend.set(backend, values);
     const name = records.map(({ key, modRevision, sub }) => `${modRevision} ${sub} ${key.length} ${key}`).join('');

@@ -20,12 +20,12 @@ import { runValidation } from './validation.js';
 const deliveriesPerTickMax = 256;
 
 /**
- * Each delivery of changes makes the node count as busy for this much longer, up to `holdMsMax` from now. The
- * watch's next frames are held until then, unless that is less than `holdMsMin` away.
+ * Each delivery of changes makes the node count as busy for this much longer, up to `batchDelayMsMax` from now. The
+ * watch's next frames are held until then, unless that is less than `batchDelayMsMin` away.
  */
-const busyMsPerDelivery = 0.5;
-const holdMsMin = 4;
-const holdMsMax = 25;
+const batchDelayMsPerDelivery = 0.5;
+const batchDelayMsMin = 4;
+const batchDelayMsMax = 25;
 
 /** A watch of a user at its rate limit waits, as a query does. After this long it is refused. */
 const rateLimitWaitMsMax = 7_000;
@@ -50,10 +50,10 @@ class LocalWatch implements WatchHandle {
   /** Bytes that the reader has received and not consumed. */
   private unconsumedBytes = 0;
   /** Frames that the node has sent and the reader has not received. Bounded by the credit. */
-  queuedFrameCount: (StreamData | StreamEnd)[] = [];
+  queuedFrames: (StreamData | StreamEnd)[] = [];
   /** What remains of the credit at the node. */
   creditBytes: number;
-  holdUntilMs: Millis = -Infinity;
+  holdFramesUntilMs: Millis = -Infinity;
 
   constructor(context: GatewayContext, owner: WatchRunner, listener: WatchListener, creditBytes: number) {
     this.context = context;
@@ -81,7 +81,7 @@ class LocalWatch implements WatchHandle {
   }
 
   syncedRevision(): Revision | undefined {
-    if (this.isEnded || this.stream === undefined || this.queuedFrameCount.length > 0) return undefined;
+    if (this.isEnded || this.stream === undefined || this.queuedFrames.length > 0) return undefined;
     return this.context.node.localRequests.syncedRevision(this.stream.caller, this.stream.requestId);
   }
 
@@ -96,7 +96,7 @@ class LocalWatch implements WatchHandle {
 
   /** Passes the queued frames to the reader. Returns whether they held changes. */
   deliver(): boolean {
-    const frames = this.queuedFrameCount;
+    const frames = this.queuedFrames;
     let hasChanges = false;
     for (let frame = frames.shift(); frame !== undefined; frame = frames.shift()) {
       const events = this.deliverFrame(frame, frames[0]?.kind === 'streamData');
@@ -139,8 +139,8 @@ export class WatchRunner {
   private readonly context: GatewayContext;
   private readonly callerPool: PrincipalCallerPool;
   /** The watches whose frames are delivered in the next ticks, and those whose frames wait for `holdTimer`. */
-  private readonly ready = new Set<LocalWatch>();
-  private readonly held = new Set<LocalWatch>();
+  private readonly readyWatches = new Set<LocalWatch>();
+  private readonly heldWatches = new Set<LocalWatch>();
   private holdTimer: TimerHandle | undefined;
   private busyUntilMs: Millis = -Infinity;
   private isDeliveryScheduled = false;
@@ -191,29 +191,29 @@ export class WatchRunner {
   private enqueue(watch: LocalWatch, frame: StreamData | StreamEnd): void {
     const { clock, timers } = this.context.env;
     if (frame.kind === 'streamData') watch.creditBytes -= frame.payload.length;
-    const isFirst = watch.queuedFrameCount.push(frame) === 1;
+    const isFirst = watch.queuedFrames.push(frame) === 1;
     // Holding a watch without credit would limit its throughput.
     if (frame.kind === 'streamEnd' || watch.creditBytes <= 0) return this.markReady(watch);
     if (!isFirst) return;
-    const holdMs = watch.holdUntilMs - clock.nowMs();
-    if (holdMs < holdMsMin || watch.listener.isUrgent === true) return this.markReady(watch);
-    this.held.add(watch);
-    this.holdTimer ??= timers.set(Math.ceil(holdMs), () => this.releaseHeld());
+    const holdMs = watch.holdFramesUntilMs - clock.nowMs();
+    if (holdMs < batchDelayMsMin || watch.listener.isUrgent === true) return this.markReady(watch);
+    this.heldWatches.add(watch);
+    this.holdTimer ??= timers.set(Math.ceil(holdMs), () => this.releaseHeldWatches());
   }
 
   releaseIfHeld(watch: LocalWatch): void {
-    if (this.held.has(watch)) this.markReady(watch);
+    if (this.heldWatches.has(watch)) this.markReady(watch);
   }
 
-  private releaseHeld(): void {
+  private releaseHeldWatches(): void {
     if (this.holdTimer !== undefined) this.context.env.timers.clear(this.holdTimer);
     this.holdTimer = undefined;
-    for (const watch of this.held) this.markReady(watch);
+    for (const watch of this.heldWatches) this.markReady(watch);
   }
 
   private markReady(watch: LocalWatch): void {
-    this.held.delete(watch);
-    this.ready.add(watch);
+    this.heldWatches.delete(watch);
+    this.readyWatches.add(watch);
     this.deliverLater();
   }
 
@@ -241,23 +241,23 @@ export class WatchRunner {
 
   /** Passes all queued events to their readers. */
   deliver(): void {
-    this.releaseHeld();
+    this.releaseHeldWatches();
     this.deliverReady(Infinity);
   }
 
   private deliverReady(deliveriesMax: number): void {
     const served: LocalWatch[] = [];
     let deliveries = 0;
-    for (const watch of this.ready) {
+    for (const watch of this.readyWatches) {
       if (++deliveries > deliveriesMax) break;
-      this.ready.delete(watch);
+      this.readyWatches.delete(watch);
       if (watch.deliver()) served.push(watch);
     }
-    if (this.ready.size > 0) this.deliverLater();
+    if (this.readyWatches.size > 0) this.deliverLater();
     const nowMs = this.context.env.clock.nowMs();
-    const busyMs = Math.max(0, this.busyUntilMs - nowMs) + served.length * busyMsPerDelivery;
-    this.busyUntilMs = nowMs + Math.min(busyMs, holdMsMax);
-    for (const watch of served) watch.holdUntilMs = this.busyUntilMs;
+    const busyMs = Math.max(0, this.busyUntilMs - nowMs) + served.length * batchDelayMsPerDelivery;
+    this.busyUntilMs = nowMs + Math.min(busyMs, batchDelayMsMax);
+    for (const watch of served) watch.holdFramesUntilMs = this.busyUntilMs;
   }
 }
 

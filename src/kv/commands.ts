@@ -69,16 +69,16 @@ export interface SessionSlot extends SessionEpoch {
  * because a cluster that has lost log entries reuses their indexes, so two sessions can have the same epoch.
  */
 export interface SlotClaim extends SessionSlot {
-  readonly firstIdWord: number;
-  readonly secondIdWord: number;
+  readonly sessionIdFirstInt32: number;
+  readonly sessionIdSecondInt32: number;
 }
 
 /** Builds the claim that a command must carry to be accepted for the session with this id. */
 export function createSlotClaim(id: SessionId, slot: number, { epochIndex, epochPosition }: SessionEpoch): SlotClaim {
   const bytes = fromByteString(id);
-  const firstIdWord = int32At(bytes, 0);
-  const secondIdWord = int32At(bytes, 4);
-  return { slot, epochIndex, epochPosition, firstIdWord, secondIdWord };
+  const sessionIdFirstInt32 = int32At(bytes, 0);
+  const sessionIdSecondInt32 = int32At(bytes, 4);
+  return { slot, epochIndex, epochPosition, sessionIdFirstInt32, sessionIdSecondInt32 };
 }
 
 /** A session header that identifies the session by slot. Never used with sequence 1. */
@@ -253,7 +253,7 @@ export interface CompactOperation {
  * Turns revision 0 into an empty revision 1, and has no effect at any other revision. etcd clients read
  * revision 0 as "the latest", so it cannot name a state.
  */
-export interface BeginRevisionsOperation {
+export interface EnsureNonzeroRevisionOperation {
   readonly kind: 'beginRevisions';
 }
 
@@ -322,7 +322,7 @@ export type ClientOperation =
   | TransactionOperation
   | CompactOperation
   | BumpRevisionOperation
-  | BeginRevisionsOperation
+  | EnsureNonzeroRevisionOperation
   | GrantLeaseOperation
   | RenewLeasesOperation
   | RevokeLeaseOperation

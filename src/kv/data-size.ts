@@ -5,7 +5,7 @@
 import type { ByteString } from '../base/bytes.js';
 import type { DoneCallback } from '../base/env.js';
 import { sliceKeysMax } from './reading/pages.js';
-import type { KeyHead } from './records/schema.js';
+import type { LatestKeyMeta } from './records/schema.js';
 import { putSizeOperation, readSavedSize, sizeKey, type ContentHashFields } from './records/size-record.js';
 import type { OrderedStore, StoreOperation } from './store.js';
 import { scan, type Throttle, type ScanSource, type RecordVisitor } from './reading/scan.js';
@@ -19,7 +19,7 @@ export function entryDataBytes(key: ByteString, valueBytes: number): number {
 }
 
 /** How much the data grows when `head` replaces `replaced` as the latest state of the key. */
-export function dataGrowthBytes(key: ByteString, replaced: KeyHead | undefined, head: KeyHead): number {
+export function dataGrowthBytes(key: ByteString, replaced: LatestKeyMeta | undefined, head: LatestKeyMeta): number {
   const before = replaced === undefined || replaced.deleted ? 0 : entryDataBytes(key, replaced.valueBytes);
   return (head.deleted ? 0 : entryDataBytes(key, head.valueBytes)) - before;
 }
@@ -27,7 +27,7 @@ export function dataGrowthBytes(key: ByteString, replaced: KeyHead | undefined, 
 /** What is known of the size before it is measured. */
 export interface SizeEstimate {
   /** The last size that was saved, which an older release has not updated; 0 if there is none. */
-  readonly outdatedBytes: number;
+  readonly staleSavedSizeBytes: number;
   /** The growth since the store was loaded. May be negative. */
   readonly growthBytes: number;
 }
@@ -35,22 +35,22 @@ export interface SizeEstimate {
 export class DataSize {
   /** The growth from the loaded state to the last entry that was applied in full. May be negative. */
   growthBytes = 0;
-  outdatedBytes = 0;
+  staleSavedSizeBytes = 0;
   /** A scan has found the size, and no flush has saved it yet. */
   isUnsaved = false;
   /** The size of the loaded state; `undefined` until it is known. */
-  private baseBytes: number | undefined;
+  private bytesAtLoad: number | undefined;
 
   get bytes(): number | undefined {
-    return this.baseBytes === undefined ? undefined : this.baseBytes + this.growthBytes;
+    return this.bytesAtLoad === undefined ? undefined : this.bytesAtLoad + this.growthBytes;
   }
 
   /** `applied` describes the store's state; it is `undefined` for a new store. Throws CORRUPT. */
   load(store: Pick<OrderedStore, 'getSync'>, applied: ContentHashFields | undefined): void {
     const isEmpty = applied === undefined || (applied.contentHashHigh === 0 && applied.contentHashLow === 0);
     const saved = isEmpty ? { dataBytes: 0, isCurrent: true } : readSavedSize(store.getSync(sizeKey), applied);
-    if (saved?.isCurrent === true) this.baseBytes = saved.dataBytes;
-    else this.outdatedBytes = saved?.dataBytes ?? 0;
+    if (saved?.isCurrent === true) this.bytesAtLoad = saved.dataBytes;
+    else this.staleSavedSizeBytes = saved?.dataBytes ?? 0;
   }
 
   /** Adds the size, if it is known, to the batch of a flush. `content` is the current content hash. */
@@ -62,9 +62,9 @@ export class DataSize {
 
   /** Scans the keys at the current revision. Fails like a range read. */
   measure(source: ScanSource, throttle: Throttle, done: DoneCallback): void {
-    let baseBytes = -this.growthBytes;
+    let bytesAtLoad = -this.growthBytes;
     const visit: RecordVisitor = (key, { valueBytes }) => {
-      baseBytes += entryDataBytes(key, valueBytes);
+      bytesAtLoad += entryDataBytes(key, valueBytes);
       return true;
     };
     const span = { start: '', end: undefined };
@@ -72,7 +72,7 @@ export class DataSize {
     const limits = { sliceKeysMax, batchBytesMax: scanBatchBytes };
     scan(source, { span, reverse: false, revision, requiredData: 'heads', ...limits, throttle }, visit, (error) => {
       if (error === undefined) {
-        this.baseBytes = baseBytes;
+        this.bytesAtLoad = bytesAtLoad;
         this.isUnsaved = true;
       }
       done(error);

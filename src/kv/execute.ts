@@ -14,7 +14,7 @@ import type {
   LeaderCommand,
 } from './commands.js';
 import { findNewestFeature, type CommandLevels } from './format-level.js';
-import { liveHead } from './operations/keys/condition.js';
+import { latestMetaIfLive } from './operations/keys/condition.js';
 import { leaderCommandRules, operationRules } from './operations/index.js';
 import type { Prefetch } from './operations/prefetch.js';
 import type { OperationRule, OperationState } from './operations/rule.js';
@@ -134,7 +134,7 @@ export class Executor {
     const { code, revision, count, path } = result;
     context.effectsHash.addNumber(numberByResultCode[code]).addNumber(revision).addNumber(count);
     if (path !== undefined) context.effectsHash.addText(path);
-    if (session !== undefined) this.state.tables.sessions.hashState(session, sequence, context.effectsHash);
+    if (session !== undefined) this.state.tables.sessions.addSessionToStateHash(session, sequence, context.effectsHash);
     return result;
   }
 
@@ -168,7 +168,7 @@ export class Executor {
   /** Whether the lock that guards the command still has the same holder. */
   private isGuardSatisfied({ guard }: ClientCommand): boolean {
     if (guard === undefined) return true;
-    return liveHead(this.state.memtables.head(guard.key))?.createRevision === guard.createRevision;
+    return latestMetaIfLive(this.state.memtables.latestMeta(guard.key))?.createRevision === guard.createRevision;
   }
 
   /** Whether all ranges that the command needs have been fetched. If not, sets `context.neededRange`. */

@@ -36,7 +36,7 @@ import type { OrderedStore, StoreOperation, StoreRecord } from './store.js';
 /** Records deleted per batch. A revision is never split, so a batch may hold more. */
 const sliceRecordsMax = 8_192;
 /** Records per fetch of `warmPageCache`. A flush waits for the fetch in progress. */
-const warmedRecordsMax = 256;
+const cacheWarmupRecordsMax = 256;
 
 /** One batch of deletions, covering history through a revision. */
 interface DeletionBatch {
@@ -151,7 +151,7 @@ export class GarbageCollector {
   private warmPageCache(deletions: readonly HistoryPosition[], offset: number, done: DoneCallback): void {
     const isSlow = [versionPrefix, livePrefix].some((prefix) => this.store.isSlow?.(prefix) === true);
     if (offset >= deletions.length || !isSlow) return done(undefined);
-    const end = offset + warmedRecordsMax;
+    const end = offset + cacheWarmupRecordsMax;
     const storeKeys = deletions.slice(offset, end).map(({ revision, sub }) => versionKey(revision, sub));
     this.store.fetchMany(storeKeys, (error, records) => {
       const tombstoneKeys: ByteString[] = [];

@@ -18,11 +18,11 @@ import { conditionHolds } from './operations/keys/condition.js';
 import { numberCompareHolds } from './operations/transactions/compare.js';
 import { integerBytesMax, applyMutation } from './operations/transactions/mutations.js';
 import { isSpan, type LeafStep } from './operations/transactions/walk.js';
-import type { KeyHead } from './records/schema.js';
+import type { LatestKeyMeta } from './records/schema.js';
 
 /** The current state. Both methods return `undefined` for a missing key. */
 export interface CurrentKeyReader {
-  liveHead(key: ByteString): KeyHead | undefined;
+  latestMetaIfLive(key: ByteString): LatestKeyMeta | undefined;
   get(key: ByteString): KeyRecord | undefined;
 }
 
@@ -124,7 +124,7 @@ class GrowthEstimator {
   /** Returns `undefined` for a compare that needs more than one head. */
   private evaluate(compare: Compare): boolean | undefined {
     if (compare.kind === 'unchanged' || compare.kind === 'value' || isSpan(compare.of)) return undefined;
-    const isTrue = numberCompareHolds(compare, this.source.liveHead(compare.of));
+    const isTrue = numberCompareHolds(compare, this.source.latestMetaIfLive(compare.of));
     const isFence = compare.kind === 'modRevision' && compare.relation === '=' && compare.number > 0;
     if (isTrue && isFence) this.guardKeys.push(compare.of);
     return isTrue;
@@ -154,7 +154,7 @@ class GrowthEstimator {
   }
 
   private estimatePut(step: PutOperation): number {
-    const head = this.source.liveHead(step.key);
+    const head = this.source.latestMetaIfLive(step.key);
     this.writtenKeys.add(step.key);
     this.areAllWritesLeased &&= step.leaseId !== undefined;
     if (step.keepValue === true || (this.branchesToEstimate === 'selected' && !conditionHolds(step.condition, head)))
@@ -163,7 +163,7 @@ class GrowthEstimator {
   }
 
   private estimateMutation(step: MutateStep): number {
-    const head = this.source.liveHead(step.key);
+    const head = this.source.latestMetaIfLive(step.key);
     this.writtenKeys.add(step.key);
     this.areAllWritesLeased = false;
     if (head === undefined) return stepGrowthBytesMax(step);
@@ -175,7 +175,7 @@ class GrowthEstimator {
   }
 
   private estimateDelete(key: ByteString): number {
-    const head = this.source.liveHead(key);
+    const head = this.source.latestMetaIfLive(key);
     this.writtenKeys.add(key);
     if (head === undefined) return 0;
     this.hasDeletes = true;

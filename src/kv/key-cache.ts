@@ -17,14 +17,14 @@ import {
   putUint32,
   type ByteString,
 } from '../base/bytes.js';
-import { headBytes, readHead, writeHead, type KeyHead } from './records/schema.js';
+import { latestMetaBytes, readLatestMeta, writeLatestMeta, type LatestKeyMeta } from './records/schema.js';
 
 // Record layout: u32 record length, u32 slot, u32 key length, u8 used in this pass, u8 has value; then the
 // key, head and value, and possibly unused space left from an earlier state.
 const slotOffset = 4;
 const keyLengthOffset = 8;
-const usedFlagOffset = 12;
-const valueFlagOffset = 13;
+const recentlyUsedFlagOffset = 12;
+const hasValueFlagOffset = 13;
 const keyOffset = 14;
 
 /** A slot is two words: the key's hash, and the offset of its record plus 1 (0 if the slot is free). */
@@ -73,33 +73,33 @@ export class KeyCache {
     return this.ring.usedBytes;
   }
 
-  get(key: ByteString): KeyHead | undefined {
+  get(key: ByteString): LatestKeyMeta | undefined {
     const { ring } = this;
     const at = ring.find(key);
     if (at === noSlot) return undefined;
-    ring.records[at + usedFlagOffset] = 1;
-    return readHead(ring.records, at + keyOffset + key.length);
+    ring.records[at + recentlyUsedFlagOffset] = 1;
+    return readLatestMeta(ring.records, at + keyOffset + key.length);
   }
 
   /** Returns a copy of the key's value if it is cached. `head` must be the key's latest state. */
-  getValue(key: ByteString, head: KeyHead): Uint8Array | undefined {
+  getValue(key: ByteString, head: LatestKeyMeta): Uint8Array | undefined {
     const { ring } = this;
     const at = ring.find(key);
-    if (at === noSlot || ring.records[at + valueFlagOffset] === 0) return undefined;
-    const valueAt = at + keyOffset + key.length + headBytes(head);
+    if (at === noSlot || ring.records[at + hasValueFlagOffset] === 0) return undefined;
+    const valueAt = at + keyOffset + key.length + latestMetaBytes(head);
     return copyToPooled(ring.records.subarray(valueAt, valueAt + head.valueBytes));
   }
 
   /** Records the latest state of a key. Must be called for every write. */
-  set(key: ByteString, head: KeyHead): void {
+  set(key: ByteString, head: LatestKeyMeta): void {
     if (this.ring.isFull) this.grow();
     if (this.ring.find(key) !== noSlot || this.ring.shouldAdmitNewKey()) this.write(key, head, undefined);
   }
 
   /** Caches the value of the key's latest state. The caller has verified its checksum. */
-  setValue(key: ByteString, head: KeyHead, value: Uint8Array): void {
+  setValue(key: ByteString, head: LatestKeyMeta, value: Uint8Array): void {
     const at = this.ring.find(key);
-    if (at === noSlot || this.ring.records[at + valueFlagOffset] === 1) return;
+    if (at === noSlot || this.ring.records[at + hasValueFlagOffset] === 1) return;
     if (value.length > smallValueBytesMax) {
       if (value.length > this.bytesMax * valueFractionMax) return;
       if (value.length > this.ring.capacityBytes * valueFractionMax) this.grow();
@@ -112,13 +112,13 @@ export class KeyCache {
     if (this.ring.capacityBytes < this.bytesMax) this.ring = new RingBuffer(this.bytesMax);
   }
 
-  private write(key: ByteString, head: KeyHead, value: Uint8Array | undefined): void {
+  private write(key: ByteString, head: LatestKeyMeta, value: Uint8Array | undefined): void {
     const { ring } = this;
-    const valueAt = keyOffset + key.length + headBytes(head);
+    const valueAt = keyOffset + key.length + latestMetaBytes(head);
     const at = ring.reserve(key, valueAt + (value?.length ?? 0));
     if (at === noSlot) return;
-    writeHead(ring.records, head, at + keyOffset + key.length);
-    ring.records[at + valueFlagOffset] = value === undefined ? 0 : 1;
+    writeLatestMeta(ring.records, head, at + keyOffset + key.length);
+    ring.records[at + hasValueFlagOffset] = value === undefined ? 0 : 1;
     if (value !== undefined) ring.records.set(value, at + valueAt);
   }
 }
@@ -193,7 +193,7 @@ class RingBuffer {
     putUint32(records, length, at);
     putUint32(records, slot, at + slotOffset);
     putUint32(records, key.length, at + keyLengthOffset);
-    records[at + usedFlagOffset] = 0;
+    records[at + recentlyUsedFlagOffset] = 0;
     writeByteString(records, at + keyOffset, key);
     return at;
   }
@@ -220,7 +220,7 @@ class RingBuffer {
     const end = first + wordsPerBucket;
     for (let slot = first; slot < end; slot += wordsPerSlot) if (this.recordOffset(slot) === noSlot) return slot;
     for (let slot = first; slot < end; slot += wordsPerSlot) {
-      if (this.records[this.recordOffset(slot) + usedFlagOffset] === 0) return slot;
+      if (this.records[this.recordOffset(slot) + recentlyUsedFlagOffset] === 0) return slot;
     }
     return first;
   }
@@ -253,11 +253,11 @@ class RingBuffer {
     const slot = uint32At(records, at + slotOffset);
     this.oldestOffset += uint32At(records, at);
     if (this.recordOffset(slot) !== at) return 0;
-    if (!maySpare || records[at + usedFlagOffset] === 0) {
+    if (!maySpare || records[at + recentlyUsedFlagOffset] === 0) {
       slots[slot + 1] = 0;
       return 0;
     }
-    records[at + usedFlagOffset] = 0;
+    records[at + recentlyUsedFlagOffset] = 0;
     records.copyWithin(this.writeOffset, at, this.oldestOffset);
     slots[slot + 1] = this.writeOffset + 1;
     this.writeOffset += this.oldestOffset - at;

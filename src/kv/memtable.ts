@@ -9,13 +9,13 @@ import { checksumBytes, writeChecksum } from './records/checksum.js';
 import {
   encodeLive,
   encodeTombstone,
-  headBytes,
+  latestMetaBytes,
   liveKey,
-  readHead,
+  readLatestMeta,
   tombstoneKey,
   versionKey,
-  writeHead,
-  type KeyHead,
+  writeLatestMeta,
+  type LatestKeyMeta,
   type HistoryPosition,
   type Version,
 } from './records/schema.js';
@@ -43,8 +43,8 @@ const spareBlocksMax = 256;
 // Layout of a version in a block: u32 start of its history (`V/`) record, u32 end of that record, its head
 // (`L/`) record, which holds the key's metadata and gets its checksum at flush time, and then the `V/`
 // record. records/schema.ts describes these records.
-const endOffset = 4;
-const headOffset = 8;
+const recordEndFieldOffset = 4;
+const latestMetaOffset = 8;
 
 /**
  * A version object, or the address of a packed version: block number times `blockBytes`, plus the offset in
@@ -64,10 +64,10 @@ export class Memtable {
   private readonly subRevisions: number[] = [];
   private readonly versions: StoredVersion[] = [];
   /** The newest version or tombstone of each key. */
-  private readonly headsByKey = new Map<ByteString, StoredVersion>();
+  private readonly latestVersionByKey = new Map<ByteString, StoredVersion>();
   /** Keys that have or had a tombstone, so the store may hold a tombstone (`T/`) record for them. */
   private readonly everDeletedKeys = new Set<ByteString>();
-  /** Invariant: `sortedKeys` and `unsortedKeys` together are the keys of `headsByKey`, each once. */
+  /** Invariant: `sortedKeys` and `unsortedKeys` together are the keys of `latestVersionByKey`, each once. */
   private sortedKeys: ByteString[] = [];
   private unsortedKeys: ByteString[] = [];
 
@@ -87,9 +87,9 @@ export class Memtable {
     this.revisions.push(version.modRevision);
     this.subRevisions.push(version.sub);
     this.versions.push(stored);
-    const { size } = this.headsByKey;
-    this.headsByKey.set(key, stored);
-    if (this.headsByKey.size > size) this.unsortedKeys.push(key);
+    const { size } = this.latestVersionByKey;
+    this.latestVersionByKey.set(key, stored);
+    if (this.latestVersionByKey.size > size) this.unsortedKeys.push(key);
     if (version.deleted) this.everDeletedKeys.add(key);
     this.sizeBytes += versionOverheadBytes + 2 * key.length + valueBytes;
   }
@@ -103,14 +103,14 @@ export class Memtable {
   }
 
   /** The key's latest state in this memtable. */
-  head(key: ByteString): KeyHead | undefined {
-    const stored = this.headsByKey.get(key);
-    return stored === undefined ? undefined : this.unpackHead(stored);
+  latestMeta(key: ByteString): LatestKeyMeta | undefined {
+    const stored = this.latestVersionByKey.get(key);
+    return stored === undefined ? undefined : this.unpackLatestMeta(stored);
   }
 
-  /** Like `head`, with the value and the link to the previous version. */
+  /** Like `latestMeta`, with the value and the link to the previous version. */
   newestVersion(key: ByteString): Version | undefined {
-    const stored = this.headsByKey.get(key);
+    const stored = this.latestVersionByKey.get(key);
     return stored === undefined ? undefined : this.unpackVersion(stored);
   }
 
@@ -170,11 +170,11 @@ export class Memtable {
     }
     const rest = superseded.end();
     if (rest !== undefined) yield putSupersededRecord(rest);
-    for (const { 0: key, 1: stored } of this.headsByKey) {
+    for (const { 0: key, 1: stored } of this.latestVersionByKey) {
       const wasDeleted = this.everDeletedKeys.has(key);
-      if (wasDeleted && this.unpackHead(stored).deleted) {
+      if (wasDeleted && this.unpackLatestMeta(stored).deleted) {
         yield { type: 'delete', key: liveKey(key) };
-        yield { type: 'put', key: tombstoneKey(key), value: encodeTombstone(this.unpackHead(stored)) };
+        yield { type: 'put', key: tombstoneKey(key), value: encodeTombstone(this.unpackLatestMeta(stored)) };
       } else {
         yield { type: 'put', key: liveKey(key), value: this.toLiveRecord(stored) };
         if (wasDeleted) yield { type: 'delete', key: tombstoneKey(key) };
@@ -191,7 +191,7 @@ export class Memtable {
   }
 
   private packVersion(version: Version): number {
-    const versionAt = headOffset + headBytes(version) + checksumBytes;
+    const versionAt = latestMetaOffset + latestMetaBytes(version) + checksumBytes;
     const length = versionAt + versionRecordBytes(version);
     if (this.lastBlockUsedBytes + length > blockBytes) {
       this.blocks.push(this.spareBlocks.pop() ?? allocatePooled(blockBytes));
@@ -202,8 +202,8 @@ export class Memtable {
     const at = this.lastBlockUsedBytes;
     this.lastBlockUsedBytes += length;
     putUint32(block, at + versionAt, at);
-    putUint32(block, at + length, at + endOffset);
-    writeHead(block, version, at + headOffset);
+    putUint32(block, at + length, at + recordEndFieldOffset);
+    writeLatestMeta(block, version, at + latestMetaOffset);
     writeVersion(block, version, at + versionAt);
     return number * blockBytes + at;
   }
@@ -212,28 +212,30 @@ export class Memtable {
     return this.blocks[Math.floor(address / blockBytes)] as Buffer;
   }
 
-  private unpackHead(stored: StoredVersion): KeyHead {
-    return typeof stored === 'number' ? readHead(this.blockAt(stored), (stored % blockBytes) + headOffset) : stored;
+  private unpackLatestMeta(stored: StoredVersion): LatestKeyMeta {
+    return typeof stored === 'number'
+      ? readLatestMeta(this.blockAt(stored), (stored % blockBytes) + latestMetaOffset)
+      : stored;
   }
 
   private unpackVersion(stored: StoredVersion): Version {
     if (typeof stored !== 'number') return stored;
     const block = this.blockAt(stored);
-    return readVersion(block, uint32At(block, stored % blockBytes), this.unpackHead(stored));
+    return readVersion(block, uint32At(block, stored % blockBytes), this.unpackLatestMeta(stored));
   }
 
   private toVersionRecord(stored: StoredVersion): Uint8Array {
     if (typeof stored !== 'number') return encodeVersion(stored);
     const block = this.blockAt(stored);
     const at = stored % blockBytes;
-    return block.subarray(uint32At(block, at), uint32At(block, at + endOffset));
+    return block.subarray(uint32At(block, at), uint32At(block, at + recordEndFieldOffset));
   }
 
   private toLiveRecord(stored: StoredVersion): Uint8Array {
     if (typeof stored !== 'number') return encodeLive(stored);
     const block = this.blockAt(stored);
     const at = stored % blockBytes;
-    return writeChecksum(block.subarray(at + headOffset, uint32At(block, at)));
+    return writeChecksum(block.subarray(at + latestMetaOffset, uint32At(block, at)));
   }
 
   /** The index of the first version at or after (`revision`, `sub`). */

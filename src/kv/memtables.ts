@@ -16,7 +16,7 @@ import {
   tombstoneKey,
   versionKey,
   withoutPrefix,
-  type KeyHead,
+  type LatestKeyMeta,
   type HistoryPosition,
   type Version,
 } from './records/schema.js';
@@ -26,7 +26,7 @@ import { PointReader, type Lookup } from './point-reader.js';
 import { PrefixCache } from './prefix-cache.js';
 import { compareKeys, Memtable } from './memtable.js';
 import type { OrderedStore, StoreRecord } from './store.js';
-import { decodeVersion, toKeyRecord, verifyAgainstHead } from './records/version-record.js';
+import { decodeVersion, toKeyRecord, verifyAgainstLatestMeta } from './records/version-record.js';
 
 /** The most keys that are remembered as absent. With keys of the largest size, they take 2 MiB. */
 const absentKeysMax = 512;
@@ -38,9 +38,9 @@ const absentKeysMax = 512;
 export type FetchPin = number;
 
 /** The newest state of a key within a range. */
-export interface KeyWithHead {
+export interface KeyWithLatestMeta {
   readonly key: ByteString;
-  readonly head: KeyHead;
+  readonly latestMeta: LatestKeyMeta;
   /** The full version, with its value and the link to its predecessor, if a memtable has it. */
   readonly version: Version | undefined;
 }
@@ -49,7 +49,7 @@ export interface MergeResult {
   /** The part of the span for which the candidates are complete: its start, or its end for a reverse scan. */
   readonly coveredSpan: KeySpan;
   /** In ascending order, even for a reverse scan. Includes tombstones. */
-  readonly candidates: KeyWithHead[];
+  readonly candidates: KeyWithLatestMeta[];
 }
 
 /**
@@ -175,11 +175,11 @@ export class Memtables {
    * The key's head, which is its latest state without the value: its live record, its tombstone, or
    * `undefined` if it has neither. Reads the store at most twice.
    */
-  head(key: ByteString): KeyHead | undefined {
+  latestMeta(key: ByteString): LatestKeyMeta | undefined {
     const cached = this.keyCache.get(key);
     if (cached !== undefined) return cached;
     if (this.absentKeys.has(key)) return undefined;
-    const head = this.headInMemory(key) ?? this.headInStore(key);
+    const head = this.latestMetaInMemory(key) ?? this.latestMetaInStore(key);
     // Repeated lookups would make a key that is used once look like part of the working set.
     if (this.reader.isPrefetching) return head;
     if (head !== undefined) this.keyCache.set(key, head);
@@ -191,10 +191,10 @@ export class Memtables {
   }
 
   /** The record for a live `head` that was just looked up. Throws CORRUPT. */
-  readRecordForHead(key: ByteString, head: KeyHead): KeyRecord {
+  readRecordForLatestMeta(key: ByteString, head: LatestKeyMeta): KeyRecord {
     const cached = this.cachedRecord(key, head);
     if (cached !== undefined) return cached;
-    const found = verifyAgainstHead(head, this.readVersion(key, head.modRevision, head.sub));
+    const found = verifyAgainstLatestMeta(head, this.readVersion(key, head.modRevision, head.sub));
     this.keyCache.setValue(key, head, found.value);
     return toKeyRecord(found);
   }
@@ -256,15 +256,15 @@ export class Memtables {
   }
 
   /** The live keys of a span in ascending order, if the prefix cache has them. */
-  cachedKeysInSpan(span: KeySpan): readonly KeyWithHead[] | undefined {
+  cachedKeysInSpan(span: KeySpan): readonly KeyWithLatestMeta[] | undefined {
     return this.prefixCache.getKeys(span)?.map((key) => {
       const version = this.versionInMemory(key);
-      return { key, head: version ?? assertDefined(this.head(key), 'a key that exists'), version };
+      return { key, latestMeta: version ?? assertDefined(this.latestMeta(key), 'a key that exists'), version };
     });
   }
 
   /** Offers the complete list of a span's live keys to the prefix cache. */
-  cacheKeysInSpan(span: KeySpan, found: readonly KeyWithHead[]): void {
+  cacheKeysInSpan(span: KeySpan, found: readonly KeyWithLatestMeta[]): void {
     this.prefixCache.set(
       span,
       found.map(({ key }) => key),
@@ -295,22 +295,22 @@ export class Memtables {
         coveredSpan = truncateSpan(coveredSpan, withoutPrefix(last.key), reverse);
       }
     }
-    return { coveredSpan, candidates: this.mergeCovered(coveredSpan, memory, liveAscending, tombstonesAscending) };
+    return { coveredSpan, candidates: this.mergeCoveredSpan(coveredSpan, memory, liveAscending, tombstonesAscending) };
   }
 
-  private cachedRecord(key: ByteString, head: KeyHead): KeyRecord | undefined {
+  private cachedRecord(key: ByteString, head: LatestKeyMeta): KeyRecord | undefined {
     const { createRevision, modRevision, version, leaseId } = head;
     const value = this.keyCache.getValue(key, head);
     return value === undefined ? undefined : { key, value, createRevision, modRevision, version, leaseId };
   }
 
-  private mergeCovered(
+  private mergeCoveredSpan(
     covered: KeySpan,
     memory: readonly ByteString[],
     live: readonly StoreRecord[],
     tombstones: readonly StoreRecord[],
-  ): KeyWithHead[] {
-    const candidates: KeyWithHead[] = [];
+  ): KeyWithLatestMeta[] {
+    const candidates: KeyWithLatestMeta[] = [];
     let atMemory = 0;
     let atLive = 0;
     let atTombstone = 0;
@@ -328,25 +328,25 @@ export class Memtables {
       if (key < covered.start) continue;
       const version = this.versionInMemory(key);
       if (version !== undefined) {
-        candidates.push({ key, head: version, version });
+        candidates.push({ key, latestMeta: version, version });
       } else if (key === liveKeyOnly && liveRecord !== undefined) {
-        candidates.push({ key, head: decodeLive(liveRecord.value, liveRecord.key), version: undefined });
+        candidates.push({ key, latestMeta: decodeLive(liveRecord.value, liveRecord.key), version: undefined });
       } else if (tombstone !== undefined) {
-        candidates.push({ key, head: decodeTombstone(tombstone.value, tombstone.key), version: undefined });
+        candidates.push({ key, latestMeta: decodeTombstone(tombstone.value, tombstone.key), version: undefined });
       }
     }
   }
 
   /** The key's latest state in any memtable. */
-  headInMemory(key: ByteString): KeyHead | undefined {
+  latestMetaInMemory(key: ByteString): LatestKeyMeta | undefined {
     for (const memtable of this.memtables) {
-      const head = memtable.head(key);
+      const head = memtable.latestMeta(key);
       if (head !== undefined) return head;
     }
     return undefined;
   }
 
-  private headInStore(key: ByteString): KeyHead | undefined {
+  private latestMetaInStore(key: ByteString): LatestKeyMeta | undefined {
     const storeKey = liveKey(key);
     const record = this.reader.get(storeKey);
     if (record !== undefined) return decodeLive(record, storeKey);

@@ -31,7 +31,7 @@ const wouldBlockError = new Error('a lookup needs a record from a slow store');
 export class PointReader {
   /** Set when a read has blocked on a slow store. A loop of lookups should then yield to the event loop. */
   hasBlocked = false;
-  readonly previousDemand = new PreviousValueDemand();
+  readonly previousValueDemand = new PreviousValueDemand();
   private readonly store: OrderedStore;
   /** The records of each open prefetch. */
   private readonly prefetches: FetchedRecords[] = [];
@@ -42,11 +42,11 @@ export class PointReader {
     this.store = store;
   }
 
-  get areHeadsSlow(): boolean {
+  get areLatestMetaReadsSlow(): boolean {
     return this.store.isSlow?.(livePrefix) === true;
   }
 
-  get areVersionsSlow(): boolean {
+  get areVersionReadsSlow(): boolean {
     return this.store.isSlow?.(versionPrefix) === true;
   }
 

@@ -29,7 +29,7 @@ import {
   tombstonePrefix,
   versionPrefix,
   type AppliedRecord,
-  type KeyHead,
+  type LatestKeyMeta,
   type GcProgress,
   type StagingRecord,
   type Version,
@@ -40,8 +40,8 @@ import { decodeVersion, encodeVersion } from './records/version-record.js';
 
 /** The decoded type of each kind. */
 interface RecordValues {
-  live: KeyHead;
-  tombstone: KeyHead;
+  live: LatestKeyMeta;
+  tombstone: LatestKeyMeta;
   version: Version;
   session: Session;
   revisionTime: RevisionTime;

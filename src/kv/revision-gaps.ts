@@ -27,7 +27,7 @@ export function roundUpToBumpUnit(revision: Revision): Revision {
  * Whether `raiseRevision` or `beginRevisions` may have skipped this revision and those directly before it. If
  * so, history may have no records for them.
  */
-export function mayFollowGap(revision: Revision): boolean {
+export function mayFollowRevisionGap(revision: Revision): boolean {
   return revision === 1 || (revision > 0 && revision % revisionBumpUnit === 0);
 }
 
@@ -41,7 +41,7 @@ export function isNextPosition(position: HistoryPosition, here: HistoryPosition,
     return here.sub === position.sub + 1 || (here.sub > position.sub && here.revision <= removedThrough);
   }
   if (here.revision <= position.revision) return false;
-  if (here.sub === 0 && mayFollowGap(here.revision - 1)) return true;
+  if (here.sub === 0 && mayFollowRevisionGap(here.revision - 1)) return true;
   // Check the revisions in between, and the earlier records of this revision.
   const isCompleteBefore = here.revision === position.revision + 1 || here.revision - 1 <= removedThrough;
   return isCompleteBefore && (here.sub === 0 || here.revision <= removedThrough);

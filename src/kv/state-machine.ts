@@ -24,7 +24,7 @@ import { Executor } from './execute.js';
 import { checkSupportedLevel, formatLevels, type FormatSupport } from './format-level.js';
 import { Memtables } from './memtables.js';
 import { initializeAccess } from './operations/access/initialize.js';
-import { liveHead } from './operations/keys/condition.js';
+import { latestMetaIfLive } from './operations/keys/condition.js';
 import { mayRenew } from './operations/lease-access.js';
 import { commandLookups, writeLookups } from './operations/lookups.js';
 import type { Lookup, SlowRead } from './point-reader.js';
@@ -54,12 +54,12 @@ import {
   firstStateRecordRange,
   subRevisionMax,
   type AppliedRecord,
-  type KeyHead,
+  type LatestKeyMeta,
   type HistoryPosition,
   type Version,
 } from './records/schema.js';
 import { GarbageCollector } from './gc.js';
-import { mayFollowGap } from './revision-gaps.js';
+import { mayFollowRevisionGap } from './revision-gaps.js';
 import { createApplyContext, provideRecords, type EntryToApply, type ApplyContext } from './apply-context.js';
 import { formatHashHex, StateHashHistory } from './state-hash.js';
 import type { OrderedStore, StoreOperation, StoreRange, StoreRecord } from './store.js';
@@ -367,7 +367,7 @@ export class StateMachine {
 
   /** Whether synchronous reads of the store are likely to wait for the disk, so that `prefetch` pays off. */
   get isStoreSlow(): boolean {
-    return this.memtables.reader.areHeadsSlow || this.memtables.reader.areVersionsSlow;
+    return this.memtables.reader.areLatestMetaReadsSlow || this.memtables.reader.areVersionReadsSlow;
   }
 
   /** The lookups to prefetch before these commands are applied. */
@@ -411,8 +411,8 @@ export class StateMachine {
   }
 
   /** The head of a live key. It may include commands of a partly applied entry, which are committed. */
-  liveHead(key: ByteString): KeyHead | undefined {
-    return liveHead(this.memtables.head(key));
+  latestMetaIfLive(key: ByteString): LatestKeyMeta | undefined {
+    return latestMetaIfLive(this.memtables.latestMeta(key));
   }
 
   /** The current record of a key. */
@@ -567,7 +567,7 @@ export class StateMachine {
       this.txn.prunedRevision = this.appliedState.prunedRevision;
       this.txn.hasLargeValues = applied.hasLargeValues === true;
       this.txn.revision = applied.revision;
-      this.memtables.countCache.journal.completeAfter = applied.revision;
+      this.memtables.countCache.journal.completeAfterRevision = applied.revision;
       this.txn.compactedRevision = applied.compactedRevision;
       this.txn.supersededBytes = applied.supersededBytes;
       this.gc.beginPass(decodeGcProgress(this.store.getSync(gcProgressKey)));
@@ -589,7 +589,7 @@ export class StateMachine {
     this.store.fetchRange(lastHistoryRecordRange({ revision, sub: subRevisionMax }), (error, [last]) => {
       const found = last === undefined ? 0 : parseHistoryKey(last.key)?.revision;
       if (error !== undefined || found === revision || revision <= removed) return done(error);
-      if (mayFollowGap(revision)) return done(undefined);
+      if (mayFollowRevisionGap(revision)) return done(undefined);
       done(corruptRecordError(appliedKey, `has revision ${revision}, but history ends at ${found}`));
     });
   }

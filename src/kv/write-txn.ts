@@ -14,7 +14,7 @@ import { entryDataBytes } from './data-size.js';
 import { isLargeValue } from './format-level.js';
 import type { Memtables } from './memtables.js';
 import { headLinksAfter, clearCompactedLinks, noSkipLinks, selectSkipLinks } from './records/skip-list.js';
-import type { KeyHead } from './records/schema.js';
+import type { LatestKeyMeta } from './records/schema.js';
 import type { ApplyContext } from './apply-context.js';
 import { ContentHash, hashDeletion, hashRecord } from './state-hash.js';
 import type { LeaseTable } from './tables/leases.js';
@@ -95,7 +95,7 @@ export class WriteTxn {
    * Writes a version of a key. `known` is the key's previous state (its head), from `Memtables.head`.
    * `leaseId` is a lease that can accept the key, or 0 for none.
    */
-  put(key: ByteString, value: Uint8Array, known: KeyHead | undefined, leaseId: LeaseId): void {
+  put(key: ByteString, value: Uint8Array, known: LatestKeyMeta | undefined, leaseId: LeaseId): void {
     const previous = this.isCompactedTombstone(known) ? undefined : known;
     const existing = previous === undefined || previous.deleted ? undefined : previous;
     const sub = this.nextSubRevision();
@@ -137,7 +137,7 @@ export class WriteTxn {
   }
 
   /** Writes the tombstone of a key that exists. */
-  delete(key: ByteString, existing: KeyHead): void {
+  delete(key: ByteString, existing: LatestKeyMeta): void {
     const sub = this.nextSubRevision();
     const { revision } = this;
     const headLinks = this.validHeadLinks(existing);
@@ -206,11 +206,11 @@ export class WriteTxn {
   }
 
   /** Whether `head` is a compacted tombstone, which another replica may have removed already. */
-  private isCompactedTombstone(head: KeyHead | undefined): boolean {
+  private isCompactedTombstone(head: LatestKeyMeta | undefined): boolean {
     return head?.deleted === true && head.modRevision <= this.compactedRevision;
   }
 
-  private validHeadLinks({ headLinks }: KeyHead): KeyHead['headLinks'] {
+  private validHeadLinks({ headLinks }: LatestKeyMeta): LatestKeyMeta['headLinks'] {
     if (headLinks.length === 0 || this.compactedRevision === 0) return headLinks;
     return clearCompactedLinks(headLinks, this.compactedRevision);
   }

@@ -28,7 +28,7 @@ const sequenceWindow = 4_096;
 const tableBytesMax = 64 * 1_048_576;
 /** A session with fewer cached results than this may execute commands even when the table is full. */
 const guaranteedResultCount = 64;
-const sessionBytes = 256;
+const sessionOverheadBytes = 256;
 const cachedResultBytes = 96;
 
 export class LegacySessions {
@@ -38,7 +38,7 @@ export class LegacySessions {
 
   add(id: ByteString, session: LegacySession): void {
     this.sessions.set(id, session);
-    this.memoryBytes += sessionBytes + cachedResultBytes * session.executedSequences.size;
+    this.memoryBytes += sessionOverheadBytes + cachedResultBytes * session.executedSequences.size;
     if (!session.isClosed) this.openCount++;
   }
 
@@ -73,7 +73,7 @@ export class LegacySessions {
   private mayOpen({ sequence, createdMs }: LegacySessionHeader, nowMs: number): boolean {
     const ageMs = nowMs - createdMs;
     if (sequence !== 1 || ageMs >= sessionTtlMs || ageMs < -clockSkewMsMax) return false;
-    return this.openCount < sessionsMax && this.memoryBytes + sessionBytes + cachedResultBytes <= tableBytesMax;
+    return this.openCount < sessionsMax && this.memoryBytes + sessionOverheadBytes + cachedResultBytes <= tableBytesMax;
   }
 
   private mayRun(session: LegacySession, stamp: LegacySessionHeader, closes: boolean): boolean {
@@ -106,7 +106,7 @@ export class LegacySessions {
 
   private remove(id: ByteString, session: LegacySession): void {
     this.sessions.delete(id);
-    this.memoryBytes -= sessionBytes + cachedResultBytes * session.executedSequences.size;
+    this.memoryBytes -= sessionOverheadBytes + cachedResultBytes * session.executedSequences.size;
     if (!session.isClosed) this.openCount--;
   }
 }

@@ -12,11 +12,11 @@ export interface CopyBatch {
   readonly lastKey: Uint8Array;
 }
 
-/** A step ends when it reaches one of these limits. Its last value may take it above `bytesMax`. */
-const writesMax = 500;
-const bytesMax = 393_216;
+/** A step ends when it reaches one of these limits. Its last value may take it above `batchBytesMax`. */
+const batchWritesMax = 500;
+const batchBytesMax = 393_216;
 /** Progress is saved after this many keys, even if there is nothing to write. */
-const keysMax = 10_000;
+const batchScannedKeysMax = 10_000;
 
 /** Yields the steps that make the target match the source. `source` and `target` must be in key order. */
 export async function* copyBatches(
@@ -37,7 +37,7 @@ export async function* copyBatches(
     bytes += key.length;
     keys++;
     last = key;
-    if (writes.length < writesMax && bytes < bytesMax && keys < keysMax) continue;
+    if (writes.length < batchWritesMax && bytes < batchBytesMax && keys < batchScannedKeysMax) continue;
     yield { writes, lastKey: key };
     [writes, bytes, keys, last] = [[], 0, 0, undefined];
   }

@@ -9,7 +9,7 @@ import type { LogIndex } from './types.js';
  * How many released batches may stay at the front of the arrays before the arrays are compacted. This slack
  * makes a release amortized O(1).
  */
-const compactAfterSlots = 64;
+const releasedSlotsBeforeCompaction = 64;
 
 export class OutstandingBatches {
   /** Ascending. The batches from `headIndex` on are outstanding. */
@@ -47,7 +47,7 @@ export class OutstandingBatches {
       this.headIndex++;
     }
     if (this.headIndex === this.batchBytes.length) this.clear();
-    else if (this.headIndex > compactAfterSlots && this.headIndex * 2 > this.batchBytes.length) {
+    else if (this.headIndex > releasedSlotsBeforeCompaction && this.headIndex * 2 > this.batchBytes.length) {
       this.lastIndexes = this.lastIndexes.slice(this.headIndex);
       this.batchBytes = this.batchBytes.slice(this.headIndex);
       this.headIndex = 0;

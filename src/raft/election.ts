@@ -93,7 +93,7 @@ export function campaign(state: RaftState, options: { leadershipTransfer: boolea
  * one.
  */
 export function countOwnVote(state: RaftState, candidate: Candidate, sequence: number): void {
-  if (sequence < candidate.voteSequence || candidate.votes.has(state.nodeId)) return;
+  if (sequence < candidate.voteWriteSequence || candidate.votes.has(state.nodeId)) return;
   candidate.votes.set(state.nodeId, true);
   candidate.electionDeadlineMs = newElectionDeadlineMs(state) + slowDiskElectionExtraMs(state);
   candidate.electionDeadlineMs += splitVoteDelayMs(state);
@@ -156,7 +156,7 @@ export function handlePreVoteResult(state: RaftState, message: PreVoteResult): v
  * minimum election timeout of hearing from a current leader, it does not update its term or grant its vote"
  * (§4.2.3).
  */
-export function isDisruptive(state: RaftState, message: RequestVote): boolean {
+export function isDisruptiveVoteRequest(state: RaftState, message: RequestVote): boolean {
   const isTransfer = message.leadershipTransfer && isMember(state.configuration, message.from);
   return !isTransfer && isLeaderAlive(state);
 }

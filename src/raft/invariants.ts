@@ -60,7 +60,7 @@ export function checkInvariants(before: CapturedRaftState, after: CapturedRaftSt
   checkLogEnds(after);
   if (after.role === 'leader') checkLeader(after);
   checkStateTransition(before, after);
-  checkBaseChange(before, after);
+  checkLogBaseChange(before, after);
   if (before.role === 'leader' && before.currentTerm === after.currentTerm) checkLeaderChange(before, after);
 }
 
@@ -162,7 +162,7 @@ function checkStateTransition(before: CapturedRaftState, after: CapturedRaftStat
   }
 }
 
-function checkBaseChange(before: CapturedRaftState, after: CapturedRaftState): void {
+function checkLogBaseChange(before: CapturedRaftState, after: CapturedRaftState): void {
   assertInvariant(after, before.isCatchingUp || !after.isCatchingUp, 'a running member must not lose its log');
   assertInvariant(after, after.baseIndex >= before.baseIndex, 'baseIndex must not decrease');
   const known = [

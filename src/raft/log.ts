@@ -10,16 +10,16 @@ import type { LogEntry, LogIndex, RecoveredLog, Term, TermRun } from './types.js
  * How many evicted entries may leave a gap at the front of the cache array before the array is compacted.
  * This slack makes eviction amortized O(1).
  */
-const compactAfterSlots = 1_024;
+const evictedSlotsBeforeCompaction = 1_024;
 
 export class Log {
   /** The entry just before the first one kept. It never moves back, and base.index <= durable. */
   private base: { readonly index: LogIndex; readonly term: Term };
   /** Ascending in index and in term; covers baseIndex+1 .. lastIndex without gaps. */
   private termRuns: TermRun[];
-  /** From `cacheHead` on: the entries lastIndex-(count-1) .. lastIndex. Slots before `cacheHead` are undefined. */
+  /** From `cacheStartOffset` on: the entries lastIndex-(count-1) .. lastIndex. Slots before `cacheStartOffset` are undefined. */
   private cache: (LogEntry | undefined)[];
-  private cacheHead = 0;
+  private cacheStartOffset = 0;
   private cachedBytes = 0;
   private lastEntryIndex: LogIndex;
   private lastDurableIndex: LogIndex;
@@ -63,7 +63,7 @@ export class Log {
 
   /** The first entry whose payload is in memory; lastIndex + 1 when none is. */
   get cacheFirstIndex(): LogIndex {
-    return this.lastEntryIndex + 1 - (this.cache.length - this.cacheHead);
+    return this.lastEntryIndex + 1 - (this.cache.length - this.cacheStartOffset);
   }
 
   /** Payload bytes in memory. */
@@ -82,7 +82,7 @@ export class Log {
   entry(index: LogIndex): LogEntry | undefined {
     const cacheFirst = this.cacheFirstIndex;
     if (index < cacheFirst || index > this.lastEntryIndex) return undefined;
-    return this.cache[this.cacheHead + index - cacheFirst];
+    return this.cache[this.cacheStartOffset + index - cacheFirst];
   }
 
   /**
@@ -94,7 +94,7 @@ export class Log {
       firstIndex >= this.cacheFirstIndex && firstIndex <= this.lastEntryIndex,
       () => `entry ${firstIndex} is not in memory`,
     );
-    const start = this.cacheHead + firstIndex - this.cacheFirstIndex;
+    const start = this.cacheStartOffset + firstIndex - this.cacheFirstIndex;
     const end = start + Math.min(limits.entriesMax, Math.min(lastIndex, this.lastEntryIndex) - firstIndex + 1);
     let bytes = 0;
     let stop = start;
@@ -134,10 +134,10 @@ export class Log {
       () => `cannot truncate the log from ${firstIndex}`,
     );
     const kept = Math.max(0, firstIndex - this.cacheFirstIndex);
-    for (let slot = this.cacheHead + kept; slot < this.cache.length; slot++) {
+    for (let slot = this.cacheStartOffset + kept; slot < this.cache.length; slot++) {
       this.cachedBytes -= this.cache[slot]?.payload.length ?? 0;
     }
-    this.cache.length = this.cacheHead + kept;
+    this.cache.length = this.cacheStartOffset + kept;
     while ((this.termRuns.at(-1)?.firstIndex ?? 0) >= firstIndex) this.termRuns.pop();
     this.lastEntryIndex = firstIndex - 1;
     this.lastDurableIndex = Math.min(this.lastDurableIndex, this.lastEntryIndex);
@@ -158,7 +158,10 @@ export class Log {
     const first = kept[0];
     if (first !== undefined) kept[0] = { firstIndex: index + 1, term: first.term };
     this.termRuns = kept;
-    while (this.cacheHead < this.cache.length && (this.cache[this.cacheHead] as LogEntry).index <= index) {
+    while (
+      this.cacheStartOffset < this.cache.length &&
+      (this.cache[this.cacheStartOffset] as LogEntry).index <= index
+    ) {
       this.dropFirstPayload();
     }
     this.compactCache();
@@ -198,7 +201,7 @@ export class Log {
   evict(bytesMax: number, through: LogIndex = Infinity): void {
     if (this.cachedBytes <= bytesMax) return;
     while (this.cachedBytes > bytesMax) {
-      const first = this.cache[this.cacheHead];
+      const first = this.cache[this.cacheStartOffset];
       if (first === undefined || first.index > this.lastDurableIndex || first.index > through) break;
       this.dropFirstPayload();
     }
@@ -206,15 +209,15 @@ export class Log {
   }
 
   private dropFirstPayload(): void {
-    this.cachedBytes -= (this.cache[this.cacheHead] as LogEntry).payload.length;
-    this.cache[this.cacheHead] = undefined;
-    this.cacheHead++;
+    this.cachedBytes -= (this.cache[this.cacheStartOffset] as LogEntry).payload.length;
+    this.cache[this.cacheStartOffset] = undefined;
+    this.cacheStartOffset++;
   }
 
   private compactCache(): void {
-    if (this.cacheHead <= compactAfterSlots || this.cacheHead * 2 <= this.cache.length) return;
-    this.cache = this.cache.slice(this.cacheHead);
-    this.cacheHead = 0;
+    if (this.cacheStartOffset <= evictedSlotsBeforeCompaction || this.cacheStartOffset * 2 <= this.cache.length) return;
+    this.cache = this.cache.slice(this.cacheStartOffset);
+    this.cacheStartOffset = 0;
   }
 
   /** The position in `termRuns` of the run that holds `index`, which is in baseIndex+1 .. lastIndex. */

@@ -46,7 +46,7 @@ export function onEntriesTruncated(state: RaftState, firstIndex: LogIndex): void
 export function dropRemovedPeer(state: RaftState, leader: Leader, peer: NodeId, peerCommitIndex: LogIndex): void {
   const removed = leader.removedPeers.get(peer);
   if (removed === undefined) return;
-  if (peerCommitIndex < removed.index && state.nowMs - removed.sinceMs < removedPeerGraceMs) return;
+  if (peerCommitIndex < removed.removalIndex && state.nowMs - removed.sinceMs < removedPeerGraceMs) return;
   leader.removedPeers.delete(peer);
   leader.progressByPeer.delete(peer);
 }
@@ -69,6 +69,6 @@ function syncProgress(state: RaftState, { progressByPeer, removedPeers }: Leader
   }
   for (const peer of progressByPeer.keys()) {
     if (isMember(state.configuration, peer) || removedPeers.has(peer)) continue;
-    removedPeers.set(peer, { index: state.configurations.latestIndex, sinceMs: state.nowMs });
+    removedPeers.set(peer, { removalIndex: state.configurations.latestIndex, sinceMs: state.nowMs });
   }
 }

@@ -11,7 +11,7 @@ import {
   handlePreVoteResult,
   handleRequestVote,
   handleRequestVoteResult,
-  isDisruptive,
+  isDisruptiveVoteRequest,
   rejectStaleVoteRequest,
 } from './election.js';
 import { handleHeartbeat, handleHeartbeatResult, rejectStaleHeartbeat } from './heartbeat.js';
@@ -41,7 +41,7 @@ export function receive(state: RaftState, message: Message): void {
     return;
   }
   if (message.term > state.currentTerm) {
-    if (message.kind === 'requestVote' && isDisruptive(state, message)) return;
+    if (message.kind === 'requestVote' && isDisruptiveVoteRequest(state, message)) return;
     // "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to follower"
     // (Figure 2).
     becomeFollower(state, message.term, undefined);

@@ -71,7 +71,7 @@ export function becomeCandidate(state: RaftState, leadershipTransfer: boolean): 
   const candidate: Candidate = {
     name: 'candidate',
     votes: new Map(),
-    voteSequence: state.persistQueue.nextSequence,
+    voteWriteSequence: state.persistQueue.nextSequence,
     leadershipTransfer,
     electionDeadlineMs: newElectionDeadlineMs(state),
   };

@@ -112,7 +112,7 @@ export interface Candidate {
   /** Includes its own vote only once that is durable. */
   readonly votes: Map<NodeId, boolean>;
   /** The sequence of the WAL write that holds the candidate's own vote. */
-  readonly voteSequence: number;
+  readonly voteWriteSequence: number;
   /** The leader requested this election, so even members with a live leader respond (§4.2.3). */
   readonly leadershipTransfer: boolean;
   /**
@@ -147,7 +147,7 @@ export interface Leader {
 
 export interface RemovedPeer {
   /** The log index of the configuration that removed the peer. */
-  readonly index: LogIndex;
+  readonly removalIndex: LogIndex;
   readonly sinceMs: number;
 }
 

@@ -25,14 +25,14 @@ export function readLocalAddressAt(
   dataDirectory: string,
   file: readonly Member[],
   choice: AddressChoice | undefined,
-): Pick<LocalMember, 'address' | 'isMoved'> | undefined {
+): Pick<LocalMember, 'address' | 'hasLoggedAddress'> | undefined {
   const disk = new NodeDisk(dataDirectory);
   const local = readLocalMember(disk);
   if (local === undefined) return undefined;
   const state = computeAddressState(disk, local.record, file, choice);
   const { members } = loggedAddresses(local.record);
   const own = members.find(({ nodeId }) => nodeId === local.nodeId);
-  return { address: own && resolveAddress(state, members, own), isMoved: local.isMoved };
+  return { address: own && resolveAddress(state, members, own), hasLoggedAddress: local.hasLoggedAddress };
 }
 
 /** Calls `checkNotMemberDirectory` on the directory at this path. */

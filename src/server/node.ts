@@ -1,5 +1,5 @@
 // One node from start to stop: wires together its lifecycle, peers, clients and services. All input arrives
-// through `handler` and timers. An uncaught error stops the node, because it must not serve from a state it
+// through `networkHandler` and timers. An uncaught error stops the node, because it must not serve from a state it
 // does not understand.
 
 import type { NetworkHandler, NodeId } from '../base/env.js';
@@ -35,7 +35,7 @@ import { removedError } from './cluster/identity.js';
 import { buildServerHello } from './lifecycle/hello.js';
 import { Lifecycle } from './lifecycle/lifecycle.js';
 import { findBootstrapRecord, findOpenStore, type RunningState } from './lifecycle/state.js';
-import { bytesMaxByPart, type MemoryPart } from './config/memory-budget.js';
+import { bytesMaxByPart, type MemoryBudgetPart } from './config/memory-budget.js';
 import type { NodeConfig } from './config/node-config.js';
 import { PeerDialer } from './peers/dialing.js';
 import { Peers } from './peers/peers.js';
@@ -63,7 +63,7 @@ export interface NodeOptions extends ServicesOptions {
   /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
   readonly warnings?: () => string;
   /** Describes another cluster at a member's address, if there is one. */
-  readonly alarm?: () => string | undefined;
+  readonly otherClusterWarning?: () => string | undefined;
   /** The formats that this build supports. */
   readonly formatSupport: FormatSupport;
   readonly version: string;
@@ -88,8 +88,8 @@ export interface NodeGauges {
 /** The memory budget, and the limit and usage of each part. */
 export interface MemoryStats {
   readonly budgetBytes: number;
-  readonly bytesMax: Readonly<Record<MemoryPart, number>>;
-  readonly usedBytes: Readonly<Record<MemoryPart, number>>;
+  readonly bytesMax: Readonly<Record<MemoryBudgetPart, number>>;
+  readonly usedBytes: Readonly<Record<MemoryBudgetPart, number>>;
 }
 
 const corruptStoreMessage = 'this node has a corrupt store, and serves no client until it is repaired';
@@ -97,9 +97,9 @@ const corruptStoreMessage = 'this node has a corrupt store, and serves no client
 type Phase = 'started' | 'stopping' | 'stopped';
 
 export class ServerNode {
-  readonly handler: NetworkHandler;
+  readonly networkHandler: NetworkHandler;
   /** Event counters for metrics. */
-  readonly events: EventCounts;
+  readonly eventCounts: EventCounts;
   /**
    * For protocol adapters outside the node: authenticates tokens, and authorizes actions that are not
    * requests to the replica, such as reading metrics.
@@ -131,13 +131,13 @@ export class ServerNode {
     this.options = options;
     const runGuarded = (run: () => void): void => this.runGuarded(run);
     const { env, nodeId, view, config } = options;
-    this.events = options.events ?? new EventCounts();
+    this.eventCounts = options.events ?? new EventCounts();
     this.env = {
       ...env,
       timers: guardTimers(env.timers, runGuarded),
       disk: guardDisk(env.disk, runGuarded),
       report: (event) => {
-        this.events.record(event);
+        this.eventCounts.record(event);
         env.report(event);
       },
     };
@@ -182,17 +182,17 @@ export class ServerNode {
       version: options.version,
       pid: options.pid,
       warnings: () => [view.clusterCloneWarning, options.warnings?.()].filter(Boolean).join('; '),
-      alarm: options.alarm,
+      otherClusterWarning: options.otherClusterWarning,
       clients: this.allClients(),
       peers: this.peers,
       createServices: (replica) => (this.services = new Services(replica, { ...options, extendLogins }, marker)),
-      queueExpectedNode: (node) => this.services?.memberChanges.queueExpectedNode(node),
+      queueTokenlessJoiner: (node) => this.services?.memberChanges.queueTokenlessJoiner(node),
       fail: (error) => this.fail(error),
       scheduleFlush,
       onMembersChanged: () => this.onMembersChanged(),
       runGuarded,
     });
-    this.handler = guardNetwork(this.createHandler(), runGuarded);
+    this.networkHandler = guardNetwork(this.createHandler(), runGuarded);
   }
 
   /**
@@ -219,8 +219,8 @@ export class ServerNode {
   }
 
   /** How many times a snapshot or a repair has replaced the store and log in this process. */
-  get generation(): number {
-    return this.lifecycle.generation;
+  get storageGeneration(): number {
+    return this.lifecycle.storageGeneration;
   }
 
   /** The Raft core, for checkers and metrics; `undefined` until the node is part of a cluster. */
@@ -291,7 +291,7 @@ export class ServerNode {
   }
 
   /** The log in use; `undefined` while the node is not a running member, or is replacing it. */
-  get openLog(): Pick<Wal, 'readEntries'> | undefined {
+  get currentWal(): Pick<Wal, 'readEntries'> | undefined {
     const { stateIfRunning } = this.lifecycle;
     return this.phase === 'started' && stateIfRunning?.isInstalling === false ? stateIfRunning.wal : undefined;
   }
@@ -327,8 +327,8 @@ export class ServerNode {
   }
 
   /** Why writes cannot be forwarded until the leader is upgraded, or `undefined`. */
-  get versionMismatch(): string | undefined {
-    return this.forwarding.versionMismatch;
+  get leaderVersionWarning(): string | undefined {
+    return this.forwarding.leaderVersionWarning;
   }
 
   /** Stops the node for an error that was found outside it. Streams first send what they have pending. */
@@ -361,7 +361,7 @@ export class ServerNode {
   /** Opens the disk and joins the network. Errors arrive at `onStopped`. */
   start(): void {
     this.env.timers.defer(() => {
-      if (this.phase === 'started') this.lifecycle.open(() => this.dialer.update());
+      if (this.phase === 'started') this.lifecycle.open(() => this.dialer.updateDialedPeers());
     });
   }
 
@@ -391,7 +391,7 @@ export class ServerNode {
     for (const { nodeId, from, to } of this.options.view.updateAddresses(members, state)) {
       this.env.report({ kind: 'memberMoved', nodeId, from, to });
     }
-    for (const { nodeId } of this.options.view.otherMembers) this.confirmIfConnected(nodeId);
+    for (const { nodeId } of this.options.view.otherMembers) this.confirmNotCloneIfConnected(nodeId);
     this.onMembersChanged();
   }
 
@@ -417,7 +417,7 @@ export class ServerNode {
 
   private onMembersChanged(): void {
     if (this.phase !== 'started' || this.lifecycle.state.kind === 'opening') return;
-    this.dialer.update();
+    this.dialer.updateDialedPeers();
     this.peers.sendBootstrapToEmptyPeers();
   }
 
@@ -461,7 +461,7 @@ export class ServerNode {
   }
 
   /** The state of the running member; `undefined` while the node cannot serve clients. */
-  get serving(): RunningState | undefined {
+  get stateIfServing(): RunningState | undefined {
     const { stateIfRunning } = this.lifecycle;
     return this.phase === 'started' && stateIfRunning?.replica.isHalted === false && !this.hasStoppedServing
       ? stateIfRunning
@@ -471,8 +471,8 @@ export class ServerNode {
   /** Returns the hello for clients, or the reason why the node cannot serve them yet. */
   serverHello(): ServerHello | string {
     if (this.hasStoppedServing) return corruptStoreMessage;
-    const { serving } = this;
-    if (serving !== undefined) return buildServerHello(this.options.view, serving);
+    const { stateIfServing } = this;
+    if (stateIfServing !== undefined) return buildServerHello(this.options.view, stateIfServing);
     return this.isBootstrapping
       ? 'this node is waiting for the other members to bootstrap the cluster'
       : 'this node is starting and cannot serve requests yet';
@@ -546,13 +546,13 @@ export class ServerNode {
       report,
       timers,
       entropy,
-      certifiedCluster: this.options.certifiedCluster,
+      certificateClusterName: this.options.certificateClusterName,
       localIdentity: () => this.lifecycle.peerIdentity(),
       checkHello: (hello) => this.lifecycle.checkHello(hello),
       checkPeer: (peer) => this.lifecycle.checkPeer(peer),
       onAuthenticated: (peer, hasLost) => {
         this.lifecycle.onPeerAuthenticated(peer, hasLost);
-        this.confirmIfConnected(peer.nodeId);
+        this.confirmNotCloneIfConnected(peer.nodeId);
       },
       onRejectedAsDuplicate: (peer) => {
         const { view } = this.options;
@@ -563,7 +563,7 @@ export class ServerNode {
       onEmptyPeer: (hello) => this.lifecycle.onEmptyPeer(hello),
       onEmptyPeerDisconnected: (peer) => this.lifecycle.onEmptyPeerDisconnected(peer),
       onRejected: (rejection) => this.lifecycle.onRejectedByPeer(rejection),
-      onRemoved: () => this.fail(removedError(this.options.nodeId)),
+      onRemovedFromCluster: () => this.fail(removedError(this.options.nodeId)),
       onBootstrapFrame: (peer, frame) => this.lifecycle.receiveMembership(peer, frame),
       bootstrapFrameFor: (peer, instanceId, echoes) => this.lifecycle.bootstrapFrameFor(peer, instanceId, echoes),
       currentTerm: () => this.raft?.currentTerm ?? 0,
@@ -581,8 +581,8 @@ export class ServerNode {
     });
   }
 
-  private confirmIfConnected(peer: NodeId): void {
-    if (this.peers.hasInboundLink(peer) && this.options.view.confirmMember(peer)) this.onAdvertisedMembersChanged();
+  private confirmNotCloneIfConnected(peer: NodeId): void {
+    if (this.peers.hasInboundLink(peer) && this.options.view.confirmNotInClone(peer)) this.onAdvertisedMembersChanged();
   }
 
   private onAdvertisedMembersChanged(): void {

@@ -179,10 +179,10 @@ const systemEnv = {
 /** Shutdown logs a warning after waiting this long for the disk. */
 const slowDiskThresholdMs = 5_000;
 
-/** Starts a node with the services that `mount` adds. The options and errors are those of `startServer`. */
+/** Starts a node with the services that `mountServices` adds. The options and errors are those of `startServer`. */
 export async function startNode(
   given: ServerOptions,
-  mount: MountServices,
+  mountServices: MountServices,
   accessChanges?: readonly AccessChange[],
 ): Promise<RunningServer> {
   const options: ResolvedOptions = { ...given, accessChanges, cluster: withClusterDefaults(given.cluster) };
@@ -216,7 +216,10 @@ export async function startNode(
     const plan = allocateDescriptors(options.cluster, log.report);
     makePrivateDirectory(options.dataDirectory, log.report);
     audit = openAuditLog(options);
-    return await startInDirectory(options, { address, listenerOptions, tls, jwtVerifier, mount }, plan, { log, audit });
+    return await startInDirectory(options, { address, listenerOptions, tls, jwtVerifier, mountServices }, plan, {
+      log,
+      audit,
+    });
   } catch (error) {
     await audit?.stop();
     await log.end();
@@ -229,7 +232,7 @@ async function loadJwtVerifier(
   report: EventReporter<NodeEvent>,
 ): Promise<JwtVerifier | undefined> {
   if (jwt === undefined) return undefined;
-  return createJwtVerifier({ config: jwt, certifiedCluster: tls?.cluster, clock: systemClock, report });
+  return createJwtVerifier({ config: jwt, certificateClusterName: tls?.cluster, clock: systemClock, report });
 }
 
 /** Opens the audit log, unless it is off. Throws `CONFIG` if the audit file cannot be opened. */
@@ -276,12 +279,12 @@ interface ServingOptions {
   readonly listenerOptions: ListenerOptions;
   readonly tls: LoadedTls | undefined;
   readonly jwtVerifier: JwtVerifier | undefined;
-  readonly mount: MountServices;
+  readonly mountServices: MountServices;
 }
 
 async function startInDirectory(
   options: ResolvedOptions,
-  { address, listenerOptions, tls, jwtVerifier, mount }: ServingOptions,
+  { address, listenerOptions, tls, jwtVerifier, mountServices }: ServingOptions,
   plan: DescriptorPlan,
   logs: NodeLogs,
 ): Promise<RunningServer> {
@@ -308,7 +311,7 @@ async function startInDirectory(
     ...staticNodeOptions(options),
     warnings: () =>
       joinWarnings(listeners.warnings, jwtVerifier?.warning, backups?.stats.failure, pendingRepair.warning),
-    alarm: () => otherClusters.alarm,
+    otherClusterWarning: () => otherClusters.otherClusterWarning,
     accessObserver: logs.audit?.observer,
     jwtAuthenticator: jwtVerifier,
     hashPassword: createPasswordHasher(report),
@@ -325,10 +328,10 @@ async function startInDirectory(
   const routes = createRoutes(node, metrics, options.cluster.etcd?.enabled !== false, () => otherClusters.lineagePage);
   const leases = createAnonymousLeaseRevoker(listenerOptions, directory, node, report);
   const env = { ...systemEnv, timers: createServiceTimers(node) };
-  const mounted = mount({ node, env, listeners, metrics, options, report });
+  const mounted = mountServices({ node, env, listeners, metrics, options, report });
   const close = (): Promise<Error | undefined> =>
     closeAll([metrics, jwtVerifier, leases, ...Object.values(checks), backups, mounted], listeners, directory, report);
-  network.setHandler(node.handler);
+  network.setHandler(node.networkHandler);
   const listening = otherClusters.checkBeforeStart(config.raft.electionTimeoutMsMin).then(() => listeners.listen());
   await listening.catch((error: unknown) => abortStart(error, close, report));
   for (const each of [node, otherClusters, scrubber, backups]) each?.start();
@@ -355,11 +358,11 @@ function staticNodeOptions({
   accessChanges,
 }: ResolvedOptions): Pick<
   NodeOptions,
-  'clusterName' | 'certifiedCluster' | 'initialAccess' | 'formatSupport' | 'version' | 'pid'
+  'clusterName' | 'certificateClusterName' | 'initialAccess' | 'formatSupport' | 'version' | 'pid'
 > {
   return {
     clusterName: cluster.name,
-    certifiedCluster: cluster.tls?.cluster,
+    certificateClusterName: cluster.tls?.cluster,
     initialAccess: accessChanges && encodeInitialAccess(accessChanges),
     formatSupport: currentFormatSupport,
     version: packageVersion,
@@ -382,7 +385,7 @@ function createBackgroundChecks(
   const shared = { node, view, report, fetchPage: network.fetchFromPeer.bind(network) };
   return {
     ...createNodeScrubber({ ...shared, dataDirectory, config: cluster.node }),
-    otherClusters: createOtherClusterDetector({ ...shared, record, ignoresRestored: ignoreRestoredCluster }),
+    otherClusters: createOtherClusterDetector({ ...shared, record, ignoresRestoredCluster: ignoreRestoredCluster }),
   };
 }
 

@@ -30,7 +30,7 @@ export interface ServicesOptions {
   /** The cluster name written to backups. */
   readonly clusterName?: string | undefined;
   /** The cluster name that certificates carry; `undefined` without TLS. */
-  readonly certifiedCluster?: string | undefined;
+  readonly certificateClusterName?: string | undefined;
   /** Receives the decisions of access control. */
   readonly accessObserver?: AccessObserver | undefined;
   readonly extendLogins?: AccessGateOptions['extendLogins'];
@@ -93,10 +93,10 @@ export class Services implements ReplicaServices {
   onStateAdvanced(index: LogIndex): void {
     this.access.onStateAdvanced();
     this.requestService.reads.onIndexApplied(index);
-    this.watches.applied();
+    this.watches.onEntriesApplied();
   }
 
-  onRaftAdvanced(): void {
+  onRaftNotifiedOfApply(): void {
     this.memberChanges.onEntriesApplied();
   }
 
@@ -131,7 +131,7 @@ export class Services implements ReplicaServices {
   }
 
   tick(): void {
-    this.memberChanges.check();
+    this.memberChanges.tick();
     this.access.tick();
   }
 
@@ -146,7 +146,7 @@ export class Services implements ReplicaServices {
 
 function createAccessGate(
   { context, readBarrier }: ReplicaHandle,
-  { certifiedCluster, accessObserver, extendLogins, jwtAuthenticator }: ServicesOptions,
+  { certificateClusterName, accessObserver, extendLogins, jwtAuthenticator }: ServicesOptions,
   accessMarker: AccessControlMarker,
   serve: AccessGateOptions['serve'],
 ): AccessGate {
@@ -157,12 +157,12 @@ function createAccessGate(
     timers: env.timers,
     readBarrier,
     electionTimeoutMs: config.raft.electionTimeoutMsMax,
-    certifiedCluster,
+    certificateClusterName,
     jwtAuthenticator,
     accessMarker,
     observer: accessObserver,
     extendLogins,
-    mayHaveMissedEnable: () => raft.isCatchingUp && context.formatLevel >= accessControlLevel,
+    mayHaveMissedAccessEnable: () => raft.isCatchingUp && context.formatLevel >= accessControlLevel,
     isLaggingLeader: () =>
       raft.role === 'leader' &&
       stateMachine.appliedTerm < raft.currentTerm &&

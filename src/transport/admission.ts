@@ -4,7 +4,7 @@
 // longest-idle connection of the address with the most connections is evicted. This class only decides; the
 // listener closes the sockets.
 
-import type { RemoteOrigin, SlotUsage } from '../base/env.js';
+import type { RemoteOrigin, ConnectionSlotUsage } from '../base/env.js';
 import type { TransportLimits } from './limits.js';
 
 export type SlotKind = 'client' | 'member';
@@ -22,7 +22,7 @@ interface Slot {
   readonly origin: RemoteOrigin;
   kind: 'unauthenticated' | SlotKind;
   /** Set for a client that may be evicted. */
-  usage?: (() => SlotUsage) | undefined;
+  usage?: (() => ConnectionSlotUsage) | undefined;
 }
 
 export class Admission<Connection> {
@@ -71,7 +71,7 @@ export class Admission<Connection> {
    * Gives an identified connection a slot. If none is free, returns the reason, and the connection stays
    * unauthenticated.
    */
-  admit(connection: Connection, kind: SlotKind, usage?: () => SlotUsage): NoSlotReason | undefined {
+  admit(connection: Connection, kind: SlotKind, usage?: () => ConnectionSlotUsage): NoSlotReason | undefined {
     const slot = this.unauthenticatedSlots.get(connection);
     if (slot === undefined) return undefined;
     const { address, isLocal } = slot.origin;
@@ -168,7 +168,7 @@ const evictionRankMax = 3;
  * Higher ranks are evicted first, and rank 0 never. A busy connection without a user may be logging in, so it goes
  * after those that only hold their slot.
  */
-function evictionRank({ client, activity }: SlotUsage): number {
+function evictionRank({ client, activity }: ConnectionSlotUsage): number {
   if (client === 'none') return activity === 'busy' ? 1 : evictionRankMax;
   if (activity !== 'idle') return 0;
   return client === 'anonymous' ? evictionRankMax : 2;

@@ -22,7 +22,7 @@ const bodyProgressBytesMin = 64 * 1_024;
  */
 const lingerMs = 2_000;
 /** Longer text is converted to a Buffer first, because a socket would hold both the string and its bytes. */
-const textLengthMax = 16 * 1_024;
+const directStringWriteLengthMax = 16 * 1_024;
 const emptyBytes = new Uint8Array(0);
 const crlf = Buffer.from('\r\n');
 
@@ -118,7 +118,7 @@ export class ApiExchange implements ApiRequest {
     const payload = isBufferList(body) ? Buffer.concat(body) : toWritable(body);
     if (status !== 204 && status !== 304) fields.push('content-length', String(Buffer.byteLength(payload)));
     response.writeHead(status, fields);
-    if (isUnread) this.endAfterBody(payload);
+    if (isUnread) this.endAfterDrainingRequest(payload);
     else this.end(payload);
     return undefined;
   }
@@ -167,7 +167,7 @@ export class ApiExchange implements ApiRequest {
     if (socket.writableLength > 0) socket.setTimeout(this.limits.apiStallTimeoutMs);
   }
 
-  private endAfterBody(payload: string | Uint8Array): void {
+  private endAfterDrainingRequest(payload: string | Uint8Array): void {
     const { request, response } = this;
     response.flushHeaders();
     response.write(payload);
@@ -239,7 +239,7 @@ function byteLength(parts: readonly Uint8Array[]): number {
 }
 
 function toWritable(part: string | Uint8Array): string | Uint8Array {
-  return typeof part === 'string' && part.length > textLengthMax ? Buffer.from(part) : part;
+  return typeof part === 'string' && part.length > directStringWriteLengthMax ? Buffer.from(part) : part;
 }
 
 /** Appends `part` to the first `used` bytes of `buffer`, which is replaced by a larger one if it is full. */

@@ -3,7 +3,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import type { ClientKind, Identity, RemoteOrigin, EventReporter, SlotUsage } from '../base/env.js';
+import type { ClientKind, Identity, RemoteOrigin, EventReporter, ConnectionSlotUsage } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import type { ApiHandler } from '../base/http.js';
 import { toOrigin } from './admission.js';
@@ -21,7 +21,7 @@ export interface ApiMountsOptions {
    * Counts the connection towards the client limit (gives it a client slot). Returns the error if the limit
    * is reached.
    */
-  readonly admit: (socket: Socket, usage: () => SlotUsage) => KvorumError | undefined;
+  readonly admit: (socket: Socket, usage: () => ConnectionSlotUsage) => KvorumError | undefined;
 }
 
 /** A connection that has sent a request to an API. */
@@ -59,7 +59,7 @@ export class ApiConnection implements ApiCaller, BufferHolder {
     return this.socket.destroyed ? undefined : this.exchange?.sendQueue?.sharedBuffers;
   }
 
-  private get usage(): SlotUsage {
+  private get usage(): ConnectionSlotUsage {
     const isBusy = this.exchange !== undefined || this.socket.writableLength > 0;
     const isIdle = performance.now() - this.idleSinceMs >= this.options.limits.apiEvictableAfterMs;
     return { client: this.lastClientKind?.() ?? 'user', activity: isBusy ? 'busy' : isIdle ? 'idle' : 'quiet' };

@@ -18,9 +18,9 @@ export interface BufferHolder {
 /** Eviction reduces usage to this fraction of the budget, so that the next one is not due immediately. */
 const evictionTargetFraction = 0.75;
 /** Recent parts may take this fraction of the budget. Above it, reservations fail. */
-const recentBytesFractionMax = 1 / 4;
+const recentlyQueuedFractionMax = 1 / 4;
 /** Usage is measured again after this fraction of the budget has been reserved. */
-const remeasureFraction = 1 / 16;
+const remeasureAfterBudgetFraction = 1 / 16;
 /**
  * A part that is unsent for longer belongs to a slow reader. It no longer makes other readers wait, and its
  * connection is among the first to be closed.
@@ -37,7 +37,7 @@ interface HolderUsage<H> {
   readonly holder: H;
   bytes: number;
   /** The part of `bytes` that is in recently queued shared parts. */
-  recentBytes: number;
+  recentlyQueuedBytes: number;
 }
 
 function measureUsage<H extends BufferHolder>(all: Iterable<H>, nowMs: number): HolderUsage<H>[] {
@@ -45,14 +45,14 @@ function measureUsage<H extends BufferHolder>(all: Iterable<H>, nowMs: number): 
   const counts = new Map<Uint8Array, number>();
   for (const holder of all) {
     const { heldBytes: bytes, sharedParts: parts = [] } = holder;
-    if (bytes > 0 || parts.length > 0) usages.push({ holder, bytes, recentBytes: 0, parts });
+    if (bytes > 0 || parts.length > 0) usages.push({ holder, bytes, recentlyQueuedBytes: 0, parts });
     for (const part of parts) counts.set(part.bytes, (counts.get(part.bytes) ?? 0) + 1);
   }
   for (const usage of usages) {
     for (const { bytes, queuedAtMs } of usage.parts) {
       const share = bytes.length / (counts.get(bytes) ?? 1);
       usage.bytes += share;
-      if (nowMs - queuedAtMs < slowReaderAfterMs) usage.recentBytes += share;
+      if (nowMs - queuedAtMs < slowReaderAfterMs) usage.recentlyQueuedBytes += share;
     }
   }
   return usages;
@@ -70,7 +70,7 @@ export function selectEvictions<H extends BufferHolder>(
   const usages = measureUsage(all, nowMs);
   const totalBytes = Math.round(usages.reduce((sum, { bytes }) => sum + bytes, 0));
   if (totalBytes <= bytesMax) return undefined;
-  usages.sort((a, b) => b.bytes - b.recentBytes - (a.bytes - a.recentBytes) || b.bytes - a.bytes);
+  usages.sort((a, b) => b.bytes - b.recentlyQueuedBytes - (a.bytes - a.recentlyQueuedBytes) || b.bytes - a.bytes);
   const holders: H[] = [];
   let left = totalBytes;
   for (const { holder, bytes } of usages) {
@@ -97,8 +97,14 @@ export class OutputReservations {
   /** See `Network.reserve`. A reservation is not returned: the next measurement replaces it. */
   reserve(bytes: number, nowMs = performance.now()): boolean {
     if (this.freeBytes <= 0 && !this.isFull) {
-      const usedBytes = measureUsage(this.holders(), nowMs).reduce((sum, { recentBytes }) => sum + recentBytes, 0);
-      this.freeBytes = Math.min(this.bytesMax * remeasureFraction, this.bytesMax * recentBytesFractionMax - usedBytes);
+      const usedBytes = measureUsage(this.holders(), nowMs).reduce(
+        (sum, { recentlyQueuedBytes }) => sum + recentlyQueuedBytes,
+        0,
+      );
+      this.freeBytes = Math.min(
+        this.bytesMax * remeasureAfterBudgetFraction,
+        this.bytesMax * recentlyQueuedFractionMax - usedBytes,
+      );
       this.isFull = this.freeBytes <= 0;
     }
     if (!this.isFull) this.freeBytes -= bytes;

@@ -29,7 +29,7 @@ const pauseExtensionMsMax = 20;
  * A handshake that takes longer than this is waiting for the remote side. Waiting costs no CPU time, so the
  * handshake stops counting as running.
  */
-const runningTimeoutMs = 100;
+const handshakeSlotTimeoutMs = 100;
 
 export class HandshakeQueue {
   private readonly options: HandshakeQueueOptions;
@@ -39,7 +39,7 @@ export class HandshakeQueue {
   /** The address of each connection with an unfinished handshake. A stalled one counts until it closes. */
   private readonly unfinishedSockets = new Map<Socket, string>();
   private readonly unfinishedCountByAddress = new Map<string, number>();
-  private readonly runningSockets = new Set<Socket>();
+  private readonly socketsHoldingSlots = new Set<Socket>();
   private isPausing = false;
   private hasNewConnection = false;
   private servedMemberLast = false;
@@ -60,7 +60,7 @@ export class HandshakeQueue {
     this.unfinishedCountByAddress.set(address, this.countUnfinishedFrom(socket) + 1);
     const waiting = this.options.isFromMember(socket) ? this.memberQueue : this.nonMemberQueue;
     waiting.add(socket);
-    this.schedule();
+    this.startNextHandshake();
   }
 
   /** Removes a connection whose handshake has finished or that has closed. */
@@ -82,17 +82,18 @@ export class HandshakeQueue {
   }
 
   private releaseSlot(socket: Socket): void {
-    if (this.runningSockets.delete(socket)) this.schedule();
+    if (this.socketsHoldingSlots.delete(socket)) this.startNextHandshake();
   }
 
-  private schedule(): void {
+  private startNextHandshake(): void {
     if (this.isPausing) return;
-    const next = this.runningSockets.size < this.options.concurrentHandshakesMax ? this.selectNextSocket() : undefined;
+    const next =
+      this.socketsHoldingSlots.size < this.options.concurrentHandshakesMax ? this.selectNextSocket() : undefined;
     if (next === undefined) return;
     this.servedMemberLast = this.memberQueue.has(next);
     this.removeSocket(next);
-    this.runningSockets.add(next);
-    setTimeout(() => this.releaseSlot(next), runningTimeoutMs);
+    this.socketsHoldingSlots.add(next);
+    setTimeout(() => this.releaseSlot(next), handshakeSlotTimeoutMs);
     this.isPausing = true;
     setTimeout(() => this.endPause(performance.now() + pauseExtensionMsMax), gapBetweenStartsMs);
     this.options.startHandshake(next);
@@ -105,7 +106,7 @@ export class HandshakeQueue {
       return;
     }
     this.isPausing = false;
-    this.schedule();
+    this.startNextHandshake();
   }
 
   private selectNextSocket(): Socket | undefined {

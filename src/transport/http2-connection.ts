@@ -4,7 +4,7 @@
 
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import type { Identity, RemoteOrigin, SlotUsage } from '../base/env.js';
+import type { Identity, RemoteOrigin, ConnectionSlotUsage } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import { toOrigin } from './admission.js';
 import type { BufferHolder, SharedSendBuffer } from './buffer-budget.js';
@@ -16,16 +16,16 @@ export interface Http2ConnectionOptions {
   readonly identity: Identity | undefined;
   readonly inputScheduler: InputScheduler;
   readonly idleAfterMs: number;
-  readonly admit: (usage: () => SlotUsage) => KvorumError | undefined;
+  readonly admit: (usage: () => ConnectionSlotUsage) => KvorumError | undefined;
 }
 
 /** The size of one piece of input, which holds at most a few hundred requests. */
-const pieceBytes = 8_192;
+const inputChunkBytes = 8_192;
 /** The socket is paused while this much input waits. */
-const waitingBytesMax = 2 * pieceBytes;
+const queuedInputBytesMax = 2 * inputChunkBytes;
 /** Pieces are delivered together up to this size, because the calls of a group cost less than each alone. */
-const groupBytes = 2_048;
-const sliceMs = 4;
+const inputBatchBytes = 2_048;
+const inputTimeSliceMs = 4;
 /** TCP keep-alive finds clients that vanished, since a connection with open streams may be silent for long. */
 const keepAliveMs = 30_000;
 const abandonedCheckMs = 500;
@@ -50,7 +50,7 @@ export class Http2Connection implements BufferHolder {
   /** Input that waits for its time slice. */
   private input: Buffer | undefined;
   /** Counts the pieces delivered and the writes completed. */
-  private activityCount = 0;
+  private completedIoCount = 0;
   private abandonedTimer: NodeJS.Timeout | undefined;
 
   constructor({ socket, identity, inputScheduler, idleAfterMs, admit }: Http2ConnectionOptions) {
@@ -67,7 +67,7 @@ export class Http2Connection implements BufferHolder {
     socket.setKeepAlive(true, keepAliveMs);
     socket.on('data', (chunk: Buffer) => {
       this.input = this.input === undefined ? chunk : Buffer.concat([this.input, chunk]);
-      if (this.input.length >= waitingBytesMax) socket.pause();
+      if (this.input.length >= queuedInputBytesMax) socket.pause();
       wake();
     });
     socket.on('error', drop).on('end', drop).on('close', drop).resume();
@@ -77,7 +77,7 @@ export class Http2Connection implements BufferHolder {
         this.output.write(
           parts.map(({ chunk }) => chunk as Buffer),
           () => {
-            this.activityCount++;
+            this.completedIoCount++;
             done();
           },
         ),
@@ -112,14 +112,14 @@ export class Http2Connection implements BufferHolder {
   }
 
   /** Delivers the next piece of input and returns its size: 0 if there is none, or the reader is not ready for it. */
-  deliverPiece(): number {
+  deliverInputChunk(): number {
     const { stream, input } = this;
     if (input === undefined || stream.destroyed || stream.readableFlowing !== true || stream.readableLength > 0)
       return 0;
-    const piece = input.length > pieceBytes ? input.subarray(0, pieceBytes) : input;
-    this.input = piece === input ? undefined : input.subarray(pieceBytes);
-    if (input.length - piece.length < waitingBytesMax && this.socket.isPaused()) this.socket.resume();
-    this.activityCount++;
+    const piece = input.length > inputChunkBytes ? input.subarray(0, inputChunkBytes) : input;
+    this.input = piece === input ? undefined : input.subarray(inputChunkBytes);
+    if (input.length - piece.length < queuedInputBytesMax && this.socket.isPaused()) this.socket.resume();
+    this.completedIoCount++;
     stream.push(this.filterInput(piece));
     return piece.length;
   }
@@ -130,12 +130,12 @@ export class Http2Connection implements BufferHolder {
    * event. In all other cases it pauses only while a write is pending.
    */
   private dropIfAbandoned(): void {
-    const { activityCount, stream } = this;
+    const { completedIoCount, stream } = this;
     if (this.abandonedTimer !== undefined || stream.destroyed) return;
     this.abandonedTimer = setTimeout(() => {
       this.abandonedTimer = undefined;
       if (!stream.isPaused()) return;
-      if (activityCount === this.activityCount && stream.writableLength === 0) this.drop();
+      if (completedIoCount === this.completedIoCount && stream.writableLength === 0) this.drop();
       else this.dropIfAbandoned();
     }, abandonedCheckMs).unref();
   }
@@ -154,24 +154,24 @@ export class InputScheduler {
   }
 
   private async runSlice(): Promise<void> {
-    const endMs = performance.now() + sliceMs;
+    const endMs = performance.now() + inputTimeSliceMs;
     while (this.readyConnections.size > 0) {
       if (performance.now() >= endMs) return void setImmediate(() => void this.runSlice());
-      this.deliverGroup();
+      this.deliverInputBatch();
       // Requests are dispatched in `nextTick` callbacks, whose time must count towards the slice.
       await new Promise((resolve) => process.nextTick(resolve));
     }
     this.isRunning = false;
   }
 
-  private deliverGroup(): void {
+  private deliverInputBatch(): void {
     let bytes = 0;
     for (const connection of this.readyConnections) {
       this.readyConnections.delete(connection);
-      const delivered = connection.deliverPiece();
+      const delivered = connection.deliverInputChunk();
       if (delivered > 0 && connection.hasWaitingInput) this.readyConnections.add(connection);
       bytes += delivered;
-      if (bytes >= groupBytes) return;
+      if (bytes >= inputBatchBytes) return;
     }
   }
 }

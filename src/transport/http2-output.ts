@@ -34,7 +34,7 @@ export class Http2Output {
   /** The beginning of a frame header. */
   private partialHeader: Buffer | undefined;
   /** The bytes that the last frame still lacks, and the frame that follows them. */
-  private missingBytes = 0;
+  private remainingFrameBytes = 0;
   private nextFrame: Buffer | undefined;
   private delayedAck: { readonly frame: Buffer; readonly dueMs: number; readonly timer: NodeJS.Timeout } | undefined;
 
@@ -64,14 +64,14 @@ export class Http2Output {
   }
 
   private get isBetweenFrames(): boolean {
-    return this.missingBytes === 0 && this.partialHeader === undefined;
+    return this.remainingFrameBytes === 0 && this.partialHeader === undefined;
   }
 
   /** Appends the chunk to `output`, with added trailers and without an ACK that is delayed. */
   private rewrite(next: Buffer, output: Buffer[]): void {
     const chunk = this.partialHeader === undefined ? next : Buffer.concat([this.partialHeader, next]);
     let copied = 0;
-    let at = this.missingBytes;
+    let at = this.remainingFrameBytes;
     while (at <= chunk.length) {
       if (this.nextFrame !== undefined) {
         appendPart(output, chunk, copied, at);
@@ -96,7 +96,7 @@ export class Http2Output {
       at = end;
     }
     appendPart(output, chunk, copied, Math.min(at, chunk.length));
-    this.missingBytes = Math.max(0, at - chunk.length);
+    this.remainingFrameBytes = Math.max(0, at - chunk.length);
     this.partialHeader = at < chunk.length ? chunk.subarray(at) : undefined;
   }
 

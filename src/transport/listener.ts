@@ -7,7 +7,7 @@ import { createServer, IncomingMessage, type Server, type ServerOptions, type Se
 import { createServer as createTcpServer, type Server as TcpServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { WebSocketServer, type ServerOptions as WebSocketServerOptions } from 'ws';
-import type { Identity, SlotUsage } from '../base/env.js';
+import type { Identity, ConnectionSlotUsage } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { parseBearerToken } from '../base/http.js';
 import { wireLimits } from '../wire/limits.js';
@@ -76,7 +76,7 @@ export class Listener {
       connectionsCheckingInterval: limits.httpTimeoutMs / 2,
     };
     const getIdentity = (socket: Socket): Identity | undefined => this.secureServer?.getVerifiedPeer(socket)?.identity;
-    const admit = (socket: Socket, usage: () => SlotUsage): KvorumError | undefined =>
+    const admit = (socket: Socket, usage: () => ConnectionSlotUsage): KvorumError | undefined =>
       this.admit(socket, 'client', usage);
     this.protocolSwitch = new ProtocolSwitch({
       timeoutMs: limits.httpTimeoutMs,
@@ -144,7 +144,7 @@ export class Listener {
    * Counts an identified connection towards the limit for its kind (gives it a slot, see admission.ts).
    * Returns the error if no slot is free.
    */
-  admit(socket: Socket, kind: SlotKind, usage?: () => SlotUsage): KvorumError | undefined {
+  admit(socket: Socket, kind: SlotKind, usage?: () => ConnectionSlotUsage): KvorumError | undefined {
     let reason = this.admission.admit(this.getTcpSocket(socket), kind, usage);
     const evicted = reason === undefined ? undefined : this.admission.evictClient(toOrigin(socket.remoteAddress));
     if (evicted !== undefined) {

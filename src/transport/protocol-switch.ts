@@ -1,7 +1,7 @@
 // Distinguishes HTTP/2 from HTTP/1.1 on one port by a connection's first bytes, with or without TLS.
 
 import type { Socket } from 'node:net';
-import type { Identity, SlotUsage } from '../base/env.js';
+import type { Identity, ConnectionSlotUsage } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import { rejectConnection } from './http.js';
 import { Http2Connection, InputScheduler } from './http2-connection.js';
@@ -12,7 +12,7 @@ export interface ProtocolSwitchOptions {
   /** How long a connection must be without calls to count as idle. */
   readonly idleAfterMs: number;
   readonly getIdentity: (socket: Socket) => Identity | undefined;
-  readonly admit: (socket: Socket, usage: () => SlotUsage) => KvorumError | undefined;
+  readonly admit: (socket: Socket, usage: () => ConnectionSlotUsage) => KvorumError | undefined;
 }
 
 const http2Preface = Buffer.from('PRI * HTTP/2.0');

@@ -5,7 +5,7 @@
 // order, and does not wait unless it follows a shared part.
 
 import type { Socket } from 'node:net';
-import { joinSmallParts, sharedBytesMin } from '../base/sharing.js';
+import { joinSmallParts, sharedEncodingBytesMin } from '../base/sharing.js';
 import type { SharedSendBuffer } from './buffer-budget.js';
 
 export interface SendSink {
@@ -67,7 +67,7 @@ export class SendQueue {
   sendParts(parts: readonly Uint8Array[]): void {
     const joined = joinSmallParts(parts);
     for (const [at, bytes] of joined.entries()) {
-      const isShared = bytes.length >= sharedBytesMin;
+      const isShared = bytes.length >= sharedEncodingBytesMin;
       this.add({
         bytes,
         queuedAtMs: isShared ? performance.now() : 0,

@@ -14,7 +14,7 @@ import type {
   NodeId,
   RemoteOrigin,
   EventReporter,
-  SlotUsage,
+  ConnectionSlotUsage,
 } from '../base/env.js';
 import { Dialer, type DialerEvents } from './dialer.js';
 import type { KvorumError } from '../base/errors.js';
@@ -47,7 +47,7 @@ const linkReplacementGapMs = 1_000;
  * Liveness checks go round-robin over this many groups, so that pinging thousands of links never blocks the
  * event loop.
  */
-const livenessGroupCount = 32;
+const livenessCheckBucketCount = 32;
 
 export class WebSocketNetwork implements Network {
   private readonly report: EventReporter<TransportEvent>;
@@ -61,8 +61,11 @@ export class WebSocketNetwork implements Network {
   private nextLinkId: LinkId = 1;
   /** Links that the handler may use: open, and not closed by either side as far as this node knows. */
   private readonly links = new Map<LinkId, Link>();
-  /** The same links by `id % livenessGroupCount`. */
-  private readonly linkGroups: Set<Link>[] = Array.from({ length: livenessGroupCount }, () => new Set<Link>());
+  /** The same links by `id % livenessCheckBucketCount`. */
+  private readonly livenessCheckBuckets: Set<Link>[] = Array.from(
+    { length: livenessCheckBucketCount },
+    () => new Set<Link>(),
+  );
   private readonly dialers = new Map<NodeId, Dialer>();
   /** The dialer of a dialed link that is open. */
   private readonly dialersByLink = new Map<LinkId, Dialer>();
@@ -70,7 +73,7 @@ export class WebSocketNetwork implements Network {
   private readonly webSockets = new Set<WebSocket>();
   private readonly reservations: OutputReservations;
   private readonly livenessTimer: NodeJS.Timeout;
-  private checkedGroupIndex = 0;
+  private livenessCheckBucketIndex = 0;
   private isIsolated = false;
   private stopPromise: Promise<void> | undefined;
 
@@ -98,7 +101,7 @@ export class WebSocketNetwork implements Network {
       onFailed: (dialer, reason, isRejected) => this.onDialFailed(dialer, reason, isRejected),
     };
     this.reservations = new OutputReservations(() => this.bufferHolders(), this.limits.bufferedBytesMax);
-    this.livenessTimer = setInterval(() => this.checkLiveness(), this.limits.pingIntervalMs / livenessGroupCount);
+    this.livenessTimer = setInterval(() => this.checkLiveness(), this.limits.pingIntervalMs / livenessCheckBucketCount);
     // The ping timer must not keep the process alive.
     this.livenessTimer.unref();
   }
@@ -199,7 +202,7 @@ export class WebSocketNetwork implements Network {
     dialer?.onLinkClosed();
   }
 
-  admit(link: LinkId, usage?: () => SlotUsage): KvorumError | undefined {
+  admit(link: LinkId, usage?: () => ConnectionSlotUsage): KvorumError | undefined {
     const open = this.links.get(link);
     if (open?.inboundKind === undefined) return undefined;
     const error = this.listener.admit(open.socket, open.inboundKind, usage);
@@ -327,7 +330,7 @@ export class WebSocketNetwork implements Network {
     const id = this.nextLinkId++;
     const link = new Link({ ...options, id, events: this.linkEvents });
     this.links.set(id, link);
-    this.livenessGroup(id).add(link);
+    this.livenessCheckBucketForLink(id).add(link);
     this.webSockets.add(webSocket);
     webSocket.once('close', () => this.webSockets.delete(webSocket));
     return link;
@@ -344,15 +347,16 @@ export class WebSocketNetwork implements Network {
   private removeLink(link: Link): Dialer | undefined {
     const dialer = this.dialersByLink.get(link.id);
     this.links.delete(link.id);
-    this.livenessGroup(link.id).delete(link);
+    this.livenessCheckBucketForLink(link.id).delete(link);
     this.dialersByLink.delete(link.id);
     return dialer;
   }
 
   private checkLiveness(): void {
-    this.checkedGroupIndex = (this.checkedGroupIndex + 1) % livenessGroupCount;
+    this.livenessCheckBucketIndex = (this.livenessCheckBucketIndex + 1) % livenessCheckBucketCount;
     const silentChecksMax = Math.ceil(this.limits.deadAfterMs / this.limits.pingIntervalMs);
-    for (const link of this.livenessGroup(this.checkedGroupIndex)) link.checkLiveness(silentChecksMax);
+    for (const link of this.livenessCheckBucketForLink(this.livenessCheckBucketIndex))
+      link.checkLiveness(silentChecksMax);
     this.enforceBufferBudget();
     this.reservations.allowRemeasure();
   }
@@ -379,8 +383,8 @@ export class WebSocketNetwork implements Network {
     }
   }
 
-  private livenessGroup(id: number): Set<Link> {
-    return assertDefined(this.linkGroups[id % livenessGroupCount], 'group of links');
+  private livenessCheckBucketForLink(id: number): Set<Link> {
+    return assertDefined(this.livenessCheckBuckets[id % livenessCheckBucketCount], 'group of links');
   }
 
   private currentHandler(): NetworkHandler {

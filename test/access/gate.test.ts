@@ -42,10 +42,10 @@ function gateOf(changes: readonly AccessChange[], isCatchingUp = false, isLaggin
       },
     },
     electionTimeoutMs: 500,
-    certifiedCluster: 'c',
+    certificateClusterName: 'c',
     accessMarker: { isSet: false, update: () => undefined },
     observer: (decision) => decisions.push(decision),
-    mayHaveMissedEnable: () => isCatchingUp,
+    mayHaveMissedAccessEnable: () => isCatchingUp,
     isLaggingLeader: () => isLaggingLeader,
     serve: (_caller, frame) => served.push(frame),
   });

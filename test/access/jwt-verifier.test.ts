@@ -24,7 +24,7 @@ async function setUp(settings: Partial<JwtConfig> = {}) {
   const events: string[] = [];
   const verifier = await createJwtVerifier({
     config: { ...jwtSettings, jwks, ...settings },
-    certifiedCluster: 'shop',
+    certificateClusterName: 'shop',
     clock: { nowMs: () => 0, wallMs: () => time.wallMs },
     report: ({ kind }) => void events.push(kind),
   });

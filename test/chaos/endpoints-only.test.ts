@@ -11,7 +11,7 @@ test.each([true, false])('endpointsOnly %s', (endpointsOnly) => {
   const cluster = new FakeCluster(world, 3);
   const endpoints = cluster.endpoints.slice(0, 1);
   const engine = new ClientEngine(world.env, { endpoints, endpointsOnly });
-  world.handler = engine.handler;
+  world.handler = engine.networkHandler;
   engine.start();
   world.run(500);
   const addresses = engine.nodes().map(({ address }) => address);

@@ -131,11 +131,11 @@ export class FakeCluster {
   /** Converts a stamp to its id form. Throws for a slot that was never reported to a client. */
   byId(stamp: SessionHeader): IdSessionHeader {
     if (!usesSlot(stamp)) return stamp;
-    const { sequence, acknowledgedThrough, firstIdWord, secondIdWord, ...slot } = stamp;
+    const { sequence, acknowledgedThrough, sessionIdFirstInt32, sessionIdSecondInt32, ...slot } = stamp;
     const opening = this.openings[slot.epochIndex];
     if (opening === undefined) throw new Error(`no session has the epoch ${slot.epochIndex}`);
     const id = Buffer.from(opening.sessionId, 'latin1');
-    const isOwn = id.readInt32BE(0) === firstIdWord && id.readInt32BE(4) === secondIdWord;
+    const isOwn = id.readInt32BE(0) === sessionIdFirstInt32 && id.readInt32BE(4) === sessionIdSecondInt32;
     if (!isOwn || !isDeepStrictEqual(slot, this.slotOf(opening))) throw new Error('a write names a wrong slot');
     return { ...opening, sequence, acknowledgedThrough };
   }

@@ -49,7 +49,7 @@ export class Harness {
       endpoints: options.endpoints ?? this.cluster.endpoints,
       limits: options.limits ?? {},
     });
-    this.world.handler = this.engine.handler;
+    this.world.handler = this.engine.networkHandler;
     this.engine.start();
   }
 

@@ -8,7 +8,7 @@ import { WaitScope } from '../../src/client/wait-scope.js';
 import { errorOf, nodes, withCluster } from '../sim/test-cluster-fixture.js';
 
 /** Enters the wait queue and takes the lock without waiting. */
-const atOnce = { value: '', sampleSize: 4, awaitLock: () => Promise.resolve() };
+const atOnce = { value: '', contenderSampleSize: 4, awaitLock: () => Promise.resolve() };
 
 describe('a lock', () => {
   test('has one holder at a time, in arrival order', () =>

@@ -60,8 +60,8 @@ class Bench implements RequestOwner {
 type Action = (bench: Bench) => void;
 
 const actions = {
-  stamp: ({ request, session }) => request.setSessionStamp(session, session.takeSequence()),
-  unstamp: ({ request }) => request.clearSessionStamp(),
+  stamp: ({ request, session }) => request.setSessionSequence(session, session.takeSequence()),
+  unstamp: ({ request }) => request.clearSessionSequence(),
   send: ({ request }) => request.markSent(carrier, 7),
   left: ({ request }) => request.markTransmitted(5),
   unsent: ({ request }) => request.requeueUnsent(),
@@ -245,7 +245,7 @@ test('a read never has an effect, whatever becomes of it', () => {
     expect(request.outcome).toBe('none');
   }
   expect(request.outcomeForError('STALE')).toBe('none');
-  expect(() => request.setSessionStamp(bench.session, 1)).toThrow(AssertionError);
+  expect(() => request.setSessionSequence(bench.session, 1)).toThrow(AssertionError);
 });
 
 test('the state determines which fields are visible', () => {

@@ -168,7 +168,7 @@ test('a function that blocks the event loop beyond the deadline commits nothing'
     get: unused,
     range: unused,
     isWithinLimits: () => true,
-    commitDetached: unused,
+    commitIgnoringAbort: unused,
     commit: () => (commits++, unused()),
   };
   // The clock moves, and no timer gets to fire.
@@ -192,7 +192,7 @@ test('a commit whose outcome is unknown is not retried', async () => {
     commits++;
     return Promise.reject(new KvorumError('TIMEOUT', 'no response', { outcome: 'unknown' }));
   };
-  const calls = { get: unused, range: unused, isWithinLimits: () => true, commit, commitDetached: unused };
+  const calls = { get: unused, range: unused, isWithinLimits: () => true, commit, commitIgnoringAbort: unused };
   const bounds = { timeoutMs: 1_000, attemptsMax: 16, signal: undefined };
   const error = await errorOf(
     transact((scope) => scope.put('a', '1'), engine, new ConflictQueues(engine), calls, bounds),

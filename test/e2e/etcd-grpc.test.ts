@@ -258,7 +258,7 @@ test('a large response is encoded over many event-loop ticks, and arrives whole'
     responses: [{ response_range: { kvs: Array.from({ length: 10_000 }, () => counter.countingRecord()) } }],
   };
   const { dial } = await serve({
-    unary: (running) => ((running.heldBytes = 2 ** 21), Promise.resolve(response)),
+    unary: (running) => ((running.reservedMemoryBytes = 2 ** 21), Promise.resolve(response)),
   });
   const received = await buffer(open(dial(), '/etcdserverpb.KV/Txn').end(framePrefix(0)));
   expect(counter.highest).toBeLessThanOrEqual(1_000);
@@ -314,7 +314,7 @@ test('a connection that stalls in its preface, or sends noise after it, is close
 
 test('a preface that waits behind the input of others does not time out', async () => {
   const { dial } = await serve({ limits: { prefaceTimeoutMs: 20 } });
-  const deliver = vi.spyOn(Http2Connection.prototype, 'deliverPiece').mockReturnValue(0);
+  const deliver = vi.spyOn(Http2Connection.prototype, 'deliverInputChunk').mockReturnValue(0);
   const timeouts = vi.spyOn(Http2Connection.prototype, 'hasWaitingInput', 'get');
   cleanups.push(() => vi.restoreAllMocks());
   const session = dial();
@@ -332,7 +332,7 @@ test('a connection is not read while its input waits, and is read again afterwar
   const { dial } = await serve();
   const session = dial();
   expect(await call(session, request)).toBe('0');
-  const deliver = vi.spyOn(Http2Connection.prototype, 'deliverPiece').mockReturnValue(0);
+  const deliver = vi.spyOn(Http2Connection.prototype, 'deliverInputChunk').mockReturnValue(0);
   cleanups.push(() => vi.restoreAllMocks());
   const outcome = call(session, encodeFrame('PutRequest', { key: 'a', value: Buffer.alloc(200_000) }));
   const connection = await until(() => deliver.mock.contexts[0] as Http2Connection | undefined, 'input');

@@ -29,7 +29,7 @@ export interface EnduranceOptions extends Omit<NodesOptions, 'dataDirectory'> {
 }
 
 export class EnduranceScenario implements CheckedScenario {
-  readonly loadShare = 0.1;
+  readonly requestRateScale = 0.1;
   readonly statusPollIntervalMs = 1_000;
   readonly plan: ChaosPlan;
   readonly repeatCommand: string;

@@ -121,7 +121,7 @@ test('a client behind a load balancer leaves a node that does not reach the lead
     onClosed: (link) => targets.get(link)?.onClosed(link),
   });
   const engine = new ClientEngine(world.env, { endpoints: ['balancer:7401'], endpointsOnly: true });
-  world.handler = engine.handler;
+  world.handler = engine.networkHandler;
   engine.start();
   world.run(20_000);
   expect(targets.size).toBe(1);

@@ -132,17 +132,18 @@ test('many interleaved listings at past revisions keep their counts when memory 
   const cache = new CountCache(65_536);
   const [whole, keys] = [{ start: keyAt(0), end: keyAt(1_000) }, keysFrom(0, 1_000)];
   const revisions = Array.from({ length: 100 }, (_, at) => at + 1);
-  for (const revision of revisions) cache.recordPast(revision, whole, keys);
-  for (const revision of revisions) expect(cache.past(revision).countedPart(whole)).toEqual({ ...whole, count: 1_000 });
+  for (const revision of revisions) cache.recordPastCounts(revision, whole, keys);
+  for (const revision of revisions)
+    expect(cache.countsAtPastRevision(revision).countedPart(whole)).toEqual({ ...whole, count: 1_000 });
 });
 
 test('the counts of ended listings make way for the small intervals of a new one', () => {
   const cache = new CountCache(65_536);
   const [whole, keys] = [{ start: keyAt(0), end: keyAt(1_000) }, keysFrom(0, 1_000)];
-  for (let revision = 1; revision <= 100; revision++) cache.recordPast(revision, whole, keys);
-  for (let lookup = 0; lookup < 5_000; lookup++) cache.past(101);
-  cache.recordPast(101, whole, keys);
-  expect(cache.past(101).partToScan({ ...whole, start: keyAt(1) }).end).toBe(keyAt(8));
+  for (let revision = 1; revision <= 100; revision++) cache.recordPastCounts(revision, whole, keys);
+  for (let lookup = 0; lookup < 5_000; lookup++) cache.countsAtPastRevision(101);
+  cache.recordPastCounts(101, whole, keys);
+  expect(cache.countsAtPastRevision(101).partToScan({ ...whole, start: keyAt(1) }).end).toBe(keyAt(8));
 });
 
 test('a count of the current revision starts again if that revision is compacted meanwhile', () => {
@@ -188,15 +189,15 @@ test('the cache stays within its memory, and keeps large ranges whole among many
   const whole = { start: keyAt(0), end: keyAt(100 * sliceKeys) };
   for (let first = 0; first < 100 * sliceKeys; first += sliceKeys) {
     const [span, keys] = [{ start: keyAt(first), end: keyAt(first + sliceKeys) }, keysFrom(first, sliceKeys)];
-    cache.recordCurrent(span, keys);
-    cache.recordPast(1, span, keys);
+    cache.recordCurrentCounts(span, keys);
+    cache.recordPastCounts(1, span, keys);
   }
-  expect(cache.past(1).countedPart(whole)).toEqual({ ...whole, count: 100 * sliceKeys });
+  expect(cache.countsAtPastRevision(1).countedPart(whole)).toEqual({ ...whole, count: 100 * sliceKeys });
   for (let number = 0; number < 3_000; number++) {
     const start = `small/${number}/`.padEnd(number % 50 === 0 ? 4_096 : 0, 'x');
     const span = { start, end: `${start}\xff` };
-    cache.recordCurrent(span, [start]);
-    cache.recordPast(number, span, [start]);
+    cache.recordCurrentCounts(span, [start]);
+    cache.recordPastCounts(number, span, [start]);
     cache.journal.add(start, 1, number + 1);
     expect(cache.bytes).toBeLessThanOrEqual(2.5 * bytesMax);
   }

@@ -4,9 +4,9 @@ import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { KeyCache } from '../../src/kv/key-cache.js';
 import { headLinkCount } from '../../src/kv/records/skip-list.js';
-import type { KeyHead } from '../../src/kv/records/schema.js';
+import type { LatestKeyMeta } from '../../src/kv/records/schema.js';
 
-const head: KeyHead = {
+const head: LatestKeyMeta = {
   deleted: false,
   modRevision: 7,
   sub: 0,
@@ -21,7 +21,7 @@ const head: KeyHead = {
 };
 
 /** Reads a key through the cache, as a get does. */
-function read(cache: KeyCache, key: string, value: Uint8Array): KeyHead {
+function read(cache: KeyCache, key: string, value: Uint8Array): LatestKeyMeta {
   const found = { ...head, valueBytes: value.length };
   cache.set(key, found);
   cache.setValue(key, found, value);
@@ -152,7 +152,7 @@ test('the cache only ever returns the latest state of a key', () => {
   for (const bytesMax of [300, 1_000, 10_000, 200_000]) {
     const random = new Prng(bytesMax);
     const cache = new KeyCache(bytesMax);
-    const newest = new Map<string, { head: KeyHead; value: Buffer }>();
+    const newest = new Map<string, { head: LatestKeyMeta; value: Buffer }>();
     let valuesFound = 0;
     for (let step = 1; step <= 20_000; step++) {
       const number = random.integer(0, bytesMax / 100);

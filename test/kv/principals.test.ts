@@ -143,7 +143,7 @@ describe('a session', () => {
     const session = table.recordCommandArrival(stamp, 0, 'execute', ada);
     if (session === undefined) throw new Error('not opened');
     table.cacheResult(session, 1, { code: 'DENIED', revision: 1, count: 2, path: '\x01\x00' });
-    table.hashState(session, 1, new Hash64());
+    table.addSessionToStateHash(session, 1, new Hash64());
     const record = sessionRecord.encode(session);
     expect(table.flushBytes).toBe(record.length);
     const decode = (bytes: Uint8Array): unknown => sessionRecord.decode(sessionKey(id), bytes);

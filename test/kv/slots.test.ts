@@ -219,7 +219,7 @@ describe('a session with a slot', () => {
   it('has slot and epoch in the state hash', () => {
     const hashes = [{}, { slot: 1 }, { epochIndex: 1 }, { epochPosition: 1 }].map((changes) => {
       const effects = new Hash64();
-      new SessionTable().hashState(sessionOf('one', changes), 1, effects);
+      new SessionTable().addSessionToStateHash(sessionOf('one', changes), 1, effects);
       return effects.toWords().join();
     });
     expect(new Set(hashes).size).toBe(4);

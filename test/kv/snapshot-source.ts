@@ -239,7 +239,7 @@ export function runTransfer(staging: FakeStore, { source, chunksMax, limits }: T
   reader.beginTables();
   if (!eachChunk(source, reader, (records) => write(writer.addTables(records)))) return false;
   try {
-    if (!write(writer.addEnd([appliedStoreRecord]).operations)) return false;
+    if (!write(writer.addFinalRecord([appliedStoreRecord]).operations)) return false;
   } catch (error) {
     // This source has compacted less than an earlier sender, so it also waits.
     if (KvorumError.is(error, 'PROTOCOL') && error.message.includes('but the history already received is compacted'))

@@ -178,7 +178,7 @@ describe('a snapshot', () => {
           writeTo(staging, writer.addTables(records));
           return true;
         });
-        writeTo(staging, writer.addEnd([appliedOf(newest)]).operations);
+        writeTo(staging, writer.addFinalRecord([appliedOf(newest)]).operations);
         expect(dump(staging)).toEqual(dump(newest));
       }),
       { numRuns: iterations(80) },
@@ -229,9 +229,9 @@ describe('the writer rejects', () => {
     // Nothing has changed, so the correct records are still accepted.
     expect(writer.position).toEqual({ revision: 0, sub: 0 });
     writeTo(staging, writer.addHistory(historyOf(sampleStore())));
-    expect(errorOf(() => writer.addEnd([])).code).toBe('PROTOCOL');
+    expect(errorOf(() => writer.addFinalRecord([])).code).toBe('PROTOCOL');
     writeTo(staging, writer.addTables(tablesOf(sampleStore())));
-    writer.addEnd([appliedOf(sampleStore())]);
+    writer.addFinalRecord([appliedOf(sampleStore())]);
     return error;
   };
 
@@ -370,29 +370,31 @@ describe('the writer rejects', () => {
     const [first, ...others] = tablesOf(source);
     writer.addTables([assertDefined(first, 'a record of a table')]);
     // One table record is still missing.
-    const missing = errorOf(() => writer.addEnd([applied]));
+    const missing = errorOf(() => writer.addFinalRecord([applied]));
     expect(missing.code).toBe('CORRUPT');
     expect(missing.message).toMatch(/revision 13 and table hash [0-9a-f]{16}, but its records have/);
     writer.addTables(others);
     const tooHigh = { key: appliedKey, value: encodeApplied({ ...rest, contentHashHigh, formatLevel: 99 }) };
-    const format = errorOf(() => writer.addEnd([tooHigh]));
+    const format = errorOf(() => writer.addFinalRecord([tooHigh]));
     expect(format.code).toBe('FORMAT');
     expect(format.message).toMatch(/format level 99; .* upgrade this node/);
-    const error = errorOf(() => writer.addEnd([otherHash]));
+    const error = errorOf(() => writer.addFinalRecord([otherHash]));
     const { expected, found } = error.details as { expected: string; found: string };
     expect(error.code).toBe('CORRUPT');
     expect(expected).not.toBe(found);
     expect(error.message).toContain(expected);
     expect(error.message).toContain(found);
-    expect(errorOf(() => writer.addEnd([otherRevision])).message).toMatch(/declares revision 14 .* have revision 13/);
+    expect(errorOf(() => writer.addFinalRecord([otherRevision])).message).toMatch(
+      /declares revision 14 .* have revision 13/,
+    );
     for (const records of [[], [applied, applied], history.slice(0, 1)]) {
-      expect(errorOf(() => writer.addEnd(records)).code).toBe('PROTOCOL');
+      expect(errorOf(() => writer.addFinalRecord(records)).code).toBe('PROTOCOL');
     }
     const newer = Uint8Array.from(applied.value);
     newer[3] = 9;
     writeChecksum(Buffer.from(newer.buffer));
-    expect(errorOf(() => writer.addEnd([{ key: appliedKey, value: newer }])).message).toMatch(/newer kvorum/);
-    expect(writer.addEnd([applied]).applied.appliedIndex).toBe(rest.appliedIndex);
+    expect(errorOf(() => writer.addFinalRecord([{ key: appliedKey, value: newer }])).message).toMatch(/newer kvorum/);
+    expect(writer.addFinalRecord([applied]).applied.appliedIndex).toBe(rest.appliedIndex);
   });
 
   it('a change to any value of any record, at the end at the latest', () => {
@@ -418,7 +420,7 @@ describe('the writer rejects', () => {
           continue;
         }
         // Superseded values are not in the content hash. The chunk's hash protects those.
-        if (!isReplaced(key)) expect(errorOf(() => writer.addEnd([appliedOf(source)])).code).toBe('CORRUPT');
+        if (!isReplaced(key)) expect(errorOf(() => writer.addFinalRecord([appliedOf(source)])).code).toBe('CORRUPT');
       }
     }
     expect(atOnce).toBeGreaterThan(100);

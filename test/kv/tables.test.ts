@@ -256,13 +256,13 @@ describe('a table of the registry', () => {
     let first = true;
     eachChunk(source, reader, (records) => {
       for (const { key } of records) directories.push(key.slice(0, 2));
-      if (!first) expect(errorOf(() => taken.addEnd([appliedOf(source)])).code).toBe('CORRUPT');
+      if (!first) expect(errorOf(() => taken.addFinalRecord([appliedOf(source)])).code).toBe('CORRUPT');
       first = false;
       writeTo(staging, taken.addTables(records));
       return true;
     });
     expect(directories.join('')).toBe('Q/Q/Q/S/S/S/S/S/');
-    writeTo(staging, taken.addEnd([appliedOf(source)]).operations);
+    writeTo(staging, taken.addFinalRecord([appliedOf(source)]).operations);
     const dump = (store: FakeStore): unknown =>
       [...store.records]
         .filter(([key]) => !key.startsWith('G/'))

@@ -30,8 +30,8 @@ describe('a write transaction', () => {
     // The key cache is too small for the keys, so that it cannot hide a stale miss.
     const { layers, change } = begun(1_000);
     const keys = Array.from({ length: 100 }, (_, at) => `key${at}`);
-    for (const key of keys) change.put(key, bytes('1'), layers.head(key), 0);
-    expect(keys.map((key) => layers.head(key)?.version)).toEqual(keys.map(() => 1));
+    for (const key of keys) change.put(key, bytes('1'), layers.latestMeta(key), 0);
+    expect(keys.map((key) => layers.latestMeta(key)?.version)).toEqual(keys.map(() => 1));
   });
 
   it('allocates its revision on the first write and numbers writes from 0', () => {
@@ -41,7 +41,7 @@ describe('a write transaction', () => {
     change.put('b', bytes('2'), undefined, 0);
     const a = layers.versionAtInMemory(1, 0);
     expect(a).toMatchObject({ key: 'a', sub: 0, createRevision: 1, version: 1, previousRevision: 0 });
-    change.delete('a', layers.head('a') ?? expect.fail('a is missing'));
+    change.delete('a', layers.latestMeta('a') ?? expect.fail('a is missing'));
     expect([0, 1, 2].map((sub) => layers.versionAtInMemory(1, sub)?.key)).toEqual(['a', 'b', 'a']);
     expect(layers.versionAtInMemory(1, 2)).toMatchObject({
       deleted: true,
@@ -56,10 +56,10 @@ describe('a write transaction', () => {
     expect(change.writeCount).toBe(0);
     change.begin(run);
     expect(change.revision).toBe(1);
-    change.put('a', bytes('3'), layers.head('a'), 0);
+    change.put('a', bytes('3'), layers.latestMeta('a'), 0);
     expect([change.revision, change.writeCount]).toEqual([2, 1]);
     const again = { sub: 0, modRevision: 2, createRevision: 2, version: 1 };
-    expect(layers.head('a')).toMatchObject(again);
+    expect(layers.latestMeta('a')).toMatchObject(again);
     expect(layers.versionInMemory('a')).toMatchObject({
       ...again,
       previousRevision: 1,
@@ -78,7 +78,7 @@ describe('a write transaction', () => {
     hashes.add(effects.toHex());
     change.put('b', bytes('1'), undefined, 0);
     hashes.add(effects.toHex());
-    for (const key of ['a', 'b']) change.delete(key, layers.head(key) ?? expect.fail(key));
+    for (const key of ['a', 'b']) change.delete(key, layers.latestMeta(key) ?? expect.fail(key));
     hashes.add(effects.toHex());
     expect(hashes.size).toBe(4);
     expect(formatHashHex(change.contentHash.high, change.contentHash.low)).toBe(empty);

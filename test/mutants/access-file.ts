@@ -10,8 +10,8 @@ export const accessFileMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'cli/commands/access/file.ts',
-        find: "node.type === 'PLAIN' && truncatedValuePattern.test(node.comment ?? '')",
-        replace: "truncatedValuePattern.test('')",
+        find: "node.type === 'PLAIN' && valueLikeCommentPattern.test(node.comment ?? '')",
+        replace: "valueLikeCommentPattern.test('')",
       },
     ],
   },

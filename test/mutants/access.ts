@@ -194,7 +194,13 @@ const rows: readonly Row[] = [
     'return false;',
   ],
   ['a partitioned node keeps its watches', 'stale', gate, 'this.streams.endStreamsExposingKeys();', ';'],
-  ['a node that is catching up trusts its table', 'catchingUp', gate, ' || this.options.mayHaveMissedEnable()', ''],
+  [
+    'a node that is catching up trusts its table',
+    'catchingUp',
+    gate,
+    ' || this.options.mayHaveMissedAccessEnable()',
+    '',
+  ],
   ['the probe key is readable without a grant', 'probe', gate, "{ ...frame, key: '' }", 'frame'],
   ['streams are not reviewed', 'watch', gate, 'this.streams.reauthorize(false);', ''],
   [

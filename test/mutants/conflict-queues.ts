@@ -16,18 +16,24 @@ export const conflictQueueMutants: readonly Mutant[] = [
     id: 'US2',
     name: 'a transaction that hangs keeps its turn',
     test: { file, name: 'a transaction that hangs, throws or always conflicts passes its turn on' },
-    edits: [{ file: queues, find: 'const attemptSlackMs = 100;', replace: 'const attemptSlackMs = 100_000;' }],
+    edits: [
+      { file: queues, find: 'const attemptOverrunGraceMs = 100;', replace: 'const attemptOverrunGraceMs = 100_000;' },
+    ],
   },
   {
     id: 'US3',
     name: 'new transactions commit ahead of the queue',
     test: { file, name: 'a new transaction does not overtake the queue' },
-    edits: [{ file: queues, find: 'this.#queues.size === 0 || isNested()', replace: 'this.#queues.size >= 0' }],
+    edits: [
+      { file: queues, find: 'this.#queues.size === 0 || isInsideRunningAttempt()', replace: 'this.#queues.size >= 0' },
+    ],
   },
   {
     id: 'RU1',
     name: 'quick transactions wait behind a slow one that cannot commit',
     test: { file, name: 'a quick transaction does not time out behind slow ones that cannot commit' },
-    edits: [{ file: queues, find: 'if (attemptMs <= attemptSlackMs) return', replace: 'if (attemptMs >= 0) return' }],
+    edits: [
+      { file: queues, find: 'if (attemptMs <= attemptOverrunGraceMs) return', replace: 'if (attemptMs >= 0) return' },
+    ],
   },
 ];

@@ -46,7 +46,7 @@ const rows: readonly Row[] = [
   [
     'the journal is used for revisions before a restart',
     'state-machine.ts',
-    'this.memtables.countCache.journal.completeAfter = applied.revision;',
+    'this.memtables.countCache.journal.completeAfterRevision = applied.revision;',
     '',
     scanTest,
   ],
@@ -54,7 +54,7 @@ const rows: readonly Row[] = [
     'a slice is counted with a journal that overflowed during its fetch',
     'reading/count.ts',
     'if (this.isRecent()) this.addCurrent(slice',
-    'this.addCurrent(slice',
+    'this.countSpanFromCurrentCount(slice',
     'a count is exact if the journal overflows during its fetch',
   ],
   [
@@ -75,7 +75,7 @@ const rows: readonly Row[] = [
   [
     'the journal is used for revisions that it has dropped',
     'counts/key-journal.ts',
-    'this.completeAfter = Math.abs(this.signedRevisions[count - 1] as number);',
+    'this.completeAfterRevision = Math.abs(this.signedRevisions[count - 1] as number);',
     '',
   ],
 ];

@@ -310,7 +310,7 @@ export const diskMutants: readonly Mutant[] = [
       {
         file: reader,
         find: 'if (mark === undefined) return false;',
-        replace: 'if (mark === undefined) return this.indexPoint !== undefined;',
+        replace: 'if (mark === undefined) return this.entryLocation !== undefined;',
       },
       { file: reader, find: 'this.request.firstIndex <= this.walIndex.baseIndex;', replace: 'false;' },
     ],

@@ -84,7 +84,7 @@ export const divergenceMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/replica/rollback-detector.ts',
-        find: 'const isProved = leaderCommit > lastIndex && this.wasSuspected;',
+        find: 'const isProved = leaderCommit > lastIndex && this.wasRollbackSuspected;',
         replace: 'const isProved = false;',
       },
     ],

@@ -100,7 +100,7 @@ export const etcdApiMutants: readonly Mutant[] = [
     [
       'a revision is split over several responses',
       'watch/watcher.ts',
-      'if (!run.more) this.sendEvents(',
+      'if (!run.isLastRevisionPartial) this.sendEvents(',
       'this.sendEvents(',
       'a response holds whole revisions, and nothing comes between its fragments',
     ],
@@ -135,8 +135,8 @@ export const etcdApiMutants: readonly Mutant[] = [
     [
       'a create request relies on the read barrier of an earlier batch of its stream',
       'watch/stream.ts',
-      'batch !== this.confirmedBatch',
-      'this.confirmedBatch === undefined',
+      'batch !== this.lastBatchPastReadBarrier',
+      'this.lastBatchPastReadBarrier === undefined',
       'a create request never relies on a read barrier that began before it arrived',
     ],
   ]),

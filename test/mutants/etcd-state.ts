@@ -103,7 +103,7 @@ export const etcdStateMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/reading/count.ts',
-        find: 'currentCount - this.cache.journal.growthSince(this.revision, part)',
+        find: 'currentCount - this.cache.journal.keyCountChangeSince(this.revision, part)',
         replace: 'currentCount',
       },
     ],

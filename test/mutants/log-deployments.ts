@@ -43,7 +43,7 @@ export const logDeploymentMutants: readonly Mutant[] = [
     id: 'LD5',
     name: "a migration continues at another range's cursor",
     test: { file: migrations, name: 'is refused if a range that it began has changed' },
-    edits: [{ file: 'kit/migrate/progress.ts', find: 'progress.begun === call.rangesHashAfter', replace: 'true' }],
+    edits: [{ file: 'kit/migrate/progress.ts', find: 'progress.begun === call.cumulativeRangesHash', replace: 'true' }],
   },
   {
     id: 'LD6',

@@ -206,7 +206,7 @@ export const memberMutants: readonly Mutant[] = [
     edits: [
       {
         file: clusterView,
-        find: 'for (const members of [this.effectiveMembers, this.isReportedNewer ? this.reportedMembers?.members : undefined]) {',
+        find: 'for (const members of [this.effectiveMembers, this.isPeerMembershipNewer ? this.reportedMembers?.members : undefined]) {',
         replace: 'for (const members of [this.effectiveMembers]) {',
       },
     ],

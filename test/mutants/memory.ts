@@ -14,8 +14,8 @@ export const memoryMutants: readonly Mutant[] = [
     edits: [
       {
         file: knownKeys,
-        find: 'ring.records[at + valueFlagOffset] = value === undefined ? 0 : 1;',
-        replace: 'if (value !== undefined) ring.records[at + valueFlagOffset] = 1;',
+        find: 'ring.records[at + hasValueFlagOffset] = value === undefined ? 0 : 1;',
+        replace: 'if (value !== undefined) ring.records[at + hasValueFlagOffset] = 1;',
       },
     ],
   },
@@ -27,7 +27,7 @@ export const memoryMutants: readonly Mutant[] = [
   {
     id: 'C3',
     name: 'a cache miss reads the store although a memtable has the key',
-    edits: [{ file: layers, find: 'this.headInMemory(key) ?? ', replace: '' }],
+    edits: [{ file: layers, find: 'this.latestMetaInMemory(key) ?? ', replace: '' }],
   },
   {
     id: 'C4',
@@ -35,8 +35,8 @@ export const memoryMutants: readonly Mutant[] = [
     edits: [
       {
         file: layer,
-        find: '    this.headsByKey.set(key, stored);\n',
-        replace: '    if (!this.headsByKey.has(key)) this.headsByKey.set(key, stored);\n',
+        find: '    this.latestVersionByKey.set(key, stored);\n',
+        replace: '    if (!this.latestVersionByKey.has(key)) this.latestVersionByKey.set(key, stored);\n',
       },
     ],
   },

@@ -22,7 +22,9 @@ export const recoveryMutants: readonly Mutant[] = [
     id: 'DR2',
     name: 'a store that ends in a raise is taken for corrupt',
     test: model,
-    edits: [{ file: 'kv/state-machine.ts', find: 'if (mayFollowGap(revision)) return done(undefined);', replace: '' }],
+    edits: [
+      { file: 'kv/state-machine.ts', find: 'if (mayFollowRevisionGap(revision)) return done(undefined);', replace: '' },
+    ],
   },
   {
     id: 'DR3',

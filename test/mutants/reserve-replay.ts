@@ -9,7 +9,7 @@ export const reserveReplayMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/resources/store-quota.ts',
-        find: 'if (isNewTerm) this.reserveStartBytes = undefined;',
+        find: 'if (isNewTerm) this.baselineDataBytes = undefined;',
         replace: '',
       },
     ],

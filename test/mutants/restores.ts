@@ -72,7 +72,7 @@ export const restoreMutants: readonly Mutant[] = [
       {
         file: 'client/engine/engine.ts',
         find:
-          "this.abandon(request, abandonedError(request, 'UNAVAILABLE', message, undefined));\n" +
+          "this.abandonRequest(request, abandonedError(request, 'UNAVAILABLE', message, undefined));\n" +
           '    }\n    this.sessions',
         replace: 'void request, message;\n    }\n    this.sessions',
       },
@@ -132,7 +132,7 @@ export const restoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/cluster/identity.ts',
-        find: 'if (bootstrap.earlierIds !== undefined && view.mayBeAdmitted(hello.nodeId)) {',
+        find: 'if (bootstrap.earlierIds !== undefined && view.mayBeAwaitedJoiner(hello.nodeId)) {',
         replace: 'if (bootstrap.members.length === 0) {',
       },
     ],

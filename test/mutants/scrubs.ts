@@ -42,7 +42,7 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC5',
     'a scrub stops the node for a store that is not in use any more',
-    ['server/scrub/scrubber.ts', ' && this.options.generation() === generation', ''],
+    ['server/scrub/scrubber.ts', ' && this.options.storageGeneration() === generation', ''],
     ['test/server/scrubber.test.ts', 'a finding in a store that a snapshot replaced does not stop the node'],
   ),
   mutant(

@@ -132,8 +132,8 @@ export const serviceMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/operations/keys/put.ts',
-        find: "if (!conditionHolds(condition, liveHead(previous))) return txn.buildResult('CONFLICT', 0);",
-        replace: 'void [condition, conditionHolds, liveHead];',
+        find: "if (!conditionHolds(condition, latestMetaIfLive(previous))) return txn.buildResult('CONFLICT', 0);",
+        replace: 'void [condition, conditionHolds, latestMetaIfLive];',
       },
     ],
   },

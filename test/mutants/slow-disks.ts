@@ -45,7 +45,7 @@ export const slowDiskMutants: readonly Mutant[] = [
     id: 'SLOW6',
     name: 'a paused thread counts as a slow disk',
     test: onStorage('ignores pauses of the thread'),
-    edits: [{ file: 'storage/leveldb/slow-reads.ts', find: '!this.takeDiskActivity() &&', replace: 'false &&' }],
+    edits: [{ file: 'storage/leveldb/slow-reads.ts', find: '!this.pollForNewDiskReads() &&', replace: 'false &&' }],
   },
   {
     id: 'SLOW7',

@@ -22,7 +22,7 @@ export const taskDeploymentMutants: readonly Mutant[] = [
   mutant(
     ['TD2', 'only the first step is journaled before it runs'],
     'waits for its code, and undoes nothing, after an inserted step',
-    ['task/steps', 'if (begun === undefined || begun.isInherited === true) {', 'if (index === 0) {'],
+    ['task/steps', 'if (begun === undefined || begun.isFromHistory === true) {', 'if (index === 0) {'],
   ),
   mutant(
     ['TD3', 'a handler that does not fit a saga undoes it'],
@@ -31,7 +31,7 @@ export const taskDeploymentMutants: readonly Mutant[] = [
   ),
   mutant(['TD4', 'a kept step can move to another index'], 'waits if an undone step before a kept one was removed', [
     'task/journal',
-    'this.#inheritedLength = index + 1;',
+    'this.#inheritedStepCount = index + 1;',
     '',
   ]),
   mutant(
@@ -62,7 +62,7 @@ export const taskDeploymentMutants: readonly Mutant[] = [
   mutant(
     ['TD10', 'a closing client revokes the lease before the tasks are back'],
     'a client gives the tasks of its workers back without counting an attempt',
-    ['task/session', 'deferRevokeUntil(lease, waitForAbort(this.#endedController.signal));', ''],
+    ['task/session', 'deferRevokeUntil(lease, waitForAbort(this.#stopRetriesController.signal));', ''],
   ),
   mutant(
     ['TD11', 'a process goes by its own wrong clock'],

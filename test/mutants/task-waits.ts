@@ -61,7 +61,7 @@ export const taskWaitMutants: readonly Mutant[] = [
   mutant(
     ['WT9', 'a child wakes its parent from a key that the parent has left'],
     'wake a parent that has suspended again since they read its state',
-    ['child-report', 'compare: [{ key: mailbox.wakeKey, modRevision: entry.modRevision }],', 'compare: [],'],
+    ['child-report', 'compare: [{ key: mailbox.parentWakeKey, modRevision: entry.modRevision }],', 'compare: [],'],
   ),
   mutant(['WT10', 'a child wakes a parent that is already ready'], 'do not make a parent ready twice', [
     'child-report',
@@ -92,7 +92,7 @@ export const taskWaitMutants: readonly Mutant[] = [
   mutant(
     ['WT15', 'a limited claim does not compare the gate'],
     'a claim fails if another worker has taken the last place since its count',
-    ['gate', '[limits, { key: layout.claimGateKey, modRevision: permit.gateRevision }]', '[limits]'],
+    ['gate', '[limits, { key: layout.claimGateKey, modRevision: permit.claimGateKeyRevision }]', '[limits]'],
     'limits.slow',
   ),
   mutant(

@@ -139,7 +139,7 @@ export const taskMutants: readonly Mutant[] = [
     'KT21',
     'the first step of a saga runs before the journal shows it',
     ['saga', 'is continued by another worker after a crash in run a'],
-    ['steps', 'if (begun === undefined || begun.isInherited === true) {', 'if (false) {'],
+    ['steps', 'if (begun === undefined || begun.isFromHistory === true) {', 'if (false) {'],
   ),
   mutant(
     'KT22',
@@ -157,6 +157,6 @@ export const taskMutants: readonly Mutant[] = [
     'KT24',
     'a task frees its slot although its handler may run again',
     ['task', 'keeps its slot during a commit that can conflict'],
-    ['execution', '!canConflict && claim.ticket.key', 'claim.ticket.key'],
+    ['execution', '!canConflict && claim.queueEntry.key', 'claim.queueEntry.key'],
   ),
 ];

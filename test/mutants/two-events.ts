@@ -32,7 +32,7 @@ export const twoEventMutants: readonly Mutant[] = [
   mutant(
     'MB103',
     'a copy trusts the entries of the original that it had missed',
-    ['server/cluster/address-rule.ts', 'predatesRelocation(state, members) || isRetired', 'isRetired'],
+    ['server/cluster/address-rule.ts', 'predatesClusterMove(state, members) || isRetired', 'isRetired'],
     [addresses, 'a copy ignores the addresses in entries of the original that it had missed'],
   ),
   mutant(

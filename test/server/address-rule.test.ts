@@ -152,7 +152,7 @@ describe('memberships after an edit', () => {
       const view = start(edit(edit(original, half), half));
       expect([ids(view.servingMembers), ids(view.dialedMembers)]).toEqual(['n1 n2', 'n2 n3']);
       expect(view.clusterCloneWarning).toContain('n3 at c is not advertised');
-      expect(view.confirmMember('n3')).toBe(true);
+      expect(view.confirmNotInClone('n3')).toBe(true);
       expect([ids(view.servingMembers), view.clusterCloneWarning]).toEqual(['n1 n2 n3', '']);
     });
 
@@ -163,7 +163,7 @@ describe('memberships after an edit', () => {
       const restarted = start(edit(state, half));
       expect(ids(restarted.dialedMembers)).toBe('n2');
       expect(restarted.clusterCloneWarning).toContain('another running copy');
-      restarted.confirmMember('n3');
+      restarted.confirmNotInClone('n3');
       for (const view of [restarted, start(edit(state, elsewhere))]) {
         expect([ids(view.servingMembers), ids(view.dialedMembers)]).toEqual(['n1 n2 n3', 'n2 n3']);
       }

@@ -106,14 +106,14 @@ describe('membership', () => {
 
   test('comes from the log, with addresses from the file until an entry sets them', () => {
     const view = formed();
-    expect(view.membersClaim).toBeUndefined();
+    expect(view.handshakeMembership).toBeUndefined();
     expect(view.otherMembers).toEqual([{ nodeId: 'n2', address: 'n2:2' }]);
     follow(view, { ...first, members: [...first.members, joined] }, 7);
     expect(view.otherMembers).toEqual([
       { nodeId: 'n2', address: 'n2:2' },
       { nodeId: 'n3', address: 'n3:1' },
     ]);
-    expect(view.membersClaim?.membersIndex).toBe(7);
+    expect(view.handshakeMembership?.membersIndex).toBe(7);
     const moved = first.members.map((member) => ({
       ...member,
       address: `${member.nodeId}:9`,

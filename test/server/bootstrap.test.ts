@@ -4,7 +4,7 @@ import { Bootstrapper } from '../../src/server/lifecycle/bootstrap.js';
 import {
   outdatedSoftwareError,
   checkBootstrap,
-  checkPeerLevel,
+  checkPeerFormatLevel,
   checkPeer,
   toFatalError,
   type LocalIdentity,
@@ -173,8 +173,8 @@ describe('first start', () => {
 
 describe('format levels', () => {
   test('a peer below the level of the store is rejected with its id, both levels and advice', () => {
-    expect(checkPeerLevel(own('n1'), 1, hello('n2'))).toBeUndefined();
-    const rejection = checkPeerLevel({ ...own('n1'), formatLevelMax: 3 }, 3, hello('n2', { formatLevelMax: 2 }));
+    expect(checkPeerFormatLevel(own('n1'), 1, hello('n2'))).toBeUndefined();
+    const rejection = checkPeerFormatLevel({ ...own('n1'), formatLevelMax: 3 }, 3, hello('n2', { formatLevelMax: 2 }));
     expect(rejection).toEqual({
       kind: 'refusal',
       code: 'FORMAT',

@@ -45,7 +45,7 @@ describe('cluster time', () => {
     cluster.startLeading();
     expect(cluster.nextEntryTimes().clusterTimeMs).toBe(700);
     cluster.truncateFrom(1);
-    expect(cluster.unloggedMs).toBe(0);
+    expect(cluster.msSinceLoggedTimestamp).toBe(0);
   });
 
   test('a new leader adds only the time it heard its predecessor after the newest timestamp', () => {
@@ -71,7 +71,7 @@ describe('cluster time', () => {
     cluster.startLeading();
     clock.now += 100;
     cluster.advance();
-    expect(cluster.unloggedMs).toBe(100);
+    expect(cluster.msSinceLoggedTimestamp).toBe(100);
     cluster.stopLeading();
     clock.now += 100;
     cluster.advance();

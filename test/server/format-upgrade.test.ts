@@ -262,11 +262,15 @@ describe('a command of a higher level', () => {
         return state.formatLevel;
       },
     };
-    const deadlines = new ExpiryProposer(context, { timeMs: 5, unloggedMs: 0, nextEntryTimes: () => times });
-    deadlines.check();
+    const deadlines = new ExpiryProposer(context, {
+      timeMs: 5,
+      msSinceLoggedTimestamp: 0,
+      nextEntryTimes: () => times,
+    });
+    deadlines.proposeIfDue();
     expect(levels).toEqual([]);
     state.formatLevel = 2;
-    deadlines.check();
+    deadlines.proposeIfDue();
     expect(levels).toEqual([2]);
   });
 

@@ -85,7 +85,7 @@ export class HeavyWorld {
       reads: this.reads,
       statusRequests: this.statuses,
       clock: this.time.clock,
-      sessionLimiter: new SessionLimiter({ clock: this.time.clock, addressSharePercent: 25 }),
+      sessionLimiter: new SessionLimiter({ clock: this.time.clock, sessionsPerAddressPercent: 25 }),
       checkWrite: () => undefined,
       findSessionSlot: () => undefined,
       upgradeFormat: (caller, { requestId }) => {

@@ -9,8 +9,8 @@ import { BackupStateReader, backupTablePrefixes } from '../../src/kv/backup/read
 import type { SavedVersion } from '../../src/kv/backup/types.js';
 import type { StoreRecord, StoreView } from '../../src/kv/store.js';
 import { tableKinds } from '../../src/kv/tables/index.js';
-import { pinDelayMsMax, pinIdleMsMax } from '../../src/server/replica/history-pins.js';
-import { gcPriorityMs, StoreWriter } from '../../src/server/replica/store-writer.js';
+import { gcDelayMsMax, pinIdleMsMax } from '../../src/server/replica/history-pins.js';
+import { gcPriorityWindowMs, StoreWriter } from '../../src/server/replica/store-writer.js';
 import { Bench, bytes, del, put } from '../kv/helpers.js';
 
 class World {
@@ -186,7 +186,7 @@ describe('compacted history', () => {
     const world = new World();
     world.apply(put('a', '1'), put('a', '2'), 'compact');
     world.settle();
-    world.nowMs += gcPriorityMs;
+    world.nowMs += gcPriorityWindowMs;
     world.writer.runMaintenance();
     const view = world.writer.openView([]);
     world.heartbeat();
@@ -232,7 +232,7 @@ describe('a view that delays a removal', () => {
   test('lasts for hours while it is read, but not forever', () => {
     const world = new World();
     const view = world.pinBeforeCompaction();
-    while (world.nowMs < pinDelayMsMax) {
+    while (world.nowMs < gcDelayMsMax) {
       expect(world.read(view, 'V/')).toHaveLength(3);
       world.nowMs += pinIdleMsMax;
       world.heartbeat();
@@ -246,7 +246,7 @@ test('a view that delays nothing neither expires nor fails on a low disk', () =>
   world.apply(put('a', '1'));
   const view = world.writer.openView([]);
   world.heartbeat(true);
-  world.nowMs += pinDelayMsMax;
+  world.nowMs += gcDelayMsMax;
   world.heartbeat(true);
   expect(world.read(view, 'V/')).toHaveLength(1);
 });

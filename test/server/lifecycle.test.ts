@@ -92,7 +92,7 @@ class Bench {
       peers: peers as unknown as Peers,
       createServices: (replica) =>
         (this.services = new Services(replica, {}, new AccessControlMarker(replica.context.env.disk))),
-      queueExpectedNode: nothing,
+      queueTokenlessJoiner: nothing,
       fail: (error) => this.failures.push(error),
       scheduleFlush: nothing,
       onMembersChanged: () => (this.dialed = view.otherMembers),

@@ -113,12 +113,12 @@ class World {
     const role = leaderId === 'a' ? 'leader' : 'follower';
     Object.assign(this.raft, { role, isTransferring: false, leaderId });
     if (role === 'follower') this.changes.onLeadershipEnded();
-    this.changes.check();
+    this.changes.tick();
   }
 
   apply(): void {
     this.applyUnnoticed();
-    this.changes.check();
+    this.changes.tick();
   }
 
   applyUnnoticed(): void {
@@ -300,11 +300,11 @@ describe('an empty node of a restored cluster', () => {
   test('is added once this node leads, as long as it is connected', () => {
     const world = new World();
     world.lead('b');
-    world.changes.queueExpectedNode(node);
+    world.changes.queueTokenlessJoiner(node);
     world.lead('a');
     expect(world.view.addressOf('d')).toBe('d:1');
     world.lead('b');
-    world.changes.queueExpectedNode({ name: 'e', instanceId: 'e1'.repeat(16), address: 'e:1' });
+    world.changes.queueTokenlessJoiner({ name: 'e', instanceId: 'e1'.repeat(16), address: 'e:1' });
     world.nowMs += 3_600_000;
     world.lead('a');
     world.apply();
@@ -313,7 +313,7 @@ describe('an empty node of a restored cluster', () => {
 
   test('keeps its new address if it has joined and moved since', () => {
     const world = new World();
-    world.changes.queueExpectedNode(node);
+    world.changes.queueTokenlessJoiner(node);
     world.request(world.introduce('d', { instanceId: node.instanceId, address: 'far:1' }));
     world.apply();
     world.apply();

@@ -40,7 +40,7 @@ function metricsOf(parts: object, time = new VirtualTime(), lost = 0, listeners?
     bytesMax: { keys: 5, groups: 4 },
     usedBytes: { keys: 2, groups: 1 },
   };
-  const node = { events: new EventCounts(), snapshotStats, memoryStats, gauges, status, ...parts };
+  const node = { eventCounts: new EventCounts(), snapshotStats, memoryStats, gauges, status, ...parts };
   const { clock, timers } = time;
   return new Metrics({
     node: node as unknown as ServerNode,

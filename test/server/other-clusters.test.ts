@@ -1,7 +1,7 @@
 // What a node does about another cluster at a member's address. Time is virtual.
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { compareLineage, describeLineage, mustStopForSuccessor } from '../../src/server/cluster/lineage.js';
+import { compareLineage, describeLineage, mustStopForRestoredCluster } from '../../src/server/cluster/lineage.js';
 import { OtherClusterDetector } from '../../src/server/cluster/other-clusters.js';
 import { systemTimers } from '../../src/server/platform.js';
 
@@ -30,7 +30,7 @@ test.each([
   ['successor', false, true, false],
   ['other', false, false, false],
 ] as const)('for %s, with a leader %s and the flag %s, a node yields: %s', (relation, led, ignores, yields) => {
-  expect(mustStopForSuccessor(relation, { hasHadLeader: led, ignoresRestored: ignores })).toBe(yields);
+  expect(mustStopForRestoredCluster(relation, { hasHadLeader: led, ignoresRestoredCluster: ignores })).toBe(yields);
 });
 
 /** The address `silent` never responds, and `a` responds with `node.page`. */
@@ -39,7 +39,7 @@ function setUp(page: string | undefined) {
   const others = new OtherClusterDetector({
     timers: systemTimers,
     report: () => undefined,
-    ignoresRestored: false,
+    ignoresRestoredCluster: false,
     fetchPage: (address) => (address === 'a' ? Promise.resolve(node.page) : new Promise(() => undefined)),
     lineage: () => own,
     unconnectedAddresses: () => node.addresses,
@@ -61,11 +61,11 @@ test.each([false, true])('a later restore stops only a node that has had no lead
   others.start();
   Object.assign(node, { page: successor, hasHadLeader });
   await vi.advanceTimersByTimeAsync(2_000);
-  expect([node.failures.length, others.count]).toEqual([Number(!hasHadLeader), 1]);
-  expect(others.alarm).toContain('two cluster ids');
+  expect([node.failures.length, others.otherClusterCount]).toEqual([Number(!hasHadLeader), 1]);
+  expect(others.otherClusterWarning).toContain('two cluster ids');
   node.addresses = [];
   await vi.advanceTimersByTimeAsync(2_000);
-  expect(others.alarm).toBeUndefined();
+  expect(others.otherClusterWarning).toBeUndefined();
   others.stop();
   expect(vi.getTimerCount()).toBe(0);
 });

@@ -96,7 +96,7 @@ export class Bench {
       network,
       report: ({ kind }) => void this.events.push(kind),
       timers: time.timers,
-      certifiedCluster: undefined,
+      certificateClusterName: undefined,
       entropy: { bytes: () => nonceOf(++this.drawn) },
       localIdentity: () => this.side,
       checkHello: () => this.helloVerdict,
@@ -104,7 +104,7 @@ export class Bench {
       onAuthenticated: ({ nodeId }, hasLost) => void this.authentications.push({ peer: nodeId, hasLost }),
       onEmptyPeer: ({ nodeId }) => void this.empties.push(nodeId),
       onEmptyPeerDisconnected: (peer) => void this.empties.splice(this.empties.indexOf(peer), 1),
-      onRemoved: () => void this.removals++,
+      onRemovedFromCluster: () => void this.removals++,
       onRejected: ({ code }) => void this.rejectedPeers.push(code),
       onBootstrapFrame: (_peer, frame) => void this.reported.push(frame),
       bootstrapFrameFor: (_peer, _instanceId, echoes) => ({

@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import { systemTimers } from '../../src/server/platform.js';
 import { PendingRepair } from '../../src/server/scrub/pending-repair.js';
-import { nextCorruptionStep } from '../../src/server/scrub/stop-rule.js';
+import { chooseCorruptionAction } from '../../src/server/scrub/stop-rule.js';
 import type { MemberRole } from '../../src/wire/commands/members.js';
 
 beforeEach(() => void vi.useFakeTimers());
@@ -32,7 +32,7 @@ test.each([
   }));
   const readyIds = all.filter(({ parts }) => parts.length === 1).map(({ nodeId }) => nodeId);
   const steps = (['log', 'store'] as const).map((corruptPart) =>
-    nextCorruptionStep({ nodeId: 'n0', corruptPart, members, readyIds }),
+    chooseCorruptionAction({ nodeId: 'n0', corruptPart, members, readyIds }),
   );
   expect(steps).toEqual([forLog, forStore]);
 });
@@ -44,7 +44,7 @@ function corruptNode(nodeId: string, down: Set<string>, what: 'log' | 'store') {
     nodeId,
     timers: systemTimers,
     report: ({ kind }) => void calls.push(kind),
-    generation: () => state.generation,
+    storageGeneration: () => state.generation,
     members: () => ['n1', 'n2', 'n3'].map((id) => ({ nodeId: id, role: 'voter', isAvailable: true })),
     isReady: (id) => Promise.resolve(!down.has(id)),
     stopServingClients: () => void calls.push('withdraw'),

@@ -134,7 +134,7 @@ describe('a node is not ready', () => {
     request();
     readBarrier.failReads(requested);
     expect(reported).toEqual([]);
-    readBarrier.check();
+    readBarrier.retryIfUnanswered();
     expect(requested.length).toBe(2);
     confirm(5);
     expect(reported).toEqual([undefined]);

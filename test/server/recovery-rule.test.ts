@@ -192,40 +192,40 @@ describe('catching up', () => {
 
   test('ends when the commit index of a leader is applied and durable locally', () => {
     const { view, requested, catchUp, isOver } = bench();
-    catchUp.check();
+    catchUp.tick();
     expect(requested).toEqual([]);
     view.leaderId = 'n1';
-    catchUp.check();
-    catchUp.check();
+    catchUp.tick();
+    catchUp.tick();
     expect(requested).toEqual([firstRepairRequestId + 101]);
     catchUp.confirmReads([{ requestId: firstRepairRequestId + 101, readIndex: 50 }]);
-    catchUp.check();
+    catchUp.tick();
     expect(isOver()).toBe(false);
     view.appliedIndex = 50;
     view.durableIndex = 49;
-    catchUp.check();
+    catchUp.tick();
     expect(isOver()).toBe(false);
     view.durableIndex = 50;
-    catchUp.check();
-    catchUp.check();
+    catchUp.tick();
+    catchUp.tick();
     expect(isOver()).toBe(true);
   });
 
   test('retries a failed request, and ignores responses to earlier ones', () => {
     const { view, requested, catchUp, isOver } = bench();
     view.leaderId = 'n1';
-    catchUp.check();
+    catchUp.tick();
     catchUp.failReads([7]);
-    catchUp.check();
+    catchUp.tick();
     expect(requested).toHaveLength(1);
     catchUp.failReads(requested);
-    catchUp.check();
+    catchUp.tick();
     expect(requested).toHaveLength(2);
     catchUp.confirmReads([{ requestId: requested[0] ?? 0, readIndex: 0 }]);
-    catchUp.check();
+    catchUp.tick();
     expect(isOver()).toBe(false);
     catchUp.confirmReads([{ requestId: requested[1] ?? 0, readIndex: 0 }]);
-    catchUp.check();
+    catchUp.tick();
     expect(isOver()).toBe(true);
   });
 });

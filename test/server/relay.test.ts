@@ -117,7 +117,7 @@ test.each([
     { code: 'UNAVAILABLE', outcome: 'none', message: expect.stringMatching(message) },
   ]);
   expect(pair.served).toEqual([]);
-  expect(pair.follower.versionMismatch !== undefined).toBe(state === 'unsupported');
+  expect(pair.follower.leaderVersionWarning !== undefined).toBe(state === 'unsupported');
 });
 
 test('a forwarded write without a response fails once, with the outcome unknown', () => {

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { Applier } from '../../src/server/replica/applier.js';
-import { assertOrder } from '../../src/server/replica/invariants.js';
+import { assertIndexOrder } from '../../src/server/replica/invariants.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { openMachine } from '../kv/helpers.js';
 import { VirtualTime } from './snapshot-world.js';
@@ -12,9 +12,9 @@ const raft = { baseIndex: 5, appliedIndex: 5, applyingIndex: 5, commitIndex: 5, 
 const state = { appliedIndex: 5, durableAppliedIndex: 5 };
 
 test('positions may be equal, or each behind the next', () => {
-  expect(() => assertOrder(raft, state)).not.toThrow();
+  expect(() => assertIndexOrder(raft, state)).not.toThrow();
   const ahead = { baseIndex: 1, appliedIndex: 3, applyingIndex: 6, commitIndex: 8, durableIndex: 7 };
-  expect(() => assertOrder(ahead, { appliedIndex: 4, durableAppliedIndex: 2 })).not.toThrow();
+  expect(() => assertIndexOrder(ahead, { appliedIndex: 4, durableAppliedIndex: 2 })).not.toThrow();
 });
 
 test.each([
@@ -25,7 +25,7 @@ test.each([
   ['uncommitted', { commitIndex: 4 }, {}],
   ['before it is durable', { durableIndex: 4 }, {}],
 ])('a position that overtakes the next is fatal: %s', (problem, inRaft, inState) => {
-  expect(() => assertOrder({ ...raft, ...inRaft }, { ...state, ...inState })).toThrow(problem);
+  expect(() => assertIndexOrder({ ...raft, ...inRaft }, { ...state, ...inState })).toThrow(problem);
 });
 
 test.each([1, 3])('the applier rejects entry %i after entry 1', (index) => {

@@ -31,7 +31,7 @@ function world(getAt: (key: string) => undefined) {
     proposals,
     reads: { tryReadSync: getAt } as unknown as Reads,
     clock: new VirtualTime().clock,
-    sessionLimiter: new SessionLimiter({ clock: new VirtualTime().clock, addressSharePercent: 25 }),
+    sessionLimiter: new SessionLimiter({ clock: new VirtualTime().clock, sessionsPerAddressPercent: 25 }),
     checkWrite: () => undefined,
     findSessionSlot: () => sessionSlot,
     statusRequests: {} as StatusRequests,
@@ -71,7 +71,13 @@ test('the session slot is returned with an applied write, to clients that suppor
   };
   expect([reported(true, 'OK'), reported(true, 'CONFLICT')]).toEqual([sessionSlot, sessionSlot]);
   expect([reported(false, 'OK'), reported(true, 'DENIED')]).toEqual(['nothing', 'nothing']);
-  const bySlot = { ...sessionSlot, firstIdWord: 1, secondIdWord: 2, sequence: 2, acknowledgedThrough: 0 };
+  const bySlot = {
+    ...sessionSlot,
+    sessionIdFirstInt32: 1,
+    sessionIdSecondInt32: 2,
+    sequence: 2,
+    acknowledgedThrough: 0,
+  };
   expect(reported(true, 'OK', bySlot)).toBe('nothing');
 });
 

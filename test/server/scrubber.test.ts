@@ -28,7 +28,7 @@ function setUp({ intervalMs = hourMs, busyMs = 0 } = {}) {
     report: (event) => void events.push(event),
     config: { intervalMs, rateBytesMax: mebibyte },
     random: () => 0,
-    generation: () => node.generation,
+    storageGeneration: () => node.generation,
     verify: async (pace) => {
       for (let slice = 0; slice < 40; slice++) await pace(mebibyte / 4, busyMs);
       return node.finding;

@@ -12,7 +12,7 @@ import { VirtualTime } from './snapshot-world.js';
 
 function world() {
   const time = new VirtualTime();
-  const openings = new SessionLimiter({ clock: time.clock, addressSharePercent: 25 });
+  const openings = new SessionLimiter({ clock: time.clock, sessionsPerAddressPercent: 25 });
   let drawn = 0;
   const open = (tries: number, caller: FakeCaller): number => {
     let opened = 0;

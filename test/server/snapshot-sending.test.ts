@@ -255,7 +255,7 @@ test('under continuous writes, newer views keep the result close to the source',
   const index = target.staged[0]?.index ?? 0;
   expect(index).toBeGreaterThan(75);
   expect(source.views).toBeGreaterThan(1);
-  // At most `viewEntriesMax` behind when it moved on to the tables, plus a few round trips.
+  // At most `viewLagEntriesMax` behind when it moved on to the tables, plus a few round trips.
   expect(sentAtEnd - index).toBeLessThan(10 + 25);
   expect(source.ended).toEqual([]);
 });

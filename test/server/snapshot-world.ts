@@ -312,8 +312,8 @@ export class Machine {
       clock,
       timers,
       report: reportInto(this.lines, this.world.time),
-      firstSendingId: this.world.drawSendingId(),
-      viewEntriesMax: 10,
+      firstTransferId: this.world.drawSendingId(),
+      viewLagEntriesMax: 10,
       chunkBytesMax: this.world.chunkBytesMax,
       openView: () => {
         this.views++;

@@ -10,7 +10,7 @@ const firstOnly = { ranges: [{ start: 'first', end: 'first\0' }] };
 
 function write(world: WatchWorld, changes = 1): void {
   world.write(new Map(Array.from({ length: changes }, (_, at) => [`key/${at}`, 'v'])));
-  world.hub.applied();
+  world.hub.onEntriesApplied();
 }
 
 /** A page of history holds 500 of the changes. */
@@ -84,7 +84,7 @@ test('a paused replay gains on constant writes, however little time passes', () 
 
 test('a replay may read twice as much as bulk writes add, also between small writes, but never without limit', () => {
   const pacer = new ReplayPacer({ set: () => ({}) as never, clear: vi.fn(), defer: vi.fn() }, vi.fn());
-  const watcher = { usedAllowance: -Infinity } as Watcher;
+  const watcher = { usedReplayCredit: -Infinity } as Watcher;
   for (const changes of [3_000, 3_000, Infinity, 3_000]) {
     pacer.onWritten(30, changes);
     pacer.onWritten(1, 1);

@@ -59,8 +59,8 @@ function step(world: WatchWorld, prng: TestRandom, valueBytes: number): void {
       }
       world.write(changes);
     },
-    () => hub.applied(),
-    () => hub.applied(),
+    () => hub.onEntriesApplied(),
+    () => hub.onEntriesApplied(),
     () => readers.at(prng.below(readers.length))?.read(1 + prng.below(4)),
     () => readers.at(prng.below(readers.length))?.read(Infinity),
     () => bench.store.step(prng.below(4)),
@@ -97,7 +97,7 @@ describe('each watch receives exactly its changes from the log', () => {
           step(world, prng, valueBytes);
         }
         world.hasMemory = true;
-        world.hub.applied();
+        world.hub.onEntriesApplied();
         world.settle();
         for (const reader of world.readers) reader.expectAtEnd();
       } catch (error) {
@@ -114,11 +114,11 @@ test('a watch from now starts at the read barrier, not at the revision its node 
   const reader = world.open({ from: 'now' });
   // Committed before the watch was opened, but applied here only now.
   world.write(new Map([['a', '1']]));
-  world.hub.applied();
+  world.hub.onEntriesApplied();
   world.settle();
   expect([reader.met.has('begun'), reader.met.has('changes')]).toEqual([true, false]);
   world.write(new Map([['a', '2']]));
-  world.hub.applied();
+  world.hub.onEntriesApplied();
   world.settle();
   expect(reader.met.has('changes')).toBe(true);
 });

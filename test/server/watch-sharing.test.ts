@@ -9,7 +9,7 @@ const largePayloads = (...readers: Reader[]): Set<Uint8Array> =>
 
 function write(world: WatchWorld, ...changes: [string, string][]): void {
   world.write(new Map(changes));
-  world.hub.applied();
+  world.hub.onEntriesApplied();
 }
 
 test('a large change is encoded once for watchers of different ranges, live or from history', () => {

@@ -66,7 +66,7 @@ describe('a watch that receives one payload per round trip', () => {
 
 describe('a watch that receives nothing new', () => {
   it.each([1, 262_144])('is reported, with a window of %i bytes', (windowBytes) => {
-    vi.spyOn(WatchHub.prototype, 'applied').mockReturnValue(undefined);
+    vi.spyOn(WatchHub.prototype, 'onEntriesApplied').mockReturnValue(undefined);
     expect(brokenEarlyIn(farAway(windowBytes))).toEqual(['watchLiveness']);
   });
 });

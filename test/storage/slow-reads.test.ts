@@ -6,7 +6,7 @@ import { SlowReadDetector } from '../../src/storage/leveldb/slow-reads.js';
 
 function createDisk() {
   const state = { nowMs: 0, activity: 0 };
-  const detector = new SlowReadDetector({ nowMs: () => state.nowMs, diskActivity: () => state.activity });
+  const detector = new SlowReadDetector({ nowMs: () => state.nowMs, diskReadCount: () => state.activity });
   const read = (durationMs: number, bytes = 100): void => {
     state.nowMs += durationMs;
     detector.recordRead(durationMs, bytes);

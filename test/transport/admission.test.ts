@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
-import type { RemoteOrigin, SlotUsage } from '../../src/base/env.js';
+import type { RemoteOrigin, ConnectionSlotUsage } from '../../src/base/env.js';
 import { Admission, toOrigin, type AdmissionLimits } from '../../src/transport/admission.js';
 import { waitTimeoutMs, until } from '../waiting.js';
 import { openClient, openSocket, startNode, stopAll, type RawSocket } from './harness.js';
@@ -14,7 +14,7 @@ const from = (address: string, isLocal = false): RemoteOrigin => ({ address, isL
 const here = from('127.0.0.1', true);
 
 describe('a client at the limit', () => {
-  const usages: readonly SlotUsage[] = [
+  const usages: readonly ConnectionSlotUsage[] = [
     { client: 'user', activity: 'quiet' },
     { client: 'anonymous', activity: 'busy' },
     { client: 'none', activity: 'busy' },

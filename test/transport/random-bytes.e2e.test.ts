@@ -12,7 +12,7 @@ import { afterEach, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import type { LinkId } from '../../src/base/env.js';
 import { Prng } from '../../src/base/prng.js';
-import { Credentials, type NamedText } from '../../src/certificates/credentials.js';
+import { Credentials, type TextWithSource } from '../../src/certificates/credentials.js';
 import { HealthListener } from '../../src/transport/health.js';
 import { WebSocketNetwork } from '../../src/transport/websocket-network.js';
 import { caOf, issued } from '../certificates/helpers.js';
@@ -141,7 +141,7 @@ interface TestListener {
 
 async function openNode(isSecure: boolean): Promise<TestListener> {
   const { ca, cert, key } = issued(authority, 'node/n1');
-  const named = (text: string): NamedText => ({ source: 'test', text });
+  const named = (text: string): TextWithSource => ({ source: 'test', text });
   const tls = {
     credentials: new Credentials({ ca: named(ca), certificate: named(cert), key: named(key) }, Date.now()),
     rules: { cluster: 'shop', identityByDnsName: new Map(), denyList: new Set<string>() },

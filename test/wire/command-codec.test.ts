@@ -31,7 +31,13 @@ it.each([kvLimits.leaseTtlMsMin - 1, kvLimits.leaseTtlMsMax + 1])(
 
 describe('commands by slot', () => {
   const claim = { slot: 0x0102, epochPosition: 7, epochIndex: 5_000_000_000 };
-  const tag = { ...claim, firstIdWord: 0x00010203, secondIdWord: -2, sequence: 3, acknowledgedThrough: 2 };
+  const tag = {
+    ...claim,
+    sessionIdFirstInt32: 0x00010203,
+    sessionIdSecondInt32: -2,
+    sequence: 3,
+    acknowledgedThrough: 2,
+  };
   const unguarded: ClientCommand = {
     kind: 'client',
     session: tag,

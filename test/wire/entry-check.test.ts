@@ -128,7 +128,7 @@ describe('an entry', () => {
   });
 
   it('with a command by slot needs the format level of slots', () => {
-    const claim = { slot: 1, epochIndex: 2, epochPosition: 3, firstIdWord: 4, secondIdWord: 5 };
+    const claim = { slot: 1, epochIndex: 2, epochPosition: 3, sessionIdFirstInt32: 4, sessionIdSecondInt32: 5 };
     const tag = { ...claim, sequence: 2, acknowledgedThrough: 0 };
     for (const guard of [undefined, { key: 'lock', createRevision: 1 }]) {
       const bytes = encodeCommand({

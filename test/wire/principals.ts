@@ -17,8 +17,8 @@ export function tagOf(uint: fc.Arbitrary<number>, positive: fc.Arbitrary<number>
     slot: uint32,
     epochIndex: uint,
     epochPosition: uint32,
-    firstIdWord: fc.integer(),
-    secondIdWord: fc.integer(),
+    sessionIdFirstInt32: fc.integer(),
+    sessionIdSecondInt32: fc.integer(),
     sequence: positive.map((sequence) => Math.max(2, sequence)),
     acknowledgedThrough: uint,
   });

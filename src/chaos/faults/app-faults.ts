@@ -25,7 +25,7 @@ export class AppFaults {
   private readonly faultedAppIds = new Set<string>();
   private readonly startupById = new Map<string, AppStartup>();
   /** The services that have had no fault in this round. */
-  private appIdsLeftInRound: string[] = [];
+  private appIdsAwaitingFault: string[] = [];
 
   constructor(apps: AppControl, links: Pick<ProxiedLinks, 'dialCount'>, clock: Pick<RunClock, 'nowNs'>) {
     this.apps = apps;
@@ -36,12 +36,12 @@ export class AppFaults {
   /** Resolves with a description when the fault has ended, or with `undefined` if no service is available. */
   async inject(kind: keyof typeof signalByFault, prng: Prng, wait: () => Promise<void>): Promise<string | undefined> {
     const signal = signalByFault[kind];
-    if (this.appIdsLeftInRound.length === 0) this.appIdsLeftInRound = prng.shuffle(this.apps.appIds);
-    const id = this.appIdsLeftInRound.find(
+    if (this.appIdsAwaitingFault.length === 0) this.appIdsAwaitingFault = prng.shuffle(this.apps.appIds);
+    const id = this.appIdsAwaitingFault.find(
       (one) => !this.faultedAppIds.has(one) && (signal === 'SIGSTOP' || this.hasStarted(one)),
     );
     if (id === undefined) return undefined;
-    this.appIdsLeftInRound = this.appIdsLeftInRound.filter((other) => other !== id);
+    this.appIdsAwaitingFault = this.appIdsAwaitingFault.filter((other) => other !== id);
     this.faultedAppIds.add(id);
     if (signal === 'SIGSTOP') {
       this.apps.signalApp(id, signal);

@@ -370,13 +370,13 @@ export class FaultInjector {
     for (const [node, atNs] of [...this.dataLossAtNsByNode]) {
       if (this.options.isHealthy(node, atNs)) this.dataLossAtNsByNode.delete(node);
     }
-    const { destroysData, targets } = faultSpecByName[kind];
+    const { destroysData, targetSelection } = faultSpecByName[kind];
     if (destroysData) {
       const isHealthy = (node: string): boolean => this.options.isHealthy(node, 0);
       const free = this.availableNodes(kind).filter((node) => isHealthy(node) && !this.dataLossAtNsByNode.has(node));
       return this.dataLossAtNsByNode.size < minority ? this.pickNode(scope, free, prng) : [];
     }
-    if (targets === 'all') return [...nodeIds];
+    if (targetSelection === 'all') return [...nodeIds];
     const free = this.availableNodes(kind);
     if (scope !== 'all' && scope !== 'majority') return this.pickNode(scope, free, prng);
     const count = scope === 'all' ? nodeIds.length : nodeIds.length - minority;

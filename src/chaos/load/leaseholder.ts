@@ -38,7 +38,7 @@ const readIntervalMs = 250;
  * Multiples of the TTL: how long a lease is renewed at most, and how long it is relied on after a renewal (as
  * in the client library).
  */
-const renewalSpanInTtlsMax = 1.5;
+const renewalDurationInTtlsMax = 1.5;
 const safeTtlFraction = 0.9;
 
 export class Leaseholder {
@@ -60,7 +60,7 @@ export class Leaseholder {
     const { clock, stopSignal } = this.context;
     while (!stopSignal.aborted) {
       const ttlMs = this.prng.pick(leaseTtlChoicesMs);
-      const renewUntilNs = clock.nowNs() + this.prng.fraction() * renewalSpanInTtlsMax * ttlMs * 1e6;
+      const renewUntilNs = clock.nowNs() + this.prng.fraction() * renewalDurationInTtlsMax * ttlMs * 1e6;
       const lease = await undefinedOnError(
         this.prng.chance(0.5)
           ? this.grantAutoRenewedLease(ttlMs, renewUntilNs)

@@ -29,7 +29,7 @@ const longTimeoutChoicesMs = [30_000];
 /** Operations are reported this often. */
 const reportIntervalMs = 100;
 /** The average pause between two operations of the process's transaction workload (shop.ts). */
-const shopThinkTimeMs = 60;
+const shopOperationPauseMs = 60;
 /** The pause before an HTTP caller repeats a request. */
 const httpBackOffMs = 100;
 
@@ -153,7 +153,7 @@ export class LoadGenerator {
     const { signal } = this.stopController;
     while (!signal.aborted) {
       await shop.step();
-      await abortableSleep(prng.fraction() * 2 * shopThinkTimeMs * this.settings.pauseScale, signal);
+      await abortableSleep(prng.fraction() * 2 * shopOperationPauseMs * this.settings.pauseScale, signal);
     }
   }
 

@@ -11,7 +11,7 @@ import type { TimelineData } from './timeline-format.js';
 
 export const operationKinds = ['get', 'put', 'delete', 'cas', 'txn'] as const;
 const operationStatuses = ['ok', 'fail', 'unknown'] as const;
-const counterexampleFlag = 64;
+const counterexampleBit = 64;
 /** The most operations in the timeline, which limits the page size. An operation takes about ten bytes. */
 const operationsMax = 250_000;
 /**
@@ -26,7 +26,7 @@ export function buildTimelineData(evidence: ChaosEvidence, proof: ReadonlySet<Hi
   const ms = (ns: number): number => Math.round((ns - loadFromNs) / 1e3) / 1e3;
   const nodes = [...new Set(evidence.statePeriods.map(({ node }) => node))].sort();
   const sampling = chooseSampling(evidence.operations);
-  const lanes = groupIntoLanes(evidence.operations, sampling, proof);
+  const lanes = groupOperationsByClient(evidence.operations, sampling, proof);
   const keys = [...new Set([...lanes.values()].flat().map(({ k }) => k))];
   return {
     endMs: ms(endNs),
@@ -90,7 +90,7 @@ function samplingInterval(count: number, capacity: number): number {
  * Groups operations into one lane (timeline row) per client, in natural order with the final reader last.
  * Each lane is sorted by call time.
  */
-function groupIntoLanes(
+function groupOperationsByClient(
   operations: readonly HistoryOperation[],
   { oneIn, othersOneIn }: Sampling,
   proof: ReadonlySet<HistoryOperation>,
@@ -135,7 +135,7 @@ function encodeOperations(
       before = callUs;
       add(((ret ?? endNs) - call) / 1e3);
       const flags = operationKinds.indexOf(op) + 8 * operationStatuses.indexOf(out.st);
-      add(flags + (proof.has(operation) ? counterexampleFlag : 0));
+      add(flags + (proof.has(operation) ? counterexampleBit : 0));
       add(keyNumbers.get(k) ?? 0);
     }
   }

@@ -38,7 +38,7 @@ export class ClusterRestore {
   }
 
   /** Retries until a backup is saved. Returns its revision, or `undefined` if aborted. */
-  async save(signal: AbortSignal): Promise<number | undefined> {
+  async saveBackup(signal: AbortSignal): Promise<number | undefined> {
     const { nodes, tls } = this.options;
     const endpoints = nodes.map(({ address }) => address);
     const client = await connect({ endpoints, tls: toTlsProvider(tls), endpointsOnly: true, lazy: true });

@@ -41,7 +41,7 @@ export class MirrorRunner implements MirrorControl {
   private readonly abortController = new AbortController();
   private resources: MirrorResources | undefined;
   private mirrorPromise: Promise<unknown> = Promise.resolve();
-  private mustOverwrite = false;
+  private mustOverwriteTarget = false;
   private fullCopyCount = 0;
   /** The reason to report if the switch-over does not complete. */
   private failureReason = 'the mirror did not catch up before the timeout';
@@ -123,8 +123,8 @@ export class MirrorRunner implements MirrorControl {
   ): Promise<number | undefined> {
     const range = { prefix: this.options.prefix };
     while (!signal.aborted) {
-      const [overwrite, writer] = [this.mustOverwrite, randomUUID()];
-      this.mustOverwrite = false;
+      const [overwrite, writer] = [this.mustOverwriteTarget, randomUUID()];
+      this.mustOverwriteTarget = false;
       const mirror = new Mirror({
         source,
         target,
@@ -145,7 +145,7 @@ export class MirrorRunner implements MirrorControl {
         if (!signal.aborted) this.failureReason = error.message;
         // The source compacted the needed history or was restored from a backup: do what --overwrite does.
         if (error.code === 'COMPACTED' || error.code === 'IDENTITY') {
-          this.mustOverwrite = true;
+          this.mustOverwriteTarget = true;
           this.fullCopyCount++;
         }
       }

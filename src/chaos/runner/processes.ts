@@ -53,7 +53,7 @@ export interface ChaosClusterOptions {
   readonly ports: readonly number[];
   readonly links: ProxiedLinks;
   /** Whether the nodes give clients the addresses of the `sharedProgramDialerId` proxies in place of their own. */
-  readonly advertisesProxies: boolean;
+  readonly advertisesProxyAddresses: boolean;
   /** Set to use mutual TLS. */
   readonly certificates: CertificateTools | undefined;
   readonly scenario?: Pick<ChaosScenario, 'nodeConfig' | 'adjustLaunch' | 'onNodeEvent'> | undefined;
@@ -145,8 +145,8 @@ export class ChaosProcesses implements NodeControl {
   }
 
   private proxyFlags(): string[] {
-    const { advertisesProxies, links } = this.options;
-    if (!advertisesProxies) return [];
+    const { advertisesProxyAddresses, links } = this.options;
+    if (!advertisesProxyAddresses) return [];
     return [
       '--chaos-proxies',
       this.nodes.map(({ id }) => `${id}=${links.addressSeenBy(sharedProgramDialerId, id)}`).join(),
@@ -234,7 +234,7 @@ export class ChaosProcesses implements NodeControl {
   }
 
   saveBackup(signal: AbortSignal): Promise<number | undefined> {
-    return this.clusterRestore.save(signal);
+    return this.clusterRestore.saveBackup(signal);
   }
 
   async backUpNewestNode(nodeIds: readonly string[]): Promise<{ nodeId: string; revision: number }> {

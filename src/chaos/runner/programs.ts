@@ -11,7 +11,7 @@ import {
   appId,
   checkProgramId,
   commandProgramId,
-  dialingProgramIds,
+  programIdsWithOwnLinks,
   type ProgramControl,
   type ProgramRecord,
   type ProgramSettings,
@@ -70,7 +70,7 @@ export class UserPrograms implements ProgramControl {
         ? undefined
         : this.createProgram({ id: checkProgramId, role: 'check', commandLine: checkCommand });
     this.appIds = this.apps.map(({ id }) => id);
-    this.dialerIds = dialingProgramIds(options.settings);
+    this.dialerIds = programIdsWithOwnLinks(options.settings);
   }
 
   start(clock: RunClock, onDone: () => void): void {

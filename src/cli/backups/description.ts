@@ -42,7 +42,7 @@ export function metadataLines({ sizeBytes, header, totals, isEncrypted }: Inspec
       ? [['migration', 'from the first release (data format 1): a restore keeps the revisions']]
       : []),
     ['log', `up to log index ${index} (term ${term}), written ${formatDate(header.wallTimeMs)}`],
-    ...uncommittedRows(header),
+    ...uncommittedEntriesRows(header),
     ['format level', String(formatLevel)],
     ['size', formatBytes(sizeBytes)],
     ...(isEncrypted === true ? [['encryption', 'age']] : []),
@@ -57,7 +57,7 @@ function salvageRows({ salvage }: BackupHeader): string[][] {
   return [['salvaged', keys], ...salvage.lost.map((text) => ['lost', escapeControls(text)])];
 }
 
-function uncommittedRows({ source, index, commitIndex }: BackupHeader): string[][] {
+function uncommittedEntriesRows({ source, index, commitIndex }: BackupHeader): string[][] {
   if (source === 'member') return [];
   const open = index - commitIndex;
   if (open === 0) return [['committed', "the whole log, according to the node's commit index"]];

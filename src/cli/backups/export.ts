@@ -2,7 +2,7 @@
 
 import type { Entry, KvorumClient, RangeSelection } from '../../client/index.js';
 import { toJsonLine, bytesToJson } from '../../base/escapes.js';
-import { requireCompleteOutput, printMessage, writeData } from '../terminal/output.js';
+import { failOnStdoutWriteError, printMessage, writeData } from '../terminal/output.js';
 import { AtomicFile } from './atomic-file.js';
 
 export interface ExportOptions {
@@ -22,7 +22,7 @@ const chunkLength = 65_536;
 
 export async function exportEntries(client: KvorumClient, options: ExportOptions): Promise<void> {
   const { range, revision, includesLeased, file, json, timeoutMs, signal } = options;
-  requireCompleteOutput();
+  failOnStdoutWriteError();
   const entries = client.range({ ...range, revision, timeoutMs, signal });
   const target = file === undefined || file === '-' ? undefined : await AtomicFile.create(file);
   const write = (lines: string): Promise<void> => target?.write(Buffer.from(lines)) ?? writeData(lines);

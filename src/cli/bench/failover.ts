@@ -26,7 +26,7 @@ export interface FailoverResult {
 }
 
 /** How long writes run before and after the event. */
-const writePhaseMs = 2_000;
+const writeBeforeAndAfterMs = 2_000;
 const recoverTimeoutMs = 60_000;
 
 /**
@@ -47,10 +47,10 @@ export async function runFailover(
       const signal = event === 'kill' ? 'SIGKILL' : 'SIGTERM';
       report(`round ${round} of ${options.rounds}: ${signal} to the leader ${leader}`);
       const writers = new FailoverWriters(connections, options);
-      await sleep(writePhaseMs);
+      await sleep(writeBeforeAndAfterMs);
       writers.startMeasuring();
       cluster.signal(leader, signal);
-      await sleep(writePhaseMs);
+      await sleep(writeBeforeAndAfterMs);
       const stats = await writers.stop();
       results.push({ round, event, leader, ...stats });
       await cluster.waitForExit(leader);

@@ -14,7 +14,7 @@ const zipfianExponent = 0.99;
  * A prime multiplier that spreads the hot keys over the key space. It fails only if the number of keys is a
  * multiple of this prime.
  */
-const keyScatterStride = 1_000_003;
+const keyShufflePrime = 1_000_003;
 
 /** The key for an index. The etcd comparison in test/bench uses the same keys. */
 export function benchKey(index: number): string {
@@ -37,7 +37,7 @@ export function createKeyChooser(
       return () => Math.floor(random() * keys);
     case 'zipfian': {
       const rank = zipfianRank(keys, zipfianExponent, random);
-      const step = keys % keyScatterStride === 0 ? 1 : keyScatterStride;
+      const step = keys % keyShufflePrime === 0 ? 1 : keyShufflePrime;
       return () => ((rank() - 1) * step) % keys;
     }
     default:

@@ -208,7 +208,7 @@ class LoadGenerator {
     this.latencyHistogram.record(Math.max(1, Math.round(milliseconds * 1_000)));
   }
 
-  private chooseOtherKey(): string {
+  private chooseRandomKey(): string {
     return benchKey(Math.floor(Math.random() * this.options.keys));
   }
 
@@ -247,9 +247,9 @@ class LoadGenerator {
         if (Math.random() * 100 < readPercent) return client.get(key, { timeoutMs });
         return client.put(key, this.value, { timeoutMs });
       case 'txn':
-        return this.txn(client, key, this.chooseOtherKey());
+        return this.txn(client, key, this.chooseRandomKey());
       case 'transact':
-        return this.transact(client, key, this.chooseOtherKey());
+        return this.transact(client, key, this.chooseRandomKey());
       default:
         return assertNever(operation);
     }

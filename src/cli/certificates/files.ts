@@ -16,7 +16,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { decodePemText, readKey, type NamedText } from '../../certificates/pem.js';
+import { decodePemText, readKey, type TextWithSource } from '../../certificates/pem.js';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { makeDirectory } from '../terminal/directories.js';
@@ -39,7 +39,7 @@ export function prepareKeyDirectory(directory: string): void {
 /** The size limit for a certificate or key file. It is larger than a system's entire CA bundle. */
 const fileBytesMax = 1_048_576;
 
-export function readText(path: string): NamedText {
+export function readText(path: string): TextWithSource {
   return withFileError(`read ${path}`, () => {
     const { size } = statSync(path);
     if (size <= fileBytesMax) return { source: path, text: decodePemText(readFileSync(path)) };

@@ -17,7 +17,7 @@ import { listFiles, readKeyFile, readText, replaceFile } from './files.js';
 import { checkHostsAndAddLoopback, toIssuedFile, type IssuedFile } from './issue.js';
 
 /** A node or user certificate in a directory. */
-export interface LeafFile {
+export interface LeafCertificateFile {
   readonly name: string;
   readonly file: string;
   readonly certificate: X509Certificate;
@@ -87,7 +87,7 @@ function withHosts(hosts: readonly string[], subject: Subject): Subject {
 /**
  * The node and user certificates, sorted by file name. Throws `UsageError` or `CONFIG` if one is unreadable.
  */
-export function readLeafCertificates(directory: string): LeafFile[] {
+export function readLeafCertificates(directory: string): LeafCertificateFile[] {
   return listFiles(directory).flatMap((fileName) => {
     const name = /^(?:node|user)-(.+)\.crt$/.exec(fileName)?.[1];
     if (name === undefined) return [];
@@ -109,7 +109,7 @@ function readSubject(directory: string, file: string, certificate: X509Certifica
 const identityMismatchMessage = 'its identity does not match its file name, or it was created by another tool';
 
 /** The subject to sign again, or the reason why it cannot be signed. */
-export function subjectForSigning(signer: Signer, { certificate, subject }: LeafFile): Subject | string {
+export function subjectForSigning(signer: Signer, { certificate, subject }: LeafCertificateFile): Subject | string {
   if (subject === undefined) return identityMismatchMessage;
   if (!signer.clusterCas.some((ca) => isSignedBy(certificate, ca))) {
     return 'it was not signed by the CA in this directory';
@@ -117,14 +117,19 @@ export function subjectForSigning(signer: Signer, { certificate, subject }: Leaf
   return signer.findSubjectProblem(subject, certificate) ?? subject;
 }
 
-function subjectForSigningRequest(directory: string, { certificate, subject }: LeafFile): Subject | string {
+function subjectForSigningRequest(directory: string, { certificate, subject }: LeafCertificateFile): Subject | string {
   if (subject === undefined) return identityMismatchMessage;
   const { key } = identityFilePaths(directory, subject.identity);
   if (!existsSync(key)) return `${key} does not exist`;
   return certificate.checkPrivateKey(readKeyFile(key)) ? subject : `${key} does not match the certificate`;
 }
 
-export function reissue(signer: Signer, { file, certificate }: LeafFile, subject: Subject, nowMs: number): IssuedFile {
+export function reissue(
+  signer: Signer,
+  { file, certificate }: LeafCertificateFile,
+  subject: Subject,
+  nowMs: number,
+): IssuedFile {
   const validity = renewedValidity(certificate, nowMs);
   replaceFile(file, signer.sign(subject, validity), 'open');
   return toIssuedFile(subject, file, validity.toMs);

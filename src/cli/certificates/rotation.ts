@@ -15,7 +15,7 @@ import { UsageError } from '../terminal/exit-codes.js';
 import { encodePrivateKey, Signer, readTrustedCas, renewedValidity } from './ca.js';
 import { createFile, moveFile, readKeyFile, readText, replaceFile } from './files.js';
 import type { IssuedFile } from './issue.js';
-import { readLeafCertificates, reissue, subjectForSigning, type LeafFile } from './renewal.js';
+import { readLeafCertificates, reissue, subjectForSigning, type LeafCertificateFile } from './renewal.js';
 
 /**
  * 1: trust the new CA alongside the old CA. The old CA still signs, because other machines do not trust the
@@ -86,7 +86,7 @@ function addCa(directory: string, { clusterName, ca }: Signer, nowMs: number): v
 }
 
 /** The renewable certificates that the current CA did not sign. */
-function findLeavesSignedByOldCa(directory: string, signer: Signer): (readonly [LeafFile, Subject])[] {
+function findLeavesSignedByOldCa(directory: string, signer: Signer): (readonly [LeafCertificateFile, Subject])[] {
   return readLeafCertificates(directory).flatMap((leaf) => {
     if (isSignedBy(leaf.certificate, signer.ca.certificate)) return [];
     const subject = subjectForSigning(signer, leaf);

@@ -10,7 +10,7 @@ import type * as Save from '../backups/save.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { runInterruptibly } from '../terminal/interruption.js';
 import { addClientFlags, fileOption, parseNonEmpty, withClient, type ClientFlags } from '../terminal/options.js';
-import { requireCompleteOutput } from '../terminal/output.js';
+import { failOnStdoutWriteError } from '../terminal/output.js';
 import { initialAccessOption, readInitialAccess } from './initial-access.js';
 
 export function addBackupCommands(program: Command): void {
@@ -73,7 +73,7 @@ async function runSave(file: string | undefined, flags: SaveFlags): Promise<void
   }
   checkTarget(file);
   const recipients = await (await import('../backups/keys.js')).readRecipients(flags);
-  requireCompleteOutput();
+  failOnStdoutWriteError();
   await runInterruptibly(async ({ signal }) => {
     const options = { file, bytesPerSecondMax: rateLimit, recipients, json, signal };
     if (dataDir !== undefined && flags.salvage === true) {

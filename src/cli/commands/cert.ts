@@ -20,7 +20,7 @@ export function addCertificateCommands(program: Command): void {
   addShowCommand(cert);
 }
 
-const importActions = (): Promise<typeof Actions> => import('../certificates/actions.js');
+const loadActionsModule = (): Promise<typeof Actions> => import('../certificates/actions.js');
 
 /** A hundred years. */
 const daysMax = 36_500;
@@ -49,7 +49,9 @@ function addInitCommand(cert: Command): void {
   addDaysFlag(addCommonFlags(cert.command('init')), 3_650)
     .description('create the CA of a cluster; anyone with its key can grant access to the cluster')
     .argument('<cluster>', 'the name of the cluster')
-    .action(async (cluster: string, flags: Actions.SigningFlags) => (await importActions()).runInit(cluster, flags));
+    .action(async (cluster: string, flags: Actions.SigningFlags) =>
+      (await loadActionsModule()).runInit(cluster, flags),
+    );
 }
 
 function addNodeCommand(cert: Command): void {
@@ -61,7 +63,9 @@ function addNodeCommand(cert: Command): void {
       'host name or IP address of the nodes, added to localhost and the host in the cluster file; can be repeated',
       collectValues,
     )
-    .action(async (ids: string[], flags: Actions.IssueFlags) => (await importActions()).runIssue('node', ids, flags));
+    .action(async (ids: string[], flags: Actions.IssueFlags) =>
+      (await loadActionsModule()).runIssue('node', ids, flags),
+    );
 }
 
 function addUserCommand(cert: Command): void {
@@ -69,7 +73,7 @@ function addUserCommand(cert: Command): void {
     .description('create keys and certificates for users, or signing requests if the CA key is on another machine')
     .argument('<names...>', 'user names, such as the name of a service')
     .action(async (names: string[], flags: Actions.SigningFlags) =>
-      (await importActions()).runIssue('user', names, flags),
+      (await loadActionsModule()).runIssue('user', names, flags),
     );
 }
 
@@ -78,7 +82,7 @@ function addSignCommand(cert: Command): void {
     .description('sign requests with the local CA; each certificate is written next to its request')
     .argument('<requests...>', 'signing requests that kvorum cert created on another machine')
     .action(async (requests: string[], flags: Actions.SigningFlags) =>
-      (await importActions()).runSign(requests, flags),
+      (await loadActionsModule()).runSign(requests, flags),
     );
 }
 
@@ -92,19 +96,21 @@ function addRenewCommand(cert: Command): void {
       'host name or IP address that replaces the current hosts of the named nodes; can be repeated',
       collectValues,
     )
-    .action(async (names: string[], flags: Actions.RenewalFlags) => (await importActions()).runRenew(names, flags));
+    .action(async (names: string[], flags: Actions.RenewalFlags) => (await loadActionsModule()).runRenew(names, flags));
 }
 
 function addRotateCommand(cert: Command): void {
   addCommonFlags(cert.command('rotate'))
     .description('replace the CA without downtime: run this three times, and follow its instructions between the steps')
     .option('--yes', 'confirm that the instructions of the previous step were followed')
-    .action(async (flags: Actions.CertFlags) => (await importActions()).runRotate(flags));
+    .action(async (flags: Actions.CertFlags) => (await loadActionsModule()).runRotate(flags));
 }
 
 function addShowCommand(cert: Command): void {
   addCommonFlags(cert.command('show'))
     .description(`show certificates, and warn about those that expire within ${warnWithinDays} days`)
     .argument('[path]', 'a certificate file, a directory, or host:port of a running node')
-    .action(async (path: string | undefined, flags: Actions.CertFlags) => (await importActions()).runShow(path, flags));
+    .action(async (path: string | undefined, flags: Actions.CertFlags) =>
+      (await loadActionsModule()).runShow(path, flags),
+    );
 }

@@ -52,7 +52,7 @@ export class ChaosOutput {
   private readonly ordersStream: WriteStream;
   private readonly faultsStream: WriteStream;
   /** The nodes' data directory, if this run started the nodes. */
-  private readonly dataPath: string;
+  private readonly nodeDataDirectory: string;
   private incompleteReason: string | undefined;
   private readonly onOutputFailure: () => void;
 
@@ -62,7 +62,7 @@ export class ChaosOutput {
    */
   constructor(path: string | undefined, plan: ChaosPlan, onOutputFailure: () => void) {
     this.directory = path ?? defaultOutputDirectory(plan.seed);
-    this.dataPath = join(this.directory, 'data');
+    this.nodeDataDirectory = join(this.directory, 'data');
     this.plan = plan;
     this.onOutputFailure = onOutputFailure;
     makeDirectory('--out', this.directory);
@@ -126,7 +126,7 @@ export class ChaosOutput {
       ...(this.incompleteReason === undefined ? {} : { incomplete: this.incompleteReason }),
     });
     this.write(join(this.directory, 'verdict.json'), `${JSON.stringify(file(), undefined, 2)}\n`);
-    if (verdict.result === 'holds') rmSync(this.dataPath, { recursive: true, force: true, maxRetries: 5 });
+    if (verdict.result === 'holds') rmSync(this.nodeDataDirectory, { recursive: true, force: true, maxRetries: 5 });
     return file();
   }
 
@@ -159,7 +159,7 @@ export class ChaosOutput {
       ...(this.incompleteReason === undefined
         ? []
         : [colorize('red', `the files in ${displayPath(this.directory)} are not complete: ${this.incompleteReason}`)]),
-      ...(existsSync(this.dataPath) ? [`data of the nodes: ${displayPath(this.dataPath)}`] : []),
+      ...(existsSync(this.nodeDataDirectory) ? [`data of the nodes: ${displayPath(this.nodeDataDirectory)}`] : []),
     ];
   }
 }

@@ -7,7 +7,7 @@ import { formatCount } from '../../chaos/format.js';
 import { wildcardDialerId, sharedProgramDialerId, ProxiedLinks } from '../../chaos/links.js';
 import type { ObservedNode } from '../../chaos/observer.js';
 import { makePlan } from '../../chaos/plan.js';
-import { dialingProgramIds, type ProgramSettings } from '../../chaos/programs.js';
+import { programIdsWithOwnLinks, type ProgramSettings } from '../../chaos/programs.js';
 import { ChaosRun, type ChaosEvidence, type ChaosOptions } from '../../chaos/run.js';
 import { MirrorRunner } from '../../chaos/runner/mirroring.js';
 import { ChaosProcesses, launchLoad, type CertificateTools } from '../../chaos/runner/processes.js';
@@ -128,7 +128,7 @@ class ChaosSession {
     const { plan } = output;
     const isOwn = settings.endpoints === undefined;
     const loadProcessIds = Array.from({ length: Math.min(loadProcessCount, clients) }, (_, index) => `c${index + 1}`);
-    const programIds = programs === undefined ? [] : dialingProgramIds(programs);
+    const programIds = programs === undefined ? [] : programIdsWithOwnLinks(programs);
     const dialers = [
       ...(isOwn ? [...nodes.map(({ id }) => id), wildcardDialerId] : []),
       ...loadProcessIds,
@@ -170,7 +170,7 @@ class ChaosSession {
       logDirectory: join(output.directory, 'logs'),
       ports: nodes.map(({ address }) => Number(address.slice(address.lastIndexOf(':') + 1))),
       links,
-      advertisesProxies: settings.programs !== undefined,
+      advertisesProxyAddresses: settings.programs !== undefined,
       certificates: settings.tls === true ? certificateTools : undefined,
       scenario: settings.scenario,
       onLogError: (error) => output.recordWriteError(error),

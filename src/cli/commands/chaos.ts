@@ -20,7 +20,7 @@ import { runChaosSession } from './chaos-session.js';
 import { defaultCommandTimeoutMs, defaultFaultsFor, type ChaosSettings } from './chaos-settings.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { parseAddresses } from '../terminal/endpoints.js';
-import { integerParser, choiceListParser, aliasedOption, timeOption } from '../terminal/options.js';
+import { integerParser, choiceListParser, aliasedOption, durationOption } from '../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 
 interface ChaosFlags {
@@ -119,7 +119,7 @@ function addProgramOptions(chaos: Command): Command {
       parseApp,
     )
     .option('--check <command>', 'shell command that checks the result after everything has healed', parseCheck)
-    .addOption(timeOption('--command-timeout <time>', timeoutHelp).default(defaultCommandTimeoutMs, '30s'));
+    .addOption(durationOption('--command-timeout <time>', timeoutHelp).default(defaultCommandTimeoutMs, '30s'));
 }
 
 function parseApp(text: string, earlier: readonly string[] = []): string[] {

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { checkEndpoints, checkTls } from '../../client/arguments.js';
 import { CredentialSource, readCredentials } from '../../client/links/tls-credentials.js';
 import { startupClockSkewMs } from '../../certificates/credentials.js';
-import { ResultError } from '../terminal/exit-codes.js';
+import { NonZeroResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
 import { tokenFromEnvironment } from '../terminal/token.js';
@@ -32,10 +32,10 @@ async function runDoctor(flags: DoctorFlags): Promise<void> {
   if (flags.json) await writeJson(diagnosis);
   else for (const line of diagnosisLines(diagnosis)) await writeLine(line);
   if (observation.nodes.every(({ reachable, isBootstrapping }) => !reachable && !isBootstrapping))
-    throw new ResultError('unavailable', 'no node is reachable');
+    throw new NonZeroResultError('unavailable', 'no node is reachable');
   if (diagnosis.status === 'ok') return;
   const failed = diagnosis.checks.filter(({ status }) => status === diagnosis.status).map(({ name }) => name);
-  throw new ResultError(diagnosis.status, `${diagnosis.status} findings in: ${failed.join(', ')}`);
+  throw new NonZeroResultError(diagnosis.status, `${diagnosis.status} findings in: ${failed.join(', ')}`);
 }
 
 export async function httpOptionsFromFlags({

@@ -1,7 +1,7 @@
 // Finds the fault controls of a running `kvorum dev`, and calls them for `kvorum fault`.
 
 import type { Fault } from '../../gateway/console/local-server.js';
-import { ResultError, UsageError } from '../terminal/exit-codes.js';
+import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
 import { isLocalOrigin, readControlFile, type DevControlEndpoint } from './dev-control-file.js';
 import type { DevState } from './dev-faults.js';
 
@@ -31,10 +31,13 @@ export async function findControlEndpoint(
   }
   const hint = 'start it, or give its --data-dir';
   if (endpoints === undefined)
-    throw new ResultError('unavailable', `no kvorum dev is running in ${directory}: ${hint}`);
+    throw new NonZeroResultError('unavailable', `no kvorum dev is running in ${directory}: ${hint}`);
   const origin = await fetchControlOrigin(endpoints, signal);
   if (origin !== undefined) return { origin };
-  throw new ResultError('unavailable', `found no kvorum dev in ${directory} or at ${endpoints.join(',')}: ${hint}`);
+  throw new NonZeroResultError(
+    'unavailable',
+    `found no kvorum dev in ${directory} or at ${endpoints.join(',')}: ${hint}`,
+  );
 }
 
 /** Returns the origin of the controls, or `undefined` if no node responds. */
@@ -70,5 +73,5 @@ export async function sendControlRequest(
   const post = request && { method: 'POST', body: JSON.stringify(request) };
   const response = await fetch(`${origin}/console/dev`, { ...post, headers, signal }).catch(() => undefined);
   if (response?.ok === true) return (await response.json()) as DevState;
-  throw new ResultError('unavailable', `kvorum dev does not respond at ${origin}: it may have stopped`);
+  throw new NonZeroResultError('unavailable', `kvorum dev does not respond at ${origin}: it may have stopped`);
 }

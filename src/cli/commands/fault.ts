@@ -5,7 +5,7 @@ import { Option, type Command } from 'commander';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Fault } from '../../gateway/console/local-server.js';
 import { defaultDevPort, parseEndpoints } from '../terminal/endpoints.js';
-import { ResultError } from '../terminal/exit-codes.js';
+import { NonZeroResultError } from '../terminal/exit-codes.js';
 import { timeoutOption } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
 import { defaultDevDirectory, type DevControlEndpoint } from './dev-control-file.js';
@@ -118,7 +118,7 @@ class DevCluster {
     const { role } = await this.waitForNode(node, 'to start', (sample) => sample.role !== 'starting');
     if (role !== 'stopped') return;
     const hint = fault === 'restart' ? 'see the output of kvorum dev' : 'restart it first';
-    throw new ResultError('failure', `cannot ${fault} ${node}, because its process has exited: ${hint}`);
+    throw new NonZeroResultError('failure', `cannot ${fault} ${node}, because its process has exited: ${hint}`);
   }
 
   /** Polls the state until `find` returns a value. */
@@ -131,7 +131,7 @@ class DevCluster {
       }
     } catch (error) {
       if (!this.signal.aborted) throw error;
-      throw new ResultError('timeout', `timed out after ${this.timeoutMs} ms, waiting for ${what}`);
+      throw new NonZeroResultError('timeout', `timed out after ${this.timeoutMs} ms, waiting for ${what}`);
     }
   }
 

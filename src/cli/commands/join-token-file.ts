@@ -7,7 +7,7 @@ import type { ClusterConfig } from '../../server/config/cluster-file.js';
 import { UsageError } from '../terminal/exit-codes.js';
 
 /** The equivalent of `--join`, `--token` and `--replace`. */
-export interface TokenFileJoin {
+export interface JoinFlagsFromTokenFile {
   readonly join: string;
   readonly token: string;
   readonly replace: string;
@@ -21,7 +21,7 @@ export async function joinFromTokenFile(
   path: string,
   name: string,
   { members }: ClusterConfig,
-): Promise<TokenFileJoin | undefined> {
+): Promise<JoinFlagsFromTokenFile | undefined> {
   const token = readTokenFile(path);
   if (token === '') return undefined;
   const { parseJoinToken: readToken } = await import('../../server/members/token.js');

@@ -4,14 +4,14 @@ import { Option, type Command } from 'commander';
 import type { ConsistencyLevel, RangeSelection } from '../../client/index.js';
 import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
 import { tryDecodeUtf8, escapeBytes, escapeKey, parseKey, escapeLines } from '../../base/escapes.js';
-import { ResultError, UsageError } from '../terminal/exit-codes.js';
+import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
 import {
   addClientFlags,
   integerParser,
   parseConsistency,
   parseTtl,
   readStdin,
-  timeOption,
+  durationOption,
   withClient,
   type ClientFlags,
 } from '../terminal/options.js';
@@ -60,7 +60,7 @@ function addPutCommand(program: Command): void {
     )
     .option('--if-absent', 'only if the key does not exist')
     .option('--lease <id>', 'attach the key to this lease, which deletes it on expiry or revocation', parseLeaseId)
-    .addOption(timeOption('--ttl <time>', 'delete the key after this time, or up to 5% later').argParser(parseTtl))
+    .addOption(durationOption('--ttl <time>', 'delete the key after this time, or up to 5% later').argParser(parseTtl))
     .action(async (key: Uint8Array, value: string, flags: PutFlags) => {
       if (flags.ifAbsent && flags.ifRevision !== undefined) {
         throw new UsageError('--if-absent cannot be used with --if-revision');
@@ -85,7 +85,7 @@ function addGetCommand(program: Command): void {
     .action(async (key: Uint8Array, flags: ReadFlags) => {
       const entry = await withClient(flags, (client) => client.get(key, readOptionsFromFlags(flags)));
       if (flags.json) await writeJson(entry === undefined ? missingKeyToJson(key) : entryToJson(entry));
-      if (entry === undefined) throw new ResultError('keyNotFound', `key not found: ${escapeKey(key)}`);
+      if (entry === undefined) throw new NonZeroResultError('keyNotFound', `key not found: ${escapeKey(key)}`);
       if (flags.json) return;
       if (process.stdout.isTTY) await writeLine(formatValueForTerminal(entry.value));
       else await writeData(entry.value);

@@ -4,7 +4,7 @@
 import type { Command } from 'commander';
 import { KvorumError, type KvorumClient, type Leader, type Term } from '../../client/index.js';
 import { escapeBytes } from '../../base/escapes.js';
-import { ChildExitError, ResultError, UsageError } from '../terminal/exit-codes.js';
+import { ChildExitError, NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
 import { formatGuard, parseUtf8Argument } from '../terminal/guard.js';
 import { waitForAbort, runInterruptibly } from '../terminal/interruption.js';
 import {
@@ -13,7 +13,7 @@ import {
   integerParser,
   parseDuration,
   parseTtl,
-  timeOption,
+  durationOption,
   withClient,
   aliasedOption,
   type ClientFlags,
@@ -40,7 +40,9 @@ export function addLockCommands(program: Command): void {
 
 function addTtlFlag(command: Command): Command {
   const description = 'lease TTL, which is how long others wait if this process dies or is disconnected';
-  return command.addOption(timeOption('--ttl <time>', description).argParser(parseTtl).default(defaultTtlMs, '15s'));
+  return command.addOption(
+    durationOption('--ttl <time>', description).argParser(parseTtl).default(defaultTtlMs, '15s'),
+  );
 }
 
 function addLockCommand(program: Command): void {
@@ -51,7 +53,7 @@ function addLockCommand(program: Command): void {
     .argument('<name>', 'lock name', parseUtf8Argument)
     .argument('[command...]', 'command after --; runs once the lock is acquired, and is stopped if the lock is lost')
     .addOption(
-      timeOption('--wait <time>', 'how long to wait for the lock; 0 fails immediately if it is held').argParser(
+      durationOption('--wait <time>', 'how long to wait for the lock; 0 fails immediately if it is held').argParser(
         parseWait,
       ),
     )
@@ -92,7 +94,9 @@ async function holdLock(
       .withLock(name, run, { ttlMs, waitMs, shared, places, signal })
       .catch((error: unknown) => {
         // Fail even if the command exited on its own: it may have acted without holding the lock.
-        throw KvorumError.is(error, 'LOCK_LOST') ? new ResultError('lockLost', `the lock ${name} was lost`) : error;
+        throw KvorumError.is(error, 'LOCK_LOST')
+          ? new NonZeroResultError('lockLost', `the lock ${name} was lost`)
+          : error;
       });
     if (exitCode !== 0) throw new ChildExitError(exitCode);
   });
@@ -145,7 +149,7 @@ async function campaign(
         exitCode = await runWhileLockHeld(term, command, connectionEnvVariables(flags), interruption);
         if (!term.isHeld) {
           interruption.forwardTo(undefined);
-          interruption.applyForwardedTermination();
+          interruption.interruptIfSigtermForwarded();
         }
       } else {
         await printAcquiredLock(term, flags);

@@ -4,7 +4,7 @@
 import type { Command } from 'commander';
 import { matchesMemberId } from '../../certificates/identity.js';
 import type { ClusterMember, ClusterStatus } from '../../client/index.js';
-import { ResultError } from '../terminal/exit-codes.js';
+import { NonZeroResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, parseNonEmpty, withClient, type ClientFlags } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
 import { readStatusOfAllMembers } from '../whole-status.js';
@@ -43,17 +43,17 @@ export function findRolloutProblem(
   status: ClusterStatus,
   members: readonly Pick<ClusterMember, 'id' | 'role'>[],
   nodes: readonly string[] | undefined,
-): ResultError | undefined {
+): NonZeroResultError | undefined {
   const { isServing, summary } = assessHealth(status);
   if (!isServing) {
     const reasons = status.nodes.flatMap(({ id, reason }) => (reason === undefined ? [] : [`; ${id}: ${reason}`]));
-    return new ResultError('unavailable', `the cluster is not serving (${summary})${reasons.join('')}`);
+    return new NonZeroResultError('unavailable', `the cluster is not serving (${summary})${reasons.join('')}`);
   }
   const needed = members.filter(({ role }) => role !== 'learner').map(({ id }) => id);
   const dropped = needed.filter((id) => nodes?.some((name) => matchesMemberId(name, id)) === false);
   if (dropped.length > 0) {
     const message = `the rollout would leave members without a node: ${dropped.sort().join(', ')}; run kvorum member remove for each first`;
-    return new ResultError('conflict', message);
+    return new NonZeroResultError('conflict', message);
   }
   // Release 0.1.0 reports neither the tolerance nor the unavailable members.
   const { notJoined = [], unavailable = needed.filter((id) => !isReachable(status, id)) } = status;
@@ -61,7 +61,10 @@ export function findRolloutProblem(
   if (failuresTolerated > 0 || Math.max(needed.length + notJoined.length, nodes?.length ?? 0) < 3) return undefined;
   const missing = [...unavailable, ...notJoined];
   const advice = missing.length > 0 ? `start or replace ${missing.join(', ')} first` : 'wait until it has three voters';
-  return new ResultError('unavailable', `the cluster tolerates no failure, so a restart would stop it: ${advice}`);
+  return new NonZeroResultError(
+    'unavailable',
+    `the cluster tolerates no failure, so a restart would stop it: ${advice}`,
+  );
 }
 
 function isReachable({ nodes }: ClusterStatus, memberId: string): boolean {

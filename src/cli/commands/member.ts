@@ -3,10 +3,10 @@
 
 import type { Command } from 'commander';
 import type { ClusterMember } from '../../client/index.js';
-import { resolveMemberId, findMemberByName, resolveReplacedId } from '../../client/members/names.js';
+import { resolveMemberId, findMemberByName, resolveReplacedMemberId } from '../../client/members/names.js';
 import { acceptsConnections } from '../reachability.js';
-import { ResultError } from '../terminal/exit-codes.js';
-import { addClientFlags, timeOption, withClient, type ClientFlags } from '../terminal/options.js';
+import { NonZeroResultError } from '../terminal/exit-codes.js';
+import { addClientFlags, durationOption, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, outputWidth, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { addCheckRolloutCommand } from './member-rollout.js';
 
@@ -61,7 +61,7 @@ function addTokenCommand(member: Command): void {
     .command('token')
     .description('print a secret token that lets one node join with `kvorum start --join`')
     .requiredOption('--data-dir <directory>', 'data directory of a member that runs on this machine')
-    .addOption(timeOption('--ttl <time>', 'how long the token is valid').default(3_600_000, '1h'))
+    .addOption(durationOption('--ttl <time>', 'how long the token is valid').default(3_600_000, '1h'))
     .option('--json', 'print JSON: one document, or one line per record')
     .action(async ({ dataDir, ttl, json }: TokenFlags) => {
       const { makeJoinToken } = await import('../../server/local-data-dir.js');
@@ -105,7 +105,7 @@ function addReplaceCommand(member: Command): void {
     .action((id: string, by: string, flags: ClientFlags) =>
       changeMembers(flags, { replace: id, by }, async (client, before, options) => {
         const byId = resolveMemberId(before, by);
-        const oldId = resolveReplacedId(before, id, byId);
+        const oldId = resolveReplacedMemberId(before, id, byId);
         await client.members.replace(oldId, byId, options);
         return before.some((other) => other.id === oldId) ? undefined : `node ${id} was removed earlier`;
       }),
@@ -151,7 +151,7 @@ async function changeMembers(
   const timeoutMs = Math.max(flags.timeout, changeTimeoutMs);
   const members = await withClient(flags, async (client) => {
     const unchanged = await make(client, await client.members.list({ timeoutMs }), { timeoutMs });
-    if (unchanged !== undefined) throw new ResultError('conflict', `nothing to do: ${unchanged}`);
+    if (unchanged !== undefined) throw new NonZeroResultError('conflict', `nothing to do: ${unchanged}`);
     return client.members.list({ timeoutMs });
   });
   if (flags.json) await writeJson({ done, members });

@@ -15,7 +15,7 @@ import {
   addClientFlags,
   fileOption,
   parseNonEmpty,
-  timeOption,
+  durationOption,
   withClient,
   type ClientFlags,
 } from '../terminal/options.js';
@@ -62,7 +62,7 @@ export function addMirrorCommand(program: Command): void {
       'copy the remaining changes, then end the mirroring so that clients can use the target; fails if the source is still being written',
     )
     .addOption(
-      timeOption(
+      durationOption(
         '--quiet-period <time>',
         'how long --switch-over watches the source for writes (default: 5s)',
       ).conflicts('sourceLost'),

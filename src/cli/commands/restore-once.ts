@@ -15,7 +15,7 @@ import { joinFromTokenFile } from './join-token-file.js';
 import { HttpStatusError, NodeHttpClient, type HttpOptions } from '../doctor/node-http.js';
 import { isBootstrapping } from '../doctor/observation.js';
 import { MetricSamples } from '../doctor/samples.js';
-import { ResultError } from '../terminal/exit-codes.js';
+import { NonZeroResultError } from '../terminal/exit-codes.js';
 import type { ClientFlags } from '../terminal/options.js';
 import { printMessage } from '../terminal/output.js';
 
@@ -59,13 +59,16 @@ export async function shouldRestore(
     }
     if (existsSync(recordFile)) {
       const again = `to restore again into empty nodes, delete ${recordFile}`;
-      throw new ResultError('conflict', `the backup was restored before: ${advice}; ${again}`);
+      throw new NonZeroResultError('conflict', `the backup was restored before: ${advice}; ${again}`);
     }
     if (http === undefined) return true;
     const states = await Promise.all(others.map(({ nodeId, address }) => probeNodeState(nodeId, address, http)));
     const member = states.find(({ state }) => state === 'member');
     if (member !== undefined) {
-      throw new ResultError('conflict', `a restore would create a second cluster beside ${member.nodeId}: ${advice}`);
+      throw new NonZeroResultError(
+        'conflict',
+        `a restore would create a second cluster beside ${member.nodeId}: ${advice}`,
+      );
     }
     const unknown = states.filter(({ state }) => state !== 'empty');
     if (unknown.length === 0) return true;

@@ -6,7 +6,7 @@ import { KvorumError, type KvorumClient, type NodeReport } from '../../client/in
 import { findMemberByName } from '../../client/members/names.js';
 import { scrubMethod } from '../../client/scrub.js';
 import { escapeControls } from '../../base/escapes.js';
-import { ResultError, UsageError } from '../terminal/exit-codes.js';
+import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { formatBytes, writeJson, writeLine } from '../terminal/output.js';
 import { Progress } from '../terminal/progress.js';
@@ -38,7 +38,7 @@ async function scrub(client: KvorumClient, flags: ScrubFlags): Promise<void> {
       members.length > 1
         ? 'it stops as soon as the cluster can spare it; start it again to repair it from the other members, then repeat the scrub'
         : 'it has no peers to repair it from, so restore a backup';
-    throw new ResultError('safety', `node ${id} is corrupt: ${advice}`);
+    throw new NonZeroResultError('safety', `node ${id} is corrupt: ${advice}`);
   }
 }
 

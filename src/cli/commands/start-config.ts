@@ -82,7 +82,8 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
     // A restore refuses the directory of a member, which is the more useful error.
     const recorded =
       flags.restore === undefined ? known && localAddressAt(dataDirectory, fileMembers, addresses) : undefined;
-    const configured = recorded?.isMoved === true && !isJoining ? recorded.address : (listed ?? recorded?.address);
+    const configured =
+      recorded?.hasLoggedAddress === true && !isJoining ? recorded.address : (listed ?? recorded?.address);
     const address = flags.address ?? configured;
     if (fromFile !== undefined && address === listed) return fromFile;
     if (address === undefined) throw new UsageError(missingAddressMessage(name, flags));
@@ -131,7 +132,7 @@ async function withJoinTokenFileFlags(
  * The timeout of each progress poll. It is one day, so that progress reporting outlasts a period without a
  * leader.
  */
-const pollTimeoutMs = 86_400_000;
+const joinProgressTimeoutMs = 86_400_000;
 
 /**
  * With `--join`: corrects the node's address if needed, and reports progress until it has caught up, even if
@@ -141,13 +142,13 @@ export async function superviseJoin(flags: JoinFlags, server: RunningServer, sig
   if (flags.join === undefined) return;
   const wait = (ms: number): Promise<void> => sleep(ms, undefined, { signal });
   const poll = async ({ members }: KvorumClient): Promise<CatchUpSample | undefined> => {
-    const all = await members.list({ timeoutMs: pollTimeoutMs, signal });
+    const all = await members.list({ timeoutMs: joinProgressTimeoutMs, signal });
     const { nodeId, commitIndex, appliedIndex } = server.status();
     const own = all.find(({ id }) => id === nodeId);
     return own && { ...own, commitIndex, appliedIndex, snapshotBytes: server.snapshotBytes() };
   };
   const show = async (client: KvorumClient): Promise<void> => {
-    const options = { timeoutMs: pollTimeoutMs, signal };
+    const options = { timeoutMs: joinProgressTimeoutMs, signal };
     const isOwnCluster = await correctMemberAddress({ client, server, options, wait, report: printMessage });
     if (isOwnCluster) await showCatchUp({ sample: () => poll(client), wait, report: printMessage });
   };

@@ -99,7 +99,7 @@ export function addStartCommand(program: Command): void {
     )
     .addOption(initialAccessOption())
     .addOption(addressesOption())
-    .addOption(ignoreRestoredOption())
+    .addOption(ignoreRestoredClusterOption())
     .addOption(recoverAccessOption())
     .addOption(memoryBudgetOption())
     .addOption(auditOption())
@@ -122,7 +122,7 @@ function addressesOption(): Option {
   return new Option('--addresses <source>', text).env('KVORUM_ADDRESSES').choices(['file', 'logged']);
 }
 
-function ignoreRestoredOption(): Option {
+function ignoreRestoredClusterOption(): Option {
   const text = "serve even if a cluster restored from this cluster's data runs at a member's address";
   return new Option('--ignore-restored-cluster', text);
 }

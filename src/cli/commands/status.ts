@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import type { ClusterStatus, NodeReport } from '../../client/index.js';
 import { statusToJson } from '../../client/json.js';
 import { escapeControls } from '../../base/escapes.js';
-import { ResultError } from '../terminal/exit-codes.js';
+import { NonZeroResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, formatBytes, outputWidth, writeJson, writeLine } from '../terminal/output.js';
 import { describeOtherClusters, findOtherClusters, type OtherCluster } from '../other-clusters.js';
@@ -27,7 +27,7 @@ export function addStatusCommand(program: Command): void {
 export function findClusterProblem(
   status: ClusterStatus,
   others: readonly OtherCluster[] = [],
-): ResultError | undefined {
+): NonZeroResultError | undefined {
   const differences = new Set(status.nodes.flatMap(({ difference }) => difference ?? []));
   if (others.length > 0) differences.add(describeOtherClusters(status, others));
   const alarms = [...differences].map((summary) => `alarm: ${summary}`);
@@ -36,7 +36,7 @@ export function findClusterProblem(
   const rejections = spaceShortage === undefined ? [] : [`the leader refuses writes: ${spaceShortage}`];
   const faults = [...alarms, ...(isServing ? [] : [summary]), ...rejections];
   if (faults.length === 0) return undefined;
-  return new ResultError(alarms.length > 0 ? 'safety' : 'unavailable', faults.join('; '));
+  return new NonZeroResultError(alarms.length > 0 ? 'safety' : 'unavailable', faults.join('; '));
 }
 
 /** Whether a majority of the voters has a leader, with a one-line summary. */

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import type { Entry } from '../../client/index.js';
 import type { Supervisor } from '../../local/children/supervisor.js';
 import { tryDecodeUtf8, escapeKey, toJsonLine } from '../../base/escapes.js';
-import { exitCodes, ResultError } from '../terminal/exit-codes.js';
+import { exitCodes, NonZeroResultError } from '../terminal/exit-codes.js';
 import { noticeToJson, type WatchNotice } from './watch-notices.js';
 
 /**
@@ -25,7 +25,7 @@ interface WatchEnvVariables {
 }
 
 /**
- * Resolves when the command succeeds, whether or not it read its stdin. Throws a `ResultError` if it fails,
+ * Resolves when the command succeeds, whether or not it read its stdin. Throws a `NonZeroResultError` if it fails,
  * because the change is then unprocessed.
  */
 export async function runCommandForNotice(
@@ -51,7 +51,7 @@ export async function runCommandForNotice(
   const isInterrupted = signal === 'SIGINT' || code === exitCodes.interrupted;
   const { KVORUM_KIND: kind, KVORUM_REVISION: revision, KVORUM_KEY: key } = variables;
   const subject = `${kind}${key === undefined ? '' : ` of ${key}`} at revision ${revision}`;
-  throw new ResultError(
+  throw new NonZeroResultError(
     isInterrupted ? 'interrupted' : 'failure',
     `the command ended with ${signal ?? `exit code ${code}`} for the ${subject}`,
   );

@@ -39,10 +39,10 @@ export interface ClusterObservation {
 }
 
 /** The duration of the measurement. It is longer than the one second for which a node caches its metrics. */
-const measurementMs = 2_000;
+const measurementDurationMs = 2_000;
 const sampleIntervalMs = 100;
 /** Clients choose lease ids at random, so a lease with this id almost certainly does not exist. */
-const absentLeaseId = Number.MAX_SAFE_INTEGER;
+const nonexistentLeaseId = Number.MAX_SAFE_INTEGER;
 
 export async function observeCluster(
   client: KvorumClient,
@@ -78,7 +78,7 @@ export async function observeCluster(
 async function observeUnreachable(node: NodeReport, options: HttpOptions): Promise<NodeObservation> {
   const http = new NodeHttpClient(node.address, {
     ...options,
-    timeoutMs: Math.min(options.timeoutMs, measurementMs),
+    timeoutMs: Math.min(options.timeoutMs, measurementDurationMs),
   });
   try {
     return { ...node, isBootstrapping: isBootstrapping(await scrapeMetrics(http)) };
@@ -141,7 +141,7 @@ async function sendProbeWrites(client: KvorumClient): Promise<WriteProbeResult> 
   let writeCount = 0;
   try {
     await repeatMeasurement(async () => {
-      await client.keepLeaseAlive(absentLeaseId).catch((error: unknown) => {
+      await client.keepLeaseAlive(nonexistentLeaseId).catch((error: unknown) => {
         if (!KvorumError.is(error, 'LEASE_NOT_FOUND')) throw error;
       });
       writeCount++;
@@ -154,7 +154,7 @@ async function sendProbeWrites(client: KvorumClient): Promise<WriteProbeResult> 
 }
 
 async function repeatMeasurement(action: () => Promise<void>): Promise<void> {
-  const endMs = performance.now() + measurementMs;
+  const endMs = performance.now() + measurementDurationMs;
   do {
     await action();
     await sleep(sampleIntervalMs);

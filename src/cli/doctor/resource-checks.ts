@@ -21,7 +21,7 @@ const meanSyncMsCritical = 500;
  */
 const slowSyncMs = 100;
 /** Without test writes (the probe), the measurement needs at least this many syncs to be representative. */
-const passiveSyncSamplesMin = 5;
+const fsyncSamplesWithoutProbeMin = 5;
 const slowDiskAdvice =
   'Check the disk with iostat -x 1 and the CPU with top. Move other I/O off the disk, or move the data directory to an SSD of its own.';
 const cpuStarvationAdvice =
@@ -69,7 +69,7 @@ export function checkFsync({ nodes, writeProbe }: ClusterObservation): CheckResu
           : cpuStarvationAdvice;
       return { measurement: 'stalled', problems: [criticalProblem(message, advice)] };
     }
-    const isRecent = recent.count >= (writeProbe.writeCount > 0 ? 1 : passiveSyncSamplesMin);
+    const isRecent = recent.count >= (writeProbe.writeCount > 0 ? 1 : fsyncSamplesWithoutProbeMin);
     const { count, slowCount, totalMs } = isRecent ? recent : fsyncStatsBetween(metrics);
     if (count === 0) return undefined;
     const meanMs = totalMs / count;
@@ -90,7 +90,7 @@ export function checkFsync({ nodes, writeProbe }: ClusterObservation): CheckResu
  * The free space needed for the log, in addition to space for a second copy of the store during a snapshot
  * transfer.
  */
-const logReserveBytes = 2 ** 30;
+const raftLogFreeSpaceBytesMin = 2 ** 30;
 
 export function checkDiskSpace({ nodes }: ClusterObservation): CheckResult {
   return checkEachNode(nodes, (node) => {
@@ -98,7 +98,7 @@ export function checkDiskSpace({ nodes }: ClusterObservation): CheckResult {
     if (diskFreeBytes === undefined) return undefined;
     const measurement = `${formatBytes(diskFreeBytes)} free`;
     const advice = 'Free space on the volume or enlarge it. To shrink the store, delete keys and run kvorum compact.';
-    const neededBytes = logReserveBytes + dbBytes;
+    const neededBytes = raftLogFreeSpaceBytesMin + dbBytes;
     const isLow = diskFreeBytes < neededBytes;
     if (spaceShortage !== undefined && !isAtQuota(node)) {
       const message = `${spaceShortage} (${measurement}): the node rejects puts while it leads`;

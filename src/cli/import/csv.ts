@@ -24,7 +24,7 @@ interface Header extends Row {
 
 const knownDelimiters = [',', ';', '\t', '|'];
 const totalsRowPattern = /^(?:grand |sub)?(?:totals?|sum):?$/i;
-const titleLinesMax = 50;
+const linesBeforeHeaderMax = 50;
 const headerCharactersMax = 65_536;
 
 const isBlank = (cell: string): boolean => cell.trim() === '';
@@ -107,7 +107,7 @@ function findHeader(text: string, { keyColumn, delimiter }: CsvOptions): Header 
 function listPossibleHeaders(text: string, delimiters: readonly string[]): Header[] {
   const rows: Header[] = [];
   let offset = 0;
-  for (const [at, line] of text.split('\n', titleLinesMax + 1).entries()) {
+  for (const [at, line] of text.split('\n', linesBeforeHeaderMax + 1).entries()) {
     for (const delimiter of isBlank(line) ? [] : delimiters) {
       try {
         const start = text.slice(offset, offset + headerCharactersMax);

@@ -44,7 +44,7 @@ type FieldName = (typeof fieldNames)[number];
 interface Field {
   readonly value: unknown;
   /** The value's JSON text. */
-  readonly source: string;
+  readonly jsonText: string;
   /** The column where the value starts. */
   readonly column: number;
 }
@@ -91,7 +91,7 @@ function decodeBytesField(
   const { column } = field;
   // Any JSON but null may be the value, and is stored as written.
   const isJson = name === 'value' && field === plain && field.value !== null && typeof field.value !== 'string';
-  const value = isJson ? field.source : field.value;
+  const value = isJson ? field.jsonText : field.value;
   if (typeof value !== 'string') throw new LineError(column, `the ${name} must be text`);
   if (/\p{Surrogate}/u.test(value)) throw new LineError(column, `the ${name} contains an unpaired surrogate`);
   const bytes = Buffer.from(value, encoded === undefined ? 'utf8' : 'base64');
@@ -145,7 +145,7 @@ class JsonLineParser {
     const column = this.offset + 1;
     const found = this.consumeMatch(stringPattern) ?? this.consumeMatch(scalarPattern);
     if (found === undefined) throw this.syntaxError(expected);
-    return { value: JSON.parse(found) as unknown, source: found, column };
+    return { value: JSON.parse(found) as unknown, jsonText: found, column };
   }
 
   /** Reads an object or array, if one starts here. */
@@ -160,9 +160,9 @@ class JsonLineParser {
         throw this.syntaxError('the rest of the value');
       }
     }
-    const source = this.line.slice(start, this.offset);
+    const jsonText = this.line.slice(start, this.offset);
     try {
-      return { value: JSON.parse(source) as unknown, source, column: start + 1 };
+      return { value: JSON.parse(jsonText) as unknown, jsonText, column: start + 1 };
     } catch {
       throw new LineError(start + 1, 'the value is not valid JSON');
     }

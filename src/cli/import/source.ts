@@ -41,7 +41,7 @@ export async function openSource(options: ImportSourceOptions): Promise<ImportSo
   if (format !== 'csv' && (keyColumn ?? delimiter) !== undefined) {
     throw new UsageError(`--key-column and --delimiter are for CSV, but ${name} is read as ${format}; see --format`);
   }
-  if (format === 'export') return { name, isRereadable: isFile(file), entries: () => readExport(options, name) };
+  if (format === 'export') return { name, isRereadable: isFile(file), entries: () => readExportFile(options, name) };
   if (options.writeCondition === 'unchanged') {
     throw new UsageError(`--if-unchanged needs the revisions of an export, but ${name} is read as ${format}`);
   }
@@ -71,7 +71,7 @@ async function detectFormat(options: ImportSourceOptions, name: string): Promise
   return options.keyColumn === undefined ? 'export' : named;
 }
 
-async function* readExport(options: ImportSourceOptions, name: string): AsyncGenerator<NumberedLine, void> {
+async function* readExportFile(options: ImportSourceOptions, name: string): AsyncGenerator<NumberedLine, void> {
   const { file, format, writeCondition, prefix, signal } = options;
   let isKnownExport = (format ?? formatFromName(file)) === 'export';
   let lineNumber = 0;

@@ -1,7 +1,7 @@
 // Parses a YAML file into a tree that keeps scalars as written, with aliases and merge keys resolved.
 
 import { isAlias, isMap, isNode, isPair, isScalar, isSeq, type Node, type Pair, type Scalar } from 'yaml';
-import { quotingAdvice, truncatedValuePattern } from '../terminal/transaction-yaml.js';
+import { quotingAdvice, valueLikeCommentPattern } from '../terminal/transaction-yaml.js';
 import { parseYamlFile, type YamlFile } from '../terminal/yaml-file.js';
 import { FileError } from './entries.js';
 import { checkDepth, checkUniqueNames, type Field, type DocumentTree } from './tree.js';
@@ -88,7 +88,7 @@ class TreeBuilder {
 function isValueLostToComment({ source, range }: Scalar, fileText: string): boolean {
   // The node's own `comment` also has the comments on the following lines.
   const [, comment = ''] = /^[ \t]*#(.*)/.exec(fileText.slice(range?.[1])) ?? [];
-  return truncatedValuePattern.test(comment) || (source === '' && /^[^\s#]/.test(comment));
+  return valueLikeCommentPattern.test(comment) || (source === '' && /^[^\s#]/.test(comment));
 }
 
 function buildScalar(node: Scalar | undefined, fileText: string, lineNumber: number): DocumentTree {

@@ -96,10 +96,10 @@ export class SimReport {
   /** The coverage points that occurred in too few seeds, or `undefined` if coverage was not checked. */
   private get missedCoveragePoints(): ReturnType<typeof findMissedCoverage> | undefined {
     if (!this.enforcesMinCoverage || this.seedCount < fullCoverageSeedsMin) return undefined;
-    return findMissedCoverage(this.seedCount, (mark) => this.countSeedsReaching(mark));
+    return findMissedCoverage(this.seedCount, (mark) => this.countSeedsAtCoveragePoint(mark));
   }
 
-  private countSeedsReaching(mark: string): number {
+  private countSeedsAtCoveragePoint(mark: string): number {
     return this.coverage.get(mark)?.seeds ?? 0;
   }
 
@@ -142,7 +142,7 @@ export class SimReport {
       lines.push(`minimum coverage was not checked: only ${this.seedCount} of ${fullCoverageSeedsMin} seeds ran`);
     for (const { name, seedsMin } of this.missedCoveragePoints ?? []) {
       lines.push(
-        `${colorize('red', 'too rare')}: ${name}: occurred in ${this.countSeedsReaching(name)} of ${this.seedCount} seeds, expected at least ${seedsMin}`,
+        `${colorize('red', 'too rare')}: ${name}: occurred in ${this.countSeedsAtCoveragePoint(name)} of ${this.seedCount} seeds, expected at least ${seedsMin}`,
       );
     }
     lines.push(`${this.outcomeText}${this.isInterrupted ? ', interrupted' : ''}`);

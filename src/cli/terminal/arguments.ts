@@ -19,7 +19,7 @@ export function checkArguments(argv: readonly string[]): void {
 }
 
 /** Command names in other stores, and their kvorum equivalents. */
-const commandByForeignName: Readonly<Record<string, string>> = {
+const commandByOtherStoreCommand: Readonly<Record<string, string>> = {
   set: 'put',
   write: 'put',
   add: 'put',
@@ -38,8 +38,8 @@ const commandByForeignName: Readonly<Record<string, string>> = {
 /** Throws a `UsageError` that suggests the kvorum equivalent of another store's command. */
 export function checkCommandName(argv: readonly string[]): void {
   const [name = ''] = argv;
-  if (!Object.hasOwn(commandByForeignName, name)) return;
-  throw new UsageError(`unknown command ${name}: use kvorum ${commandByForeignName[name]}`);
+  if (!Object.hasOwn(commandByOtherStoreCommand, name)) return;
+  throw new UsageError(`unknown command ${name}: use kvorum ${commandByOtherStoreCommand[name]}`);
 }
 
 /** Options that select a range here, in etcdctl or in Consul. */

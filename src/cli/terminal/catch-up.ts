@@ -7,7 +7,7 @@ import { formatBytes } from './output.js';
 
 const pollMs = 500;
 /** A progress line is printed once per this many polls, which is every five seconds. */
-const pollsPerLine = 10;
+const pollsPerProgressLine = 10;
 
 /** One sample of the node's progress, from the leader and from the node itself. */
 export interface CatchUpSample extends Pick<ClusterMember, 'entriesBehind' | 'trouble'> {
@@ -35,7 +35,7 @@ export async function showCatchUp({ sample, wait, report }: CatchUpEnv): Promise
       return;
     }
     goal = Math.max(1, now.commitIndex + now.entriesBehind);
-    if (polls % pollsPerLine === 1) report(formatProgress(now, goal));
+    if (polls % pollsPerProgressLine === 1) report(formatProgress(now, goal));
     await wait(pollMs);
   }
 }

@@ -9,14 +9,14 @@ import {
   exitCodeForError,
   exitCodes,
   exitCodeDescriptions,
-  ResultError,
+  NonZeroResultError,
   UsageError,
   type ExitKind,
 } from './exit-codes.js';
 import { entryToJson, colorize, printMessage, printMessageSync } from './output.js';
 
 /** How many characters of the current value a conflict shows. */
-const shownCharactersMax = 200;
+const shownValueCharactersMax = 200;
 
 export class ErrorReporter {
   private readonly isJson: boolean;
@@ -83,7 +83,7 @@ function errorToJson(error: unknown): Record<string, unknown> {
   }
   const message = error instanceof Error ? error.message : String(error);
   if (error instanceof UsageError) return { code: 'USAGE', message };
-  if (error instanceof ResultError) return { code: exitKindToCode(error.kind), message };
+  if (error instanceof NonZeroResultError) return { code: exitKindToCode(error.kind), message };
   if (error instanceof ChildExitError) return { code: 'COMMAND', message };
   return { code: 'INTERNAL', message };
 }
@@ -96,13 +96,13 @@ function errorLines(error: unknown): string[] {
     const lines = [`${colorize('red', 'error')} ${escapeControls(line)}`];
     if (error instanceof ConflictError && error.current !== undefined) {
       const value = escapeBytes(error.current.value);
-      const end = value.length > shownCharactersMax ? ' …' : '';
-      lines.push(`its value is now: ${value.slice(0, shownCharactersMax)}${end}`);
+      const end = value.length > shownValueCharactersMax ? ' …' : '';
+      lines.push(`its value is now: ${value.slice(0, shownValueCharactersMax)}${end}`);
     }
     return lines;
   }
   if (error instanceof ChildExitError) return [];
-  if (error instanceof ResultError) return [colorize('red', escapeControls(error.message))];
+  if (error instanceof NonZeroResultError) return [colorize('red', escapeControls(error.message))];
   // A system error such as EACCES needs no stack trace.
   if (error instanceof UsageError || (error instanceof Error && 'syscall' in error))
     return [`${colorize('red', 'error')}: ${escapeControls(error.message)}`];

@@ -80,7 +80,7 @@ export class UsageError extends Error {
  * A command ran correctly, but its result has a non-zero exit code, such as a missing key or an unavailable
  * cluster.
  */
-export class ResultError extends Error {
+export class NonZeroResultError extends Error {
   override readonly name = 'Finding';
   readonly kind: ExitKind;
 
@@ -138,7 +138,7 @@ const exitCodeByError = {
 /** The exit code for what a command threw. */
 export function exitCodeForError(error: unknown): number {
   if (error instanceof UsageError) return exitCodes.usage;
-  if (error instanceof ResultError) return exitCodes[error.kind];
+  if (error instanceof NonZeroResultError) return exitCodes[error.kind];
   if (error instanceof ChildExitError) return error.exitCode;
   if (!KvorumError.is(error)) return exitCodes.failure;
   if (error.code === 'IDENTITY' && error.details['isRemoved'] === true) return exitCodes.removed;

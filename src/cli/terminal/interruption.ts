@@ -58,7 +58,7 @@ export class Interruption {
    * If a SIGTERM was forwarded to the child command, applies it to this process too. The sender of that
    * signal does not want another command to start.
    */
-  applyForwardedTermination(): void {
+  interruptIfSigtermForwarded(): void {
     if (this.#hasForwardedTermination) this.#onSignal('SIGTERM');
   }
 

@@ -93,14 +93,14 @@ export function connectionEnvVariables({ endpoints, ca, cert, key }: Omit<Client
 
 /** The `--timeout` option, with `description` as its help text. */
 export function timeoutOption(description: string, defaultMs: number): Option {
-  return timeOption('--timeout <time>', description)
+  return durationOption('--timeout <time>', description)
     .env('KVORUM_TIMEOUT')
     .argParser(parseDurationOrMilliseconds)
     .default(defaultMs, formatSeconds(defaultMs));
 }
 
 /** An option that takes a duration. Its help text includes the units. */
-export function timeOption(flags: string, description: string): Option {
+export function durationOption(flags: string, description: string): Option {
   return new Option(flags, `${description}: a number with its unit (ms, s, m, h or d), such as 500ms or 5s`).argParser(
     parseDuration,
   );

@@ -42,7 +42,7 @@ let isCompleteOutputRequired = false;
  * For backups and exports, where truncated output must not look like success. After this call, a failed write
  * to stdout rejects with `DISK`, so that the command cleans up and fails, and a closed stderr is ignored.
  */
-export function requireCompleteOutput(): void {
+export function failOnStdoutWriteError(): void {
   isCompleteOutputRequired = true;
 }
 
@@ -119,7 +119,7 @@ export async function flushAndExit(code: number): Promise<never> {
 }
 
 /**
- * Ends the process quietly when the reader of stdout or stderr is gone, unless `requireCompleteOutput` was
+ * Ends the process quietly when the reader of stdout or stderr is gone, unless `failOnStdoutWriteError` was
  * called.
  */
 export function exitOnBrokenPipe(): void {

@@ -38,7 +38,7 @@ const compareOperators = new Set(['=', '!=', '<', '>']);
  * Matches what follows the `#` in `issue #42` or `color #ff0000`. That is probably part of the value, because
  * YAML comments rarely start that way.
  */
-export const truncatedValuePattern = /^(?:\d|[0-9a-f]{6}\b)/i;
+export const valueLikeCommentPattern = /^(?:\d|[0-9a-f]{6}\b)/i;
 const base64Pattern = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$/;
 
 export const quotingAdvice = 'if this is text, put it in quotes';
@@ -82,7 +82,7 @@ export function preserveScalarText(document: Document, reject: RejectFunction): 
         return;
       }
       const offset = (isNode(pair.key) ? pair.key.range?.[0] : undefined) ?? 0;
-      if (isScalar(node) && node.type === 'PLAIN' && truncatedValuePattern.test(node.comment ?? '')) {
+      if (isScalar(node) && node.type === 'PLAIN' && valueLikeCommentPattern.test(node.comment ?? '')) {
         reject(
           offset,
           `${name} would end before #${node.comment?.split(/\s/)[0]}, which YAML reads as a comment; ${quotingAdvice}`,

@@ -63,7 +63,7 @@ export function readNodeWallMs(access: Access): Promise<number> {
 }
 
 /** For a client whose wall clock counts from `epochMs` on the nodes' clocks, as in `kvorum/testing`. */
-export function setWallEpoch(access: Access, epochMs: number): void {
+export function setWallClockEpoch(access: Access, epochMs: number): void {
   const read = (access as AccessClient)[nodeWallMsSymbol].bind(access);
   Object.defineProperty(access, nodeWallMsSymbol, { value: async () => (await read()) - epochMs });
 }
@@ -178,7 +178,7 @@ export class AccessClient implements Access {
       kind: 'explainAccess',
       user,
       right: fields.right,
-      ...parseQuestionSpan(fields),
+      ...parseKeySpanToExplain(fields),
       ...readFieldsAtRevision(0),
     } as const;
     const { isAllowed, reason, roles, grants } = await this.#send<'explainAccess'>(call, request);
@@ -331,7 +331,7 @@ function optionalExpiryMs({ expiresMs }: { readonly expiresMs: number }): number
   return expiresMs === 0 ? undefined : expiresMs;
 }
 
-function parseQuestionSpan(question: AccessQuestion): KeySpan {
+function parseKeySpanToExplain(question: AccessQuestion): KeySpan {
   const { right } = question;
   if (right === 'backup' || right === 'operate') return { start: '', end: undefined };
   if (right !== 'read' && right !== 'write') {

@@ -107,11 +107,11 @@ export function parseKeySelection(
   }
   if (key !== undefined) return { form: 'key', start: check.checkKey(key, `the key of ${what}`), end: undefined };
   if (prefix !== undefined)
-    return { form: 'prefix', start: check.checkBound(prefix, `the prefix of ${what}`), end: undefined };
+    return { form: 'prefix', start: check.checkRangeBound(prefix, `the prefix of ${what}`), end: undefined };
   return {
     form: 'range',
-    start: check.checkBound(start, `the start of ${what}`),
-    end: end === undefined ? undefined : check.checkBound(end, `the end of ${what}`),
+    start: check.checkRangeBound(start, `the start of ${what}`),
+    end: end === undefined ? undefined : check.checkRangeBound(end, `the end of ${what}`),
   };
 }
 

@@ -19,7 +19,7 @@ import { VerifiedBackup } from './verified-backup.js';
 import { defineInspectFields } from '../printable.js';
 
 /** The flow-control window: bytes in flight or unread. It may be exceeded by one frame. */
-const windowBytes = 1_048_576;
+const flowControlWindowBytes = 1_048_576;
 const retryMsMax = 500;
 
 /** Resolves when the first bytes have arrived. Rejects as `Kvorum.backup` does. */
@@ -137,7 +137,13 @@ class BackupDownload implements Backup {
     const avoidedNodes =
       sourceNodeId === undefined ? this.#avoidedNodes : new Set(others.filter((nodeId) => nodeId !== sourceNodeId));
     const stream = this.#engine.openStream(
-      { topic: backupTopic, argument: encodedArgument, creditBytes: windowBytes, prefersFollower: true, avoidedNodes },
+      {
+        topic: backupTopic,
+        argument: encodedArgument,
+        creditBytes: flowControlWindowBytes,
+        prefersFollower: true,
+        avoidedNodes,
+      },
       {
         data: (payload) => {
           if (this.#stream === stream) this.#receive(payload, stream);

@@ -14,7 +14,7 @@ import type {
   CollectionRange,
   CollectionView,
   CollectionWatch,
-  WithEvents,
+  WithCollectionEvents,
 } from './types.js';
 import { defineInspectFields } from '../printable.js';
 
@@ -53,7 +53,7 @@ export class TypedRange<Value> implements CollectionRange<Value> {
 class TypedBatches<
   Batch extends { readonly events: readonly WatchEvent[] } & Partial<Pick<WatchBatch, 'kind' | 'isFirst' | 'more'>>,
   Value,
-> implements AsyncIterableIterator<WithEvents<Batch, Value>> {
+> implements AsyncIterableIterator<WithCollectionEvents<Batch, Value>> {
   readonly #batches: AsyncIterableIterator<Batch>;
   readonly #prefix: string;
   readonly #toEntry: EntryConverter<Value>;
@@ -73,13 +73,13 @@ class TypedBatches<
     this.#withPrevious = withPrevious;
   }
 
-  next(): Promise<IteratorResult<WithEvents<Batch, Value>, undefined>> {
+  next(): Promise<IteratorResult<WithCollectionEvents<Batch, Value>, undefined>> {
     const next = this.#lastRead.then(() => this.#read());
     this.#lastRead = next.catch(() => undefined);
     return next;
   }
 
-  async return(): Promise<IteratorResult<WithEvents<Batch, Value>, undefined>> {
+  async return(): Promise<IteratorResult<WithCollectionEvents<Batch, Value>, undefined>> {
     await this.#batches.return?.();
     return { done: true, value: undefined };
   }
@@ -88,7 +88,7 @@ class TypedBatches<
     return this;
   }
 
-  async #read(): Promise<IteratorResult<WithEvents<Batch, Value>, undefined>> {
+  async #read(): Promise<IteratorResult<WithCollectionEvents<Batch, Value>, undefined>> {
     for (;;) {
       const next = await this.#batches.next();
       if (next.done === true) return { done: true, value: undefined };
@@ -99,7 +99,7 @@ class TypedBatches<
       // boundaries.
       const isWholeRevision = batch.kind === 'changes' && batch.isFirst === true && batch.more === false;
       if (isWholeRevision && events.length === 0 && batch.events.length > 0) continue;
-      return { done: false, value: { ...batch, events } as WithEvents<Batch, Value> };
+      return { done: false, value: { ...batch, events } as WithCollectionEvents<Batch, Value> };
     }
   }
 

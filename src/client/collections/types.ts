@@ -188,12 +188,12 @@ export type CollectionEvent<Value> = {
 );
 
 /** A batch of changes with collection events in place of raw ones. */
-export type WithEvents<Changes, Value> = {
+export type WithCollectionEvents<Changes, Value> = {
   readonly [Name in keyof Changes]: Name extends 'events' ? readonly CollectionEvent<Value>[] : Changes[Name];
 };
 
 /** A `WatchBatch` with collection events. */
-export type CollectionBatch<Value> = WithEvents<WatchBatch, Value>;
+export type CollectionBatch<Value> = WithCollectionEvents<WatchBatch, Value>;
 
 /** A `Watch` whose events have ids and typed values. */
 export interface CollectionWatch<Value>
@@ -203,7 +203,7 @@ export interface CollectionWatch<Value>
     Pick<Watch, 'started' | 'status' | 'position' | 'close'> {}
 
 /** `LiveChanges` with collection events. */
-export type CollectionChanges<Value> = WithEvents<LiveChanges, Value>;
+export type CollectionChanges<Value> = WithCollectionEvents<LiveChanges, Value>;
 
 /**
  * A `LiveView` with ids and typed values. Each value is decoded once and shared by all readers, so do not

@@ -12,7 +12,7 @@ import { Timer } from './timer-queue.js';
  * How long to wait for the response before giving up on the session. A node accepts 16 new sessions a minute
  * on one connection, and one session every 4 s stays below that limit.
  */
-const waitMsMax = 4_000;
+const responseWaitMsMax = 4_000;
 
 interface AwaitedWrite {
   readonly session: Session;
@@ -20,7 +20,7 @@ interface AwaitedWrite {
   readonly connection: Pick<Connection, 'address'>;
 }
 
-export class AbandonedFirstWrite {
+export class AbandonedWriteTracker {
   private readonly context: EngineContext;
   private readonly onOutcome: (session: Session, isOpen: boolean) => void;
   private readonly timer: Timer;
@@ -36,7 +36,7 @@ export class AbandonedFirstWrite {
   trackWrite(awaited: AwaitedWrite): void {
     this.end(false);
     this.awaitedWrite = awaited;
-    this.timer.set(this.context.env.clock.nowMs() + waitMsMax);
+    this.timer.set(this.context.env.clock.nowMs() + responseWaitMsMax);
   }
 
   /**

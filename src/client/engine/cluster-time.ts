@@ -33,7 +33,7 @@ class HandshakeTimeProbe implements LinkOwner {
     this.done = done;
     this.timeoutTimer = new Timer(context.timerQueue, () => this.end(undefined));
     this.timeoutTimer.set(context.env.clock.nowMs() + context.limits.dialTimeoutMs);
-    this.link = context.open(address, this);
+    this.link = context.openLink(address, this);
   }
 
   linkOpened(): void {
@@ -63,7 +63,7 @@ class HandshakeTimeProbe implements LinkOwner {
   /** Gives up without calling back. */
   stop(): void {
     this.timeoutTimer.clear();
-    if (this.link !== undefined) this.context.close(this.link, 'the cluster time request is no longer needed');
+    if (this.link !== undefined) this.context.closeLink(this.link, 'the cluster time request is no longer needed');
     this.link = undefined;
   }
 
@@ -102,8 +102,8 @@ export class ClusterTime implements ClusterTimeSource {
   private readonly context: EngineContext;
   private readonly address: string;
   private readonly onUpdate: () => void;
-  private timeMs = 0;
-  /** The local time at which `timeMs` was received, or -Infinity if `timeMs` must not be used. */
+  private lastClusterTimeMs = 0;
+  /** The local time at which `lastClusterTimeMs` was received, or -Infinity if `lastClusterTimeMs` must not be used. */
   private receivedAtMs = -Infinity;
   private nodeId: string | undefined;
   private readonly sendPing: () => number | undefined;
@@ -126,7 +126,7 @@ export class ClusterTime implements ClusterTimeSource {
   /** Records a time that the node reported on its connection. */
   recordTime(nodeId: string, clusterTimeMs: number): void {
     this.nodeId = nodeId;
-    this.timeMs = clusterTimeMs;
+    this.lastClusterTimeMs = clusterTimeMs;
     this.isUnavailable = false;
     this.receivedAtMs = this.context.env.clock.nowMs();
   }
@@ -156,7 +156,7 @@ export class ClusterTime implements ClusterTimeSource {
 
   clusterTime(nowMs: number): number | undefined {
     const { limits } = this.context;
-    if (nowMs - this.receivedAtMs <= limits.sessionTimeAgeMs) return this.timeMs;
+    if (nowMs - this.receivedAtMs <= limits.sessionTimeAgeMs) return this.lastClusterTimeMs;
     const { nodeId } = this;
     if (this.probe !== undefined || this.backoffTimer.isSet || nodeId === undefined) return undefined;
     const done: ProbeCallback = (clusterTimeMs) => {

@@ -42,7 +42,7 @@ export interface ConnectionEvents {
    */
   onClusterRestored(): void;
   /** A node sent another hello because the membership changed. */
-  onMembers(hello: ServerHello): void;
+  onMembershipChanged(hello: ServerHello): void;
   onReady(connection: Connection): void;
   onLeaderNotice(connection: Connection, notice: LeaderNotice): void;
   onResponse(connection: Connection, request: SentRequest, response: EngineResult | ErrorResponse): void;
@@ -55,9 +55,9 @@ export interface ConnectionEvents {
   /** Stream frames are waiting to be flushed. */
   onFlushNeeded(): void;
   /** An attempt to refresh a connection's cluster time has finished, successfully or not. */
-  onClusterTime(): void;
+  onClusterTimeRefreshEnded(): void;
   /** The node is silent although a response is outstanding. */
-  onSuspect(connection: Connection): void;
+  onNodeUnresponsive(connection: Connection): void;
   /** No responsive leader is connected, so any node's leader notice is needed. */
   readonly isLeaderMissing: boolean;
   /** Requests that are not completed. */
@@ -65,9 +65,9 @@ export interface ConnectionEvents {
 }
 
 /** How long to wait before sending again on a link that rejected a message. */
-const blockedRetryMs = 5;
+const blockedSendRetryMs = 5;
 /** A connection that lived this long is dialed again without back-off. */
-const stableAfterMs = 1_000;
+const stableConnectionAgeMs = 1_000;
 
 export class Connection implements LinkOwner, RequestConnection {
   readonly address: string;
@@ -79,7 +79,7 @@ export class Connection implements LinkOwner, RequestConnection {
   /** The node does not advertise this address, which may therefore be a load balancer's. */
   mayBeProxy = false;
   /** The node can relay requests to the leader. */
-  canForward = false;
+  canForwardToLeader = false;
   /** The leader according to this node, while the connection is ready. */
   leaderId: string | undefined = undefined;
   leaderTerm = 0;
@@ -113,7 +113,7 @@ export class Connection implements LinkOwner, RequestConnection {
   private blockedUntilMs = -Infinity;
   /** The link rejected the last message: its buffer is full, or it is closing. */
   private isSendBlocked = false;
-  private isForwarding = false;
+  private isForwardingToLeader = false;
   private openedAtMs = 0;
   private readyAtMs = 0;
   private failureCount = 0;
@@ -127,8 +127,8 @@ export class Connection implements LinkOwner, RequestConnection {
     this.clusterTime = new ClusterTime(
       context,
       address,
-      () => events.onClusterTime(),
-      () => this.requestClusterTime(),
+      () => events.onClusterTimeRefreshEnded(),
+      () => this.queueClusterTimePing(),
     );
     this.outbox = new Outbox({
       send: (message) => this.send(message),
@@ -160,7 +160,7 @@ export class Connection implements LinkOwner, RequestConnection {
       },
       ping: (nowMs) => {
         this.ping(nowMs);
-        if (this.isSuspect) this.events.onSuspect(this);
+        if (this.isSuspect) this.events.onNodeUnresponsive(this);
       },
       onPingTimeout: (silentMs) =>
         this.fail(new KvorumError('UNAVAILABLE', `no data received for ${Math.round(silentMs)} ms`)),
@@ -182,7 +182,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.state = 'dialing';
     this.openedAtMs = this.context.env.clock.nowMs();
     this.dialTimer.set(this.openedAtMs + this.context.limits.dialTimeoutMs);
-    this.link = this.context.open(this.address, this);
+    this.link = this.context.openLink(this.address, this);
   }
 
   /** Closes permanently, without reporting the outstanding requests. */
@@ -251,9 +251,9 @@ export class Connection implements LinkOwner, RequestConnection {
   }
 
   /** Asks the node, before any further request, to forward those that need the leader. */
-  startForwarding(): void {
-    if (this.isForwarding) return;
-    this.isForwarding = true;
+  enableForwardingToLeader(): void {
+    if (this.isForwardingToLeader) return;
+    this.isForwardingToLeader = true;
     this.clusterTime.invalidate();
     this.outbox.add({ kind: 'relay', requestId: this.context.nextRequestId() }, undefined, 0);
   }
@@ -262,8 +262,8 @@ export class Connection implements LinkOwner, RequestConnection {
    * Queues a ping that requests the cluster time. Only the dispatcher calls this, and it flushes the
    * connection afterwards.
    */
-  private requestClusterTime(): number | undefined {
-    if (!this.canForward) return undefined;
+  private queueClusterTimePing(): number | undefined {
+    if (!this.canForwardToLeader) return undefined;
     const requestId = this.context.nextRequestId();
     this.outbox.add({ kind: 'ping', requestId, wantsClusterTime: true }, undefined, 0);
     // Without an outstanding request, nothing else would detect that the connection is dead.
@@ -272,14 +272,14 @@ export class Connection implements LinkOwner, RequestConnection {
   }
 
   /** Pings now, to check liveness and measure latency. */
-  probe(nowMs: number): void {
+  probeLiveness(nowMs: number): void {
     if (this.state === 'ready') this.liveness.probe(nowMs);
   }
 
   /** Sends the buffered frames, in messages near the target size. */
   flush(nowMs: number): void {
     if (this.outbox.flush(nowMs)) return;
-    this.blockedUntilMs = nowMs + blockedRetryMs;
+    this.blockedUntilMs = nowMs + blockedSendRetryMs;
     this.requeueUnsent();
   }
 
@@ -329,7 +329,7 @@ export class Connection implements LinkOwner, RequestConnection {
   linkOpened(): void {
     // A restored cluster may be replaced by another restore of the same original, whose nodes would reject
     // this cluster id as unknown. So omit the id, and verify the node's hello in the client instead.
-    const clusterId = this.context.lineage.isRestored ? undefined : this.context.clusterId;
+    const clusterId = this.context.restoreLineage.isRestored ? undefined : this.context.clusterId;
     this.outbox.add({ kind: 'hello', ...localVersions, clusterId }, undefined, 0);
     this.flush(this.context.env.clock.nowMs());
   }
@@ -376,7 +376,7 @@ export class Connection implements LinkOwner, RequestConnection {
         if (frame.nodeId !== this.nodeId || frame.clusterId !== this.context.clusterId) {
           throw new KvorumError('PROTOCOL', 'the node sent a second hello with a different node or cluster id');
         }
-        this.events.onMembers(frame);
+        this.events.onMembershipChanged(frame);
         return;
       case 'leader':
         this.handleLeaderNotice(frame);
@@ -424,7 +424,7 @@ export class Connection implements LinkOwner, RequestConnection {
     }
     this.nodeId = hello.nodeId;
     this.formatLevelMax = hello.formatLevelMax;
-    this.canForward = hello.relays === true;
+    this.canForwardToLeader = hello.relays === true;
     this.mayBeProxy = !hello.members.some(({ address }) => address === this.address);
     this.recordLatency(nowMs - this.openedAtMs);
     if (rejection === 'duplicate') {
@@ -477,13 +477,13 @@ export class Connection implements LinkOwner, RequestConnection {
   }
 
   private closeLink(reason: string): void {
-    if (this.link !== undefined) this.context.close(this.link, reason);
+    if (this.link !== undefined) this.context.closeLink(this.link, reason);
     this.link = undefined;
   }
 
   private handleLoss(error: KvorumError): void {
     const nowMs = this.context.env.clock.nowMs();
-    const wasStable = this.state === 'ready' && nowMs - this.readyAtMs >= stableAfterMs;
+    const wasStable = this.state === 'ready' && nowMs - this.readyAtMs >= stableConnectionAgeMs;
     this.wasReady = this.state === 'ready';
     const requests = this.requestsInFlight.values();
     this.requeueUnsent();
@@ -508,7 +508,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.outstandingReadCount = 0;
     this.blockedUntilMs = -Infinity;
     this.isSendBlocked = false;
-    this.isForwarding = false;
+    this.isForwardingToLeader = false;
   }
 
   private onDialTimer(): void {

@@ -43,14 +43,14 @@ export class Connections {
   private readonly dialsMembers: boolean;
   /** At most `addressesMax`, one per address. */
   private readonly connectionsByAddress = new Map<string, Connection>();
-  private readonly readRoute = new ReadRouter<Connection>(this.connectionsByAddress);
+  private readonly readRouter = new ReadRouter<Connection>(this.connectionsByAddress);
   /** The members from the latest hello. The list stays empty with `endpointsOnly`. */
   private members: readonly Member[] = [];
   /** The ready connection to the leader, or to a node that relays to it. */
   private leaderConnection: Connection | undefined;
   /** The leader that `leaderConnection` reaches. */
   leaderId: string | undefined = undefined;
-  private readonly forwardingRoute = new ProxySelector();
+  private readonly proxySelector = new ProxySelector();
   /** When a ready connection last ended. */
   private disconnectedAtMs = -Infinity;
   /** The highest term seen. */
@@ -79,7 +79,7 @@ export class Connections {
     this.onLeaderChange = onLeaderChange;
     this.leaderRecheckTimer = new Timer(context.timerQueue, () => this.updateLeader());
     this.rebalanceTimer = new Timer(context.timerQueue, () => this.rebalance());
-    for (const endpoint of endpoints) this.add(endpoint);
+    for (const endpoint of endpoints) this.addConnection(endpoint);
   }
 
   get leader(): Connection | undefined {
@@ -145,7 +145,9 @@ export class Connections {
     if (this.readyConnectionTo(nodeId) !== undefined) return undefined;
     const ready = [...this.all].filter(({ state }) => state === 'ready');
     const isDirect = ready.some(({ address }) => this.members.some((member) => member.address === address));
-    return isDirect && !this.isLeaderViaProxy ? undefined : ready.find(({ canForward }) => canForward)?.address;
+    return isDirect && !this.isLeaderViaProxy
+      ? undefined
+      : ready.find(({ canForwardToLeader }) => canForwardToLeader)?.address;
   }
 
   /** Chooses the connection for a read; `undefined` if none has capacity. */
@@ -155,7 +157,7 @@ export class Connections {
     const nearest = request.readFrom === 'nearest';
     if (!nearest && leader !== undefined) {
       const isFree = request.readFrom === 'leaderOrFaster' && request.needsLatestState;
-      const first = isFree ? this.readRoute.preferredNode(request, leader, nowMs) : leader;
+      const first = isFree ? this.readRouter.preferredNode(request, leader, nowMs) : leader;
       if (this.isFirstChoice(first, request, nowMs)) return first;
       if (first !== leader && this.isFirstChoice(leader, request, nowMs)) return leader;
     }
@@ -281,7 +283,7 @@ export class Connections {
     if (hello.clusterId === '') return new KvorumError('UNAVAILABLE', 'the node has not bootstrapped its cluster yet');
     context.clusterId ??= hello.clusterId;
     if (this.isSuccessorCluster(hello, context.clusterId, seen)) {
-      context.lineage.markSuperseded(context.clusterId);
+      context.restoreLineage.markSuperseded(context.clusterId);
       this.switchToRestoredCluster(connection, hello);
     }
     if (hello.clusterId !== context.clusterId) {
@@ -290,7 +292,7 @@ export class Connections {
         `give endpoints of one cluster only`;
       return new KvorumError('IDENTITY', message);
     }
-    context.lineage.recordHello(hello);
+    context.restoreLineage.recordHello(hello);
     if (!this.endpointsOnly) this.members = hello.members;
     const other = this.readyConnectionTo(hello.nodeId);
     return other !== undefined && other !== connection ? 'duplicate' : undefined;
@@ -299,7 +301,7 @@ export class Connections {
   /** Whether the node belongs to a cluster that has replaced this client's cluster, `ownId`. */
   private isSuccessorCluster(hello: ServerHello, ownId: string, seen: Revision): boolean {
     if (hello.earlierIds?.includes(ownId)) return true;
-    if (hello.clusterId === ownId || !this.context.lineage.isLaterRestore(hello, seen)) return false;
+    if (hello.clusterId === ownId || !this.context.restoreLineage.isLaterRestore(hello, seen)) return false;
     // The two clusters are siblings, restored from the same original. Both may be running on purpose, so
     // switch only if no node of the current cluster is connected.
     return [...this.all].every(({ state }) => state !== 'ready');
@@ -356,7 +358,7 @@ export class Connections {
 
   /** Pings all nodes, so that silently dead connections are found before their leader notices are needed. */
   private probeAll(nowMs: number): void {
-    for (const connection of this.connectionsByAddress.values()) connection.probe(nowMs);
+    for (const connection of this.connectionsByAddress.values()) connection.probeLiveness(nowMs);
   }
 
   /** Handles a leader notice. A leader that is not connected is dialed immediately. */
@@ -389,7 +391,7 @@ export class Connections {
     }
     for (const connection of this.connectionsByAddress.values()) {
       const { state, leaderId: named, leaderTerm } = connection;
-      if (state !== 'ready' || named === undefined || this.deniesLeadership(named, leaderTerm, nowMs)) continue;
+      if (state !== 'ready' || named === undefined || this.nodeDeniesBeingLeader(named, leaderTerm, nowMs)) continue;
       if (leaderTerm === this.highestTerm) leaderId = named;
       if (leaderTerm > fallbackTerm) {
         fallbackTerm = leaderTerm;
@@ -405,8 +407,8 @@ export class Connections {
       else if (fallbackId !== undefined) recheckAtMs = Math.min(recheckAtMs, fallbackAtMs);
     }
     const direct = leaderId === undefined ? undefined : this.readyConnectionTo(leaderId);
-    const relay = this.forwardingRoute.choose(direct === undefined ? leaderId : undefined, this.all, nowMs);
-    relay.connection?.startForwarding();
+    const relay = this.proxySelector.choose(direct === undefined ? leaderId : undefined, this.all, nowMs);
+    relay.connection?.enableForwardingToLeader();
     recheckAtMs = Math.min(recheckAtMs, relay.recheckAtMs);
     this.leaderRecheckTimer.clear();
     if (recheckAtMs !== Infinity) this.leaderRecheckTimer.set(recheckAtMs);
@@ -434,13 +436,13 @@ export class Connections {
     if (connection === this.leaderConnection && leaderId === this.leaderId) return;
     this.leaderConnection = connection;
     this.leaderId = leaderId;
-    this.readRoute.reset();
+    this.readRouter.reset();
     if (this.leaderConnection === undefined) this.probeAll(nowMs);
     this.onLeaderChange(this.leaderConnection);
   }
 
   /** Whether the reported leader of `term` itself denies being the leader. */
-  private deniesLeadership(nodeId: string, term: number, nowMs: number): boolean {
+  private nodeDeniesBeingLeader(nodeId: string, term: number, nowMs: number): boolean {
     const itself = this.readyConnectionTo(nodeId);
     if (itself === undefined) return false;
     if (itself.notLeaderUntilMs > nowMs) return true;
@@ -472,11 +474,11 @@ export class Connections {
     if (!this.dialsMembers) return;
     for (const { nodeId, address } of this.members) {
       if (this.connectionsByAddress.has(address) || this.connectionsByAddress.size >= addressesMax) continue;
-      if (this.readyConnectionTo(nodeId) === undefined) this.add(address).dial();
+      if (this.readyConnectionTo(nodeId) === undefined) this.addConnection(address).dial();
     }
   }
 
-  private add(address: string): Connection {
+  private addConnection(address: string): Connection {
     const connection = new Connection(this.context, address, this.events);
     this.connectionsByAddress.set(address, connection);
     return connection;

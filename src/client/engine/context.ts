@@ -24,7 +24,7 @@ export class EngineContext {
   readonly ownersByLink = new Map<LinkId, LinkOwner>();
   /** Set by the first node that responds; changes only when the cluster is restored from a backup. */
   clusterId: string | undefined = undefined;
-  readonly lineage = new RestoreLineage();
+  readonly restoreLineage = new RestoreLineage();
   private readonly random: Prng;
   private lastRequestId = 0;
 
@@ -36,13 +36,13 @@ export class EngineContext {
     this.random = new Prng(new DataView(seed.buffer, seed.byteOffset, 4).getUint32(0));
   }
 
-  open(address: string, owner: LinkOwner): LinkId {
+  openLink(address: string, owner: LinkOwner): LinkId {
     const link = this.env.network.open(address);
     this.ownersByLink.set(link, owner);
     return link;
   }
 
-  close(link: LinkId, reason: string): void {
+  closeLink(link: LinkId, reason: string): void {
     if (this.ownersByLink.delete(link)) this.env.network.close(link, reason);
   }
 
@@ -73,13 +73,13 @@ type ClusterOrigin = Pick<ServerHello, 'clusterId' | 'earlierIds' | 'compactedRe
  */
 export class RestoreLineage {
   /** The ids of the clusters that the client has left, and of those from which its clusters were restored. */
-  private readonly supersededIds = new Set<string>();
+  private readonly supersededClusterIds = new Set<string>();
   /** The highest compacted revision that any of this client's clusters has reported. */
   private compactedRevision: Revision = 0;
 
   /** Whether the client's cluster is a restored one. */
   get isRestored(): boolean {
-    return this.supersededIds.size > 0;
+    return this.supersededClusterIds.size > 0;
   }
 
   /** Records the hello of a node of the client's cluster. */
@@ -90,9 +90,9 @@ export class RestoreLineage {
 
   /** Records a cluster as superseded. */
   markSuperseded(clusterId: string): void {
-    this.supersededIds.add(clusterId);
-    const [oldest = ''] = this.supersededIds;
-    if (this.supersededIds.size > supersededClusterIdsMax) this.supersededIds.delete(oldest);
+    this.supersededClusterIds.add(clusterId);
+    const [oldest = ''] = this.supersededClusterIds;
+    if (this.supersededClusterIds.size > supersededClusterIdsMax) this.supersededClusterIds.delete(oldest);
   }
 
   /**
@@ -101,7 +101,8 @@ export class RestoreLineage {
    * has seen. Watches then get a resync, and no revision condition can hold by coincidence.
    */
   isLaterRestore({ clusterId, earlierIds = [], compactedRevision = 0 }: ClusterOrigin, seen: Revision): boolean {
-    if (this.supersededIds.has(clusterId) || !earlierIds.some((id) => this.supersededIds.has(id))) return false;
+    if (this.supersededClusterIds.has(clusterId) || !earlierIds.some((id) => this.supersededClusterIds.has(id)))
+      return false;
     return compactedRevision > Math.max(seen, this.compactedRevision);
   }
 }

@@ -12,7 +12,7 @@ import { assertNever, assertDefined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { ErrorResponse, LeaderNotice, ServerHello } from '../../wire/clients/responses.js';
-import { AbandonedFirstWrite } from './abandoned-first-write.js';
+import { AbandonedWriteTracker } from './abandoned-first-write.js';
 import type { Connection, ConnectionEvents } from './connection.js';
 import { Connections, type DialOptions } from './connections.js';
 import { EngineContext } from './context.js';
@@ -24,7 +24,7 @@ import { readBothClocks, msBetween, type ClockReading } from './liveness.js';
 import { isUrgent, RequestQueues } from './request-queues.js';
 import { createRequest, type PendingRequest, type RequestOwner, type SentRequest } from './pending-request.js';
 import type { EngineCallback, EngineRequest, EngineResult } from './requests.js';
-import { SeenRevision } from './read-routing.js';
+import { SeenRevisionTracker } from './read-routing.js';
 import { Sessions, type WriteOutcome } from './sessions.js';
 import {
   createRejectedStream,
@@ -43,17 +43,17 @@ export interface EngineOptions extends DialOptions {
 
 export class ClientEngine implements ConnectionEvents, RequestOwner {
   /** Receives the network's events. */
-  readonly handler: ClientNetworkHandler;
+  readonly networkHandler: ClientNetworkHandler;
   /** Receives connection events in a later tick; never called after `close`. */
   onEvent: ((event: ClientEvent) => void) | undefined = undefined;
   private readonly context: EngineContext;
   private readonly connections: Connections;
   private readonly sessions: Sessions;
-  private readonly abandonedFirstWrite: AbandonedFirstWrite;
+  private readonly abandonedFirstWrite: AbandonedWriteTracker;
   private readonly queues = new RequestQueues();
-  private readonly seenRevision = new SeenRevision();
+  private readonly seenRevision = new SeenRevisionTracker();
   /** Holds every request that is not completed, by its deadline. */
-  private readonly deadlines: TimerQueue<PendingRequest>;
+  private readonly requestDeadlines: TimerQueue<PendingRequest>;
   private pendingBytes = 0;
   private readonly sender: RequestSender;
   /** The most recent leader connection. */
@@ -71,17 +71,17 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   constructor(env: ClientEnv, options: EngineOptions) {
     this.context = new EngineContext(env, resolveLimits(options.limits));
     const { limits, ownersByLink } = this.context;
-    this.deadlines = new TimerQueue(env.clock, env.timers);
+    this.requestDeadlines = new TimerQueue(env.clock, env.timers);
     this.sessions = new Sessions(env.entropy, limits.sessionIdleMs);
-    this.abandonedFirstWrite = new AbandonedFirstWrite(this.context, (session, isOpen) => {
+    this.abandonedFirstWrite = new AbandonedWriteTracker(this.context, (session, isOpen) => {
       this.sessions.onAbandonedFirstWriteEnd(session, isOpen);
-      this.sender.schedule();
+      this.sender.scheduleSend();
     });
     this.connections = new Connections(this.context, options, this, (leader) => this.onLeaderChange(leader));
     this.sender = new RequestSender(this.context, this.connections, this.sessions, this.queues, (request, error) =>
-      this.complete(request, 'dropped', error),
+      this.completeRequest(request, 'dropped', error),
     );
-    this.handler = {
+    this.networkHandler = {
       onOpen: (link) => ownersByLink.get(link)?.linkOpened(),
       onMessage: (link, message) => ownersByLink.get(link)?.linkMessage(message),
       onClosed: (link, reason, isDenied = false) => {
@@ -102,7 +102,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   /** Requests that are not completed. */
   get pendingCount(): number {
-    return this.deadlines.size;
+    return this.requestDeadlines.size;
   }
 
   /** Returns the members, or the endpoints if no member is known yet. */
@@ -272,8 +272,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.closeCallbacks.push(done);
     if (this.phase === 'closing') return;
     this.phase = 'closing';
-    for (const request of this.deadlines.items()) {
-      this.abandon(request, abandonedError(request, 'CLOSED', 'the client was closed', undefined));
+    for (const request of this.requestDeadlines.items()) {
+      this.abandonRequest(request, abandonedError(request, 'CLOSED', 'the client was closed', undefined));
     }
     for (const end of [...this.sleepCancellers]) end();
     const closed = new KvorumError('CLOSED', 'the client was closed');
@@ -293,7 +293,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       limits.closeTimeoutMs,
       () => this.context.env.timers.defer(() => this.finishClose()),
     );
-    closeRequest.setSessionStamp(session, session.takeSequence());
+    closeRequest.setSessionSequence(session, session.takeSequence());
     this.admit(closeRequest);
   }
 
@@ -303,7 +303,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.sender.stop();
     this.connections.stop('the client was closed');
     this.context.timerQueue.close();
-    this.deadlines.close();
+    this.requestDeadlines.close();
     for (const callback of this.closeCallbacks.splice(0)) callback();
   }
 
@@ -323,7 +323,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     const tooLarge = tooLargeError(request.request);
     if (tooLarge !== undefined) return tooLarge;
     const { requestsMax, requestBytesMax } = this.context.limits;
-    if (this.deadlines.size >= requestsMax && !isUrgent(request)) {
+    if (this.requestDeadlines.size >= requestsMax && !isUrgent(request)) {
       const message = `this client has reached its limit of ${requestsMax} pending requests; wait for some to complete`;
       return new KvorumError('OVERLOADED', message, { details: { requestsMax } });
     }
@@ -357,13 +357,13 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   private admit(request: PendingRequest): void {
     this.pendingBytes += request.bytes;
-    this.deadlines.add(request);
+    this.requestDeadlines.add(request);
     this.enqueue(request);
   }
 
   private enqueue(request: PendingRequest): void {
     this.queues.add(request);
-    this.sender.schedule();
+    this.sender.scheduleSend();
   }
 
   // ---- connection events
@@ -379,13 +379,13 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   onClusterRestored(): void {
     const message =
       'the cluster was restored from a backup while this request was pending; writes made after the backup are lost, so read the data again';
-    for (const request of [...this.deadlines.items()]) {
-      this.abandon(request, abandonedError(request, 'UNAVAILABLE', message, undefined));
+    for (const request of [...this.requestDeadlines.items()]) {
+      this.abandonRequest(request, abandonedError(request, 'UNAVAILABLE', message, undefined));
     }
     this.sessions.dropAll();
   }
 
-  onMembers(hello: ServerHello): void {
+  onMembershipChanged(hello: ServerHello): void {
     this.connections.updateMembers(hello);
   }
 
@@ -394,7 +394,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.connectedNodes.set(connection, node);
     this.emit({ name: 'connected', event: node });
     this.connections.onReady();
-    this.sender.schedule();
+    this.sender.scheduleSend();
   }
 
   onLeaderNotice(_connection: Connection, notice: LeaderNotice): void {
@@ -402,20 +402,20 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   onFlushNeeded(): void {
-    this.sender.schedule();
+    this.sender.scheduleSend();
   }
 
-  onClusterTime(): void {
-    this.sender.schedule();
+  onClusterTimeRefreshEnded(): void {
+    this.sender.scheduleSend();
   }
 
-  onSuspect(connection: Connection): void {
+  onNodeUnresponsive(connection: Connection): void {
     this.connections.onSuspect(connection);
     if (this.connections.isLeaderMissing) return;
     // The caller did not choose this silent node and the leader is responsive, so resend these reads
     // elsewhere without waiting for the timeout.
     this.rerouteRequests(connection.withdrawRequests(({ readFrom }) => readFrom === 'leaderOrFaster'));
-    this.sender.schedule();
+    this.sender.scheduleSend();
   }
 
   onRequestsUnsent(requests: readonly SentRequest[]): void {
@@ -423,7 +423,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       request.requeueUnsent();
       this.queues.add(request);
     }
-    this.sender.schedule();
+    this.sender.scheduleSend();
   }
 
   /**
@@ -444,16 +444,16 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.abandonedFirstWrite.onConnectionLost(connection);
     this.connections.onConnectionLost(connection);
     if (isFinalRejection(connection.lastError)) this.failIfAccessDenied();
-    this.sender.schedule();
+    this.sender.scheduleSend();
   }
 
   /** Fails all pending requests if a node has denied this client and no other node is available. */
   private failIfAccessDenied(): void {
     const { accessError } = this.connections;
     if (accessError === undefined) return;
-    for (const request of this.deadlines.items()) {
+    for (const request of this.requestDeadlines.items()) {
       const { outcome } = request;
-      this.abandon(
+      this.abandonRequest(
         request,
         new KvorumError(accessError.code, accessError.message + outcomeSuffix(outcome), {
           outcome,
@@ -471,7 +471,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     connection.readStats.onResponse(request, false);
     this.seenRevision.onResponse(response);
     this.sessions.onResponse(request, response);
-    this.complete(request, 'executed', response);
+    this.completeRequest(request, 'executed', response);
   }
 
   onLateResponse(response: EngineResult | ErrorResponse): void {
@@ -502,7 +502,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     for (const request of this.queues.delayedRequests) {
       if (request.cause?.code !== 'OVERLOADED') this.onRetry(request);
     }
-    this.sender.schedule();
+    this.sender.scheduleSend();
   }
 
   private rerouteRequests(taken: readonly SentRequest[]): void {
@@ -557,7 +557,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
         return;
       case 'fail': {
         const error = errorFromResponse(code, response.message, request.outcomeForError(code));
-        this.complete(request, this.isSessionOpenAfter(response) ? 'executed' : 'dropped', error);
+        this.completeRequest(request, this.isSessionOpenAfter(response) ? 'executed' : 'dropped', error);
         return;
       }
       default:
@@ -588,15 +588,15 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   onDeadline(request: PendingRequest): void {
     const { connections } = this;
     const hasLeader = connections.leader !== undefined && !connections.isForwardingStalled;
-    this.abandon(request, deadlineError(request, hasLeader, connections));
+    this.abandonRequest(request, deadlineError(request, hasLeader, connections));
   }
 
   onCancel(request: PendingRequest, cause: unknown): void {
     if (request.state === 'done') return;
-    this.abandon(request, abandonedError(request, 'ABORTED', 'the call was aborted', cause));
+    this.abandonRequest(request, abandonedError(request, 'ABORTED', 'the call was aborted', cause));
   }
 
-  private abandon(request: PendingRequest, error: KvorumError): void {
+  private abandonRequest(request: PendingRequest, error: KvorumError): void {
     let end: WriteOutcome = 'dropped';
     if (request.state === 'sent') {
       // A session's first write is not cancelled even if its caller gave up, because later writes need the
@@ -606,19 +606,19 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       connection.forgetRequest(request, opens);
       if (request.isWrite && request.isTransmitted) end = 'abandonedInFlight';
       if (opens && request.isTransmitted) this.abandonedFirstWrite.trackWrite({ session, connection, requestId });
-      this.sender.schedule();
+      this.sender.scheduleSend();
     }
-    this.complete(request, end, error);
+    this.completeRequest(request, end, error);
   }
 
-  private complete(request: PendingRequest, end: WriteOutcome, result: EngineResult | KvorumError): void {
+  private completeRequest(request: PendingRequest, end: WriteOutcome, result: EngineResult | KvorumError): void {
     if (request.state === 'done') return;
     this.queues.remove(request);
     if (request.isWrite) this.sessions.finishWrite(request, end);
     request.finish();
-    this.deadlines.remove(request);
+    this.requestDeadlines.remove(request);
     this.pendingBytes -= request.bytes;
-    if (!this.queues.isEmpty) this.sender.schedule();
+    if (!this.queues.isEmpty) this.sender.scheduleSend();
     request.done(result);
   }
 }

@@ -40,7 +40,7 @@ export const streamsMax = 1_000;
  * The maximum number of a client's updates that may wait for earlier updates of the same key. More are
  * rejected with OVERLOADED.
  */
-export const updatesWaitingMax = 10_000;
+export const queuedUpdateCallsMax = 10_000;
 
 /**
  * The maximum number of idle keys for which a client keeps its update queue, which records recent contention.

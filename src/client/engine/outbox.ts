@@ -10,8 +10,8 @@ import type { PendingRequest, SentRequest } from './pending-request.js';
 /**
  * The maximum number of encoded values in one frame, counting the frame itself. See `wireLimits.elementsMax`.
  */
-const valuesPerFrameMax = 16;
-const framesPerMessageMax = Math.floor(wireLimits.elementsMax / valuesPerFrameMax) - 1;
+const encodedElementsPerFrameMax = 16;
+const framesPerMessageMax = Math.floor(wireLimits.elementsMax / encodedElementsPerFrameMax) - 1;
 /** The size of a frame apart from keys and values. */
 const frameOverheadBytes = 128;
 

@@ -5,7 +5,7 @@
 // `sent` (buffered or transmitted by a connection) or `done` (completed exactly once). Callers see a union of
 // the four. The implementation is one tagged record, and each transition asserts its source state.
 //
-// `uncertainAttemptCount` decides between the outcomes `none` and `unknown`. It must never be below the number of copies
+// `unknownOutcomeAttemptCount` decides between the outcomes `none` and `unknown`. It must never be below the number of copies
 // that may still take effect, so only this file updates it.
 
 import { assert } from '../../base/assert.js';
@@ -15,7 +15,7 @@ import {
   requestTraits,
   type EngineCallback,
   type EngineRequest,
-  type RequestLane,
+  type RequestCategory,
   type ReadFrom,
   type RequestFrame,
   type RequestTraits,
@@ -48,7 +48,7 @@ export interface RequestOwner {
 /** The fields and transitions common to all states. */
 export interface RequestBase extends TimerItem {
   readonly request: EngineRequest;
-  readonly lane: RequestLane;
+  readonly lane: RequestCategory;
   /** The request's position in its queue, set by that queue. */
   queuePosition: number;
   readonly isWrite: boolean;
@@ -88,9 +88,9 @@ export interface RequestBase extends TimerItem {
   buildFrame(requestId: number, nowMs: number): RequestFrame;
 
   /** Assigns a stamp to a queued write that has none. */
-  setSessionStamp(session: Session, sequence: number): void;
+  setSessionSequence(session: Session, sequence: number): void;
   /** Removes the stamp of a queued write of which no copy can take effect. */
-  clearSessionStamp(): void;
+  clearSessionSequence(): void;
   /** queued -> sent: the connection takes it into its next message. */
   markSent(connection: RequestConnection, requestId: number): void;
   /** Records that the request was transmitted, and may take effect from now on. */
@@ -190,7 +190,7 @@ class RequestRecord implements RequestBase {
   avoidedNode: RequestConnection | undefined = undefined;
   /** The current attempt was rejected. */
   private isRejected = false;
-  private uncertainAttemptCount = 0;
+  private unknownOutcomeAttemptCount = 0;
   private retryTimer: Timer | undefined = undefined;
   private readonly owner: RequestOwner;
 
@@ -210,7 +210,7 @@ class RequestRecord implements RequestBase {
     this.atMs = nowMs + timeoutMs;
   }
 
-  get lane(): RequestLane {
+  get lane(): RequestCategory {
     return this.traits.lane;
   }
 
@@ -219,11 +219,11 @@ class RequestRecord implements RequestBase {
   }
 
   get mayHaveEffect(): boolean {
-    return this.uncertainAttemptCount > 0;
+    return this.unknownOutcomeAttemptCount > 0;
   }
 
   get outcome(): Outcome {
-    return this.uncertainAttemptCount > 0 ? 'unknown' : 'none';
+    return this.unknownOutcomeAttemptCount > 0 ? 'unknown' : 'none';
   }
 
   /** STALE should be impossible for a write whose caller still waits, so its outcome is `unknown`. */
@@ -237,7 +237,7 @@ class RequestRecord implements RequestBase {
     return this.traits.buildFrame(this.request, requestId, timeoutMs, this.session?.buildWriteHeader(this.sequence));
   }
 
-  setSessionStamp(session: Session, sequence: number): void {
+  setSessionSequence(session: Session, sequence: number): void {
     this.assertState('queued', 'stamped');
     assert(
       this.isWrite && this.session === undefined,
@@ -247,10 +247,10 @@ class RequestRecord implements RequestBase {
     this.sequence = sequence;
   }
 
-  clearSessionStamp(): void {
+  clearSessionSequence(): void {
     this.assertState('queued', 'unstamped');
     assert(
-      this.uncertainAttemptCount === 0,
+      this.unknownOutcomeAttemptCount === 0,
       'the session stamp of a write was cleared while an earlier attempt may still be applied',
     );
     this.session = undefined;
@@ -272,7 +272,7 @@ class RequestRecord implements RequestBase {
     assert(!this.isTransmitted, 'one attempt of a request was sent twice');
     this.isTransmitted = true;
     this.sentAtMs = nowMs;
-    if (this.traits.isMutation) this.uncertainAttemptCount++;
+    if (this.traits.isMutation) this.unknownOutcomeAttemptCount++;
   }
 
   requeueUnsent(): void {
@@ -295,8 +295,8 @@ class RequestRecord implements RequestBase {
   recordRejection(connection: RequestConnection, response: ErrorResponse): void {
     this.assertInFlight('refused');
     this.isRejected = true;
-    if (this.isWrite && provesNoEffect(response)) this.uncertainAttemptCount = 0;
-    else if (this.traits.isMutation && cannotTakeEffect(response)) this.uncertainAttemptCount--;
+    if (this.isWrite && provesNoEffect(response)) this.unknownOutcomeAttemptCount = 0;
+    else if (this.traits.isMutation && cannotTakeEffect(response)) this.unknownOutcomeAttemptCount--;
     this.cause = { code: response.code, message: `${connection.address}: ${response.message}` };
     this.avoidedNode = connection;
     this.rejections++;

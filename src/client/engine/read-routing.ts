@@ -18,7 +18,7 @@ export class ReadStats {
    * `ReadRouter`) began.
    */
   sampleCount = 0;
-  lastTrialAtMs = -Infinity;
+  lastLatencyTrialAtMs = -Infinity;
   sampledAtMs = -Infinity;
   private readonly context: EngineContext;
   private laggingUntilMs = -Infinity;
@@ -35,8 +35,8 @@ export class ReadStats {
   }
 
   /** Starts a trial: the next sample replaces the outdated average. */
-  beginTrial(nowMs: number): void {
-    this.lastTrialAtMs = nowMs;
+  beginLatencyTrial(nowMs: number): void {
+    this.lastLatencyTrialAtMs = nowMs;
     this.sampleCount = 0;
   }
 
@@ -86,21 +86,21 @@ export function isSlower(latencyMs: number, thanMs: number): boolean {
 /**
  * The minimum gets and time between trials, so that trial reads are too rare to affect the 99th percentile.
  */
-const getsBetweenTrialsMin = 256;
-const trialIntervalMsMin = 5_000;
+const getsBetweenLatencyTrialsMin = 256;
+const latencyTrialIntervalMsMin = 5_000;
 /**
  * How many consecutive trial reads a follower must serve quickly to become preferred. The first slow one ends
  * the trial.
  */
-const trialReadsMax = 3;
+const readsPerLatencyTrialMax = 3;
 /**
  * A follower becomes preferred when its reads take less than this fraction of the preferred node's time, and
  * are at least `latencyGainMsMin` faster.
  */
-const preferFollowerRatio = 0.7;
+const preferFollowerLatencyRatio = 0.7;
 const latencyGainMsMin = 5;
 /** A follower stops being preferred when its reads take this fraction of the leader's time, or more. */
-const dropFollowerRatio = 0.9;
+const dropFollowerLatencyRatio = 0.9;
 /**
  * A follower also stops being preferred after this long without a sample. Otherwise a workload of only ranges
  * would stay on that follower however slow it became.
@@ -113,7 +113,7 @@ export interface ReadCandidate {
   readonly isSuspect: boolean;
   readonly latencyMs: number;
   readonly readStats: ReadStats;
-  probe(nowMs: number): void;
+  probeLiveness(nowMs: number): void;
   hasReceivedSince(sinceMs: number): boolean;
 }
 
@@ -127,11 +127,11 @@ export class ReadRouter<Node extends ReadCandidate> {
   private readonly nodes: ReadonlyMap<string, Node>;
   /** The follower that is preferred over the leader, if any. */
   private preferredFollower: Node | undefined = undefined;
-  private trialNode: Node | undefined = undefined;
+  private latencyTrialNode: Node | undefined = undefined;
   /** Reads that the node on trial was given. */
-  private trialReadCount = 0;
-  private getsSinceTrial = 0;
-  private lastTrialAtMs = -Infinity;
+  private latencyTrialReadCount = 0;
+  private getsSinceLatencyTrial = 0;
+  private lastLatencyTrialAtMs = -Infinity;
 
   constructor(nodes: ReadonlyMap<string, Node>) {
     this.nodes = nodes;
@@ -140,7 +140,7 @@ export class ReadRouter<Node extends ReadCandidate> {
   /** Discards the comparisons after a leader change. */
   reset(): void {
     this.preferredFollower = undefined;
-    this.trialNode = undefined;
+    this.latencyTrialNode = undefined;
   }
 
   preferredNode(request: PendingRequest, leader: Node, nowMs: number): Node {
@@ -148,71 +148,82 @@ export class ReadRouter<Node extends ReadCandidate> {
     if (preferredFollower !== undefined) {
       const isQuicker =
         preferredFollower.readStats.sampleCount > 0 &&
-        preferredFollower.readStats.readLatencyMs < dropFollowerRatio * leader.readStats.readLatencyMs;
+        preferredFollower.readStats.readLatencyMs < dropFollowerLatencyRatio * leader.readStats.readLatencyMs;
       const isSampleRecent = nowMs - preferredFollower.readStats.sampledAtMs < latencySampleAgeMsMax;
-      if (!isQuicker || !isSampleRecent || !isEligible(preferredFollower, request, nowMs))
+      if (!isQuicker || !isSampleRecent || !isEligibleForRead(preferredFollower, request, nowMs))
         this.preferredFollower = undefined;
     }
     const usual = this.preferredFollower ?? leader;
     if (!isLatencySample(request)) return usual;
-    if (++this.getsSinceTrial >= getsBetweenTrialsMin && nowMs >= this.lastTrialAtMs + trialIntervalMsMin) {
-      this.beginTrial(request, usual, leader, nowMs);
+    if (
+      ++this.getsSinceLatencyTrial >= getsBetweenLatencyTrialsMin &&
+      nowMs >= this.lastLatencyTrialAtMs + latencyTrialIntervalMsMin
+    ) {
+      this.beginLatencyTrial(request, usual, leader, nowMs);
     }
-    return this.continueTrial(request, usual, leader, nowMs) ?? usual;
+    return this.continueLatencyTrial(request, usual, leader, nowMs) ?? usual;
   }
 
   /** Starts a trial of the node that has waited longest for one, ending any undecided trial. */
-  private beginTrial(request: PendingRequest, usual: Node, leader: Node, nowMs: number): void {
-    this.getsSinceTrial = 0;
-    this.lastTrialAtMs = nowMs;
-    this.trialReadCount = 0;
+  private beginLatencyTrial(request: PendingRequest, usual: Node, leader: Node, nowMs: number): void {
+    this.getsSinceLatencyTrial = 0;
+    this.lastLatencyTrialAtMs = nowMs;
+    this.latencyTrialReadCount = 0;
     const usualMs = usual.readStats.readLatencyMs;
     let next: Node | undefined;
     for (const node of this.nodes.values()) {
-      if (node === usual || !isEligible(node, request, nowMs)) continue;
+      if (node === usual || !isEligibleForRead(node, request, nowMs)) continue;
       const hasChance =
-        node === leader ? dropFollowerRatio * node.latencyMs < usualMs : isSlower(usualMs, node.latencyMs);
-      if (hasChance && (next === undefined || node.readStats.lastTrialAtMs < next.readStats.lastTrialAtMs)) next = node;
+        node === leader ? dropFollowerLatencyRatio * node.latencyMs < usualMs : isSlower(usualMs, node.latencyMs);
+      if (
+        hasChance &&
+        (next === undefined || node.readStats.lastLatencyTrialAtMs < next.readStats.lastLatencyTrialAtMs)
+      )
+        next = node;
     }
-    this.trialNode = next;
+    this.latencyTrialNode = next;
     if (next === undefined) return;
-    next.readStats.beginTrial(nowMs);
-    next.probe(nowMs);
+    next.readStats.beginLatencyTrial(nowMs);
+    next.probeLiveness(nowMs);
     // A busy connection is never pinged, so its latency may still be that of the handshake.
-    leader.probe(nowMs);
+    leader.probeLiveness(nowMs);
   }
 
   /** Returns the node on trial if this read should go to it. */
-  private continueTrial(request: PendingRequest, usual: Node, leader: Node, nowMs: number): Node | undefined {
-    const node = this.trialNode;
-    if (node === undefined || !node.hasReceivedSince(this.lastTrialAtMs) || !isEligible(node, request, nowMs))
+  private continueLatencyTrial(request: PendingRequest, usual: Node, leader: Node, nowMs: number): Node | undefined {
+    const node = this.latencyTrialNode;
+    if (
+      node === undefined ||
+      !node.hasReceivedSince(this.lastLatencyTrialAtMs) ||
+      !isEligibleForRead(node, request, nowMs)
+    )
       return undefined;
     if (node === leader) {
       // One read on the leader is enough, because `preferredNode` compares its latency with the follower's.
-      this.trialNode = undefined;
+      this.latencyTrialNode = undefined;
       return leader;
     }
     const { readLatencyMs, sampleCount } = node.readStats;
     // Wait for the previous trial read, and try a follower only if the leader is clearly further away. A
     // leader that is near but slow is busy, and the follower would have to wait for it too.
-    if (sampleCount < this.trialReadCount || !isSlower(leader.latencyMs, node.latencyMs)) return undefined;
+    if (sampleCount < this.latencyTrialReadCount || !isSlower(leader.latencyMs, node.latencyMs)) return undefined;
     const usualMs = usual.readStats.readLatencyMs;
     if (
       sampleCount > 0 &&
-      (readLatencyMs >= preferFollowerRatio * usualMs || readLatencyMs > usualMs - latencyGainMsMin)
+      (readLatencyMs >= preferFollowerLatencyRatio * usualMs || readLatencyMs > usualMs - latencyGainMsMin)
     ) {
-      this.trialNode = undefined;
+      this.latencyTrialNode = undefined;
       return undefined;
     }
-    if (this.trialReadCount++ === trialReadsMax) {
+    if (this.latencyTrialReadCount++ === readsPerLatencyTrialMax) {
       this.preferredFollower = node;
-      this.trialNode = undefined;
+      this.latencyTrialNode = undefined;
     }
     return node;
   }
 }
 
-function isEligible(node: ReadCandidate, request: PendingRequest, nowMs: number): boolean {
+function isEligibleForRead(node: ReadCandidate, request: PendingRequest, nowMs: number): boolean {
   return node.state === 'ready' && !node.isSuspect && node.readStats.canServe(request, nowMs);
 }
 
@@ -221,7 +232,7 @@ function isEligible(node: ReadCandidate, request: PendingRequest, nowMs: number)
  * one, on any node and under any leader ("read your writes" and "monotonic reads"; D. Terry et al., 1994). If
  * a node has not reached it, the client retries on another.
  */
-export class SeenRevision {
+export class SeenRevisionTracker {
   private highestRevision: Revision = 0;
 
   get revision(): Revision {

@@ -33,7 +33,9 @@ export class ProxySelector {
     this.proxyConnection = undefined;
     if (leaderId === undefined) return noProxy;
     const all = [...connections];
-    const candidates = all.filter((each) => each.state === 'ready' && each.canForward && each.leaderId === leaderId);
+    const candidates = all.filter(
+      (each) => each.state === 'ready' && each.canForwardToLeader && each.leaderId === leaderId,
+    );
     if (candidates.length === 0) return noProxy;
     const startAtMs = this.leaderChangedAtMs + forwardingDelayMs(leaderId, all);
     if (nowMs < startAtMs) return { connection: undefined, recheckAtMs: startAtMs };

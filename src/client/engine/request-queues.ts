@@ -48,7 +48,7 @@ export class RequestQueues {
   }
 
   /** The queue in which a write waits for its stamp. */
-  unstampedQueueFor(request: PendingRequest): RequestQueue {
+  queueForUnsequencedWrite(request: PendingRequest): RequestQueue {
     return isUrgent(request) ? this.urgentWrites : this.writes;
   }
 
@@ -75,7 +75,7 @@ export class RequestQueues {
   private queueFor(request: PendingRequest): RequestQueue {
     switch (request.lane) {
       case 'write':
-        return request.session === undefined ? this.unstampedQueueFor(request) : this.writeRetries;
+        return request.session === undefined ? this.queueForUnsequencedWrite(request) : this.writeRetries;
       case 'read':
         return request.needsLeader ? this.leaderReads : this.reads;
       case 'status':

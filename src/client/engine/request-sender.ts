@@ -27,7 +27,7 @@ export class RequestSender {
   private readonly congestionTimer: Timer;
   private readonly suspendDetector: SuspendDetector;
   private readonly deferredSend = (): void => this.sendQueued();
-  private isScheduled = false;
+  private isSendScheduled = false;
   private isStopped = false;
 
   /** `failRequest` completes a request that cannot be sent. */
@@ -43,7 +43,7 @@ export class RequestSender {
     this.sessions = sessions;
     this.queues = queues;
     this.failRequest = failRequest;
-    this.congestionTimer = new Timer(context.timerQueue, () => this.schedule());
+    this.congestionTimer = new Timer(context.timerQueue, () => this.scheduleSend());
     this.suspendDetector = new SuspendDetector(context.env.clock, (suspendedMs) => {
       sessions.onSuspended(suspendedMs);
       connections.onSuspended(suspendedMs);
@@ -51,9 +51,9 @@ export class RequestSender {
   }
 
   /** Sends at the end of this tick. */
-  schedule(): void {
-    if (this.isScheduled) return;
-    this.isScheduled = true;
+  scheduleSend(): void {
+    if (this.isSendScheduled) return;
+    this.isSendScheduled = true;
     this.context.env.timers.defer(this.deferredSend);
   }
 
@@ -62,7 +62,7 @@ export class RequestSender {
   }
 
   private sendQueued(): void {
-    this.isScheduled = false;
+    this.isSendScheduled = false;
     if (this.isStopped) return;
     const nowMs = this.context.env.clock.nowMs();
     this.suspendDetector.check(nowMs);
@@ -90,14 +90,14 @@ export class RequestSender {
       if (this.failIfUnsupported(request, leader)) continue;
       // If no earlier attempt of the write can take effect and its session may have expired, give it a new
       // stamp. That is safe, and avoids a rejection.
-      if (!request.mayHaveEffect && this.sessions.clearStampIfStale(request, nowMs)) queues.add(request);
+      if (!request.mayHaveEffect && this.sessions.clearSequenceIfStale(request, nowMs)) queues.add(request);
       else this.sendWrite(request, leader, nowMs);
     }
     for (let request = queues.nextWrite; request !== undefined; request = queues.nextWrite) {
       if (!leader.hasCapacity(nowMs)) return;
       if (this.failIfUnsupported(request, leader)) continue;
       if (!this.sessions.assignSequence(request, leader.clusterTime, nowMs)) return;
-      queues.unstampedQueueFor(request).remove(request);
+      queues.queueForUnsequencedWrite(request).remove(request);
       this.sendWrite(request, leader, nowMs);
     }
   }

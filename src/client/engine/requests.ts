@@ -28,10 +28,11 @@ interface ReadRequestBase extends Pick<ReadFrame, 'consistency' | 'revision' | '
   readonly readFrom: ReadFrom;
 }
 
-type PlainReadKind = Exclude<ReadFrame['kind'], 'readTransaction'>;
+type NonTransactionReadKind = Exclude<ReadFrame['kind'], 'readTransaction'>;
 
 /** A read, as wire/clients/requests.ts declares it. One that returns a list returns one page. */
-export type EngineRead<Kind extends PlainReadKind = PlainReadKind> = RequestFromFrame<Kind> & ReadRequestBase;
+export type EngineRead<Kind extends NonTransactionReadKind = NonTransactionReadKind> = RequestFromFrame<Kind> &
+  ReadRequestBase;
 
 export type EngineGet = EngineRead<'get'>;
 export type EngineRange = EngineRead<'range'>;
@@ -105,12 +106,12 @@ export type EngineCallback = (result: EngineResult | KvorumError) => void;
  * The class of a request. `write`: carries a stamp (session and sequence number). `read`: any node that is
  * recent enough may serve it. `status`: concerns the node that receives it, leader or not.
  */
-export type RequestLane = 'write' | 'read' | 'status';
+export type RequestCategory = 'write' | 'read' | 'status';
 
 export type RequestFrame = OutgoingFrame & { readonly requestId: number };
 
 export interface RequestTraits<Request extends EngineRequest> {
-  readonly lane: RequestLane;
+  readonly lane: RequestCategory;
   /** Whether the request changes state, so that an attempt without a response may have taken effect. */
   readonly isMutation: boolean;
   /** The frame kind of its response. */

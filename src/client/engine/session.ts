@@ -27,7 +27,7 @@ export class Session {
    * The local send time of the latest write that got a response. The cluster saw the session at that time or
    * later.
    */
-  confirmedAtMs: number;
+  lastAckedWriteSentAtMs: number;
   /**
    * The session's slot, once a node has reported it. A slot is a short id that replaces the full session id
    * in later writes.
@@ -43,12 +43,12 @@ export class Session {
   constructor(id: SessionId, createdClusterTimeMs: number, nowMs: number) {
     this.id = id;
     this.createdClusterTimeMs = createdClusterTimeMs;
-    this.confirmedAtMs = nowMs;
+    this.lastAckedWriteSentAtMs = nowMs;
   }
 
   /** Accounts for time that the monotonic clock missed. */
   addSuspendedTime(suspendedMs: number): void {
-    this.confirmedAtMs -= suspendedMs;
+    this.lastAckedWriteSentAtMs -= suspendedMs;
   }
 
   /** Sequences handed out and not settled. */
@@ -64,7 +64,7 @@ export class Session {
    * Whether the window is full although most of its writes are settled. An old pending write then keeps the
    * window from advancing.
    */
-  get isBlockedByOldWrite(): boolean {
+  get isWindowHeldByOldWrite(): boolean {
     return !this.hasCapacity && this.unsettledCount < sessionSequenceWindow / 2;
   }
 
@@ -104,8 +104,8 @@ export class Session {
         slot: slotClaim.slot,
         epochIndex: slotClaim.epochIndex,
         epochPosition: slotClaim.epochPosition,
-        firstIdWord: slotClaim.firstIdWord,
-        secondIdWord: slotClaim.secondIdWord,
+        sessionIdFirstInt32: slotClaim.sessionIdFirstInt32,
+        sessionIdSecondInt32: slotClaim.sessionIdSecondInt32,
         sequence,
         acknowledgedThrough: this.acknowledgedSequence,
       };

@@ -49,7 +49,7 @@ export class Sessions {
   assignSequence(request: PendingRequest, source: ClusterTimeSource, nowMs: number): boolean {
     const session = this.usableSession(source, nowMs);
     if (session === undefined) return false;
-    request.setSessionStamp(session, session.takeSequence());
+    request.setSessionSequence(session, session.takeSequence());
     return true;
   }
 
@@ -57,13 +57,13 @@ export class Sessions {
    * Removes a write's stamp if its session may have expired, so that it gets a new one. The caller must
    * ensure that no earlier transmission of the write can still take effect.
    */
-  clearStampIfStale(request: PendingRequest, nowMs: number): boolean {
+  clearSequenceIfStale(request: PendingRequest, nowMs: number): boolean {
     const { session } = request;
     if (session === undefined) return true;
     if (session.state !== 'dead' && !this.isIdle(session, nowMs)) return false;
     if (session.state !== 'open') this.markExpired(session);
     this.settle(session, request.sequence);
-    request.clearSessionStamp();
+    request.clearSessionSequence();
     return true;
   }
 
@@ -100,7 +100,7 @@ export class Sessions {
     switch (how) {
       case 'executed':
         assert(request.state === 'sent', 'a response was processed for a write that was never sent');
-        session.confirmedAtMs = Math.max(session.confirmedAtMs, request.sentAtMs);
+        session.lastAckedWriteSentAtMs = Math.max(session.lastAckedWriteSentAtMs, request.sentAtMs);
         if (session.state === 'opening') session.state = 'open';
         break;
       case 'abandonedInFlight':
@@ -133,7 +133,7 @@ export class Sessions {
   private usableSession(source: ClusterTimeSource, nowMs: number): Session | undefined {
     let session = this.currentSession;
     if (session?.state === 'open') {
-      const replace = this.isIdle(session, nowMs) || session.isBlockedByOldWrite;
+      const replace = this.isIdle(session, nowMs) || session.isWindowHeldByOldWrite;
       if (!replace) return session.hasCapacity ? session : undefined;
       if (session.unsettledCount > 0 && this.retiredSessions.size >= retiredSessionsMax) return undefined;
       this.retire(session);
@@ -149,7 +149,7 @@ export class Sessions {
   }
 
   private isIdle(session: Session, nowMs: number): boolean {
-    return nowMs - session.confirmedAtMs > this.idleMsMax;
+    return nowMs - session.lastAckedWriteSentAtMs > this.idleMsMax;
   }
 
   private retire(session: Session): void {

@@ -134,9 +134,9 @@ export class StreamTable {
   private readonly callbacks: StreamTableCallbacks;
   /** At most `streamsMax`. */
   private readonly streamsById = new Map<number, Stream>();
-  /** The ids of all streams opened on this link lie between `firstId` and `lastId`. */
-  private firstId = Infinity;
-  private lastId = -Infinity;
+  /** The ids of all streams opened on this link lie between `firstStreamId` and `lastStreamId`. */
+  private firstStreamId = Infinity;
+  private lastStreamId = -Infinity;
 
   constructor(callbacks: StreamTableCallbacks) {
     this.callbacks = callbacks;
@@ -157,8 +157,8 @@ export class StreamTable {
     const { topic, argument, creditBytes } = request;
     const send: SendFrame = (frame) => this.callbacks.send(frame);
     const stream = new Stream(requestId, nodeId, request, reader, send, () => this.streamsById.delete(requestId));
-    this.firstId = Math.min(this.firstId, requestId);
-    this.lastId = requestId;
+    this.firstStreamId = Math.min(this.firstStreamId, requestId);
+    this.lastStreamId = requestId;
     this.streamsById.set(requestId, stream);
     send({ kind: 'openStream', requestId, topic, argument, creditBytes });
     return stream;
@@ -170,7 +170,7 @@ export class StreamTable {
     const stream = this.streamsById.get(requestId);
     if (stream === undefined) {
       // The frame was in flight when the stream was closed.
-      if (requestId >= this.firstId && requestId <= this.lastId) return;
+      if (requestId >= this.firstStreamId && requestId <= this.lastStreamId) return;
       throw new KvorumError('PROTOCOL', `the node sent ${frame.kind} for stream ${requestId}, which was never opened`);
     }
     switch (frame.kind) {
@@ -187,8 +187,8 @@ export class StreamTable {
 
   /** Ends all streams after their link is lost. */
   endAll(error: KvorumError): void {
-    this.firstId = Infinity;
-    this.lastId = -Infinity;
+    this.firstStreamId = Infinity;
+    this.lastStreamId = -Infinity;
     const streams = [...this.streamsById.values()];
     this.streamsById.clear();
     for (const stream of streams) stream.end(error);

@@ -25,7 +25,7 @@ interface LeaseKeysQuery {
 }
 
 /** The requests that leases need. Arguments are already validated, and each rejects with the call's error. */
-export interface ClusterCalls {
+export interface LeaseClusterCalls {
   write(operation: GrantLeaseOperation | RevokeLeaseOperation, options: WriteOptions): Promise<WriteResponse>;
   listLeases(after: LeaseId, limit: number, options: CallOptions): Promise<LeasesResponse>;
   listLeaseKeys(page: LeaseKeysQuery, options: CallOptions): Promise<LeaseKeysResponse>;
@@ -59,7 +59,7 @@ export class Leases {
   /** The functions that run under locks of this client. */
   readonly lockCallbacks = new RunningLockCallbacks();
   readonly #engine: ClientEngine;
-  readonly #calls: ClusterCalls;
+  readonly #calls: LeaseClusterCalls;
   readonly #renewer: LeaseRenewer;
   readonly #openLeases = new Set<OpenLease>();
   /** All leases of this client, including ended ones. */
@@ -72,13 +72,13 @@ export class Leases {
       this.#trackInFlight(toInFlightLease(lease), async ({ id, mayExist }) => {
         if (await mayExist) await this.#revoke(id, options);
       }),
-    revokeAndCheck: (lease, guard, options) =>
-      this.#trackInFlight(toInFlightLease(lease), ({ id }) => this.#revokeAndCheck(id, guard, options)),
+    revokeAndCheckGuard: (lease, guard, options) =>
+      this.#trackInFlight(toInFlightLease(lease), ({ id }) => this.#revokeAndCheckGuard(id, guard, options)),
     listKeys: (id, options) => this.listKeys(id, options),
     onEnded: (lease) => void this.#openLeases.delete(lease),
   };
 
-  constructor(engine: ClientEngine, calls: ClusterCalls) {
+  constructor(engine: ClientEngine, calls: LeaseClusterCalls) {
     this.#engine = engine;
     this.#calls = calls;
     this.#renewer = new LeaseRenewer(engine);
@@ -240,7 +240,7 @@ export class Leases {
     });
   }
 
-  async #revokeAndCheck(leaseId: LeaseId, guard: Guard, options: CallOptions): Promise<boolean> {
+  async #revokeAndCheckGuard(leaseId: LeaseId, guard: Guard, options: CallOptions): Promise<boolean> {
     try {
       await this.#calls.write({ kind: 'revokeLease', leaseId }, { ...options, guard });
       return true;

@@ -16,7 +16,7 @@ export interface LeaseCalls {
   /** Waits for the response to the grant, and then revokes the lease. */
   revoke(lease: OpenLease, options: WriteOptions): Promise<void>;
   /** Revokes the lease whether or not the guard holds. Resolves with true if the guard held. */
-  revokeAndCheck(lease: OpenLease, guard: Guard, options: CallOptions): Promise<boolean>;
+  revokeAndCheckGuard(lease: OpenLease, guard: Guard, options: CallOptions): Promise<boolean>;
   listKeys(id: LeaseId, options: CallOptions): Promise<readonly string[]>;
   /** The lease is no longer renewed. */
   onEnded(lease: OpenLease): void;
@@ -98,7 +98,7 @@ export class OpenLease implements Lease, RenewableLease {
 
   remainingAt(now: ClockReading): number {
     if (this.#endError !== undefined) return 0;
-    const remainingMs = this.#ttlMs - msBetween(this.#lastRenewalSentAt, now);
+    const remainingMs = this.#ttlMinusMarginMs - msBetween(this.#lastRenewalSentAt, now);
     if (remainingMs > 0) return remainingMs;
     this.#markLost('could not be renewed in time');
     return 0;
@@ -130,10 +130,10 @@ export class OpenLease implements Lease, RenewableLease {
   }
 
   /** Revokes the lease of a lock. Resolves with whether the lock's key existed until then. */
-  revokeAndCheck(guard: Guard, options: CallOptions): Promise<boolean> {
+  revokeAndCheckGuard(guard: Guard, options: CallOptions): Promise<boolean> {
     const isAlive = this.isAlive;
     this.close(new KvorumError('LEASE_NOT_FOUND', `lease ${this.id} was revoked`));
-    if (isAlive) return this.#calls.revokeAndCheck(this, guard, options);
+    if (isAlive) return this.#calls.revokeAndCheckGuard(this, guard, options);
     return this.#calls.revoke(this, options).then(() => false);
   }
 
@@ -167,7 +167,7 @@ export class OpenLease implements Lease, RenewableLease {
   }
 
   /** How long the lease counts as alive after its last confirmation. */
-  get #ttlMs(): number {
+  get #ttlMinusMarginMs(): number {
     return this.ttlMs * (1 - expiryMarginTtlFraction);
   }
 
@@ -176,14 +176,16 @@ export class OpenLease implements Lease, RenewableLease {
     const stepMs = Math.min(renewalBatchWindowMsMax, this.ttlMs * renewalBatchTtlFraction);
     const atMs = this.#lastRenewalSentAt.nowMs + afterMs;
     // Rounded down, so that renewals are batched.
-    this.#timer.set(Math.min(Math.floor(atMs / stepMs) * stepMs, this.#lastRenewalSentAt.nowMs + this.#ttlMs));
+    this.#timer.set(
+      Math.min(Math.floor(atMs / stepMs) * stepMs, this.#lastRenewalSentAt.nowMs + this.#ttlMinusMarginMs),
+    );
   }
 
   #onTimer(): void {
     if (!this.isAlive) return;
     this.#renewer.scheduleRenewal(this);
     // Until the renewal completes, the next event is the expiry.
-    this.#timer.set(this.#lastRenewalSentAt.nowMs + this.#ttlMs);
+    this.#timer.set(this.#lastRenewalSentAt.nowMs + this.#ttlMinusMarginMs);
   }
 
   #markLost(how: string): void {

@@ -29,7 +29,7 @@ export interface SharedLease {
   /** Once `whenReady` has resolved, the lease lives at least `ttlMs` from this moment. */
   validFrom: ClockReading;
   /** The deadline of the request that `whenReady` waits for, or 0 once `whenReady` has resolved. */
-  pendingUntilMs: number;
+  pendingRequestDeadlineMs: number;
   /**
    * The number of keys that writes in flight will attach to the lease. Finished writes are not counted,
    * because they may have overwritten or deleted other keys of the lease.
@@ -144,7 +144,7 @@ export class SharedLeases {
       id: undefined,
       whenReady: grantedId,
       validFrom: now,
-      pendingUntilMs: untilMs,
+      pendingRequestDeadlineMs: untilMs,
       reservedKeyCount: 0,
     };
     this.#leasesByBucket.set(bucket.name, [...(this.#leasesByBucket.get(bucket.name) ?? []), lease]);
@@ -155,7 +155,7 @@ export class SharedLeases {
   #renew(lease: SharedLease, now: ClockReading, untilMs: number): SharedLease {
     lease.whenReady = lease.grantedId.then((id) => this.#requests.renew(id, this.#remainingMs(untilMs)));
     lease.validFrom = now;
-    lease.pendingUntilMs = Math.max(lease.pendingUntilMs, untilMs);
+    lease.pendingRequestDeadlineMs = Math.max(lease.pendingRequestDeadlineMs, untilMs);
     this.#discardOnFailure(lease);
     return lease;
   }
@@ -168,7 +168,7 @@ export class SharedLeases {
     const { whenReady } = lease;
     whenReady.then(
       () => {
-        if (lease.whenReady === whenReady) lease.pendingUntilMs = 0;
+        if (lease.whenReady === whenReady) lease.pendingRequestDeadlineMs = 0;
       },
       () => this.discard(lease),
     );

@@ -38,7 +38,7 @@ type LeasedWriteFunction<T> = (leaseOf: (ttlMs: number) => LeaseId, timeoutMs: n
  */
 const retriesMax = 10;
 /** The number of keys that a lease can always hold, even if all have the maximum length. */
-const guaranteedKeyCapacity = 1_000;
+const guaranteedKeysPerLease = 1_000;
 
 export class TtlKeys {
   readonly #engine: ClientEngine;
@@ -106,7 +106,7 @@ export class TtlKeys {
     return leases.filter((_, at) => {
       const keys = counts[at];
       // Replacing an empty lease would not help.
-      return keys === undefined || (keys > 0 && keys + ttlsMs.length > guaranteedKeyCapacity);
+      return keys === undefined || (keys > 0 && keys + ttlsMs.length > guaranteedKeysPerLease);
     });
   }
 
@@ -122,7 +122,7 @@ export class TtlKeys {
   ): Promise<boolean> {
     // The pending grant or renewal may come from another call with a later deadline. This call then needs its
     // own timer.
-    const cancelTimeout = leases.some(({ pendingUntilMs }) => pendingUntilMs > untilMs)
+    const cancelTimeout = leases.some(({ pendingRequestDeadlineMs }) => pendingRequestDeadlineMs > untilMs)
       ? this.#waitUntil(untilMs, () => scope.stop(timedOutError(timed.timeoutMs)))
       : undefined;
     try {

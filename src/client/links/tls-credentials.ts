@@ -7,7 +7,7 @@ import { createSecureContext, type SecureContext } from 'node:tls';
 import { KvorumError } from '../../base/errors.js';
 import { Credentials } from '../../certificates/credentials.js';
 import { parseIdentityUri, identityUri } from '../../certificates/identity.js';
-import { decodePemText, type NamedText } from '../../certificates/pem.js';
+import { decodePemText, type TextWithSource } from '../../certificates/pem.js';
 import { parseSubjectNames } from '../../certificates/x509.js';
 import { platform } from './platform.js';
 
@@ -83,7 +83,7 @@ export async function readCredentials(given: TlsInput, earlyMs = 0): Promise<Tls
   }
 }
 
-async function readPem(given: PemInput | undefined): Promise<NamedText | undefined> {
+async function readPem(given: PemInput | undefined): Promise<TextWithSource | undefined> {
   if (given === undefined) return undefined;
   const { optionName, text, isPath } = given;
   if (!isPath) return { source: optionName, text };
@@ -118,7 +118,7 @@ const reloadWaitMs = 1_000;
  * How long a dial waits for a reload after a lost connection. The wait is short because the credentials are
  * rarely the cause, and finding the new leader is urgent.
  */
-const shortReloadWaitMs = 50;
+const reloadWaitAfterDisconnectMs = 50;
 
 /** The credentials of one client, reloaded if a loader is given. */
 export class CredentialSource {
@@ -129,7 +129,7 @@ export class CredentialSource {
   /** The number of the latest reload; only its result counts. */
   #loadCount = 0;
   #isLoading = false;
-  #hasFailed = false;
+  #hasHandshakeFailed = false;
   #wasConnectionLost = false;
   /** The credentials were reloaded after a failure, and no connection has succeeded since. */
   #isRetryAfterReload = false;
@@ -154,9 +154,9 @@ export class CredentialSource {
     const passedMs = this.#nowMs() - this.#loadedAtMs;
     const isDue = passedMs >= reloadIntervalMs;
     const isDoubtful =
-      (this.#hasFailed || this.#wasConnectionLost) && !this.#isLoading && passedMs >= reloadAfterFailureMs;
+      (this.#hasHandshakeFailed || this.#wasConnectionLost) && !this.#isLoading && passedMs >= reloadAfterFailureMs;
     if (this.#load !== undefined && (isDoubtful || isDue)) {
-      const waitMs = isDue || this.#hasFailed ? reloadWaitMs : shortReloadWaitMs;
+      const waitMs = isDue || this.#hasHandshakeFailed ? reloadWaitMs : reloadWaitAfterDisconnectMs;
       this.#reloadWait = this.#reload(this.#load, waitMs);
     }
     await this.#reloadWait;
@@ -174,7 +174,7 @@ export class CredentialSource {
    * different ones.
    */
   onHandshakeFailed(used: TlsCredentials): boolean {
-    this.#hasFailed = true;
+    this.#hasHandshakeFailed = true;
     return this.#load !== undefined && (used !== this.#credentials || !this.#isRetryAfterReload);
   }
 
@@ -182,8 +182,8 @@ export class CredentialSource {
     const number = ++this.#loadCount;
     this.#loadedAtMs = this.#nowMs();
     this.#isLoading = true;
-    const isRetryAfterReload = this.#hasFailed || this.#wasConnectionLost;
-    this.#hasFailed = false;
+    const isRetryAfterReload = this.#hasHandshakeFailed || this.#wasConnectionLost;
+    this.#hasHandshakeFailed = false;
     this.#wasConnectionLost = false;
     return new Promise((resolve) => {
       const timer = platform.setTimeout(resolve, waitMs).unref();

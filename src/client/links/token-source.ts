@@ -58,7 +58,7 @@ export function parseToken(given: unknown): string | undefined {
  * How long connections share one pending call of the `token` function. The limit lets a later connection try
  * again if that call hangs.
  */
-const coalesceTokenCallMsMax = 5_000;
+const sharedTokenCallAgeMsMax = 5_000;
 
 /**
  * Wraps the user's `token` function, so that connections that open together share one call. Each call may be
@@ -68,7 +68,7 @@ function coalesceTokenCalls(read: () => unknown): TokenSource {
   let pending: { readonly token: Promise<string>; readonly startedMs: number } | undefined;
   return () => {
     const nowMs = platform.nowMs();
-    if (pending !== undefined && nowMs - pending.startedMs < coalesceTokenCallMsMax) return pending.token;
+    if (pending !== undefined && nowMs - pending.startedMs < sharedTokenCallAgeMsMax) return pending.token;
     const call = { token: readToken(read), startedMs: nowMs };
     const forget = (): void => {
       if (pending === call) pending = undefined;

@@ -5,7 +5,7 @@ import type { EngineResponses, EngineChangeMember, EngineJoin } from '../engine/
 import * as check from '../arguments.js';
 import type { CallOptions } from '../options.js';
 import { timeLeftMs } from '../wait-scope.js';
-import { resolveMemberId, resolveReplacedId } from './names.js';
+import { resolveMemberId, resolveReplacedMemberId } from './names.js';
 import type { ClusterMember, Members } from './types.js';
 
 /** Each function sends one request and returns its response. */
@@ -73,7 +73,7 @@ export class MembersClient implements Members {
     const members = await this.list(given);
     const by = change.by === undefined ? undefined : resolveMemberId(members, change.by);
     const nodeId =
-      by === undefined ? resolveMemberId(members, change.nodeId) : resolveReplacedId(members, change.nodeId, by);
+      by === undefined ? resolveMemberId(members, change.nodeId) : resolveReplacedMemberId(members, change.nodeId, by);
     const request = { address: undefined, ...change, nodeId, by, kind: 'changeMember' } as const;
     const timeoutMs = timeLeftMs(deadlineMs, this.#calls.nowMs());
     await this.#calls.change(request, { ...given, timeoutMs });

@@ -33,7 +33,7 @@ export function resolveMemberId(members: readonly ClusterMember[], name: string)
  * Like `resolveMemberId`, for the member that `byId` replaces. It never returns `byId`, although the replacement may
  * have the same name.
  */
-export function resolveReplacedId(members: readonly ClusterMember[], name: string, byId: string): string {
+export function resolveReplacedMemberId(members: readonly ClusterMember[], name: string, byId: string): string {
   return resolveMemberId(
     members.filter(({ id }) => id !== byId),
     name,

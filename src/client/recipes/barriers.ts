@@ -10,7 +10,7 @@ import type { WaitScope } from '../wait-scope.js';
 import { nextOrStall } from '../watch/stalls.js';
 import type { WatchEvent } from '../watch/types.js';
 import { parseContenders, readWaitQueue, type WaitQueueState } from './wait-queue.js';
-import { commit, noTimeout } from './retry-txn.js';
+import { commitWithoutResults, noTimeout } from './retry-txn.js';
 
 export interface BarrierParticipant {
   readonly kv: Pick<Kvorum, 'txn' | 'range' | 'watch' | 'changesSince'>;
@@ -89,6 +89,6 @@ async function registerArrival(
     if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
   }
   // There are more keys under the name than a transaction may read.
-  const { revision } = await commit(kv, { success: [put] });
+  const { revision } = await commitWithoutResults(kv, { success: [put] });
   return readWaitQueue(kv, prefix, { revision, keysOnly: true });
 }

@@ -1,7 +1,7 @@
 // Finds the contenders (holders and waiters) of a lock that arrived before a given fencing token, without
 // reading the lock's whole wait queue. A contender's token is the revision that created its key. A range read
 // cannot select by token, because the keys sort by lease id and not by arrival. `readContendersBetween` reads
-// history, and `readContendersBelow` searches the keys. Both may return contenders that have left since, but never omit
+// history, and `readContendersBeforeRevision` searches the keys. Both may return contenders that have left since, but never omit
 // one that is still queued.
 
 import { KvorumError } from '../../base/errors.js';
@@ -52,7 +52,7 @@ export async function readContendersBetween(
  * their lease ids and reads only the partitions that contain an older key. It therefore finds a few old
  * holders in a long wait queue with a few requests.
  */
-export async function readContendersBelow(
+export async function readContendersBeforeRevision(
   kv: WaitQueueCalls,
   prefix: string,
   below: Revision,

@@ -20,7 +20,7 @@ export class LocalWaiters {
    * No holder or waiter of the lock has a fencing token below this revision. Later arrivals always get larger
    * tokens, so this stays true.
    */
-  lowestTokenBound: Revision = 0;
+  fencingTokenLowerBound: Revision = 0;
   readonly #name: string;
   /** Ordered by token. */
   readonly #waiters: LocalWaiter[] = [];

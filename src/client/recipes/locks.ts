@@ -153,7 +153,7 @@ export class Locks {
         const { timeoutMs } = this.#calls;
         scope.endAfter(this.#engine, timeoutMs, () => noResponseError(name, timeoutMs));
       }
-      const awaited = this.#acquireSerialized(waitQueue, request, scope);
+      const awaited = this.#acquireUnderLocalMutex(waitQueue, request, scope);
       const token = await waiting.race(awaited, () => scope.stop(waiting.endError ?? lost(undefined)));
       const releaseLocalMutex = (): void => this.#mutex.release(waitQueue.key);
       const onEnded = (): void => void this.#heldLocksByKey.delete(waitQueue.key);
@@ -173,7 +173,7 @@ export class Locks {
   }
 
   /** Tasks that share a lease share one key, so a local mutex serializes them. */
-  async #acquireSerialized(waitQueue: WaitQueue, request: ContenderRequest, scope: WaitScope): Promise<Revision> {
+  async #acquireUnderLocalMutex(waitQueue: WaitQueue, request: ContenderRequest, scope: WaitScope): Promise<Revision> {
     const { key } = waitQueue;
     if (this.#mutex.isLocked(key)) warnIfNested(request.name);
     await this.#mutex.acquire(key, scope);
@@ -222,11 +222,11 @@ export class Locks {
     // If earlier calls of this client already want all permits, this call will sleep first. It reads no keys
     // on entry, because they would be outdated when it wakes.
     const isBehind = waitMs !== 0 && mode !== 'shared' && localWaiters.activeCallCount >= permitCount(mode);
-    const sampleSize = isBehind ? 0 : permitCount(mode) + extraContendersToRead;
+    const contenderSampleSize = isBehind ? 0 : permitCount(mode) + extraContendersToRead;
     this.#waitersByName.set(name, localWaiters);
     localWaiters.activeCallCount++;
     try {
-      return await waitQueue.wait({ value, sampleSize, awaitLock }, scope);
+      return await waitQueue.wait({ value, contenderSampleSize, awaitLock }, scope);
     } finally {
       if (--localWaiters.activeCallCount === 0) this.#waitersByName.delete(name);
     }

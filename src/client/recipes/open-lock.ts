@@ -126,7 +126,8 @@ export class OpenLock implements Lock {
   async #deleteKey(options: CallOptions): Promise<void> {
     const [began, remainingMs] = [this.#engine.readClocks(), this.lease.remainingMs];
     const guard = { key: this.key, token: this.token };
-    const existed = await (this.#ownedLease?.revokeAndCheck(guard, options) ?? this.#waitQueue.dequeue(this.token));
+    const existed = await (this.#ownedLease?.revokeAndCheckGuard(guard, options) ??
+      this.#waitQueue.dequeue(this.token));
     // A missing key counts as deleted only if the lease cannot have expired yet. Otherwise the key may have
     // expired during a slow release, after the holder had finished its work.
     this.#wasDeleted = !existed && this.#engine.elapsedMs(began) < remainingMs;

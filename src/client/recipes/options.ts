@@ -19,7 +19,7 @@ export function parseLockRequest(name: unknown, options: LockOptions): LockReque
   return {
     name: check.checkLockName(name),
     ttlMs: ttlMs === undefined ? defaultTtlMs : check.checkTtl(ttlMs),
-    lease: lease === undefined ? undefined : check.checkOwnLease(lease),
+    lease: lease === undefined ? undefined : check.checkLeaseObject(lease),
     waitMs: check.checkWaitMs(waitMs),
     mode: check.checkLockMode(options),
     signal: check.checkSignal(signal),

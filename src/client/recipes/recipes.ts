@@ -98,7 +98,7 @@ export class Recipes {
 
   async barrier(name: string, options: BarrierOptions): Promise<void> {
     const given = check.checkOptions(options, 'barrier');
-    const [barrierName, parties] = [check.checkLockName(name), check.checkParties(given.parties)];
+    const [barrierName, parties] = [check.checkLockName(name), check.checkBarrierPartyCount(given.parties)];
     const ttlMs = given.ttlMs === undefined ? defaultTtlMs : check.checkTtl(given.ttlMs);
     const scope = this.#openWaitScope(`barrier ${name}`, given);
     try {

@@ -34,7 +34,7 @@ export function isOutcomeUnknown(error: unknown, lease: LeaseState): boolean {
 }
 
 /** Like `txn`, but returns no step results, and therefore treats RESULT_GONE as success. */
-export async function commit(
+export async function commitWithoutResults(
   kv: Pick<Kvorum, 'txn'>,
   transaction: Transaction,
   options?: WriteOptions,

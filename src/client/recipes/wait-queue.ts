@@ -44,10 +44,10 @@ export interface QueuePosition {
 }
 
 /** How a contender enters the wait queue and waits in it. */
-export interface EnqueuePlan {
+export interface EnqueueOptions {
   readonly value: BytesLike;
   /** How many keys under the lock's name to read when joining the wait queue. With 0, none are read. */
-  readonly sampleSize: number;
+  readonly contenderSampleSize: number;
   /** Resolves when the contender has the lock. */
   awaitLock(position: QueuePosition): Promise<void>;
 }
@@ -84,7 +84,7 @@ export class WaitQueue {
   }
 
   /** Resolves with the token once the lock is acquired. On failure the key is deleted, now or later. */
-  async wait(plan: EnqueuePlan, scope: WaitScope): Promise<Revision> {
+  async wait(plan: EnqueueOptions, scope: WaitScope): Promise<Revision> {
     const entering = this.#enqueue(plan);
     this.#pendingEnqueue = entering;
     try {
@@ -120,13 +120,13 @@ export class WaitQueue {
     return succeeded || mayHaveDeleted;
   }
 
-  async #enqueue({ value, sampleSize }: EnqueuePlan): Promise<QueuePosition> {
-    let readsNothing = sampleSize === 0;
+  async #enqueue({ value, contenderSampleSize }: EnqueueOptions): Promise<QueuePosition> {
+    let readsNothing = contenderSampleSize === 0;
     for (;;) {
       try {
         const found = await (readsNothing
           ? this.#enqueueWithoutReading(value)
-          : this.#enqueueAndRead(value, sampleSize));
+          : this.#enqueueAndRead(value, contenderSampleSize));
         if ('token' in found) return found;
         // The key is from an earlier attempt and is about to be deleted, so reusing it would lose the lock.
         if (found.existingEntry !== undefined) await this.dequeue(found.existingEntry.createRevision);

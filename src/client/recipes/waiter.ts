@@ -15,7 +15,7 @@ import type { ClientEngine } from '../engine/engine.js';
 import type { WaitScope } from '../wait-scope.js';
 import type { Step, TransactionOutcome } from '../transactions/types.js';
 import { nextOrStall } from '../watch/stalls.js';
-import { readContendersBetween, readContendersBelow } from './earlier-contenders.js';
+import { readContendersBetween, readContendersBeforeRevision } from './earlier-contenders.js';
 import type { Contender, WaitQueueCalls, QueuePosition } from './wait-queue.js';
 import type { LocalWaiters } from './local-waiters.js';
 import { findConflicting, permitCount, type ContenderMode } from './modes.js';
@@ -39,7 +39,7 @@ const historyWindowRevisionsMax = 16_384;
  * Limits on the number and total length of the keys that a watch names; beyond them it watches the prefix.
  */
 const watchedKeysMax = 64;
-const watchedCharactersMax = 10_000;
+const watchedKeysTotalLengthMax = 10_000;
 
 export class LockWaiter {
   readonly #options: LockWaiterOptions;
@@ -99,11 +99,14 @@ export class LockWaiter {
     // Record for this client's other waiters that no older contender is left. A shared waiter cannot, because
     // it has not tracked the shared holders before it.
     if (mode !== 'shared')
-      localWaiters.lowestTokenBound = Math.max(localWaiters.lowestTokenBound, this.#blockers[0]?.token ?? this.#token);
+      localWaiters.fencingTokenLowerBound = Math.max(
+        localWaiters.fencingTokenLowerBound,
+        this.#blockers[0]?.token ?? this.#token,
+      );
   }
 
   get #knowsAllBlockers(): boolean {
-    return this.#searchedDownToRevision <= this.#options.localWaiters.lowestTokenBound;
+    return this.#searchedDownToRevision <= this.#options.localWaiters.fencingTokenLowerBound;
   }
 
   /** Finds further blockers below the floor. */
@@ -113,7 +116,7 @@ export class LockWaiter {
     this.#confirmedRevision = undefined;
     for (let size = 2 * this.#permitCount + 2; mayUseHistory && size <= historyWindowRevisionsMax; size *= 4) {
       const window = {
-        from: Math.max(this.#searchedDownToRevision - size, localWaiters.lowestTokenBound, 1),
+        from: Math.max(this.#searchedDownToRevision - size, localWaiters.fencingTokenLowerBound, 1),
         below: this.#searchedDownToRevision,
       };
       const arrived = await readContendersBetween(kv, this.#prefix, window, changesMax);
@@ -121,7 +124,7 @@ export class LockWaiter {
       this.#prependBlockers(arrived, window.from === 1 ? 0 : window.from);
       if (this.#knowsAllBlockers || this.#blockers.length >= this.#permitCount) return;
     }
-    this.#prependBlockers(await readContendersBelow(kv, this.#prefix, this.#searchedDownToRevision), 0);
+    this.#prependBlockers(await readContendersBeforeRevision(kv, this.#prefix, this.#searchedDownToRevision), 0);
   }
 
   /**
@@ -188,7 +191,7 @@ export class LockWaiter {
   async #waitForRelease(blockers: readonly Contender[], revision: Revision): Promise<void> {
     const { kv, engine, waitScope: scope } = this.#options;
     const keys = blockers.map(({ key }) => key);
-    const fits = keys.length <= watchedKeysMax && keys.join('').length <= watchedCharactersMax;
+    const fits = keys.length <= watchedKeysMax && keys.join('').length <= watchedKeysTotalLengthMax;
     const ranges = fits ? keys.map((key) => ({ start: key, end: `${key}\0` })) : [{ prefix: this.#prefix }];
     // Watch on the leader, because the leader learns of a release first.
     const watch = kv.watch({ ranges, startAfter: revision, filter: 'deletes', readFrom: 'leader' });

@@ -43,7 +43,7 @@ export interface TransactCalls {
   isWithinLimits(operation: TransactionOperation): boolean;
   commit(operation: TransactionOperation, timeoutMs: number): Promise<TransactionResponse>;
   /** Like `commit`, but independent of the signal of the call. */
-  commitDetached(operation: TransactionOperation, timeoutMs?: number): Promise<TransactionResponse>;
+  commitIgnoringAbort(operation: TransactionOperation, timeoutMs?: number): Promise<TransactionResponse>;
 }
 
 type PageQuery = Omit<RangeOperation, 'kind'>;
@@ -144,7 +144,7 @@ export class TransactionAttempt implements TransactionScope {
   /**
    * Called when the deadline passes during a read. The call then ends as soon as a pending read completes.
    */
-  expireWithNextRead(): void {
+  expireWhenReadCompletes(): void {
     this.isExpired = true;
   }
 
@@ -317,7 +317,7 @@ export class TransactionAttempt implements TransactionScope {
       if (this.state !== 'finished') throw unawaitedError();
       const extra = toTransactionOperation(given);
       const operation = this.buildCommit(extra);
-      const response = await this.context.calls.commitDetached(operation, timeoutMs);
+      const response = await this.context.calls.commitIgnoringAbort(operation, timeoutMs);
       const unmet = this.hasFailedExpectation(response);
       const succeeded = response.path.charCodeAt(0) === 1 && !unmet;
       const isNested = this.buffer.expectations.length > 0;

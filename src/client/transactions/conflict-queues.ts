@@ -10,19 +10,19 @@ import type { WaitScope } from '../wait-scope.js';
 /** Further transactions retry without a turn. */
 const waitersMax = 10_000;
 /** After this many commits in a row the queue pauses, or other clients would rarely get a commit in. */
-const burstCommitsMax = 16;
+const commitsBeforePauseMax = 16;
 /** A transaction that conflicts this often in one turn goes to the back, because it may never succeed. */
-const permitConflictsMax = 8;
+const conflictsPerPermitMax = 8;
 /** An attempt loses its turn if it takes this much longer than twice the previous attempt. */
-const attemptSlackMs = 100;
-const burstPauseMsMax = 200;
+const attemptOverrunGraceMs = 100;
+const fairnessPauseMsMax = 200;
 
 interface KeyConflictQueue {
   readonly key: ByteString;
   /** In arrival order, each with the duration of its latest attempt. */
   readonly attemptMsByWaiter: Map<() => void, number>;
   /** Resolves when the running attempt of the turn's holder ends. */
-  attemptEnd: Promise<void> | undefined;
+  whenAttemptEnds: Promise<void> | undefined;
   /** Consecutive outcomes of the holders' attempts. One of the two is 0. */
   commitCount: number;
   conflictCount: number;
@@ -51,12 +51,12 @@ export class ConflictQueues {
    */
   async acquire(keys: readonly ByteString[], attemptMs: number, scope: WaitScope): Promise<QueuePermit | undefined> {
     const key = keys.find((candidate) => this.#queues.has(candidate)) ?? keys[0];
-    if (key === undefined || isNested() || this.#waiterCount >= waitersMax) return undefined;
+    if (key === undefined || isInsideRunningAttempt() || this.#waiterCount >= waitersMax) return undefined;
     const existing = this.#queues.get(key);
     const queue = existing ?? {
       key,
       attemptMsByWaiter: new Map(),
-      attemptEnd: undefined,
+      whenAttemptEnds: undefined,
       commitCount: 0,
       conflictCount: 0,
       attemptMs: 0,
@@ -75,9 +75,9 @@ export class ConflictQueues {
    * it, or a stream of new transactions could starve the queue.
    */
   findBlockingAttempt(keys: () => readonly ByteString[]): Promise<void> | undefined {
-    if (this.#queues.size === 0 || isNested()) return undefined;
+    if (this.#queues.size === 0 || isInsideRunningAttempt()) return undefined;
     return keys()
-      .map((key) => this.#queues.get(key)?.attemptEnd)
+      .map((key) => this.#queues.get(key)?.whenAttemptEnds)
       .find((end) => end !== undefined);
   }
 
@@ -111,7 +111,7 @@ export class ConflictQueues {
 }
 
 /** A transaction inside one that holds a turn never waits for a turn: the two could wait for each other. */
-function isNested(): boolean {
+function isInsideRunningAttempt(): boolean {
   return enclosingAttempt.getStore()?.isRunning === true;
 }
 
@@ -120,8 +120,8 @@ function isNested(): boolean {
  * any. They can commit between the writes of other clients, which may defeat the slow transaction indefinitely.
  */
 function promoteQuickerWaiters({ attemptMsByWaiter }: KeyConflictQueue, attemptMs: number): boolean {
-  if (attemptMs <= attemptSlackMs) return false;
-  const others = [...attemptMsByWaiter].filter(([, waiterMs]) => 2 * waiterMs + attemptSlackMs >= attemptMs);
+  if (attemptMs <= attemptOverrunGraceMs) return false;
+  const others = [...attemptMsByWaiter].filter(([, waiterMs]) => 2 * waiterMs + attemptOverrunGraceMs >= attemptMs);
   if (others.length === attemptMsByWaiter.size) return false;
   for (const [start, waiterMs] of others) {
     attemptMsByWaiter.delete(start);
@@ -153,11 +153,11 @@ export class QueuePermit {
   async run<T>(expectedMs: number, attempt: () => Promise<T>): Promise<T> {
     const context = { isRunning: true };
     let notify = (): void => undefined;
-    this.#queue.attemptEnd = new Promise((resolve) => (notify = resolve));
+    this.#queue.whenAttemptEnds = new Promise((resolve) => (notify = resolve));
     const end = (): void => {
       if (!context.isRunning) return;
       context.isRunning = false;
-      this.#queue.attemptEnd = undefined;
+      this.#queue.whenAttemptEnds = undefined;
       timer.clear();
       notify();
     };
@@ -168,7 +168,7 @@ export class QueuePermit {
       this.release();
       this.#engine.endCallerWait();
     });
-    timer.set(this.#engine.nowMs() + 2 * expectedMs + attemptSlackMs);
+    timer.set(this.#engine.nowMs() + 2 * expectedMs + attemptOverrunGraceMs);
     try {
       return await enclosingAttempt.run(context, attempt);
     } finally {
@@ -183,7 +183,7 @@ export class QueuePermit {
     this.#queue.conflictCount++;
     this.#queue.attemptMs = attemptMs;
     const hasQuickerWaiters = promoteQuickerWaiters(this.#queue, attemptMs);
-    if (hasQuickerWaiters || ++this.#conflictCount >= permitConflictsMax || !keys.includes(this.#queue.key))
+    if (hasQuickerWaiters || ++this.#conflictCount >= conflictsPerPermitMax || !keys.includes(this.#queue.key))
       this.release();
     return this.#isHeld;
   }
@@ -193,9 +193,9 @@ export class QueuePermit {
     if (!this.#isHeld) return;
     const queue = this.#queue;
     queue.conflictCount = 0;
-    if (++queue.commitCount % burstCommitsMax !== 0 || queue.attemptMsByWaiter.size === 0) return this.release();
+    if (++queue.commitCount % commitsBeforePauseMax !== 0 || queue.attemptMsByWaiter.size === 0) return this.release();
     this.#isHeld = false;
-    const pauseMs = Math.min(2 * attemptMs, burstPauseMsMax);
+    const pauseMs = Math.min(2 * attemptMs, fairnessPauseMsMax);
     this.#engine.sleepRandom(pauseMs, 2 * pauseMs, this.#grantNextPermit);
   }
 

@@ -300,7 +300,7 @@ function stepToOperation(step: AnyStep, kind: StepKind, name: string, depth: num
 }
 
 export function checkStampedPrefix(given: unknown, name: string): ByteString {
-  const prefix = check.checkBound(given, name);
+  const prefix = check.checkRangeBound(given, name);
   const bytesMax = kvLimits.keyBytesMax - kvLimits.stampBytes;
   if (prefix.length <= bytesMax) return prefix;
   throw new KvorumError('TOO_LARGE', `${name} has ${prefix.length} bytes, its limit is ${bytesMax}`, {

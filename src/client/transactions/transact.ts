@@ -19,7 +19,7 @@ export interface TransactLimits {
 
 /** The longest pause between attempts, in milliseconds and in durations of an attempt. */
 const backoffMsMax = 2_000;
-const backoffAttemptsMax = 64;
+const backoffMultiplierMax = 64;
 /** A pause takes at most this part of the remaining time, so a call tries more often as its deadline nears. */
 const backoffTimeLeftFractionMax = 1 / 16;
 
@@ -75,7 +75,7 @@ class TransactCall<T> implements TransactContext {
       if (isClosed) waitScope.stop(uncommittedError('CLOSED', 'the client was closed'));
       // If a read is pending, let it end the call: it has the same deadline, and its error says why the cluster
       // did not respond.
-      else if (this.#attempt?.isReading === true) this.#attempt.expireWithNextRead();
+      else if (this.#attempt?.isReading === true) this.#attempt.expireWhenReadCompletes();
       else waitScope.stop(this.timeoutError());
     });
     try {
@@ -150,7 +150,7 @@ class TransactCall<T> implements TransactContext {
     };
     if (conflictCount === 0) return;
     // Pauses scale with the attempts, so that the share of wasted attempts does not depend on the cluster's speed.
-    const backoffMs = Math.max(1, attemptMs) * Math.min(2 ** conflictCount, backoffAttemptsMax);
+    const backoffMs = Math.max(1, attemptMs) * Math.min(2 ** conflictCount, backoffMultiplierMax);
     const limitMs = Math.max(1, (this.deadlineMs - this.engine.nowMs()) * backoffTimeLeftFractionMax);
     await this.waitScope.race(sleepRandom(this.engine, 0, Math.min(backoffMs, limitMs, backoffMsMax)));
   }

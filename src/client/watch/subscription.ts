@@ -53,12 +53,12 @@ export const watchWindowBytes = 262_144;
 const idleTimeoutMs = 5_000;
 /** The longest pause before reopening a lost stream, and before moving away from a stalled node. */
 const reopenDelayMsMax = 1_000;
-const switchDelayMsMax = 1_000;
+const nodeSwitchDelayMsMax = 1_000;
 /**
  * How many UNSUPPORTED responses a watch gets before it fails. It retries because other nodes may run a newer
  * version.
  */
-const unsupportedAttemptsMax = 8;
+const unsupportedResponsesMax = 8;
 /**
  * The smallest jump in revisions that the client treats as a restore. A restore raises revisions by 2^32 or
  * more (kv/backup/writer.ts), and a watch sees that jump minus the writes made after the backup. The node
@@ -105,7 +105,7 @@ export class Subscription {
   private snapshotReason: WatchBatch['reason'];
   private receivedAtMs = 0;
   private failureCount = 0;
-  private unsupportedAttemptCount = 0;
+  private unsupportedResponseCount = 0;
   private isClosed = false;
 
   constructor(engine: SubscriptionEngine, query: WatchQuery, sink: SubscriptionSink) {
@@ -175,7 +175,7 @@ export class Subscription {
   private onStreamLost(error: KvorumError = new KvorumError('UNAVAILABLE', 'the node ended the watch')): void {
     const { code } = error;
     this.dropStreamAndAvoidNode(this.stream?.nodeId);
-    const isUnsupported = code === 'UNSUPPORTED' && ++this.unsupportedAttemptCount < unsupportedAttemptsMax;
+    const isUnsupported = code === 'UNSUPPORTED' && ++this.unsupportedResponseCount < unsupportedResponsesMax;
     if (retryActionFor(code, false, false) === 'fail' && !isUnsupported) {
       this.fail(error);
       return;
@@ -192,7 +192,7 @@ export class Subscription {
     this.state = 'stalled';
     stream?.close();
     // Jitter, so that a node's many watchers do not all reach the next node at once.
-    this.engine.sleepRandom(0, switchDelayMsMax, () => this.open());
+    this.engine.sleepRandom(0, nodeSwitchDelayMsMax, () => this.open());
   }
 
   private dropStreamAndAvoidNode(nodeId: string | undefined): void {
@@ -217,7 +217,7 @@ export class Subscription {
   private receive(payload: Uint8Array, sourceStream: StreamHandle): void {
     this.receivedAtMs = this.engine.nowMs();
     this.failureCount = 0;
-    this.unsupportedAttemptCount = 0;
+    this.unsupportedResponseCount = 0;
     const requested = this.cursor;
     let batch: WatchBatch | undefined;
     for (const frame of decodeWatchFrames(payload)) {

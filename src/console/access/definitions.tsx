@@ -23,11 +23,11 @@ interface AccessTable {
 }
 
 /** The text, and the version of the table that it started from. */
-const draft = signal<{ readonly text: string; readonly version: number } | undefined>(undefined);
+const accessTableDraft = signal<{ readonly text: string; readonly version: number } | undefined>(undefined);
 
-addEventListener('beforeunload', (event) => draft.value !== undefined && event.preventDefault());
+addEventListener('beforeunload', (event) => accessTableDraft.value !== undefined && event.preventDefault());
 
-function formatDocument({ users, roles }: AccessTable): string {
+function formatAccessTable({ users, roles }: AccessTable): string {
   return JSON.stringify({ users: users.map(({ hasPassword: _, ...user }) => user), roles }, null, 2);
 }
 
@@ -40,8 +40,8 @@ function describeGrant(grant: Grant): string {
 export function AccessDefinitions(): VNode {
   const loaded = useLoad((stop) => getJson<AccessTable>('/v1/access', {}, stop), [], { pollIntervalMs: 5_000 });
   const table = loaded.data;
-  const edit = table && !draft.value && (
-    <WriteButton onClick={() => (draft.value = { text: formatDocument(table), version: table.version })}>
+  const edit = table && !accessTableDraft.value && (
+    <WriteButton onClick={() => (accessTableDraft.value = { text: formatAccessTable(table), version: table.version })}>
       Edit users and roles
     </WriteButton>
   );
@@ -49,7 +49,11 @@ export function AccessDefinitions(): VNode {
     <Card title="Users and roles" toolbar={edit}>
       <LoadResultView result={loaded}>
         {(data) =>
-          draft.value ? <DocumentEditor table={data} {...draft.value} /> : <UserAndRoleTables table={data} />
+          accessTableDraft.value ? (
+            <AccessTableEditor table={data} {...accessTableDraft.value} />
+          ) : (
+            <UserAndRoleTables table={data} />
+          )
         }
       </LoadResultView>
     </Card>
@@ -92,7 +96,7 @@ function UserAndRoleTables({ table: { users, roles } }: { readonly table: Access
   );
 }
 
-function DocumentEditor({
+function AccessTableEditor({
   table,
   text,
   version,
@@ -112,13 +116,13 @@ function DocumentEditor({
     const call = buildJsonCall('PUT', '/v1/access', {});
     confirmAction({
       title: 'Save users and roles',
-      details: <DiffView before={encodeUtf8(formatDocument(table))} after={encodeUtf8(text)} />,
+      details: <DiffView before={encodeUtf8(formatAccessTable(table))} after={encodeUtf8(text)} />,
       call: { ...call, headers: { ...call.headers, 'If-Match': `"${table.version}"` }, body: encodeUtf8(text) },
       confirmLabel: 'Save',
       successMessage: 'The users and roles were saved.',
       onDone: () => {
         // Text that was typed while the request was in flight stays.
-        if (draft.value?.text === text) draft.value = undefined;
+        if (accessTableDraft.value?.text === text) accessTableDraft.value = undefined;
       },
     });
   };
@@ -137,11 +141,11 @@ function DocumentEditor({
         aria-label="Users and roles as JSON"
         spellcheck={false}
         value={text}
-        onInput={(event) => (draft.value = { text: event.currentTarget.value, version })}
+        onInput={(event) => (accessTableDraft.value = { text: event.currentTarget.value, version })}
       />
       {problem && <Notice tone="bad">{problem}</Notice>}
       <footer>
-        <button onClick={() => (draft.value = undefined)}>Discard</button>
+        <button onClick={() => (accessTableDraft.value = undefined)}>Discard</button>
         <WriteButton kind="primary" onClick={review}>
           Review and save
         </WriteButton>

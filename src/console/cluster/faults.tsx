@@ -10,8 +10,8 @@ import { formatDuration } from '../text/format.js';
 import { showToast } from '../ui/action.js';
 import { Card, LoadResultView } from '../ui/parts.js';
 
-const windowMsMin = 10_000;
-const windowMsMax = 120_000;
+const timelineWindowMsMin = 10_000;
+const timelineWindowMsMax = 120_000;
 const eventsMax = 50;
 
 function injectFault(fault: string, node: string): void {
@@ -62,7 +62,7 @@ export function Timeline({ hasNodeCards }: { readonly hasNodeCards: boolean }): 
       <LoadResultView result={devClusterState.value}>
         {(state) => (
           <div class="timeline">
-            <NodeLanes state={state} hasButtons={!hasNodeCards} />
+            <NodeRoleTimelines state={state} hasButtons={!hasNodeCards} />
             <ol aria-label="Events" tabIndex={0}>
               {timelineEvents(state).map(({ atMs, text }) => (
                 <li>
@@ -78,9 +78,9 @@ export function Timeline({ hasNodeCards }: { readonly hasNodeCards: boolean }): 
   );
 }
 
-function NodeLanes({ state, hasButtons }: { readonly state: DevState; readonly hasButtons: boolean }): VNode {
+function NodeRoleTimelines({ state, hasButtons }: { readonly state: DevState; readonly hasButtons: boolean }): VNode {
   const { nowMs, nodes, timeline } = state;
-  const windowMs = Math.min(windowMsMax, Math.max(windowMsMin, nowMs - (timeline[0]?.atMs ?? nowMs)));
+  const windowMs = Math.min(timelineWindowMsMax, Math.max(timelineWindowMsMin, nowMs - (timeline[0]?.atMs ?? nowMs)));
   const percent = (atMs: number): number => Math.max(0, 100 - ((nowMs - atMs) * 100) / windowMs);
   const spansOf = (node: string): VNode[] => {
     const own = timeline.filter((sample) => sample.node === node);

@@ -92,7 +92,11 @@ export function ClusterScreen(): VNode {
       {hasControls && <Timeline hasNodeCards={cluster !== undefined} />}
       <div class="columns">
         <Chart title="Writes per second" unixSeconds={times} values={samples.map((one) => one.writesPerSecond)} />
-        <Chart title="Largest lag, in entries" unixSeconds={times} values={samples.map((one) => one.lag)} />
+        <Chart
+          title="Largest lag, in entries"
+          unixSeconds={times}
+          values={samples.map((one) => one.largestLagEntries)}
+        />
       </div>
     </>
   );

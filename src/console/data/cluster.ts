@@ -43,7 +43,7 @@ export interface RateSample {
   readonly atMs: number;
   readonly revision: number;
   readonly writesPerSecond: number | null;
-  readonly lag: number;
+  readonly largestLagEntries: number;
 }
 
 /** A node's state under `kvorum dev`, from `atMs` until its next sample. */
@@ -73,7 +73,7 @@ export function nodeLag({ nodes }: Status, { appliedIndex }: NodeReport): number
   return appliedIndex === undefined ? undefined : Math.max(0, committed - appliedIndex);
 }
 
-export function startPolling(): void {
+export function startClusterPolling(): void {
   pollWhileVisible(readCurrentUser, ({ data }) => (currentUser.value = data), { pollIntervalMs: 5_000 });
   const readStatus = (stop: AbortSignal): Promise<Status> => getJson('/v1/status', { timeoutMs: 1_000 }, stop);
   pollWhileVisible(readStatus, applyStatus, { pollIntervalMs: 1_000 });
@@ -100,8 +100,8 @@ function applyStatus(result: LoadResult<Status>): void {
   const [atMs, last] = [Date.now(), rateSamples.value.at(-1)];
   const revision = Math.max(...data.nodes.map((node) => node.revision ?? 0));
   const writesPerSecond = last ? Math.max(0, ((revision - last.revision) * 1_000) / (atMs - last.atMs)) : null;
-  const lag = Math.max(...data.nodes.map((node) => nodeLag(data, node) ?? 0));
-  rateSamples.value = [...rateSamples.value, { atMs, revision, writesPerSecond, lag }].slice(-samplesMax);
+  const largestLagEntries = Math.max(...data.nodes.map((node) => nodeLag(data, node) ?? 0));
+  rateSamples.value = [...rateSamples.value, { atMs, revision, writesPerSecond, largestLagEntries }].slice(-samplesMax);
 }
 
 /** While the page's node is down or cut off, requests go through `kvorum dev` to another node. */

@@ -1,12 +1,12 @@
 // Reads keys, and builds the conditional writes that change them.
 
-import { fromUint8Array, readBytesField, type Bytes } from '../text/bytes.js';
+import { fromUint8Array, readBytesField, type ByteString } from '../text/bytes.js';
 import type { ApiCall, Query } from '../text/curl.js';
 import { ApiError, getJson, send } from './api.js';
 
 export interface Entry {
-  readonly key: Bytes;
-  readonly value: Bytes;
+  readonly key: ByteString;
+  readonly value: ByteString;
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;
@@ -15,7 +15,7 @@ export interface Entry {
 }
 
 export interface TreeChild {
-  readonly key: Bytes;
+  readonly key: ByteString;
   readonly isDirectory: boolean;
   readonly modRevision?: number;
   readonly leaseId?: number;
@@ -28,7 +28,7 @@ export function parseEntry(json: object): Entry {
 }
 
 /** `null` if the key does not exist. */
-export async function readEntry(key: Bytes, signal: AbortSignal): Promise<Entry | null> {
+export async function readEntry(key: ByteString, signal: AbortSignal): Promise<Entry | null> {
   try {
     const response = await send({ path: '/v1/kv', query: { key } }, { signal });
     const numberOf = (name: string): number => Number(/\d+/.exec(response.headers.get(name) ?? '')?.[0] ?? 0);
@@ -55,7 +55,7 @@ export async function readTreeChildren(
 }
 
 /** Writes the value only if the key is still as in `base`. The key keeps its lease. */
-export function buildPutCall(key: Bytes, value: Bytes, base: Entry | null): ApiCall {
+export function buildPutCall(key: ByteString, value: ByteString, base: Entry | null): ApiCall {
   const headers = base === null ? { 'If-None-Match': '*' } : { 'If-Match': `"${base.modRevision}"` };
   return {
     method: 'PUT',

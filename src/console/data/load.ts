@@ -3,7 +3,7 @@
 
 import { effect, signal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
-import type { Bytes } from '../text/bytes.js';
+import type { ByteString } from '../text/bytes.js';
 import { asApiError, type ApiError } from './api.js';
 import { apiBase, isTabVisible, authRejection, token } from './session.js';
 
@@ -16,7 +16,7 @@ export interface LoadResult<T> {
 export interface LoadOptions {
   readonly pollIntervalMs?: number;
   /** Whether a change of this key makes the result stale. The screen must have a watch that covers the key. */
-  readonly dependsOnKey?: (key: Bytes) => boolean;
+  readonly dependsOnKey?: (key: ByteString) => boolean;
   /** Keeps showing the previous result while that of new inputs is loaded. */
   readonly keepsPrevious?: boolean;
 }
@@ -25,13 +25,13 @@ const reloadDelayMsMin = 200;
 const retryMs = 1_000;
 
 const reloadCount = signal(0);
-const keyChangeListeners = new Set<(keys: readonly Bytes[]) => void>();
+const keyChangeListeners = new Set<(keys: readonly ByteString[]) => void>();
 
 export function reloadAll(): void {
   reloadCount.value = reloadCount.peek() + 1;
 }
 
-export function notifyChanged(keys: readonly Bytes[]): void {
+export function notifyChanged(keys: readonly ByteString[]): void {
   for (const listener of keyChangeListeners) listener(keys);
 }
 
@@ -67,7 +67,7 @@ export function pollWhileVisible<T>(
     isBusy = false;
     if (isStale) void run();
   };
-  const listener = (keys: readonly Bytes[]): void => {
+  const listener = (keys: readonly ByteString[]): void => {
     if (!isStale && dependsOnKey !== undefined && keys.some(dependsOnKey)) void run();
   };
   keyChangeListeners.add(listener);

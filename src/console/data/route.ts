@@ -1,12 +1,12 @@
 // The current screen and its parameters. They are kept in the URL's fragment, so every view can be linked to.
 
 import { signal } from '@preact/signals';
-import { percentDecode, type Bytes } from '../text/bytes.js';
+import { percentDecode, type ByteString } from '../text/bytes.js';
 import { toQueryString, type Query } from '../text/curl.js';
 
 export interface Route {
   readonly screen: string;
-  readonly parameters: Readonly<Record<string, Bytes | undefined>>;
+  readonly parameters: Readonly<Record<string, ByteString | undefined>>;
 }
 
 function currentRoute(): Route {

@@ -3,7 +3,7 @@
 import { signal } from '@preact/signals';
 import type { Entry } from '../data/entries.js';
 import { setParameters } from '../data/route.js';
-import { parseHex, formatKey, toHex, type Bytes } from '../text/bytes.js';
+import { parseHex, formatKey, toHex, type ByteString } from '../text/bytes.js';
 import { fromEditable, plainLayout, toEditable, type EditableText } from '../text/editable.js';
 
 export interface Draft extends EditableText {
@@ -18,11 +18,11 @@ export interface Draft extends EditableText {
 export const newKeyDraftId = '';
 
 /** By key. */
-export const draftByKey = signal<ReadonlyMap<Bytes, Draft>>(new Map());
+export const draftByKey = signal<ReadonlyMap<ByteString, Draft>>(new Map());
 
 addEventListener('beforeunload', (event) => draftByKey.value.size > 0 && event.preventDefault());
 
-export function setDraft(id: Bytes, draft: Draft | undefined): void {
+export function setDraft(id: ByteString, draft: Draft | undefined): void {
   const next = new Map(draftByKey.value);
   if (draft === undefined) next.delete(id);
   else next.set(id, draft);
@@ -30,7 +30,7 @@ export function setDraft(id: Bytes, draft: Draft | undefined): void {
 }
 
 /** The dialog can be closed while a save is in flight. Text that was typed after that must stay. */
-export function dropSavedDraft(id: Bytes, saved: Draft): boolean {
+export function dropSavedDraft(id: ByteString, saved: Draft): boolean {
   const isUnchanged = draftByKey.value.get(id) === saved;
   if (isUnchanged) setDraft(id, undefined);
   return isUnchanged;
@@ -47,7 +47,7 @@ export function startEdit(baseEntry: Entry): void {
   });
 }
 
-export function startNewKey(name: Bytes): void {
+export function startNewKey(name: ByteString): void {
   if (!draftByKey.value.has(newKeyDraftId))
     setDraft(newKeyDraftId, {
       keyText: formatKey(name),
@@ -60,6 +60,6 @@ export function startNewKey(name: Bytes): void {
 }
 
 /** `undefined` if the text is not valid hex. */
-export function parseDraft(draft: Draft): Bytes | undefined {
+export function parseDraft(draft: Draft): ByteString | undefined {
   return draft.format === 'Hex' ? parseHex(draft.text) : fromEditable(draft);
 }

@@ -5,7 +5,7 @@ import type { VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { buildPutCall, type Entry } from '../data/entries.js';
 import { setParameters } from '../data/route.js';
-import { parseKey, formatKey, toHex, type Bytes } from '../text/bytes.js';
+import { parseKey, formatKey, toHex, type ByteString } from '../text/bytes.js';
 import { describeLayout, findJsonError, plainLayout, toEditable } from '../text/editable.js';
 import { formatCount } from '../text/format.js';
 import { confirmAction } from '../ui/action.js';
@@ -14,7 +14,7 @@ import { DiffView, ValueView } from '../ui/values.js';
 import { dropSavedDraft, newKeyDraftId, setDraft, parseDraft, type Draft } from './drafts.js';
 
 interface EditorProps {
-  readonly id: Bytes;
+  readonly id: ByteString;
   readonly draft: Draft;
   /** The entry as it is stored; `undefined` while that is not known. */
   readonly currentEntry: Entry | null | undefined;
@@ -101,7 +101,7 @@ export function LeaseWarning(props: { readonly old: Entry | null; readonly curre
 }
 
 /** Returns the reason if the text cannot be converted. */
-function switchFormat(id: Bytes, draft: Draft, format: Draft['format']): string | undefined {
+function switchFormat(id: ByteString, draft: Draft, format: Draft['format']): string | undefined {
   const value = parseDraft(draft);
   if (value === undefined) return notHexMessage;
   const content = format === 'Hex' ? { text: toHex(value), layout: plainLayout } : toEditable(value);
@@ -113,7 +113,7 @@ function switchFormat(id: Bytes, draft: Draft, format: Draft['format']): string 
 }
 
 /** Returns the reason if the draft cannot be saved. */
-function confirmSave(id: Bytes, draft: Draft, base: Entry | null): string | undefined {
+function confirmSave(id: ByteString, draft: Draft, base: Entry | null): string | undefined {
   const [key, value] = [id === newKeyDraftId ? parseKey(draft.keyText) : id, parseDraft(draft)];
   if (key === '') return 'The key must not be empty.';
   if (value === undefined) return notHexMessage;

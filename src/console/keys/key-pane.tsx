@@ -6,7 +6,7 @@ import { getJson } from '../data/api.js';
 import { buildDeleteCall, parseEntry, buildPutCall, readEntry, type Entry } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
-import { formatKey, type Bytes } from '../text/bytes.js';
+import { formatKey, type ByteString } from '../text/bytes.js';
 import { formatBytes, formatCount, formatTime } from '../text/format.js';
 import { CurlButton, confirmAction } from '../ui/action.js';
 import { Badge, EmptyState, PropertyList, LoadResultView, Tabs, WriteButton } from '../ui/parts.js';
@@ -16,7 +16,7 @@ import { Editor, LeaseWarning } from './editor.js';
 
 const versionsPerPage = 20;
 
-export function KeyPane({ name }: { readonly name: Bytes }): VNode {
+export function KeyPane({ name }: { readonly name: ByteString }): VNode {
   const loaded = useLoad((stop) => readEntry(name, stop), [name], { dependsOnKey: (key) => key === name });
   const entry = loaded.data;
   const draft = draftByKey.value.get(name);
@@ -51,7 +51,7 @@ export function KeyPane({ name }: { readonly name: Bytes }): VNode {
   );
 }
 
-function CurrentValue({ name, entry }: { readonly name: Bytes; readonly entry: Entry | null }): VNode {
+function CurrentValue({ name, entry }: { readonly name: ByteString; readonly entry: Entry | null }): VNode {
   if (entry === null) {
     return (
       <EmptyState title="This key does not exist">
@@ -101,7 +101,7 @@ interface History {
   readonly more: boolean;
 }
 
-async function readHistory(key: Bytes, revision: number | undefined, stop: AbortSignal): Promise<History> {
+async function readHistory(key: ByteString, revision: number | undefined, stop: AbortSignal): Promise<History> {
   const { changes, more } = await getJson<History>('/v1/history', { key, revision, limit: versionsPerPage }, stop);
   return {
     changes: changes.map((change) => ({ ...change, entry: change.entry && parseEntry(change.entry) })),
@@ -109,7 +109,7 @@ async function readHistory(key: Bytes, revision: number | undefined, stop: Abort
   };
 }
 
-function Versions({ name, current }: { readonly name: Bytes; readonly current: Entry | null }): VNode {
+function Versions({ name, current }: { readonly name: ByteString; readonly current: Entry | null }): VNode {
   const [upTo, setUpTo] = useState<number | undefined>(undefined);
   const history = useLoad((stop) => readHistory(name, upTo, stop), [upTo], {
     dependsOnKey: (key) => key === name,

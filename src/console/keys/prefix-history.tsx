@@ -7,7 +7,7 @@ import { parseEntry, type Entry } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route, setParameters } from '../data/route.js';
 import { currentUser } from '../data/session.js';
-import { formatKey, toBytesField, type Bytes } from '../text/bytes.js';
+import { formatKey, toBytesField, type ByteString } from '../text/bytes.js';
 import { buildJsonCall } from '../text/curl.js';
 import { formatCount, pluralize } from '../text/format.js';
 import { findReadableSpan, type Span } from '../text/spans.js';
@@ -23,7 +23,7 @@ interface RevisionRange {
 }
 
 interface Difference {
-  readonly key: Bytes;
+  readonly key: ByteString;
   readonly pastEntry: Entry | undefined;
   readonly currentEntry: Entry | undefined;
 }
@@ -32,7 +32,7 @@ interface Comparison {
   readonly revision: number;
   readonly differences: readonly Difference[];
   /** The last key that was compared, if the range has more. */
-  readonly lastKey: Bytes | undefined;
+  readonly lastComparedKey: ByteString | undefined;
 }
 
 const keysMax = 1_000;
@@ -40,7 +40,9 @@ const shownDifferencesMax = 50;
 const sliderDebounceMs = 120;
 
 async function compareWithRevision(span: Span, revision: number, stop: AbortSignal): Promise<Comparison> {
-  const read = async (at: number | undefined): Promise<{ entries: Map<Bytes, Entry>; last: Bytes | undefined }> => {
+  const read = async (
+    at: number | undefined,
+  ): Promise<{ entries: Map<ByteString, Entry>; last: ByteString | undefined }> => {
     if (at === 0) return { entries: new Map(), last: undefined };
     const query = { ...span, revision: at, limit: keysMax };
     const page = await getJson<{ entries: object[]; next: string | null }>('/v1/range', query, stop);
@@ -50,13 +52,13 @@ async function compareWithRevision(span: Span, revision: number, stop: AbortSign
   };
   const [past, now] = await Promise.all([read(revision), read(undefined)]);
   // `undefined` sorts last.
-  const [lastKey] = [past.last, now.last].sort();
+  const [lastComparedKey] = [past.last, now.last].sort();
   const differences = [...new Set([...past.entries.keys(), ...now.entries.keys()])]
-    .filter((key) => lastKey === undefined || key <= lastKey)
+    .filter((key) => lastComparedKey === undefined || key <= lastComparedKey)
     .sort()
     .map((key) => ({ key, pastEntry: past.entries.get(key), currentEntry: now.entries.get(key) }))
     .filter((one) => one.pastEntry?.value !== one.currentEntry?.value);
-  return { revision, differences, lastKey };
+  return { revision, differences, lastComparedKey };
 }
 
 export function HistoryScreen(): VNode {
@@ -72,7 +74,7 @@ export function HistoryScreen(): VNode {
         <PrefixField label="Prefix" prefix={prefix} />
         {readable.length > 0 && <GrantSelector readable={readable} span={span} />}
         <LoadResultView result={revisions}>
-          {(range) => <RevisionSlider range={range} chosen={chosen} />}
+          {(range) => <RevisionSlider range={range} selectedRevision={chosen} />}
         </LoadResultView>
       </section>
       {chosen === undefined || currentUser.value === undefined ? (
@@ -88,10 +90,10 @@ export function HistoryScreen(): VNode {
 
 function RevisionSlider({
   range,
-  chosen,
+  selectedRevision,
 }: {
   readonly range: RevisionRange;
-  readonly chosen: number | undefined;
+  readonly selectedRevision: number | undefined;
 }): VNode {
   const [dragged, setDragged] = useState<number | undefined>(undefined);
   useEffect(() => {
@@ -110,7 +112,7 @@ function RevisionSlider({
       (error) => showToast(`Cannot go to that time: ${asApiError(error).message}`),
     );
   };
-  const value = dragged ?? chosen ?? range.current;
+  const value = dragged ?? selectedRevision ?? range.current;
   return (
     <div class="slider">
       <label>
@@ -138,9 +140,9 @@ function ChangesSinceRevision({ span, revision }: { readonly span: Span; readonl
   return <LoadResultView result={comparison}>{(data) => <Differences {...data} />}</LoadResultView>;
 }
 
-function Differences({ revision, differences, lastKey }: Comparison): VNode {
+function Differences({ revision, differences, lastComparedKey }: Comparison): VNode {
   const title = `${pluralize(differences.length, 'key')} changed since revision ${formatCount(revision)}`;
-  const canRestoreAll = differences.length > 0 && lastKey === undefined;
+  const canRestoreAll = differences.length > 0 && lastComparedKey === undefined;
   const restoreAll = (
     <WriteButton kind="primary" onClick={() => confirmRestore(differences, revision)}>
       Restore all
@@ -148,9 +150,10 @@ function Differences({ revision, differences, lastKey }: Comparison): VNode {
   );
   return (
     <Card title={title} toolbar={canRestoreAll && restoreAll}>
-      {lastKey !== undefined && (
+      {lastComparedKey !== undefined && (
         <Notice tone="warn">
-          Only the keys up to <code>{formatKey(lastKey)}</code> were compared. Use a longer prefix to see the others.
+          Only the keys up to <code>{formatKey(lastComparedKey)}</code> were compared. Use a longer prefix to see the
+          others.
         </Notice>
       )}
       {differences.slice(0, shownDifferencesMax).map((one) => (

@@ -6,7 +6,7 @@ import { asApiError, getJson } from '../data/api.js';
 import { linkTo, route, setParameters } from '../data/route.js';
 import { currentUser } from '../data/session.js';
 import { useWatch } from '../data/watch.js';
-import { parseKey, formatKey, toBytesField, type Bytes } from '../text/bytes.js';
+import { parseKey, formatKey, toBytesField, type ByteString } from '../text/bytes.js';
 import { buildJsonCall } from '../text/curl.js';
 import { pluralize } from '../text/format.js';
 import { contains, describeSpan, findReadableSpan, type Span } from '../text/spans.js';
@@ -57,7 +57,7 @@ function KeyBrowser({ readable }: { readonly readable: readonly Span[] }): VNode
       </Heading>
       <div class="split">
         <section class="card browser" aria-label="Key tree">
-          <PrefixField label="Find a key or prefix" prefix={prefix} opensKey />
+          <PrefixField label="Find a key or prefix" prefix={prefix} opensKeyOnEnter />
           <GrantSelector readable={readable} span={span} />
           <UnsavedEdits />
           <Tree prefix={prefix} span={span} />
@@ -70,13 +70,13 @@ function KeyBrowser({ readable }: { readonly readable: readonly Span[] }): VNode
   );
 }
 
-/** Sets the parameter `prefix` as the user types. With `opensKey`, Enter opens the text as a key. */
+/** Sets the parameter `prefix` as the user types. With `opensKeyOnEnter`, Enter opens the text as a key. */
 export function PrefixField(props: {
   readonly label: string;
-  readonly prefix: Bytes;
-  readonly opensKey?: boolean;
+  readonly prefix: ByteString;
+  readonly opensKeyOnEnter?: boolean;
 }): VNode {
-  const { label, prefix, opensKey } = props;
+  const { label, prefix, opensKeyOnEnter } = props;
   const [text, setText] = useState(formatKey(prefix));
   // Ordinary effects run after the next paint. A key or the timer could come first and use outdated text.
   useLayoutEffect(() => setText((typed) => (parseKey(typed) === prefix ? typed : formatKey(prefix))), [prefix]);
@@ -90,7 +90,7 @@ export function PrefixField(props: {
   }, [text, prefix]);
   const submit = (field: (name: string) => string): void => {
     const typed = parseKey(field('prefix'));
-    setParameters({ ...emptySelection, prefix: typed, key: opensKey && typed !== '' ? typed : undefined });
+    setParameters({ ...emptySelection, prefix: typed, key: opensKeyOnEnter && typed !== '' ? typed : undefined });
   };
   return (
     <Form onSubmit={submit}>
@@ -143,7 +143,7 @@ function UnsavedEdits(): VNode | null {
   );
 }
 
-function DirectoryPane({ prefix }: { readonly prefix: Bytes }): VNode {
+function DirectoryPane({ prefix }: { readonly prefix: ByteString }): VNode {
   const remove = (): void =>
     void confirmDeletion(prefix).catch((error) => showToast(`Cannot count the keys: ${asApiError(error).message}`));
   return (
@@ -162,7 +162,7 @@ function DirectoryPane({ prefix }: { readonly prefix: Bytes }): VNode {
   );
 }
 
-async function confirmDeletion(prefix: Bytes): Promise<void> {
+async function confirmDeletion(prefix: ByteString): Promise<void> {
   const { count } = await getJson<{ count: number }>('/v1/count', { prefix });
   confirmAction({
     title: 'Delete prefix',

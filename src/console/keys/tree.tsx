@@ -6,21 +6,21 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { readTreeChildren, type TreeChild } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
-import { formatKey, toPrintable, type Bytes } from '../text/bytes.js';
+import { formatKey, toPrintable, type ByteString } from '../text/bytes.js';
 import type { Span } from '../text/spans.js';
 import { EmptyState, LoadResultView } from '../ui/parts.js';
 
 const pageSize = 100;
 
-const expandedPrefixes = signal<ReadonlySet<Bytes>>(new Set());
+const expandedPrefixes = signal<ReadonlySet<ByteString>>(new Set());
 
-function setExpanded(directories: readonly Bytes[], isOpen: boolean): void {
+function setExpanded(directories: readonly ByteString[], isOpen: boolean): void {
   const others = [...expandedPrefixes.peek()].filter((one) => !directories.includes(one));
   expandedPrefixes.value = new Set(isOpen ? [...others, ...directories] : others);
 }
 
 interface TreeLevelProps {
-  readonly prefix: Bytes;
+  readonly prefix: ByteString;
   readonly span: Span;
 }
 
@@ -56,7 +56,7 @@ function moveFocus(event: KeyboardEvent): void {
 
 function TreeLevel({ prefix, span, isRoot }: TreeLevelProps & { readonly isRoot?: boolean }): VNode {
   // The last child of each earlier page.
-  const [pages, setPages] = useState<readonly Bytes[]>([]);
+  const [pages, setPages] = useState<readonly ByteString[]>([]);
   const after = pages.at(-1);
   const level = useLoad((stop) => readTreeChildren({ prefix, ...span, after, limit: pageSize }, stop), [after], {
     dependsOnKey: (key) => key.startsWith(prefix),

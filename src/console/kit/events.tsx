@@ -4,7 +4,7 @@ import type { VNode } from 'preact';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route, setParameters } from '../data/route.js';
-import { encodeUtf8, parseKey, formatKey, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { encodeUtf8, parseKey, formatKey, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { formatTime } from '../text/format.js';
 import { Badge, Card, EmptyState, Form, PrintableName, LoadResultView, Table } from '../ui/parts.js';
 import type { ValuePreview } from './model.js';
@@ -24,7 +24,7 @@ type EventPage = { readonly events: readonly StoredEvent[]; readonly next?: stri
 
 const summaryLengthMax = 48;
 
-export function Events({ prefix }: { readonly prefix: Bytes }): VNode {
+export function Events({ prefix }: { readonly prefix: ByteString }): VNode {
   const { stream, after } = route.value.parameters;
   const page = useLoad(
     (stop) => getJson<EventPage>('/v1/kit/events', { prefix, stream, after, limit: 25 }, stop),
@@ -65,7 +65,7 @@ export function Events({ prefix }: { readonly prefix: Bytes }): VNode {
   );
 }
 
-function EventRow({ prefix, event }: { readonly prefix: Bytes; readonly event: StoredEvent }): VNode {
+function EventRow({ prefix, event }: { readonly prefix: ByteString; readonly event: StoredEvent }): VNode {
   const { id, type, timeMs, stream, version, erased, data } = event;
   return (
     <tr>

@@ -3,7 +3,7 @@
 import type { VNode } from 'preact';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
-import { decodeUtf8, formatKey, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { decodeUtf8, formatKey, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { buildJsonCall } from '../text/curl.js';
 import { formatTime, pluralize } from '../text/format.js';
 import { confirmAction } from '../ui/action.js';
@@ -18,7 +18,7 @@ interface Follower {
   readonly blocked?: { id: string; type: string; error: KitError; attempts: number; sinceMs: number };
 }
 
-export function Followers({ prefix }: { readonly prefix: Bytes }): VNode {
+export function Followers({ prefix }: { readonly prefix: ByteString }): VNode {
   const loaded = useLoad((stop) => getJson<{ followers: Follower[] }>('/v1/kit/followers', { prefix }, stop), [], {
     pollIntervalMs: 2_000,
   });
@@ -61,7 +61,7 @@ function BlockingEventNotice({
   prefix,
   follower: { name, blocked },
 }: {
-  readonly prefix: Bytes;
+  readonly prefix: ByteString;
   readonly follower: Follower;
 }): VNode | null {
   if (blocked === undefined) return null;

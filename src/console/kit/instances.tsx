@@ -3,7 +3,7 @@
 import type { VNode } from 'preact';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
-import { formatKey, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { formatKey, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { formatCount, formatDuration } from '../text/format.js';
 import { Card, EmptyState, PrintableName, LoadResultView, Table } from '../ui/parts.js';
 
@@ -18,7 +18,7 @@ interface InstanceList {
   readonly more: boolean;
 }
 
-export function Instances({ prefix }: { readonly prefix: Bytes }): VNode {
+export function Instances({ prefix }: { readonly prefix: ByteString }): VNode {
   const loaded = useLoad((stop) => getJson<InstanceList>('/v1/kit/services', { prefix }, stop), [], {
     pollIntervalMs: 2_000,
   });

@@ -1,7 +1,7 @@
 // The responses of the routes under `/v1/kit` that several views show, and the links between those views.
 
 import { linkTo } from '../data/route.js';
-import type { Bytes } from '../text/bytes.js';
+import type { ByteString } from '../text/bytes.js';
 
 export interface KitError {
   readonly name: string;
@@ -53,6 +53,6 @@ export interface ValuePreview {
   readonly version: number;
 }
 
-export function linkToTask(prefix: Bytes, id: Bytes, state?: Bytes): string {
+export function linkToTask(prefix: ByteString, id: ByteString, state?: ByteString): string {
   return linkTo('kit', { kind: 'queue', prefix, state, id });
 }

@@ -1,7 +1,7 @@
 // The components that the views of the kit share.
 
 import type { VNode } from 'preact';
-import { decodeUtf8, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { decodeUtf8, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { buildJsonCall } from '../text/curl.js';
 import { formatBytes, formatTime, indentJson, pluralize } from '../text/format.js';
 import { confirmAction } from '../ui/action.js';
@@ -68,7 +68,13 @@ function listActions(state: TaskState): (keyof typeof taskActionTexts)[] {
   return ['succeeded', 'cancelled', 'discarded'].includes(state) ? [] : ['cancel'];
 }
 
-export function TaskActions({ prefix, task: { id, state } }: { readonly prefix: Bytes; readonly task: Task }): VNode {
+export function TaskActions({
+  prefix,
+  task: { id, state },
+}: {
+  readonly prefix: ByteString;
+  readonly task: Task;
+}): VNode {
   const change = (action: keyof typeof taskActionTexts): void =>
     confirmAction({
       title: `${taskActionTexts[action].verb.split(' ')[0]} task`,

@@ -4,7 +4,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
-import { encodeUtf8, formatKey, type Bytes } from '../text/bytes.js';
+import { encodeUtf8, formatKey, type ByteString } from '../text/bytes.js';
 import { formatCount, formatTime } from '../text/format.js';
 import { Card, PrintableName, Table } from '../ui/parts.js';
 import { linkToTask } from './model.js';
@@ -22,7 +22,7 @@ interface Schedule {
 
 type SchedulePage = { readonly schedules: readonly Schedule[]; readonly next?: string };
 
-export function Schedules({ prefix }: { readonly prefix: Bytes }): VNode | null {
+export function Schedules({ prefix }: { readonly prefix: ByteString }): VNode | null {
   const [after, setAfter] = useState<string | undefined>(undefined);
   const query = { prefix, after: after && encodeUtf8(after), limit: 10 };
   const { data } = useLoad((stop) => getJson<SchedulePage>('/v1/kit/schedules', query, stop), [after], {

@@ -6,7 +6,7 @@ import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route } from '../data/route.js';
 import { currentUser } from '../data/session.js';
-import { encodeUtf8, parseKey, formatKey, type Bytes } from '../text/bytes.js';
+import { encodeUtf8, parseKey, formatKey, type ByteString } from '../text/bytes.js';
 import type { Span } from '../text/spans.js';
 import { EmptyState, Form, Heading, LoadResultView } from '../ui/parts.js';
 import { Events } from './events.js';
@@ -20,7 +20,7 @@ type KitKind = 'log' | 'queue' | 'service';
 
 interface KitItem {
   readonly kind: KitKind;
-  readonly prefix: Bytes;
+  readonly prefix: ByteString;
 }
 
 interface KitItems {
@@ -111,7 +111,7 @@ async function discoverKitItems(readable: readonly Span[], stop: AbortSignal): P
   return { items, more: pages.some(({ more }) => more) };
 }
 
-function LogView({ prefix }: { readonly prefix: Bytes }): VNode {
+function LogView({ prefix }: { readonly prefix: ByteString }): VNode {
   return (
     <>
       <Followers prefix={prefix} />
@@ -120,7 +120,7 @@ function LogView({ prefix }: { readonly prefix: Bytes }): VNode {
   );
 }
 
-function QueueView({ prefix }: { readonly prefix: Bytes }): VNode {
+function QueueView({ prefix }: { readonly prefix: ByteString }): VNode {
   const { id } = route.value.parameters;
   if (id) return <TaskPage key={id} prefix={prefix} id={id} />;
   return (

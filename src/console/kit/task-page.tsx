@@ -5,7 +5,7 @@ import { useLayoutEffect, useRef } from 'preact/hooks';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route } from '../data/route.js';
-import { encodeUtf8, formatKey, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { encodeUtf8, formatKey, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { formatDuration, formatTime } from '../text/format.js';
 import { Badge, Card, PrintableName, Notice, PropertyList, LoadResultView, type Tone } from '../ui/parts.js';
 import { linkToTask, type KitError, type Task, type TaskState, type TaskWait, type ValuePreview } from './model.js';
@@ -37,7 +37,7 @@ const stateTones: Partial<Record<TaskState, Tone>> = {
 };
 const stepTones = { begun: 'accent', done: 'good', confirmed: 'good', undone: 'warn' } as const;
 
-export function TaskPage({ prefix, id }: { readonly prefix: Bytes; readonly id: Bytes }): VNode {
+export function TaskPage({ prefix, id }: { readonly prefix: ByteString; readonly id: ByteString }): VNode {
   const details = useLoad((stop) => getJson<TaskDetails>('/v1/kit/task', { prefix, id }, stop), [], {
     pollIntervalMs: 2_000,
   });
@@ -71,7 +71,7 @@ export function TaskPage({ prefix, id }: { readonly prefix: Bytes; readonly id: 
   );
 }
 
-function Summary({ prefix, task }: { readonly prefix: Bytes; readonly task: Task }): VNode {
+function Summary({ prefix, task }: { readonly prefix: ByteString; readonly task: Task }): VNode {
   const { id, state, attempts, key, dueMs, waitingFor, decision, code } = task;
   return (
     <Card

@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
-import { decodeUtf8, encodeUtf8, parseKey, formatKey, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { decodeUtf8, encodeUtf8, parseKey, formatKey, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { buildJsonCall } from '../text/curl.js';
 import { formatCount, formatTime, pluralize } from '../text/format.js';
 import { confirmAction, showToast } from '../ui/action.js';
@@ -24,7 +24,7 @@ const pageSize = 50;
 /** How many dead letters one request examines. More could outlast its timeout. */
 const bulkRetryPageSize = 500;
 
-export function Tasks({ prefix }: { readonly prefix: Bytes }): VNode {
+export function Tasks({ prefix }: { readonly prefix: ByteString }): VNode {
   const { parameters } = route.value;
   const state = taskStates.find((one) => one === parameters['state']) ?? 'dead';
   const { after } = parameters;
@@ -76,7 +76,7 @@ export function Tasks({ prefix }: { readonly prefix: Bytes }): VNode {
   );
 }
 
-function TaskRow({ prefix, task }: { readonly prefix: Bytes; readonly task: Task }): VNode {
+function TaskRow({ prefix, task }: { readonly prefix: ByteString; readonly task: Task }): VNode {
   const { id, state, attempts, createdMs, waitingFor, error } = task;
   return (
     <tr>
@@ -97,7 +97,7 @@ function TaskRow({ prefix, task }: { readonly prefix: Bytes; readonly task: Task
   );
 }
 
-function BulkRetry({ prefix }: { readonly prefix: Bytes }): VNode {
+function BulkRetry({ prefix }: { readonly prefix: ByteString }): VNode {
   const [filter, setFilter] = useState('');
   const [after, setAfter] = useState<string | undefined>(undefined);
   const request = {

@@ -2,31 +2,31 @@
 // characters, and can be typed back.
 
 /** Each character is one byte, so bytes compare and sort as strings do. */
-export type Bytes = string;
+export type ByteString = string;
 
 const strictUtf8Decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const nonAsciiPattern = /[^\0-\x7f]/;
 /** Controls, and the characters that are invisible or change the direction of text. */
 const hiddenCharacterPattern = /[\0-\x1f\x7f-\x9f\u061c\u200b\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g;
 
-export function fromUint8Array(array: Uint8Array): Bytes {
+export function fromUint8Array(array: Uint8Array): ByteString {
   let bytes = '';
   for (let at = 0; at < array.length; at += 8_192) bytes += String.fromCharCode(...array.subarray(at, at + 8_192));
   return bytes;
 }
 
-export function toUint8Array(bytes: Bytes): Uint8Array<ArrayBuffer> {
+export function toUint8Array(bytes: ByteString): Uint8Array<ArrayBuffer> {
   const array = new Uint8Array(bytes.length);
   for (let at = 0; at < bytes.length; at++) array[at] = bytes.charCodeAt(at);
   return array;
 }
 
-export function encodeUtf8(text: string): Bytes {
+export function encodeUtf8(text: string): ByteString {
   return nonAsciiPattern.test(text) ? fromUint8Array(new TextEncoder().encode(text)) : text;
 }
 
 /** `undefined` if the bytes are not UTF-8. */
-export function decodeUtf8(bytes: Bytes): string | undefined {
+export function decodeUtf8(bytes: ByteString): string | undefined {
   try {
     return nonAsciiPattern.test(bytes) ? strictUtf8Decoder.decode(toUint8Array(bytes)) : bytes;
   } catch {
@@ -35,13 +35,13 @@ export function decodeUtf8(bytes: Bytes): string | undefined {
 }
 
 /** The text, if a text field shows all of it and returns it unchanged. Browsers rewrite carriage returns. */
-export function toEditableText(bytes: Bytes): string | undefined {
+export function toEditableText(bytes: ByteString): string | undefined {
   const text = decodeUtf8(bytes);
   return text !== undefined && toPrintableLines(text) === text ? text : undefined;
 }
 
 const byteToHex = (byte: string): string => byte.charCodeAt(0).toString(16).padStart(2, '0');
-const escapeBytes = (bytes: Bytes): string => bytes.replace(/[^]/g, (byte) => `\\x${byteToHex(byte)}`);
+const escapeBytes = (bytes: ByteString): string => bytes.replace(/[^]/g, (byte) => `\\x${byteToHex(byte)}`);
 
 /** Replaces hidden characters with `\xNN`, except line feeds and tabs. */
 export function toPrintableLines(text: string): string {
@@ -51,30 +51,30 @@ export function toPrintableLines(text: string): string {
 }
 
 /** One line for any bytes, with `\xNN` for a hidden character or a byte that is not UTF-8. */
-export function toPrintable(bytes: Bytes): string {
+export function toPrintable(bytes: ByteString): string {
   const text = decodeUtf8(bytes) ?? bytes.replace(/[\x80-\xff]+/g, (run) => decodeUtf8(run) ?? escapeBytes(run));
   return text.replace(hiddenCharacterPattern, (one) => escapeBytes(encodeUtf8(one)));
 }
 
 /** The form of a key that `parseKey` reads, as on the command line. */
-export function formatKey(key: Bytes): string {
+export function formatKey(key: ByteString): string {
   return toPrintable(key.replaceAll('\\', '\\\\'));
 }
 
 /** Reads `\xNN` as a byte and `\\` as a backslash. Any other backslash is itself. */
-export function parseKey(text: string): Bytes {
+export function parseKey(text: string): ByteString {
   return encodeUtf8(text).replace(/\\(?:\\|x([0-9a-fA-F]{2}))/g, (_, digits?: string) =>
     digits === undefined ? '\\' : String.fromCharCode(parseInt(digits, 16)),
   );
 }
 
 /** 16 bytes to a line. */
-export function toHex(bytes: Bytes): string {
+export function toHex(bytes: ByteString): string {
   return bytes.replace(/[^]/g, (byte, at: number) => byteToHex(byte) + (at % 16 === 15 ? '\n' : ' ')).trimEnd();
 }
 
 /** `undefined` unless the text is pairs of hex digits, with any white space between them. */
-export function parseHex(text: string): Bytes | undefined {
+export function parseHex(text: string): ByteString | undefined {
   let isValid = true;
   const bytes = text.replace(/([0-9a-f]{2})|(\S)|\s+/gi, (_, digits?: string, other?: string) => {
     isValid &&= other === undefined;
@@ -84,30 +84,30 @@ export function parseHex(text: string): Bytes | undefined {
 }
 
 /** Offsets, hex digits and ASCII. */
-export function hexDump(bytes: Bytes): string {
+export function hexDump(bytes: ByteString): string {
   return bytes.replace(/[^]{1,16}/g, (line, at: number) => {
     const offset = at.toString(16).padStart(6, '0');
     return `${offset}  ${toHex(line).padEnd(47)}  ${line.replace(/[^ -~]/g, '.')}\n`;
   });
 }
 
-export function percentEncode(bytes: Bytes): string {
+export function percentEncode(bytes: ByteString): string {
   return bytes.replace(/[^\w.~/-]/g, (byte) => `%${byteToHex(byte).toUpperCase()}`);
 }
 
-export function percentDecode(text: string): Bytes {
+export function percentDecode(text: string): ByteString {
   return encodeUtf8(text).replace(/%([0-9a-f]{2})/gi, (_, digits: string) => String.fromCharCode(parseInt(digits, 16)));
 }
 
 /** Reads the field `name` or `nameBase64` of the API's JSON. */
-export function readBytesField(json: object, name: string): Bytes | undefined {
+export function readBytesField(json: object, name: string): ByteString | undefined {
   const { [name]: text, [`${name}Base64`]: base64 } = json as Record<string, unknown>;
   if (typeof base64 === 'string') return atob(base64);
   return typeof text === 'string' ? encodeUtf8(text) : undefined;
 }
 
 /** The field `name` or `nameBase64` for the API's JSON. */
-export function toBytesField(name: string, bytes: Bytes): Record<string, string> {
+export function toBytesField(name: string, bytes: ByteString): Record<string, string> {
   const text = decodeUtf8(bytes);
   return text === undefined ? { [`${name}Base64`]: btoa(bytes) } : { [name]: text };
 }

@@ -1,8 +1,8 @@
 // Describes a request to the HTTP API, and writes it as a curl command for a POSIX shell.
 
-import { toEditableText, encodeUtf8, percentEncode, type Bytes } from './bytes.js';
+import { toEditableText, encodeUtf8, percentEncode, type ByteString } from './bytes.js';
 
-export type Query = Readonly<Record<string, Bytes | number | undefined>>;
+export type Query = Readonly<Record<string, ByteString | number | undefined>>;
 
 export interface ApiCall {
   /** Default: GET. */
@@ -10,7 +10,7 @@ export interface ApiCall {
   readonly path: string;
   readonly query?: Query;
   readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: Bytes;
+  readonly body?: ByteString;
 }
 
 export function buildJsonCall(method: 'PUT' | 'POST', path: string, json: unknown): ApiCall {

@@ -1,6 +1,6 @@
 // Compares two values line by line. The work and the size of the result are bounded for any input.
 
-import { toHex, type Bytes } from './bytes.js';
+import { toHex, type ByteString } from './bytes.js';
 import { describeLayout, toEditable } from './editable.js';
 
 export interface DiffLine {
@@ -17,7 +17,7 @@ const linesMax = 1_000;
 const lineLengthMax = 400;
 
 /** Compares values as the editor shows them. If either is not text, both are compared as hex. */
-export function diffValues(before: Bytes | undefined, after: Bytes | undefined): DiffLine[] {
+export function diffValues(before: ByteString | undefined, after: ByteString | undefined): DiffLine[] {
   const [a, b] = [before, after].map((value) => toEditable(value ?? ''));
   if (a === undefined || b === undefined) return diffLines(before && toHex(before), after && toHex(after));
   const [layoutBefore, layoutAfter] = [a, b].map(({ layout }) => describeLayout(layout) || 'plain text');
@@ -25,7 +25,8 @@ export function diffValues(before: Bytes | undefined, after: Bytes | undefined):
     return [{ kind: 'gap', text: `${layoutBefore} → ${layoutAfter}` }, ...diffLines(a.text, b.text)];
   }
   // JSON can differ in its white space alone.
-  if (before && after && a.text === b.text) return diffLines(a.layout.jsonLine ?? a.text, b.layout.jsonLine ?? b.text);
+  if (before && after && a.text === b.text)
+    return diffLines(a.layout.originalOneLineJson ?? a.text, b.layout.originalOneLineJson ?? b.text);
   return diffLines(before && a.text, after && b.text);
 }
 

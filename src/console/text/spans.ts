@@ -1,20 +1,20 @@
 // Ranges of keys, to keep the console within what its user may read.
 
-import { formatKey, type Bytes } from './bytes.js';
+import { formatKey, type ByteString } from './bytes.js';
 
 export interface Span {
-  readonly start: Bytes;
+  readonly start: ByteString;
   /** Exclusive; `undefined` if there is no end. */
-  readonly end: Bytes | undefined;
+  readonly end: ByteString | undefined;
 }
 
-export function prefixToSpan(prefix: Bytes): Span {
+export function prefixToSpan(prefix: ByteString): Span {
   const stem = prefix.replace(/\xff+$/, '');
   const last = String.fromCharCode(stem.charCodeAt(stem.length - 1) + 1);
   return { start: prefix, end: stem === '' ? undefined : stem.slice(0, -1) + last };
 }
 
-export function contains({ start, end }: Span, key: Bytes): boolean {
+export function contains({ start, end }: Span, key: ByteString): boolean {
   return key >= start && (end === undefined || key < end);
 }
 
@@ -30,7 +30,7 @@ export function intersect(a: Span, b: Span): Span | undefined {
  * The readable part of a prefix. If it has several, this is the one with the key `near`, or else the first. If it
  * has none, this is the whole prefix, so that the node explains the refusal.
  */
-export function findReadableSpan(prefix: Bytes, readable: readonly Span[], near?: Bytes): Span {
+export function findReadableSpan(prefix: ByteString, readable: readonly Span[], near?: ByteString): Span {
   const whole = prefixToSpan(prefix);
   const parts = readable.flatMap((span) => intersect(span, whole) ?? []);
   return parts.find((part) => near !== undefined && contains(part, near)) ?? parts[0] ?? whole;

@@ -2,9 +2,9 @@
 
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { decodeUtf8, hexDump, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { decodeUtf8, hexDump, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { diffValues } from '../text/diff.js';
-import { describeLayout, splitMarker, toEditable } from '../text/editable.js';
+import { describeLayout, splitVersionOrBomPrefix, toEditable } from '../text/editable.js';
 import { formatBytes, indentJson } from '../text/format.js';
 import { Badge, Tabs } from './parts.js';
 
@@ -13,12 +13,14 @@ type Format = 'JSON' | 'Text' | 'Hex';
 /** Laying out a megabyte of text blocks the page, so a large value is shown in part at first. */
 const previewCharactersMax = 32_768;
 
-export function ValueView({ value, label = 'Value' }: { readonly value: Bytes; readonly label?: string }): VNode {
+export function ValueView({ value, label = 'Value' }: { readonly value: ByteString; readonly label?: string }): VNode {
   const [chosen, choose] = useState<Format | undefined>(undefined);
   const [isWhole, setWhole] = useState(false);
   const texts = useMemo(() => {
     const layout = toEditable(value)?.layout;
-    const text = layout ? decodeUtf8(splitMarker(value).body)?.replaceAll(layout.lineEnd, '\n') : decodeUtf8(value);
+    const text = layout
+      ? decodeUtf8(splitVersionOrBomPrefix(value).body)?.replaceAll(layout.lineEnd, '\n')
+      : decodeUtf8(value);
     const json = text && /^\s*[[{]/.test(text) ? indentJson(text) : undefined;
     return { JSON: json, Text: text, layoutName: layout && describeLayout(layout) };
   }, [value]);
@@ -52,8 +54,8 @@ export function DiffView({
   before,
   after,
 }: {
-  readonly before: Bytes | undefined;
-  readonly after: Bytes | undefined;
+  readonly before: ByteString | undefined;
+  readonly after: ByteString | undefined;
 }): VNode {
   const lines = useMemo(() => diffValues(before, after), [before, after]);
   if (before === after) return <p class="muted">The values are the same.</p>;

@@ -112,15 +112,15 @@ export class EtcdContext {
 
   /** Accounts for memory that the call's response takes; negative if it shrinks. Throws above the limits. */
   reserveBytes(call: EtcdCall, bytes: number): void {
-    if (call.heldBytes + bytes > responseBytesMax) throw responseTooLargeError;
+    if (call.reservedMemoryBytes + bytes > responseBytesMax) throw responseTooLargeError;
     if (bytes > 0 && this.totalReservedBytes + bytes > this.settings.bufferedBytesMax) throw etcdErrors.tooManyRequests;
-    call.heldBytes += bytes;
+    call.reservedMemoryBytes += bytes;
     this.totalReservedBytes += bytes;
   }
 
   /** Called when a unary call's handler has finished, and its transport takes over the response. */
   releaseBytes(call: EtcdCall): void {
-    this.totalReservedBytes -= call.heldBytes;
+    this.totalReservedBytes -= call.reservedMemoryBytes;
   }
 
   nowMs(): Millis {

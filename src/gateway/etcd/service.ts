@@ -38,7 +38,7 @@ export class EtcdCall {
   readonly deadlineMs: Millis;
   readonly acceptsChunks: boolean;
   /** The memory that the handler holds for this call. It counts in `limits.bufferedBytesMax`. */
-  heldBytes = 0;
+  reservedMemoryBytes = 0;
   isCancelled = false;
   private controller: AbortController | undefined;
 

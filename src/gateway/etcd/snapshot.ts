@@ -2,7 +2,7 @@
 // clients cannot: the last frame is sent only if the file can be restored.
 
 import { FrameWriter, type Frame } from '../../backup/frames.js';
-import { padEndBody } from '../../backup/padding.js';
+import { padFinalFrameBody } from '../../backup/padding.js';
 import { BackupVerifier } from '../../backup/verifier.js';
 import type { EtcdContext } from './context.js';
 import { etcdErrors } from './errors.js';
@@ -42,7 +42,7 @@ export async function sendSnapshot(
 }
 
 function encodeFrame(writer: FrameWriter, { kind, body, compression, version, offset }: Frame): Uint8Array {
-  writer.version = version;
+  writer.formatVersion = version;
   if (kind !== 'end') return writer.write(kind, body, compression);
-  return writer.write(kind, padEndBody(body, offset, sectorBytes, digestBytes), 'deflated');
+  return writer.write(kind, padFinalFrameBody(body, offset, sectorBytes, digestBytes), 'deflated');
 }

@@ -84,11 +84,11 @@ export class EventEncoder {
   /** Throws if the node reports that it has stalled. */
   add(delivery: WatchEventBatch): void {
     if (!delivery.every(({ kind }) => kind === 'changes' || kind === 'entries')) {
-      for (const event of delivery) this.addText(this.trackEvent(event)?.());
+      for (const event of delivery) this.addText(this.advancePastEvent(event)?.());
       return;
     }
     const state = `${this.keysOnly} ${this.isFirstEvent} ${JSON.stringify(this.resync)}`;
-    const events = delivery.map((event) => this.trackEvent(event));
+    const events = delivery.map((event) => this.advancePastEvent(event));
     const texts = encodedTextsByBatch.get(delivery) ?? new Map<string, Uint8Array>();
     const text = texts.get(state) ?? Buffer.from(events.map((format) => format?.()).join(''));
     encodedTextsByBatch.set(delivery, texts.set(state, text));
@@ -105,7 +105,7 @@ export class EventEncoder {
   }
 
   /** Moves the position past the event. Returns a function that formats it, if it is to be sent. */
-  private trackEvent(event: WatchEvent): EventFormatter | undefined {
+  private advancePastEvent(event: WatchEvent): EventFormatter | undefined {
     switch (event.kind) {
       case 'begun':
         return this.addProgress(event.revision);

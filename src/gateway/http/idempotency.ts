@@ -62,7 +62,7 @@ export async function writeOnce(context: RouteContext, write: IdempotentWrite): 
   const isHeld = guard && { key: fromByteString(guard.key), createRevision: guard.createRevision };
   const wrapped: Transaction = {
     compare: [...keys.map((key) => ({ key, exists: false })), ...(isHeld === undefined ? [] : [isHeld])],
-    success: [{ transaction: withRecordStep(write, currentKey, request) }],
+    success: [{ transaction: withIdempotencyRecordPut(write, currentKey, request) }],
     failure: keys.map((key) => ({ get: key })),
   };
   const options = { timeoutMs: callOptions.timeoutMs, signal: disconnectSignal(context.request, bodyBytes) };
@@ -108,7 +108,7 @@ export function markIfReplayed(reply: Reply, { results }: IdempotentResult): Rep
 }
 
 /** The transaction with one more step in each branch, which stores the record. */
-function withRecordStep(
+function withIdempotencyRecordPut(
   { transaction, deletedKey, response }: IdempotentWrite,
   key: string,
   request: string,

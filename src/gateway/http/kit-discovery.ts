@@ -13,7 +13,7 @@ export interface KitResource {
 }
 
 /** A directory costs one seek to find, and one to list. */
-const seeksMax = 4_000;
+const keySeeksMax = 4_000;
 const rootChildrenMax = 1_000;
 /** A directory with more children probably holds records. */
 const childrenMax = 200;
@@ -28,7 +28,7 @@ export async function discoverKit(
   let [seeks, isCutShort] = [0, false];
   let revision: number | undefined;
   for (const prefix of pending) {
-    if (seeks >= seeksMax || context.request.signal.aborted) return { items, more: true };
+    if (seeks >= keySeeksMax || context.request.signal.aborted) return { items, more: true };
     const wanted = prefix === '' ? rootChildrenMax : childrenMax;
     const level = await readChildren(
       context,

@@ -8,7 +8,7 @@ import type { KvorumClient } from '../../client/index.js';
 import { nextKey } from '../../client/internal.js';
 import { checkName, checkPrefix } from '../../kit/common/arguments.js';
 import { newId } from '../../kit/common/ids.js';
-import { createFormat, jsonSpec, schemalessFormat } from '../../kit/common/values.js';
+import { createValueSerializer, jsonSpec, schemalessSerializer } from '../../kit/common/values.js';
 import { EventFormats } from '../../kit/log/formats.js';
 import { LogKeys, parseLogSettings } from '../../kit/log/layout.js';
 import { trim } from '../../kit/log/retention.js';
@@ -27,7 +27,7 @@ import type { RouteContext } from './route.js';
 import { awaitChanges, watchRequestAfter } from './watch-queue.js';
 
 /** The share of requests that also trim their log. It keeps a log bounded that no client of the kit uses. */
-const trimProbability = 1 / 64;
+const logTrimProbability = 1 / 64;
 
 export interface PublishEventRequest {
   readonly type: string;
@@ -67,7 +67,7 @@ export function publishEvent(
     }
     const { id, value } = preparePublish(store, event);
     await store.checkSettingsAndPosition();
-    if (store.keepMs !== undefined && kv.clock.random() < trimProbability)
+    if (store.keepMs !== undefined && kv.clock.random() < logTrimProbability)
       await trim(client, keys).catch(() => undefined);
     respondWith({ id });
     await kv.txn({ success: [{ putStamped: keys.eventsPrefix, value }] });
@@ -89,7 +89,10 @@ export async function startTask(
   given: StartTaskRequest,
 ): Promise<KitResponse> {
   const { id = newId(client), input, version, key, at } = given;
-  const formats = { inputFormat: createFormat(jsonSpec(version), 'input'), outputFormat: schemalessFormat };
+  const formats = {
+    inputFormat: createValueSerializer(jsonSpec(version), 'input'),
+    outputFormat: schemalessSerializer,
+  };
   // A given id may be too long for the request's record, and a repeated request has it anyway.
   const generated = given.id === undefined ? { id } : {};
   const { body, isReplayed } = await commitOnce(

@@ -34,7 +34,7 @@ export class IdempotencySweeper {
   constructor(backend: Backend, report: EventReporter<NodeEvent>) {
     this.report = report;
     this.backend = backend;
-    this.schedule();
+    this.scheduleSweepCheck();
   }
 
   stop(): void {
@@ -48,7 +48,7 @@ export class IdempotencySweeper {
     return cluster !== undefined && cluster.leaderId === cluster.nodeId;
   }
 
-  private schedule(): void {
+  private scheduleSweepCheck(): void {
     if (!this.isStopped) this.timer = this.backend.env.timers.set(checkIntervalMs, () => void this.sweepIfDue());
   }
 
@@ -66,7 +66,7 @@ export class IdempotencySweeper {
       if (!isTransient && this.isLeader)
         this.report({ kind: 'httpRequestFailed', path: idempotencyKeyPrefix, error: String(error) });
     }
-    this.schedule();
+    this.scheduleSweepCheck();
   }
 
   /** Visits each user's hours with one seek each. */

@@ -9,7 +9,7 @@ import { isTransient } from './commit.js';
 type Client = Pick<Kvorum, 'clock' | 'access'>;
 
 /** A local clock that is this close to the leader's is used as it is, because it has no measuring error. */
-const toleranceMs = 1_000;
+const clockOffsetToleranceMs = 1_000;
 const refreshIntervalMs = 60_000;
 
 interface OffsetMeasurement {
@@ -41,7 +41,8 @@ export class ClusterClock {
   /** Whole Unix milliseconds. It is the local time until `sync` has resolved once. */
   wallMs(): number {
     const jumpMs = this.#wallClockJumpMs();
-    const correctionMs = (this.#lastMeasurement?.offsetMs ?? 0) - (Math.abs(jumpMs) > toleranceMs ? jumpMs : 0);
+    const correctionMs =
+      (this.#lastMeasurement?.offsetMs ?? 0) - (Math.abs(jumpMs) > clockOffsetToleranceMs ? jumpMs : 0);
     return Math.floor(this.#kv.clock.wallMs() + correctionMs);
   }
 
@@ -50,7 +51,7 @@ export class ClusterClock {
    * refreshed in the background. Fails as `get` does.
    */
   async sync(): Promise<void> {
-    if (this.#lastMeasurement === undefined || Math.abs(this.#wallClockJumpMs()) > toleranceMs)
+    if (this.#lastMeasurement === undefined || Math.abs(this.#wallClockJumpMs()) > clockOffsetToleranceMs)
       return this.#measureCoalesced();
     if (this.#kv.clock.nowMs() - this.#lastMeasurement.measuredAtMs > refreshIntervalMs) {
       this.#measureCoalesced().catch(() => undefined);
@@ -79,7 +80,7 @@ export class ClusterClock {
     const [measuredAtMs, localWallMs] = [clock.nowMs(), clock.wallMs()];
     // The leader read its clock between the request and the response, so the offset lies in this interval.
     const [lowMs, highMs] = [leaderMs - localWallMs, leaderMs - localWallMs + measuredAtMs - sentMs];
-    const isRight = lowMs <= toleranceMs && highMs >= -toleranceMs;
+    const isRight = lowMs <= clockOffsetToleranceMs && highMs >= -clockOffsetToleranceMs;
     this.#lastMeasurement = { measuredAtMs, localWallMs, offsetMs: isRight ? 0 : lowMs };
   }
 }

@@ -9,7 +9,7 @@ import { invalidArgumentError } from '../../client/internal.js';
 
 interface IdSource {
   readonly parentId: string;
-  readonly onUse: (() => Promise<void> | undefined) | undefined;
+  readonly onIdGenerated: (() => Promise<void> | undefined) | undefined;
   generatedCount: number;
   pendingPersist?: Promise<void> | undefined;
 }
@@ -18,17 +18,17 @@ const idSourceByScope = new WeakMap<TransactionScope, IdSource>();
 
 /**
  * Makes later ids in `tx` derive from `parentId`, and restarts their counter. Call it before each handler.
- * `onUse` is called for each id, and may begin a write that later runs need to derive the same ids.
+ * `onIdGenerated` is called for each id, and may begin a write that later runs need to derive the same ids.
  */
-export function deriveIdsFrom(tx: TransactionScope, parentId: string, onUse?: IdSource['onUse']): void {
-  idSourceByScope.set(tx, { parentId, onUse, generatedCount: 0 });
+export function deriveIdsFrom(tx: TransactionScope, parentId: string, onIdGenerated?: IdSource['onIdGenerated']): void {
+  idSourceByScope.set(tx, { parentId, onIdGenerated, generatedCount: 0 });
 }
 
 /** Returns 32 hexadecimal digits. */
 export function newId(kv: Pick<Kvorum, 'clock'>, tx?: TransactionScope): string {
   const source = tx === undefined ? undefined : idSourceByScope.get(tx);
   if (source === undefined) return timeOrderedId(kv.clock);
-  source.pendingPersist = source.onUse?.();
+  source.pendingPersist = source.onIdGenerated?.();
   return digest(`${source.parentId}\0${source.generatedCount++}`);
 }
 

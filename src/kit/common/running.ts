@@ -42,11 +42,11 @@ export interface Running<Status = unknown> extends AsyncDisposable {
   close(options?: CloseOptions): Promise<void>;
 }
 
-type Listener = (error: Error) => unknown;
+type ErrorListener = (error: Error) => unknown;
 
 /** The `error` listeners of one `Running`. */
 export class ErrorListeners {
-  readonly #listeners = new Set<Listener>();
+  readonly #listeners = new Set<ErrorListener>();
   readonly #sourceName: string;
   #lastWarning: string | undefined;
 
@@ -55,7 +55,7 @@ export class ErrorListeners {
     this.#sourceName = source;
   }
 
-  add(event: string, listener: Listener): void {
+  add(event: string, listener: ErrorListener): void {
     checkEvent(event, listener);
     if (this.#listeners.size >= listenersMax && !this.#listeners.has(listener)) {
       const message = `the 'error' event has ${listenersMax} listeners already, which is the limit; remove some with off`;
@@ -64,7 +64,7 @@ export class ErrorListeners {
     this.#listeners.add(listener);
   }
 
-  remove(event: string, listener: Listener): void {
+  remove(event: string, listener: ErrorListener): void {
     checkEvent(event, listener);
     this.#listeners.delete(listener);
   }
@@ -91,7 +91,7 @@ export class ErrorListeners {
   }
 }
 
-function checkEvent(event: string, listener: Listener): void {
+function checkEvent(event: string, listener: ErrorListener): void {
   if (event !== 'error') throw invalidArgumentError(`the only event is 'error', not ${describeArgument(event)}`);
   checkFunction(listener, 'the listener');
 }

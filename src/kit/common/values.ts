@@ -49,7 +49,7 @@ export interface ValueSerializer<Value = unknown> {
 }
 
 /** Validates a spec. `defaults` apply where the spec has no such field. `what` names it in errors. */
-export function createFormat<Value = unknown>(
+export function createValueSerializer<Value = unknown>(
   spec: ValueSpec,
   what: string,
   defaults: Omit<VersionedSchema, 'schema'> = {},
@@ -98,8 +98,8 @@ export function jsonSpec(version = 1): VersionedSchema {
   return version === 1 ? { schema: acceptAllSchema } : { schema: acceptAllSchema, version, upgrade: (old) => old };
 }
 
-const schemalessJsonFormat = createFormat(acceptAllSchema, 'JSON');
-const schemalessMsgpackFormat = createFormat(acceptAllSchema, 'MessagePack', { codec: 'msgpack' });
+const schemalessJsonSerializer = createValueSerializer(acceptAllSchema, 'JSON');
+const schemalessMsgpackSerializer = createValueSerializer(acceptAllSchema, 'MessagePack', { codec: 'msgpack' });
 /** No JSON text starts with this byte. */
 export const msgpackTag = 1;
 
@@ -107,21 +107,21 @@ export const msgpackTag = 1;
  * The format of a result that has no schema. `undefined` is stored as no bytes, and other values as JSON or,
  * where JSON would change them (dates, bytes, bigints), as MessagePack.
  */
-export const schemalessFormat: ValueSerializer = {
+export const schemalessSerializer: ValueSerializer = {
   encode(operation, key, value) {
     if (value === undefined) return new Uint8Array(0);
     try {
-      return schemalessJsonFormat.encode(operation, key, value);
+      return schemalessJsonSerializer.encode(operation, key, value);
     } catch (error) {
       if (!KvorumError.is(error, 'INVALID_ARGUMENT')) throw error;
-      return concatBytes([Uint8Array.of(msgpackTag), schemalessMsgpackFormat.encode(operation, key, value)]);
+      return concatBytes([Uint8Array.of(msgpackTag), schemalessMsgpackSerializer.encode(operation, key, value)]);
     }
   },
   decode(key, bytes) {
     if (bytes.length === 0) return undefined;
     return bytes[0] === msgpackTag
-      ? schemalessMsgpackFormat.decode(key, bytes.subarray(1))
-      : schemalessJsonFormat.decode(key, bytes);
+      ? schemalessMsgpackSerializer.decode(key, bytes.subarray(1))
+      : schemalessJsonSerializer.decode(key, bytes);
   },
   hasNewerVersion: () => false,
 };

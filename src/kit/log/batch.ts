@@ -26,7 +26,7 @@ const batchMsMax = 1_000;
 export interface BatchHandler {
   readonly kv: Kvorum;
   /** A handler's `ctx.id` is this prefix followed by the event's id. */
-  readonly idPrefix: string;
+  readonly contextIdPrefix: string;
   readonly timeoutMs: number;
   readonly flush: FollowOptions['flush'];
   /** Runs before the handlers of each batch. */
@@ -161,7 +161,7 @@ export class FollowerBatch {
     if (record instanceof KvorumError) throw record;
     const { blocked } = this.#state.cursor;
     const attempt = blocked?.position === position ? blocked.attempts + 1 : 1;
-    const [tx, id] = [new HandlerScope(shared), this.#handler.idPrefix + eventId];
+    const [tx, id] = [new HandlerScope(shared), this.#handler.contextIdPrefix + eventId];
     deriveIdsFrom(tx, id);
     const { kv, timeoutMs } = this.#handler;
     const { shutdown, isStalledTooLong } = this.#conditions;

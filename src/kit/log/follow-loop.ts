@@ -22,7 +22,7 @@ const stallMsMax = 10_000;
 
 export interface FollowLoopHost {
   readonly shutdown: StagedShutdown;
-  readonly marker: CrashMarker;
+  readonly crashMarker: CrashMarker;
   reportError(error: unknown): void;
   /** Called when the cursor was written by a batch, or no event is waiting. */
   onProgress(): void;
@@ -156,7 +156,7 @@ export class FollowLoop {
     const { starts = 0, position, blocked } = state.cursor;
     if (keepMs !== undefined && position === '') await invalidatePendingTrims(kv, keys, this.#signal);
     // A close waits for this write, because only a write that is known to have happened can be withdrawn.
-    await this.#host.marker.markAttempt(state, event, this.#host.shutdown.endSignal);
+    await this.#host.crashMarker.markAttempt(state, event, this.#host.shutdown.endSignal);
     if (starts > 0) this.#singleEventBatchesLeft = this.#settings.batchSize;
     if (blocked !== undefined) this.#batchSize = 1;
     this.#hasStarted = true;
@@ -175,7 +175,7 @@ export class FollowLoop {
         await sleepUnlessAborted(kv.clock, backoffMs(kv.clock, this.#retryCount, 1, 200), this.#signal);
       return;
     }
-    this.#host.marker.onProgress();
+    this.#host.crashMarker.onProgress();
     this.#host.onProgress();
     this.#stallStreak = undefined;
     const { cursor, failure } = outcome;

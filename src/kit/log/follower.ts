@@ -24,7 +24,7 @@ import type { Follower, FollowerStatus } from './types.js';
 /** How long a follower that stops tries to release its lock. After that, the lock ends with its lease. */
 const lockReleaseMsMax = 1_000;
 /** How long a process leaves an event to other software before it looks again. The event may have been erased. */
-const standByMsMax = 30_000;
+const standbyRecheckMsMax = 30_000;
 
 export class LogFollower implements Follower {
   readonly started: Promise<void>;
@@ -33,7 +33,7 @@ export class LogFollower implements Follower {
   readonly #errors: ErrorListeners;
   /** Ends when the follower stops permanently. `started` and `reached` fail with the reason. */
   readonly #shutdown = new StagedShutdown();
-  readonly #marker: CrashMarker;
+  readonly #crashMarker: CrashMarker;
   /** The pending `reached` calls. */
   readonly #waitControllers = new Set<AbortController>();
   /** Resolves when the follower has stopped permanently. */
@@ -52,7 +52,7 @@ export class LogFollower implements Follower {
     this.#settings = plan;
     this.#cursorKey = plan.store.keys.cursorKey(plan.name);
     this.#errors = new ErrorListeners(`follower ${plan.name} of ${plan.store.keys.prefix}`);
-    this.#marker = new CrashMarker(plan.store.kv);
+    this.#crashMarker = new CrashMarker(plan.store.kv);
     const signal = this.#shutdown.endSignal;
     this.started = new Promise((resolve, reject) => {
       this.#onStarted = resolve;
@@ -115,7 +115,7 @@ export class LogFollower implements Follower {
     for (;;) {
       try {
         const { cursor, revision } = await readCursor(kv, this.#cursorKey, { signal });
-        if (cursor?.kind === 'forgotten') throw this.#forgottenError();
+        if (cursor?.kind === 'forgotten') throw this.#followerForgottenError();
         if (cursor !== undefined && cursor.position >= position) return;
         await waitForChange(kv, [singleKeyRange(this.#cursorKey)], revision, signal);
       } catch (error) {
@@ -157,7 +157,7 @@ export class LogFollower implements Follower {
       const startMs = kv.clock.nowMs();
       try {
         await (registering ?? this.#register());
-        await this.#marker.clearMark({ signal });
+        await this.#crashMarker.clearMark({ signal });
         const mismatch = await this.#follow();
         if (mismatch !== undefined) await this.#standBy(mismatch);
       } catch (error) {
@@ -196,8 +196,8 @@ export class LogFollower implements Follower {
     if (this.#reportedIncompatiblePosition !== event.position) this.#errors.emit(error);
     this.#reportedIncompatiblePosition = event.position;
     this.#lastError = toErrorRecord(error);
-    const endMs = kv.clock.nowMs() + standByMsMax;
-    for (let leftMs = standByMsMax; leftMs > 0; leftMs = endMs - kv.clock.nowMs()) {
+    const endMs = kv.clock.nowMs() + standbyRecheckMsMax;
+    for (let leftMs = standbyRecheckMsMax; leftMs > 0; leftMs = endMs - kv.clock.nowMs()) {
       const { cursor, revision } = await this.#readOwnCursor();
       if (cursor === undefined || cursor.position >= event.position || !cursor.types.includes(event.type)) {
         this.#lastError = undefined;
@@ -209,7 +209,7 @@ export class LogFollower implements Follower {
 
   async #follow(): Promise<IncompatibleEvent | undefined> {
     const { store, name, ttlMs } = this.#settings;
-    const marker = this.#marker;
+    const marker = this.#crashMarker;
     const lock = await store.kv.lock(store.keys.lockName(name), { ttlMs, signal: this.#shutdown.drainSignal });
     const shutdown = new StagedShutdown();
     const unlink = shutdown.linkToParent(this.#shutdown);
@@ -239,7 +239,7 @@ export class LogFollower implements Follower {
   async #runLoop(shutdown: StagedShutdown): Promise<IncompatibleEvent | undefined> {
     const loop = new FollowLoop(this.#settings, {
       shutdown,
-      marker: this.#marker,
+      crashMarker: this.#crashMarker,
       reportError: (error) => this.#errors.emit(error),
       onProgress: () => (this.#lastError = undefined),
     });
@@ -263,7 +263,7 @@ export class LogFollower implements Follower {
     const state = await readCursor(store.kv, this.#cursorKey, { signal: this.#shutdown.drainSignal });
     const found = state.cursor?.kind ?? kind;
     if (found === kind) return state;
-    if (found === 'forgotten') throw this.#forgottenError();
+    if (found === 'forgotten') throw this.#followerForgottenError();
     throw invalidArgumentError(
       `the name ${name} is used with ${found} on the log ${store.keys.prefix}; choose another for ${kind}`,
     );
@@ -274,7 +274,7 @@ export class LogFollower implements Follower {
     this.#errors.emit(error);
   }
 
-  #forgottenError(): KvorumError {
+  #followerForgottenError(): KvorumError {
     const { store, name } = this.#settings;
     return invalidArgumentError(
       `the follower ${name} of the log ${store.keys.prefix} was forgotten; follow under a new name`,

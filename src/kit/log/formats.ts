@@ -3,7 +3,7 @@
 import { KvorumError } from '../../base/errors.js';
 import { describeArgument, invalidArgumentError, isArray } from '../../client/internal.js';
 import { checkFunction, checkName } from '../common/arguments.js';
-import { createFormat, type ValueSerializer } from '../common/values.js';
+import { createValueSerializer, type ValueSerializer } from '../common/values.js';
 import type { EventRecord } from './layout.js';
 import type { EventSchemas, LogEvent, LogOptions } from './types.js';
 
@@ -26,7 +26,7 @@ export class EventFormats {
     for (const [type, spec] of Object.entries(schemas)) {
       this.#formatsByType.set(
         checkName(type, 'an event type'),
-        createFormat(spec, `the event type ${type}`, { codec }),
+        createValueSerializer(spec, `the event type ${type}`, { codec }),
       );
     }
   }

@@ -68,7 +68,7 @@ export function createLog<Schemas extends EventSchemas>(store: LogStore): Log<Sc
 
 function startFollower(store: LogStore, name: string, given: unknown, options: FollowOptions): Follower {
   const { kv, keys, formats } = store;
-  const idPrefix = keys.followerPrefix(checkFollowerName(name));
+  const contextIdPrefix = keys.followerPrefix(checkFollowerName(name));
   const handlers = formats.checkHandlers<HandlerContext>(given);
   const { flush, timeoutMs, ...rest } = checkOptions(options, 'follow', [
     'from',
@@ -79,7 +79,7 @@ function startFollower(store: LogStore, name: string, given: unknown, options: F
   ]);
   const plan = createFollowerSettings(store, 'follow', name, handlers, rest, {
     kv,
-    idPrefix,
+    contextIdPrefix,
     timeoutMs: checkTimeout(timeoutMs, handlerTimeoutMsDefault),
     flush: flush === undefined ? undefined : checkFunction(flush, 'flush'),
     handle: (record, position, context) =>

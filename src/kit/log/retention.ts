@@ -12,7 +12,7 @@ import { listCursors } from './cursors.js';
 import { parseLogSettings, parseEvent, type LogSettings, type LogKeys } from './layout.js';
 import type { LogStore } from './store.js';
 
-const intervalMsMax = 60_000;
+const trimIntervalMsMax = 60_000;
 /** The most events that one transaction deletes. */
 const trimEventsMax = 5_000;
 /** An event that is further in the future than this was written with a wrong clock. */
@@ -34,7 +34,7 @@ export function startTrimming(store: LogStore): void {
 
 async function runTrimLoop(store: LogStore, logs: Map<string, boolean>): Promise<void> {
   const { kv, keys, keepMs = Infinity } = store;
-  while (await sleepUnlessAborted(kv.clock, Math.min(keepMs, intervalMsMax) * (0.5 + kv.clock.random() / 2))) {
+  while (await sleepUnlessAborted(kv.clock, Math.min(keepMs, trimIntervalMsMax) * (0.5 + kv.clock.random() / 2))) {
     logs.set(keys.prefix, false);
     try {
       let outcome = await trim(kv, keys);

@@ -5,7 +5,7 @@
 
 import { checkOptions } from '../common/arguments.js';
 import { parseGraceMs, type CloseOptions, type Running } from '../common/running.js';
-import { schemalessFormat, type ValueSerializer } from '../common/values.js';
+import { schemalessSerializer, type ValueSerializer } from '../common/values.js';
 import { TaskKeys } from '../task/layout.js';
 import { retryOptionNames, parseRetryOptions } from '../task/settings.js';
 import { TaskQueueClient } from '../task/task.js';
@@ -20,7 +20,7 @@ import type { EventTasks, LogEvent, OnOptions, Subscription, SubscriptionStatus 
 /** The header of an event that is the input of a task. */
 type TaskInputEventHeader = EventHeader & { readonly position: string };
 
-type EventTask = TaskQueueClient<never, unknown, LogEvent, unknown>;
+type EventTaskQueue = TaskQueueClient<never, unknown, LogEvent, unknown>;
 
 /** The time limit for creating an event's task. That is synchronous, so the limit is never reached. */
 const startTimeoutMs = 60_000;
@@ -29,12 +29,12 @@ const startTimeoutMs = 60_000;
  * Opens the task queue of the subscription `name`. `isKnown` says whether this process can handle an event
  * type. Events of other types wait for a process that can.
  */
-function openEventTask(
+function openEventTaskQueue(
   store: LogStore,
   name: string,
   { code, ...options }: RetryOptions & Pick<OnOptions, 'code'>,
   isKnown: (type: string) => boolean,
-): EventTask {
+): EventTaskQueue {
   const { kv, keys, formats } = store;
   const prefix = keys.followerPrefix(checkFollowerName(name));
   const inputFormat: ValueSerializer = {
@@ -53,14 +53,14 @@ function openEventTask(
   return new TaskQueueClient(
     kv,
     prefix,
-    { inputFormat, outputFormat: schemalessFormat },
+    { inputFormat, outputFormat: schemalessSerializer },
     parseRetryOptions(options),
     code,
   );
 }
 
 export function createEventTasksApi(store: LogStore, name: string): EventTasks {
-  const tasks = openEventTask(store, name, {}, () => false);
+  const tasks = openEventTaskQueue(store, name, {}, () => false);
   return {
     prefix: tasks.prefix,
     handle: (id) => tasks.handle(id),
@@ -82,12 +82,12 @@ export function createEventTasksApi(store: LogStore, name: string): EventTasks {
  * event's task then gets the event's position as a suffix. Only the active follower creates these tasks, so
  * the lookup needs no compare.
  */
-function createTaskPerEventHandler({ kv }: LogStore, tasks: EventTask): BatchHandler {
+function createTaskPerEventHandler({ kv }: LogStore, tasks: EventTaskQueue): BatchHandler {
   const { recordPrefix } = new TaskKeys(tasks.prefix);
   let taken = new Set<string>();
   return {
     kv,
-    idPrefix: tasks.prefix,
+    contextIdPrefix: tasks.prefix,
     timeoutMs: startTimeoutMs,
     flush: undefined,
     async prepare(events, signal) {
@@ -120,7 +120,7 @@ export class LogSubscription implements Subscription {
     const known = ['from', 'parallel', 'ttlMs', 'code', ...retryOptionNames] as const;
     const { from, parallel, ttlMs, ...retry } = checkOptions(options, 'on', known);
     const handlers = store.formats.checkHandlers<TaskContext>(given);
-    const tasks = openEventTask(store, name, retry, (type) => handlers.has(type));
+    const tasks = openEventTaskQueue(store, name, retry, (type) => handlers.has(type));
     const plan = createFollowerSettings(
       store,
       'on',

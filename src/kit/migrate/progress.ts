@@ -15,20 +15,20 @@ export interface EachCallIdentity {
   readonly index: number;
   readonly range: RangeSelection;
   /** A hash of the ranges of the earlier calls, in order; empty for the first call. */
-  readonly rangesHashBefore: string;
+  readonly earlierRangesHash: string;
   /** The same hash, including this call. */
-  readonly rangesHashAfter: string;
+  readonly cumulativeRangesHash: string;
 }
 
 /** Throws INVALID_ARGUMENT for an invalid range. Two spellings of the same range are equal. */
 export function identifyEachCall(range: RangeSelection, previous: EachCallIdentity | undefined): EachCallIdentity {
   const { start, end } = parseRangeStep(range, 'the range of each');
-  const rangesHashBefore = previous?.rangesHashAfter ?? '';
+  const earlierRangesHash = previous?.cumulativeRangesHash ?? '';
   return {
     index: (previous?.index ?? -1) + 1,
     range,
-    rangesHashBefore,
-    rangesHashAfter: fingerprint([rangesHashBefore, start, end]),
+    earlierRangesHash,
+    cumulativeRangesHash: fingerprint([earlierRangesHash, start, end]),
   };
 }
 
@@ -39,9 +39,9 @@ export function hasSameFinishedCalls({ finished }: Progress, hash: string): bool
 
 /** Whether `call`, the first that is not finished, may continue from the stored progress. */
 export function canContinue(progress: Progress, call: EachCallIdentity): boolean {
-  if (!hasSameFinishedCalls(progress, call.rangesHashBefore)) return false;
+  if (!hasSameFinishedCalls(progress, call.earlierRangesHash)) return false;
   if (progress.after === undefined) return true;
-  if (progress.begun !== undefined) return progress.begun === call.rangesHashAfter;
+  if (progress.begun !== undefined) return progress.begun === call.cumulativeRangesHash;
   // Release 0.2.0 recorded no ranges, so the cursor itself is the only evidence.
   const { start, end } = parseRangeStep(call.range, 'the range of each');
   const key = toByteString(Buffer.from(progress.after, 'hex'));

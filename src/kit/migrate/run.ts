@@ -42,9 +42,9 @@ export class MigrationRun {
   #attemptCount = 0;
   /** The scope of the page that `each` is working on. */
   #pageScope: TransactionScope | undefined;
-  #isInEach = false;
+  #isInsideEachCall = false;
   /** The latest call of `each` in this run of `up`. */
-  #lastCall: EachCallIdentity | undefined;
+  #lastEachCall: EachCallIdentity | undefined;
   /** The stored progress, if it made the latest call of `each` return without any work. */
   #skippedCallProgress: Progress | undefined;
   /** Whether the stored progress was found to belong to other code. */
@@ -96,7 +96,7 @@ export class MigrationRun {
     // the final commit would be lost if the migration resumed after a crash.
     const tx = new ForwardingScope(() => this.#pageScope ?? own);
     deriveIdsFrom(tx, id);
-    this.#lastCall = undefined;
+    this.#lastEachCall = undefined;
     this.#skippedCallProgress = undefined;
     let failure: { readonly error: unknown } | undefined;
     const each: MigrationContext['each'] = async (range, fn) => {
@@ -110,7 +110,7 @@ export class MigrationRun {
       }
     };
     await this.#migration.up({ tx, id, attempt: ++this.#attemptCount, signal: this.#options.signal, each });
-    if (this.#isInEach)
+    if (this.#isInsideEachCall)
       throw invalidArgumentError(
         `the migration ${this.#migration.id} returned while each() was still running; await the call to each()`,
       );
@@ -121,9 +121,9 @@ export class MigrationRun {
 
   /** A call that does work verifies the calls before it. This covers a run that ends with skipped calls. */
   #verifySkippedCalls(): void {
-    const [progress, call] = [this.#skippedCallProgress, this.#lastCall];
+    const [progress, call] = [this.#skippedCallProgress, this.#lastEachCall];
     if (progress === undefined || call === undefined) return;
-    if (progress.calls !== call.index + 1 || !hasSameFinishedCalls(progress, call.rangesHashAfter))
+    if (progress.calls !== call.index + 1 || !hasSameFinishedCalls(progress, call.cumulativeRangesHash))
       this.#throwChangedRangesError();
   }
 
@@ -134,13 +134,13 @@ export class MigrationRun {
 
   async #runEachCall(range: RangeSelection, fn: EachFunction, outer: TransactionScope): Promise<void> {
     const call: EachCall = {
-      ...identifyEachCall(checkOptions(range, 'each', ['prefix', 'start', 'end']), this.#lastCall),
+      ...identifyEachCall(checkOptions(range, 'each', ['prefix', 'start', 'end']), this.#lastEachCall),
       fn: checkFunction(fn, 'the second argument of each'),
     };
-    if (this.#isInEach)
+    if (this.#isInsideEachCall)
       throw invalidArgumentError('each() was called while another each() was running; await one before the next');
-    this.#isInEach = true;
-    this.#lastCall = call;
+    this.#isInsideEachCall = true;
+    this.#lastEachCall = call;
     try {
       for (let limit = pageEntriesMax, isDone = false; !isDone;) {
         try {
@@ -154,7 +154,7 @@ export class MigrationRun {
         }
       }
     } finally {
-      this.#isInEach = false;
+      this.#isInsideEachCall = false;
       deriveIdsFrom(outer, `${this.#keys.prefix}${this.#migration.id}/${call.index}`);
     }
   }
@@ -190,14 +190,14 @@ export class MigrationRun {
     const isDone = page.length < limit && last === page.at(-1);
     const next: Progress =
       isDone || last === undefined
-        ? { id, calls: call.index + 1, entries, finished: call.rangesHashAfter }
+        ? { id, calls: call.index + 1, entries, finished: call.cumulativeRangesHash }
         : {
             id,
             calls: call.index,
             after: toHex(last.key),
             entries,
-            finished: call.rangesHashBefore,
-            begun: call.rangesHashAfter,
+            finished: call.earlierRangesHash,
+            begun: call.cumulativeRangesHash,
           };
     tx.put(keys.progressKey, JSON.stringify({ ...next, checksum }));
     return isDone;

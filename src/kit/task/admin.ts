@@ -8,12 +8,12 @@ import { checkOptions } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { buildOutcome, noParentReport, planReportToParent } from './child-report.js';
-import { changeDeadLetters, readDeadLetters, selectionNames } from './dead-letters.js';
+import { changeDeadLetters, readDeadLetters, selectionOptionNames } from './dead-letters.js';
 import { inspectTask } from './details.js';
 import { unwrapEnvelope } from './envelope.js';
 import { hasNeverRun } from './first-run.js';
 import { readCurrentHistory } from './history.js';
-import { firstDependentStep } from './journal.js';
+import { firstFinishedStepAfterUndone } from './journal.js';
 import { TaskKeys, parseTimedKey, taskStates, timedKey } from './layout.js';
 import { pauseQueue, readLimits, resumeQueue, setLimits } from './limits.js';
 import {
@@ -101,13 +101,13 @@ export class TaskAdmin {
   }
 
   async retryDead(options: DeadLetterSelection & RetryTaskOptions = {}): Promise<DeadLetterChanges> {
-    const given = checkOptions(options, 'retryDead', [...selectionNames, 'steps']);
-    const steps = checkSteps(given.steps);
+    const given = checkOptions(options, 'retryDead', [...selectionOptionNames, 'steps']);
+    const steps = checkRetryStepsOption(given.steps);
     return changeDeadLetters(this.#kv, this.#layout, given, (id) => this.#retry(id, steps, isDead));
   }
 
   async discardDead(options: DeadLetterSelection = {}): Promise<DeadLetterChanges> {
-    const given = checkOptions(options, 'discardDead', selectionNames);
+    const given = checkOptions(options, 'discardDead', selectionOptionNames);
     return changeDeadLetters(this.#kv, this.#layout, given, (id) => this.#discard(id, isDead));
   }
 
@@ -189,13 +189,13 @@ export class TaskAdmin {
       if (!hasJournal) return this.#planTaskEnd(record, location, 'cancelled', [request]);
       // Only a worker can undo the steps.
       const makeReady =
-        location.state === 'delayed' ? [{ delete: location.key }, buildMoveToReady(layout, location.ticket)] : [];
+        location.state === 'delayed' ? [{ delete: location.key }, buildMoveToReady(layout, location.queueEntry)] : [];
       return { compare: [], success: [request, ...makeReady], isLast: true };
     });
   }
 
   async retry(id: string, options: RetryTaskOptions = {}): Promise<boolean> {
-    return this.#retry(id, checkSteps(checkOptions(options, 'retry', ['steps']).steps), isDeadOrStuck);
+    return this.#retry(id, checkRetryStepsOption(checkOptions(options, 'retry', ['steps']).steps), isDeadOrStuck);
   }
 
   discard(id: string): Promise<boolean> {
@@ -206,9 +206,9 @@ export class TaskAdmin {
     const layout = this.#layout;
     const dueMs = checkTime(at);
     const plan = ({ record, location }: LocatedTask): StateChangePlan => {
-      if (location?.state !== 'delayed' || !hasNeverRun(location.ticket, record.header)) return false;
+      if (location?.state !== 'delayed' || !hasNeverRun(location.queueEntry, record.header)) return false;
       if (location.key === timedKey(layout.delayed, dueMs, id)) return true;
-      const success = [{ delete: location.key }, ...buildMoveToDelayed(layout, location.ticket, record, dueMs)];
+      const success = [{ delete: location.key }, ...buildMoveToDelayed(layout, location.queueEntry, record, dueMs)];
       return { compare: [], success, isLast: true };
     };
     return this.#commitStateChange(id, plan, ({ record }) => record.header.dueMs === dueMs);
@@ -219,7 +219,7 @@ export class TaskAdmin {
       if (location === undefined || !applies(location)) return false;
       if (location.state === 'dead') return this.#planRetry(record, location, steps);
       if (location.state !== 'delayed') return true;
-      const success = [{ delete: location.key }, buildMoveToReady(this.#layout, location.ticket)];
+      const success = [{ delete: location.key }, buildMoveToReady(this.#layout, location.queueEntry)];
       return { compare: [], success, isLast: true };
     };
     return this.#commitStateChange(id, plan, ({ record }) => record.header.outcome !== 'discarded');
@@ -232,12 +232,12 @@ export class TaskAdmin {
     steps: RetryTaskOptions['steps'],
   ): Promise<StateChangePlan> {
     const layout = this.#layout;
-    const { id, holdsKey, waitedAt, code } = place.ticket;
+    const { id, holdsKey, waitedAt, code } = place.queueEntry;
     const { hash, key, createdMs, decision, round = 0 } = record.header;
     const { envelope } = unwrapEnvelope(record);
     const history = readCurrentHistory(layout, id, record.header, envelope);
     const isKept = history !== undefined && envelope?.history !== undefined;
-    const repeatFrom = isKept ? await this.#firstRepeatedStep(id, history, steps) : undefined;
+    const repeatFrom = isKept ? await this.#findFirstStepToRepeat(id, history, steps) : undefined;
     const header = { hash, key, createdMs, round: decision === 'undo' ? round + 1 : round, repeatFrom };
     const success = [
       { delete: place.key },
@@ -249,7 +249,7 @@ export class TaskAdmin {
   }
 
   /** Throws CONFLICT if the history leaves a choice that the caller has not made. */
-  async #firstRepeatedStep(
+  async #findFirstStepToRepeat(
     id: string,
     history: string,
     choice: RetryTaskOptions['steps'],
@@ -257,7 +257,7 @@ export class TaskAdmin {
     if (choice === 'keep') return undefined;
     const steps: HistoryEntry[] = [];
     for await (const entry of this.#kv.range({ prefix: history })) steps.push(parseHistoryEntry(entry).header);
-    const index = firstDependentStep(steps);
+    const index = firstFinishedStepAfterUndone(steps);
     if (index < 0) return undefined;
     if (choice === 'repeat') return index;
     const step = steps[index]?.name;
@@ -280,7 +280,7 @@ export class TaskAdmin {
    */
   async #planTaskEnd(
     record: LocatedTask['record'],
-    { state, key, ticket }: TaskLocation,
+    { state, key, queueEntry }: TaskLocation,
     outcome: 'cancelled' | 'discarded',
     ifDeferred: readonly Step[],
   ): Promise<StateChangePlan> {
@@ -290,27 +290,32 @@ export class TaskAdmin {
     const nowMs = clock.wallMs();
     const { envelope } = unwrapEnvelope(record);
     const parent = envelope?.parent;
-    if (state === 'ready' && (ticket.holdsKey === true || parent?.prefix === layout.prefix)) {
+    if (state === 'ready' && (queueEntry.holdsKey === true || parent?.prefix === layout.prefix)) {
       // The next task with this ordering key, or the parent, may join the lane that this task leaves. One transaction
       // cannot both delete a key and add a sequential key under one prefix, so this task is delayed first.
-      const success = [{ delete: key }, ...buildMoveToDelayed(layout, ticket, record, nowMs + 5_000), ...ifDeferred];
+      const success = [
+        { delete: key },
+        ...buildMoveToDelayed(layout, queueEntry, record, nowMs + 5_000),
+        ...ifDeferred,
+      ];
       return { compare: [], success, isLast: false };
     }
-    const release = await planOrderingKeyRelease(this.#kv, layout, ticket);
+    const release = await planOrderingKeyRelease(this.#kv, layout, queueEntry);
     const ended = { header: buildOutcome(outcome, record.header.error), payload: noPayload };
-    const report = parent === undefined ? noParentReport : await planReportToParent(this.#kv, parent, ticket.id, ended);
+    const report =
+      parent === undefined ? noParentReport : await planReportToParent(this.#kv, parent, queueEntry.id, ended);
     const success: Step[] = [
       { delete: key },
-      { delete: { prefix: new Mailbox(layout, ticket.id, record.header.createdMs).prefix } },
-      { delete: layout.cancelPrefix + ticket.id },
-      ...buildMoveToEnd(layout, ticket, { header: record.header, payload: noPayload }, outcome, nowMs),
+      { delete: { prefix: new Mailbox(layout, queueEntry.id, record.header.createdMs).prefix } },
+      { delete: layout.cancelPrefix + queueEntry.id },
+      ...buildMoveToEnd(layout, queueEntry, { header: record.header, payload: noPayload }, outcome, nowMs),
       ...release.success,
       ...report.success,
     ];
-    if (state === 'waiting') success.push({ increment: `${layout.orderingKeyPrefix}${ticket.key}`, by: -1 });
-    if (ticket.stuckAt !== undefined) success.push({ delete: { prefix: layout.journalPrefix(ticket.id) } });
-    if (readCurrentHistory(layout, ticket.id, record.header, envelope) !== undefined) {
-      success.push({ delete: { prefix: layout.historiesPrefix(ticket.id) } });
+    if (state === 'waiting') success.push({ increment: `${layout.orderingKeyPrefix}${queueEntry.key}`, by: -1 });
+    if (queueEntry.stuckAt !== undefined) success.push({ delete: { prefix: layout.journalPrefix(queueEntry.id) } });
+    if (readCurrentHistory(layout, queueEntry.id, record.header, envelope) !== undefined) {
+      success.push({ delete: { prefix: layout.historiesPrefix(queueEntry.id) } });
     }
     return { compare: [...release.compare, ...report.compare], success, isLast: true };
   }
@@ -370,7 +375,7 @@ export class TaskAdmin {
     const describe = async (entry: Entry): Promise<ListedTask[]> => {
       const place = source === 'ended' ? undefined : await findLocation(this.#kv, layout, source, entry);
       if (state !== (place === undefined ? entry.text() : place.isStuck ? 'stuck' : source)) return [];
-      const id = place?.ticket.id ?? parseTimedKey(layout.ended, entry.keyText).id;
+      const id = place?.queueEntry.id ?? parseTimedKey(layout.ended, entry.keyText).id;
       const record = await this.#kv.get(layout.recordPrefix + id);
       return record === undefined
         ? []
@@ -383,7 +388,7 @@ export class TaskAdmin {
 const isDead = ({ state }: TaskLocation): boolean => state === 'dead';
 const isDeadOrStuck = (place: TaskLocation): boolean => isDead(place) || place.isStuck;
 
-function checkSteps(steps: unknown): RetryTaskOptions['steps'] {
+function checkRetryStepsOption(steps: unknown): RetryTaskOptions['steps'] {
   if (steps === undefined || steps === 'keep' || steps === 'repeat') return steps;
   throw invalidArgumentError(`steps must be 'keep' or 'repeat', not ${describeArgument(steps)}`);
 }

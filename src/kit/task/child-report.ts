@@ -9,7 +9,7 @@ import type { ParentLink } from './envelope.js';
 import { TaskKeys } from './layout.js';
 import { Mailbox } from './mailbox.js';
 import { buildMoveToReady, type OrderingKeyRelease } from './moves.js';
-import { encodeStoredRecord, type StoredOutcome, type StoredRecord, type Ticket } from './records.js';
+import { encodeStoredRecord, type StoredOutcome, type StoredRecord, type TaskQueueEntry } from './records.js';
 
 /** The value of c/wake. Each suspension rewrites it, so that a child need not read its parent's record. */
 export interface ParentWakeRecord {
@@ -59,7 +59,7 @@ export async function planReportToParent(
 ): Promise<OrderingKeyRelease> {
   const layout = new TaskKeys(parent.prefix);
   const mailbox = new Mailbox(layout, parent.id, parent.createdMs);
-  const entry = await kv.get(mailbox.wakeKey).catch((error: unknown) => {
+  const entry = await kv.get(mailbox.parentWakeKey).catch((error: unknown) => {
     // The child can still end, and the parent finds that out at its next check.
     if (KvorumError.is(error, 'DENIED')) return undefined;
     throw error;
@@ -73,10 +73,10 @@ export async function planReportToParent(
       { key: mailbox.openChildrenKey, value: '1' },
       { key, value: ticket },
     ],
-    success: [{ delete: key }, buildMoveToReady(layout, JSON.parse(ticket) as Ticket)],
+    success: [{ delete: key }, buildMoveToReady(layout, JSON.parse(ticket) as TaskQueueEntry)],
   };
   return {
-    compare: [{ key: mailbox.wakeKey, modRevision: entry.modRevision }],
+    compare: [{ key: mailbox.parentWakeKey, modRevision: entry.modRevision }],
     success: [buildStoreOutcomeStep(mailbox, childId, outcome, [{ transaction: wake }])],
     expectedState: `${entry.modRevision}`,
   };

@@ -8,7 +8,7 @@ import { describeArgument, invalidArgumentError } from '../../client/internal.js
 import { checkFunction, checkOptions } from '../common/arguments.js';
 import { fingerprint } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
-import { schemalessFormat } from '../common/values.js';
+import { schemalessSerializer } from '../common/values.js';
 import { TaskAdmin } from './admin.js';
 import { buildOutcome, buildStoreOutcomeStep, type ParentWakeRecord } from './child-report.js';
 import type { Claim } from './claim.js';
@@ -16,7 +16,7 @@ import { taskFormatVersion, wrapInEnvelope } from './envelope.js';
 import { rethrowAsFatal, JournalMismatch } from './errors.js';
 import { TaskKeys, timedKey } from './layout.js';
 import { parseCounter } from './mailbox.js';
-import { encodeTicket, noPayload, parseOutcome, parseTaskRecord, type StoredOutcome } from './records.js';
+import { encodeQueueEntry, noPayload, parseOutcome, parseTaskRecord, type StoredOutcome } from './records.js';
 import type { QueueContext } from './settings.js';
 import { startersByTask, type NewTask, type TaskStarter } from './starter.js';
 import type { ChildrenOptions, ChildTasks, TaskWait } from './types.js';
@@ -94,14 +94,14 @@ async function startChildren(
   const { queue, claim, stepIndex, stepName } = site;
   const { prefix } = starter.queue.layout;
   const { createdMs, round = 0 } = claim.record;
-  const parent = { prefix: queue.layout.prefix, id: claim.ticket.id, createdMs };
+  const parent = { prefix: queue.layout.prefix, id: claim.queueEntry.id, createdMs };
   // The journal lets each step of a round start its children once, so these ids are free.
   const children = { prefix, idPrefix: `${fingerprint([parent, round, stepIndex])}.`, count: inputs.length };
   const tasks = rethrowAsFatal(() => {
     const prepared = inputs.map((input, at) =>
       starter.prepare(input, { id: children.idPrefix + at, key: key?.(input, at) }),
     );
-    checkChildren(prepared, prefix === parent.prefix ? claim.ticket.key : undefined);
+    checkChildren(prepared, prefix === parent.prefix ? claim.queueEntry.key : undefined);
     return prepared;
   });
   const wrapped = tasks.map((task) => {
@@ -134,15 +134,15 @@ function suspendParent(
   wait: ChildWait,
   starts?: readonly Step[],
 ): Promise<boolean> {
-  const { mailbox, ticket } = claim;
+  const { mailbox, queueEntry } = claim;
   const dueMs = queue.clusterClock.wallMs() + recheckIntervalMs;
   const plan: ParentWakeRecord = {
     idPrefix: wait.children.idPrefix,
-    key: timedKey(queue.layout.delayed, dueMs, ticket.id),
-    ticket: encodeTicket(claim.suspendedTicket),
+    key: timedKey(queue.layout.delayed, dueMs, queueEntry.id),
+    ticket: encodeQueueEntry(claim.suspendedQueueEntry),
   };
   const compare = starts === undefined ? [{ key: mailbox.openChildrenKey, value: { '!=': '0' } }] : [];
-  const success = [...(starts ?? []), { put: mailbox.wakeKey, value: JSON.stringify(plan) }];
+  const success = [...(starts ?? []), { put: mailbox.parentWakeKey, value: JSON.stringify(plan) }];
   return claim.suspend({ stepIndex, wait, dueMs, compare, success });
 }
 
@@ -216,15 +216,16 @@ function toTextIfValid(bytes: Uint8Array): string | Uint8Array {
 }
 
 function encodeOutcomes(outcomes: readonly RecordedOutcome[]): Uint8Array {
-  return schemalessFormat.encode('children', 'the outcomes', outcomes);
+  return schemalessSerializer.encode('children', 'the outcomes', outcomes);
 }
 
 function decodeOutcomes({ layout, outputFormat }: QueueContext, stepId: string, recorded: Uint8Array): unknown[] {
   try {
-    return (schemalessFormat.decode(stepId, recorded) as RecordedOutcome[]).map(({ result = noPayload, ...outcome }) =>
-      outcome.state === 'succeeded'
-        ? { ...outcome, result: outputFormat.decode(layout.prefix + outcome.id, toBytes(result)) }
-        : outcome,
+    return (schemalessSerializer.decode(stepId, recorded) as RecordedOutcome[]).map(
+      ({ result = noPayload, ...outcome }) =>
+        outcome.state === 'succeeded'
+          ? { ...outcome, result: outputFormat.decode(layout.prefix + outcome.id, toBytes(result)) }
+          : outcome,
     );
   } catch (error) {
     throw JournalMismatch.causedBy(error);

@@ -10,7 +10,13 @@ import { backoffMs, sleepUnlessAborted } from '../common/backoff.js';
 import { isTransient } from '../common/commit.js';
 import { wasGeneratedAt } from '../common/ids.js';
 import { buildOutcome, noParentReport, planReportToParent } from './child-report.js';
-import { taskFormatVersion, unwrapEnvelope, wrapInEnvelope, type Envelope, type ParentLink } from './envelope.js';
+import {
+  taskFormatVersion,
+  unwrapEnvelope,
+  wrapInEnvelope,
+  type TaskInputEnvelope,
+  type ParentLink,
+} from './envelope.js';
 import { interruptedError } from './errors.js';
 import { needsOtherCodeVersion } from './first-run.js';
 import { readCurrentHistory, buildHistoryWrites } from './history.js';
@@ -36,7 +42,7 @@ import {
   type Outcome,
   type StoredRecord,
   type TaskRecord,
-  type Ticket,
+  type TaskQueueEntry,
 } from './records.js';
 import type { QueueContext } from './settings.js';
 import type { TaskWait } from './types.js';
@@ -47,7 +53,7 @@ import type { TaskWait } from './types.js';
  */
 const individualDeletesMax = 64;
 /** How long a task waits when no worker can run it, before one of them checks again. */
-const incompatibleDelayMs = 5_000;
+const incompatibleTaskDelayMs = 5_000;
 /** A cluster that does not serve a read within this time counts as unreachable. */
 const probeTimeoutMs = 1_000;
 
@@ -57,7 +63,7 @@ export interface ClaimedTask {
    * The value of the task's key in run/. Its `attempt` counts this claim; the other fields are as they were
    * in the ready queue.
    */
-  readonly ticket: Ticket & { readonly attempt: number };
+  readonly queueEntry: TaskQueueEntry & { readonly attempt: number };
   readonly record: StoredRecord<TaskRecord>;
   /** The `modRevision` of its key in run/. */
   readonly revision: number;
@@ -92,7 +98,7 @@ interface ClaimWrite extends TaskTransition {
  * claim is lost or they find a cancellation request, after setting `isLost` or `isCancelled`.
  */
 export class Claim {
-  readonly ticket: ClaimedTask['ticket'];
+  readonly queueEntry: ClaimedTask['queueEntry'];
   readonly revision: number;
   /** The input without its envelope. */
   readonly input: Uint8Array;
@@ -109,14 +115,14 @@ export class Claim {
   readonly #signal: AbortSignal;
   readonly #isFirstRun: boolean;
   readonly #parent: ParentLink | undefined;
-  #envelope: Envelope | undefined;
+  #inputEnvelope: TaskInputEnvelope | undefined;
   /** What follows the record's header: the input, in its envelope if it has one. */
   #payload: Uint8Array;
   /** The write of the envelope while it is under way. Other writes wait for it. */
-  #envelopeWrite: Promise<void> | undefined;
+  #inputEnvelopeWrite: Promise<void> | undefined;
 
   constructor(queue: QueueContext, members: QueueWorkers, claimed: ClaimedTask, signal: AbortSignal) {
-    const { ticket, record, revision, isCancelled } = claimed;
+    const { queueEntry, record, revision, isCancelled } = claimed;
     const { envelope: stored, input } = unwrapEnvelope(record);
     // A child's first envelope only names its parent. The child gets its code and nonce like any other task.
     const isLinkOnly = stored?.format === taskFormatVersion && stored.parent !== undefined && stored.code === undefined;
@@ -127,9 +133,9 @@ export class Claim {
     this.#workers = members;
     this.#signal = signal;
     this.#isFirstRun = claimed.isFirstRun && envelope === undefined;
-    this.#envelope = envelope;
+    this.#inputEnvelope = envelope;
     this.#payload = record.payload;
-    this.ticket = ticket;
+    this.queueEntry = queueEntry;
     this.revision = revision;
     this.record = { ...record.header, waitingFor: undefined };
     this.journal = new Journal(record.header);
@@ -139,15 +145,15 @@ export class Claim {
 
   /** The attempt of the current step, or of the handler if it has no steps. */
   get attempt(): number {
-    return this.ticket.attempt - this.journal.firstAttempt + 1;
+    return this.queueEntry.attempt - this.journal.firstAttempt + 1;
   }
 
   /** The `code` that the task runs with. */
   get codeVersion(): number {
-    if (this.#envelope !== undefined) return this.#envelope.code ?? 1;
+    if (this.#inputEnvelope !== undefined) return this.#inputEnvelope.code ?? 1;
     // A task with a higher code gets its envelope before it runs, so these steps were recorded under code 1.
     if (this.journal.length > 0) return 1;
-    return this.#isFirstRun ? this.#queue.codeVersion : (this.ticket.code ?? 1);
+    return this.#isFirstRun ? this.#queue.codeVersion : (this.queueEntry.code ?? 1);
   }
 
   /**
@@ -155,13 +161,15 @@ export class Claim {
    * ran under 0.2.0 has none, so that it keeps its ids, and neither has one whose own id cannot have been reused.
    */
   get nonce(): string | undefined {
-    if (this.#envelope !== undefined) return this.#envelope.nonce;
+    if (this.#inputEnvelope !== undefined) return this.#inputEnvelope.nonce;
     const { createdMs } = this.record;
-    return this.#isLegacy || wasGeneratedAt(this.ticket.id, createdMs) ? undefined : createdMs.toString(16);
+    return this.#wasRunByLegacyWorker || wasGeneratedAt(this.queueEntry.id, createdMs)
+      ? undefined
+      : createdMs.toString(16);
   }
 
   get hasNewerFormat(): boolean {
-    return (this.#envelope?.format ?? 0) > taskFormatVersion || this.journal.hasUnknownEntry;
+    return (this.#inputEnvelope?.format ?? 0) > taskFormatVersion || this.journal.hasUnknownEntry;
   }
 
   get hasParent(): boolean {
@@ -169,21 +177,21 @@ export class Claim {
   }
 
   get mailbox(): Mailbox {
-    return new Mailbox(this.#queue.layout, this.ticket.id, this.record.createdMs);
+    return new Mailbox(this.#queue.layout, this.queueEntry.id, this.record.createdMs);
   }
 
   /** The ticket under which `suspend` leaves the task. Having come this far, it is neither stuck nor a suspect. */
-  get suspendedTicket(): Ticket {
-    return { ...this.#nextTicket(false), worker: undefined, stuckAt: undefined, deaths: undefined };
+  get suspendedQueueEntry(): TaskQueueEntry {
+    return { ...this.#nextQueueEntry(false), worker: undefined, stuckAt: undefined, deaths: undefined };
   }
 
-  get #isLegacy(): boolean {
-    return !this.#isFirstRun && this.ticket.code === undefined && this.#envelope === undefined;
+  get #wasRunByLegacyWorker(): boolean {
+    return !this.#isFirstRun && this.queueEntry.code === undefined && this.#inputEnvelope === undefined;
   }
 
   /** Whether the task may have steps from an earlier claim. */
   get mayHaveSteps(): boolean {
-    return this.ticket.isResumed === true || this.#envelope?.history !== undefined;
+    return this.queueEntry.isResumed === true || this.#inputEnvelope?.history !== undefined;
   }
 
   async loadJournal(): Promise<void> {
@@ -192,8 +200,8 @@ export class Claim {
     const read = (prefix: string | undefined): Promise<Entry[]> =>
       prefix === undefined ? Promise.resolve([]) : this.withRetries(() => kv.range({ prefix }).all());
     const [history, entries] = await Promise.all([
-      read(readCurrentHistory(layout, this.ticket.id, this.record, this.#envelope)),
-      read(layout.journalPrefix(this.ticket.id)),
+      read(readCurrentHistory(layout, this.queueEntry.id, this.record, this.#inputEnvelope)),
+      read(layout.journalPrefix(this.queueEntry.id)),
     ]);
     for (const { header, payload } of history.map(parseHistoryEntry)) this.journal.addHistoryEntry(header, payload);
     for (const { header, payload } of entries.map(parseJournalEntry)) this.journal.add(header, payload);
@@ -201,26 +209,26 @@ export class Claim {
 
   /** Stores the task's `code` and `nonce` in an envelope, unless it has one. Later writes wait for it. */
   ensureEnvelope(): Promise<void> | undefined {
-    if (this.#envelope !== undefined) return this.#envelopeWrite;
+    if (this.#inputEnvelope !== undefined) return this.#inputEnvelopeWrite;
     const { layout } = this.#queue;
-    const { id } = this.ticket;
-    this.#setEnvelope(undefined);
+    const { id } = this.queueEntry;
+    this.#setInputEnvelope(undefined);
     const written = this.#commit({
       // A copy of this write that arrives late must not overwrite the record's decision.
       compare: [{ key: layout.journalEntryKey(id, this.journal.length), exists: false }],
       success: [{ put: layout.recordPrefix + id, value: encodeStoredRecord(this.record, this.#payload) }],
       failsIfCancelled: false,
     });
-    const wrapping = written.then(() => void (this.#envelopeWrite = undefined));
+    const wrapping = written.then(() => void (this.#inputEnvelopeWrite = undefined));
     // The next write reports the failure.
     wrapping.catch(() => undefined);
-    return (this.#envelopeWrite = wrapping);
+    return (this.#inputEnvelopeWrite = wrapping);
   }
 
   /** Whether the cluster is out of reach now. */
   async isClusterUnreachable(): Promise<boolean> {
     const { kv, layout } = this.#queue;
-    return kv.get(layout.running + this.ticket.id, { timeoutMs: probeTimeoutMs }).then(
+    return kv.get(layout.running + this.queueEntry.id, { timeoutMs: probeTimeoutMs }).then(
       () => false,
       (error: unknown) => KvorumError.is(error, 'TIMEOUT') || KvorumError.is(error, 'UNAVAILABLE'),
     );
@@ -234,9 +242,10 @@ export class Claim {
     extra: TaskTransition = { compare: [], success: [] },
     failsIfCancelled = this.record.decision === undefined,
   ): Promise<boolean> {
-    const attempt = entry.kind === 'begin' || entry.kind === 'wait' ? this.journal.firstAttempt : this.ticket.attempt;
+    const attempt =
+      entry.kind === 'begin' || entry.kind === 'wait' ? this.journal.firstAttempt : this.queueEntry.attempt;
     const header = { ...entry, attempt, atMs: this.#queue.clusterClock.wallMs() };
-    const key = this.#queue.layout.journalEntryKey(this.ticket.id, this.journal.length);
+    const key = this.#queue.layout.journalEntryKey(this.queueEntry.id, this.journal.length);
     const commitMarker = { put: key, value: encodeStoredRecord(header, payload) };
     const compare = [{ key, exists: false }];
     const write = { compare: [...compare, ...extra.compare], success: [commitMarker, ...extra.success] };
@@ -255,8 +264,8 @@ export class Claim {
     // An error that asks for other code would make `DeferredTasks` claim the task again at once.
     const keepsError = isUndoing && !needsOtherCodeVersion(this.record);
     const header = { ...this.record, waitingFor: wait, error: keepsError ? this.record.error : error };
-    const delayed = buildMoveToDelayed(layout, this.suspendedTicket, { header, payload: this.#payload }, dueMs);
-    const move = { compare, success: [{ delete: layout.running + this.ticket.id }, ...delayed, ...success] };
+    const delayed = buildMoveToDelayed(layout, this.suspendedQueueEntry, { header, payload: this.#payload }, dueMs);
+    const move = { compare, success: [{ delete: layout.running + this.queueEntry.id }, ...delayed, ...success] };
     const committed =
       this.journal.unfinishedWaitAt(stepIndex) === undefined
         ? this.appendToJournal({ kind: 'wait', step: stepIndex, name: wait.name, wait }, noPayload, undefined, move)
@@ -274,14 +283,14 @@ export class Claim {
   }
 
   /** Writes the decision of a saga. It comes before the first confirm or undo, and is never changed. */
-  async recordDecision(
+  async recordSagaDecision(
     decision: 'confirm' | 'undo',
     payload: Uint8Array,
     error: TaskFailure | undefined,
   ): Promise<void> {
     const record = { ...this.record, decision, error };
     const write = {
-      put: this.#queue.layout.recordPrefix + this.ticket.id,
+      put: this.#queue.layout.recordPrefix + this.queueEntry.id,
       value: encodeStoredRecord(record, this.#payload),
     };
     await this.appendToJournal(
@@ -305,18 +314,18 @@ export class Claim {
   /** Makes the task a dead letter, which keeps its input and its ordering key, and `steps` as its history. */
   async moveToDeadLetters(error: TaskFailure | undefined, steps: readonly StepState[]): Promise<void> {
     const { layout, clusterClock } = this.#queue;
-    const { id } = this.ticket;
+    const { id } = this.queueEntry;
     const { createdMs, round = 0 } = this.record;
     const batches = buildHistoryWrites(layout, layout.historyPrefix(id, createdMs, round), steps);
     const success: Step[] = [...(batches.pop() ?? []), ...this.#journalDeletes()];
     for (const batch of batches) await this.#commit({ compare: [], success: batch, failsIfCancelled: false });
-    const previous = readCurrentHistory(layout, id, this.record, this.#envelope);
+    const previous = readCurrentHistory(layout, id, this.record, this.#inputEnvelope);
     const isKept = steps.some(({ state }) => state !== 'undone');
     // A `retry` of 0.2.0 would run kept steps again. The envelope leaves the task to a worker that knows them.
-    if (isKept || previous !== undefined) this.#setEnvelope(isKept ? round : undefined);
+    if (isKept || previous !== undefined) this.#setInputEnvelope(isKept ? round : undefined);
     if (previous !== undefined) success.push({ delete: { prefix: previous } });
     const record = { header: { ...this.record, error, repeatFrom: undefined }, payload: this.#payload };
-    const ticket = { ...this.#nextTicket(true), isResumed: undefined };
+    const ticket = { ...this.#nextQueueEntry(true), isResumed: undefined };
     success.push(
       { delete: layout.running + id },
       ...buildMoveToEnd(layout, ticket, record, 'dead', clusterClock.wallMs()),
@@ -334,7 +343,7 @@ export class Claim {
     { isCounted, isStuck }: { readonly isCounted: boolean; readonly isStuck: boolean },
   ): Promise<void> {
     await this.#retryAfterError(
-      { ...this.#nextTicket(isCounted), stuckAt: this.#stuckJournalIndex(isStuck) },
+      { ...this.#nextQueueEntry(isCounted), stuckAt: this.#stuckJournalIndex(isStuck) },
       error,
       delayMs,
     );
@@ -342,24 +351,24 @@ export class Claim {
 
   /** Leaves a task that this worker cannot run to the others, without counting the attempt. */
   async decline(error: TaskFailure, isStuck: boolean): Promise<void> {
-    const next = this.#nextTicket(false);
+    const next = this.#nextQueueEntry(false);
     // A task that has not run gets the code of the worker that can run it.
     const ticket = { ...next, code: this.#isFirstRun && !isStuck ? undefined : next.code };
     const { declinedBy, hasOtherEligibleWorker } = this.#workers.decline({
       ...ticket,
-      declinedBy: this.ticket.declinedBy,
+      declinedBy: this.queueEntry.declinedBy,
     });
     const declined = { ...ticket, declinedBy, stuckAt: this.#stuckJournalIndex(isStuck) };
-    await this.#retryAfterError(declined, error, hasOtherEligibleWorker ? undefined : incompatibleDelayMs);
+    await this.#retryAfterError(declined, error, hasOtherEligibleWorker ? undefined : incompatibleTaskDelayMs);
   }
 
   /** Returns the task to the ready queue without counting the attempt. */
   async requeue(): Promise<void> {
-    await this.#commitWithKeyRelease([buildMoveToReady(this.#queue.layout, this.#nextTicket(false))], false);
+    await this.#commitWithKeyRelease([buildMoveToReady(this.#queue.layout, this.#nextQueueEntry(false))], false);
   }
 
   /** Records the error, and delays the task or, without `delayMs`, makes it ready. */
-  async #retryAfterError(ticket: Ticket, error: TaskFailure, delayMs: number | undefined): Promise<void> {
+  async #retryAfterError(ticket: TaskQueueEntry, error: TaskFailure, delayMs: number | undefined): Promise<void> {
     const { layout, clusterClock } = this.#queue;
     const [header, payload] = [{ ...this.record, error }, this.#payload];
     const steps =
@@ -376,21 +385,21 @@ export class Claim {
     return isStuck ? this.journal.length : undefined;
   }
 
-  #nextTicket(isCounted: boolean): Ticket {
-    const attempt = this.ticket.attempt - (isCounted ? 0 : 1);
-    const code = this.#isLegacy ? undefined : this.codeVersion;
-    return { ...this.ticket, attempt, code, isResumed: true, isOrphan: undefined, declinedBy: undefined };
+  #nextQueueEntry(isCounted: boolean): TaskQueueEntry {
+    const attempt = this.queueEntry.attempt - (isCounted ? 0 : 1);
+    const code = this.#wasRunByLegacyWorker ? undefined : this.codeVersion;
+    return { ...this.queueEntry, attempt, code, isResumed: true, isOrphan: undefined, declinedBy: undefined };
   }
 
-  #setEnvelope(history: number | undefined): void {
-    this.#envelope = {
+  #setInputEnvelope(history: number | undefined): void {
+    this.#inputEnvelope = {
       format: taskFormatVersion,
       nonce: this.nonce,
       code: this.codeVersion,
       history,
       parent: this.#parent,
     };
-    this.#payload = wrapInEnvelope({ header: this.record, payload: this.input }, this.#envelope);
+    this.#payload = wrapInEnvelope({ header: this.record, payload: this.input }, this.#inputEnvelope);
   }
 
   async #planParentReport(
@@ -401,18 +410,18 @@ export class Claim {
     const parent = this.#parent;
     if (parent === undefined) return noParentReport;
     const outcome = { header: buildOutcome(state, error), payload };
-    return this.withRetries(() => planReportToParent(this.#queue.kv, parent, this.ticket.id, outcome));
+    return this.withRetries(() => planReportToParent(this.#queue.kv, parent, this.queueEntry.id, outcome));
   }
 
   #journalDeletes(): Step[] {
     const { layout } = this.#queue;
-    const { id } = this.ticket;
+    const { id } = this.queueEntry;
     if (this.journal.length > individualDeletesMax) return [{ delete: { prefix: layout.journalPrefix(id) } }];
     return Array.from({ length: this.journal.length }, (_, at) => ({ delete: layout.journalEntryKey(id, at) }));
   }
 
   async #commitWithKeyRelease(steps: readonly Step[], failsIfCancelled: boolean): Promise<void> {
-    const success = [{ delete: this.#queue.layout.running + this.ticket.id }, ...steps];
+    const success = [{ delete: this.#queue.layout.running + this.queueEntry.id }, ...steps];
     await this.#commit({ compare: [], success, failsIfCancelled });
   }
 
@@ -422,20 +431,20 @@ export class Claim {
     draftCommit?: DetachedCommit,
   ): Promise<boolean> {
     const { kv, layout, clusterClock, keepMs } = this.#queue;
-    const { ticket } = this;
-    const hasHistory = this.#envelope?.history !== undefined;
+    const { queueEntry } = this;
+    const hasHistory = this.#inputEnvelope?.history !== undefined;
     const steps = [
-      { delete: layout.running + ticket.id },
-      ...(outcome === 'cancelled' ? [{ delete: layout.cancelPrefix + ticket.id }] : []),
-      ...buildMoveToEnd(layout, ticket, { header: { ...header, keepMs }, payload }, outcome, clusterClock.wallMs()),
-      ...(hasHistory ? [{ delete: { prefix: layout.historiesPrefix(ticket.id) } }] : []),
+      { delete: layout.running + queueEntry.id },
+      ...(outcome === 'cancelled' ? [{ delete: layout.cancelPrefix + queueEntry.id }] : []),
+      ...buildMoveToEnd(layout, queueEntry, { header: { ...header, keepMs }, payload }, outcome, clusterClock.wallMs()),
+      ...(hasHistory ? [{ delete: { prefix: layout.historiesPrefix(queueEntry.id) } }] : []),
       ...(this.journal.usesMailbox || outcome === 'cancelled' ? [{ delete: { prefix: this.mailbox.prefix } }] : []),
       ...this.#journalDeletes(),
     ];
     const plan = (): ReturnType<typeof planOrderingKeyRelease> =>
-      this.withRetries(() => planOrderingKeyRelease(kv, layout, ticket));
+      this.withRetries(() => planOrderingKeyRelease(kv, layout, queueEntry));
     // If this task had to wait for its ordering key, others probably wait too, so read the waiters first.
-    let release = ticket.waitedAt === undefined ? releaseIfNoWaiters(layout, ticket) : await plan();
+    let release = queueEntry.waitedAt === undefined ? releaseIfNoWaiters(layout, queueEntry) : await plan();
     // A task without a parent sends its commit in this tick, ahead of the next claim.
     let report =
       this.#parent === undefined ? noParentReport : await this.#planParentReport(outcome, header.error, payload);
@@ -465,8 +474,8 @@ export class Claim {
 
   async #commit({ compare, success, draftCommit, failsIfCancelled, commitMarker }: ClaimWrite): Promise<boolean> {
     const { kv, layout } = this.#queue;
-    if (this.#envelopeWrite !== undefined) await this.#envelopeWrite;
-    const [claimKey, cancelKey] = [layout.running + this.ticket.id, layout.cancelPrefix + this.ticket.id];
+    if (this.#inputEnvelopeWrite !== undefined) await this.#inputEnvelopeWrite;
+    const [claimKey, cancelKey] = [layout.running + this.queueEntry.id, layout.cancelPrefix + this.queueEntry.id];
     const transaction = {
       compare: [
         { key: claimKey, modRevision: this.revision },
@@ -484,7 +493,7 @@ export class Claim {
     if (claim?.modRevision !== this.revision) throw this.#markLost();
     if (commitMarker !== undefined && written !== undefined) {
       if (isSameBytes(written.value, toBytes(commitMarker.value))) return true;
-      throw new KvorumError('INTERNAL', `the journal of task ${layout.prefix}${this.ticket.id} grew unexpectedly`);
+      throw new KvorumError('INTERNAL', `the journal of task ${layout.prefix}${this.queueEntry.id} grew unexpectedly`);
     }
     if (failsIfCancelled && cancel !== undefined) {
       this.isCancelled = true;

@@ -9,10 +9,10 @@ import { DeferredTasks } from './deferred.js';
 import { leaseLostError } from './errors.js';
 import { hasNeverRun, isUnclaimed } from './first-run.js';
 import type { ClaimLimiter, ClaimPermit } from './gate.js';
-import { allLaneIndexes, ReadyLanes, needsOrderingKey, type ClaimableTask } from './lanes.js';
+import { allPartitionIndexes, ReadyQueuePartitions, needsOrderingKey, type ClaimableTask } from './lanes.js';
 import type { QueueWorkers } from './members.js';
 import { tasksPerTransactionMax } from './moves.js';
-import { encodeTicket, noPayload, parseTaskRecord, type Ticket } from './records.js';
+import { encodeQueueEntry, noPayload, parseTaskRecord, type TaskQueueEntry } from './records.js';
 import type { QueueContext } from './settings.js';
 import type { ExecutionSlots } from './slots.js';
 
@@ -20,9 +20,9 @@ import type { ExecutionSlots } from './slots.js';
  * How long a worker's own lanes must be empty before it takes tasks from other lanes. The owners of those
  * lanes usually claim the tasks sooner.
  */
-const stealDelayMs = 50;
+const workStealingDelayMs = 50;
 /** How often a busy worker considers all lanes, so that those of a stalled worker do not starve. */
-const allLanesScanIntervalMs = 1_000;
+const allPartitionsScanIntervalMs = 1_000;
 /** The most claim transactions that a worker sends at once. */
 const concurrentClaimsMax = 8;
 
@@ -38,12 +38,12 @@ export interface ClaimerHost {
 }
 
 export class Claimer {
-  readonly lanes: ReadyLanes;
+  readonly readyPartitions: ReadyQueuePartitions;
   readonly deferredTasks: DeferredTasks;
   /** The ids of claims with an unknown outcome. The session ends, and gives back those that were applied. */
   readonly uncertainTaskIds = new Set<string>();
   readonly #host: ClaimerHost;
-  #ownLanes = allLaneIndexes;
+  #ownPartitionIndexes = allPartitionIndexes;
   /** The most tasks in one transaction. It is lowered while their inputs are large. */
   #tasksPerClaimMax = tasksPerTransactionMax;
   #idleSinceMs: number | undefined;
@@ -54,15 +54,17 @@ export class Claimer {
 
   constructor(host: ClaimerHost) {
     this.#host = host;
-    this.lanes = new ReadyLanes(host.queue, host.reportError, (ticket) => host.workers.acceptsTicket(ticket));
+    this.readyPartitions = new ReadyQueuePartitions(host.queue, host.reportError, (ticket) =>
+      host.workers.acceptsQueueEntry(ticket),
+    );
     this.deferredTasks = new DeferredTasks(host.queue, host.workers);
   }
 
   onWorkersChanged(): void {
     const [rank, workers] = this.#host.workers.rank;
     this.#haveWorkersChanged = true;
-    const workerCount = Math.min(workers, allLaneIndexes.length);
-    this.#ownLanes = allLaneIndexes.filter((lane) => lane % workerCount === rank % workerCount);
+    const workerCount = Math.min(workers, allPartitionIndexes.length);
+    this.#ownPartitionIndexes = allPartitionIndexes.filter((lane) => lane % workerCount === rank % workerCount);
   }
 
   recordCancellation(id: string, revision: number): void {
@@ -74,7 +76,7 @@ export class Claimer {
     const { slots, queue, limiter } = this.#host;
     if (slots.freeSlotCount <= 0) return undefined;
     if (limiter.areLimitsStale) await limiter.refreshLimits();
-    if (this.#haveWorkersChanged) this.lanes.rewind();
+    if (this.#haveWorkersChanged) this.readyPartitions.rewindToSkippedTasks();
     this.#haveWorkersChanged = false;
     if (limiter.isLimited) return this.#claimWithinLimits();
     if (!this.deferredTasks.isEmpty) await this.#claimDeferred();
@@ -84,7 +86,8 @@ export class Claimer {
 
   async #claimWithinLimits(): Promise<number | undefined> {
     const { queue, limiter } = this.#host;
-    if (this.deferredTasks.isEmpty && !this.lanes.mayHaveWork(allLaneIndexes)) return (this.#idleSinceMs = undefined);
+    if (this.deferredTasks.isEmpty && !this.readyPartitions.mayHaveWork(allPartitionIndexes))
+      return (this.#idleSinceMs = undefined);
     const permit = await limiter.requestPermit();
     if (typeof permit !== 'object') return permit;
     if (this.deferredTasks.isEmpty) return this.#claimReady(queue.kv.clock.nowMs(), permit);
@@ -97,7 +100,7 @@ export class Claimer {
       Math.min(this.#host.slots.freeSlotCount, permit?.taskCount ?? Infinity),
     );
     await this.#claimAll(
-      deferred.filter(({ ticket }) => !this.#mustRunAlone(ticket)),
+      deferred.filter(({ queueEntry }) => !this.#mustRunAlone(queueEntry)),
       false,
       permit,
     );
@@ -105,35 +108,36 @@ export class Claimer {
 
   async #claimReady(nowMs: number, permit?: ClaimPermit): Promise<number | undefined> {
     const { slots } = this.#host;
-    let lanes = this.#ownLanes;
-    if (this.lanes.mayHaveWork(lanes)) {
+    let lanes = this.#ownPartitionIndexes;
+    if (this.readyPartitions.mayHaveWork(lanes)) {
       this.#idleSinceMs = undefined;
-      if (nowMs >= this.#nextScanAtMs) [lanes, this.#nextScanAtMs] = [allLaneIndexes, nowMs + allLanesScanIntervalMs];
-    } else if (this.lanes.mayHaveWork(allLaneIndexes)) {
-      const waitMs = (this.#idleSinceMs ??= nowMs) + stealDelayMs - nowMs;
+      if (nowMs >= this.#nextScanAtMs)
+        [lanes, this.#nextScanAtMs] = [allPartitionIndexes, nowMs + allPartitionsScanIntervalMs];
+    } else if (this.readyPartitions.mayHaveWork(allPartitionIndexes)) {
+      const waitMs = (this.#idleSinceMs ??= nowMs) + workStealingDelayMs - nowMs;
       if (waitMs > 0) return waitMs;
-      lanes = allLaneIndexes;
+      lanes = allPartitionIndexes;
     } else {
       this.#idleSinceMs = undefined;
       return undefined;
     }
-    await this.lanes.refill(lanes);
+    await this.readyPartitions.refill(lanes);
     const countMax = Math.min(
       slots.freeSlotCount,
       concurrentClaimsMax * this.#tasksPerClaimMax,
       permit?.taskCount ?? Infinity,
     );
-    const batch = this.lanes.peek(lanes, countMax);
+    const batch = this.readyPartitions.peek(lanes, countMax);
     const [first] = batch;
     if (first === undefined) return 0;
     // The owners of other lanes may be unable to run these tasks, so keep serving those lanes too.
-    const isSelective = ({ ticket }: ClaimableTask): boolean =>
-      ticket.declinedBy !== undefined || (ticket.code ?? 1) > this.#host.workers.lowestCodeVersion;
-    if (lanes === allLaneIndexes && batch.some(isSelective)) this.#nextScanAtMs = 0;
-    const suspectAt = batch.findIndex(({ ticket }) => this.#mustRunAlone(ticket));
+    const isSelective = ({ queueEntry }: ClaimableTask): boolean =>
+      queueEntry.declinedBy !== undefined || (queueEntry.code ?? 1) > this.#host.workers.lowestCodeVersion;
+    if (lanes === allPartitionIndexes && batch.some(isSelective)) this.#nextScanAtMs = 0;
+    const suspectAt = batch.findIndex(({ queueEntry }) => this.#mustRunAlone(queueEntry));
     if (suspectAt === 0 && slots.activeExecutions.size > 0) {
-      this.lanes.reread(first);
-      return allLanesScanIntervalMs;
+      this.readyPartitions.rereadPartition(first);
+      return allPartitionsScanIntervalMs;
     }
     await this.#claimAll(suspectAt < 0 ? batch : batch.slice(0, Math.max(1, suspectAt)), suspectAt === 0, permit);
     return 0;
@@ -143,7 +147,7 @@ export class Claimer {
    * A task that may have crashed earlier workers runs alone, so that it does not use up the attempts of other
    * tasks.
    */
-  #mustRunAlone({ deaths = 0 }: Ticket): boolean {
+  #mustRunAlone({ deaths = 0 }: TaskQueueEntry): boolean {
     return deaths >= (this.#host.queue.attempts > 2 ? 2 : 1);
   }
 
@@ -153,7 +157,7 @@ export class Claimer {
     const claims = await Promise.allSettled(batches.map((batch) => this.#claim(batch, isAlone, permit)));
     this.#cancelRevisionsById = undefined;
     const lost = claims.flatMap((claim) => (claim.status === 'fulfilled' ? claim.value : []));
-    for (const entry of lost) this.lanes.reread(entry);
+    for (const entry of lost) this.readyPartitions.rereadPartition(entry);
     if (lost.length > 0) this.#idleSinceMs = undefined;
     for (const claim of claims) if (claim.status === 'rejected') throw claim.reason;
   }
@@ -167,7 +171,7 @@ export class Claimer {
     const { queue, limiter, workers, fail } = this.#host;
     const registration = queue.layout.workers + workers.ownId;
     const limits = limiter.buildClaimTransition(permit, batch.length);
-    const followers = batch.map((entry) => this.lanes.tasksQueuedBehind(entry));
+    const followers = batch.map((entry) => this.readyPartitions.tasksQueuedBehind(entry));
     try {
       const { succeeded, results, revision } = await queue.kv.txn({
         compare: [{ key: registration, exists: true }, ...limits.compare],
@@ -182,12 +186,13 @@ export class Claimer {
       this.#tasksPerClaimMax = Math.min(tasksPerTransactionMax, this.#tasksPerClaimMax + 1);
       const lost = batch.filter((entry, at) => {
         const [outcome, behind = []] = [results[at]?.transaction, followers[at]];
-        const hasMoved = outcome?.succeeded === true || wasQueuedBehindKey(outcome);
+        const hasMoved = outcome?.succeeded === true || wasQueuedBehindOrderingKey(outcome);
         // If a follower had left, the entry itself may still be in its lane.
-        if (hasMoved || behind.length === 0) for (const gone of [entry, ...behind]) this.lanes.remove(gone);
+        if (hasMoved || behind.length === 0) for (const gone of [entry, ...behind]) this.readyPartitions.remove(gone);
         if (outcome?.succeeded !== true) return !hasMoved;
-        const claimed = this.#toClaimedTask(entry.ticket, outcome.results, revision);
-        const isCancelled = claimed.isCancelled || (this.#cancelRevisionsById?.get(entry.ticket.id) ?? 0) > revision;
+        const claimed = this.#toClaimedTask(entry.queueEntry, outcome.results, revision);
+        const isCancelled =
+          claimed.isCancelled || (this.#cancelRevisionsById?.get(entry.queueEntry.id) ?? 0) > revision;
         this.#host.onClaimed({ ...claimed, isCancelled }, isAlone);
         return false;
       });
@@ -197,7 +202,7 @@ export class Claimer {
       return lost;
     } catch (error) {
       if (!KvorumError.is(error) || error.outcome !== 'none') {
-        for (const { ticket } of batch) this.uncertainTaskIds.add(ticket.id);
+        for (const { queueEntry } of batch) this.uncertainTaskIds.add(queueEntry.id);
         fail(error);
         return [];
       }
@@ -213,29 +218,34 @@ export class Claimer {
    * the step parks the task instead: it moves it to the wait queue of that key. Either way it parks the
    * `followers`, so that a long run of one key leaves its lane in a few round trips.
    */
-  #buildClaimStep({ key, ticket }: ClaimableTask, followers: readonly ClaimableTask[]): Step {
+  #buildClaimStep({ key, queueEntry }: ClaimableTask, followers: readonly ClaimableTask[]): Step {
     const { queue, workers } = this.#host;
     const { layout } = queue;
     const isQueued = { key, exists: true };
     const claim = [
-      { get: layout.recordPrefix + ticket.id },
+      { get: layout.recordPrefix + queueEntry.id },
       // Cancelling a ready task normally ends it at once. A cancellation request can be pending only if the
       // task has run before or holds its ordering key, so only then is it read.
-      ...(ticket.isResumed === true || ticket.holdsKey === true ? [{ get: layout.cancelPrefix + ticket.id }] : []),
+      ...(queueEntry.isResumed === true || queueEntry.holdsKey === true
+        ? [{ get: layout.cancelPrefix + queueEntry.id }]
+        : []),
       { delete: key },
       {
-        put: layout.running + ticket.id,
-        value: encodeTicket({ ...claimedTicket(ticket, queue.codeVersion), worker: workers.ownId }),
+        put: layout.running + queueEntry.id,
+        value: encodeQueueEntry({ ...toClaimedQueueEntry(queueEntry, queue.codeVersion), worker: workers.ownId }),
       },
     ];
-    if (!needsOrderingKey(ticket)) return { transaction: { compare: [isQueued], success: claim } };
-    const counter = layout.orderingKeyPrefix + ticket.key;
-    const waiters = layout.waitersPrefix(ticket.key);
+    if (!needsOrderingKey(queueEntry)) return { transaction: { compare: [isQueued], success: claim } };
+    const counter = layout.orderingKeyPrefix + queueEntry.key;
+    const waiters = layout.orderingKeyWaitersPrefix(queueEntry.key);
     const toWaiters = (entries: readonly ClaimableTask[]): Step[] =>
-      entries.flatMap((entry) => [{ delete: entry.key }, { putStamped: waiters, value: encodeTicket(entry.ticket) }]);
+      entries.flatMap((entry) => [
+        { delete: entry.key },
+        { putStamped: waiters, value: encodeQueueEntry(entry.queueEntry) },
+      ]);
     const count = followers.length + 1;
     const areQueued = [isQueued, ...followers.map((entry) => ({ key: entry.key, exists: true }))];
-    const park = [...toWaiters([{ key, ticket }, ...followers]), { increment: counter, by: count }];
+    const park = [...toWaiters([{ key, queueEntry }, ...followers]), { increment: counter, by: count }];
     return {
       transaction: {
         compare: [...areQueued, { key: counter, exists: false }],
@@ -245,10 +255,10 @@ export class Claimer {
     };
   }
 
-  #toClaimedTask(ticket: Ticket, [stored, cancel]: readonly StepResult[], revision: number): ClaimedTask {
+  #toClaimedTask(ticket: TaskQueueEntry, [stored, cancel]: readonly StepResult[], revision: number): ClaimedTask {
     const { codeVersion, layout } = this.#host.queue;
     const claimed = {
-      ticket: claimedTicket(ticket, codeVersion),
+      queueEntry: toClaimedQueueEntry(ticket, codeVersion),
       revision,
       isCancelled: cancel?.entry !== undefined,
     };
@@ -268,7 +278,7 @@ function splitClaims(entries: readonly ClaimableTask[], countMax: number): Claim
   let nested = 0;
   for (const entry of entries) {
     // An entry that needs its key uses a second nested transaction.
-    const needed = needsOrderingKey(entry.ticket) ? 2 : 1;
+    const needed = needsOrderingKey(entry.queueEntry) ? 2 : 1;
     const last = batches.at(-1);
     const fits = last !== undefined && last.length < countMax && nested + needed <= tasksPerTransactionMax;
     if (fits) last.push(entry);
@@ -279,7 +289,7 @@ function splitClaims(entries: readonly ClaimableTask[], countMax: number): Claim
 }
 
 /** The attempt is counted at the claim, so that a task that kills its process runs out of attempts too. */
-function claimedTicket(ticket: Ticket, ownCodeVersion: number): ClaimedTask['ticket'] {
+function toClaimedQueueEntry(ticket: TaskQueueEntry, ownCodeVersion: number): ClaimedTask['queueEntry'] {
   return {
     ...ticket,
     attempt: (ticket.attempt ?? 0) + 1,
@@ -288,6 +298,6 @@ function claimedTicket(ticket: Ticket, ownCodeVersion: number): ClaimedTask['tic
   };
 }
 
-function wasQueuedBehindKey(outcome: TransactionOutcome | undefined): boolean {
+function wasQueuedBehindOrderingKey(outcome: TransactionOutcome | undefined): boolean {
   return outcome?.results[0]?.transaction?.succeeded === true;
 }

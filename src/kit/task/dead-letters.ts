@@ -10,9 +10,9 @@ import type { DeadLetterChanges, DeadLetterOptions, DeadLetterPage, DeadLetterSe
 
 /** How many tasks are read or changed at once. */
 const concurrentRequestsMax = 32;
-const refusalsMax = 100;
+const reportedRefusalsMax = 100;
 
-export const selectionNames = ['after', 'limit', 'where'] as const;
+export const selectionOptionNames = ['after', 'limit', 'where'] as const;
 
 export async function readDeadLetters(
   kv: TaskReader,
@@ -28,9 +28,9 @@ export async function readDeadLetters(
   for (let at = 0; at < page.length; at += concurrentRequestsMax) {
     const described = page.slice(at, at + concurrentRequestsMax).map(async (entry) => {
       const place = await findLocation(kv, layout, 'dead', entry);
-      const stored = await kv.get(layout.recordPrefix + place.ticket.id);
+      const stored = await kv.get(layout.recordPrefix + place.queueEntry.id);
       const record = stored && parseTaskRecord(stored);
-      return record?.header.outcome === 'dead' ? [buildStatus(place.ticket.id, record, place)] : [];
+      return record?.header.outcome === 'dead' ? [buildStatus(place.queueEntry.id, record, place)] : [];
     });
     tasks.push(...(await Promise.all(described)).flat());
   }
@@ -53,7 +53,7 @@ export async function changeDeadLetters(
       if (await change(id)) changed++;
     } catch (error) {
       if (!KvorumError.is(error, 'CONFLICT')) throw error;
-      if (refused++ < refusalsMax) refusals.push({ id, message: error.message });
+      if (refused++ < reportedRefusalsMax) refusals.push({ id, message: error.message });
     }
   };
   for (let left = limit; left > 0; left -= concurrentRequestsMax) {

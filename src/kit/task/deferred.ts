@@ -4,7 +4,7 @@
 import { needsOtherCodeVersion } from './first-run.js';
 import type { ClaimableTask } from './lanes.js';
 import type { QueueWorkers } from './members.js';
-import { parseTaskRecord, parseTicket } from './records.js';
+import { parseTaskRecord, parseQueueEntry } from './records.js';
 import type { QueueContext } from './settings.js';
 
 /** A task that is not noted is delayed again within seconds, so nothing is lost above this limit. */
@@ -36,10 +36,14 @@ export class DeferredTasks {
     for (const key of keys) this.#deferredKeys.delete(key);
     const examined = (await kv.getMany(keys)).map(async (entry): Promise<ClaimableTask[]> => {
       if (entry === undefined) return [];
-      const ticket = parseTicket(entry);
-      if (ticket.isResumed !== true || ticket.declinedBy?.includes(this.#workers.ownId) === true) return [];
-      const record = this.#workers.acceptsTicket(ticket) ? await kv.get(layout.recordPrefix + ticket.id) : undefined;
-      return record && needsOtherCodeVersion(parseTaskRecord(record).header) ? [{ key: entry.keyText, ticket }] : [];
+      const queueEntry = parseQueueEntry(entry);
+      if (queueEntry.isResumed !== true || queueEntry.declinedBy?.includes(this.#workers.ownId) === true) return [];
+      const record = this.#workers.acceptsQueueEntry(queueEntry)
+        ? await kv.get(layout.recordPrefix + queueEntry.id)
+        : undefined;
+      return record && needsOtherCodeVersion(parseTaskRecord(record).header)
+        ? [{ key: entry.keyText, queueEntry }]
+        : [];
     });
     return (await Promise.all(examined)).flat();
   }

@@ -16,7 +16,7 @@ export interface ParentLink {
   readonly createdMs: number;
 }
 
-export interface Envelope {
+export interface TaskInputEnvelope {
   readonly format: number;
   /** Mixed into the ids that the handler generates. */
   readonly nonce?: string | undefined;
@@ -28,7 +28,7 @@ export interface Envelope {
 }
 
 export interface EnvelopeContent {
-  readonly envelope: Envelope | undefined;
+  readonly envelope: TaskInputEnvelope | undefined;
   readonly input: Uint8Array;
 }
 
@@ -50,13 +50,13 @@ export function unwrapEnvelope(record: StoredRecord<TaskRecord>): EnvelopeConten
   if (envelopeMarker.some((byte, at) => payload[start + at] !== byte)) return { envelope: undefined, input: payload };
   const end = payload.indexOf(newlineByte, start);
   const line = payload.subarray(start + envelopeMarker.length, Math.max(end, 0));
-  const envelope = tryParseRecord<Envelope>(line, { format: 'number' });
+  const envelope = tryParseRecord<TaskInputEnvelope>(line, { format: 'number' });
   if (envelope === undefined) return { envelope: { format: Infinity }, input: payload };
   return { envelope, input: concatBytes([payload.subarray(0, start), payload.subarray(end + 1)]) };
 }
 
 /** Returns the payload for a record whose payload is the bare input. */
-export function wrapInEnvelope(record: StoredRecord<TaskRecord>, envelope: Envelope): Uint8Array {
+export function wrapInEnvelope(record: StoredRecord<TaskRecord>, envelope: TaskInputEnvelope): Uint8Array {
   const { payload } = record;
   const start = valueOffset(record);
   const line = toBytes(`${JSON.stringify(envelope)}\n`);

@@ -7,7 +7,7 @@ import type { DetachedCommit } from '../../client/internal.js';
 import { backoffMs } from '../common/backoff.js';
 import { isTransient } from '../common/commit.js';
 import { describeError } from '../common/errors.js';
-import { schemalessFormat } from '../common/values.js';
+import { schemalessSerializer } from '../common/values.js';
 import { cancelChildren } from './children.js';
 import type { Claim } from './claim.js';
 import { rethrowAsFatal, interruptedError, isRetriable, JournalMismatch, requestedDelayMs } from './errors.js';
@@ -44,7 +44,7 @@ export class TaskExecution {
     this.claim = claim;
     this.#host = host;
     this.#callCounter = calls;
-    this.#id = host.queue.layout.prefix + claim.ticket.id;
+    this.#id = host.queue.layout.prefix + claim.queueEntry.id;
   }
 
   /** Has no effect on an undo, which must finish. */
@@ -109,12 +109,12 @@ export class TaskExecution {
         const succeeded = claim.succeed(result, draft);
         // Free the worker's capacity early, unless more work may follow: after a conflict the handler runs
         // again, and handing over an ordering key or notifying a parent may take a read first.
-        if (!canConflict && claim.ticket.key === undefined && !claim.hasParent) this.#callCounter.markFinishing();
+        if (!canConflict && claim.queueEntry.key === undefined && !claim.hasParent) this.#callCounter.markFinishing();
         return succeeded;
       }
       this.#steps = steps.reachedSteps;
       if (steps.reachedSteps.every(({ confirm }) => confirm === undefined)) return claim.succeed(result);
-      await claim.recordDecision('confirm', result, undefined);
+      await claim.recordSagaDecision('confirm', result, undefined);
       return true;
     };
     try {
@@ -145,7 +145,7 @@ export class TaskExecution {
         return outputFormat.encode('the result of task', this.#id, value);
       } catch (error) {
         const isMismatch =
-          isContinued && outputFormat !== schemalessFormat && KvorumError.is(error, 'INVALID_ARGUMENT');
+          isContinued && outputFormat !== schemalessSerializer && KvorumError.is(error, 'INVALID_ARGUMENT');
         throw isMismatch ? JournalMismatch.causedBy(error) : error;
       }
     });
@@ -163,11 +163,11 @@ export class TaskExecution {
   #callHandler(tx: TransactionScope, run: HandlerRun, steps: StepRunner): unknown {
     const { queue, handler } = this.#host;
     const input = rethrowAsFatal(() => queue.inputFormat.decode(this.#id, this.claim.input));
-    const { codeVersion, ticket } = this.claim;
+    const { codeVersion, queueEntry } = this.claim;
     return handler(input, {
       tx,
       id: this.#id,
-      attempt: ticket.attempt,
+      attempt: queueEntry.attempt,
       code: codeVersion,
       signal: run.signal,
       ...steps.createStepFunctions(tx),
@@ -198,7 +198,7 @@ export class TaskExecution {
       await this.#endWithoutResult(error, []);
       return false;
     }
-    await claim.recordDecision('undo', schemalessFormat.encode('undo', this.#id, error), error);
+    await claim.recordSagaDecision('undo', schemalessSerializer.encode('undo', this.#id, error), error);
     return true;
   }
 
@@ -217,7 +217,7 @@ export class TaskExecution {
     const { claim } = this;
     const { attempts } = this.#host.queue;
     if (this.#hasNewerInput()) return this.#declineNewerInput();
-    if (claim.ticket.isOrphan === true && claim.attempt > attempts) {
+    if (claim.queueEntry.isOrphan === true && claim.attempt > attempts) {
       // The worker died during the last attempt. Back off, so that an undo that kills its process does not
       // cause a tight crash loop.
       return claim.retryLater(this.#backoffMs(), this.#attemptsExhaustedError(), { isCounted: false, isStuck: true });
@@ -248,10 +248,10 @@ export class TaskExecution {
 
   /** The steps that the dead letter of an undone saga keeps. */
   #buildHistory(reached: readonly ReachedStep[]): StepState[] {
-    const { journal, ticket } = this.claim;
+    const { journal, queueEntry } = this.claim;
     const steps = journal.allSteps();
     // A worker of 0.2.0 may have begun the next step without recording that.
-    const next = ticket.isResumed === true ? reached[steps.length] : undefined;
+    const next = queueEntry.isResumed === true ? reached[steps.length] : undefined;
     if (next === undefined) return steps;
     return [...steps, { name: next.name, round: journal.roundAt(steps.length), state: 'begun' }];
   }
@@ -345,7 +345,7 @@ export class TaskExecution {
 
   /** The error to record for a task that has no attempts left, and whose last attempt recorded no error. */
   #attemptsExhaustedError(): TaskFailure {
-    const { deaths = 0, attempt } = this.claim.ticket;
+    const { deaths = 0, attempt } = this.claim.queueEntry;
     const message = `no attempts are left: its worker died or lost its lease in ${deaths} of ${attempt - 1} attempts`;
     return this.#reportFailure(new Error(message), this.claim.journal.unfinishedStepName);
   }
@@ -369,5 +369,5 @@ function toMismatchUnlessRetry(error: unknown): unknown {
 
 /** The error that caused an undo. The record's own error may be that of a later, failed undo. */
 function decodeUndoCause(payload: Uint8Array): TaskFailure | undefined {
-  return schemalessFormat.decode('', payload) as TaskFailure | undefined;
+  return schemalessSerializer.decode('', payload) as TaskFailure | undefined;
 }

@@ -1,7 +1,7 @@
 // Determines whether a task has run, and whether it only waits for other code. Both must also hold for the tickets and
 // records that workers of 0.2.0 write. This file has no Node imports.
 
-import type { TaskRecord, Ticket } from './records.js';
+import type { TaskRecord, TaskQueueEntry } from './records.js';
 
 /**
  * The error of a task whose input its worker could not read. The text is part of the stored format: 0.2.0 leaves
@@ -11,12 +11,12 @@ export const newerInputMessage =
   'the input has a newer version or type than this worker knows; it waits for a newer worker';
 
 /** Whether no worker has claimed the task, as far as its ticket shows. */
-export function isUnclaimed({ attempt = 0, isResumed }: Ticket): boolean {
+export function isUnclaimed({ attempt = 0, isResumed }: TaskQueueEntry): boolean {
   return attempt === 0 && isResumed !== true;
 }
 
 /** Whether no handler has been called for the task. */
-export function hasNeverRun(ticket: Ticket, { error }: TaskRecord): boolean {
+export function hasNeverRun(ticket: TaskQueueEntry, { error }: TaskRecord): boolean {
   if (isUnclaimed(ticket)) return true;
   return ticket.code === undefined && ticket.attempt === 0 && error?.message === newerInputMessage;
 }

@@ -8,7 +8,7 @@ import { isLimited, isPaused, parseLimits, type StoredLimits } from './limits.js
 import type { TaskTransition } from './moves.js';
 import { watchKeys } from './notifications.js';
 import type { QueueContext } from './settings.js';
-import { addStarts, countStarts, trimStarts, type StartLog } from './start-log.js';
+import { addStarts, countStarts, trimStarts, type RecentTaskStarts } from './start-log.js';
 
 /** The longest wait for the rate. It limits how late a claim is if the wall clock jumps forward. */
 const recheckMsMax = 10_000;
@@ -16,8 +16,8 @@ const recheckMsMax = 10_000;
 /** Allows one transaction to claim up to `count` tasks of a limited queue. */
 export interface ClaimPermit {
   readonly taskCount: number;
-  readonly gateRevision: number;
-  readonly startLog: StartLog;
+  readonly claimGateKeyRevision: number;
+  readonly recentTaskStarts: RecentTaskStarts;
 }
 
 export interface ClaimLimiterHost {
@@ -39,11 +39,11 @@ export class ClaimLimiter {
   #isAtRunningLimit = false;
   /** The monotonic time before which the rate allows no claim. */
   #rateLimitedUntilMs = 0;
-  #runningWatch: AbortController | undefined;
+  #runningTasksWatch: AbortController | undefined;
 
   constructor(host: ClaimLimiterHost) {
     this.#host = host;
-    host.signal.addEventListener('abort', () => this.#runningWatch?.abort());
+    host.signal.addEventListener('abort', () => this.#runningTasksWatch?.abort());
   }
 
   get isLimited(): boolean {
@@ -62,7 +62,7 @@ export class ClaimLimiter {
       throw error;
     }
     [this.#isAtRunningLimit, this.#rateLimitedUntilMs] = [false, 0];
-    this.#setRunningWatch(this.#limits.running !== undefined && !this.#host.signal.aborted);
+    this.#setRunningTasksWatch(this.#limits.running !== undefined && !this.#host.signal.aborted);
   }
 
   /** Returns a permit, or how long to wait for one; `undefined` waits for `onCapacityAvailable` or for new limits. */
@@ -73,10 +73,10 @@ export class ClaimLimiter {
     if (this.#rateLimitedUntilMs > kv.clock.nowMs()) return this.#rateLimitedUntilMs - kv.clock.nowMs();
     const [gate] = await Promise.all([kv.get(layout.claimGateKey), clusterClock.sync()]);
     const nowMs = clusterClock.wallMs();
-    const startLog = perMs === 0 ? [] : trimStarts(parseStarts(gate), perMs, nowMs);
-    const startsLeft = startsMax - countStarts(startLog);
+    const recentTaskStarts = perMs === 0 ? [] : trimStarts(parseRecentTaskStarts(gate), perMs, nowMs);
+    const startsLeft = startsMax - countStarts(recentTaskStarts);
     if (startsLeft <= 0) {
-      const waitMs = Math.min((startLog[0]?.[0] ?? nowMs) + perMs - nowMs, recheckMsMax);
+      const waitMs = Math.min((recentTaskStarts[0]?.[0] ?? nowMs) + perMs - nowMs, recheckMsMax);
       this.#rateLimitedUntilMs = kv.clock.nowMs() + waitMs;
       return waitMs;
     }
@@ -84,7 +84,7 @@ export class ClaimLimiter {
       startsLeft,
       running === undefined ? Infinity : await this.#countFreeRunningSlots(running),
     );
-    return taskCount > 0 ? { taskCount, gateRevision: gate?.modRevision ?? 0, startLog } : undefined;
+    return taskCount > 0 ? { taskCount, claimGateKeyRevision: gate?.modRevision ?? 0, recentTaskStarts } : undefined;
   }
 
   /** What the transaction that claims `count` tasks must add. Every claim compares the limits that it has followed. */
@@ -93,9 +93,9 @@ export class ClaimLimiter {
     const limits = { key: layout.limitsKey, modRevision: this.#limitsRevision };
     if (permit === undefined) return { compare: [limits], success: [] };
     const { perMs } = this.#limits;
-    const starts = perMs === undefined ? [] : addStarts(permit.startLog, count, perMs, clusterClock.wallMs());
+    const starts = perMs === undefined ? [] : addStarts(permit.recentTaskStarts, count, perMs, clusterClock.wallMs());
     return {
-      compare: [limits, { key: layout.claimGateKey, modRevision: permit.gateRevision }],
+      compare: [limits, { key: layout.claimGateKey, modRevision: permit.claimGateKeyRevision }],
       success: [{ put: layout.claimGateKey, value: JSON.stringify({ starts }) }],
     };
   }
@@ -107,7 +107,7 @@ export class ClaimLimiter {
   async refundUnusedStarts(permit: ClaimPermit, count: number, revision: number): Promise<void> {
     if (this.#limits.perMs === undefined) return;
     await this.#host.queue.kv
-      .txn(this.buildClaimTransition({ ...permit, gateRevision: revision }, count))
+      .txn(this.buildClaimTransition({ ...permit, claimGateKeyRevision: revision }, count))
       .catch(() => undefined);
   }
 
@@ -123,25 +123,25 @@ export class ClaimLimiter {
     }
   }
 
-  #setRunningWatch(isWanted: boolean): void {
+  #setRunningTasksWatch(isWanted: boolean): void {
     if (!isWanted) {
-      this.#runningWatch?.abort();
-      this.#runningWatch = undefined;
+      this.#runningTasksWatch?.abort();
+      this.#runningTasksWatch = undefined;
     }
-    if (!isWanted || this.#runningWatch !== undefined) return;
+    if (!isWanted || this.#runningTasksWatch !== undefined) return;
     const { queue, onCapacityAvailable, fail } = this.#host;
     const onEvent = (): void => {
       this.#isAtRunningLimit = false;
       onCapacityAvailable();
     };
     const wanted = { prefixes: [queue.layout.running], filter: 'deletes', onStart: onEvent, onEvent } as const;
-    this.#runningWatch = new AbortController();
-    watchKeys(queue.kv, wanted, this.#runningWatch.signal).catch(fail);
+    this.#runningTasksWatch = new AbortController();
+    watchKeys(queue.kv, wanted, this.#runningTasksWatch.signal).catch(fail);
   }
 }
 
-function parseStarts(entry: Entry | undefined): StartLog {
+function parseRecentTaskStarts(entry: Entry | undefined): RecentTaskStarts {
   return entry === undefined
     ? []
-    : parseRecord<{ starts: StartLog }>(entry, 'the recent claims of a queue', { starts: 'object' }).starts;
+    : parseRecord<{ starts: RecentTaskStarts }>(entry, 'the recent claims of a queue', { starts: 'object' }).starts;
 }

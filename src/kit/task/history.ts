@@ -4,7 +4,7 @@
 
 import type { Kvorum, PutStep } from '../../client/index.js';
 import { readPages } from '../common/pages.js';
-import type { Envelope } from './envelope.js';
+import type { TaskInputEnvelope } from './envelope.js';
 import type { StepState } from './journal.js';
 import { prefixRangeEnd, type TaskKeys } from './layout.js';
 import { encodeStoredRecord, noPayload, parseTaskRecord, type TaskRecord } from './records.js';
@@ -20,7 +20,7 @@ export function readCurrentHistory(
   layout: TaskKeys,
   id: string,
   { createdMs, outcome, decision, round = 0 }: TaskRecord,
-  envelope: Envelope | undefined,
+  envelope: TaskInputEnvelope | undefined,
 ): string | undefined {
   const written = envelope?.history ?? (outcome === 'dead' && decision === 'undo' ? round : undefined);
   return written === undefined ? undefined : layout.historyPrefix(id, createdMs, written);
@@ -30,7 +30,7 @@ export function readCurrentHistory(
 export function buildHistoryWrites(layout: TaskKeys, history: string, steps: readonly StepState[]): PutStep[][] {
   const batches: PutStep[][] = [];
   let bytes = Infinity;
-  for (const [index, { state, result = noPayload, isInherited: _, ...rest }] of steps.entries()) {
+  for (const [index, { state, result = noPayload, isFromHistory: _, ...rest }] of steps.entries()) {
     const header = { state: state === 'confirmed' ? 'done' : state, ...rest } as const;
     const payload = header.state === 'done' ? result : noPayload;
     const put = layout.historyEntryKey(history, index);

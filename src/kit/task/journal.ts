@@ -12,7 +12,7 @@ export interface StepState<Result = Uint8Array> extends StepTimes {
   /** Present once `run` has finished. */
   readonly result?: Result | undefined;
   /** It comes from the history, and the journal does not mention it. */
-  readonly isInherited?: boolean;
+  readonly isFromHistory?: boolean;
 }
 
 export function stepId(taskId: string, index: number, step: Pick<StepState, 'name' | 'round'>): string {
@@ -20,7 +20,7 @@ export function stepId(taskId: string, index: number, step: Pick<StepState, 'nam
 }
 
 /** The index of the first finished step that follows an undone one, or -1. */
-export function firstDependentStep(history: readonly Pick<HistoryEntry, 'state'>[]): number {
+export function firstFinishedStepAfterUndone(history: readonly Pick<HistoryEntry, 'state'>[]): number {
   const undoneAt = history.findIndex(({ state }) => state === 'undone');
   return undoneAt < 0 ? -1 : history.findIndex(({ state }, index) => index > undoneAt && state === 'done');
 }
@@ -40,7 +40,7 @@ export class Journal<Result = Uint8Array> {
   /** The steps that count in this round. It has gaps where steps of the history must run again. */
   readonly #steps: (StepState<Result> | undefined)[] = [];
   /** The number of steps in the history up to the last one that counts. */
-  #inheritedLength = 0;
+  #inheritedStepCount = 0;
 
   constructor({ round = 0, repeatFrom = Infinity }: TaskRecord) {
     this.#round = round;
@@ -50,11 +50,11 @@ export class Journal<Result = Uint8Array> {
   /** Adds the next step of the history. The history comes before the journal. */
   addHistoryEntry(entry: HistoryEntry, result: Result): void {
     const { state } = entry;
-    const step = { ...entry, result: state === 'done' ? result : undefined, isInherited: true };
+    const step = { ...entry, result: state === 'done' ? result : undefined, isFromHistory: true };
     const index = this.#history.push(step) - 1;
     if (state === 'undone' || (state === 'done' && index >= this.#repeatFromIndex)) return;
     this.#steps[index] = step;
-    this.#inheritedLength = index + 1;
+    this.#inheritedStepCount = index + 1;
   }
 
   /** Applies the next entry of the journal. */
@@ -67,7 +67,7 @@ export class Journal<Result = Uint8Array> {
       name,
       round: before?.round ?? this.#round,
       wait: wait ?? before?.wait,
-      isInherited: false,
+      isFromHistory: false,
     };
     if (kind === 'decision') this.decisionPayload = payload;
     else if (kind === 'begin' || kind === 'wait')
@@ -85,13 +85,13 @@ export class Journal<Result = Uint8Array> {
 
   /** The name of the step that was begun in this round and has not finished. */
   get unfinishedStepName(): string | undefined {
-    return this.#steps.find((step) => step?.state === 'begun' && step.isInherited !== true)?.name;
+    return this.#steps.find((step) => step?.state === 'begun' && step.isFromHistory !== true)?.name;
   }
 
   /** What the step at `index` waits for, if it has suspended the task in this round and has not finished. */
   unfinishedWaitAt(index: number): TaskWait | undefined {
     const step = this.#steps[index];
-    return step?.state === 'begun' && step.isInherited !== true ? step.wait : undefined;
+    return step?.state === 'begun' && step.isFromHistory !== true ? step.wait : undefined;
   }
 
   /** Whether a step has used the task's mailbox. */
@@ -113,7 +113,7 @@ export class Journal<Result = Uint8Array> {
    * kept step would move to another index and run again.
    */
   nameAt(index: number): string | undefined {
-    return (this.#steps[index] ?? (index < this.#inheritedLength ? this.#history[index] : undefined))?.name;
+    return (this.#steps[index] ?? (index < this.#inheritedStepCount ? this.#history[index] : undefined))?.name;
   }
 
   /**
@@ -121,10 +121,10 @@ export class Journal<Result = Uint8Array> {
    * It need not reach an inherited step once an earlier one runs again, because that may return another result.
    */
   requiresMoreStepsThan(count: number): boolean {
-    if (this.#steps.slice(count).some((step) => step !== undefined && step.isInherited !== true)) return true;
+    if (this.#steps.slice(count).some((step) => step !== undefined && step.isFromHistory !== true)) return true;
     const isReplayed = (step: StepState<Result> | undefined): boolean =>
-      step?.isInherited === true && step.state === 'done';
-    return count < this.#inheritedLength && Array.from(this.#steps.slice(0, count)).every(isReplayed);
+      step?.isFromHistory === true && step.state === 'done';
+    return count < this.#inheritedStepCount && Array.from(this.#steps.slice(0, count)).every(isReplayed);
   }
 
   /** Every step of this round, and of the history where this round has not replaced it. */

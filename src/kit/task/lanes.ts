@@ -2,15 +2,15 @@
 // and up to two buffered pages for each lane. The position advances only past tasks that have left the lane,
 // so reads do not scan the keys that earlier claims deleted.
 
-import { prefixRangeEnd, laneCount, stampDigits } from './layout.js';
-import { parseTicket, type Ticket } from './records.js';
+import { prefixRangeEnd, queuePartitionCount, revisionStampDigits } from './layout.js';
+import { parseQueueEntry, type TaskQueueEntry } from './records.js';
 import type { QueueContext } from './settings.js';
 
 const pageSize = 64;
 /** With this many buffered tasks behind its first, an ordering key is busy. */
-const busyKeyBacklogMin = 8;
+const busyOrderingKeyBacklogMin = 8;
 
-interface Lane {
+interface QueuePartition {
   readonly prefix: string;
   /** The first key that has not been read. */
   nextReadKey: string;
@@ -24,48 +24,50 @@ interface Lane {
 /** A task, and the key from which a claim takes it. */
 export interface ClaimableTask {
   readonly key: string;
-  readonly ticket: Ticket;
-  readonly lane?: Lane;
+  readonly queueEntry: TaskQueueEntry;
+  readonly partition?: QueuePartition;
 }
 
 /** A ready task. */
 export interface ReadyTask extends ClaimableTask {
-  readonly stamp: string;
-  readonly lane: Lane;
+  readonly revisionStamp: string;
+  readonly partition: QueuePartition;
 }
 
-export const allLaneIndexes: readonly number[] = Array.from({ length: laneCount }, (_, index) => index);
+export const allPartitionIndexes: readonly number[] = Array.from({ length: queuePartitionCount }, (_, index) => index);
 
 /** Whether claiming the task means taking its ordering key, or waiting for it. */
-export function needsOrderingKey(ticket: Ticket): ticket is Ticket & { readonly key: string } {
+export function needsOrderingKey(ticket: TaskQueueEntry): ticket is TaskQueueEntry & { readonly key: string } {
   return ticket.key !== undefined && ticket.holdsKey !== true;
 }
 
-export class ReadyLanes {
+export class ReadyQueuePartitions {
   readonly #queue: QueueContext;
   readonly #reportError: (error: unknown) => void;
-  readonly #acceptsTicket: (ticket: Ticket) => boolean;
-  readonly #lanes: readonly Lane[];
+  readonly #acceptsQueueEntry: (ticket: TaskQueueEntry) => boolean;
+  readonly #partitions: readonly QueuePartition[];
 
-  constructor(queue: QueueContext, report: (error: unknown) => void, accepts: (ticket: Ticket) => boolean) {
-    this.#acceptsTicket = accepts;
+  constructor(queue: QueueContext, report: (error: unknown) => void, accepts: (ticket: TaskQueueEntry) => boolean) {
+    this.#acceptsQueueEntry = accepts;
     this.#queue = queue;
     this.#reportError = report;
-    this.#lanes = allLaneIndexes.map((index) => {
-      const prefix = queue.layout.lanePrefix(index);
+    this.#partitions = allPartitionIndexes.map((index) => {
+      const prefix = queue.layout.partitionPrefix(index);
       return { prefix, nextReadKey: prefix, bufferedTasks: [], mayHaveMore: true };
     });
   }
 
   /** Notes that a key was added to a lane or, without a key, that any may have been. */
   onTaskAdded(key?: string): void {
-    for (const lane of this.#lanes) {
+    for (const lane of this.#partitions) {
       if (key === undefined || (key.startsWith(lane.prefix) && key >= lane.nextReadKey)) lane.mayHaveMore = true;
     }
   }
 
   mayHaveWork(indexes: readonly number[]): boolean {
-    return this.#lanesAt(indexes).some(({ bufferedTasks, mayHaveMore }) => bufferedTasks.length > 0 || mayHaveMore);
+    return this.#partitionsAt(indexes).some(
+      ({ bufferedTasks, mayHaveMore }) => bufferedTasks.length > 0 || mayHaveMore,
+    );
   }
 
   /**
@@ -73,11 +75,11 @@ export class ReadyLanes {
    * same round trip.
    */
   async refill(indexes: readonly number[]): Promise<void> {
-    const low = this.#lanesAt(indexes).filter(
+    const low = this.#partitionsAt(indexes).filter(
       ({ bufferedTasks, mayHaveMore }) => bufferedTasks.length < pageSize && mayHaveMore,
     );
     if (!low.some(({ bufferedTasks }) => bufferedTasks.length === 0)) return;
-    for (const read of await Promise.allSettled(low.map((lane) => this.#readLane(lane)))) {
+    for (const read of await Promise.allSettled(low.map((lane) => this.#readPartition(lane)))) {
       if (read.status === 'rejected') throw read.reason;
     }
   }
@@ -88,41 +90,41 @@ export class ReadyLanes {
    * another worker has claimed and given back can be buffered twice.
    */
   peek(indexes: readonly number[], countMax: number): ReadyTask[] {
-    const heads = this.#lanesAt(indexes).map(({ bufferedTasks }) => ({ buffer: bufferedTasks, position: 0 }));
+    const heads = this.#partitionsAt(indexes).map(({ bufferedTasks }) => ({ buffer: bufferedTasks, position: 0 }));
     const [batch, keys]: [ReadyTask[], Set<string>] = [[], new Set()];
     const ids = new Set<string>();
     while (batch.length < countMax) {
       const entry = takeOldest(heads);
       if (entry === undefined) break;
-      if (needsOrderingKey(entry.ticket)) {
-        if (keys.has(entry.ticket.key)) continue;
-        keys.add(entry.ticket.key);
+      if (needsOrderingKey(entry.queueEntry)) {
+        if (keys.has(entry.queueEntry.key)) continue;
+        keys.add(entry.queueEntry.key);
       }
-      if (ids.has(entry.ticket.id)) continue;
-      ids.add(entry.ticket.id);
+      if (ids.has(entry.queueEntry.id)) continue;
+      ids.add(entry.queueEntry.id);
       batch.push(entry);
     }
     return batch;
   }
 
   /** The buffered entries that wait behind `entry` for its ordering key, if that key is busy. */
-  tasksQueuedBehind({ key, ticket, lane }: ClaimableTask): ReadyTask[] {
-    if (lane === undefined || !needsOrderingKey(ticket)) return [];
-    const later = lane.bufferedTasks.filter(
-      (other) => other.ticket.key === ticket.key && needsOrderingKey(other.ticket) && other.key > key,
+  tasksQueuedBehind({ key, queueEntry, partition }: ClaimableTask): ReadyTask[] {
+    if (partition === undefined || !needsOrderingKey(queueEntry)) return [];
+    const later = partition.bufferedTasks.filter(
+      (other) => other.queueEntry.key === queueEntry.key && needsOrderingKey(other.queueEntry) && other.key > key,
     );
-    return later.length < busyKeyBacklogMin ? [] : later;
+    return later.length < busyOrderingKeyBacklogMin ? [] : later;
   }
 
   /** Forgets an entry that has left its lane. */
-  remove({ key, lane }: ClaimableTask): void {
-    const at = lane?.bufferedTasks.findIndex((entry) => entry.key === key) ?? -1;
-    if (at >= 0) lane?.bufferedTasks.splice(at, 1);
+  remove({ key, partition }: ClaimableTask): void {
+    const at = partition?.bufferedTasks.findIndex((entry) => entry.key === key) ?? -1;
+    if (at >= 0) partition?.bufferedTasks.splice(at, 1);
   }
 
   /** Reads the entries again that were passed over. It must not be called during a read or a claim. */
-  rewind(): void {
-    for (const lane of this.#lanes) {
+  rewindToSkippedTasks(): void {
+    for (const lane of this.#partitions) {
       if (lane.firstSkippedKey === undefined) continue;
       const first = lane.bufferedTasks[0]?.key ?? lane.nextReadKey;
       lane.nextReadKey = first < lane.firstSkippedKey ? first : lane.firstSkippedKey;
@@ -133,47 +135,52 @@ export class ReadyLanes {
   }
 
   /** Drops the buffer of an entry's lane because another worker takes from it, and reads that part again. */
-  reread({ lane }: ClaimableTask): void {
-    if (lane === undefined) return;
-    const [first] = lane.bufferedTasks;
+  rereadPartition({ partition }: ClaimableTask): void {
+    if (partition === undefined) return;
+    const [first] = partition.bufferedTasks;
     if (first === undefined) return;
-    lane.nextReadKey = first.key;
-    lane.bufferedTasks = [];
-    lane.mayHaveMore = true;
+    partition.nextReadKey = first.key;
+    partition.bufferedTasks = [];
+    partition.mayHaveMore = true;
   }
 
-  #lanesAt(indexes: readonly number[]): Lane[] {
-    return this.#lanes.filter((_, index) => indexes.includes(index));
+  #partitionsAt(indexes: readonly number[]): QueuePartition[] {
+    return this.#partitions.filter((_, index) => indexes.includes(index));
   }
 
-  async #readLane(lane: Lane): Promise<void> {
-    lane.mayHaveMore = false;
-    const range = this.#queue.kv.range({ start: lane.nextReadKey, end: prefixRangeEnd(lane.prefix), limit: pageSize });
+  async #readPartition(partition: QueuePartition): Promise<void> {
+    partition.mayHaveMore = false;
+    const range = this.#queue.kv.range({
+      start: partition.nextReadKey,
+      end: prefixRangeEnd(partition.prefix),
+      limit: pageSize,
+    });
     const entries = await range.all().catch((error: unknown) => {
-      lane.mayHaveMore = true;
+      partition.mayHaveMore = true;
       throw error;
     });
-    lane.mayHaveMore ||= entries.length === pageSize;
+    partition.mayHaveMore ||= entries.length === pageSize;
     // A key that is not a task may sort after the keys of future tasks. The read position therefore stops at
     // the last valid entry, so that those tasks are not skipped.
     let last = entries.length === pageSize ? entries.at(-1)?.keyText : undefined;
     for (const entry of entries) {
       const key = entry.keyText;
       try {
-        const ticket = parseTicket(entry);
-        if (this.#acceptsTicket(ticket)) lane.bufferedTasks.push({ key, stamp: key.slice(-stampDigits), ticket, lane });
-        else lane.firstSkippedKey ??= key;
+        const queueEntry = parseQueueEntry(entry);
+        if (this.#acceptsQueueEntry(queueEntry))
+          partition.bufferedTasks.push({ key, revisionStamp: key.slice(-revisionStampDigits), queueEntry, partition });
+        else partition.firstSkippedKey ??= key;
         last = key;
       } catch (error) {
         this.#reportError(error);
       }
     }
-    if (last !== undefined) lane.nextReadKey = `${last}\0`;
+    if (last !== undefined) partition.nextReadKey = `${last}\0`;
   }
 }
 
 /**
- * One step of merging the lanes' buffers in commit order (by `stamp`). Returns the oldest next entry of any
+ * One step of merging the lanes' buffers in commit order (by `revisionStamp`). Returns the oldest next entry of any
  * buffer, and advances that buffer's index `at`.
  */
 function takeOldest(
@@ -182,7 +189,7 @@ function takeOldest(
   let [oldest, source]: [ReadyTask?, { position: number }?] = [];
   for (const head of heads) {
     const entry = head.buffer[head.position];
-    if (entry === undefined || (oldest !== undefined && oldest.stamp < entry.stamp)) continue;
+    if (entry === undefined || (oldest !== undefined && oldest.revisionStamp < entry.revisionStamp)) continue;
     oldest = entry;
     source = head;
   }

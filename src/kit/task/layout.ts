@@ -36,8 +36,8 @@ export const taskStates: readonly TaskState[] = [
   'discarded',
 ];
 
-export const laneCount = 16;
-export const stampDigits = 20;
+export const queuePartitionCount = 16;
+export const revisionStampDigits = 20;
 const timeDigits = 12;
 export const timeMsMax = 16 ** timeDigits - 1;
 
@@ -47,8 +47,8 @@ const toPaddedHex = (value: number, digits: number): string => value.toString(16
  * The smallest stamp of a revision. A stamp is the suffix of a sequential key (`putStamped`), and starts with
  * the revision of the commit.
  */
-export function firstStampAt(revision: number): string {
-  return toPaddedHex(revision, stampDigits - 4).padEnd(stampDigits, '0');
+export function firstStampOfRevision(revision: number): string {
+  return toPaddedHex(revision, revisionStampDigits - 4).padEnd(revisionStampDigits, '0');
 }
 
 /** The exclusive end of the keys below a prefix that ends in an ASCII character. */
@@ -110,7 +110,7 @@ export class TaskKeys {
     this.claimGateKey = `${prefix}gate`;
   }
 
-  lanePrefix(index: number): string {
+  partitionPrefix(index: number): string {
     return `${this.ready}${toPaddedHex(index, 1)}/`;
   }
 
@@ -118,11 +118,11 @@ export class TaskKeys {
    * The ready queue is split into partitions (lanes). All tasks with one ordering key share a lane, which
    * keeps them in order.
    */
-  lanePrefixFor({ id, key }: { readonly id: string; readonly key?: string | undefined }): string {
-    return this.lanePrefix(new Hash64().addText(key ?? id).lowWord() & (laneCount - 1));
+  partitionPrefixFor({ id, key }: { readonly id: string; readonly key?: string | undefined }): string {
+    return this.partitionPrefix(new Hash64().addText(key ?? id).lowWord() & (queuePartitionCount - 1));
   }
 
-  waitersPrefix(key: string): string {
+  orderingKeyWaitersPrefix(key: string): string {
     return `${this.waiting}${key}\0`;
   }
 

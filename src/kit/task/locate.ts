@@ -5,8 +5,14 @@ import type { Entry, Kvorum } from '../../client/index.js';
 import { summarizeError } from '../common/errors.js';
 import { unwrapEnvelope } from './envelope.js';
 import { hasNeverRun } from './first-run.js';
-import { prefixRangeEnd, firstStampAt, timedKey, type TaskKeys } from './layout.js';
-import { parseTaskRecord, parseTicket, type StoredRecord, type TaskRecord, type Ticket } from './records.js';
+import { prefixRangeEnd, firstStampOfRevision, timedKey, type TaskKeys } from './layout.js';
+import {
+  parseTaskRecord,
+  parseQueueEntry,
+  type StoredRecord,
+  type TaskRecord,
+  type TaskQueueEntry,
+} from './records.js';
 import type { TaskStatus } from './types.js';
 
 export type TaskReader = Pick<Kvorum, 'get' | 'getWithRevision' | 'range'>;
@@ -16,7 +22,7 @@ export interface TaskLocation {
   readonly state: 'ready' | 'delayed' | 'waiting' | 'running' | 'dead';
   readonly key: string;
   readonly modRevision: number;
-  readonly ticket: Ticket;
+  readonly queueEntry: TaskQueueEntry;
   readonly isStuck: boolean;
 }
 
@@ -47,7 +53,7 @@ export async function locateTask(kv: TaskReader, layout: TaskKeys, id: string): 
   }
   for (const [state, start, end] of spansToSearch(layout, id, key, entry.modRevision)) {
     for await (const held of kv.range({ start, end, revision })) {
-      if (parseTicket(held).id === id) return { ...found, location: await findLocation(kv, layout, state, held) };
+      if (parseQueueEntry(held).id === id) return { ...found, location: await findLocation(kv, layout, state, held) };
     }
   }
   const message = `task ${layout.prefix}${id} has a record but is in no queue; keys below its prefix were deleted or only partly copied`;
@@ -65,9 +71,9 @@ function spansToSearch(
   key: string | undefined,
   revision: number,
 ): [TaskLocation['state'], string, string][] {
-  const lane = layout.lanePrefixFor({ id, key });
-  const [written, later] = [lane + firstStampAt(revision), lane + firstStampAt(revision + 1)];
-  const waiters = key === undefined ? [] : [layout.waitersPrefix(key)];
+  const lane = layout.partitionPrefixFor({ id, key });
+  const [written, later] = [lane + firstStampOfRevision(revision), lane + firstStampOfRevision(revision + 1)];
+  const waiters = key === undefined ? [] : [layout.orderingKeyWaitersPrefix(key)];
   return [
     ['ready', written, later],
     ...waiters.map((start): [TaskLocation['state'], string, string] => ['waiting', start, prefixRangeEnd(start)]),
@@ -82,10 +88,10 @@ export async function findLocation(
   state: TaskLocation['state'],
   entry: Entry,
 ): Promise<TaskLocation> {
-  const ticket = parseTicket(entry);
-  const { id, stuckAt } = ticket;
+  const queueEntry = parseQueueEntry(entry);
+  const { id, stuckAt } = queueEntry;
   const isStuck = stuckAt !== undefined && (await kv.get(layout.journalEntryKey(id, stuckAt))) === undefined;
-  return { state, key: entry.keyText, modRevision: entry.modRevision, ticket, isStuck };
+  return { state, key: entry.keyText, modRevision: entry.modRevision, queueEntry, isStuck };
 }
 
 export function buildStatus(id: string, stored: StoredRecord<TaskRecord>, place: TaskLocation | undefined): TaskStatus {
@@ -96,21 +102,21 @@ export function buildStatus(id: string, stored: StoredRecord<TaskRecord>, place:
     dueMs: place?.state === 'delayed' ? record.dueMs : undefined,
     waitingFor: place?.state === 'delayed' ? record.waitingFor : undefined,
     endedMs,
-    worker: place?.ticket.worker,
+    worker: place?.queueEntry.worker,
     decision,
     error: error && summarizeError(error),
     failedStep: error?.step,
-    code: place && taskCodeVersion(stored, place.ticket),
+    code: place && taskCodeVersion(stored, place.queueEntry),
   };
   return {
     id,
     state: place?.isStuck === true ? 'stuck' : (place?.state ?? record.outcome ?? 'ready'),
-    attempts: place?.ticket.attempt ?? record.attempts ?? 0,
+    attempts: place?.queueEntry.attempt ?? record.attempts ?? 0,
     createdMs,
     ...Object.fromEntries(Object.entries(optional).filter(([, value]) => value !== undefined)),
   };
 }
 
-function taskCodeVersion(record: StoredRecord<TaskRecord>, ticket: Ticket): number | undefined {
+function taskCodeVersion(record: StoredRecord<TaskRecord>, ticket: TaskQueueEntry): number | undefined {
   return unwrapEnvelope(record).envelope?.code ?? ticket.code ?? (hasNeverRun(ticket, record.header) ? undefined : 1);
 }

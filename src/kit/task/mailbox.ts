@@ -19,7 +19,7 @@ export class Mailbox {
   readonly receivedCountKey: string;
   readonly childrenPrefix: string;
   readonly openChildrenKey: string;
-  readonly wakeKey: string;
+  readonly parentWakeKey: string;
   readonly outcomesPrefix: string;
 
   /** The creation time separates tasks that have had the same id. */
@@ -29,7 +29,7 @@ export class Mailbox {
     this.receivedCountKey = `${this.prefix}taken`;
     this.childrenPrefix = `${this.prefix}c/`;
     this.openChildrenKey = `${this.childrenPrefix}open`;
-    this.wakeKey = `${this.childrenPrefix}wake`;
+    this.parentWakeKey = `${this.childrenPrefix}wake`;
     this.outcomesPrefix = `${this.childrenPrefix}o/`;
   }
 

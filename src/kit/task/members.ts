@@ -4,7 +4,7 @@
 import type { Kvorum } from '../../client/index.js';
 import { tryParseRecord } from '../common/json-record.js';
 import type { TaskKeys } from './layout.js';
-import type { Ticket } from './records.js';
+import type { TaskQueueEntry } from './records.js';
 
 /** The value of w/<id>. */
 export interface WorkerRegistration {
@@ -22,7 +22,7 @@ export interface QueueWorker {
 }
 
 /** The most workers that a ticket lists as unable to run its task. */
-const declinesMax = 64;
+const decliningWorkersMax = 64;
 
 export async function readWorkers(kv: Pick<Kvorum, 'range'>, layout: TaskKeys): Promise<QueueWorker[]> {
   return (await kv.range({ prefix: layout.workers }).all()).map(({ keyText, value }) => ({
@@ -87,17 +87,17 @@ export class QueueWorkers {
    * worker has declined it too. A task that a worker passes over has been claimed before, so it holds its
    * ordering key and cannot be overtaken.
    */
-  acceptsTicket({ code = 1, declinedBy }: Ticket): boolean {
+  acceptsQueueEntry({ code = 1, declinedBy }: TaskQueueEntry): boolean {
     if (code > this.#ownCodeVersion) return false;
     return declinedBy?.includes(this.ownId) !== true || !this.#hasEligibleWorker(code, declinedBy);
   }
 
   /** Returns the ticket's new `declinedBy`, and whether another worker should try the task at once. */
-  decline({ code = 1, declinedBy = [] }: Ticket): { declinedBy: string[]; hasOtherEligibleWorker: boolean } {
+  decline({ code = 1, declinedBy = [] }: TaskQueueEntry): { declinedBy: string[]; hasOtherEligibleWorker: boolean } {
     const others = declinedBy.filter((id) => id !== this.ownId && this.#all.some((live) => live.id === id));
     const all = [...others, this.ownId];
-    const hasOtherEligibleWorker = all.length <= declinesMax && this.#hasEligibleWorker(code, all);
-    return { declinedBy: all.slice(-declinesMax), hasOtherEligibleWorker };
+    const hasOtherEligibleWorker = all.length <= decliningWorkersMax && this.#hasEligibleWorker(code, all);
+    return { declinedBy: all.slice(-decliningWorkersMax), hasOtherEligibleWorker };
   }
 
   #hasEligibleWorker(code: number, declinedBy: readonly string[]): boolean {

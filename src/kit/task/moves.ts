@@ -3,15 +3,15 @@
 // imports.
 
 import type { CompareOptions, Kvorum, PutStampedStep, PutStep, Step } from '../../client/index.js';
-import { prefixRangeEnd, stampDigits, timedKey, type TaskKeys } from './layout.js';
+import { prefixRangeEnd, revisionStampDigits, timedKey, type TaskKeys } from './layout.js';
 import {
   encodeStoredRecord,
-  encodeTicket,
-  parseTicket,
+  encodeQueueEntry,
+  parseQueueEntry,
   type Outcome,
   type StoredRecord,
   type TaskRecord,
-  type Ticket,
+  type TaskQueueEntry,
 } from './records.js';
 
 /**
@@ -24,14 +24,14 @@ export interface TaskTransition {
   readonly success: readonly Step[];
 }
 
-export function buildMoveToReady(layout: TaskKeys, ticket: Ticket): PutStampedStep {
-  return { putStamped: layout.lanePrefixFor(ticket), value: encodeTicket({ ...ticket, worker: undefined }) };
+export function buildMoveToReady(layout: TaskKeys, ticket: TaskQueueEntry): PutStampedStep {
+  return { putStamped: layout.partitionPrefixFor(ticket), value: encodeQueueEntry({ ...ticket, worker: undefined }) };
 }
 
 /** The record keeps `dueMs`, so that the key of a delayed task can be found from its id. */
 export function buildMoveToDelayed(
   layout: TaskKeys,
-  ticket: Ticket,
+  ticket: TaskQueueEntry,
   { header, payload }: StoredRecord<TaskRecord>,
   dueMs: number,
 ): PutStep[] {
@@ -39,7 +39,7 @@ export function buildMoveToDelayed(
     { put: layout.recordPrefix + ticket.id, value: encodeStoredRecord({ ...header, dueMs }, payload) },
     {
       put: timedKey(layout.delayed, dueMs, ticket.id),
-      value: encodeTicket({ ...ticket, worker: undefined }),
+      value: encodeQueueEntry({ ...ticket, worker: undefined }),
     },
   ];
 }
@@ -47,7 +47,7 @@ export function buildMoveToDelayed(
 /** Ends a task, or makes it a dead letter. Does not release its ordering key. */
 export function buildMoveToEnd(
   layout: TaskKeys,
-  ticket: Ticket,
+  ticket: TaskQueueEntry,
   { header, payload }: StoredRecord<TaskRecord>,
   outcome: Outcome,
   endedMs: number,
@@ -59,7 +59,7 @@ export function buildMoveToEnd(
   );
   const place =
     outcome === 'dead'
-      ? { put: layout.dead + id, value: encodeTicket({ ...ticket, worker: undefined, stuckAt: undefined }) }
+      ? { put: layout.dead + id, value: encodeQueueEntry({ ...ticket, worker: undefined, stuckAt: undefined }) }
       : { put: timedKey(layout.ended, endedMs, id), value: outcome };
   return [{ put: layout.recordPrefix + id, value: record }, place];
 }
@@ -70,7 +70,7 @@ export interface OrderingKeyRelease extends TaskTransition {
 }
 
 /** Releases the task's ordering key without a read. The compare fails if another task waits for that key. */
-export function releaseIfNoWaiters(layout: TaskKeys, { key, holdsKey }: Ticket): OrderingKeyRelease {
+export function releaseIfNoWaiters(layout: TaskKeys, { key, holdsKey }: TaskQueueEntry): OrderingKeyRelease {
   if (key === undefined || holdsKey !== true) return { compare: [], success: [], expectedState: '' };
   const counter = layout.orderingKeyPrefix + key;
   return { compare: [{ key: counter, value: '1' }], success: [{ delete: counter }], expectedState: '' };
@@ -83,11 +83,11 @@ export function releaseIfNoWaiters(layout: TaskKeys, { key, holdsKey }: Ticket):
 export async function planOrderingKeyRelease(
   kv: Pick<Kvorum, 'txn'>,
   layout: TaskKeys,
-  ticket: Ticket,
+  ticket: TaskQueueEntry,
 ): Promise<OrderingKeyRelease> {
   const { key, holdsKey, waitedAt = '' } = ticket;
   if (key === undefined || holdsKey !== true) return releaseIfNoWaiters(layout, ticket);
-  const [counter, waiters] = [layout.orderingKeyPrefix + key, layout.waitersPrefix(key)];
+  const [counter, waiters] = [layout.orderingKeyPrefix + key, layout.orderingKeyWaitersPrefix(key)];
   const { results } = await kv.txn({
     success: [{ get: counter }, { range: { start: waiters + waitedAt, end: prefixRangeEnd(waiters), limit: 1 } }],
   });
@@ -105,7 +105,7 @@ export async function planOrderingKeyRelease(
       expectedState: `${modRevision}`,
     };
   }
-  const next = { ...parseTicket(waiter), holdsKey: true, waitedAt: waiter.keyText.slice(-stampDigits) };
+  const next = { ...parseQueueEntry(waiter), holdsKey: true, waitedAt: waiter.keyText.slice(-revisionStampDigits) };
   return {
     compare: [{ key: waiter.keyText, exists: true }],
     success: [{ delete: waiter.keyText }, { increment: counter, by: -1 }, buildMoveToReady(layout, next)],

@@ -8,7 +8,7 @@ import { ClusterClock } from '../common/cluster-clock.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { fingerprint } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
-import { schemalessFormat } from '../common/values.js';
+import { schemalessSerializer } from '../common/values.js';
 import { TaskKeys } from './layout.js';
 import { buildMoveToEnd } from './moves.js';
 import { parseTaskRecord } from './records.js';
@@ -74,7 +74,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
         throw new KvorumError('CONFLICT', message, { details: { id } });
       }
     }
-    const payload = schemalessFormat.encode('the result of once', layout.prefix + id, await fn(tx));
+    const payload = schemalessSerializer.encode('the result of once', layout.prefix + id, await fn(tx));
     const nowMs = time.wallMs();
     const record = { header: { hash, createdMs: nowMs }, payload };
     for (const { put, value } of buildMoveToEnd(layout, { id }, record, 'succeeded', nowMs)) tx.put(put, value);
@@ -89,7 +89,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     const send = (): Promise<Uint8Array> => kv.transact((tx) => apply(tx, id, hash, fn), given);
     const { response } = await retryUntilResponse(kv, send, given?.signal);
     sweepIfDue();
-    return schemalessFormat.decode(layout.recordPrefix + id, response) as Result;
+    return schemalessSerializer.decode(layout.recordPrefix + id, response) as Result;
   };
 }
 

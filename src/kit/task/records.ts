@@ -10,7 +10,7 @@ import type { TaskWait } from './types.js';
  * A ticket is the value of the key that holds an unfinished task in its current state. It is copied to the
  * next key when the state changes.
  */
-export interface Ticket {
+export interface TaskQueueEntry {
   readonly id: string;
   readonly key?: string | undefined;
   /** The task holds its ordering key, from its first claim until it ends. */
@@ -142,7 +142,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const newlineByte = 10;
 
-export function encodeTicket(ticket: Ticket): string {
+export function encodeQueueEntry(ticket: TaskQueueEntry): string {
   return JSON.stringify(ticket);
 }
 
@@ -160,8 +160,8 @@ export function encodeStoredRecord(
 }
 
 /** This and the other parsers throw INVALID_VALUE. */
-export function parseTicket(entry: StoredEntry): Ticket {
-  return parseStoredRecord<Ticket>(entry, 'id').header;
+export function parseQueueEntry(entry: StoredEntry): TaskQueueEntry {
+  return parseStoredRecord<TaskQueueEntry>(entry, 'id').header;
 }
 
 export function parseTaskRecord(entry: StoredEntry): StoredRecord<TaskRecord> {

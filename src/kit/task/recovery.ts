@@ -3,7 +3,7 @@
 
 import type { Step } from '../../client/index.js';
 import { tasksPerTransactionMax, buildMoveToReady } from './moves.js';
-import { parseTicket, type Ticket } from './records.js';
+import { parseQueueEntry, type TaskQueueEntry } from './records.js';
 import type { QueueContext } from './settings.js';
 
 export async function requeueOrphans({ kv, layout }: QueueContext, report: (error: unknown) => void): Promise<void> {
@@ -13,9 +13,9 @@ export async function requeueOrphans({ kv, layout }: QueueContext, report: (erro
   const alive = new Set(workers.map(({ keyText }) => keyText));
   const steps: Step[] = [];
   for (const claim of claims) {
-    let ticket: Ticket;
+    let ticket: TaskQueueEntry;
     try {
-      ticket = parseTicket(claim);
+      ticket = parseQueueEntry(claim);
     } catch (error) {
       report(error);
       continue;
@@ -40,7 +40,7 @@ export async function releaseUnknownClaims(
   for (let at = 0; at < all.length; at += tasksPerTransactionMax) {
     const claims = await kv.getMany(all.slice(at, at + tasksPerTransactionMax).map((id) => layout.running + id));
     const steps = claims.flatMap((claim): Step[] => {
-      const ticket = claim && parseTicket(claim);
+      const ticket = claim && parseQueueEntry(claim);
       if (claim === undefined || ticket?.worker !== workerId) return [];
       const { keyText: key, modRevision } = claim;
       const ready = buildMoveToReady(layout, { ...ticket, attempt: (ticket.attempt ?? 1) - 1, isResumed: true });

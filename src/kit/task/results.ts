@@ -23,7 +23,7 @@ const retryDelayMs = 500;
 export class ResultWaiters {
   readonly #queue: QueueContext;
   readonly #waitersByTaskId = new Map<string, Set<Waiter>>();
-  #watch: AbortController | undefined;
+  #watchController: AbortController | undefined;
 
   constructor(queue: QueueContext) {
     this.#queue = queue;
@@ -78,9 +78,9 @@ export class ResultWaiters {
 
   #add(id: string, waiter: Waiter): void {
     this.#waitersByTaskId.set(id, (this.#waitersByTaskId.get(id) ?? new Set()).add(waiter));
-    if (this.#watch !== undefined) return;
+    if (this.#watchController !== undefined) return;
     const { kv, layout } = this.#queue;
-    const watch = (this.#watch = new AbortController());
+    const watch = (this.#watchController = new AbortController());
     const all = (): Waiter[] => [...this.#waitersByTaskId.values()].flatMap((waiters) => [...waiters]);
     const wake = (waiters: Iterable<Waiter> = []): void => {
       for (const { wakeup } of waiters) wakeup.notify();
@@ -97,8 +97,8 @@ export class ResultWaiters {
       },
       watch.signal,
     ).catch((error: unknown) => {
-      if (this.#watch !== watch) return;
-      this.#watch = undefined;
+      if (this.#watchController !== watch) return;
+      this.#watchController = undefined;
       for (const { scope } of all()) scope.stop(error as KvorumError);
     });
   }
@@ -108,7 +108,7 @@ export class ResultWaiters {
     waiters?.delete(waiter);
     if (waiters?.size === 0) this.#waitersByTaskId.delete(id);
     if (this.#waitersByTaskId.size > 0) return;
-    this.#watch?.abort();
-    this.#watch = undefined;
+    this.#watchController?.abort();
+    this.#watchController = undefined;
   }
 }

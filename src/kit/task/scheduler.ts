@@ -4,7 +4,7 @@
 import type { Entry, Step } from '../../client/index.js';
 import { prefixRangeEnd, parseTimedKey, timedKey, type TaskKeys } from './layout.js';
 import { tasksPerTransactionMax } from './moves.js';
-import { parseTicket } from './records.js';
+import { parseQueueEntry } from './records.js';
 import type { QueueContext } from './settings.js';
 
 /** The longest wait between two checks. It limits how late a task is if the wall clock jumps forward. */
@@ -67,18 +67,18 @@ export class Scheduler {
 export async function moveToReady({ kv, layout }: QueueContext, due: readonly Entry[]): Promise<void> {
   const buildMoveStep = (entry: Entry): Step => {
     const { keyText: key, modRevision, value } = entry;
-    const success = [{ delete: key }, { putStamped: findLane(layout, entry), value }];
+    const success = [{ delete: key }, { putStamped: findPartitionPrefix(layout, entry), value }];
     return { transaction: { compare: [{ key, modRevision }], success } };
   };
   await kv.txn({ success: due.map(buildMoveStep) });
 }
 
-function findLane(layout: TaskKeys, entry: Entry): string {
+function findPartitionPrefix(layout: TaskKeys, entry: Entry): string {
   try {
-    return layout.lanePrefixFor(parseTicket(entry));
+    return layout.partitionPrefixFor(parseQueueEntry(entry));
   } catch {
     // An entry that cannot be parsed must not block those after it, so it goes to the first partition
     // (lane) of the ready queue. Workers report it when they read that lane.
-    return layout.lanePrefix(0);
+    return layout.partitionPrefix(0);
   }
 }

@@ -20,7 +20,7 @@ import {
 import { buildScheduleSteps, checkScheduleName, scheduleFormatVersion } from './schedule-records.js';
 import type { ScheduleOptions } from './schedule-types.js';
 import type { QueueContext } from './settings.js';
-import { checkNoFutureStamps } from './stamps.js';
+import { checkNoFutureRevisionStamps } from './stamps.js';
 
 type Schedule = StoredRecord<ScheduleRecord>;
 
@@ -40,7 +40,7 @@ export async function defineSchedule(queue: QueueContext, name: string, options:
     hash: fingerprint(given.input),
     code: codeVersion,
   };
-  await Promise.all([checkNoFutureStamps(queue), clusterClock.sync()]);
+  await Promise.all([checkNoFutureRevisionStamps(queue), clusterClock.sync()]);
   for (let mayHaveChanged = false; ;) {
     const entry = await kv.get(key);
     const stored = entry && parseSchedule(entry);

@@ -9,11 +9,11 @@ import type { Entry, Kvorum, Step, TransactionScope } from '../../client/index.j
 import { checkName, checkOptions } from '../common/arguments.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { newId } from '../common/ids.js';
-import { schemalessFormat } from '../common/values.js';
+import { schemalessSerializer } from '../common/values.js';
 import { timedKey, type TaskKeys } from './layout.js';
 import { Mailbox, parseCounter } from './mailbox.js';
 import { buildMoveToReady } from './moves.js';
-import { parseTaskRecord, parseTicket, type TaskRecord } from './records.js';
+import { parseTaskRecord, parseQueueEntry, type TaskRecord } from './records.js';
 import type { SendOptions } from './types.js';
 
 const unreadMessagesMax = 1_000;
@@ -51,7 +51,7 @@ export function prepareMessage(taskId: string, name: string, data: unknown, opti
     taskId: checkName(taskId, 'id'),
     name: checkName(name, 'the name of a message'),
     // `receive` returns `undefined` for a timeout.
-    data: schemalessFormat.encode('send', name, data ?? null),
+    data: schemalessSerializer.encode('send', name, data ?? null),
     id: id === undefined ? undefined : checkName(id, 'the id of a message'),
   };
 }
@@ -104,7 +104,7 @@ export function sendInScope(tx: TransactionScope, layout: TaskKeys, message: Mes
     if (message.id !== undefined) tx.put(mailbox.messageIdKey(message.id), '');
     tx.put(mailbox.sentCountKey, `${parseCounter(sentCountEntry) + 1}`);
     if (suspendedEntry === undefined) return true;
-    const ready = buildMoveToReady(layout, parseTicket(suspendedEntry));
+    const ready = buildMoveToReady(layout, parseQueueEntry(suspendedEntry));
     tx.delete(suspendedEntry.keyText);
     tx.putStamped(ready.putStamped, ready.value);
     return true;
@@ -120,7 +120,7 @@ export function sendInScope(tx: TransactionScope, layout: TaskKeys, message: Mes
 /** A timer or another message may have made the task ready meanwhile. */
 function buildWakeStep(layout: TaskKeys, suspended: Entry): Step {
   const { keyText: key, modRevision } = suspended;
-  const success = [{ delete: key }, buildMoveToReady(layout, parseTicket(suspended))];
+  const success = [{ delete: key }, buildMoveToReady(layout, parseQueueEntry(suspended))];
   return { transaction: { compare: [{ key, modRevision }], success } };
 }
 

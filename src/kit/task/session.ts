@@ -52,9 +52,9 @@ export class WorkerSession {
   /** Aborts when the session stops claiming. */
   readonly #drainController = new AbortController();
   /** Aborts when the session begins to end. */
-  readonly #endingController = new AbortController();
+  readonly #beginShutdownController = new AbortController();
   /** Aborts when claims may no longer retry their writes. */
-  readonly #endedController = new AbortController();
+  readonly #stopRetriesController = new AbortController();
   /** Aborts when the worker or its client is closed, which limits the wait for the cluster. */
   readonly #closeController = new AbortController();
   /** The monotonic time before which it requeues no tasks of other workers. */
@@ -90,7 +90,12 @@ export class WorkerSession {
     };
     const fail = (error: unknown): void => this.end(error);
     const onCapacityAvailable = (): void => this.#wakeups.claim.notify();
-    this.#limiter = new ClaimLimiter({ queue, signal: this.#endingController.signal, onCapacityAvailable, fail });
+    this.#limiter = new ClaimLimiter({
+      queue,
+      signal: this.#beginShutdownController.signal,
+      onCapacityAvailable,
+      fail,
+    });
     this.#claimer = new Claimer({
       queue,
       limiter: this.#limiter,
@@ -99,7 +104,7 @@ export class WorkerSession {
       reportError: report,
       fail,
       onClaimed: (claimed, isAlone) => {
-        const claim = new Claim(queue, workers, claimed, this.#endedController.signal);
+        const claim = new Claim(queue, workers, claimed, this.#stopRetriesController.signal);
         slots.start(claim, { isAlone, isStopped: this.#drainController.signal.aborted }, fail);
       },
     });
@@ -120,9 +125,9 @@ export class WorkerSession {
   /** Ends the session, and aborts its handlers. The first reason becomes the result of `run`. */
   end(reason: unknown): void {
     if (KvorumError.is(reason, 'CLOSED')) this.#closeController.abort();
-    if (this.#endingController.signal.aborted) return;
+    if (this.#beginShutdownController.signal.aborted) return;
     this.#drainController.abort();
-    this.#endingController.abort(reason);
+    this.#beginShutdownController.abort(reason);
     for (const wakeup of Object.values(this.#wakeups)) wakeup.notify();
   }
 
@@ -133,17 +138,17 @@ export class WorkerSession {
     void waitForAbort(lease.signal).then(() =>
       this.end(KvorumError.is(lease.signal.reason, 'CLOSED') ? lease.signal.reason : leaseLostError()),
     );
-    deferRevokeUntil(lease, waitForAbort(this.#endedController.signal));
+    deferRevokeUntil(lease, waitForAbort(this.#stopRetriesController.signal));
     this.#slots.onChange = () => this.#wakeups.claim.notify();
     try {
       await this.#register(false);
       onWorking();
       this.#startLoops();
-      await waitForAbort(this.#endingController.signal);
+      await waitForAbort(this.#beginShutdownController.signal);
     } catch (error) {
       this.end(error);
     }
-    const reason: unknown = this.#endingController.signal.reason;
+    const reason: unknown = this.#beginShutdownController.signal.reason;
     const isLeaseLost = !lease.isAlive && !KvorumError.is(lease.signal.reason, 'CLOSED');
     // After a stall the tasks stay claimed, and their attempts count as they do when a worker dies.
     const isAbandoned = isLeaseLost && stalls.hasStalled;
@@ -168,7 +173,7 @@ export class WorkerSession {
     };
     const options = {
       lease: this.#lease,
-      signal: this.#endingController.signal,
+      signal: this.#beginShutdownController.signal,
     };
     await kv.put(layout.workers + this.#workers.ownId, JSON.stringify(registration), options);
   }
@@ -190,7 +195,7 @@ export class WorkerSession {
       },
     ];
     for (const wanted of watches) {
-      watchKeys(kv, wanted, this.#endingController.signal).catch((error: unknown) => this.end(error));
+      watchKeys(kv, wanted, this.#beginShutdownController.signal).catch((error: unknown) => this.end(error));
     }
     const sweeper = new Sweeper(kv, layout, () => this.#workers.keepMs ?? keepMs);
     const ifFirst =
@@ -215,7 +220,7 @@ export class WorkerSession {
       histories,
       ifFirst(async () => {
         for (const sweepKeys of [sweepHistories, sweepMailboxes])
-          await sweepKeys(kv, layout, this.#endingController.signal);
+          await sweepKeys(kv, layout, this.#beginShutdownController.signal);
         return historySweepIntervalMs;
       }),
     );
@@ -223,7 +228,7 @@ export class WorkerSession {
     this.#claimLoop = this.#runLoop(claim, claimNext, this.#drainController.signal);
   }
 
-  async #runLoop(wakeup: Wakeup, job: LoopIteration, signal = this.#endingController.signal): Promise<void> {
+  async #runLoop(wakeup: Wakeup, job: LoopIteration, signal = this.#beginShutdownController.signal): Promise<void> {
     const { clock } = this.#host.queue.kv;
     for (let failures = 0; !signal.aborted;) {
       try {
@@ -240,7 +245,7 @@ export class WorkerSession {
 
   #onQueueWatchStart(): void {
     this.#watchStartCount++;
-    this.#claimer.lanes.onTaskAdded();
+    this.#claimer.readyPartitions.onTaskAdded();
     this.#delayedTaskScheduler.onKeyAdded();
     this.#cronScheduler.onKeyAdded();
     this.#wakeups.claim.notify();
@@ -251,7 +256,7 @@ export class WorkerSession {
   #onQueueEvent({ keyText, revision }: WatchEvent): void {
     const { ready, delayed, scheduleTimersPrefix, cancelPrefix } = this.#host.queue.layout;
     if (keyText.startsWith(ready)) {
-      this.#claimer.lanes.onTaskAdded(keyText);
+      this.#claimer.readyPartitions.onTaskAdded(keyText);
       this.#wakeups.claim.notify();
     } else if (keyText.startsWith(delayed)) {
       this.#delayedTaskScheduler.onKeyAdded(keyText);
@@ -270,7 +275,7 @@ export class WorkerSession {
     this.#claimer.recordCancellation(id, revision);
     for (const execution of this.#slots.activeExecutions.keys()) {
       // An older request was seen by the claim, or was meant for an earlier task with this id.
-      if (execution.claim.ticket.id === id && revision > execution.claim.revision) execution.cancel();
+      if (execution.claim.queueEntry.id === id && revision > execution.claim.revision) execution.cancel();
     }
   }
 
@@ -329,7 +334,7 @@ export class WorkerSession {
    */
   async #requeue(reason: unknown): Promise<void> {
     const { queue, reportError: report } = this.#host;
-    const { signal } = this.#endedController;
+    const { signal } = this.#stopRetriesController;
     const requeued = this.#waitUntilIdle().then(() => this.#releaseUnknownClaims());
     const cancelReport = queue.kv.clock.setTimer(requeueTimeoutMs, (isClosed) => {
       if (!isClosed && !this.#closeController.signal.aborted) report(reason);
@@ -339,7 +344,7 @@ export class WorkerSession {
     );
     await Promise.race([requeued, timeUp.catch(() => undefined)]);
     cancelReport();
-    this.#endedController.abort();
+    this.#stopRetriesController.abort();
   }
 
   async #releaseUnknownClaims(): Promise<void> {
@@ -350,7 +355,7 @@ export class WorkerSession {
       } catch (error) {
         if (!isTransient(error)) return;
       }
-    } while (await sleepUnlessAborted(queue.kv.clock, 100, this.#endedController.signal));
+    } while (await sleepUnlessAborted(queue.kv.clock, 100, this.#stopRetriesController.signal));
   }
 }
 

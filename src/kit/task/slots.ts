@@ -38,7 +38,7 @@ export class ExecutionSlots {
   }
 
   get overdue(): WorkerStatus['overdue'] {
-    return [...this.#overdueSinceMsByExecution].map(([{ claim }, sinceMs]) => ({ id: claim.ticket.id, sinceMs }));
+    return [...this.#overdueSinceMsByExecution].map(([{ claim }, sinceMs]) => ({ id: claim.queueEntry.id, sinceMs }));
   }
 
   /** Executes a claim. `onError` is called if the task could not be moved and is still claimed. */
@@ -78,7 +78,7 @@ export class ExecutionSlots {
     const { queue, reportError: report } = this.#host;
     this.#overdueSinceMsByExecution.set(execution, Math.floor(queue.kv.clock.wallMs()));
     return queue.kv.clock.setTimer(overdueReportMs, (isClosed) => {
-      const id = queue.layout.prefix + execution.claim.ticket.id;
+      const id = queue.layout.prefix + execution.claim.queueEntry.id;
       const message = `task ${id}: the handler still runs ${overdueReportMs} ms after its signal aborted, and keeps its slot; pass ctx.signal to what it awaits`;
       if (!isClosed) report(new Error(message));
     });

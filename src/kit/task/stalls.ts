@@ -15,7 +15,7 @@ export class StallDetector {
     this.#clock = clock;
     this.#ttlMs = ttlMs;
     this.#lastTickAtMs = clock.nowMs();
-    this.#cancelTimer = this.#schedule();
+    this.#cancelTimer = this.#scheduleTick();
   }
 
   /** Whether a stall within the last TTL was long enough to endanger the lease. */
@@ -33,10 +33,10 @@ export class StallDetector {
     return (this.#lastTickAtMs = nowMs);
   }
 
-  #schedule(): () => void {
+  #scheduleTick(): () => void {
     return this.#clock.setTimer(this.#ttlMs / 5, (isClosed) => {
       this.#recordTick();
-      if (!isClosed) this.#cancelTimer = this.#schedule();
+      if (!isClosed) this.#cancelTimer = this.#scheduleTick();
     });
   }
 }

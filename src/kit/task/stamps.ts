@@ -2,16 +2,16 @@
 // that created them, so new ones would sort before the workers' read positions and never run.
 
 import { checkStampNotInFuture, extractStamp } from '../common/stamps.js';
-import { allLaneIndexes } from './lanes.js';
-import { prefixRangeEnd, firstStampAt } from './layout.js';
+import { allPartitionIndexes } from './lanes.js';
+import { prefixRangeEnd, firstStampOfRevision } from './layout.js';
 import type { QueueContext } from './settings.js';
 
 /** Fails with FUTURE_REVISION. */
-export async function checkNoFutureStamps({ kv, layout }: QueueContext, signal?: AbortSignal): Promise<void> {
+export async function checkNoFutureRevisionStamps({ kv, layout }: QueueContext, signal?: AbortSignal): Promise<void> {
   const before = await kv.getWithRevision(layout.ready, { signal });
-  const newest = allLaneIndexes.map((index) => {
-    const lane = layout.lanePrefix(index);
-    const start = lane + firstStampAt(before.revision + 1);
+  const newest = allPartitionIndexes.map((index) => {
+    const lane = layout.partitionPrefix(index);
+    const start = lane + firstStampOfRevision(before.revision + 1);
     // Skip keys that are not tasks. A task's key in a partition (lane) of the ready queue starts with a zero,
     // because it starts with a revision, which has at most 53 bits.
     return { range: { start, end: prefixRangeEnd(`${lane}0`), reverse: true, limit: 1, keysOnly: true } };

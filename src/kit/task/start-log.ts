@@ -1,20 +1,20 @@
 // The recent claims of a queue that has a rate limit: a sliding window of bounded size. Claims that are close in
 // time share an entry, which expires with the latest of them, so that no interval ever holds too many.
 
-export type StartLog = readonly (readonly [timeMs: number, count: number])[];
+export type RecentTaskStarts = readonly (readonly [timeMs: number, count: number])[];
 
 const entriesPerWindow = 32;
 
 /** Drops the claims that no longer count. */
-export function trimStarts(log: StartLog, perMs: number, nowMs: number): StartLog {
+export function trimStarts(log: RecentTaskStarts, perMs: number, nowMs: number): RecentTaskStarts {
   return log.filter(([timeMs]) => timeMs > nowMs - perMs);
 }
 
-export function countStarts(log: StartLog): number {
+export function countStarts(log: RecentTaskStarts): number {
   return log.reduce((sum, [, count]) => sum + count, 0);
 }
 
-export function addStarts(log: StartLog, count: number, perMs: number, nowMs: number): StartLog {
+export function addStarts(log: RecentTaskStarts, count: number, perMs: number, nowMs: number): RecentTaskStarts {
   if (count === 0) return log;
   const [lastMs, lastCount] = log.at(-1) ?? [-Infinity, 0];
   const slice = (timeMs: number): number => Math.floor((timeMs * entriesPerWindow) / perMs);

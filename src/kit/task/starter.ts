@@ -11,7 +11,7 @@ import { longestKeepMs, readWorkers } from './members.js';
 import { buildMoveToDelayed, buildMoveToReady } from './moves.js';
 import { encodeStoredRecord, parseTaskRecord } from './records.js';
 import { checkTime, type QueueContext } from './settings.js';
-import { checkNoFutureStamps } from './stamps.js';
+import { checkNoFutureRevisionStamps } from './stamps.js';
 import { expiredIndexKey } from './sweeper.js';
 import type { StartOptions } from './types.js';
 
@@ -32,7 +32,7 @@ export const startersByTask = new WeakMap<object, TaskStarter>();
 
 export class TaskStarter {
   readonly #queue: QueueContext;
-  #stampCheck: Promise<void> | undefined;
+  #revisionStampCheck: Promise<void> | undefined;
 
   constructor(queue: QueueContext) {
     this.#queue = queue;
@@ -109,7 +109,7 @@ export class TaskStarter {
 
   /** Returns the steps that start tasks whose ids the caller knows to be free. */
   async planStarts(tasks: readonly NewTask[]): Promise<(PutStep | PutStampedStep)[]> {
-    await this.#checkStamps();
+    await this.#checkRevisionStamps();
     const createdMs = Math.floor(this.#queue.kv.clock.wallMs());
     return tasks.flatMap((task) => this.#buildStartSteps(task, createdMs));
   }
@@ -156,13 +156,13 @@ export class TaskStarter {
   }
 
   #prepareStart({ dueMs }: NewTask): Promise<unknown> {
-    const checked = this.#checkStamps();
+    const checked = this.#checkRevisionStamps();
     return dueMs === undefined ? checked : Promise.all([checked, this.#queue.clusterClock.sync()]);
   }
 
-  #checkStamps(): Promise<void> {
-    return (this.#stampCheck ??= checkNoFutureStamps(this.#queue).catch((error: unknown) => {
-      this.#stampCheck = undefined;
+  #checkRevisionStamps(): Promise<void> {
+    return (this.#revisionStampCheck ??= checkNoFutureRevisionStamps(this.#queue).catch((error: unknown) => {
+      this.#revisionStampCheck = undefined;
       throw error;
     }));
   }

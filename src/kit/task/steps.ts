@@ -6,7 +6,7 @@ import type { TransactionScope } from '../../client/index.js';
 import { requireScopeControl } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions } from '../common/arguments.js';
 import { Fatal } from '../common/errors.js';
-import { schemalessFormat } from '../common/values.js';
+import { schemalessSerializer } from '../common/values.js';
 import { defineChildrenStep } from './children.js';
 import type { Claim } from './claim.js';
 import { rethrowAsFatal, interruptedError, JournalMismatch } from './errors.js';
@@ -147,9 +147,9 @@ export class StepRunner {
         throw interruptedError('the task is being undone');
       throw JournalMismatch.forStepNames(index, recorded, name);
     }
-    const { wait, state, isInherited } = journal.stepAt(index) ?? {};
+    const { wait, state, isFromHistory } = journal.stepAt(index) ?? {};
     // A step that was undone without having begun has no kind in the journal.
-    if (wait?.kind !== checked.kind && (state === 'done' || (state === 'begun' && isInherited !== true))) {
+    if (wait?.kind !== checked.kind && (state === 'done' || (state === 'begun' && isFromHistory !== true))) {
       throw JournalMismatch.forStepKinds(index, wait?.kind, checked.kind);
     }
     const step = {
@@ -177,7 +177,7 @@ export class StepRunner {
     this.#run.throwIfAborted();
     // The next worker must know that this step may have taken effect, to undo it or to repeat it under this id.
     const begun = claim.journal.stepAt(index);
-    if (begun === undefined || begun.isInherited === true) {
+    if (begun === undefined || begun.isFromHistory === true) {
       this.#run.stopTimer();
       await claim.appendToJournal({ kind: 'begin', step: index, name }, noPayload);
     }
@@ -186,7 +186,7 @@ export class StepRunner {
       id,
       (tx) => run({ tx, id, attempt: claim.attempt, signal: this.#run.signal }),
       (result, draft) => {
-        const payload = rethrowAsFatal(() => schemalessFormat.encode('the result of step', id, result));
+        const payload = rethrowAsFatal(() => schemalessSerializer.encode('the result of step', id, result));
         return claim.appendToJournal({ kind: 'run', step: index, name }, payload, draft);
       },
     );
@@ -206,7 +206,7 @@ export class StepRunner {
 function defineStep(definition: StepDefinition<unknown>): StepOrWaitDefinition {
   const { run, undo, confirm } = checkOptions(definition, 'step', ['run', 'undo', 'confirm']);
   return {
-    decode: (id, result) => schemalessFormat.decode(id, result),
+    decode: (id, result) => schemalessSerializer.decode(id, result),
     run: checkFunction(run, 'run').bind(definition),
     undo: undo === undefined ? undefined : checkFunction(undo, 'undo').bind(definition),
     confirm: confirm === undefined ? undefined : checkFunction(confirm, 'confirm').bind(definition),

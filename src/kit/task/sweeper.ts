@@ -10,7 +10,7 @@ const batchSize = 500;
 const waitMsMin = 1_000;
 const waitMsMax = 60_000;
 /** How often a sweep starts from the beginning, to find what a process with a slow clock has written. */
-const restartIntervalMs = 3_600_000;
+const fullRescanIntervalMs = 3_600_000;
 
 /** Returns the task's key in the index of ended tasks if its retention has passed, or else `undefined`. */
 export function expiredIndexKey(
@@ -28,7 +28,7 @@ export class Sweeper {
   readonly #layout: TaskKeys;
   readonly #keepMs: () => number;
   #scanFromMs = 0;
-  #restartAtMs = 0;
+  #nextFullRescanAtMs = 0;
 
   constructor(kv: Kvorum, layout: TaskKeys, keepMs: () => number) {
     this.#kv = kv;
@@ -40,8 +40,8 @@ export class Sweeper {
   async sweep(): Promise<number> {
     const { ended, recordPrefix } = this.#layout;
     const { clock } = this.#kv;
-    if (clock.nowMs() >= this.#restartAtMs)
-      [this.#scanFromMs, this.#restartAtMs] = [0, clock.nowMs() + restartIntervalMs];
+    if (clock.nowMs() >= this.#nextFullRescanAtMs)
+      [this.#scanFromMs, this.#nextFullRescanAtMs] = [0, clock.nowMs() + fullRescanIntervalMs];
     const time = ClusterClock.forClient(this.#kv);
     await time.sync();
     const expiredAtMs = time.wallMs() - this.#keepMs();

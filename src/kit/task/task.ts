@@ -4,7 +4,13 @@ import type { Kvorum, TransactionScope } from '../../client/index.js';
 import { checkFunction, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
 import type { Running } from '../common/running.js';
-import { createFormat, schemalessFormat, type SpecInput, type SpecValue, type ValueSpec } from '../common/values.js';
+import {
+  createValueSerializer,
+  schemalessSerializer,
+  type SpecInput,
+  type SpecValue,
+  type ValueSpec,
+} from '../common/values.js';
 import { TaskAdmin } from './admin.js';
 import { unwrapEnvelope } from './envelope.js';
 import { TaskKeys } from './layout.js';
@@ -78,8 +84,8 @@ export function task<Input extends ValueSpec, Output extends ValueSpec | undefin
   const names = ['input', 'output', 'codec', 'version', 'upgrade', 'code', ...retryOptionNames] as const;
   const { input, output, codec, version, upgrade, code, ...retries } = checkOptions(options, 'task', names);
   const formats = {
-    inputFormat: createFormat(input, 'input', { codec, version, upgrade }),
-    outputFormat: output === undefined ? schemalessFormat : createFormat(output, 'output', { codec }),
+    inputFormat: createValueSerializer(input, 'input', { codec, version, upgrade }),
+    outputFormat: output === undefined ? schemalessSerializer : createValueSerializer(output, 'output', { codec }),
   };
   return new TaskQueueClient(checkClient(kv, 'task'), checkPrefix(prefix), formats, parseRetryOptions(retries), code);
 }

@@ -6,7 +6,7 @@ import { describeArgument, invalidArgumentError } from '../../client/internal.js
 import { sleepUnlessAborted } from '../common/backoff.js';
 import { checkInteger, checkOptions } from '../common/arguments.js';
 import { toErrorRecord } from '../common/errors.js';
-import { schemalessFormat } from '../common/values.js';
+import { schemalessSerializer } from '../common/values.js';
 import type { Claim } from './claim.js';
 import { JournalMismatch } from './errors.js';
 import { noPayload, type TaskFailure } from './records.js';
@@ -114,7 +114,7 @@ async function parseMessage(
   name: string,
   bytes: Uint8Array,
 ): Promise<{ readonly value: unknown } | { readonly issue: string }> {
-  const value = schemalessFormat.decode(name, bytes);
+  const value = schemalessSerializer.decode(name, bytes);
   const result = (await schema?.['~standard'].validate(value)) ?? { value };
   if (result.issues === undefined) return { value: result.value };
   const [{ message, path = [] } = { message: 'invalid' }] = result.issues;

@@ -10,7 +10,7 @@ import { describeIgnoredLimits, readLimits } from './limits.js';
 import { WorkerSession } from './session.js';
 import type { QueueContext, WorkSettings } from './settings.js';
 import { ExecutionSlots } from './slots.js';
-import { checkNoFutureStamps } from './stamps.js';
+import { checkNoFutureRevisionStamps } from './stamps.js';
 import type { TaskHandler, WorkerStatus } from './types.js';
 
 /** After an outage, other workers have this long to give their tasks back before they are taken for dead. */
@@ -99,7 +99,7 @@ export class Worker implements Running<WorkerStatus> {
   async #runSession(ttlMs: number): Promise<unknown> {
     const { queue } = this.#host;
     const { signal } = this.#closeController;
-    await checkNoFutureStamps(queue, signal);
+    await checkNoFutureRevisionStamps(queue, signal);
     await Promise.race([queue.clusterClock.sync(), this.#closeRequested]);
     const lease = await queue.kv.lease({ ttlMs, signal });
     if (signal.aborted) return lease[Symbol.asyncDispose]();

@@ -26,7 +26,7 @@ interface CompiledPermissions extends UserPermissions {
   /** The stored roles that it was compiled from. */
   readonly roles: readonly Role[];
   /** The last version of the access table at which these permissions were known to be current. */
-  version: number;
+  accessTableVersion: number;
 }
 
 /** The cache is emptied when it holds this many intervals. */
@@ -71,7 +71,7 @@ export class PermissionsCache {
   forPrincipal(principal: PrincipalName | undefined): UserPermissions | undefined {
     const { version } = this.table.state;
     const cached = this.cache.get(principal);
-    if (cached?.version === version) return cached;
+    if (cached?.accessTableVersion === version) return cached;
     if (principal === requestSweeperPrincipal) return sweeperPermissions;
     if (principal === gatewayPrincipalName) return gatewayPermissions;
     const user = this.table.users.get(principalToUserName(principal) ?? '');
@@ -82,7 +82,7 @@ export class PermissionsCache {
       cached.user === user &&
       cached.roles.every((role) => this.table.roles.get(role.name) === role);
     if (isCurrent) {
-      cached.version = version;
+      cached.accessTableVersion = version;
       return cached;
     }
     if (cached !== undefined) this.cachedIntervalCount -= cached.read.size + cached.write.size;
@@ -106,7 +106,15 @@ export class PermissionsCache {
     };
     const verbs = new Set(roles.flatMap((role) => role.verbs));
     const { version } = this.table.state;
-    return { user, isRoot, verbs, read: intervalsOf('read'), write: intervalsOf('write'), roles, version };
+    return {
+      user,
+      isRoot,
+      verbs,
+      read: intervalsOf('read'),
+      write: intervalsOf('write'),
+      roles,
+      accessTableVersion: version,
+    };
   }
 
   private addToCache(principal: PrincipalName | undefined, compiled: CompiledPermissions): CompiledPermissions {

@@ -4,7 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../commands.js';
-import { revisionMarginMin, mayFollowGap } from '../revision-gaps.js';
+import { revisionMarginMin, mayFollowRevisionGap } from '../revision-gaps.js';
 import { formatHashHex, hashRecord, type ContentHash } from '../state-hash.js';
 import type { SavedState } from './state.js';
 import type { SavedVersion } from './types.js';
@@ -42,7 +42,7 @@ export function isValidNextVersion(
 /** Throws `CORRUPT` unless the versions, which end at `lastRevision`, result in the state of the header. */
 export function checkContentMatchesHeader(saved: SavedState, lastRevision: Revision, content: ContentHash): void {
   const { revision, compactedRevision, contentHash } = saved;
-  if (lastRevision !== revision && revision > compactedRevision && !mayFollowGap(revision)) {
+  if (lastRevision !== revision && revision > compactedRevision && !mayFollowRevisionGap(revision)) {
     throw incompleteBackupError(`it ends at revision ${lastRevision}, expected ${revision}`);
   }
   const found = formatHashHex(content.high, content.low);

@@ -24,12 +24,12 @@ import {
   gcProgressKey,
   tombstoneKey,
   versionKey,
-  type KeyHead,
+  type LatestKeyMeta,
   type Version,
 } from '../records/schema.js';
 import { decodeVersion, encodeVersion, withHeadLinks } from '../records/version-record.js';
 import { revisionMarginMin, revisionMarginAfterLoss, revisionBumpUnit } from '../revision-gaps.js';
-import { pushHeadOperations, type KeyChange } from '../snapshot/writer.js';
+import { pushLatestMetaOperations, type KeyChange } from '../snapshot/writer.js';
 import { ContentHash, hashDeletion, hashRecord } from '../state-hash.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from '../store.js';
 import { revisionTimeKey, revisionTimeRecord, type RevisionTime } from '../tables/revision-times.js';
@@ -145,8 +145,8 @@ export class RestoreWriter {
   takeBatch(): StoreOperation[] {
     const { operations } = this;
     for (const [key, change] of this.changesByKey) {
-      pushHeadOperations(operations, key, change);
-      this.hasTombstones ||= change.head.deleted;
+      pushLatestMetaOperations(operations, key, change);
+      this.hasTombstones ||= change.latestMeta.deleted;
     }
     this.operations = [];
     this.changesByKey.clear();
@@ -184,7 +184,7 @@ export class RestoreWriter {
       const keys = [...(this.keysByLease.get(id) ?? [])].sort((a, b) => (a < b ? -1 : 1));
       this.revision++;
       for (const [sub, key] of keys.entries())
-        this.writeAsHead({ ...tombstoneFields, revision: this.revision, sub, key });
+        this.writeAsLatestVersion({ ...tombstoneFields, revision: this.revision, sub, key });
       if (this.operations.length >= kvLimits.commandKeysMax) break;
     }
     return this.keysByLease.size > 0;
@@ -236,21 +236,21 @@ export class RestoreWriter {
       version,
       leaseId,
     };
-    this.writeAsHead(raised, hashSavedVersion(saved));
+    this.writeAsLatestVersion(raised, hashSavedVersion(saved));
   }
 
   /**
    * Makes the version the head (latest state) of its key. `savedHash` is the version's hash in the original
    * cluster.
    */
-  private writeAsHead(saved: SavedVersion, savedHash: RestoredChange['savedHash'] = zeroHash): void {
+  private writeAsLatestVersion(saved: SavedVersion, savedHash: RestoredChange['savedHash'] = zeroHash): void {
     const { key, deleted, value, revision, sub, createRevision, version, leaseId } = saved;
     const known = this.changesByKey.get(key);
-    const previousHead = known === undefined ? this.readStoredHead(saved) : known.previousHead;
-    const replaced = known === undefined ? previousHead : known.head;
+    const previousLatestMeta = known === undefined ? this.readStoredLatestMeta(saved) : known.previousLatestMeta;
+    const replaced = known === undefined ? previousLatestMeta : known.latestMeta;
     if (!isValidNextVersion(saved, replaced, this.compactedRevision))
       throw incompleteBackupError(`a version of key ${formatKey(key)} is missing`);
-    if (replaced?.deleted === false) this.removeSupersededHead(key, replaced, known?.savedHash);
+    if (replaced?.deleted === false) this.removeSupersededLatestMeta(key, replaced, known?.savedHash);
     const historyLength = (replaced?.historyLength ?? 0) + 1;
     const headLinks = replaced?.headLinks ?? noSkipLinks;
     const [hashHigh, hashLow] = deleted
@@ -284,23 +284,23 @@ export class RestoreWriter {
     const record = encodeVersion(next);
     this.operations.push({ type: 'put', key: versionKey(revision, sub), value: record });
     this.pendingBytes += record.length + key.length;
-    this.changesByKey.set(key, { previousHead, head: withHeadLinks(next, headLinks), savedHash });
+    this.changesByKey.set(key, { previousLatestMeta, latestMeta: withHeadLinks(next, headLinks), savedHash });
   }
 
   /** Removes a superseded head from the content hashes and from its lease. */
-  private removeSupersededHead(
+  private removeSupersededLatestMeta(
     key: ByteString,
-    head: KeyHead,
+    head: LatestKeyMeta,
     knownHash: RestoredChange['savedHash'] | undefined,
   ): void {
     this.contentHash.subtract(head.hashHigh, head.hashLow);
-    if (!this.isComplete) this.savedContentHash.subtract(...(knownHash ?? this.originalHash(key, head)));
+    if (!this.isComplete) this.savedContentHash.subtract(...(knownHash ?? this.hashInOriginalCluster(key, head)));
     const keys = this.keysByLease.get(head.leaseId);
     keys?.delete(key);
     if (keys?.size === 0) this.keysByLease.delete(head.leaseId);
   }
 
-  private originalHash(key: ByteString, head: KeyHead): RestoredChange['savedHash'] {
+  private hashInOriginalCluster(key: ByteString, head: LatestKeyMeta): RestoredChange['savedHash'] {
     const { modRevision, sub, createRevision, version, leaseId } = head;
     const { value } = decodeVersion(this.store.getSync(versionKey(modRevision, sub)), key, modRevision, sub);
     return hashRecord(
@@ -319,7 +319,7 @@ export class RestoreWriter {
   }
 
   /** The state of a key before the batch. */
-  private readStoredHead({ key, deleted, version }: SavedVersion): KeyHead | undefined {
+  private readStoredLatestMeta({ key, deleted, version }: SavedVersion): LatestKeyMeta | undefined {
     // A key that is being created has no live record, so only its tombstone needs to be looked up.
     if (deleted || version > 1) {
       const live = this.store.getSync(liveKey(key));

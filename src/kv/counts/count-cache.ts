@@ -13,23 +13,23 @@ import { KeyJournal } from './key-journal.js';
  */
 const bytesMax = 2 * 1_048_576;
 /** This gives intervals of 256 keys with `bytesMax`. Small caches get small ones, which tests can fill. */
-const bytesPerIntervalKey = 8_192;
+const cacheBytesPerKeyInInterval = 8_192;
 /** About this many paged listings at different past revisions can be in progress without recounting. */
 const pastRevisionsMax = 256;
 /** A past revision that this many lookups have not used belongs to a listing that has probably ended. */
-const idleLookupCount = 16 * pastRevisionsMax;
+const lookupsUntilRevisionIdle = 16 * pastRevisionsMax;
 
 interface PastCounts {
   readonly counts: IntervalCounts;
   /** The value of `lookupCount` at the last use. */
-  readonly lastLookup: number;
+  readonly lookupCountAtLastUse: number;
 }
 
 export class CountCache {
   /** The counts after the last write, which may belong to a partly applied entry. Writes update them. */
   readonly current: IntervalCounts;
   readonly journal: KeyJournal;
-  readonly intervalKeysMin: number;
+  readonly keysPerIntervalMin: number;
   private readonly bytesMax: number;
   /** Counts at revisions that are too old for the journal, least recently used first. They never change. */
   private readonly pastCounts = new Map<Revision, PastCounts>();
@@ -38,14 +38,14 @@ export class CountCache {
   /** `cacheBytesMax` is the store's total cache budget. 0 disables the cache. */
   constructor(cacheBytesMax: number) {
     this.bytesMax = Math.min(bytesMax, cacheBytesMax);
-    this.intervalKeysMin = Math.max(2, Math.floor(this.bytesMax / bytesPerIntervalKey));
-    this.current = new IntervalCounts(this.intervalKeysMin);
+    this.keysPerIntervalMin = Math.max(2, Math.floor(this.bytesMax / cacheBytesPerKeyInInterval));
+    this.current = new IntervalCounts(this.keysPerIntervalMin);
     this.journal = new KeyJournal(this.bytesMax / 2);
   }
 
   /** The estimated memory of the cache. */
   get bytes(): number {
-    return this.current.bytes + this.journal.bytes + this.pastBytes();
+    return this.current.bytes + this.journal.bytes + this.pastCountsBytes();
   }
 
   onWrite({ key, deleted, version, modRevision }: Version): void {
@@ -56,27 +56,27 @@ export class CountCache {
   }
 
   /** The counts at a past revision, which are empty at first. */
-  past(revision: Revision): IntervalCounts {
-    const counts = this.pastCounts.get(revision)?.counts ?? new IntervalCounts(this.intervalKeysMin);
+  countsAtPastRevision(revision: Revision): IntervalCounts {
+    const counts = this.pastCounts.get(revision)?.counts ?? new IntervalCounts(this.keysPerIntervalMin);
     this.pastCounts.delete(revision);
-    this.pastCounts.set(revision, { counts, lastLookup: ++this.lookupCount });
+    this.pastCounts.set(revision, { counts, lookupCountAtLastUse: ++this.lookupCount });
     if (this.pastCounts.size > pastRevisionsMax) this.evictPastRevision();
     return counts;
   }
 
   /** Records the keys that a span has after the last write, in ascending order. */
-  recordCurrent(span: KeyInterval, keys: readonly ByteString[]): void {
+  recordCurrentCounts(span: KeyInterval, keys: readonly ByteString[]): void {
     this.current.record(span, keys);
     while (this.current.bytes > this.bytesMax) this.current.shrink();
   }
 
   /** Records the keys that a span had at a revision, in ascending order. */
-  recordPast(revision: Revision, span: KeyInterval, keys: readonly ByteString[]): void {
-    this.past(revision).record(span, keys);
-    while (this.pastBytes() > this.bytesMax) {
+  recordPastCounts(revision: Revision, span: KeyInterval, keys: readonly ByteString[]): void {
+    this.countsAtPastRevision(revision).record(span, keys);
+    while (this.pastCountsBytes() > this.bytesMax) {
       // Listings take turns, so evicting one that is in progress would make each of their pages count anew.
       const all = [...this.pastCounts.values()];
-      if (this.lookupCount - (all[0]?.lastLookup ?? 0) > idleLookupCount) this.evictPastRevision();
+      if (this.lookupCount - (all[0]?.lookupCountAtLastUse ?? 0) > lookupsUntilRevisionIdle) this.evictPastRevision();
       else all.reduce((a, b) => (a.counts.bytes >= b.counts.bytes ? a : b)).counts.shrink();
     }
   }
@@ -86,7 +86,7 @@ export class CountCache {
     this.pastCounts.delete(leastRecentlyUsed);
   }
 
-  private pastBytes(): number {
+  private pastCountsBytes(): number {
     let sum = 0;
     for (const { counts } of this.pastCounts.values()) sum += counts.bytes;
     return sum;

@@ -25,13 +25,13 @@ export class IntervalCounts {
   bytes = 0;
   /** In ascending order. */
   private intervals: CountedInterval[] = [];
-  private readonly intervalKeysMin: number;
+  private readonly keysPerIntervalMin: number;
   /** The number of keys in a new interval. It rises when more keys are counted than small intervals can cover. */
-  private intervalKeys: number;
+  private keysPerInterval: number;
 
-  constructor(intervalKeysMin: number) {
-    this.intervalKeysMin = intervalKeysMin;
-    this.intervalKeys = intervalKeysMin;
+  constructor(keysPerIntervalMin: number) {
+    this.keysPerIntervalMin = keysPerIntervalMin;
+    this.keysPerInterval = keysPerIntervalMin;
   }
 
   /** Records that a key was created (1) or deleted (-1). */
@@ -65,7 +65,7 @@ export class IntervalCounts {
       const interval = this.intervals[at];
       if (interval === undefined || interval.start >= span.end) return span;
       if (interval.start <= start) return interval.end < span.end ? { start, end: interval.end } : span;
-      if (2 * interval.count >= this.intervalKeysMin) return { start, end: interval.start };
+      if (2 * interval.count >= this.keysPerIntervalMin) return { start, end: interval.start };
     }
   }
 
@@ -74,15 +74,15 @@ export class IntervalCounts {
    * inside an interval of normal size is ignored: it is cheap to scan, and each page of a listing has another.
    */
   record(span: KeyInterval, keys: readonly ByteString[]): void {
-    const { intervals, intervalKeys } = this;
+    const { intervals, keysPerInterval } = this;
     const from = this.firstEndingAfter(span.start);
     const first = intervals[from];
     const isInside = first !== undefined && first.start <= span.start && span.end <= first.end;
-    if (isInside && first.count <= 2 * intervalKeys) return;
+    if (isInside && first.count <= 2 * keysPerInterval) return;
     const added: CountedInterval[] = [];
-    for (let at = 0, { start } = span; start !== span.end; at += intervalKeys) {
-      const end = keys[at + intervalKeys] ?? span.end;
-      added.push({ start, end, count: Math.min(intervalKeys, keys.length - at) });
+    for (let at = 0, { start } = span; start !== span.end; at += keysPerInterval) {
+      const end = keys[at + keysPerInterval] ?? span.end;
+      added.push({ start, end, count: Math.min(keysPerInterval, keys.length - at) });
       start = end;
     }
     const to = partitionPoint(intervals, ({ start }) => start < span.end);
@@ -97,8 +97,8 @@ export class IntervalCounts {
     const bytesMax = 0.75 * this.bytes;
     const keyCount = this.intervals.reduce((sum, { count }) => sum + count, 0);
     // Any two neighbors then have more than three times the mean, so at most two thirds of a long run remain.
-    this.intervalKeys = Math.max(this.intervalKeysMin, Math.ceil((3 * keyCount) / this.intervals.length));
-    const merged = mergeAdjacent(this.intervals, this.intervalKeys);
+    this.keysPerInterval = Math.max(this.keysPerIntervalMin, Math.ceil((3 * keyCount) / this.intervals.length));
+    const merged = mergeAdjacent(this.intervals, this.keysPerInterval);
     this.bytes = totalBytes(merged);
     const dropped = new Set<CountedInterval>();
     for (const interval of merged.toSorted((a, b) => a.count - b.count)) {

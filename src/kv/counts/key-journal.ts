@@ -10,7 +10,7 @@ const changeOverheadBytes = 48;
 
 export class KeyJournal {
   /** The journal has every creation and deletion after this revision. */
-  completeAfter: Revision = 0;
+  completeAfterRevision: Revision = 0;
   /** The estimated memory of all changes. */
   bytes = 0;
   private readonly bytesMax: number;
@@ -30,8 +30,8 @@ export class KeyJournal {
     if (this.bytes > this.bytesMax) this.dropOldest();
   }
 
-  /** How many keys the span has gained since `revision`, which is `completeAfter` or later. May be negative. */
-  growthSince(revision: Revision, { start, end }: KeyInterval): number {
+  /** How many keys the span has gained since `revision`, which is `completeAfterRevision` or later. May be negative. */
+  keyCountChangeSince(revision: Revision, { start, end }: KeyInterval): number {
     if (start === end) return 0;
     let growth = 0;
     for (let at = this.keys.length - 1; at >= 0; at--) {
@@ -49,7 +49,7 @@ export class KeyJournal {
     while (this.bytes > 0.75 * this.bytesMax) {
       this.bytes -= changeOverheadBytes + (this.keys[count++] as ByteString).length;
     }
-    this.completeAfter = Math.abs(this.signedRevisions[count - 1] as number);
+    this.completeAfterRevision = Math.abs(this.signedRevisions[count - 1] as number);
     this.keys.splice(0, count);
     this.signedRevisions.splice(0, count);
   }

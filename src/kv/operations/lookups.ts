@@ -6,7 +6,7 @@ import type { Command } from '../commands.js';
 import type { Memtables } from '../memtables.js';
 import { prefetchedValueBytesMax, type Lookup } from '../point-reader.js';
 import { operationRules } from './index.js';
-import { liveHead } from './keys/condition.js';
+import { latestMetaIfLive } from './keys/condition.js';
 import type { KeyAccessMode, TouchedKeyVisitor } from './rule.js';
 
 export function commandLookups(memtables: Memtables, commands: readonly Command[]): Lookup[] {
@@ -40,8 +40,9 @@ class LookupList implements TouchedKeyVisitor {
   visitKey(access: KeyAccessMode, key: ByteString): void {
     const { reader } = this.memtables;
     // Watchers read the replaced value just after the write. The prefetch brings it into the page cache.
-    if (access === 'write' && reader.areVersionsSlow && reader.previousDemand.takeCredit(key)) this.addValue(key);
-    else if (reader.areHeadsSlow) this.lookups.push(() => this.memtables.head(key));
+    if (access === 'write' && reader.areVersionReadsSlow && reader.previousValueDemand.takeCredit(key))
+      this.addValue(key);
+    else if (reader.areLatestMetaReadsSlow) this.lookups.push(() => this.memtables.latestMeta(key));
   }
 
   visitRange(): void {
@@ -51,7 +52,7 @@ class LookupList implements TouchedKeyVisitor {
   addValue(key: ByteString): void {
     let fits: boolean | undefined;
     this.lookups.push(() => {
-      const head = liveHead(this.memtables.head(key));
+      const head = latestMetaIfLive(this.memtables.latestMeta(key));
       if (head === undefined) return;
       fits ??= (this.valueBytes += head.valueBytes) <= prefetchedValueBytesMax;
       if (fits) this.memtables.readVersion(key, head.modRevision, head.sub);

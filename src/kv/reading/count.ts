@@ -61,9 +61,9 @@ class KeyCounter {
   private readonly revision: Revision;
   private readonly throttle: Throttle;
   private readonly done: DoneCallback;
-  private readonly sliceKeys: number;
+  private readonly keysPerSliceMax: number;
   /** The part of the span that is not counted yet. */
-  private rest: KeyInterval;
+  private uncountedSpan: KeyInterval;
 
   constructor(source: ScanSource, revision: Revision, span: KeySpan, pace: Throttle, done: DoneCallback) {
     this.source = source;
@@ -71,13 +71,13 @@ class KeyCounter {
     this.revision = revision;
     this.throttle = pace;
     this.done = done;
-    this.sliceKeys = intervalsPerSlice * this.cache.intervalKeysMin;
-    this.rest = { start: span.start, end: span.end ?? afterAllKeys };
+    this.keysPerSliceMax = intervalsPerSlice * this.cache.keysPerIntervalMin;
+    this.uncountedSpan = { start: span.start, end: span.end ?? afterAllKeys };
   }
 
   /** Counts a span of one key, which needs only a point read. */
   countOneKey(): void {
-    this.scanAtRevision(this.rest, (error, { keys }) => {
+    this.scanAtRevision(this.uncountedSpan, (error, { keys }) => {
       this.count = keys.length;
       this.done(error);
     });
@@ -92,13 +92,13 @@ class KeyCounter {
     const { source, cache, revision } = this;
     const rejection = findRevisionError(revision, source.newestRevision(), source.compactedRevision());
     if (rejection !== undefined) return this.done(rejection);
-    const isRecent = this.isRecent();
-    const counts = isRecent ? cache.current : cache.past(revision);
-    const counted = counts.countedPart(this.rest);
-    if (isRecent) this.addCurrent(counted, counted.count);
+    const isRecent = this.isRevisionCoveredByJournal();
+    const counts = isRecent ? cache.current : cache.countsAtPastRevision(revision);
+    const counted = counts.countedPart(this.uncountedSpan);
+    if (isRecent) this.countSpanFromCurrentCount(counted, counted.count);
     else this.countSpan(counted, counted.count);
-    if (this.rest.start >= this.rest.end) return this.done(undefined);
-    const part = counts.partToScan(this.rest);
+    if (this.uncountedSpan.start >= this.uncountedSpan.end) return this.done(undefined);
+    const part = counts.partToScan(this.uncountedSpan);
     if (isRecent) this.countCurrentSlice(part);
     else this.countPastSlice(part);
   }
@@ -106,15 +106,15 @@ class KeyCounter {
   private countCurrentSlice(part: KeyInterval): void {
     const { store, memtables } = this.source;
     const { start, end } = toKeySpan(part);
-    const range = { ...liveRange(start, end, this.sliceKeys, false), bytesMax: bytesPerSliceMax, keysOnly: true };
+    const range = { ...liveRange(start, end, this.keysPerSliceMax, false), bytesMax: bytesPerSliceMax, keysOnly: true };
     const hold = memtables.acquirePin();
     store.fetchRange(range, (error, stored) => {
       if (error === undefined) {
         // No write may come between the merge and the caching, because it would be missing from the counts.
         const slice = this.mergeWithMemtables(part, stored);
-        this.cache.recordCurrent(slice, slice.keys);
+        this.cache.recordCurrentCounts(slice, slice.keys);
         // If the journal has moved past the revision during the fetch, the slice is counted again.
-        if (this.isRecent()) this.addCurrent(slice, slice.keys.length);
+        if (this.isRevisionCoveredByJournal()) this.countSpanFromCurrentCount(slice, slice.keys.length);
       }
       memtables.releasePin(hold);
       if (error === undefined) this.countRestLater();
@@ -127,21 +127,21 @@ class KeyCounter {
     const { memtables } = this.source;
     const { start } = part;
     const storedKeys = stored.map(({ key }) => withoutPrefix(key));
-    const isFull = stored.length >= this.sliceKeys || totalRecordBytes(stored) >= bytesPerSliceMax;
+    const isFull = stored.length >= this.keysPerSliceMax || totalRecordBytes(stored) >= bytesPerSliceMax;
     let end = isFull ? `${storedKeys.at(-1)}\x00` : part.end;
-    const written = memtables.keysInMemory({ start, end }, this.sliceKeys, false);
+    const written = memtables.keysInMemory({ start, end }, this.keysPerSliceMax, false);
     if (written.length === 0) return { start, end, keys: storedKeys };
-    if (written.length === this.sliceKeys) end = `${written.at(-1)}\x00`;
+    if (written.length === this.keysPerSliceMax) end = `${written.at(-1)}\x00`;
     const writtenSet = new Set(written);
     const unchanged = storedKeys.filter((key) => key < end && !writtenSet.has(key));
-    const live = written.filter((key) => memtables.headInMemory(key)?.deleted === false);
+    const live = written.filter((key) => memtables.latestMetaInMemory(key)?.deleted === false);
     return { start, end, keys: unchanged.concat(live).sort(compareKeys) };
   }
 
   private countPastSlice(part: KeyInterval): void {
     this.scanAtRevision(part, (error, slice) => {
       if (error !== undefined) return this.done(error);
-      this.cache.recordPast(this.revision, slice, slice.keys);
+      this.cache.recordPastCounts(this.revision, slice, slice.keys);
       this.countSpan(slice, slice.keys.length);
       this.countRestLater();
     });
@@ -154,7 +154,7 @@ class KeyCounter {
     let { end } = part;
     let bytes = 0;
     const visit = (key: ByteString): boolean => {
-      const isFull = keys.length === this.sliceKeys || bytes >= bytesPerSliceMax;
+      const isFull = keys.length === this.keysPerSliceMax || bytes >= bytesPerSliceMax;
       if (isFull) end = key;
       else keys.push(key);
       bytes += key.length;
@@ -165,18 +165,18 @@ class KeyCounter {
     scan(source, { ...plan, ...limits }, visit, (error) => done(error, { start: part.start, end, keys }));
   }
 
-  private isRecent(): boolean {
-    return this.revision >= this.cache.journal.completeAfter;
+  private isRevisionCoveredByJournal(): boolean {
+    return this.revision >= this.cache.journal.completeAfterRevision;
   }
 
   /** Counts the first part of the rest, given the number of its keys after the last write. */
-  private addCurrent(part: KeyInterval, currentCount: number): void {
-    this.countSpan(part, currentCount - this.cache.journal.growthSince(this.revision, part));
+  private countSpanFromCurrentCount(part: KeyInterval, currentCount: number): void {
+    this.countSpan(part, currentCount - this.cache.journal.keyCountChangeSince(this.revision, part));
   }
 
   private countSpan(part: KeyInterval, count: number): void {
     this.count += count;
-    this.rest = { start: part.end, end: this.rest.end };
+    this.uncountedSpan = { start: part.end, end: this.uncountedSpan.end };
   }
 }
 

@@ -107,7 +107,7 @@ const noVersion: SkipLink = { revision: 0, sub: 0, valueBytes: 0 };
 
 /** The position at which to start looking for a key's latest change at or before `revision`. */
 function firstPosition(source: ScanSource, key: ByteString, revision: Revision): SkipLink {
-  const head = source.memtables.head(key);
+  const head = source.memtables.latestMeta(key);
   if (head === undefined || (head.deleted && head.modRevision <= source.compactedRevision())) return noVersion;
   return firstLinkToward(head, revision);
 }

@@ -7,7 +7,7 @@ import type { KeyRecord, Revision } from '../commands.js';
 import { toKeyOnlyRecord } from './reads.js';
 import { toKeyRecord } from '../records/version-record.js';
 import { scan, type Throttle, type ScanPlan, type ScanSource, type RecordVisitor } from './scan.js';
-import type { KeyHead, Version } from '../records/schema.js';
+import type { LatestKeyMeta, Version } from '../records/schema.js';
 
 export interface RangeQuery {
   readonly start: ByteString;
@@ -93,7 +93,7 @@ class RangePageBuilder {
     };
   }
 
-  readonly visit: RecordVisitor = (key: ByteString, head: KeyHead, version: Version | undefined): boolean => {
+  readonly visit: RecordVisitor = (key: ByteString, head: LatestKeyMeta, version: Version | undefined): boolean => {
     const { keysOnly, pageBytesMax } = this.query;
     const recordBytes = key.length + (keysOnly ? 0 : head.valueBytes);
     const fits = this.records.length < this.recordsMax && this.bytes + recordBytes <= pageBytesMax;

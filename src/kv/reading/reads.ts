@@ -7,16 +7,16 @@ import { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../commands.js';
 import type { Memtables } from '../memtables.js';
 import type { SlowRead } from '../point-reader.js';
-import type { KeyHead } from '../records/schema.js';
+import type { LatestKeyMeta } from '../records/schema.js';
 import { firstLinkToward, nextLinkToward, toKeyRecord } from '../records/version-record.js';
 
 const emptyBytes = new Uint8Array(0);
 
 /** The record of `key` at `revision`, which must not be in the future. Throws CORRUPT. */
 export function readAt(memtables: Memtables, key: ByteString, revision: Revision): KeyRecord | undefined {
-  const head = memtables.head(key);
+  const head = memtables.latestMeta(key);
   if (head === undefined) return undefined;
-  if (head.modRevision <= revision) return head.deleted ? undefined : memtables.readRecordForHead(key, head);
+  if (head.modRevision <= revision) return head.deleted ? undefined : memtables.readRecordForLatestMeta(key, head);
   let position = firstLinkToward(head, revision);
   while (position.revision !== 0) {
     const version = memtables.readVersion(key, position.revision, position.sub);
@@ -52,11 +52,11 @@ function lookUpWithinBudget(
   revision: Revision,
   bytesMax: number,
 ): KeyRecord | undefined | HeavyRead {
-  const head = memtables.head(key);
+  const head = memtables.latestMeta(key);
   if (head === undefined) return undefined;
   if (head.modRevision <= revision) {
     if (head.deleted) return undefined;
-    return head.valueBytes > bytesMax ? 'heavy' : memtables.readRecordForHead(key, head);
+    return head.valueBytes > bytesMax ? 'heavy' : memtables.readRecordForLatestMeta(key, head);
   }
   let bytes = 0;
   let position = firstLinkToward(head, revision);
@@ -72,7 +72,7 @@ function lookUpWithinBudget(
 }
 
 /** A record without its value. */
-export function toKeyOnlyRecord(key: ByteString, head: KeyHead): KeyRecord {
+export function toKeyOnlyRecord(key: ByteString, head: LatestKeyMeta): KeyRecord {
   return {
     key,
     value: emptyBytes,

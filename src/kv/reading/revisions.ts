@@ -112,7 +112,7 @@ export function revisionsInMemory(memtables: Memtables, after: Revision, through
 export function previousRecord(memtables: Memtables, version: Version): KeyRecord | undefined {
   if (isCreation(version)) return undefined;
   const { key, previousRevision, previousSub } = version;
-  if (memtables.reader.areVersionsSlow) memtables.reader.previousDemand.recordRequest(key);
+  if (memtables.reader.areVersionReadsSlow) memtables.reader.previousValueDemand.recordRequest(key);
   return toKeyRecord(memtables.readVersion(key, previousRevision, previousSub));
 }
 
@@ -123,12 +123,12 @@ function isCreation({ deleted, createRevision, modRevision }: Version): boolean 
 
 /** The lookups that `previousRecord` is expected to make for these versions, if the store is slow. */
 function previousValueLookups(memtables: Memtables, versions: readonly Version[]): Lookup[] {
-  if (!memtables.reader.areVersionsSlow) return [];
+  if (!memtables.reader.areVersionReadsSlow) return [];
   const lookups: Lookup[] = [];
   let bytes = 0;
   for (const version of versions) {
     const { key, previousRevision, previousSub, previousValueBytes } = version;
-    if (isCreation(version) || !memtables.reader.previousDemand.takeCredit(key)) continue;
+    if (isCreation(version) || !memtables.reader.previousValueDemand.takeCredit(key)) continue;
     bytes += previousValueBytes;
     if (bytes > prefetchedValueBytesMax) break;
     lookups.push(() => memtables.readVersion(key, previousRevision, previousSub));

@@ -9,11 +9,11 @@ import type { ByteString } from '../../base/bytes.js';
 import type { DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KeySpan, Revision } from '../commands.js';
-import type { KeyWithHead, Memtables } from '../memtables.js';
+import type { KeyWithLatestMeta, Memtables } from '../memtables.js';
 import type { SkipLink } from '../records/skip-list.js';
-import { liveRange, tombstoneRange, versionKey, type KeyHead, type Version } from '../records/schema.js';
+import { liveRange, tombstoneRange, versionKey, type LatestKeyMeta, type Version } from '../records/schema.js';
 import type { OrderedStore, StoreRecord } from '../store.js';
-import { decodeVersion, firstLinkToward, nextLinkToward, verifyAgainstHead } from '../records/version-record.js';
+import { decodeVersion, firstLinkToward, nextLinkToward, verifyAgainstLatestMeta } from '../records/version-record.js';
 import { findRevisionError } from './reads.js';
 
 /**
@@ -54,18 +54,18 @@ export interface ScanSource {
  * Called for each record in order. `version` is set if `ScanPlan.requiredData` is `'values'`. `head`, the key's
  * metadata, is meaningless if `requiredData` is `'emptySpan'`. Returning `false` ends the scan.
  */
-export type RecordVisitor = (key: ByteString, head: KeyHead, version: Version | undefined) => boolean;
+export type RecordVisitor = (key: ByteString, head: LatestKeyMeta, version: Version | undefined) => boolean;
 
 /** The progress of resolving one key to its version at the plan's revision. */
 interface KeyResolution {
   readonly key: ByteString;
-  readonly head: KeyHead;
+  readonly latestMeta: LatestKeyMeta;
   /**
    * The history position to read next, and the length of its value. Revision 0 means that nothing remains to
    * be read.
    */
   nextRevision: Revision;
-  nextSub: number;
+  nextSubRevision: number;
   nextValueBytes: number;
   version: Version | undefined;
   /** The key did not exist at the revision. */
@@ -99,7 +99,7 @@ class Scan {
   private readonly done: DoneCallback;
   /** The part of the span that remains to be fetched. */
   private remainingSpan: KeySpan;
-  private candidates: readonly KeyWithHead[] = [];
+  private candidates: readonly KeyWithLatestMeta[] = [];
   private position = 0;
   private visitCount = 0;
   private isFinished = false;
@@ -128,9 +128,9 @@ class Scan {
     const { memtables } = this.source;
     const key = this.remainingSpan.start;
     const version = memtables.versionInMemory(key);
-    const lookup = (): KeyHead | undefined => memtables.head(key);
-    const head = version ?? memtables.reader.withoutBlocking(lookup);
-    if (head === 'slow') {
+    const lookup = (): LatestKeyMeta | undefined => memtables.latestMeta(key);
+    const latestMeta = version ?? memtables.reader.withoutBlocking(lookup);
+    if (latestMeta === 'slow') {
       const close = memtables.prefetch([lookup], (error) => {
         if (error === undefined) this.resume(() => this.readSingleKey());
         else this.finish(error);
@@ -138,7 +138,7 @@ class Scan {
       });
       return;
     }
-    this.candidates = head === undefined ? [] : [{ key, head, version }];
+    this.candidates = latestMeta === undefined ? [] : [{ key, latestMeta, version }];
     this.remainingSpan = emptySpan;
     this.resolveBatch();
   }
@@ -193,32 +193,32 @@ class Scan {
     const batchKeys = Math.min(batchKeysMax, Math.max(batchKeysMin, visitsExpected - this.visitCount));
     const batch: KeyResolution[] = [];
     while (this.position < this.candidates.length && batch.length < batchKeys) {
-      const step = this.createKeyResolution(this.candidates[this.position++] as KeyWithHead);
+      const step = this.createKeyResolution(this.candidates[this.position++] as KeyWithLatestMeta);
       if (!step.isAbsent) batch.push(step);
     }
     this.findOlderVersion(batch);
   }
 
-  private createKeyResolution({ key, head, version }: KeyWithHead): KeyResolution {
+  private createKeyResolution({ key, latestMeta, version }: KeyWithLatestMeta): KeyResolution {
     const step: KeyResolution = {
       key,
-      head,
+      latestMeta,
       nextRevision: 0,
-      nextSub: 0,
+      nextSubRevision: 0,
       nextValueBytes: 0,
       version: undefined,
       isAbsent: false,
     };
-    if (head.modRevision > this.plan.revision) {
-      const first = firstLinkToward(head, this.plan.revision);
-      if (version === undefined || first.revision !== head.modRevision) setNextRead(step, first);
+    if (latestMeta.modRevision > this.plan.revision) {
+      const first = firstLinkToward(latestMeta, this.plan.revision);
+      if (version === undefined || first.revision !== latestMeta.modRevision) setNextRead(step, first);
       else this.visitResolved(step, version);
-    } else if (head.deleted) {
+    } else if (latestMeta.deleted) {
       step.isAbsent = true;
     } else if (version !== undefined) {
       step.version = version;
     } else if (this.plan.requiredData === 'values') {
-      setNextRead(step, { revision: head.modRevision, sub: head.sub, valueBytes: head.valueBytes });
+      setNextRead(step, { revision: latestMeta.modRevision, sub: latestMeta.sub, valueBytes: latestMeta.valueBytes });
     }
     return step;
   }
@@ -243,7 +243,7 @@ class Scan {
     const proceed = (): void => this.findOlderVersion(batch);
     const bytes = bytesToRead(chunk);
     this.pause(() => {
-      const isSlow = this.source.memtables.reader.areVersionsSlow;
+      const isSlow = this.source.memtables.reader.areVersionReadsSlow;
       if (chunk.length > syncKeysMax || isSlow) return this.fetchVersions(chunk, proceed);
       this.readSynchronously(chunk, Math.max(bytes, unthrottledBytesMax));
       proceed();
@@ -266,11 +266,11 @@ class Scan {
     let reads = 0;
     for (const step of steps) {
       while (step.nextRevision > this.plan.revision) {
-        const { key, nextRevision, nextSub, nextValueBytes } = step;
+        const { key, nextRevision, nextSubRevision, nextValueBytes } = step;
         bytes += nextValueBytes + key.length;
-        if (reads > 0 && (reads >= syncReadsMax || bytes > bytesMax || memtables.reader.areVersionsSlow)) return;
+        if (reads > 0 && (reads >= syncReadsMax || bytes > bytesMax || memtables.reader.areVersionReadsSlow)) return;
         reads++;
-        this.onVersionRead(step, memtables.readVersion(key, nextRevision, nextSub));
+        this.onVersionRead(step, memtables.readVersion(key, nextRevision, nextSubRevision));
       }
     }
   }
@@ -279,16 +279,16 @@ class Scan {
     const { store, memtables } = this.source;
     const missing: KeyResolution[] = [];
     for (const step of steps) {
-      const version = memtables.versionAtInMemory(step.nextRevision, step.nextSub);
+      const version = memtables.versionAtInMemory(step.nextRevision, step.nextSubRevision);
       if (version === undefined) missing.push(step);
       else this.onVersionRead(step, version);
     }
-    const keys = missing.map((step) => versionKey(step.nextRevision, step.nextSub));
+    const keys = missing.map((step) => versionKey(step.nextRevision, step.nextSubRevision));
     store.fetchMany(keys, (error, values) => {
       if (error !== undefined) return this.finish(error);
       this.resume(() => {
         missing.forEach((step, i) => {
-          this.onVersionRead(step, decodeVersion(values[i], step.key, step.nextRevision, step.nextSub));
+          this.onVersionRead(step, decodeVersion(values[i], step.key, step.nextRevision, step.nextSubRevision));
         });
         proceed();
       });
@@ -297,8 +297,8 @@ class Scan {
 
   /** Only the current version can be verified against the head. Tombstones and older versions cannot. */
   private onVersionRead(step: KeyResolution, version: Version): void {
-    const isCurrent = !step.head.deleted && version.modRevision === step.head.modRevision;
-    this.visitResolved(step, isCurrent ? verifyAgainstHead(step.head, version) : version);
+    const isCurrent = !step.latestMeta.deleted && version.modRevision === step.latestMeta.modRevision;
+    this.visitResolved(step, isCurrent ? verifyAgainstLatestMeta(step.latestMeta, version) : version);
     // Range reads do not fill the cache, because one large scan would evict the working set.
     if (isCurrent && isOneKey(this.plan.span)) this.source.memtables.cacheFetched(version);
   }
@@ -336,7 +336,7 @@ class Scan {
       // Do not retain delivered versions.
       step.version = undefined;
       this.visitCount++;
-      if (!this.visit(step.key, version ?? step.head, version)) return this.finish(undefined);
+      if (!this.visit(step.key, version ?? step.latestMeta, version)) return this.finish(undefined);
     }
     if (to < batch.length) return this.readAndDeliverFrom(batch, to);
     const isDone = this.position >= this.candidates.length;
@@ -389,7 +389,7 @@ class Scan {
 
 function setNextRead(step: KeyResolution, { revision, sub, valueBytes }: SkipLink): void {
   step.nextRevision = revision;
-  step.nextSub = sub;
+  step.nextSubRevision = sub;
   step.nextValueBytes = valueBytes;
 }
 

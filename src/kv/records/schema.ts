@@ -51,7 +51,7 @@ const keepsCompactedChangesFlag = 1;
 const hasLargeValuesFlag = 2;
 
 /** The latest state of a key without its value: the contents of its `L/` or `T/` record. */
-export interface KeyHead {
+export interface LatestKeyMeta {
   /** True for a tombstone, which has no value and has 0 in the fields that describe a value. */
   readonly deleted: boolean;
   /** Revision of this version or of the deletion. */
@@ -76,7 +76,7 @@ export interface KeyHead {
 }
 
 /** One version of a key: the contents of a `V/` record. */
-export interface Version extends KeyHead {
+export interface Version extends LatestKeyMeta {
   readonly key: ByteString;
   readonly value: Uint8Array;
   /** The key's previous version or tombstone, or 0 if there is none. */
@@ -293,19 +293,19 @@ export const firstStateRecordRange: StoreRange = { start: 'L/', end: 'V/', limit
  * u64 modRevision, u32 sub, u64 createRevision, u64 version, u64 leaseId, u32 valueBytes, 2 × u32 hash, u64
  * historyLength, head links.
  */
-export function encodeLive(head: KeyHead): Uint8Array {
-  const bytes = allocatePooled(headBytes(head) + checksumBytes);
-  writeHead(bytes, head, 0);
+export function encodeLive(head: LatestKeyMeta): Uint8Array {
+  const bytes = allocatePooled(latestMetaBytes(head) + checksumBytes);
+  writeLatestMeta(bytes, head, 0);
   return writeChecksum(bytes);
 }
 
-/** The number of bytes that `writeHead` writes. */
-export function headBytes({ headLinks }: KeyHead): number {
+/** The number of bytes that `writeLatestMeta` writes. */
+export function latestMetaBytes({ headLinks }: LatestKeyMeta): number {
   return liveRecordBytes + skipLinkBytes * headLinks.length;
 }
 
 /** Writes an `L/` record without its checksum. In memory, tombstones use the same layout with version 0. */
-export function writeHead(target: Buffer, head: KeyHead, at: number): void {
+export function writeLatestMeta(target: Buffer, head: LatestKeyMeta, at: number): void {
   putUint64(target, head.modRevision, at);
   putUint32(target, head.sub, at + 8);
   putUint64(target, head.createRevision, at + 12);
@@ -318,8 +318,8 @@ export function writeHead(target: Buffer, head: KeyHead, at: number): void {
   writeSkipLinks(target, head.headLinks, at + liveRecordBytes);
 }
 
-/** Reads what `writeHead` wrote. It verifies nothing, so the bytes must not have left this process. */
-export function readHead(source: Buffer, at: number): KeyHead {
+/** Reads what `writeLatestMeta` wrote. It verifies nothing, so the bytes must not have left this process. */
+export function readLatestMeta(source: Buffer, at: number): LatestKeyMeta {
   const version = uint64At(source, at + 20);
   const historyLength = uint64At(source, at + 48);
   return {
@@ -338,9 +338,9 @@ export function readHead(source: Buffer, at: number): KeyHead {
 }
 
 /** Throws CORRUPT. `storeKey` is for the message. */
-export function decodeLive(record: Uint8Array, storeKey: ByteString): KeyHead {
+export function decodeLive(record: Uint8Array, storeKey: ByteString): LatestKeyMeta {
   const bytes = asBuffer(record);
-  const { historyLength, headLinks } = readHeadHistoryFields(bytes, liveRecordBytes, storeKey);
+  const { historyLength, headLinks } = readLatestMetaHistoryFields(bytes, liveRecordBytes, storeKey);
   return {
     deleted: false,
     modRevision: readNumber(bytes, 0, storeKey),
@@ -357,7 +357,7 @@ export function decodeLive(record: Uint8Array, storeKey: ByteString): KeyHead {
 }
 
 /** u64 modRevision, u32 sub, u64 historyLength, head links. */
-export function encodeTombstone(head: KeyHead): Uint8Array {
+export function encodeTombstone(head: LatestKeyMeta): Uint8Array {
   const bytes = Buffer.allocUnsafe(tombstoneRecordBytes + skipLinkBytes * head.headLinks.length + checksumBytes);
   putUint64(bytes, head.modRevision, 0);
   bytes.writeUInt32BE(head.sub, 8);
@@ -367,9 +367,9 @@ export function encodeTombstone(head: KeyHead): Uint8Array {
 }
 
 /** Throws CORRUPT. `storeKey` is for the message. */
-export function decodeTombstone(record: Uint8Array, storeKey: ByteString): KeyHead {
+export function decodeTombstone(record: Uint8Array, storeKey: ByteString): LatestKeyMeta {
   const bytes = asBuffer(record);
-  const { historyLength, headLinks } = readHeadHistoryFields(bytes, tombstoneRecordBytes, storeKey);
+  const { historyLength, headLinks } = readLatestMetaHistoryFields(bytes, tombstoneRecordBytes, storeKey);
   return {
     deleted: true,
     modRevision: readNumber(bytes, 0, storeKey),
@@ -415,11 +415,11 @@ export function readSkipLinks(
 /**
  * Reads the history length and head links of a head, whose head links start at `fixedBytes`. Throws CORRUPT.
  */
-function readHeadHistoryFields(
+function readLatestMetaHistoryFields(
   bytes: Buffer,
   fixedBytes: number,
   storeKey: ByteString,
-): Pick<KeyHead, 'historyLength' | 'headLinks'> {
+): Pick<LatestKeyMeta, 'historyLength' | 'headLinks'> {
   const leastBytes = fixedBytes + checksumBytes;
   if (bytes.length < leastBytes) {
     throw corruptRecordError(storeKey, `has ${bytes.length} bytes, not ${leastBytes} or more`);

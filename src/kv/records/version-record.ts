@@ -24,7 +24,7 @@ import {
   versionKey,
   versionPrefix,
   writeSkipLinks,
-  type KeyHead,
+  type LatestKeyMeta,
   type Version,
 } from './schema.js';
 import type { PredecessorLink } from './superseded.js';
@@ -77,7 +77,7 @@ export function writeVersion(target: Buffer, version: Version, at: number): void
  * Reads what `writeVersion` wrote, given `head`, the metadata of that version, and copies the value. It
  * verifies nothing, so the bytes must not have left this process.
  */
-export function readVersion(source: Buffer, at: number, head: KeyHead): Version {
+export function readVersion(source: Buffer, at: number, head: LatestKeyMeta): Version {
   const { historyLength, valueBytes } = head;
   const skipsAt = at + versionHeaderBytes + source.readUInt16BE(at + 37);
   const skipLinks = readSkipLinks(source, skipLinkCount(historyLength), skipsAt, versionPrefix);
@@ -180,7 +180,7 @@ export function decodeVersion(
  * Verifies a key's current version against the hash in its head. The version's own checksum was verified on
  * read, but the store may have lost the latest write of either record. Throws CORRUPT.
  */
-export function verifyAgainstHead(head: KeyHead, version: Version): Version {
+export function verifyAgainstLatestMeta(head: LatestKeyMeta, version: Version): Version {
   // In memory, head and version are the same object.
   if (head === version) return version;
   const { key, modRevision, hashHigh, hashLow } = version;
@@ -206,7 +206,7 @@ export function withHeadLinks(version: Version, headLinks: readonly SkipLink[]):
  * The first position to read when looking for a key's version at `revision`, given a newer head. A link with
  * value length 0 may be a tombstone.
  */
-export function firstLinkToward(head: KeyHead, revision: Revision): SkipLink {
+export function firstLinkToward(head: LatestKeyMeta, revision: Revision): SkipLink {
   const { modRevision, sub, valueBytes } = head;
   return oldestLinkAfter(head.headLinks, revision) ?? { revision: modRevision, sub, valueBytes };
 }

@@ -101,7 +101,7 @@ class StoreCopier {
     }
     const { appliedStoreRecord } = assertDefined(this.metadata, 'the state of the source');
     this.write(
-      (writer) => writer.addEnd([appliedStoreRecord]).operations,
+      (writer) => writer.addFinalRecord([appliedStoreRecord]).operations,
       (failure) => this.finish(failure),
     );
   };

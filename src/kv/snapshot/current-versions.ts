@@ -21,7 +21,7 @@ import {
   subRevisionMax,
   tombstoneKey,
   versionKey,
-  type KeyHead,
+  type LatestKeyMeta,
   type HistoryPosition,
   type Version,
 } from '../records/schema.js';
@@ -89,23 +89,23 @@ export class CurrentVersionFilter {
    * store has no record of the key, and `'cut'` if the key's chain ends before reaching the pinned revision.
    */
   private newestRevision(key: ByteString): Revision | 'cut' {
-    const head = this.readHead(key);
+    const head = this.readLatestMeta(key);
     if (head === undefined) return 0;
     if (head.modRevision <= this.revision) return head.modRevision;
     const { revision } = this.findVersionAtRevision(key, firstLinkToward(head, this.revision));
     return revision === 0 ? 'cut' : revision;
   }
 
-  private readHead(key: ByteString): KeyHead | undefined {
-    const live = this.readLiveHead(key);
+  private readLatestMeta(key: ByteString): LatestKeyMeta | undefined {
+    const live = this.readLatestMetaIfLive(key);
     if (live !== undefined) return live;
     const tombstone = this.view.getLatest(tombstoneKey(key));
     if (tombstone !== undefined) return decodeTombstone(tombstone, tombstoneKey(key));
     // The batch in progress may have replaced the tombstone between the two reads.
-    return this.readLiveHead(key);
+    return this.readLatestMetaIfLive(key);
   }
 
-  private readLiveHead(key: ByteString): KeyHead | undefined {
+  private readLatestMetaIfLive(key: ByteString): LatestKeyMeta | undefined {
     const record = this.view.getLatest(liveKey(key));
     return record === undefined ? undefined : decodeLive(record, liveKey(key));
   }

@@ -30,13 +30,13 @@ import {
   stagingKey,
   tombstoneKey,
   type AppliedRecord,
-  type KeyHead,
+  type LatestKeyMeta,
   type HistoryPosition,
   type StagingRecord,
   type Version,
 } from '../records/schema.js';
 import { putSizeOperation, readSavedSize, sizeKey } from '../records/size-record.js';
-import { isNextPosition, mayFollowGap } from '../revision-gaps.js';
+import { isNextPosition, mayFollowRevisionGap } from '../revision-gaps.js';
 import { ContentHash, formatHashHex } from '../state-hash.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from '../store.js';
 import { findTableKind, orderedKinds, type TableKinds } from '../tables/index.js';
@@ -44,7 +44,7 @@ import { hashTableRecord, type TableKind } from '../tables/table.js';
 import { decodeVersion, withHeadLinks } from '../records/version-record.js';
 
 /** A snapshot that has arrived in full. */
-export interface SnapshotEnd {
+export interface CompletedSnapshot {
   readonly applied: AppliedRecord;
   readonly operations: readonly StoreOperation[];
 }
@@ -58,8 +58,8 @@ interface PendingBatch {
 
 /** A key that a batch changes: its stored state before the batch, and its new head. */
 export interface KeyChange {
-  readonly previousHead: KeyHead | undefined;
-  head: KeyHead;
+  readonly previousLatestMeta: LatestKeyMeta | undefined;
+  latestMeta: LatestKeyMeta;
 }
 
 /**
@@ -127,13 +127,14 @@ export class SnapshotWriter {
     for (const { key, value } of records) {
       const version = decodeNextVersion(position, key, value, this.gcProgress.startedThroughRevision);
       position = { revision: version.modRevision, sub: version.sub };
-      this.setHead(pending, version, key);
+      this.setLatestMeta(pending, version, key);
       operations.push({ type: 'put', key, value });
     }
     for (const [key, change] of pending.changesByKey) {
-      pushHeadOperations(operations, key, change);
-      this.hasTombstones ||= change.head.deleted;
-      if (this.dataBytes !== undefined) this.dataBytes += dataGrowthBytes(key, change.previousHead, change.head);
+      pushLatestMetaOperations(operations, key, change);
+      this.hasTombstones ||= change.latestMeta.deleted;
+      if (this.dataBytes !== undefined)
+        this.dataBytes += dataGrowthBytes(key, change.previousLatestMeta, change.latestMeta);
     }
     this.historyPosition = position;
     this.compactedRevision = pending.compactedRevision;
@@ -168,7 +169,7 @@ export class SnapshotWriter {
    * the end of history. Throws `CORRUPT`, with `details.expected` and `details.found`, if the received
    * records do not match the applied record, and `FORMAT` if its format level is unsupported.
    */
-  addEnd(records: readonly StoreRecord[]): SnapshotEnd {
+  addFinalRecord(records: readonly StoreRecord[]): CompletedSnapshot {
     const [record] = records;
     if (record === undefined || records.length !== 1 || record.key !== appliedKey) {
       throw unexpectedRecordError(record?.key ?? '', 'cannot end a snapshot: expected exactly one applied record');
@@ -184,7 +185,7 @@ export class SnapshotWriter {
       found = formatHashHex(this.tablesHash.high, this.tablesHash.low);
     }
     const { revision } = this.historyPosition;
-    const isRaised = applied.revision > revision && mayFollowGap(applied.revision);
+    const isRaised = applied.revision > revision && mayFollowRevisionGap(applied.revision);
     const isComplete = applied.revision === revision || this.isCollectedThrough(applied.revision) || isRaised;
     if (!isComplete || expected !== found) {
       throw new KvorumError(
@@ -232,12 +233,12 @@ export class SnapshotWriter {
   }
 
   /** Makes `version` the head of its key and updates the content hash. */
-  private setHead(pending: PendingBatch, version: Version, storeKey: ByteString): void {
+  private setLatestMeta(pending: PendingBatch, version: Version, storeKey: ByteString): void {
     const { changesByKey, contentHash } = pending;
     const { key, deleted, historyLength } = version;
     const known = changesByKey.get(key);
-    const previousHead = known === undefined ? this.readStoredHead(version) : known.previousHead;
-    const replaced = known === undefined ? previousHead : known.head;
+    const previousLatestMeta = known === undefined ? this.readStoredLatestMeta(version) : known.previousLatestMeta;
+    const replaced = known === undefined ? previousLatestMeta : known.latestMeta;
     const headLinks = this.headLinksBefore(pending, version, replaced);
     const isContinued =
       headLinks !== undefined &&
@@ -252,9 +253,9 @@ export class SnapshotWriter {
     }
     if (replaced !== undefined && !replaced.deleted) contentHash.subtract(replaced.hashHigh, replaced.hashLow);
     if (!deleted) contentHash.add(version.hashHigh, version.hashLow);
-    const head = withHeadLinks(version, headLinks);
-    if (known === undefined) changesByKey.set(key, { previousHead, head });
-    else known.head = head;
+    const latestMeta = withHeadLinks(version, headLinks);
+    if (known === undefined) changesByKey.set(key, { previousLatestMeta, latestMeta });
+    else known.latestMeta = latestMeta;
   }
 
   /**
@@ -264,7 +265,7 @@ export class SnapshotWriter {
   private headLinksBefore(
     pending: PendingBatch,
     version: Version,
-    replaced: KeyHead | undefined,
+    replaced: LatestKeyMeta | undefined,
   ): readonly SkipLink[] | undefined {
     const { previousRevision, previousSub, previousValueBytes, historyLength } = version;
     if (previousRevision === 0) {
@@ -304,7 +305,7 @@ export class SnapshotWriter {
   }
 
   /** The state of a key before the batch. */
-  private readStoredHead({ key, previousRevision }: Version): KeyHead | undefined {
+  private readStoredLatestMeta({ key, previousRevision }: Version): LatestKeyMeta | undefined {
     // A version without a predecessor creates its key, so the store can hold at most a compacted tombstone
     // for that key.
     if (previousRevision !== 0) {
@@ -339,17 +340,17 @@ function decodeNextVersion(
 }
 
 /** Appends the operations that store a key's head. A key has `L/` or `T/`, never both. */
-export function pushHeadOperations(
+export function pushLatestMetaOperations(
   operations: StoreOperation[],
   key: ByteString,
-  { previousHead, head }: KeyChange,
+  { previousLatestMeta, latestMeta }: KeyChange,
 ): void {
-  if (head.deleted) {
-    if (previousHead?.deleted === false) operations.push({ type: 'delete', key: liveKey(key) });
-    operations.push({ type: 'put', key: tombstoneKey(key), value: encodeTombstone(head) });
+  if (latestMeta.deleted) {
+    if (previousLatestMeta?.deleted === false) operations.push({ type: 'delete', key: liveKey(key) });
+    operations.push({ type: 'put', key: tombstoneKey(key), value: encodeTombstone(latestMeta) });
   } else {
-    operations.push({ type: 'put', key: liveKey(key), value: encodeLive(head) });
-    if (previousHead?.deleted === true) operations.push({ type: 'delete', key: tombstoneKey(key) });
+    operations.push({ type: 'put', key: liveKey(key), value: encodeLive(latestMeta) });
+    if (previousLatestMeta?.deleted === true) operations.push({ type: 'delete', key: tombstoneKey(key) });
   }
 }
 

@@ -225,7 +225,7 @@ export class SessionTable implements ReplicatedTable {
   }
 
   /** Adds the session's state after a command to the state hash. */
-  hashState(session: Session, sequence: number, effects: Hash64): void {
+  addSessionToStateHash(session: Session, sequence: number, effects: Hash64): void {
     effects
       .addNumber(session.idHigh)
       .addNumber(session.idLow)

@@ -55,7 +55,9 @@ export class SessionSlots<Holder> {
  */
 export function isSameClaim(held: SlotClaim, claimed: SlotClaim): boolean {
   const isSameEpoch = held.epochIndex === claimed.epochIndex && held.epochPosition === claimed.epochPosition;
-  const isSameId = held.firstIdWord === claimed.firstIdWord && held.secondIdWord === claimed.secondIdWord;
+  const isSameId =
+    held.sessionIdFirstInt32 === claimed.sessionIdFirstInt32 &&
+    held.sessionIdSecondInt32 === claimed.sessionIdSecondInt32;
   return isSameEpoch && isSameId;
 }
 

@@ -10,9 +10,9 @@ import type { ClientOperation, LeaseId } from '../../kv/commands.js';
 import { commandLevels } from '../../kv/format-level.js';
 import type { StateMachine } from '../../kv/state-machine.js';
 import {
-  clearAnonymousMarker,
-  hasAnonymousMarker,
-  writeAnonymousMarker,
+  clearAnonymousClientsMarker,
+  hasAnonymousClientsMarker,
+  writeAnonymousClientsMarker,
 } from '../../storage/data-dir/anonymous-marker.js';
 import { encodeCommand } from '../../wire/commands/command-codec.js';
 import type { NodeEvent } from '../events.js';
@@ -38,7 +38,7 @@ const leasesPerRevokeMax = 1_000;
 const writeTimeoutMs = 10_000;
 
 /** A caller that discards responses. The next check finds any leases that remain. */
-const discardingCaller: Caller = {
+const responseDiscardingCaller: Caller = {
   principal: anonymousPrincipal,
   limits: { requestsMax: Infinity, streamsMax: 0 },
   address: '',
@@ -56,7 +56,7 @@ export class AnonymousLeaseRevoker {
 
   constructor(options: AnonymousLeaseRevokerOptions) {
     this.options = options;
-    this.check();
+    this.checkAnonymousLeases();
   }
 
   /**
@@ -72,12 +72,12 @@ export class AnonymousLeaseRevoker {
     this.options.timers.clear(this.timer);
   }
 
-  private check(): void {
-    this.timer = this.options.timers.set(checkIntervalMs, () => this.check());
+  private checkAnonymousLeases(): void {
+    this.timer = this.options.timers.set(checkIntervalMs, () => this.checkAnonymousLeases());
     const { allowsAnonymous, disk } = this.options;
     try {
-      if (allowsAnonymous) writeAnonymousMarker(disk);
-      else if (hasAnonymousMarker(disk)) this.revokeAll(disk);
+      if (allowsAnonymous) writeAnonymousClientsMarker(disk);
+      else if (hasAnonymousClientsMarker(disk)) this.revokeAll(disk);
     } catch {
       // Disk errors are reported elsewhere. The next check retries.
     }
@@ -89,7 +89,7 @@ export class AnonymousLeaseRevoker {
     if (raft?.leaderId === undefined || stateMachine === undefined) return;
     // Below this level no lease has an owner, so anonymous leases cannot be identified.
     if (stateMachine.formatLevel < commandLevels.principal) {
-      clearAnonymousMarker(disk);
+      clearAnonymousClientsMarker(disk);
       return;
     }
     const ids = anonymousLeaseIds(stateMachine);
@@ -101,7 +101,7 @@ export class AnonymousLeaseRevoker {
     }
     // Only a leader that has applied an entry of its own term knows all leases.
     if (raft.role !== 'leader' || stateMachine.appliedTerm !== raft.currentTerm) return;
-    if (ids.length === 0) clearAnonymousMarker(disk);
+    if (ids.length === 0) clearAnonymousClientsMarker(disk);
     else this.revoke(ids.slice(0, leasesPerRevokeMax), stateMachine.clusterTimeMs);
   }
 
@@ -113,7 +113,7 @@ export class AnonymousLeaseRevoker {
     operations.forEach((operation, before) => {
       const session = { sessionId, createdClusterTimeMs, sequence: before + 1, acknowledgedThrough: before };
       const command = encodeCommand({ kind: 'client', session, operation });
-      node.localRequests.handleRequest(discardingCaller, {
+      node.localRequests.handleRequest(responseDiscardingCaller, {
         kind: 'write',
         requestId: before + 1,
         timeoutMs: writeTimeoutMs,

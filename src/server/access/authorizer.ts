@@ -41,12 +41,12 @@ export interface AccessDecision extends Requester {
 export interface AccessObserver {
   (decision: AccessDecision): void;
   /** The observer needs no decisions with the outcome `allowed`, which saves work on every request. */
-  readonly ignoresAllowed?: boolean;
+  readonly skipsAllowedDecisions?: boolean;
   /**
    * The observer needs no decisions with the outcome `applied`, except for access changes and for writes with
    * the code `DENIED`.
    */
-  readonly ignoresWrites?: boolean;
+  readonly skipsAppliedWrites?: boolean;
 }
 
 export interface AuthorizerOptions {
@@ -126,7 +126,7 @@ export class Authorizer {
   reportDecision(requester: Requester, rights: Rights, denial: Denial | undefined): void {
     if (this.observer === undefined) return;
     if (denial !== undefined) this.observer({ ...describeRequester(requester), rights, outcome: 'denied', denial });
-    else if (this.table.state.isEnabled && this.observer.ignoresAllowed !== true)
+    else if (this.table.state.isEnabled && this.observer.skipsAllowedDecisions !== true)
       this.observer({ ...describeRequester(requester), rights, outcome: 'allowed' });
   }
 

@@ -25,11 +25,11 @@ import { TokenAuthenticator, type JwtAuthenticator } from './tokens.js';
 export interface AccessGateOptions extends AuthorizerOptions, FreshnessGuardOptions {
   readonly clock: Clock;
   /** The cluster name that certificates carry; `undefined` without TLS. */
-  readonly certifiedCluster: string | undefined;
+  readonly certificateClusterName: string | undefined;
   readonly jwtAuthenticator?: JwtAuthenticator | undefined;
   readonly accessMarker: Pick<AccessControlMarker, 'isSet' | 'update'>;
   /** Whether the node is replaying a log that it had lost, so that its table may predate `enable`. */
-  mayHaveMissedEnable(): boolean;
+  mayHaveMissedAccessEnable(): boolean;
   /** Whether the node leads, but may not have applied the access changes of earlier terms yet. */
   isLaggingLeader(): boolean;
   /** Receives the extensions that logins in use need, repeatedly until the table has them. */
@@ -55,15 +55,21 @@ export class AccessGate implements AccessChecks {
   private reauthorizedRevision: number;
   private lastExpiryCheckMs = -Infinity;
   /** The last tick at which access control was off. */
-  private lastDisabledMs: Millis;
+  private lastAccessDisabledAtMs: Millis;
 
   constructor(options: AccessGateOptions) {
     this.options = options;
     const authorizer = (this.authorizer = new Authorizer(options));
     const freshnessGuard = (this.freshnessGuard = new FreshnessGuard(options));
     this.loginActivity = new LoginActivity(options.table, () => options.clock.wallMs());
-    const { certifiedCluster, jwtAuthenticator, timers } = options;
-    this.tokens = new TokenAuthenticator({ authorizer, freshnessGuard, certifiedCluster, jwtAuthenticator, timers });
+    const { certificateClusterName, jwtAuthenticator, timers } = options;
+    this.tokens = new TokenAuthenticator({
+      authorizer,
+      freshnessGuard,
+      certificateClusterName,
+      jwtAuthenticator,
+      timers,
+    });
     const needsFreshTable = (): boolean => this.needsFreshTable;
     const isEnabledStateUnknown = (): boolean => this.isEnabledStateUnknown;
     const closeIfTokenInvalid = (principal: Principal): void => this.closeIfTokenInvalid(principal);
@@ -75,8 +81,8 @@ export class AccessGate implements AccessChecks {
       closeIfTokenInvalid,
     });
     this.reauthorizedRevision = this.accessRevision;
-    this.lastDisabledMs = options.clock.nowMs();
-    this.recentCallers = new RecentCallers(this.lastDisabledMs);
+    this.lastAccessDisabledAtMs = options.clock.nowMs();
+    this.recentCallers = new RecentCallers(this.lastAccessDisabledAtMs);
   }
 
   get accessRevision(): number {
@@ -144,7 +150,7 @@ export class AccessGate implements AccessChecks {
     const { observer } = this.authorizer;
     if (observer === undefined) return;
     const isIgnored =
-      command.authorization === undefined || (observer.ignoresWrites === true && result.code !== 'DENIED');
+      command.authorization === undefined || (observer.skipsAppliedWrites === true && result.code !== 'DENIED');
     if (isIgnored && command.operation.kind !== 'changeAccess') return;
     this.authorizer.reportApplied(caller, requiredRights(command), command, result);
   }
@@ -178,10 +184,10 @@ export class AccessGate implements AccessChecks {
     this.recentCallers.tick(nowMs);
     this.freshnessGuard.tick(this.isEnabled);
     this.updateAccessMarker();
-    if (!table.state.isEnabled) this.lastDisabledMs = nowMs;
+    if (!table.state.isEnabled) this.lastAccessDisabledAtMs = nowMs;
     // The first ReadIndex round after `enable` needs time too, so streams get one confirmation window before
     // they are ended.
-    const isOverdue = nowMs - this.lastDisabledMs > this.freshnessGuard.windowMs;
+    const isOverdue = nowMs - this.lastAccessDisabledAtMs > this.freshnessGuard.windowMs;
     if (isOverdue && !this.freshnessGuard.isFresh) this.streams.endStreamsExposingKeys();
     const mayHaveTokens = table.tokens.size > 0 || this.options.jwtAuthenticator !== undefined;
     if (!mayHaveTokens || nowMs - this.lastExpiryCheckMs < expiryCheckIntervalMs) return;
@@ -211,7 +217,7 @@ export class AccessGate implements AccessChecks {
   }
 
   private get needsFreshTable(): boolean {
-    return this.options.table.state.isEnabled || this.options.mayHaveMissedEnable();
+    return this.options.table.state.isEnabled || this.options.mayHaveMissedAccessEnable();
   }
 
   private authorizeAndServe(caller: Caller, frame: RequestFrame, isConfirmed: boolean): void {

@@ -16,7 +16,7 @@ import type { AuthenticateCallback, JwtAuthenticator } from './tokens.js';
 export interface JwtVerifierOptions {
   readonly config: JwtConfig;
   /** The cluster name that certificates carry; `undefined` without TLS. */
-  readonly certifiedCluster: string | undefined;
+  readonly certificateClusterName: string | undefined;
   readonly clock: Clock;
   readonly report: EventReporter<NodeEvent>;
 }
@@ -97,7 +97,7 @@ export class JwtVerifier implements JwtAuthenticator {
   }
 
   private async verifyAndMapToUser(text: string): Promise<Principal> {
-    const { certifiedCluster, clock } = this.options;
+    const { certificateClusterName, clock } = this.options;
     if (text.length > tokenBytesMax)
       throw invalidJwtError(`it has ${text.length} bytes, and the limit is ${tokenBytesMax}`);
     const { claims, key } = await this.verifySignedClaims(text);
@@ -108,7 +108,7 @@ export class JwtVerifier implements JwtAuthenticator {
       throw invalidJwtError(`its subject ${quoteClaim(claims.sub)} is not listed in jwt.subjects`);
     const hash = hashToken(text);
     const principal = {
-      name: tokenUri(certifiedCluster, user),
+      name: tokenUri(certificateClusterName, user),
       tokenId: hash.slice(0, accessLimits.tokenIdDigits),
       jwt: { expiresMs, isKeyTrusted: () => this.jwks.has(key) },
     };

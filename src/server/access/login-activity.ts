@@ -1,15 +1,15 @@
 // Records when sliding logins (those of the etcd API) were last used on this node, and decides when their expiry
 // must be extended in the access table. A login expires one lifetime after its last use, but however busy it is,
-// a node extends it only once in `extensionStepMs`.
+// a node extends it only once in `promptExtensionThresholdMs`.
 
 import { accessLimits, isExpired, type AccessView, type LoginExtension } from '../../kv/access/model.js';
 import type { Principal } from '../api/caller.js';
 
 /** A use is replicated at once if it moves the expiry by this much. A node that fails forgets only smaller moves. */
-export const extensionStepMs: number = accessLimits.loginTtlMs / 6;
+export const promptExtensionThresholdMs: number = accessLimits.loginTtlMs / 6;
 
 /** A login that is used only just after it was made, as by each run of etcdctl, is never extended. */
-const extensionMsMin = 10_000;
+const expiryExtensionMsMin = 10_000;
 
 export class LoginActivity {
   private readonly table: AccessView;
@@ -54,9 +54,9 @@ export class LoginActivity {
     const due: LoginExtension[] = [];
     for (const [id, expiresMs] of this.pendingExpiryById) {
       const storedMs = this.table.tokens.get(id)?.expiresMs ?? Infinity;
-      if (expiresMs <= Math.max(storedMs + extensionMsMin, nowMs)) this.pendingExpiryById.delete(id);
+      if (expiresMs <= Math.max(storedMs + expiryExtensionMsMin, nowMs)) this.pendingExpiryById.delete(id);
       // The second condition covers the last uses of a login that has become idle.
-      else if (expiresMs - storedMs >= extensionStepMs || storedMs - nowMs <= accessLimits.loginTtlMs / 2)
+      else if (expiresMs - storedMs >= promptExtensionThresholdMs || storedMs - nowMs <= accessLimits.loginTtlMs / 2)
         due.push({ kind: 'extendLogin', id, expiresMs });
     }
     return due;

@@ -52,7 +52,7 @@ const loginsPerLogEntryMax = 128;
  * A login over its user's limit revokes a token, after which all writes in flight must be authorized again. The
  * next logins then wait for this many times the latency of the log, so that those writes can commit.
  */
-const pauseLatencyMultiplier = 4;
+const pauseToLogLatencyRatio = 4;
 const pauseMsMin = 25;
 const pauseMsMax = 1_000;
 
@@ -66,7 +66,7 @@ export class Logins {
   private readonly waitingLogins = new FairQueue<VerifiedLogin>();
   /** Only one entry is in flight at a time. */
   private proposedBatch: ProposedLoginBatch | undefined;
-  private isScheduled = false;
+  private isProposalScheduled = false;
   private isHalted = false;
   /** The access revision after the last entry of logins. */
   private accessRevision: number;
@@ -113,8 +113,8 @@ export class Logins {
       else fail(login, this.replica.notLeaderError());
     }
     const latencyMs = this.replica.context.env.clock.nowMs() - proposedBatch.proposedMs;
-    const pauseMs = Math.min(pauseMsMax, Math.max(pauseMsMin, pauseLatencyMultiplier * latencyMs));
-    this.schedule(this.gate.accessRevision === this.accessRevision ? 0 : pauseMs);
+    const pauseMs = Math.min(pauseMsMax, Math.max(pauseMsMin, pauseToLogLatencyRatio * latencyMs));
+    this.scheduleProposal(this.gate.accessRevision === this.accessRevision ? 0 : pauseMs);
     this.accessRevision = this.gate.accessRevision;
   }
 
@@ -142,15 +142,15 @@ export class Logins {
       return fail(login, new KvorumError('OVERLOADED', message));
     }
     this.waitingLogins.add(user, login);
-    this.schedule(0);
+    this.scheduleProposal(0);
   }
 
-  private schedule(delayMs: number): void {
-    if (this.isScheduled || this.proposedBatch !== undefined) return;
-    this.isScheduled = true;
+  private scheduleProposal(delayMs: number): void {
+    if (this.isProposalScheduled || this.proposedBatch !== undefined) return;
+    this.isProposalScheduled = true;
     const { timers } = this.replica.context.env;
     const run = (): void => {
-      this.isScheduled = false;
+      this.isProposalScheduled = false;
       if (!this.isHalted && this.waitingLogins.size > 0) this.propose();
     };
     if (delayMs > 0) timers.set(delayMs, run);
@@ -170,7 +170,7 @@ export class Logins {
     }
     const error = new KvorumError('OVERLOADED', "the leader's log is not accepting entries now; retry");
     for (const login of logins) fail(login, error);
-    this.schedule(pauseMsMin);
+    this.scheduleProposal(pauseMsMin);
   }
 
   private issueToken(login: VerifiedLogin): ProposedLogin {

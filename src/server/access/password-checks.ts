@@ -99,7 +99,7 @@ export class PasswordChecks {
 
   /** Fails the attempts that wait in the queue. */
   failQueued(error: KvorumError): void {
-    for (const check of this.queue.take(Infinity)) for (const attempt of this.finish(check)) attempt.done(error);
+    for (const check of this.queue.take(Infinity)) for (const attempt of this.takeAttempts(check)) attempt.done(error);
   }
 
   halt(): void {
@@ -123,7 +123,7 @@ export class PasswordChecks {
     while (!this.isHashing && !this.isHalted) {
       const [check] = this.queue.take(1);
       if (check === undefined) return;
-      const attempts = this.finish(check).filter((attempt) => this.admitOrFailAttempt(check, attempt));
+      const attempts = this.takeAttempts(check).filter((attempt) => this.admitOrFailAttempt(check, attempt));
       if (attempts.length === 0) continue;
       check.attempts = attempts;
       this.attemptCount += attempts.length;
@@ -149,7 +149,7 @@ export class PasswordChecks {
     const { user, digest, storedHash, isKnownWrong } = check;
     const isRight = hash !== undefined && storedHash !== undefined && isSameHash(storedHash, hash);
     if (isRight) this.cacheVerified(user, { digest, storedHash, wrongGuessCount: 0 });
-    for (const attempt of this.finish(check)) {
+    for (const attempt of this.takeAttempts(check)) {
       if (hash === undefined) attempt.done(new KvorumError('UNAVAILABLE', 'cannot hash the password; retry'));
       else if (isRight) this.succeed(attempt, storedHash);
       else if (this.admitOrFailAttempt(check, attempt)) {
@@ -160,7 +160,7 @@ export class PasswordChecks {
     this.hashNext();
   }
 
-  private finish({ digest, attempts }: PendingHash): PasswordAttempt[] {
+  private takeAttempts({ digest, attempts }: PendingHash): PasswordAttempt[] {
     this.checksByDigest.delete(digest);
     this.attemptCount -= attempts.length;
     return attempts;

@@ -9,7 +9,7 @@ import type { KeySpan, PutOperation } from '../../kv/commands.js';
 
 export interface WrittenSpan extends KeySpan {
   /** Set if the write deletes request records or puts one, which may need no grant. */
-  readonly recordWrite?: 'put' | 'delete';
+  readonly requestRecordWrite?: 'put' | 'delete';
 }
 
 export const requestRecordsPrefix = 'kvorum/requests/';
@@ -18,9 +18,9 @@ const recordKeyPattern = /^kvorum\/requests\/[^/]+\/(\d{1,7})\/[0-9a-f]{64}$/;
 /** Enough for the largest response that a route of the kit records (gateway/http/kit-work.ts). */
 const recordBytesMax = 256;
 /** A record is kept until its hour has passed. This allows for a node whose clock runs ahead. */
-const recordHoursAheadMax = 24;
+const recordExpiryHoursAheadMax = 24;
 
-export function isRecordPut({ key, value, leaseId, keepValue }: PutOperation): boolean {
+export function isRequestRecordPut({ key, value, leaseId, keepValue }: PutOperation): boolean {
   return recordKeyPattern.test(key) && value.length <= recordBytesMax && leaseId === undefined && keepValue !== true;
 }
 
@@ -31,17 +31,17 @@ export function isRecordPut({ key, value, leaseId, keepValue }: PutOperation): b
 export function isOwnRecordWrite(
   { user, write }: UserPermissions,
   { operation, keys }: { readonly operation: string; readonly keys: readonly WrittenSpan[] },
-  { start, end, recordWrite }: WrittenSpan,
+  { start, end, requestRecordWrite }: WrittenSpan,
   wallMs: () => number,
 ): boolean {
-  if (recordWrite === undefined) return false;
+  if (requestRecordWrite === undefined) return false;
   const own = idempotencyRecordSpan(user.name);
   if (start < own.start || end === undefined || end > own.end) return false;
-  if (recordWrite === 'delete') return true;
-  const isOnlyRecord = keys.find((other) => other.recordWrite === 'put')?.start === start;
-  return operation === 'transaction' && write.size > 0 && isOnlyRecord && isRecordHourAllowed(start, wallMs());
+  if (requestRecordWrite === 'delete') return true;
+  const isOnlyRecord = keys.find((other) => other.requestRecordWrite === 'put')?.start === start;
+  return operation === 'transaction' && write.size > 0 && isOnlyRecord && isRecordExpiryHourAllowed(start, wallMs());
 }
 
-function isRecordHourAllowed(key: ByteString, wallMs: number): boolean {
-  return Number(recordKeyPattern.exec(key)?.[1]) <= wallMs / 3_600_000 + recordHoursAheadMax;
+function isRecordExpiryHourAllowed(key: ByteString, wallMs: number): boolean {
+  return Number(recordKeyPattern.exec(key)?.[1]) <= wallMs / 3_600_000 + recordExpiryHoursAheadMax;
 }

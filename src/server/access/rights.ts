@@ -13,7 +13,7 @@ import { decodeWatchRequest, watchTopic } from '../../wire/clients/watches.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
 import { decodeTransaction } from '../../wire/commands/transactions.js';
 import type { RequestFrame } from '../api/dispatcher.js';
-import { isRecordPut, requestRecordsPrefix, type WrittenSpan } from './request-records.js';
+import { isRequestRecordPut, requestRecordsPrefix, type WrittenSpan } from './request-records.js';
 
 /** A right on a range. A single key is the range that ends just after it. */
 export interface KeyRight extends WrittenSpan {
@@ -130,7 +130,7 @@ function addStepRights(keys: KeyRight[], step: TransactionStep): KeyRight[] {
   switch (step.kind) {
     case 'put':
     case 'delete':
-      keys.push(markRecordWrite(keyRight('write', step.key), step));
+      keys.push(markRequestRecordWrite(keyRight('write', step.key), step));
       // A failed condition returns the entry.
       if (step.condition !== undefined) keys.push(keyRight('read', step.key));
       break;
@@ -142,7 +142,7 @@ function addStepRights(keys: KeyRight[], step: TransactionStep): KeyRight[] {
       keys.push({ right: 'write', start: step.prefix, end: prefixEnd(step.prefix) });
       break;
     case 'deleteRange':
-      keys.push(markRecordWrite(spanRight('write', step), step));
+      keys.push(markRequestRecordWrite(spanRight('write', step), step));
       break;
     case 'get':
       keys.push(keyRight('read', step.key));
@@ -164,10 +164,10 @@ function addStepRights(keys: KeyRight[], step: TransactionStep): KeyRight[] {
   return keys;
 }
 
-function markRecordWrite(right: KeyRight, step: TransactionStep): KeyRight {
+function markRequestRecordWrite(right: KeyRight, step: TransactionStep): KeyRight {
   if (!right.start.startsWith(requestRecordsPrefix)) return right;
-  if (step.kind !== 'put') return { ...right, recordWrite: 'delete' };
-  return isRecordPut(step) ? { ...right, recordWrite: 'put' } : right;
+  if (step.kind !== 'put') return { ...right, requestRecordWrite: 'delete' };
+  return isRequestRecordPut(step) ? { ...right, requestRecordWrite: 'put' } : right;
 }
 
 function keyRight(right: KeyRight['right'], key: ByteString): KeyRight {

@@ -74,7 +74,7 @@ export class AccessService {
   }
 
   /** Reports to the observer that this node has created the principal's token to recover from a lock-out. */
-  reportRecovery(principal: Principal): void {
+  reportLockoutRecovery(principal: Principal): void {
     this.currentGate()?.authorizer.observer?.({
       principal,
       address: '',

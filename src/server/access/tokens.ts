@@ -2,7 +2,7 @@
 
 import type { Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { nonBearerToken } from '../../base/http.js';
+import { missingBearerPlaceholder } from '../../base/http.js';
 import { tokenUri } from '../../certificates/identity.js';
 import { isJwt, parseTokenId, tokenMatches } from '../../certificates/tokens.js';
 import { principalToUserName, type Token } from '../../kv/access/model.js';
@@ -29,7 +29,7 @@ export interface TokenAuthenticatorOptions {
   readonly authorizer: Authorizer;
   readonly freshnessGuard: FreshnessGuard;
   /** The cluster name in certificates, so that a user's token and certificate give the same principal. */
-  readonly certifiedCluster: string | undefined;
+  readonly certificateClusterName: string | undefined;
 }
 
 interface TokenWatchers {
@@ -59,7 +59,7 @@ export class TokenAuthenticator {
     if (jwtAuthenticator !== undefined && isJwt(text))
       return this.authenticateJwt(jwtAuthenticator, text, address, done);
     const deny = (): void => {
-      const denial = text === nonBearerToken ? missingBearerDenial : badTokenDenial;
+      const denial = text === missingBearerPlaceholder ? missingBearerDenial : badTokenDenial;
       authorizer.reportDecision({ principal: anonymousPrincipal, address }, authenticateRights, denial);
       done(new KvorumError('DENIED', denial.message, { details: { reason: denial.reason } }));
     };
@@ -125,12 +125,12 @@ export class TokenAuthenticator {
   }
 
   private verifyToken(tokenId: string, text: string): Principal | undefined {
-    const { authorizer, certifiedCluster } = this.options;
+    const { authorizer, certificateClusterName } = this.options;
     const token = authorizer.table.tokens.get(tokenId);
     if (token === undefined || !tokenMatches(text, token.sha256)) return undefined;
     let principal = this.principalByToken.get(token);
     if (principal === undefined) {
-      principal = { name: tokenUri(certifiedCluster, token.user), tokenId: token.id };
+      principal = { name: tokenUri(certificateClusterName, token.user), tokenId: token.id };
       this.principalByToken.set(token, principal);
     }
     return authorizer.hasValidToken(principal) ? principal : undefined;

@@ -9,11 +9,11 @@ import {
   type LinkId,
   type Network,
   type EventReporter,
-  type SlotUsage,
+  type ConnectionSlotUsage,
   type Timers,
 } from '../../base/env.js';
 import { KvorumError, type Outcome } from '../../base/errors.js';
-import { sharedBytesMin } from '../../base/sharing.js';
+import { sharedEncodingBytesMin } from '../../base/sharing.js';
 import { commandLevels } from '../../kv/format-level.js';
 import type { ClientFrame, OpenStream, PingRequest } from '../../wire/clients/requests.js';
 import type { LeaderNotice, ServerFrame, ServerHello, StreamData, StreamEnd } from '../../wire/clients/responses.js';
@@ -388,7 +388,7 @@ export class ClientConnections {
    * A client without credentials counts as idle at once, which costs it only a reconnect. Idle users are left to
    * `evictIdle`.
    */
-  private connectionUsage(client: ClientConnection): SlotUsage {
+  private connectionUsage(client: ClientConnection): ConnectionSlotUsage {
     const kind = this.options.classifyClient?.(client.principal) ?? 'user';
     if (client.requests.count > 0 || this.options.streams.has(client)) return { client: kind, activity: 'busy' };
     return { client: kind, activity: kind === 'user' ? 'quiet' : 'idle' };
@@ -456,7 +456,7 @@ export class ClientConnections {
       encodeServerMessages(some).every((message) => network.send(link, message));
     let start = 0;
     for (const [at, frame] of frames.entries()) {
-      if (frame.kind !== 'streamData' || frame.payload.length < sharedBytesMin) continue;
+      if (frame.kind !== 'streamData' || frame.payload.length < sharedEncodingBytesMin) continue;
       if (network.sendParts === undefined) break;
       if (!sendCopies(frames.slice(start, at))) return false;
       if (!network.sendParts(link, [encodeStreamDataPrefix(frame), frame.payload])) return false;

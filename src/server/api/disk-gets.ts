@@ -34,7 +34,7 @@ export class DiskGets<Get> {
   }
 
   /** The number of queued and running gets. */
-  get waiting(): number {
+  get pendingCount(): number {
     return this.queuedCount + this.runningGets.size;
   }
 

@@ -118,14 +118,14 @@ export class LocalCallers {
     const link = this.linkFor(caller);
     const wasOpen = link.streamIds.has(requestId);
     link.streamIds.add(requestId);
-    this.endOnError(link, requestId, wasOpen, () => this.options.dispatcher.openStream(link, frame));
+    this.endStreamOnError(link, requestId, wasOpen, () => this.options.dispatcher.openStream(link, frame));
   }
 
   /** Has no effect on a stream that has ended. */
   credit(caller: StreamCaller, frame: StreamCredit): void {
     const link = this.linksByCaller.get(caller);
     if (link?.streamIds.has(frame.requestId) !== true) return;
-    this.endOnError(link, frame.requestId, true, () => this.options.dispatcher.streams.credit(link, frame));
+    this.endStreamOnError(link, frame.requestId, true, () => this.options.dispatcher.streams.credit(link, frame));
   }
 
   /** Has no effect on a stream that has ended. */
@@ -186,7 +186,7 @@ export class LocalCallers {
   }
 
   /** A protocol violation, which would close a remote client's connection, ends only this stream. */
-  private endOnError(link: LocalLink, requestId: number, isOpen: boolean, run: () => void): void {
+  private endStreamOnError(link: LocalLink, requestId: number, isOpen: boolean, run: () => void): void {
     this.options.runGuarded(() => {
       try {
         run();

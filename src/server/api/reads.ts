@@ -91,7 +91,7 @@ export interface ReadsOptions {
 
 /** Size limits for values read inline, per value and per tick. Anything more becomes a heavy read. */
 const smallValueBytes = 16_384;
-const tickValueBytesMax = 1_048_576;
+const inlineBytesPerTickMax = 1_048_576;
 
 /**
  * The limit on reads that wait for a revision that this node has not reached. It keeps such reads from using
@@ -131,8 +131,8 @@ export class Reads {
   private readonly heavyReads: HeavyReads;
   private readonly diskGets: DiskGets<DiskGet>;
   readonly transactionResponses: TransactionResponses;
-  /** What remains of `tickValueBytesMax` in this tick. */
-  private tickBudgetBytes = tickValueBytesMax;
+  /** What remains of `inlineBytesPerTickMax` in this tick. */
+  private tickBudgetBytes = inlineBytesPerTickMax;
   private pendingCount = 0;
   private leaseReadCount = 0;
   /** The start time of the newest round whose index is applied. The local state is at least this fresh. */
@@ -212,7 +212,7 @@ export class Reads {
     };
     if (canSkipReadIndex) {
       this.readyReads.push(read);
-      this.schedule();
+      this.scheduleReadyReads();
       return;
     }
     this.enqueue(read, frame.consistency.kind === 'leaderLease' ? this.nextLeaderLeaseReads : this.nextBatchReads);
@@ -225,7 +225,7 @@ export class Reads {
 
   /** Starts one ReadIndex round for all reads of this tick that need one. */
   flush(): void {
-    this.tickBudgetBytes = tickValueBytesMax;
+    this.tickBudgetBytes = inlineBytesPerTickMax;
     this.heavyReads.retryQueued();
     if (this.isHalted) return;
     const forLease = this.nextLeaderLeaseReads;
@@ -261,7 +261,7 @@ export class Reads {
       else this.batchesAwaitingApply.push({ readIndex, batch });
     }
     this.armDeadlineTimer();
-    this.schedule();
+    this.scheduleReadyReads();
   }
 
   failReads(requestIds: readonly number[]): void {
@@ -293,7 +293,7 @@ export class Reads {
       this.readsAwaitingRevision = [];
       this.revisionWaitCountByCaller.clear();
     }
-    this.schedule();
+    this.scheduleReadyReads();
   }
 
   /** Called when a connection's send buffer has drained. */
@@ -312,7 +312,11 @@ export class Reads {
   /** Keeps a timer running to expire reads, as long as any read waits for confirmation, apply or the disk. */
   private armDeadlineTimer(): void {
     if (this.deadlineTimer !== undefined || this.isHalted) return;
-    if (this.batchesByRequestId.size === 0 && this.batchesAwaitingApply.length === 0 && this.diskGets.waiting === 0)
+    if (
+      this.batchesByRequestId.size === 0 &&
+      this.batchesAwaitingApply.length === 0 &&
+      this.diskGets.pendingCount === 0
+    )
       return;
     this.deadlineTimer = this.options.timers.set(deadlineCheckIntervalMs, () => {
       this.deadlineTimer = undefined;
@@ -387,7 +391,7 @@ export class Reads {
   }
 
   /** Runs the ready reads at the end of the tick. With `isLong`, yields to the event loop first. */
-  private schedule(isLong = false): void {
+  private scheduleReadyReads(isLong = false): void {
     if (this.isSliceScheduled || this.isHalted || this.nextReadyIndex >= this.readyReads.length) return;
     this.isSliceScheduled = true;
     const run = (): void => {
@@ -410,11 +414,11 @@ export class Reads {
       this.readyReads = [];
       this.nextReadyIndex = 0;
     }
-    if (this.diskGets.waiting > 0) {
+    if (this.diskGets.pendingCount > 0) {
       this.diskGets.startBatches();
       this.armDeadlineTimer();
     }
-    this.schedule(true);
+    this.scheduleReadyReads(true);
   }
 
   private execute(read: PendingRead, isPrefetched = false): void {
@@ -516,7 +520,7 @@ export class Reads {
     const bytesMax = Math.min(smallValueBytes, this.tickBudgetBytes);
     const record = this.options.stateMachine.getWithinBudget(key, revision, bytesMax);
     if (typeof record !== 'object') return record;
-    if (this.tickBudgetBytes === tickValueBytesMax) this.options.scheduleFlush();
+    if (this.tickBudgetBytes === inlineBytesPerTickMax) this.options.scheduleFlush();
     this.tickBudgetBytes -= record.value.length;
     return record;
   }
@@ -554,7 +558,7 @@ export class Reads {
   private executeTransaction(read: PendingRead, frame: ReadTransactionRequest): void {
     const { caller, deadlineMs } = read;
     try {
-      this.transactionResponses.buildForReadOnly(
+      this.transactionResponses.buildReadOnlyResponse(
         { caller, requestId: frame.requestId },
         deadlineMs,
         frame,

@@ -134,13 +134,13 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
     let before: number;
     do {
       before = this.frameBudget;
-      this.serveRound(isSmallFirst);
-      this.serveRound(!isSmallFirst);
+      this.serveConnectionsOnce(isSmallFirst);
+      this.serveConnectionsOnce(!isSmallFirst);
     } while (this.frameBudget < before);
   }
 
   /** Gives one share of the budget to each connection whose next message is of the given size class. */
-  private serveRound(isSmall: boolean): void {
+  private serveConnectionsOnce(isSmall: boolean): void {
     for (const [from, inbox] of [...this.inboxes]) {
       if (this.frameBudget <= 0) return;
       if ((inbox.messages[0]?.length ?? 0) <= smallMessageBytesMax !== isSmall) continue;

@@ -48,7 +48,7 @@ export class RequestService {
       pendingReadsMax: config.limits.pendingReadsMax,
       sliceMs: config.sliceMs,
       slowRequests: this.slowRequests,
-      firstRequestId: replica.firstReadId,
+      firstRequestId: replica.firstReadIndexRequestId,
       requestReadIndex: (requestId, mayUseLease) => context.loop.step({ kind: 'readIndex', requestId, mayUseLease }),
       holdsLeaderLease: replica.holdsLeaderLease,
       leaderTimeMs: () =>
@@ -64,7 +64,7 @@ export class RequestService {
       growthBytesMax: (command) => replica.quota.growthBytesMax(command),
       clock,
       statusRequests: this.statusRequests,
-      sessionLimiter: new SessionLimiter({ clock, addressSharePercent: config.limits.addressClientsPercent }),
+      sessionLimiter: new SessionLimiter({ clock, sessionsPerAddressPercent: config.limits.addressClientsPercent }),
       findSessionSlot: (sessionId) => stateMachine.findSessionSlot(sessionId),
       upgradeFormat: (caller, frame) => this.formatUpgrade.handleRequest(caller, frame),
       handleMemberRequest,
@@ -148,7 +148,7 @@ export class RequestService {
     const diskError = freeSpace.checkWrite(command);
     const error = diskError ?? this.checkQuota(command, isNewest);
     if (error === undefined) return undefined;
-    if (context.stateMachine.hasResult(command.session) && freeSpace.hasSpaceToDelete()) return undefined;
+    if (context.stateMachine.hasResult(command.session) && freeSpace.hasLogSpaceForDeletes()) return undefined;
     if (isNewest || diskError !== undefined) return error;
     // A new leader cannot enforce the quota yet: the entries still to be applied may contain this write, or
     // deletes that free space.

@@ -308,7 +308,7 @@ export class Requests {
     let now: ResponseFrame | undefined;
     const operation = command.operation as TransactionOperation;
     const outcome = result as CachedResult;
-    this.options.reads.transactionResponses.buildForApplied(
+    this.options.reads.transactionResponses.buildWriteResponse(
       { caller, requestId },
       operation,
       outcome,

@@ -13,7 +13,7 @@ export const sessionsPerConnectionMax = 16;
 export interface SessionLimiterOptions {
   readonly clock: Clock;
   /** The percentage of the cluster's session limit that one address may open per session TTL. */
-  readonly addressSharePercent: number;
+  readonly sessionsPerAddressPercent: number;
 }
 
 export class SessionLimiter {
@@ -24,9 +24,9 @@ export class SessionLimiter {
   private sessionsByConnection = new WeakMap<Caller, Set<SessionId>>();
   private readonly sessionCountByAddress = new Map<string, number>();
 
-  constructor({ clock, addressSharePercent }: SessionLimiterOptions) {
+  constructor({ clock, sessionsPerAddressPercent }: SessionLimiterOptions) {
     this.clock = clock;
-    this.sessionsPerAddressMax = Math.max(1, Math.floor((kvLimits.sessionsMax * addressSharePercent) / 100));
+    this.sessionsPerAddressMax = Math.max(1, Math.floor((kvLimits.sessionsMax * sessionsPerAddressPercent) / 100));
   }
 
   /**

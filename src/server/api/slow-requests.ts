@@ -52,7 +52,7 @@ export interface TimedRead {
  */
 const arrivalSampleBytes = 65_536;
 /** Small gets of one round are served together, so only the first and then one in this many is timed. */
-const getsPerSample = 64;
+const getsPerTimingSample = 64;
 
 export class SlowRequests {
   private readonly options: SlowRequestsOptions;
@@ -89,7 +89,7 @@ export class SlowRequests {
     const proposedMs = this.nowMs();
     if (firstIndex !== undefined) this.syncStartedMs = proposedMs;
     batches.forEach((batch, offset) => {
-      const arrivedMs = this.takeArrival(batch.writes.length) ?? proposedMs;
+      const arrivedMs = this.takeFirstArrivalMs(batch.writes.length) ?? proposedMs;
       if (firstIndex === undefined) return;
       const index = firstIndex + offset;
       this.entries.push({ index, batch, arrivedMs, proposedMs, syncedMs: undefined, committedMs: undefined });
@@ -127,7 +127,8 @@ export class SlowRequests {
 
   /** `isSmallGet`: the read was a successful get that was served inline. */
   onReadFinished({ caller, frame, deadlineMs, readIndexTimes }: TimedRead, isSmallGet: boolean): void {
-    if (isSmallGet && readIndexTimes === this.lastReadIndexTimes && ++this.untimedGetCount < getsPerSample) return;
+    if (isSmallGet && readIndexTimes === this.lastReadIndexTimes && ++this.untimedGetCount < getsPerTimingSample)
+      return;
     this.lastReadIndexTimes = readIndexTimes;
     this.untimedGetCount = 0;
     const nowMs = this.nowMs();
@@ -149,7 +150,7 @@ export class SlowRequests {
   }
 
   /** Removes the next `count` writes from the queue, and returns the arrival time of the first. */
-  private takeArrival(count: number): Millis | undefined {
+  private takeFirstArrivalMs(count: number): Millis | undefined {
     while ((this.arrivals[1]?.sequence ?? Infinity) <= this.dequeuedWriteCount) this.arrivals.shift();
     this.dequeuedWriteCount += count;
     return this.arrivals[0]?.atMs;

@@ -123,7 +123,7 @@ class CallerStreams {
   /** Streams that have a source. */
   openCount = 0;
   /** The highest stream id that the caller has opened. Ids must ascend. */
-  lastId = 0;
+  highestStreamId = 0;
   /** Ready streams, in round-robin order. */
   readyStreams: Stream[] = [];
   isQueued = false;
@@ -162,10 +162,10 @@ export class Streams {
   open(caller: StreamCaller, frame: OpenStream): void {
     const reader = this.streamsByCaller.get(caller) ?? new CallerStreams(caller);
     const { requestId } = frame;
-    if (requestId <= reader.lastId) {
+    if (requestId <= reader.highestStreamId) {
       throw new KvorumError(
         'PROTOCOL',
-        `stream ${requestId} cannot be opened: stream ids must ascend, and the last one was ${reader.lastId}`,
+        `stream ${requestId} cannot be opened: stream ids must ascend, and the last one was ${reader.highestStreamId}`,
       );
     }
     // A stream that exceeds the limit stays in the table until its error has been sent. Disconnect a client
@@ -179,7 +179,7 @@ export class Streams {
       reader.readyStreams = reader.readyStreams.filter(({ id }) => reader.streams.has(id));
     }
     this.streamsByCaller.set(caller, reader);
-    reader.lastId = requestId;
+    reader.highestStreamId = requestId;
     const stream = new Stream(frame, reader, this.onChanged);
     reader.streams.set(requestId, stream);
     this.openSource(stream, frame);
@@ -397,7 +397,7 @@ export class Streams {
 
   private find(caller: StreamCaller, id: number): Stream | undefined {
     const reader = this.streamsByCaller.get(caller);
-    if (reader === undefined || id > reader.lastId) {
+    if (reader === undefined || id > reader.highestStreamId) {
       throw new KvorumError('PROTOCOL', `stream ${id} was never opened on this connection`);
     }
     // If the stream is missing, it ended before the client learned of that.

@@ -52,7 +52,7 @@ export class TransactionResponses {
    * the revision has been compacted, the response has the branch taken but no step results. For
    * `verifiesDeletes`, see `readStepResults`.
    */
-  buildForApplied(
+  buildWriteResponse(
     requester: ResponseTarget,
     operation: TransactionOperation,
     outcome: CachedResult,
@@ -76,7 +76,7 @@ export class TransactionResponses {
   }
 
   /** Evaluates a read-only transaction at the requested revision, or at the latest. */
-  buildForReadOnly(
+  buildReadOnlyResponse(
     requester: ResponseTarget,
     deadlineMs: number,
     frame: ReadTransactionRequest,

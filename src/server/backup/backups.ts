@@ -94,7 +94,7 @@ class OpenBackup implements StreamSource {
   private readonly encoder = new BackupEncoder();
   private cancelReadBarrier: () => void = () => undefined;
   /** The index that must be durable before the store is read. Set only while the backup waits for it. */
-  private awaitedIndex: number | undefined;
+  private awaitedDurableIndex: number | undefined;
   private reader: BackupStateReader | undefined;
   /** Frames that the stream has not pulled yet. */
   private bufferedFrames: Uint8Array[] = [];
@@ -119,9 +119,9 @@ class OpenBackup implements StreamSource {
   /** Starts reading once the store contains everything committed before this call. */
   startAfterBarrier(readBarrier: Pick<ReadBarrier, 'await'>): void {
     this.cancelReadBarrier = readBarrier.await(() => {
-      this.awaitedIndex = this.context.stateMachine.appliedIndex;
+      this.awaitedDurableIndex = this.context.stateMachine.appliedIndex;
       this.onStoreWritten();
-      if (this.awaitedIndex !== undefined) this.writer.flushSoon();
+      if (this.awaitedDurableIndex !== undefined) this.writer.flushSoon();
     });
   }
 
@@ -147,8 +147,8 @@ class OpenBackup implements StreamSource {
 
   onStoreWritten(): void {
     const { durableAppliedIndex } = this.context.stateMachine;
-    if (this.awaitedIndex === undefined || this.awaitedIndex > durableAppliedIndex) return;
-    this.awaitedIndex = undefined;
+    if (this.awaitedDurableIndex === undefined || this.awaitedDurableIndex > durableAppliedIndex) return;
+    this.awaitedDurableIndex = undefined;
     this.beginReading();
   }
 

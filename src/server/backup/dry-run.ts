@@ -5,7 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { LevelStoreManager } from '../../storage/leveldb/stores.js';
 import { openStandaloneStore } from './open-store.js';
-import { restoreFirstStore } from './restore-node.js';
+import { restoreAsInitialStore } from './restore-node.js';
 import type { RestoredStore } from './restore.js';
 
 /**
@@ -17,7 +17,7 @@ export async function dryRunRestore(backup: AsyncIterable<Uint8Array>, directory
   const stores = new LevelStoreManager(scratch);
   try {
     // A dry run loses nothing, so it accepts a salvaged backup.
-    const restored = await restoreFirstStore(stores, backup, true);
+    const restored = await restoreAsInitialStore(stores, backup, true);
     await openStandaloneStore(stores, restored.storeName);
     return restored;
   } finally {

@@ -34,7 +34,7 @@ export interface RestoreNodeOptions extends Pick<RestoreOptions, 'initialAccess'
   readonly acceptDataLoss?: boolean | undefined;
 }
 
-const idBytes = 16;
+const randomIdBytes = 16;
 
 /**
  * Throws `CONFIG` unless this node has the smallest id in the cluster file, the same rule as for bootstrap
@@ -78,13 +78,13 @@ export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
   checkNotMemberDirectory(disk);
   markRestore(disk);
   const { instanceId } = openDataDirectory({ disk, entropy, nodeId });
-  const { formatLevel, header } = await restoreFirstStore(
+  const { formatLevel, header } = await restoreAsInitialStore(
     stores,
     backup,
     options.acceptDataLoss,
     options.initialAccess,
   );
-  const clusterId = toHex(entropy.bytes(idBytes));
+  const clusterId = toHex(entropy.bytes(randomIdBytes));
   const earlierIds = [...header.earlierIds, header.clusterId].slice(-fieldLimits.earlierClustersMax);
   const bootstrap = { clusterId, members: [{ nodeId, instanceId, address }], formatLevel, earlierIds };
   const secret = ClusterSecret.generate(entropy);
@@ -94,7 +94,7 @@ export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
 }
 
 /** Restores the backup under the store name that a new node opens first. */
-export function restoreFirstStore(
+export function restoreAsInitialStore(
   stores: StoreManager,
   backup: AsyncIterable<Uint8Array>,
   acceptDataLoss = false,

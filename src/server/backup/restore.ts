@@ -90,7 +90,7 @@ class RestoreRun {
       for (let next = parts.next(); next.done !== true; next = parts.next()) {
         this.applyPart(next.value);
         if ((this.writer?.batchBytes ?? 0) < batchBytesMax) continue;
-        this.write(() => this.applyParts(parts));
+        this.writeBatch(() => this.applyParts(parts));
         return;
       }
       this.readNext();
@@ -113,11 +113,11 @@ class RestoreRun {
     const { writer, header } = this;
     if (writer === undefined || header === undefined) throw new KvorumError('INTERNAL', 'the backup has no header');
     if (writer.deleteLeasedKeys()) {
-      this.write(() => this.runOrFail(() => this.end()));
+      this.writeBatch(() => this.runOrFail(() => this.end()));
       return;
     }
     const state = writer.end();
-    this.write(() => {
+    this.writeBatch(() => {
       const { storeName } = this.options;
       this.store.close((error) => {
         if (error === undefined) this.done(undefined, { ...state, storeName, header });
@@ -126,7 +126,7 @@ class RestoreRun {
     });
   }
 
-  private write(then: () => void): void {
+  private writeBatch(then: () => void): void {
     const operations = this.writer?.takeBatch() ?? [];
     const done: DoneCallback = (error) => (error === undefined ? then() : this.fail(error));
     this.store.writeBatch(operations, done, true);

@@ -41,7 +41,7 @@ export interface SalvagedBackup extends OfflineBackup {
  * be lost without `mayLoseAccess`.
  */
 export async function openSalvagedBackup(options: SalvageOptions): Promise<SalvagedBackup> {
-  const problem = await findPlainBackupProblem(options);
+  const problem = await findOrdinaryBackupError(options);
   if (problem === undefined) return { ...(await openOfflineBackup(options)), findings: [] };
   const salvage = new SalvageRun(options);
   try {
@@ -53,7 +53,7 @@ export async function openSalvagedBackup(options: SalvageOptions): Promise<Salva
 }
 
 /** Reads a whole ordinary backup and discards it, because some corruption shows only then. */
-async function findPlainBackupProblem(options: SalvageOptions): Promise<KvorumError | undefined> {
+async function findOrdinaryBackupError(options: SalvageOptions): Promise<KvorumError | undefined> {
   const { dataDirectory } = options;
   const isLegacy = isLegacyDirectory(dataDirectory);
   try {

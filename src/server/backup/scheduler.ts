@@ -32,7 +32,7 @@ export interface BackupStats {
 }
 
 /** How often the scheduler checks whether the node has started. */
-const pollMs: Millis = 200;
+const nodeStartPollMs: Millis = 200;
 /** An attempt that makes no progress for this long has failed. */
 const stallTimeoutMs: Millis = 60_000;
 const retryMsMin: Millis = 5_000;
@@ -108,7 +108,7 @@ export class BackupScheduler {
   private async run(aborter: AbortController): Promise<Millis> {
     const { clock, schedule, report } = this.options;
     const directory = this.options.directory();
-    if (directory === undefined) return pollMs;
+    if (directory === undefined) return nodeStartPollMs;
     const step = this.watchProgress(aborter);
     if (!this.hasReadDirectory) {
       const found = await directory.findNewest(clock.wallMs() + clockSkewMsMax, step);
@@ -120,7 +120,7 @@ export class BackupScheduler {
       }
     }
     const source = this.options.openBackupStream(aborter.signal);
-    if (source === undefined) return pollMs;
+    if (source === undefined) return nodeStartPollMs;
     const startedMs = clock.nowMs();
     const saved = await directory.save(source, step);
     this.recordNewestBackup(saved);

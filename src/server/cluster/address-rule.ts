@@ -107,11 +107,11 @@ export function applyClusterFile(
   // Without an earlier file, the founders may have moved long ago, and a leader of that release logs no move.
   const isCertain = before.listed.length > 0 || choice === 'file' || edited.some(({ member }) => member.isMoved);
   const isRelocated = before.isRelocated || (isAllNew && isCertain);
-  const doubts = unconfirmedAfterEdit(before, logged, edited);
+  const doubts = unconfirmedIdsAfterEdit(before, logged, edited);
   return { listed, retired, undecided, ...doubts, isRelocated: isRelocated && !keepsLogged, index: logged.index };
 }
 
-function unconfirmedAfterEdit(
+function unconfirmedIdsAfterEdit(
   { unconfirmed = [], rejectedBy = [] }: AddressState,
   { members, ownId }: LoggedAddresses,
   edited: readonly ListedMember[],
@@ -130,7 +130,7 @@ export function resolveAddress(
   members: readonly ClusterMember[],
   member: ClusterMember,
 ): string | undefined {
-  const isOutdated = predatesRelocation(state, members) || isRetired(state, member);
+  const isOutdated = predatesClusterMove(state, members) || isRetired(state, member);
   return isOutdated ? findEntry(state.listed, member.nodeId)?.address : member.address;
 }
 
@@ -145,7 +145,7 @@ export function applyLoggedMembers(
   index: LogIndex,
   members: readonly ClusterMember[],
 ): AddressState {
-  if (index <= state.index || predatesRelocation(state, members)) return state;
+  if (index <= state.index || predatesClusterMove(state, members)) return state;
   const retired = state.retired.filter(({ nodeId: name }) =>
     members.some((member) => hasNodeName(member.nodeId, name) && isRetired(state, member)),
   );
@@ -154,7 +154,7 @@ export function applyLoggedMembers(
 }
 
 /** The leader writes its addresses into every membership, so a later one has some address of the new file. */
-function predatesRelocation({ isRelocated, listed }: AddressState, members: readonly ClusterMember[]): boolean {
+function predatesClusterMove({ isRelocated, listed }: AddressState, members: readonly ClusterMember[]): boolean {
   return isRelocated && members.every(({ nodeId, address }) => findEntry(listed, nodeId)?.address !== address);
 }
 

@@ -38,7 +38,7 @@ interface ReportedMembers {
 }
 
 /** The membership that a member reports in its handshake. */
-interface MembersClaim {
+interface HandshakeMembership {
   /** Payload of the configuration entry in effect on that member. */
   readonly members: Uint8Array;
   readonly membersIndex: LogIndex;
@@ -72,7 +72,7 @@ export class ClusterView {
   private appliedMembers: ClusterMembers | undefined;
   private appliedIndex: LogIndex = 0;
   /** The newest committed membership that an authenticated member has reported. */
-  private committedPeerReport: ReportedMembers | undefined;
+  private reportedCommittedMembers: ReportedMembers | undefined;
   /**
    * The membership that each member reported in its last handshake, if it did not know it to be committed.
    */
@@ -83,7 +83,7 @@ export class ClusterView {
   private readonly rejectingPeerIds = new Set<NodeId>();
   /** By node name. `kvorum chaos` sets it, so that no client learns an address that bypasses the faults. */
   private readonly clientProxies: ReadonlyMap<string, string> | undefined;
-  private admittedIds: readonly NodeId[] = [];
+  private tokenlessJoinerIds: readonly NodeId[] = [];
   private readonly membersByConfiguration = new WeakMap<Configuration, ClusterMembers>();
 
   /**
@@ -185,7 +185,7 @@ export class ClusterView {
   }
 
   /** Records that a member dials this node, and so belongs to the same copy. Returns whether that was in doubt. */
-  confirmMember(nodeId: NodeId): boolean {
+  confirmNotInClone(nodeId: NodeId): boolean {
     if (!this.mayBeInClusterClone(nodeId)) return false;
     this.rejectingPeerIds.delete(nodeId);
     const without = (ids: readonly NodeId[] = []): NodeId[] => ids.filter((id) => id !== nodeId);
@@ -214,7 +214,7 @@ export class ClusterView {
    */
   get otherMembers(): Member[] {
     const ids = new Set(this.members.map((member) => member.nodeId));
-    for (const nodeId of this.admittedIds) if (!this.isRemoved(nodeId)) ids.add(nodeId);
+    for (const nodeId of this.tokenlessJoinerIds) if (!this.isRemoved(nodeId)) ids.add(nodeId);
     for (const more of [this.appliedMembers, this.reportedMembers?.members]) {
       for (const { nodeId } of more?.members ?? []) if (!this.isRemoved(nodeId)) ids.add(nodeId);
     }
@@ -226,7 +226,10 @@ export class ClusterView {
     });
     // A replacement often reuses the address of the lost member: dial only the newer of the two.
     const newest = new Map<string | undefined, NodeId>();
-    for (const members of [this.effectiveMembers, this.isReportedNewer ? this.reportedMembers?.members : undefined]) {
+    for (const members of [
+      this.effectiveMembers,
+      this.isPeerMembershipNewer ? this.reportedMembers?.members : undefined,
+    ]) {
       for (const { nodeId } of members?.members ?? []) newest.set(this.addressOf(nodeId), nodeId);
     }
     return others.filter(({ nodeId, address }) => (newest.get(address) ?? nodeId) === nodeId);
@@ -248,12 +251,12 @@ export class ClusterView {
   get unjoinedIds(): NodeId[] {
     const { members, removedIds } = this.currentMembership;
     const isMember = (nodeId: NodeId): boolean => members.some((member) => member.nodeId === nodeId);
-    return this.admittedIds.filter((nodeId) => !isMember(nodeId) && !removedIds.includes(nodeId));
+    return this.tokenlessJoinerIds.filter((nodeId) => !isMember(nodeId) && !removedIds.includes(nodeId));
   }
 
   /** Sets the nodes that may join without a token (`ClusterRecord.admits`). */
   setAdmittedNodes(nodeIds: readonly NodeId[]): void {
-    this.admittedIds = nodeIds;
+    this.tokenlessJoinerIds = nodeIds;
   }
 
   /**
@@ -263,21 +266,21 @@ export class ClusterView {
   mayJoin(nodeId: NodeId, instanceId: string): boolean {
     const member = this.effectiveMembers?.members.find((candidate) => candidate.nodeId === nodeId);
     if (member !== undefined) return member.isMoved && member.instanceId === instanceId;
-    return this.admittedIds.includes(nodeId) && !this.isRemoved(nodeId);
+    return this.tokenlessJoinerIds.includes(nodeId) && !this.isRemoved(nodeId);
   }
 
   /**
    * In a restored cluster: whether the restoring node may be about to add this node. Only the restoring node
    * has the list of admitted nodes; the others infer it from the shared cluster file.
    */
-  mayBeAdmitted(nodeId: NodeId): boolean {
+  mayBeAwaitedJoiner(nodeId: NodeId): boolean {
     const isMember = this.effectiveMembers?.members.some((member) => member.nodeId === nodeId) ?? false;
-    const isElsewhere = this.admittedIds.length === 0;
+    const isElsewhere = this.tokenlessJoinerIds.length === 0;
     return isElsewhere && this.memberIds.includes(nodeId) && !isMember && !this.isRemoved(nodeId);
   }
 
   /** Whether the applied membership contains the data directory with this instance id. */
-  hasAppliedInstance(instanceId: string): boolean {
+  isInstanceAppliedMember(instanceId: string): boolean {
     return this.appliedMembers?.members.some((member) => member.instanceId === instanceId) ?? false;
   }
 
@@ -309,7 +312,7 @@ export class ClusterView {
    * knows of no change since bootstrap. Returns whether the newest reported membership changed. Throws
    * `CORRUPT`.
    */
-  recordReportedMembers(from: NodeId, claim: MembersClaim | undefined): boolean {
+  recordReportedMembers(from: NodeId, claim: HandshakeMembership | undefined): boolean {
     const before = this.reportedMembers;
     if (claim === undefined) {
       // Stop dialing the addresses in the member's earlier report, but keep the report for `voters`. A member
@@ -322,7 +325,7 @@ export class ClusterView {
     if (from === this.nodeId) this.recordedRemovedIds = reported.members.removedIds;
     this.uncommittedReportsByPeer.delete(from);
     if (!claim.areMembersDecided) this.uncommittedReportsByPeer.set(from, reported);
-    else if (reported.index > (this.committedPeerReport?.index ?? 0)) this.committedPeerReport = reported;
+    else if (reported.index > (this.reportedCommittedMembers?.index ?? 0)) this.reportedCommittedMembers = reported;
     return this.reportedMembers !== before;
   }
 
@@ -342,7 +345,7 @@ export class ClusterView {
 
   private markReportSuspect(nodeId: NodeId): boolean {
     const { reportedMembers } = this;
-    if (reportedMembers === undefined || reportedMembers === this.committedPeerReport) return false;
+    if (reportedMembers === undefined || reportedMembers === this.reportedCommittedMembers) return false;
     const dialedAddress = (): string | undefined => this.otherMembers.find((other) => other.nodeId === nodeId)?.address;
     const before = dialedAddress();
     reportedMembers.isSuspect = true;
@@ -368,7 +371,7 @@ export class ClusterView {
    * The membership that this node reports to peers, which may know an older one; `undefined` if it has not
    * changed since bootstrap.
    */
-  get membersClaim(): MembersClaim | undefined {
+  get handshakeMembership(): HandshakeMembership | undefined {
     if (this.effectiveMembers === undefined || this.effectiveIndex === 0) return undefined;
     const areMembersDecided = this.appliedIndex >= this.effectiveIndex;
     return { members: encodeMembers(this.effectiveMembers), membersIndex: this.effectiveIndex, areMembersDecided };
@@ -383,9 +386,9 @@ export class ClusterView {
   get voterSets(): readonly (readonly NodeId[])[] {
     const own = { index: this.effectiveIndex, members: this.currentMembership, isSuspect: false };
     const committed =
-      this.committedPeerReport === undefined || this.committedPeerReport.index < own.index
+      this.reportedCommittedMembers === undefined || this.reportedCommittedMembers.index < own.index
         ? own
-        : this.committedPeerReport;
+        : this.reportedCommittedMembers;
     const { removedIds } = committed.members;
     const later = [...this.uncommittedReportsByPeer.values()].filter(({ index, members: { members } }) => {
       return index > committed.index && !members.some(({ nodeId }) => removedIds.includes(nodeId));
@@ -427,7 +430,7 @@ export class ClusterView {
 
   /** The newest membership reported by a member. It may contain members that this node does not know yet. */
   private get reportedMembers(): ReportedMembers | undefined {
-    let newest = this.committedPeerReport;
+    let newest = this.reportedCommittedMembers;
     for (const reported of this.uncommittedReportsByPeer.values()) {
       if (!reported.isSuspect && reported.index > (newest?.index ?? 0)) newest = reported;
     }
@@ -435,7 +438,7 @@ export class ClusterView {
   }
 
   /** Whether a reported membership is newer than the one in the local log. */
-  private get isReportedNewer(): boolean {
+  private get isPeerMembershipNewer(): boolean {
     return (this.reportedMembers?.index ?? 0) > this.effectiveIndex;
   }
 
@@ -447,7 +450,7 @@ export class ClusterView {
 
   private newestMembershipWith(nodeId: NodeId): ClusterMembers | undefined {
     const newestFirst = [
-      this.isReportedNewer ? this.reportedMembers?.members : undefined,
+      this.isPeerMembershipNewer ? this.reportedMembers?.members : undefined,
       this.effectiveMembers,
       this.appliedMembers,
     ];

@@ -21,12 +21,12 @@ export interface LocalIdentity {
   readonly memberIds: readonly NodeId[];
 }
 
-type KnownPeers = Pick<ClusterView, 'isRemoved' | 'mayJoin' | 'mayBeAdmitted'>;
+type KnownPeers = Pick<ClusterView, 'isRemoved' | 'mayJoin' | 'mayBeAwaitedJoiner'>;
 
 const noKnownPeers: KnownPeers = {
   isRemoved: () => false,
   mayJoin: () => false,
-  mayBeAdmitted: () => false,
+  mayBeAwaitedJoiner: () => false,
 };
 
 /** Returns the reason to reject the peer, worded for both sides, or `undefined` to accept it. */
@@ -58,7 +58,7 @@ export function checkPeer(
   // membership and instance id later in the handshake (server/peers/peers.ts). They pass here, since this
   // node may not know yet that they have joined.
   if (hello.instanceId === undefined || view.mayJoin(hello.nodeId, hello.instanceId)) return undefined;
-  if (bootstrap.earlierIds !== undefined && view.mayBeAdmitted(hello.nodeId)) {
+  if (bootstrap.earlierIds !== undefined && view.mayBeAwaitedJoiner(hello.nodeId)) {
     return reject(
       'IDENTITY',
       `node ${hello.nodeId} is not yet in the membership of node ${own.nodeId}: wait for the node that restored the backup to add it`,
@@ -104,7 +104,7 @@ function checkPeerBeforeBootstrap(
 }
 
 /** Rejects a member whose software is too old for this node's format level; otherwise `undefined`. */
-export function checkPeerLevel(
+export function checkPeerFormatLevel(
   own: LocalIdentity,
   formatLevel: number,
   peer: Pick<PeerHello, 'nodeId' | 'formatLevelMax'>,

@@ -28,11 +28,11 @@ export function compareLineage(own: Lineage, description: string | undefined): C
  * Whether a node must stop for the cluster at a member's address. One that has had a leader may belong to a
  * majority with writes that exist nowhere else, so only an operator may stop it.
  */
-export function mustStopForSuccessor(
+export function mustStopForRestoredCluster(
   relation: ClusterRelation,
-  node: { hasHadLeader: boolean; ignoresRestored: boolean },
+  node: { hasHadLeader: boolean; ignoresRestoredCluster: boolean },
 ): boolean {
-  return relation === 'successor' && !node.hasHadLeader && !node.ignoresRestored;
+  return relation === 'successor' && !node.hasHadLeader && !node.ignoresRestoredCluster;
 }
 
 function hashedIdLine(label: string, clusterId: string): string {

@@ -9,7 +9,10 @@ import type { ClusterRecord } from './cluster-record.js';
 import type { ClusterView } from './cluster-view.js';
 import { OtherClusterDetector, type OtherClusterDetectorOptions } from './other-clusters.js';
 
-export interface NodeClusterDetectorOptions extends Pick<OtherClusterDetectorOptions, 'fetchPage' | 'ignoresRestored'> {
+export interface NodeClusterDetectorOptions extends Pick<
+  OtherClusterDetectorOptions,
+  'fetchPage' | 'ignoresRestoredCluster'
+> {
   readonly node: () => ServerNode;
   readonly view: ClusterView;
   /** The record at startup, which names the cluster while the node is still opening its data. */
@@ -31,7 +34,7 @@ export function createOtherClusterDetector({
       node().bootstrap === undefined
         ? recordedAddresses(view, record)
         : view.otherMembers.filter(({ nodeId }) => !node().isPeerUp(nodeId)).map(({ address }) => address),
-    hasHadLeader: () => node().events.leaderChangeCount > 0,
+    hasHadLeader: () => node().eventCounts.leaderChangeCount > 0,
     fail: (error) => node().abort(error),
   });
 }

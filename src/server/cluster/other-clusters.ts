@@ -9,7 +9,7 @@ import {
   compareLineage,
   describeLineage,
   lineageUrlPath,
-  mustStopForSuccessor,
+  mustStopForRestoredCluster,
   type Lineage,
   type ClusterRelation,
 } from './lineage.js';
@@ -20,7 +20,7 @@ export interface OtherClusterDetectorOptions {
   readonly timers: Pick<Timers, 'set' | 'clear'>;
   readonly report: EventReporter<NodeEvent>;
   /** The operator wants this node to serve beside a cluster that was restored from its data. */
-  readonly ignoresRestored: boolean;
+  readonly ignoresRestoredCluster: boolean;
   /** The page at a node's address, or `undefined`. With TLS, only a node of the cluster's CA can supply it. */
   fetchPage(address: string, path: string): Promise<string | undefined>;
   /** `undefined` while this node belongs to no cluster. */
@@ -44,7 +44,7 @@ export class OtherClusterDetector {
     this.options = options;
   }
 
-  get count(): number {
+  get otherClusterCount(): number {
     return this.relationsByAddress.size;
   }
 
@@ -55,7 +55,7 @@ export class OtherClusterDetector {
   }
 
   /** Describes the other clusters for the status; `undefined` if there are none. */
-  get alarm(): string | undefined {
+  get otherClusterWarning(): string | undefined {
     const places = [...this.relationsByAddress].map(([address, relation]) =>
       relation === 'successor' ? `${address} (restored from this cluster's data)` : address,
     );
@@ -102,7 +102,7 @@ export class OtherClusterDetector {
   }
 
   private async checkAddress(address: string): Promise<void> {
-    const { fetchPage, lineage, report, ignoresRestored, hasHadLeader, fail } = this.options;
+    const { fetchPage, lineage, report, ignoresRestoredCluster, hasHadLeader, fail } = this.options;
     const own = lineage();
     if (own === undefined || this.pendingAddresses.has(address)) return;
     this.pendingAddresses.add(address);
@@ -113,7 +113,7 @@ export class OtherClusterDetector {
     if (!this.relationsByAddress.has(address))
       report({ kind: 'otherClusterFound', address, isRestored: relation === 'successor' });
     this.relationsByAddress.set(address, relation);
-    if (!mustStopForSuccessor(relation, { hasHadLeader: hasHadLeader(), ignoresRestored })) return;
+    if (!mustStopForRestoredCluster(relation, { hasHadLeader: hasHadLeader(), ignoresRestoredCluster })) return;
     this.fatalError = supersededError(address);
     if (this.phase === 'started') fail(this.fatalError);
   }

@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import { checkSettings, mebibyte } from '../../base/settings.js';
 import { flushBacklogFactor, nodeSettings, type NodeConfig } from './node-config.js';
 
-export type MemoryPart = 'keys' | 'groups' | 'entries';
+export type MemoryBudgetPart = 'keys' | 'groups' | 'entries';
 
 /** A budget, and the settings that bound its parts. */
 export interface MemoryBounds {
@@ -25,7 +25,7 @@ export type MemoryOptions = { readonly [Name in keyof MemoryBounds]?: number | u
  */
 const memtableMemoryFactor = 2 * flushBacklogFactor;
 /** The minimum for a derived limit. With less, the node would read and write its disk constantly. */
-const partBytesMin = mebibyte;
+const budgetPartBytesMin = mebibyte;
 
 /**
  * The largest fraction of a cgroup's memory limit that the default budget takes. The rest is for Node,
@@ -48,12 +48,12 @@ export function splitMemoryBudget(options: MemoryOptions, limitBytes = Infinity)
   const { budgetBytes } = options;
   if (budgetBytes !== undefined) checkSettings('memory.', { budgetBytes }, nodeSettings.memory);
   const share =
-    budgetBytes === undefined ? defaultsScaleForLimit(limitBytes) : defaultsScaleForBudget(options, budgetBytes);
-  const derived = (bytes: number): number => Math.max(partBytesMin, Math.floor(bytes));
+    budgetBytes === undefined ? scaleFactorForMemoryLimit(limitBytes) : scaleFactorForBudget(options, budgetBytes);
+  const derived = (bytes: number): number => Math.max(budgetPartBytesMin, Math.floor(bytes));
   const groupBytesMax = options.groupBytesMax ?? derived(share * group.default);
   // Memtables at their minimum size may have taken more than their share.
   const leftBytes =
-    (budgetBytes ?? Infinity) - memtableMemoryFactor * groupBytesMax - (options.cacheBytesMax ?? partBytesMin);
+    (budgetBytes ?? Infinity) - memtableMemoryFactor * groupBytesMax - (options.cacheBytesMax ?? budgetPartBytesMin);
   const entryCacheBytesMax = options.entryCacheBytesMax ?? derived(Math.min(share * entries.default, leftBytes));
   const otherBytes = memtableMemoryFactor * groupBytesMax + entryCacheBytesMax;
   const restBytes = budgetBytes === undefined ? share * cache.default : budgetBytes - otherBytes;
@@ -66,7 +66,7 @@ export function splitMemoryBudget(options: MemoryOptions, limitBytes = Infinity)
 }
 
 /** The limit of each part of the budget. */
-export function bytesMaxByPart({ store, raft }: NodeConfig): Record<MemoryPart, number> {
+export function bytesMaxByPart({ store, raft }: NodeConfig): Record<MemoryBudgetPart, number> {
   return {
     keys: store.cacheBytesMax,
     groups: memtableMemoryFactor * store.groupBytesMax,
@@ -75,15 +75,15 @@ export function bytesMaxByPart({ store, raft }: NodeConfig): Record<MemoryPart, 
 }
 
 /** The fraction of their defaults, at most 1, that all parts get under a memory limit and without a budget. */
-function defaultsScaleForLimit(limitBytes: number): number {
+function scaleFactorForMemoryLimit(limitBytes: number): number {
   return Math.min(1, Math.max(budget.min, limitBytes * cgroupLimitFraction) / budget.default);
 }
 
 /**
  * The fraction of their defaults, at most 1, that memtables and the entry cache get when they are not set.
  */
-function defaultsScaleForBudget(options: MemoryOptions, budgetBytes: number): number {
-  const { cacheBytesMax = partBytesMin, groupBytesMax, entryCacheBytesMax } = options;
+function scaleFactorForBudget(options: MemoryOptions, budgetBytes: number): number {
+  const { cacheBytesMax = budgetPartBytesMin, groupBytesMax, entryCacheBytesMax } = options;
   const takenBytes = cacheBytesMax + memtableMemoryFactor * (groupBytesMax ?? 0) + (entryCacheBytesMax ?? 0);
   const wantedBytes =
     (groupBytesMax === undefined ? memtableMemoryFactor * group.default : 0) +

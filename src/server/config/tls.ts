@@ -12,7 +12,7 @@ import { checkDenyList, parseDenyList } from '../../certificates/deny-list.js';
 import { caFilePaths, identityFilePaths } from '../../certificates/file-names.js';
 import { identityUri } from '../../certificates/identity.js';
 import { verifyCertificate, type IdentityRules } from '../../certificates/verify.js';
-import { decodePemText, type NamedText } from '../../certificates/pem.js';
+import { decodePemText, type TextWithSource } from '../../certificates/pem.js';
 import type { TlsPolicy } from '../../transport/tls-policy.js';
 
 /**
@@ -77,7 +77,7 @@ export function loadTlsPolicy(
 ): TlsPolicy {
   const files = tlsFilePaths(tls, nodeId);
   const { cert: certificate } = files;
-  const text = (field: FileField): NamedText => readTlsFile(files[field], field);
+  const text = (field: TlsFileKind): TextWithSource => readTlsFile(files[field], field);
   const texts = { ca: text('ca'), certificate: text('cert'), key: text('key'), passphrase };
   const credentials = new Credentials(texts, nowMs, earlyMs);
   checkOpenSslAccepts(credentials, certificate);
@@ -108,19 +108,19 @@ export function loadDenyList(tls: TlsConfig, nodeId: NodeId): ReadonlySet<string
   return parseDenyList(readDenyList(tls, nodeId), tls.cluster).entries;
 }
 
-function readDenyList(tls: TlsConfig, nodeId: NodeId): NamedText {
+function readDenyList(tls: TlsConfig, nodeId: NodeId): TextWithSource {
   const path = tlsFilePaths(tls, nodeId).denied;
   // A mistyped name or a dangling link must not count as an empty list, or denied peers would be admitted.
   const isAbsent = tls.files?.denied === undefined && !lstatSync(path, { throwIfNoEntry: false });
   return isAbsent ? { source: path, text: '' } : readTlsFile(path, 'denied');
 }
 
-type FileField = keyof TlsFiles;
+type TlsFileKind = keyof TlsFiles;
 
-function tlsFilePaths(tls: TlsConfig, nodeId: NodeId): Record<FileField, string> {
+function tlsFilePaths(tls: TlsConfig, nodeId: NodeId): Record<TlsFileKind, string> {
   const { caFile, denyListFile } = caFilePaths(tls.folder);
   const { certificate, key } = identityFilePaths(tls.folder, { kind: 'node', name: nodeId });
-  const pathOf = (field: FileField): string | undefined => {
+  const pathOf = (field: TlsFileKind): string | undefined => {
     const name = tls.files?.[field]?.replaceAll('{id}', nodeId);
     return name === undefined || isAbsolute(name) ? name : join(tls.folder, name);
   };
@@ -155,7 +155,7 @@ function checkOwnIdentity(chain: CertificateChain, rules: IdentityRules, path: s
   }
 }
 
-function readTlsFile(path: string, field: FileField): NamedText {
+function readTlsFile(path: string, field: TlsFileKind): TextWithSource {
   try {
     return { source: path, text: decodePemText(readFileSync(path)) };
   } catch (cause) {

@@ -41,7 +41,7 @@ export function buildBootstrapFrame(
   { bootstrap, secret }: Membership,
   formatLevel: number,
   echoes: readonly Uint8Array[],
-  claim: ClusterView['membersClaim'],
+  claim: ClusterView['handshakeMembership'],
 ): PeerBootstrap {
   const bytes = encodeBootstrap(bootstrap);
   const members = claim && { members: claim.members, membersIndex: claim.membersIndex };

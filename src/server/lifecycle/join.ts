@@ -26,7 +26,7 @@ export interface LocalMember {
   /** The node's address as of the last membership change. */
   readonly address: string | undefined;
   /** A configuration entry set `address`, so it overrides a cluster file that was not edited since. */
-  readonly isMoved: boolean;
+  readonly hasLoggedAddress: boolean;
   /** The node's role and the member that it is to replace, as of the last membership change. */
   readonly role: MemberRole | undefined;
   readonly replaces: NodeId | undefined;
@@ -43,9 +43,9 @@ export function readLocalMember(disk: Disk): LocalMember | undefined {
   const { memberId: nodeId = identity.nodeId, members } = record;
   const all = members === undefined ? initialMembers(record.bootstrap) : decodeMembers(members.payload);
   const member = all.members.find((one) => one.nodeId === nodeId);
-  const isMoved = member?.isMoved === true;
+  const hasLoggedAddress = member?.isMoved === true;
   const { address, role, replaces } = member ?? {};
-  return { name: identity.nodeId, nodeId, address, isMoved, role, replaces, record };
+  return { name: identity.nodeId, nodeId, address, hasLoggedAddress, role, replaces, record };
 }
 
 export interface JoinOptions {

@@ -35,7 +35,7 @@ import { buildBootstrapFrame, buildMemberIdentity, buildEmptyIdentity } from './
 import type { IndexedMembers } from '../cluster/cluster-record.js';
 import {
   outdatedSoftwareError,
-  checkPeerLevel,
+  checkPeerFormatLevel,
   checkPeer,
   removedRejection,
   toFatalError,
@@ -58,7 +58,7 @@ import { buildStatus, type ProcessInfo } from './status.js';
 import { repairStorage, unrepairableError, type NewStorage } from './repair.js';
 import { RecoveryWait } from './recovery-wait.js';
 import { StorageSwaps } from './storage-swaps.js';
-import type { ExpectedNode } from '../members/auto-promotion.js';
+import type { TokenlessJoiner } from '../members/auto-promotion.js';
 import { Replica, type ReplicaOptions } from '../replica/replica.js';
 import { reportCatchingUp, totalSentStats } from '../snapshots/stats.js';
 import {
@@ -89,7 +89,7 @@ export interface LifecycleOptions extends ProcessInfo {
   /** Called for each new replica. */
   readonly createServices: ReplicaOptions['createServices'];
   /** A node that the cluster expects to join has connected. Called only while a replica runs. */
-  queueExpectedNode(node: ExpectedNode): void;
+  queueTokenlessJoiner(node: TokenlessJoiner): void;
   fail(error: Error): void;
   scheduleFlush(): void;
   /** Called when the set of peers or their addresses may have changed. */
@@ -99,7 +99,7 @@ export interface LifecycleOptions extends ProcessInfo {
 }
 
 const missingMembersLogIntervalMs = 5_000;
-const idBytes = 16;
+const randomIdBytes = 16;
 
 export class Lifecycle {
   private readonly options: LifecycleOptions;
@@ -107,7 +107,7 @@ export class Lifecycle {
   private readonly storageOptions: StorageOptions;
   private readonly storageSwaps = new StorageSwaps();
   private currentState: LifecycleState = { kind: 'opening', currentFile: initialCurrentFile };
-  private generationCount = 0;
+  private storageReplacementCount = 0;
   private readonly recordWriter: ClusterRecordWriter;
 
   constructor(options: LifecycleOptions) {
@@ -130,8 +130,8 @@ export class Lifecycle {
   }
 
   /** How many times a snapshot or a repair has replaced the store and log in this process. */
-  get generation(): number {
-    return this.generationCount;
+  get storageGeneration(): number {
+    return this.storageReplacementCount;
   }
 
   /** This node's local status. All callers get it from here. */
@@ -144,7 +144,7 @@ export class Lifecycle {
     const { nodeId, view } = this.options;
     const directory = openDataDir(this.storageOptions);
     this.currentState = { kind: 'opening', currentFile: directory.currentFile };
-    const incarnation = toHex(this.env.entropy.bytes(idBytes));
+    const incarnation = toHex(this.env.entropy.bytes(randomIdBytes));
     const { formatLevelMax } = this.options.formatSupport;
     const { memberIds } = view;
     const own = { nodeId, instanceId: directory.instanceId, incarnation, formatLevelMax, memberIds };
@@ -228,8 +228,8 @@ export class Lifecycle {
     if (this.options.view.isRemoved(peer.nodeId)) return removedRejection(peer.nodeId);
     // Once the membership has changed, peers must support membership changes. Older software would ignore
     // them and use the bootstrap configuration.
-    const least = this.options.view.membersClaim === undefined ? 0 : memberChangesLevel;
-    const rejection = checkPeerLevel(localIdentity, Math.max(least, findFormatLevel(state)), peer);
+    const least = this.options.view.handshakeMembership === undefined ? 0 : memberChangesLevel;
+    const rejection = checkPeerFormatLevel(localIdentity, Math.max(least, findFormatLevel(state)), peer);
     if (rejection !== undefined) return rejection;
     const error = outdatedSoftwareError(localIdentity, peer);
     if (error === undefined) return undefined;
@@ -287,14 +287,14 @@ export class Lifecycle {
     if (state.bootstrap.members.some((member) => member.instanceId === instanceId)) {
       return buildBootstrapFrame(this.recordWriter.membership, level, echoes, undefined);
     }
-    if (view.hasAppliedInstance(instanceId)) {
+    if (view.isInstanceAppliedMember(instanceId)) {
       // The peer persists this membership and can never roll it back, so it must be committed.
-      if (view.membersClaim?.areMembersDecided !== true) return undefined;
-      return buildBootstrapFrame(this.recordWriter.membership, level, echoes, view.membersClaim);
+      if (view.handshakeMembership?.areMembersDecided !== true) return undefined;
+      return buildBootstrapFrame(this.recordWriter.membership, level, echoes, view.handshakeMembership);
     }
     const address = view.addressOf(peer);
     if (state.kind === 'running' && address !== undefined) {
-      this.options.queueExpectedNode({ name: peer, instanceId, address });
+      this.options.queueTokenlessJoiner({ name: peer, instanceId, address });
     }
     return undefined;
   }
@@ -321,7 +321,7 @@ export class Lifecycle {
     currentTerm: number | undefined,
     catchingUp: boolean,
   ): LocalPeerIdentity {
-    const { membersClaim: members } = this.options.view;
+    const { handshakeMembership: members } = this.options.view;
     const claim = { formatLevel: findFormatLevel(state), currentTerm, catchingUp, ...members };
     return buildMemberIdentity(state.localIdentity, this.recordWriter.membership, claim);
   }
@@ -349,7 +349,7 @@ export class Lifecycle {
   private beginBootstrap(localIdentity: LocalIdentity, openedStore: OpenedStore): void {
     const { currentFile } = this.currentState;
     const { view, initialAccess } = this.options;
-    const newClusterId = (): string => toHex(this.env.entropy.bytes(idBytes));
+    const newClusterId = (): string => toHex(this.env.entropy.bytes(randomIdBytes));
     const newSecret = (): ClusterSecret => ClusterSecret.generate(this.env.entropy);
     const firstStart = new Bootstrapper({ localIdentity, view, initialAccess, newClusterId, newSecret });
     const forming: BootstrappingState = {
@@ -411,7 +411,7 @@ export class Lifecycle {
     }
     const { report, timers } = this.env;
     const { currentFile } = this.currentState;
-    const rebuild = (termFloor: number): void => {
+    const rebuildStorage = (termFloor: number): void => {
       if (this.storageSwaps.isStopping) return;
       this.storageSwaps.begin();
       repairStorage(
@@ -421,7 +421,7 @@ export class Lifecycle {
           if (storage === undefined) {
             if (!isNoSpace(error)) throw error ?? new KvorumError('INTERNAL', 'the repair returned no result');
             report({ kind: 'repairHasNoRoom', error: error?.message ?? '', againMs: noSpacePauseMs });
-            timers.set(noSpacePauseMs, () => rebuild(termFloor));
+            timers.set(noSpacePauseMs, () => rebuildStorage(termFloor));
             this.storageSwaps.end(() => undefined);
             return;
           }
@@ -439,7 +439,7 @@ export class Lifecycle {
       hasStore,
       report,
       timers,
-      rebuild,
+      rebuildStorage,
       repeatHandshakes: () => this.options.peers.closeInbound('this node is waiting for the current membership'),
     });
     this.currentState = { kind: 'recovering', localIdentity, bootstrap, currentFile, openedStore, recoveryWait };
@@ -462,7 +462,7 @@ export class Lifecycle {
     this.env.report({ kind: 'replicaStarted', clusterId: bootstrap.clusterId });
     // A snapshot may have changed the membership.
     const { configuration } = openedStore.stateMachine;
-    if (configuration !== undefined) this.recordWriter.update(configuration);
+    if (configuration !== undefined) this.recordWriter.recordAppliedMembers(configuration);
     const replica = this.createReplica(bootstrap, currentFile.catchingUp, openedStore, log);
     const running: RunningState = {
       kind: 'running',
@@ -504,7 +504,7 @@ export class Lifecycle {
       createServices: this.options.createServices,
       onCaughtUp: () => this.onCaughtUp(),
       membership: () => this.recordWriter.membership,
-      persistMembers: (members) => this.recordWriter.update(members),
+      persistMembers: (members) => this.recordWriter.recordAppliedMembers(members),
       onMembersChanged: () => this.options.onMembersChanged(),
       markCorruption: (error) => this.markCorruption(error),
       status: () => this.status(),
@@ -562,7 +562,7 @@ export class Lifecycle {
 
   /** Continues with a new store and log, removes the old ones, then calls `done`. */
   private replaceStorage(own: LocalIdentity, bootstrap: BootstrapRecord, storage: NewStorage, done: () => void): void {
-    this.generationCount++;
+    this.storageReplacementCount++;
     this.startReplica(own, bootstrap, storage);
     // The new store and log may hold configuration changes that this node never applied.
     this.options.onMembersChanged();

@@ -36,7 +36,7 @@ export class ClusterRecordWriter {
   }
 
   /** Records an applied configuration entry. */
-  update(members: IndexedMembers): void {
+  recordAppliedMembers(members: IndexedMembers): void {
     const { membership } = this;
     if (members.index <= (membership.members?.index ?? 0)) return;
     this.lastMembership = { ...membership, members };

@@ -20,7 +20,7 @@ export interface RecoveryWaitOptions {
   /** Repeats the handshakes, because peers may have added members or removed a missing one since. */
   repeatHandshakes(): void;
   /** Called once, when all required members have responded. */
-  rebuild(floor: Term): void;
+  rebuildStorage(floor: Term): void;
 }
 
 const reportIntervalMs = 5_000;
@@ -46,9 +46,9 @@ export class RecoveryWait {
     if (step.kind === 'wait') return;
     this.isFinished = true;
     const { termFloor } = step;
-    const { corruption, report, rebuild } = this.options;
+    const { corruption, report, rebuildStorage } = this.options;
     report({ kind: 'repairBegins', what: corruption.what, term: termFloor });
-    rebuild(termFloor);
+    rebuildStorage(termFloor);
   }
 
   private reportWaiting(): void {

@@ -21,7 +21,7 @@ export interface ProcessInfo {
   /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
   readonly warnings: () => string;
   /** Describes another cluster at a member's address, if there is one. */
-  readonly alarm?: (() => string | undefined) | undefined;
+  readonly otherClusterWarning?: (() => string | undefined) | undefined;
 }
 
 export function buildStatus(info: ProcessInfo, state: LifecycleState): NodeStatus {
@@ -44,7 +44,7 @@ export function buildStatus(info: ProcessInfo, state: LifecycleState): NodeStatu
     formatLevel: statusFormatLevel(state),
     formatLevelMax: formatSupport.formatLevelMax,
     protocolMax: localVersions.protocolMax,
-    difference: describeHashDifference(state) ?? info.alarm?.()?.slice(0, fieldLimits.messageLengthMax),
+    difference: describeHashDifference(state) ?? info.otherClusterWarning?.()?.slice(0, fieldLimits.messageLengthMax),
     trouble: statusWarnings(info, state),
     logBytes: state.kind === 'running' ? state.wal.logBytes : 0,
   };

@@ -10,7 +10,7 @@ import type { MemberChangesContext } from './context.js';
  * A term that keeps the receiver from comparing the hash: no entry has this term, and hashes are compared
  * only between equal terms.
  */
-const skipComparisonTerm = 0;
+const termThatSkipsHashCheck = 0;
 
 /**
  * Sends the probe and returns the index that the peer must reach. The response arrives at
@@ -27,7 +27,7 @@ export function probeAppliedIndex({ raft, stateMachine, peers }: MemberChangesCo
   peers.sendStateHash(peer, {
     kind: 'stateHash',
     index,
-    term: isVoter ? term : skipComparisonTerm,
+    term: isVoter ? term : termThatSkipsHashCheck,
     formatLevel,
     hash,
     asks: true,

@@ -12,13 +12,13 @@ import { recentlyActivePredicate, isLeading, isLastChangeApplied, type MemberCha
 import { findByInstanceId, type MemberChange } from './conf-change.js';
 
 /** An empty node of a restored cluster, which needs no token. */
-export type ExpectedNode = Pick<Extract<MemberChange, { kind: 'join' }>, 'name' | 'instanceId' | 'address'>;
+export type TokenlessJoiner = Pick<Extract<MemberChange, { kind: 'join' }>, 'name' | 'instanceId' | 'address'>;
 
 /**
  * How long an expected node is remembered after its last handshake. An empty node repeats its handshake every
  * few seconds, so one that stops is down or has joined a cluster.
  */
-const expectedNodeTtlMs: Millis = 15_000;
+const tokenlessJoinerTtlMs: Millis = 15_000;
 
 export class AutoPromoter {
   private readonly context: MemberChangesContext;
@@ -28,7 +28,7 @@ export class AutoPromoter {
    * The nodes that wait to be added, by name. Only the admitted nodes listed in `cluster.json` can appear
    * here, which bounds the size.
    */
-  private readonly expectedNodesByName = new Map<string, ExpectedNode & { readonly lastContactMs: Millis }>();
+  private readonly tokenlessJoinersByName = new Map<string, TokenlessJoiner & { readonly lastContactMs: Millis }>();
 
   /** `propose` throws a `KvorumError` if the change is not possible now. */
   constructor(context: MemberChangesContext, propose: (change: MemberChange) => void) {
@@ -38,14 +38,14 @@ export class AutoPromoter {
   }
 
   /** Queues the node. It is added once no other change is in progress, if this node is then the leader. */
-  queueExpectedNode(node: ExpectedNode): void {
-    this.expectedNodesByName.set(node.name, { ...node, lastContactMs: this.context.env.clock.nowMs() });
+  queueTokenlessJoiner(node: TokenlessJoiner): void {
+    this.tokenlessJoinersByName.set(node.name, { ...node, lastContactMs: this.context.env.clock.nowMs() });
   }
 
   /** Called periodically. */
-  check(): void {
+  tick(): void {
     if (!isLeading(this.context)) return;
-    this.admitExpectedNodes();
+    this.admitTokenlessJoiners();
     this.promoteCaughtUpNodes();
     this.proposeAddressEdits();
   }
@@ -88,15 +88,15 @@ export class AutoPromoter {
     );
   }
 
-  private admitExpectedNodes(): void {
-    const [next] = this.expectedNodesByName.values();
+  private admitTokenlessJoiners(): void {
+    const [next] = this.tokenlessJoinersByName.values();
     if (next === undefined || !isLastChangeApplied(this.context)) return;
-    this.expectedNodesByName.delete(next.name);
+    this.tokenlessJoinersByName.delete(next.name);
     const { lastContactMs, ...node } = next;
     const { env, view } = this.context;
     // An old handshake must not overwrite the address of a member, which may have moved since.
     const isMember = findByInstanceId(view.currentMembership, node.instanceId) !== undefined;
-    if (isMember || env.clock.nowMs() - lastContactMs > expectedNodeTtlMs) return;
+    if (isMember || env.clock.nowMs() - lastContactMs > tokenlessJoinerTtlMs) return;
     this.tryPropose({ kind: 'join', ...node, isLearner: false, replaces: undefined, token: undefined });
   }
 

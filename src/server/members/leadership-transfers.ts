@@ -94,7 +94,7 @@ export class LeadershipTransfers {
   }
 
   /** Called periodically. */
-  check(): void {
+  tick(): void {
     for (const transfer of this.transfersAwaitingCatchUp) this.checkPending(transfer);
     const { leaderId, isTransferring } = this.context.raft;
     if (isTransferring || leaderId === undefined) return;

@@ -17,7 +17,7 @@ import { recentlyActivePredicate, isLeading, isLastChangeApplied, type MemberCha
 import { hasValidProof, encryptMembershipFor } from './join-handshake.js';
 import { LeadershipTransfers } from './leadership-transfers.js';
 import { listMembers } from './member-list.js';
-import { AutoPromoter, type ExpectedNode } from './auto-promotion.js';
+import { AutoPromoter, type TokenlessJoiner } from './auto-promotion.js';
 import { displacedVoters, findByInstanceId, applyMemberChange, type MemberChange } from './conf-change.js';
 import { deriveTokenKey } from './token.js';
 
@@ -55,8 +55,8 @@ export class MemberChanges {
   }
 
   /** See `AutoPromoter.queueExpectedNode`. */
-  queueExpectedNode(node: ExpectedNode): void {
-    this.promoter.queueExpectedNode(node);
+  queueTokenlessJoiner(node: TokenlessJoiner): void {
+    this.promoter.queueTokenlessJoiner(node);
   }
 
   handleRequest(caller: Caller, frame: MemberRequest): void {
@@ -88,7 +88,7 @@ export class MemberChanges {
 
   /** Called after entries are applied, so it must be cheap when no request is pending. */
   onEntriesApplied(): void {
-    if (this.pendingChanges.length > 0) this.check();
+    if (this.pendingChanges.length > 0) this.tick();
   }
 
   /** The peer has applied the log through `index` (applied-probe.ts). */
@@ -101,15 +101,15 @@ export class MemberChanges {
   }
 
   /** Called periodically. */
-  check(): void {
+  tick(): void {
     const { raft, view, nodeId, fail } = this.context;
     if (this.pendingChanges.length > 0 && isLastChangeApplied(this.context)) {
       const done = this.pendingChanges.filter(({ index }) => index <= raft.configurationIndex);
       this.pendingChanges = this.pendingChanges.filter(({ index }) => index > raft.configurationIndex);
       for (const { caller, buildResponse } of done) caller.respond(buildResponse());
     }
-    this.transfers.check();
-    this.promoter.check();
+    this.transfers.tick();
+    this.promoter.tick();
     // A removed leader transfers leadership before it stops.
     if (view.isRemoved(nodeId) && raft.role !== 'leader') fail(removedError(nodeId));
   }
@@ -200,7 +200,7 @@ export class MemberChanges {
     }
     const index = this.propose(change) ?? this.context.raft.configurationIndex;
     this.pendingChanges.push({ ...requester, index });
-    this.check();
+    this.tick();
   }
 
   /** Returns the index of the entry, or `undefined` if nothing has to change. */

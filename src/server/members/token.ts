@@ -9,7 +9,7 @@ import type { Clock, Entropy } from '../../base/env.js';
 import type { ClusterSecret } from '../peers/secret.js';
 
 const joinTokenPrefix = 'kvorum-join';
-const idBytes = 8;
+const tokenIdBytes = 8;
 
 /** The default and maximum TTL of a token. */
 export const tokenTtl = { defaultMs: 3_600_000, maxMs: 7 * 24 * 3_600_000 } as const;
@@ -25,7 +25,7 @@ export interface JoinToken {
 
 /** Creates a token in its text form. */
 export function createJoinToken(secret: ClusterSecret, clock: Clock, entropy: Entropy, ttlMs: number): string {
-  const tokenId = toHex(entropy.bytes(idBytes));
+  const tokenId = toHex(entropy.bytes(tokenIdBytes));
   const expiresMs = Math.round(clock.wallMs() + ttlMs);
   const key = Buffer.from(deriveTokenKey(secret, tokenId, expiresMs)).toString('base64url');
   return [joinTokenPrefix, tokenId, expiresMs.toString(36), key].join('.');

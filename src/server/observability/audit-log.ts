@@ -35,8 +35,8 @@ export class AuditLog {
       );
     this.sink = new LogSink({ output, clock, timers, onDrain });
     this.observer = Object.assign((decision: AccessDecision) => this.record(decision), {
-      ignoresAllowed: level !== 'all',
-      ignoresWrites: level === 'denied',
+      skipsAllowedDecisions: level !== 'all',
+      skipsAppliedWrites: level === 'denied',
     });
   }
 

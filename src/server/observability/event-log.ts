@@ -21,9 +21,9 @@ const unauthenticatedRateLimit: RateLimit = { linesMax: 3, windowMs: 60_000 };
  * The length limit for the message and each field of an event that anyone can trigger, because its text is
  * partly untrusted. The limit fits the reason, subject, issuer and expiry of a rejected certificate.
  */
-const untrustedLengthMax = 220;
+const untrustedTextLengthMax = 220;
 /** The number of sources tracked at once. Further sources share one window. */
-const sourcesMax = 256;
+const rateLimitedSourcesMax = 256;
 
 /**
  * Maps each field name that every log line already has to the name used for an event field that would collide
@@ -65,7 +65,7 @@ export class EventLog {
 
   write(event: NodeEvent): void {
     const line = logMessageFor(event);
-    if (line.condition !== undefined) this.dropOutdatedSummaries(event, line.condition);
+    if (line.conditionKey !== undefined) this.dropOutdatedSummaries(event, line.conditionKey);
     const window = this.windowFor(event, line);
     if (window.writtenCount < window.limit.linesMax) {
       window.writtenCount++;
@@ -83,10 +83,10 @@ export class EventLog {
   }
 
   /** The summary of an earlier state would be written after the line for the current one. */
-  private dropOutdatedSummaries({ kind }: NodeEvent, condition: string): void {
+  private dropOutdatedSummaries({ kind }: NodeEvent, conditionKey: string): void {
     for (const window of this.windowsByName.values()) {
       if (window.lastOmittedEvent === undefined || window.lastOmittedEvent.kind === kind) continue;
-      if (logMessageFor(window.lastOmittedEvent).condition === condition) window.lastOmittedEvent = undefined;
+      if (logMessageFor(window.lastOmittedEvent).conditionKey === conditionKey) window.lastOmittedEvent = undefined;
     }
   }
 
@@ -96,9 +96,9 @@ export class EventLog {
     let name: string = source === undefined ? event.kind : `${event.kind} ${source}`;
     let window = this.currentWindow(name, nowMs);
     if (window !== undefined) return window;
-    if (source !== undefined && this.windowsByName.size >= sourcesMax) {
+    if (source !== undefined && this.windowsByName.size >= rateLimitedSourcesMax) {
       for (const [other] of this.windowsByName) this.currentWindow(other, nowMs);
-      if (this.windowsByName.size >= sourcesMax) {
+      if (this.windowsByName.size >= rateLimitedSourcesMax) {
         name = event.kind;
         window = this.currentWindow(name, nowMs);
         if (window !== undefined) return window;
@@ -171,7 +171,7 @@ function renameReservedFields(fields: LogFields): LogFields {
 }
 
 function truncate(message: string): string {
-  return message.length <= untrustedLengthMax ? message : `${message.slice(0, untrustedLengthMax)}…`;
+  return message.length <= untrustedTextLengthMax ? message : `${message.slice(0, untrustedTextLengthMax)}…`;
 }
 
 function truncateFields(fields: LogFields): LogFields {

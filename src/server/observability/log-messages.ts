@@ -23,7 +23,7 @@ export interface LogMessage<E extends NodeEvent> {
    */
   readonly isUnauthenticated?: true;
   /** Events with the same value report successive states of one condition, so the last line must be the latest. */
-  readonly condition?: string;
+  readonly conditionKey?: string;
 }
 
 const noFields = (): LogFields => ({});
@@ -336,35 +336,35 @@ const logMessages = {
     isUnauthenticated: true,
   },
   // Space.
-  diskNearlyFull: { level: 'warn', condition: 'diskSpace', text: () => 'disk nearly full: rejecting puts' },
-  diskHasRoom: { level: 'warn', condition: 'diskSpace', text: () => 'disk space is available again' },
+  diskNearlyFull: { level: 'warn', conditionKey: 'diskSpace', text: () => 'disk nearly full: rejecting puts' },
+  diskHasRoom: { level: 'warn', conditionKey: 'diskSpace', text: () => 'disk space is available again' },
   storeQuotaWarning: {
     level: 'warn',
-    condition: 'quota',
+    conditionKey: 'quota',
     text: () => 'the store is close to its quota and accepts writes: delete keys, or raise store.quotaBytes',
     rateLimitKey: diskRateLimitKey,
   },
   storeQuotaExceeded: {
     level: 'error',
-    condition: 'quota',
+    conditionKey: 'quota',
     text: () => 'the store quota is reached: rejecting puts until keys are deleted or store.quotaBytes is raised',
     rateLimitKey: diskRateLimitKey,
   },
   storeQuotaCleared: {
     level: 'info',
-    condition: 'quota',
+    conditionKey: 'quota',
     text: () => 'the store is below its quota warning level again',
     rateLimitKey: diskRateLimitKey,
   },
   stagingRoomLow: {
     level: 'warn',
-    condition: 'staging',
+    conditionKey: 'staging',
     text: () => 'disk nearly full: this member cannot receive a snapshot or catch up until space is freed',
     rateLimitKey: diskRateLimitKey,
   },
   stagingHasRoom: {
     level: 'info',
-    condition: 'staging',
+    conditionKey: 'staging',
     text: () => 'disk space is available again: accepting snapshots',
     rateLimitKey: diskRateLimitKey,
   },
@@ -542,14 +542,14 @@ const logMessages = {
   },
   descriptorsShort: {
     level: 'warn',
-    condition: 'descriptors',
+    conditionKey: 'descriptors',
     text: ({ action, errno }) =>
       `no file descriptor to ${action} (${errno}): retrying; raise ulimit -n if this happens often`,
     rateLimitKey: diskRateLimitKey,
   },
   descriptorsAgain: {
     level: 'info',
-    condition: 'descriptors',
+    conditionKey: 'descriptors',
     text: () => 'file descriptors are available again',
     rateLimitKey: diskRateLimitKey,
   },

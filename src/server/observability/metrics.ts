@@ -24,11 +24,11 @@ export interface MetricSource {
   /** Absent if the node does not run on real files. */
   readonly scrubber?: Pick<Scrubber, 'stats' | 'intervalMs'>;
   readonly pendingRepair?: { readonly isPending: boolean };
-  readonly otherClusters?: { readonly count: number };
+  readonly otherClusters?: { readonly otherClusterCount: number };
   /** Absent if scheduled backups are off. */
   readonly backups?: Pick<BackupScheduler, 'stats'> | undefined;
   /** The responses of the HTTP API, by status. */
-  readonly httpResponses?: ReadonlyMap<number, number>;
+  readonly httpResponseCounts?: ReadonlyMap<number, number>;
   /** Absent if the node writes no audit log. */
   readonly audit?: { readonly lostRecordCount: number } | undefined;
   readonly electionTimeoutMs?: Millis;
@@ -93,14 +93,14 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: 'Elections started by this node.',
     unit: '1',
     sourceModule: 'raft',
-    read: ({ node }) => node.events.countFor('electionBegun'),
+    read: ({ node }) => node.eventCounts.countFor('electionBegun'),
   },
   kvorum_raft_leader_changes_total: {
     type: 'counter',
     help: 'Times this node has learned of a new leader, including the first.',
     unit: '1',
     sourceModule: 'raft',
-    read: ({ node }) => node.events.leaderChangeCount,
+    read: ({ node }) => node.eventCounts.leaderChangeCount,
   },
   kvorum_raft_election_timeout_seconds: {
     type: 'gauge',
@@ -199,7 +199,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: 'Member addresses at which a node of another cluster responds.',
     unit: '1',
     sourceModule: 'server/cluster',
-    read: ({ otherClusters }) => otherClusters?.count ?? 0,
+    read: ({ otherClusters }) => otherClusters?.otherClusterCount ?? 0,
   },
   kvorum_cluster_failures_tolerated: {
     type: 'gauge',
@@ -368,7 +368,8 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     sourceModule: 'gateway/http',
     labelName: 'status',
-    read: ({ httpResponses = [] }) => [...httpResponses].map(([status, value]) => ({ label: String(status), value })),
+    read: ({ httpResponseCounts = [] }) =>
+      [...httpResponseCounts].map(([status, value]) => ({ label: String(status), value })),
   },
   kvorum_open_to_anyone: {
     type: 'gauge',
@@ -398,14 +399,14 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: 'Connections rejected because of a missing or unacceptable certificate.',
     unit: '1',
     sourceModule: 'transport',
-    read: ({ node }) => node.events.countFor('certificateRefused'),
+    read: ({ node }) => node.eventCounts.countFor('certificateRefused'),
   },
   kvorum_descriptor_shortages_total: {
     type: 'counter',
     help: 'Times that opening a file had to wait for a free file descriptor.',
     unit: '1',
     sourceModule: 'storage/disk',
-    read: ({ node }) => node.events.countFor('descriptorsShort'),
+    read: ({ node }) => node.eventCounts.countFor('descriptorsShort'),
   },
   kvorum_backup_interval_seconds: {
     type: 'gauge',
@@ -440,7 +441,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: 'Failed attempts of scheduled backups.',
     unit: '1',
     sourceModule: 'server/backup',
-    read: ({ node }) => node.events.countFor('backupFailed'),
+    read: ({ node }) => node.eventCounts.countFor('backupFailed'),
   },
   kvorum_scrub_running: {
     type: 'gauge',
@@ -482,14 +483,14 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: 'Scrubs that found the data intact. One that finds corruption stops the node.',
     unit: '1',
     sourceModule: 'server/scrub',
-    read: ({ node }) => node.events.countFor('scrubCompleted'),
+    read: ({ node }) => node.eventCounts.countFor('scrubCompleted'),
   },
   kvorum_scrubs_interrupted_total: {
     type: 'counter',
     help: 'Scrubs that ended without a result.',
     unit: '1',
     sourceModule: 'server/scrub',
-    read: ({ node }) => node.events.countFor('scrubInterrupted'),
+    read: ({ node }) => node.eventCounts.countFor('scrubInterrupted'),
   },
   kvorum_pending_writes: {
     type: 'gauge',
@@ -511,8 +512,8 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     sourceModule: 'server/api',
     labelName: 'kind',
-    read: ({ node: { events } }) =>
-      toLabelledValues({ write: events.countFor('slowWrite'), read: events.countFor('slowRead') }),
+    read: ({ node: { eventCounts } }) =>
+      toLabelledValues({ write: eventCounts.countFor('slowWrite'), read: eventCounts.countFor('slowRead') }),
   },
   kvorum_lease_reads_total: {
     type: 'counter',
@@ -569,21 +570,21 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: 'Detected log divergences: a member had a committed entry that the leader lacks.',
     unit: '1',
     sourceModule: 'raft',
-    read: ({ node }) => node.events.countFor('historiesDiffer'),
+    read: ({ node }) => node.eventCounts.countFor('historiesDiffer'),
   },
   kvorum_snapshots_sent_total: {
     type: 'counter',
     help: 'Snapshots sent and durably stored by the receiver.',
     unit: '1',
     sourceModule: 'server/snapshots',
-    read: ({ node }) => node.events.countFor('snapshotDelivered'),
+    read: ({ node }) => node.eventCounts.countFor('snapshotDelivered'),
   },
   kvorum_snapshots_installed_total: {
     type: 'counter',
     help: 'Snapshots installed, each replacing the log and the store.',
     unit: '1',
     sourceModule: 'server/snapshots',
-    read: ({ node }) => node.events.countFor('snapshotInstalled'),
+    read: ({ node }) => node.eventCounts.countFor('snapshotInstalled'),
   },
   kvorum_snapshots_bytes_total: {
     type: 'counter',
@@ -659,7 +660,7 @@ export interface MetricsOptions extends Omit<MetricSource, 'followerLag'> {
 export class Metrics {
   readonly contentType: string;
   /** The HTTP API counts its responses here, by status. */
-  readonly httpResponses = new Map<number, number>();
+  readonly httpResponseCounts = new Map<number, number>();
   private readonly options: MetricsOptions;
   private readonly registry = new Registry();
   private readonly followerLag = new FollowerLag();
@@ -677,7 +678,7 @@ export class Metrics {
       ...options,
       lostLogLineCount: () => options.lostLogLineCount(),
       followerLag: this.followerLag,
-      httpResponses: this.httpResponses,
+      httpResponseCounts: this.httpResponseCounts,
     };
     for (const [name, metric] of Object.entries(metrics)) registerMetric(this.registry, source, name, metric);
     this.sampleLastIndex();

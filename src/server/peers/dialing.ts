@@ -41,7 +41,7 @@ export class PeerDialer {
   }
 
   /** Call after members were added, removed or moved. */
-  update(): void {
+  updateDialedPeers(): void {
     if (this.isStopped) return;
     const { network, timers, view } = this;
     const others = new Map(view.dialedMembers.map(({ nodeId, address }) => [nodeId, address]));

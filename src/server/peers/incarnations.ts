@@ -15,7 +15,7 @@ interface PeerProcesses {
   /** When the current process last authenticated, on the same logical clock as `nextLogicalTime`. */
   authenticatedLogicalTime: number;
   /** The member's earlier acknowledgements have already been retracted for the current process. */
-  wasReset: boolean;
+  wasProgressReset: boolean;
   /** Superseded processes, newest last. */
   readonly replacedIncarnations: string[];
 }
@@ -49,7 +49,7 @@ export class Incarnations {
       this.processesByPeer.set(nodeId, {
         currentIncarnation: incarnation,
         authenticatedLogicalTime,
-        wasReset: false,
+        wasProgressReset: false,
         replacedIncarnations: [],
       });
       return 'newer';
@@ -66,7 +66,7 @@ export class Incarnations {
     if (processes.replacedIncarnations.length > replacedIncarnationsMax) processes.replacedIncarnations.shift();
     processes.currentIncarnation = incarnation;
     processes.authenticatedLogicalTime = authenticatedLogicalTime;
-    processes.wasReset = false;
+    processes.wasProgressReset = false;
     return 'newer';
   }
 
@@ -76,8 +76,8 @@ export class Incarnations {
    */
   shouldResetProgressOnce(nodeId: NodeId, catchingUp: boolean): boolean {
     const processes = this.processesByPeer.get(nodeId);
-    if (processes === undefined || !catchingUp || processes.wasReset) return false;
-    processes.wasReset = true;
+    if (processes === undefined || !catchingUp || processes.wasProgressReset) return false;
+    processes.wasProgressReset = true;
     return true;
   }
 }

@@ -19,7 +19,7 @@ export interface PeersOptions {
    * The cluster name that peer certificates must carry, along with the peer's id. `undefined` if peers use no
    * certificates.
    */
-  readonly certifiedCluster: string | undefined;
+  readonly certificateClusterName: string | undefined;
   /** This node's current identity. When it changes, call `reconnectAll` so that no older link survives. */
   localIdentity(): LocalPeerIdentity;
   /**
@@ -39,7 +39,7 @@ export interface PeersOptions {
   /** A member that does not dial this node has rejected it, because it knows another process with this node's id. */
   onRejectedAsDuplicate(peer: NodeId): void;
   /** An authenticated member reports that this node was removed. */
-  onRemoved(): void;
+  onRemovedFromCluster(): void;
   /**
    * The node at the peer's address sent its cluster's bootstrap record to this node, which has no cluster
    * yet.

@@ -292,10 +292,10 @@ export class Peers implements ForwardingLinks {
   }
 
   private checkCertificate(link: LinkId, nodeId: NodeId): KvorumError | undefined {
-    const { certifiedCluster, network } = this.options;
-    return certifiedCluster === undefined
+    const { certificateClusterName, network } = this.options;
+    return certificateClusterName === undefined
       ? undefined
-      : checkPeerIdentity(certifiedCluster, nodeId, network.getIdentity(link));
+      : checkPeerIdentity(certificateClusterName, nodeId, network.getIdentity(link));
   }
 
   private newNonce(): Uint8Array {
@@ -340,7 +340,7 @@ export class Peers implements ForwardingLinks {
       case 'refusal':
         // A member does not act on an unauthenticated rejection. It only logs the message.
         if (this.options.localIdentity().kind === 'empty') this.options.onRejected(frame);
-        else if (frame.code === 'removed' && outbound.stage === 'authenticated') this.options.onRemoved();
+        else if (frame.code === 'removed' && outbound.stage === 'authenticated') this.options.onRemovedFromCluster();
         else if (this.isDuplicateRejection(outbound, frame)) this.options.onRejectedAsDuplicate(outbound.peer);
         throw rejectionToError(frame, `node ${outbound.peer} rejected this node: `);
       case 'bootstrap':
@@ -399,7 +399,7 @@ export class Peers implements ForwardingLinks {
           throw new KvorumError('PROTOCOL', 'the peer sent an unexpected authentication proof');
         }
         checkProof(own, 'dialer', handshake, frame);
-        this.admit(inbound, own, toAuthenticatedPeer(handshake.dialer, frame), handshake);
+        this.admitInboundLink(inbound, own, toAuthenticatedPeer(handshake.dialer, frame), handshake);
         return;
       }
       case 'bootstrap': {
@@ -466,7 +466,12 @@ export class Peers implements ForwardingLinks {
   }
 
   /** Starts accepting messages on an inbound link whose dialer has authenticated. */
-  private admit(inbound: InboundLink, own: MemberIdentity, peer: AuthenticatedPeer, handshake: HandshakeContext): void {
+  private admitInboundLink(
+    inbound: InboundLink,
+    own: MemberIdentity,
+    peer: AuthenticatedPeer,
+    handshake: HandshakeContext,
+  ): void {
     const { link } = inbound;
     const rejection = this.options.checkPeer(peer);
     if (rejection !== undefined) {

@@ -24,7 +24,7 @@ export class RequestForwarding {
   }
 
   /** Why writes cannot be forwarded until the leader is upgraded, or `undefined`. */
-  get versionMismatch(): string | undefined {
+  get leaderVersionWarning(): string | undefined {
     const leaderId = this.options.leaderId();
     if (leaderId === undefined || this.options.links.forwardingStateFor(leaderId) !== 'unsupported') return undefined;
     return this.forwarder.unavailableReason(leaderId);

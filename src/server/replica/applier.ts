@@ -55,12 +55,12 @@ export class Applier {
   private nextIndex: LogIndex;
   private currentEntry: EntryToApply | undefined;
   /** The entries after the current one that were decoded for a prefetch. */
-  private readonly decodedAhead: EntryToApply[] = [];
+  private readonly predecodedEntries: EntryToApply[] = [];
   private prefetchedThroughIndex: LogIndex = 0;
   /** The durable applied index when those entries were prefetched. It advances with each flush. */
   private durableIndexAtPrefetch: LogIndex = 0;
   /** Close the prefetch for the entries through `prefetchedThroughIndex`, and the one for a command's next keys. */
-  private readonly closePrefetch: Record<'entries' | 'command', (() => void) | undefined> = {
+  private readonly prefetchClosers: Record<'entries' | 'command', (() => void) | undefined> = {
     entries: undefined,
     command: undefined,
   };
@@ -85,11 +85,11 @@ export class Applier {
       this.committedEntries.push(entry);
     }
     this.host.proposedEntries.onCommitted?.(entries.at(-1)?.index ?? 0);
-    this.schedule();
+    this.scheduleSlice();
   }
 
   resume(): void {
-    if (this.queuePosition < this.committedEntries.length) this.schedule();
+    if (this.queuePosition < this.committedEntries.length) this.scheduleSlice();
   }
 
   /** Whether an entry is partly applied, so that the state machine is between two valid states. */
@@ -117,7 +117,7 @@ export class Applier {
   }
 
   /** Applies at the end of the current tick. With `isLong`, yields to the event loop first. */
-  private schedule(isLong = false): void {
+  private scheduleSlice(isLong = false): void {
     if (this.isSliceScheduled || this.isFetching || this.isHalted) return;
     this.isSliceScheduled = true;
     const run = (): void => {
@@ -147,7 +147,7 @@ export class Applier {
       this.queuePosition = 0;
     }
     if (!this.isHalted && stateMachine.appliedIndex > before) this.host.onSliceApplied(stateMachine.appliedIndex);
-    if (this.queuePosition < this.committedEntries.length && !this.host.isStoreBehind()) this.schedule(true);
+    if (this.queuePosition < this.committedEntries.length && !this.host.isStoreBehind()) this.scheduleSlice(true);
   }
 
   /** Returns false if the applier should yield before it continues. */
@@ -157,7 +157,7 @@ export class Applier {
     const { stateMachine } = this.context;
     if (entry.index > this.prefetchedThroughIndex && stateMachine.isStoreSlow) this.prefetchEntries();
     if (this.isFetching) return true;
-    this.currentEntry ??= this.decodedAhead.shift() ?? this.decode(entry);
+    this.currentEntry ??= this.predecodedEntries.shift() ?? this.decode(entry);
     const step = stateMachine.applyEntry(this.currentEntry);
     this.endPrefetch('command');
     if (step.kind === 'needs') {
@@ -193,32 +193,32 @@ export class Applier {
     let bytes = 0;
     const first = this.queuePosition + entries.length;
     for (const [at, entry] of this.committedEntries.slice(first, first + prefetchEntriesMax).entries()) {
-      const isDecoded = at < this.decodedAhead.length;
+      const isDecoded = at < this.predecodedEntries.length;
       // An entry that cannot be decoded stops the node only once the entries before it are applied.
-      if (!isDecoded && catchKvorumError(() => this.decodedAhead.push(this.decode(entry))) !== undefined) break;
+      if (!isDecoded && catchKvorumError(() => this.predecodedEntries.push(this.decode(entry))) !== undefined) break;
       bytes += entry.payload.length;
       if (bytes >= prefetchPayloadBytesMax) break;
     }
-    entries.push(...this.decodedAhead);
+    entries.push(...this.predecodedEntries);
     this.prefetchedThroughIndex = entries.at(-1)?.index ?? 0;
     this.durableIndexAtPrefetch = this.context.stateMachine.durableAppliedIndex;
     this.prefetch('entries', this.context.stateMachine.lookupsFor(entries.flatMap(({ commands }) => commands)));
   }
 
-  private prefetch(scope: keyof Applier['closePrefetch'], lookups: readonly Lookup[]): void {
+  private prefetch(scope: keyof Applier['prefetchClosers'], lookups: readonly Lookup[]): void {
     if (lookups.length === 0) return;
     this.isFetching = true;
-    this.closePrefetch[scope] = this.context.stateMachine.prefetch(lookups, (error) => {
+    this.prefetchClosers[scope] = this.context.stateMachine.prefetch(lookups, (error) => {
       this.isFetching = false;
       if (this.isHalted) return;
-      if (error === undefined) this.schedule();
+      if (error === undefined) this.scheduleSlice();
       else this.context.fail(error);
     });
   }
 
-  private endPrefetch(scope: keyof Applier['closePrefetch']): void {
-    this.closePrefetch[scope]?.();
-    this.closePrefetch[scope] = undefined;
+  private endPrefetch(scope: keyof Applier['prefetchClosers']): void {
+    this.prefetchClosers[scope]?.();
+    this.prefetchClosers[scope] = undefined;
   }
 
   private decode(entry: LogEntry): EntryToApply {
@@ -252,7 +252,7 @@ export class Applier {
         return;
       }
       this.context.stateMachine.provideRecords(range, records);
-      this.schedule();
+      this.scheduleSlice();
     });
   }
 }

@@ -20,7 +20,7 @@ interface LoggedTime {
 export class ClusterClock {
   private readonly clock: Clock;
   /** The largest single advance, so that a paused leader does not expire everything when it resumes. */
-  private readonly stepMsMax: Millis;
+  private readonly advanceMsMax: Millis;
   private currentMs = 0;
   private isLeading = false;
   /** How long a leader has been active since the newest timestamp was logged here, up to `lastAdvancedMs`. */
@@ -31,9 +31,9 @@ export class ClusterClock {
   private loggedTimes: LoggedTime[];
 
   /** `applied` holds the timestamps of the state that the node starts with. */
-  constructor(clock: Clock, stepMsMax: Millis, applied: EntryTimes) {
+  constructor(clock: Clock, advanceMsMax: Millis, applied: EntryTimes) {
     this.clock = clock;
-    this.stepMsMax = stepMsMax;
+    this.advanceMsMax = advanceMsMax;
     this.currentMs = applied.clusterTimeMs;
     this.lastAdvancedMs = clock.nowMs();
     this.lastWallMs = applied.wallTimeMs;
@@ -46,7 +46,7 @@ export class ClusterClock {
   }
 
   /** How far time has advanced since the newest timestamp in the log. */
-  get unloggedMs(): Millis {
+  get msSinceLoggedTimestamp(): Millis {
     return this.timeMs - this.newestLoggedMs;
   }
 
@@ -92,7 +92,7 @@ export class ClusterClock {
   advance(leaderContactMs: Millis = -Infinity): void {
     const untilMs = this.isLeading ? this.clock.nowMs() : leaderContactMs;
     if (untilMs <= this.lastAdvancedMs) return;
-    const stepMs = Math.min(untilMs - this.lastAdvancedMs, this.stepMsMax);
+    const stepMs = Math.min(untilMs - this.lastAdvancedMs, this.advanceMsMax);
     this.lastAdvancedMs = untilMs;
     this.leaderActiveMs += stepMs;
     if (this.isLeading) this.currentMs += stepMs;

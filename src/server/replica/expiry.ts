@@ -28,19 +28,22 @@ export interface ExpiryContext extends Pick<ReplicaContext, 'config' | 'formatSu
  * long leases a fraction of the time remaining. Unlogged time is lost if the next leader did not hear from
  * this one.
  */
-const unloggedMsMax = 1_000;
+const timestampIntervalMsMax = 1_000;
 const unloggedFractionMax = 1 / 60;
 
 export class ExpiryProposer {
   private readonly context: ExpiryContext;
-  private readonly clusterClock: Pick<ClusterClock, 'timeMs' | 'unloggedMs' | 'nextEntryTimes'>;
+  private readonly clusterClock: Pick<ClusterClock, 'timeMs' | 'msSinceLoggedTimestamp' | 'nextEntryTimes'>;
   /** An entry is in flight. */
   private isProposalInFlight = false;
   /** This leader has logged a timestamp in its term. */
   private hasLoggedTime = false;
   private isHalted = false;
 
-  constructor(context: ExpiryContext, clusterClock: Pick<ClusterClock, 'timeMs' | 'unloggedMs' | 'nextEntryTimes'>) {
+  constructor(
+    context: ExpiryContext,
+    clusterClock: Pick<ClusterClock, 'timeMs' | 'msSinceLoggedTimestamp' | 'nextEntryTimes'>,
+  ) {
     this.context = context;
     this.clusterClock = clusterClock;
   }
@@ -56,7 +59,7 @@ export class ExpiryProposer {
   }
 
   /** Proposes an expiry entry if anything is due. */
-  check(): void {
+  proposeIfDue(): void {
     const { raft, formatLevel } = this.context;
     if (raft.role !== 'leader' || raft.isTransferring || this.isProposalInFlight) return;
     const commands = this.dueExpiryCommands();
@@ -77,11 +80,11 @@ export class ExpiryProposer {
    * that it counted under its predecessor.
    */
   private needsTimestampEntry(): boolean {
-    const { timeMs, unloggedMs } = this.clusterClock;
-    if (this.hasLoggedTime && unloggedMs < unloggedMsMax) return false;
+    const { timeMs, msSinceLoggedTimestamp } = this.clusterClock;
+    if (this.hasLoggedTime && msSinceLoggedTimestamp < timestampIntervalMsMax) return false;
     const deadlineMs = this.context.stateMachine.nextLeaseDeadlineMs(timeMs);
     if (deadlineMs === undefined) return false;
-    return !this.hasLoggedTime || unloggedMs >= (deadlineMs - timeMs) * unloggedFractionMax;
+    return !this.hasLoggedTime || msSinceLoggedTimestamp >= (deadlineMs - timeMs) * unloggedFractionMax;
   }
 
   private dueExpiryCommands(): LeaderCommand[] {

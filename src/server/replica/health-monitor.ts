@@ -32,9 +32,9 @@ const voteDescriptions: Readonly<Record<VoterResponse, string>> = {
 };
 
 /** A sync is slow if it takes more than this fraction of the minimum election timeout. */
-const slowSyncFraction = 0.2;
+const slowSyncTimeoutFraction = 0.2;
 /** A round trip is slow if it takes more than this fraction of the minimum election timeout. */
-const highLatencyFraction = 1 / 3;
+const slowRttTimeoutFraction = 1 / 3;
 /** The minimum interval between reports of why there is no leader. */
 const reportIntervalMs = 5_000;
 
@@ -112,7 +112,7 @@ export class HealthMonitor {
   }
 
   private get slowSyncThresholdMs(): Millis {
-    return this.context.config.raft.electionTimeoutMsMin * slowSyncFraction;
+    return this.context.config.raft.electionTimeoutMsMin * slowSyncTimeoutFraction;
   }
 
   /** How long the current WAL write has been in progress. */
@@ -153,7 +153,7 @@ export class HealthMonitor {
     const { raft, config } = this.context;
     if (raft.role !== 'leader') return [];
     const hasHighLatency = ({ roundTripMs = 0 }: PeerProgress): boolean =>
-      roundTripMs > config.raft.electionTimeoutMsMin * highLatencyFraction;
+      roundTripMs > config.raft.electionTimeoutMsMin * slowRttTimeoutFraction;
     return raft
       .progress()
       .filter(hasHighLatency)

@@ -11,7 +11,7 @@ import type { OrderedStore } from '../../kv/store.js';
 /** A view that is not read for this long expires. */
 export const pinIdleMsMax: Millis = 600_000;
 /** All views expire when they have delayed a removal for this long without a break. */
-export const pinDelayMsMax: Millis = 6 * 3_600_000;
+export const gcDelayMsMax: Millis = 6 * 3_600_000;
 
 interface PinUsage {
   readonly readCount: number;
@@ -38,7 +38,7 @@ export class HistoryPins {
     return this.usageByPinnedView.size > 0;
   }
 
-  get hasRequests(): boolean {
+  get hasViewRequests(): boolean {
     return this.requestedViews.size > 0;
   }
 
@@ -92,7 +92,7 @@ function expiryError(isDiskLow: boolean, idleMs: Millis, delayMs: Millis): Kvoru
     const message = `the backup or snapshot transfer was cancelled: it was idle for ${pinIdleMsMax} ms while blocking the garbage collection of compacted history; retry`;
     return new KvorumError('UNAVAILABLE', message);
   }
-  if (delayMs < pinDelayMsMax) return undefined;
-  const message = `the backup or snapshot transfer was cancelled: transfers have blocked the garbage collection of compacted history for ${pinDelayMsMax} ms; retry`;
+  if (delayMs < gcDelayMsMax) return undefined;
+  const message = `the backup or snapshot transfer was cancelled: transfers have blocked the garbage collection of compacted history for ${gcDelayMsMax} ms; retry`;
   return new KvorumError('UNAVAILABLE', message);
 }

@@ -7,7 +7,7 @@ import type { StateMachine } from '../../kv/state-machine.js';
 import type { Raft } from '../../raft/raft.js';
 
 /** Throws `AssertionError` if one position has overtaken the next. Holds between any two steps. */
-export function assertOrder(
+export function assertIndexOrder(
   raft: Pick<Raft, 'baseIndex' | 'appliedIndex' | 'applyingIndex' | 'commitIndex' | 'durableIndex'>,
   state: Pick<StateMachine, 'appliedIndex' | 'durableAppliedIndex'>,
 ): void {

@@ -62,7 +62,7 @@ export class ReadBarrier {
   }
 
   /** Retries a round that got no response. Call it periodically. */
-  check(): void {
+  retryIfUnanswered(): void {
     const { env, config } = this.context;
     const { pendingReadIndex } = this;
     const isLost =

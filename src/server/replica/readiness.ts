@@ -48,7 +48,7 @@ export class Readiness {
       // Register before starting the round, which may be confirmed synchronously.
       this.timersByCallback.set(
         callback,
-        env.timers.set(this.windowMs, () => this.onCheckTimeout(callback)),
+        env.timers.set(this.freshnessWindowMs, () => this.onCheckTimeout(callback)),
       );
       this.awaitReadBarrier();
     }
@@ -59,7 +59,7 @@ export class Readiness {
     this.notifyAll('the node is stopping or replacing its data');
   }
 
-  private get windowMs(): Millis {
+  private get freshnessWindowMs(): Millis {
     return this.context.config.raft.electionTimeoutMsMax;
   }
 
@@ -70,7 +70,7 @@ export class Readiness {
   }
 
   private isFresh(beganMs: Millis): boolean {
-    return this.context.env.clock.nowMs() - beganMs <= this.windowMs;
+    return this.context.env.clock.nowMs() - beganMs <= this.freshnessWindowMs;
   }
 
   private awaitReadBarrier(): void {
@@ -89,7 +89,7 @@ export class Readiness {
     const { awaitedIndex } = this.readBarrier;
     callback(
       awaitedIndex === undefined
-        ? `no leader has confirmed a read within ${this.windowMs} ms`
+        ? `no leader has confirmed a read within ${this.freshnessWindowMs} ms`
         : `this node has applied index ${this.context.stateMachine.appliedIndex}, but a read now needs ${awaitedIndex}`,
     );
   }

@@ -36,7 +36,7 @@ export class RepairCatchUp {
   }
 
   /** Sends or retries the ReadIndex request, or finishes recovery. Call it periodically. */
-  check(): void {
+  tick(): void {
     if (this.isCaughtUp) return;
     const { raft, loop } = this.context;
     if (this.readIndex !== undefined) {

@@ -27,7 +27,7 @@ import { stateFormatLevel } from './format-level.js';
 import { HashComparison } from './hash-comparison.js';
 import type { HashDifference } from '../events.js';
 import { rollbackError, divergedHistoryError, divergedStateError } from './divergence.js';
-import { assertOrder } from './invariants.js';
+import { assertIndexOrder } from './invariants.js';
 import { LeaderTransferWait } from './leader-transfer.js';
 import { LeaderLeaseGuard } from './lease-guard.js';
 import { LogRetention } from '../resources/log-retention.js';
@@ -66,7 +66,7 @@ export class Replica implements RaftOutputHandler {
   private readonly leaseGuard: LeaderLeaseGuard;
   private readonly readBarrier: ReadBarrier;
   private tickTimer: TimerHandle | undefined;
-  private readonly expiry: ExpiryProposer;
+  private readonly expiryProposer: ExpiryProposer;
   private readonly logRetention: LogRetention;
   private readonly hashComparison: HashComparison;
   private readonly repairCatchUp: RepairCatchUp | undefined;
@@ -120,8 +120,8 @@ export class Replica implements RaftOutputHandler {
     this.readiness = new Readiness(context, this.readBarrier);
     this.services = options.createServices(this.createHandle(firstReadId));
     this.applier = this.createApplier();
-    this.expiry = new ExpiryProposer(context, this.clusterClock);
-    this.sender = this.createSender();
+    this.expiryProposer = new ExpiryProposer(context, this.clusterClock);
+    this.sender = this.createSnapshotSender();
     this.logRetention = new LogRetention(context, this.sender);
     this.hashComparison = this.createHashComparison((error) => options.markCorruption(error));
     this.repairCatchUp = options.isCatchingUp ? this.createRepairCatchUp(() => options.onCaughtUp()) : undefined;
@@ -271,7 +271,7 @@ export class Replica implements RaftOutputHandler {
     if (isLeader) this.clusterClock.startLeading();
     if (before.isLeader && (!now.isLeader || now.term !== before.term)) {
       if (!now.isLeader) this.clusterClock.stopLeading();
-      this.expiry.onLeadershipEnded();
+      this.expiryProposer.onLeadershipEnded();
       this.services.onLeadershipEnded();
       if (!now.isLeader) this.sender.cancelAll();
       this.services.dropWrites();
@@ -299,7 +299,7 @@ export class Replica implements RaftOutputHandler {
 
   // ---- wiring
 
-  private createHandle(firstReadId: number): ReplicaHandle {
+  private createHandle(firstReadIndexRequestId: number): ReplicaHandle {
     const { context, clusterClock, readBarrier, writer, freeSpace, quota } = this;
     return {
       context,
@@ -308,7 +308,7 @@ export class Replica implements RaftOutputHandler {
       writer,
       freeSpace,
       quota,
-      firstReadId,
+      firstReadIndexRequestId,
       isLogBusy: () => this.loop.isLogBusy,
       holdsLeaderLease: () => this.leaseGuard.isHeld(),
       acceptsWrites: () => this.raft.role === 'leader' && this.mayLead,
@@ -327,12 +327,12 @@ export class Replica implements RaftOutputHandler {
       },
       onSliceApplied: (index) => {
         // Before the waiting reads and watches see the state.
-        assertOrder(this.raft, this.context.stateMachine);
+        assertIndexOrder(this.raft, this.context.stateMachine);
         this.services.onStateAdvanced(index);
         this.readBarrier.onIndexApplied(index);
         this.writer.onEntriesApplied();
         this.loop.step({ kind: 'applied', index });
-        this.services.onRaftAdvanced();
+        this.services.onRaftNotifiedOfApply();
         this.hashComparison.onIndexApplied(index);
       },
     });
@@ -390,17 +390,17 @@ export class Replica implements RaftOutputHandler {
     return new RepairCatchUp(this.context, randomUint32(this.context.env.entropy) * 65_536, caughtUp);
   }
 
-  private createSender(): SnapshotSender {
+  private createSnapshotSender(): SnapshotSender {
     const { env, stateMachine, config, raft, loop, peers } = this.context;
     const { clock, timers, report } = env;
     return new SnapshotSender({
       clock,
       timers,
       report,
-      firstSendingId: randomUint32(env.entropy),
+      firstTransferId: randomUint32(env.entropy),
       // The entries after the store view (the point-in-time state that a snapshot sends) must still be in the
       // log, and should be few: replaying an entry is slower than copying its history.
-      viewEntriesMax: Math.max(1, Math.floor(config.snapshot.logEntriesMax / 64)),
+      viewLagEntriesMax: Math.max(1, Math.floor(config.snapshot.logEntriesMax / 64)),
       chunkBytesMax: config.snapshot.chunkBytes,
       openView: () => this.writer.openView(tablePrefixes(tableKinds)),
       durableAppliedIndex: () => stateMachine.durableAppliedIndex,
@@ -456,19 +456,19 @@ export class Replica implements RaftOutputHandler {
   }
 
   private tick(): void {
-    assertOrder(this.raft, this.context.stateMachine);
+    assertIndexOrder(this.raft, this.context.stateMachine);
     this.clusterClock.advance(this.raft.leaderContactMs);
     this.clusterClock.commitThrough(this.raft.commitIndex);
     this.leaseGuard.checkClocks();
     this.freeSpace.check();
     if (this.raft.role === 'leader' && this.freeSpace.tryBeginLeaderTransfer()) this.transferOnLowDisk();
     this.quota.check();
-    this.expiry.check();
+    this.expiryProposer.proposeIfDue();
     this.writer.checkPins(this.freeSpace.isDiskLow);
     this.writer.runMaintenance();
     this.logRetention.check();
-    this.repairCatchUp?.check();
-    this.readBarrier.check();
+    this.repairCatchUp?.tick();
+    this.readBarrier.retryIfUnanswered();
     this.hashComparison.tick();
     this.healthMonitor.check();
     this.services.tick();
@@ -503,7 +503,7 @@ export class Replica implements RaftOutputHandler {
     this.readiness.halt();
     this.readBarrier.halt();
     this.services.halt();
-    this.expiry.halt();
+    this.expiryProposer.halt();
     this.quota.halt();
     this.sender.close();
     if (this.tickTimer !== undefined) this.context.env.timers.clear(this.tickTimer);

@@ -18,15 +18,15 @@ interface LocalLog {
 }
 
 export class RollbackDetector {
-  private wasSuspected = false;
+  private wasRollbackSuspected = false;
   /** The commit index when a leader last contradicted this member's history. */
   private divergedAtIndex: LogIndex | undefined;
 
   /** Whether the heartbeat proves that this member has lost entries that it acknowledged. */
   provesRollback({ term, leaderCommit }: Heartbeat, { currentTerm, lastIndex }: LocalLog): boolean {
     if (term < currentTerm) return false;
-    const isProved = leaderCommit > lastIndex && this.wasSuspected;
-    this.wasSuspected = leaderCommit > lastIndex;
+    const isProved = leaderCommit > lastIndex && this.wasRollbackSuspected;
+    this.wasRollbackSuspected = leaderCommit > lastIndex;
     return isProved;
   }
 

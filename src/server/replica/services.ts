@@ -21,10 +21,10 @@ export interface ReplicaHandle {
   readonly clusterClock: Pick<ClusterClock, 'nextEntryTimes'>;
   readonly readBarrier: Pick<ReadBarrier, 'await'>;
   readonly writer: Pick<StoreWriter, 'flushSoon' | 'openView'>;
-  readonly freeSpace: Pick<FreeSpaceGuard, 'checkWrite' | 'hasSpaceToDelete' | 'freeBytes' | 'shortageMessage'>;
+  readonly freeSpace: Pick<FreeSpaceGuard, 'checkWrite' | 'hasLogSpaceForDeletes' | 'freeBytes' | 'shortageMessage'>;
   readonly quota: Pick<StoreQuota, 'checkWrite' | 'growthBytesMax' | 'usage' | 'shortageMessage'>;
   /** The first ReadIndex request id for client reads. The replica's own requests use separate id ranges. */
-  readonly firstReadId: number;
+  readonly firstReadIndexRequestId: number;
   /** Whether the log is syncing. `ReplicaServices.onLogIdle` follows. */
   isLogBusy(): boolean;
   /** Whether the leader lease allows a read without a ReadIndex round. */
@@ -43,7 +43,7 @@ export interface ReplicaServices {
   /** The state machine has applied everything through `index`. The Raft core has not been notified yet. */
   onStateAdvanced(index: LogIndex): void;
   /** The core has been notified of what `onStateAdvanced` reported. */
-  onRaftAdvanced(): void;
+  onRaftNotifiedOfApply(): void;
   /** More of the applied state is in the store. */
   onStoreWritten(): void;
   /** The peer has applied the log through `index`. */

@@ -16,13 +16,13 @@ import type { ReplicaContext } from './context.js';
 import { HistoryPins } from './history-pins.js';
 
 /** After a GC batch, pause twice as long as it took, and at least `gcPauseMsMin`. */
-const gcPauseFactor = 2;
+const gcPauseToWorkRatio = 2;
 const gcPauseMsMin: Millis = 5;
 /**
  * After the last view has closed, the removal of compacted history has priority over new views for at most
  * this long. Otherwise back-to-back backups would starve the removal.
  */
-export const gcPriorityMs: Millis = 3_000;
+export const gcPriorityWindowMs: Millis = 3_000;
 
 export interface StoreWriterContext extends Pick<ReplicaContext, 'stateMachine' | 'store' | 'fail'> {
   readonly env: Pick<NodeEnv, 'clock' | 'timers'>;
@@ -63,7 +63,7 @@ export class StoreWriter {
     this.host = host;
     const { store, env } = context;
     this.pins = new HistoryPins(store, env.clock, () => {
-      this.gcPriorityUntilMs = env.clock.nowMs() + gcPriorityMs;
+      this.gcPriorityUntilMs = env.clock.nowMs() + gcPriorityWindowMs;
     });
   }
 
@@ -165,7 +165,7 @@ export class StoreWriter {
   private tryStartMaintenance(): boolean {
     if (this.isStopping) return false;
     if (this.isGcBatchReady && !this.pins.isPinned) this.writeGcBatch();
-    else if (this.pins.hasRequests && !this.hasGcPriority) this.captureView();
+    else if (this.pins.hasViewRequests && !this.hasGcPriority) this.captureView();
     else return false;
     return true;
   }
@@ -230,8 +230,8 @@ export class StoreWriter {
       stateMachine.gc.onBatchWritten();
       // Use the shortest pause while a view waits for the GC batch, or while writes produce garbage faster than
       // it is removed. The store would otherwise grow without bound under a full write load.
-      const isUrgent = this.pins.hasRequests || stateMachine.gc.hasBacklog;
-      const pauseMs = isUrgent ? 0 : gcPauseFactor * (env.clock.nowMs() - this.gcStartedMs);
+      const isUrgent = this.pins.hasViewRequests || stateMachine.gc.hasBacklog;
+      const pauseMs = isUrgent ? 0 : gcPauseToWorkRatio * (env.clock.nowMs() - this.gcStartedMs);
       if (!this.isStopping) {
         this.gcTimer = env.timers.set(Math.max(pauseMs, gcPauseMsMin), () => {
           this.gcTimer = undefined;

@@ -39,7 +39,7 @@ const logDescriptors = 8;
  */
 const storeDescriptors = 2 * 8 + 4;
 /** The listener and short-lived uses: marker files, directory listings, segment removal and DNS. */
-const otherDescriptors = 7;
+const miscDescriptorCount = 7;
 /** Links per member: one in each direction, and a replacement for each. */
 const linksPerMember = 4;
 /** The node refuses to start if the descriptors do not allow at least these numbers of connections. */
@@ -70,7 +70,7 @@ export function planDescriptors({ openFiles, peerCount, clientsMax }: Descriptor
   const memberLinksMax = linksPerMember * peerCount;
   const hasHighLimit = limit >= highDescriptorLimit;
   const tables = hasHighLimit ? Math.min(unmappedTablesMax, Math.floor(limit * tableFileFractionMax)) : 0;
-  const files = logDescriptors + peerCount + storeDescriptors + tables + otherDescriptors;
+  const files = logDescriptors + peerCount + storeDescriptors + tables + miscDescriptorCount;
   const reservedCount = openCount + files + spareDescriptorCount + memberLinksMax;
   const least = reservedCount + unauthenticatedMin + clientsMin;
   if (limit < least) {

@@ -17,7 +17,7 @@ const checkIntervalMs: Millis = 500;
 /** Deletes may exceed the log quota by this fraction, because they are how an operator frees space. */
 const quotaSlackFraction = 0.1;
 /** All writes are rejected when free space is below this many WAL segments. */
-const diskFullSegments = 2;
+const diskFullThresholdSegments = 2;
 /** The backoff between leadership transfer attempts, which become rare if all disks are full. */
 const transferIntervalMsMin = 1_000;
 const transferIntervalMsMax = 300_000;
@@ -46,7 +46,7 @@ export class FreeSpaceGuard {
       env,
       segmentBytes: config.segmentBytes,
       intervalMs: checkIntervalMs,
-      spareBytes: () => wal.spareBytes,
+      reclaimableBytes: () => wal.spareBytes,
       onChecked: (isLow, wasLow) => {
         wal.setSpaceLow(this.lowDisk.freeBytes - wal.spareBytes < spareSpaceFactor * this.lowDisk.thresholdBytes);
         if (isLow) store.reclaimSpace?.(this.lowDisk.freeBytes - wal.spareBytes);
@@ -92,7 +92,7 @@ export class FreeSpaceGuard {
     const { isLow } = this.lowDisk;
     if (!isLow && !this.wal.isOverQuota) return undefined;
     const { operation } = command;
-    if (!operationRules[operation.kind].growsStore(operation) && this.hasSpaceToDelete()) return undefined;
+    if (!operationRules[operation.kind].growsStore(operation) && this.hasLogSpaceForDeletes()) return undefined;
     const location = isLow
       ? 'the disk of the leader is nearly full'
       : 'the log of the leader is at wal.quotaBytes or low on disk space';
@@ -106,9 +106,9 @@ export class FreeSpaceGuard {
   }
 
   /** Whether the log can still take writes that add no data to the store. */
-  hasSpaceToDelete(): boolean {
+  hasLogSpaceForDeletes(): boolean {
     const { quotaBytes, segmentBytes } = this.config;
-    if (this.lowDisk.freeBytes < diskFullSegments * segmentBytes) return false;
+    if (this.lowDisk.freeBytes < diskFullThresholdSegments * segmentBytes) return false;
     return this.wal.logBytes < quotaBytes * (1 + quotaSlackFraction);
   }
 }

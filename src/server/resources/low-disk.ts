@@ -5,7 +5,7 @@
 import type { Millis, NodeEnv } from '../../base/env.js';
 
 /** The low-disk threshold, in WAL segments. */
-const lowDiskSegments = 4;
+const lowDiskThresholdSegments = 4;
 /** The disk stops being low only above this multiple of the threshold. */
 const hysteresisFactor = 1.25;
 
@@ -16,7 +16,7 @@ export interface LowDiskOptions {
   /** The minimum time between checks. */
   readonly intervalMs: Millis;
   /** Bytes that the node releases when space is short, which count as free. Default: 0. */
-  readonly spareBytes?: () => number;
+  readonly reclaimableBytes?: () => number;
   /** Called after each successful check. */
   onChecked(isLow: boolean, wasLow: boolean): void;
 }
@@ -31,7 +31,7 @@ export class LowDiskMonitor {
 
   constructor(options: LowDiskOptions) {
     this.options = options;
-    this.thresholdBytes = lowDiskSegments * options.segmentBytes;
+    this.thresholdBytes = lowDiskThresholdSegments * options.segmentBytes;
   }
 
   get isLow(): boolean {
@@ -45,7 +45,7 @@ export class LowDiskMonitor {
 
   /** Checks free space if a check is due. */
   check(): void {
-    const { env, intervalMs, spareBytes, onChecked } = this.options;
+    const { env, intervalMs, reclaimableBytes, onChecked } = this.options;
     if (this.isChecking || env.clock.nowMs() - this.lastCheckMs < intervalMs) return;
     this.isChecking = true;
     env.disk.freeBytes((error, freeBytes) => {
@@ -54,7 +54,7 @@ export class LowDiskMonitor {
       // A failed check does not mean a full disk. If it is full, the next write reports that.
       if (error !== undefined) return;
       const wasLow = this.isBelowThreshold;
-      this.lastFreeBytes = freeBytes + (spareBytes?.() ?? 0);
+      this.lastFreeBytes = freeBytes + (reclaimableBytes?.() ?? 0);
       this.isBelowThreshold = this.lastFreeBytes < this.thresholdBytes * (wasLow ? hysteresisFactor : 1);
       onChecked(this.isBelowThreshold, wasLow);
     });

@@ -33,7 +33,7 @@ const eventKindByLevel = {
 /** The pause between two slices of the measurement. A slice takes about as long as this pause. */
 const measurePauseMs: Millis = 1;
 /** How many leases a full store may gain. Workers and lock holders need one each. */
-const reservedLeaseCount = 1_024;
+const overQuotaLeasesMax = 1_024;
 
 export function quotaLevel(usage: QuotaUsage | undefined): QuotaLevel {
   if (usage === undefined || usage.dataBytes < usage.warningBytes) return 'normal';
@@ -51,7 +51,7 @@ export class StoreQuota {
    * The reserve lies above this size. It is the quota, unless the data exceeded quota and reserve when the
    * term began, as after the quota was lowered. It then follows the data down to the quota.
    */
-  private reserveStartBytes: number | undefined;
+  private baselineDataBytes: number | undefined;
   /** The number of leases when the store was last below its quota, or when the term began. */
   private baselineLeaseCount = 0;
   /** The term of both bases. An earlier leader may have had a higher quota, so each term sets them anew. */
@@ -113,10 +113,10 @@ export class StoreQuota {
     }
     if (usage === undefined) return undefined;
     this.updateBaseline(usage);
-    const hasLeases = stateMachine.tableSize('leases') < this.baselineLeaseCount + reservedLeaseCount;
+    const hasLeases = stateMachine.tableSize('leases') < this.baselineLeaseCount + overQuotaLeasesMax;
     return hasLeases
       ? undefined
-      : this.noSpaceError(`, and the ${reservedLeaseCount} leases of its reserve are in use`);
+      : this.noSpaceError(`, and the ${overQuotaLeasesMax} leases of its reserve are in use`);
   }
 
   halt(): void {
@@ -154,9 +154,9 @@ export class StoreQuota {
   ): KvorumError | undefined {
     const { config, stateMachine } = this.context;
     const { quotaBytes } = config.store;
-    const { outdatedBytes, growthBytes } = stateMachine.sizeEstimate;
+    const { staleSavedSizeBytes, growthBytes } = stateMachine.sizeEstimate;
     const fits = growthBytes + pendingBytes + dataGrowthBytesMax(operation) <= reserveBytesFor('ordinary', quotaBytes);
-    if (fits && outdatedBytes + growthBytes < quotaBytes) return undefined;
+    if (fits && staleSavedSizeBytes + growthBytes < quotaBytes) return undefined;
     if (pendingBytes === 0 && estimateGrowth(operation, stateMachine).worstCaseBytes <= 0) return undefined;
     return new KvorumError('UNAVAILABLE', 'the leader is measuring its data for store.quotaBytes; retry');
   }
@@ -165,11 +165,11 @@ export class StoreQuota {
     const { stateMachine } = this.context;
     const isNewTerm = this.baselineTerm !== stateMachine.appliedTerm;
     this.baselineTerm = stateMachine.appliedTerm;
-    if (isNewTerm) this.reserveStartBytes = undefined;
+    if (isNewTerm) this.baselineDataBytes = undefined;
     if (isNewTerm || dataBytes < quotaBytes) this.baselineLeaseCount = stateMachine.tableSize('leases');
-    this.reserveStartBytes ??= dataBytes > quotaBytes + reserveBytes(quotaBytes) ? dataBytes : quotaBytes;
-    this.reserveStartBytes = Math.max(quotaBytes, Math.min(this.reserveStartBytes, dataBytes));
-    return this.reserveStartBytes;
+    this.baselineDataBytes ??= dataBytes > quotaBytes + reserveBytes(quotaBytes) ? dataBytes : quotaBytes;
+    this.baselineDataBytes = Math.max(quotaBytes, Math.min(this.baselineDataBytes, dataBytes));
+    return this.baselineDataBytes;
   }
 
   private noSpaceError(detail: string): KvorumError {

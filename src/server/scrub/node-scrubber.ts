@@ -30,10 +30,13 @@ export function createNodeScrubber(options: NodeScrubberOptions): { scrubber: Sc
     report,
     config: config.scrub,
     random: Math.random,
-    generation: () => (node().openLog === undefined ? undefined : node().generation),
+    storageGeneration: () => (node().currentWal === undefined ? undefined : node().storageGeneration),
     verify: async (pace) => {
-      const { storeName, raft, openLog } = node();
-      const log = { raft: assertDefined(raft, 'the core of a running member'), wal: assertDefined(openLog, 'its log') };
+      const { storeName, raft, currentWal } = node();
+      const log = {
+        raft: assertDefined(raft, 'the core of a running member'),
+        wal: assertDefined(currentWal, 'its log'),
+      };
       const corruption = await verifyData({ dataDirectory, storeName, ...log }, pace);
       if (corruption === undefined) pendingRepair.onCleanScrub();
       return corruption;
@@ -51,7 +54,7 @@ function createPendingRepair({ node, view, report, fetchPage }: NodeScrubberOpti
     nodeId: view.nodeId,
     timers: systemTimers,
     report,
-    generation: () => node().generation,
+    storageGeneration: () => node().storageGeneration,
     members: () => node().health?.members ?? [],
     isReady: async (nodeId) => {
       const address = node().isPeerUp(nodeId) ? view.addressOf(nodeId) : undefined;

@@ -5,20 +5,20 @@ import type { Millis, NodeId, EventReporter, TimerHandle, Timers } from '../../b
 import type { KvorumError } from '../../base/errors.js';
 import type { NodeHealth } from '../../wire/clients/status.js';
 import type { NodeEvent } from '../events.js';
-import { nextCorruptionStep, type CorruptNode } from './stop-rule.js';
+import { chooseCorruptionAction, type CorruptNode } from './stop-rule.js';
 
 const checkIntervalMs: Millis = 1_000;
 /** A node that can still serve gives up leadership this rarely, in case the other one is corrupt too. */
-const checksPerStepDown = 60;
+const stepDownIntervalChecks = 60;
 /** The delay between two corrupt nodes that wait for the same member. The second then finds the first gone. */
-const staggerChecksPerNode = 3;
+const stopDelayChecksPerNode = 3;
 
 export interface PendingRepairOptions {
   readonly nodeId: NodeId;
   readonly timers: Pick<Timers, 'set' | 'clear'>;
   readonly report: EventReporter<NodeEvent>;
   /** Changes when the store and the log are replaced. */
-  generation(): number;
+  storageGeneration(): number;
   members(): NodeHealth['members'];
   /** Asks the member now, because a link to a hung member stays open for seconds. Never rejects. */
   isReady(nodeId: NodeId): Promise<boolean>;
@@ -31,7 +31,7 @@ export interface PendingRepairOptions {
 interface DetectedCorruption {
   readonly error: KvorumError;
   readonly corruptPart: CorruptNode['corruptPart'];
-  readonly generation: number;
+  readonly storageGeneration: number;
   /** Consecutive checks that allowed a stop; `undefined` until a check has forbidden it. */
   safeToStopCheckCount: number | undefined;
   checksUntilStepDown: number;
@@ -39,7 +39,7 @@ interface DetectedCorruption {
 
 export class PendingRepair {
   private readonly options: PendingRepairOptions;
-  private finding: DetectedCorruption | undefined;
+  private detectedCorruption: DetectedCorruption | undefined;
   private timer: TimerHandle | undefined;
 
   constructor(options: PendingRepairOptions) {
@@ -47,23 +47,30 @@ export class PendingRepair {
   }
 
   get isPending(): boolean {
-    return this.finding !== undefined;
+    return this.detectedCorruption !== undefined;
   }
 
   /** For the status; empty if no repair is pending. */
   get warning(): string {
-    if (this.finding === undefined) return '';
-    return `a scrub found corruption, and the repair waits until all other voters respond and can form a quorum without this node: ${this.finding.error.message}`;
+    if (this.detectedCorruption === undefined) return '';
+    return `a scrub found corruption, and the repair waits until all other voters respond and can form a quorum without this node: ${this.detectedCorruption.error.message}`;
   }
 
   onCorruptionFound(error: KvorumError): void {
     const corruptPart = error.details['store'] === undefined ? 'log' : 'store';
-    if (this.finding?.corruptPart === 'store' || this.finding?.corruptPart === corruptPart) return;
+    if (this.detectedCorruption?.corruptPart === 'store' || this.detectedCorruption?.corruptPart === corruptPart)
+      return;
     this.stop();
-    const generation = this.options.generation();
-    this.finding = { error, corruptPart, generation, safeToStopCheckCount: undefined, checksUntilStepDown: 0 };
+    const storageGeneration = this.options.storageGeneration();
+    this.detectedCorruption = {
+      error,
+      corruptPart,
+      storageGeneration,
+      safeToStopCheckCount: undefined,
+      checksUntilStepDown: 0,
+    };
     if (corruptPart === 'store') this.options.stopServingClients();
-    void this.check(this.finding);
+    void this.check(this.detectedCorruption);
   }
 
   /**
@@ -71,36 +78,43 @@ export class PendingRepair {
    * compaction can give a corrupt key a fresh checksum.
    */
   onCleanScrub(): void {
-    if (this.finding?.corruptPart === 'log') this.stop();
+    if (this.detectedCorruption?.corruptPart === 'log') this.stop();
   }
 
   stop(): void {
-    this.finding = undefined;
+    this.detectedCorruption = undefined;
     if (this.timer !== undefined) this.options.timers.clear(this.timer);
   }
 
-  private async check(finding: DetectedCorruption): Promise<void> {
-    const { nodeId, timers, report, generation, members, isReady, fail } = this.options;
+  private async check(detectedCorruption: DetectedCorruption): Promise<void> {
+    const { nodeId, timers, report, storageGeneration, members, isReady, fail } = this.options;
     const ids = members().map((member) => member.nodeId);
     const readiness = await Promise.all(ids.map(async (id) => id !== nodeId && (await isReady(id))));
-    if (this.finding !== finding) return;
-    if (generation() !== finding.generation) return this.stop();
+    if (this.detectedCorruption !== detectedCorruption) return;
+    if (storageGeneration() !== detectedCorruption.storageGeneration) return this.stop();
     const readyIds = ids.filter((_, i) => readiness[i]);
-    if (nextCorruptionStep({ nodeId, corruptPart: finding.corruptPart, members: members(), readyIds }) === 'stop') {
-      const checksNeeded = staggerChecksPerNode * ids.sort().indexOf(nodeId);
-      if (finding.safeToStopCheckCount === undefined || finding.safeToStopCheckCount++ >= checksNeeded)
-        return fail(finding.error);
+    if (
+      chooseCorruptionAction({ nodeId, corruptPart: detectedCorruption.corruptPart, members: members(), readyIds }) ===
+      'stop'
+    ) {
+      const checksNeeded = stopDelayChecksPerNode * ids.sort().indexOf(nodeId);
+      if (
+        detectedCorruption.safeToStopCheckCount === undefined ||
+        detectedCorruption.safeToStopCheckCount++ >= checksNeeded
+      )
+        return fail(detectedCorruption.error);
     } else {
-      if (finding.safeToStopCheckCount === undefined) report({ kind: 'repairPostponed', what: finding.corruptPart });
-      finding.safeToStopCheckCount = 0;
+      if (detectedCorruption.safeToStopCheckCount === undefined)
+        report({ kind: 'repairPostponed', what: detectedCorruption.corruptPart });
+      detectedCorruption.safeToStopCheckCount = 0;
     }
-    this.avoidLeading(finding);
-    this.timer = timers.set(checkIntervalMs, () => void this.check(finding));
+    this.avoidLeading(detectedCorruption);
+    this.timer = timers.set(checkIntervalMs, () => void this.check(detectedCorruption));
   }
 
   /** A leader would read the corrupt data for a returning or joining member, and stop. */
   private avoidLeading(finding: DetectedCorruption): void {
     if (finding.checksUntilStepDown-- > 0 || !this.options.stepDown()) return;
-    finding.checksUntilStepDown = finding.corruptPart === 'log' ? checksPerStepDown : 0;
+    finding.checksUntilStepDown = finding.corruptPart === 'log' ? stepDownIntervalChecks : 0;
   }
 }

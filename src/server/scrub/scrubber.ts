@@ -20,7 +20,7 @@ const retryDelayMs: Millis = 60_000;
  * A scrub pauses this many times as long as it blocked the event loop, so it uses about 3% of the event
  * loop's time.
  */
-const pauseFactor = 32;
+const pauseToWorkRatio = 32;
 /** Caps the pause, because a stall of the process may have been measured as scrub work. */
 const pauseMsMax: Millis = 500;
 const reportIntervalMs: Millis = 250;
@@ -33,7 +33,7 @@ export interface ScrubberOptions {
   /** Returns a random number from 0 to 1, which spreads the scrubs of the members over time. */
   random(): number;
   /** Changes when the store and the log are replaced; `undefined` while the node is not a running member. */
-  generation(): number | undefined;
+  storageGeneration(): number | undefined;
   /** Runs `verifyData` on the store and the log in use. */
   verify(pace: Throttle): Promise<KvorumError | undefined>;
   /** Receives the corruption. No further scrub is scheduled until `resume`. */
@@ -137,7 +137,7 @@ export class Scrubber implements StreamTopic {
     const { timers, config } = this.options;
     if (config.intervalMs === 0 || this.isStopped) return;
     this.scheduleTimer = timers.set(Math.min(delayMs, config.intervalMs), () => {
-      if (this.options.generation() === undefined) this.schedule(retryDelayMs);
+      if (this.options.storageGeneration() === undefined) this.schedule(retryDelayMs);
       else void this.run();
     });
   }
@@ -188,10 +188,10 @@ export class Scrubber implements StreamTopic {
    * the same store and log are still in use at the end.
    */
   private async verifyCurrentStorage(isRequested: boolean): Promise<KvorumError | undefined> {
-    const generation = this.options.generation();
+    const generation = this.options.storageGeneration();
     if (generation === undefined) throw new KvorumError('UNAVAILABLE', 'the node is not a running member');
     const checkCurrent = (): void => {
-      if (!this.isStopped && this.options.generation() === generation) return;
+      if (!this.isStopped && this.options.storageGeneration() === generation) return;
       throw new KvorumError('UNAVAILABLE', 'the node stopped or installed a snapshot during the scrub; run it again');
     };
     this.options.report({ kind: 'scrubStarted', isRequested });
@@ -208,7 +208,7 @@ export class Scrubber implements StreamTopic {
     const { timers, config } = this.options;
     this.currentScrubBytes += bytes;
     this.totalBytes += bytes;
-    const delayMs = Math.max((1_000 * bytes) / config.rateBytesMax, Math.min(pauseFactor * busyMs, pauseMsMax));
+    const delayMs = Math.max((1_000 * bytes) / config.rateBytesMax, Math.min(pauseToWorkRatio * busyMs, pauseMsMax));
     return new Promise((resolve) => {
       this.endPause = resolve;
       this.pauseTimer = timers.set(delayMs, resolve);

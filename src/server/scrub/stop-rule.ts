@@ -12,7 +12,7 @@ import type { NodeHealth } from '../../wire/clients/status.js';
  * `serve`: every log entry is verified when it is read, so a corrupt log cannot reach a client. `withdraw`: keep
  * replicating but serve no client, because a corrupt block of the store can hide a key from a read.
  */
-export type CorruptionStep = 'stop' | 'serve' | 'withdraw';
+export type CorruptionAction = 'stop' | 'serve' | 'withdraw';
 
 export interface CorruptNode {
   readonly nodeId: NodeId;
@@ -22,7 +22,7 @@ export interface CorruptNode {
   readonly readyIds: readonly NodeId[];
 }
 
-export function nextCorruptionStep({ nodeId, corruptPart, members, readyIds }: CorruptNode): CorruptionStep {
+export function chooseCorruptionAction({ nodeId, corruptPart, members, readyIds }: CorruptNode): CorruptionAction {
   const voters = members.filter(({ role }) => role !== 'learner' && role !== 'newcomer');
   const others = voters.filter((voter) => voter.nodeId !== nodeId);
   if (others.length === voters.length) return 'stop';

@@ -36,17 +36,17 @@ const retryMs = 100;
  * Under write load, the sender pauses after each page for this fraction of the time that reading the page
  * took, but at most `pauseMsMax`.
  */
-const pauseFraction = 0.75;
+const pauseToReadTimeRatio = 0.75;
 const pauseMsMax: Millis = 100;
 /**
  * The limit on views per snapshot. If more are needed, writes are nearly as fast as the transfer and a newer
  * view gains little.
  */
-const viewsMax = 16;
+const storeViewsPerSnapshotMax = 16;
 
 export interface OutgoingSnapshotOptions {
   readonly peer: NodeId;
-  readonly sendingId: number;
+  readonly transferId: number;
   readonly clock: Clock;
   readonly timers: Timers;
   /** If the view lags the store by more entries than this, the snapshot continues on a newer view. */
@@ -76,7 +76,7 @@ export interface SendOutcome {
 }
 
 export class OutgoingSnapshot {
-  readonly sendingId: number;
+  readonly transferId: number;
   private readonly options: OutgoingSnapshotOptions;
   private state: 'reading' | 'offered' | 'behind' | 'sending' | 'done' = 'reading';
   private reader: SnapshotReader | undefined;
@@ -105,7 +105,7 @@ export class OutgoingSnapshot {
 
   constructor(options: OutgoingSnapshotOptions) {
     this.options = options;
-    this.sendingId = options.sendingId;
+    this.transferId = options.transferId;
   }
 
   /** Entries after this index must stay in the log, because the peer resumes replication there. */
@@ -176,11 +176,11 @@ export class OutgoingSnapshot {
     if (this.viewMetadata === undefined) return;
     const { appliedIndex, term: appliedTerm, revision, formatLevel } = this.viewMetadata.applied;
     const { startedThroughRevision, doneThroughRevision } = this.viewMetadata.gcProgress;
-    const { sendingId } = this;
+    const { transferId } = this;
     this.state = 'offered';
     const isSent = this.options.send({
       kind: 'snapshotOffer',
-      sendingId,
+      sendingId: transferId,
       appliedIndex,
       appliedTerm,
       revision,
@@ -238,7 +238,11 @@ export class OutgoingSnapshot {
     if (this.part === 'history') {
       const lag = this.options.durableAppliedIndex() - this.viewIndex;
       // The lag shrinks with each view, unless writes outpace the transfer. In that case finish on this view.
-      if (lag > this.options.viewLagEntriesMax && lag < this.viewLagEntries && this.viewCount < viewsMax) {
+      if (
+        lag > this.options.viewLagEntriesMax &&
+        lag < this.viewLagEntries &&
+        this.viewCount < storeViewsPerSnapshotMax
+      ) {
         this.viewLagEntries = lag;
         this.continueOnNewView();
         return false;
@@ -255,10 +259,10 @@ export class OutgoingSnapshot {
 
   private sendPreparedChunk(): boolean {
     const records = this.nextChunk ?? [];
-    const { sendingId, part } = this;
+    const { transferId, part } = this;
     const sequence = this.chunksSent + 1;
     const hash = hashChunk(part, sequence, records);
-    if (!this.options.send({ kind: 'snapshotChunk', sendingId, sequence, part, records, hash })) {
+    if (!this.options.send({ kind: 'snapshotChunk', sendingId: transferId, sequence, part, records, hash })) {
       this.retryLater(() => this.sendChunks());
       return false;
     }
@@ -285,7 +289,7 @@ export class OutgoingSnapshot {
   /** Pauses if entries were applied since the last page. */
   private pauseAfterRead(readingMs: Millis): void {
     const index = this.options.appliedIndex();
-    const pauseMs = index > this.appliedIndexAtLastRead ? Math.min(pauseFraction * readingMs, pauseMsMax) : 0;
+    const pauseMs = index > this.appliedIndexAtLastRead ? Math.min(pauseToReadTimeRatio * readingMs, pauseMsMax) : 0;
     this.appliedIndexAtLastRead = index;
     if (pauseMs > 0) this.pauseFor(pauseMs, () => this.sendChunks());
   }

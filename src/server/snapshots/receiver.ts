@@ -7,7 +7,7 @@ import { assertNever, assertDefined } from '../../base/assert.js';
 import type { Clock, DoneCallback, Millis, NodeId, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { FormatSupport } from '../../kv/format-level.js';
-import type { SnapshotEnd, SnapshotWriter } from '../../kv/snapshot/writer.js';
+import type { CompletedSnapshot, SnapshotWriter } from '../../kv/snapshot/writer.js';
 import { totalRecordBytes, type StoreOperation, type StoreManager } from '../../kv/store.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
 import type { SnapshotChunk, SnapshotOffer, SnapshotResult, SnapshotFrame } from '../../wire/snapshots/frames.js';
@@ -206,11 +206,11 @@ export class SnapshotReceiver {
       closeCallback(undefined);
     }
     if (incoming === undefined || this.isInstalling) return;
-    if (!incoming.isReady) this.prepare(incoming);
+    if (!incoming.isReady) this.prepareStagingStore(incoming);
     else if (incoming.queuedChunks.length > 0) this.write(incoming);
   }
 
-  private prepare(incoming: IncomingSnapshot): void {
+  private prepareStagingStore(incoming: IncomingSnapshot): void {
     const { removalBegun: startedThroughRevision = 0, removalDone: doneThroughRevision = 0 } = incoming.offer;
     this.staging.prepare({ startedThroughRevision, doneThroughRevision }, (error) => {
       const { writer } = this.staging;
@@ -252,12 +252,12 @@ export class SnapshotReceiver {
     });
   }
 
-  private onWritten(incoming: IncomingSnapshot, end: SnapshotEnd | undefined): void {
+  private onWritten(incoming: IncomingSnapshot, end: CompletedSnapshot | undefined): void {
     if (end === undefined) this.acknowledgeQueued(incoming);
     else this.passToInstaller(incoming, incoming.nextSequence - 1, end);
   }
 
-  private passToInstaller(incoming: IncomingSnapshot, sequence: number, end: SnapshotEnd): void {
+  private passToInstaller(incoming: IncomingSnapshot, sequence: number, end: CompletedSnapshot): void {
     const { appliedIndex: index, term } = end.applied;
     const { peer, offer } = incoming;
     this.isInstalling = true;
@@ -376,7 +376,7 @@ export class SnapshotReceiver {
 }
 
 interface ChunkBatch {
-  readonly end: SnapshotEnd | undefined;
+  readonly end: CompletedSnapshot | undefined;
   readonly operations: readonly StoreOperation[];
 }
 
@@ -403,7 +403,7 @@ function toChunkBatch(writer: SnapshotWriter | undefined, chunks: readonly Snaps
     case 'tables':
       return { end: undefined, operations: writer.addTables(records) };
     case 'end': {
-      const end = writer.addEnd(records);
+      const end = writer.addFinalRecord(records);
       return { end, operations: end.operations };
     }
     default:

@@ -14,12 +14,12 @@ export interface SnapshotSenderOptions {
   readonly timers: Timers;
   readonly report: EventReporter<NodeEvent>;
   /** Random, so that responses meant for an earlier process are ignored. Incremented for each snapshot. */
-  readonly firstSendingId: number;
+  readonly firstTransferId: number;
   /**
    * A snapshot is read from a view: the store as of one applied index. If the view lags the store by more
    * entries than this, the snapshot continues on a newer view.
    */
-  readonly viewEntriesMax: number;
+  readonly viewLagEntriesMax: number;
   /** Bytes of keys and values per chunk. A single larger record is allowed. At least 1; default 200 KiB. */
   readonly chunkBytesMax?: number;
   /** Opens a view with all tables and at least what is durable now. May throw a `KvorumError`. */
@@ -42,10 +42,10 @@ export interface SnapshotSenderOptions {
 
 const concurrentTransfersMax = 2;
 /** The retry delay after a peer rejects a snapshot, since its disk may be full. */
-const rejectedPauseMs: Millis = 1_000;
+const rejectionBackoffMs: Millis = 1_000;
 /** The bounds of the exponential backoff after the local store could not be read. */
-const unreadablePauseMsMin: Millis = 1_000;
-const unreadablePauseMsMax: Millis = 60_000;
+const readErrorBackoffMsMin: Millis = 1_000;
+const readErrorBackoffMsMax: Millis = 60_000;
 /** How long the log stays pinned after a transfer, so that the peer can resume replication. */
 const pinAfterTransferMs: Millis = 60_000;
 /** How long running snapshots may delay the removal of compacted history. */
@@ -61,8 +61,8 @@ export class SnapshotSender {
   /** Peers that have received the snapshot but not yet the entries after it. */
   private readonly catchingUpPeers = new Map<NodeId, { readonly index: number; readonly untilMs: Millis }>();
   /** The next backoff after a local read error. */
-  private unreadablePauseMs = unreadablePauseMsMin;
-  private nextSendingId: number;
+  private readErrorBackoffMs = readErrorBackoffMsMin;
+  private nextTransferId: number;
   private isDisabled = false;
   /** Since when at least one snapshot has been running without a break. Valid only while one runs. */
   private busySinceMs: Millis = 0;
@@ -74,7 +74,7 @@ export class SnapshotSender {
 
   constructor(options: SnapshotSenderOptions) {
     this.options = options;
-    this.nextSendingId = options.firstSendingId;
+    this.nextTransferId = options.firstTransferId;
   }
 
   /** Bytes of keys and values sent since this sender was created. */
@@ -118,13 +118,13 @@ export class SnapshotSender {
   start(peer: NodeId): void {
     if (this.transfers.has(peer) || this.waitingPeers.has(peer) || this.backoffTimers.has(peer)) return;
     this.waitingPeers.add(peer);
-    this.beginNext();
+    this.beginNextTransfer();
   }
 
   /** Handles a receiver's response. An invalid one ends the snapshot and throws `PROTOCOL`. */
   receive(peer: NodeId, frame: SnapshotCursor | SnapshotResult): void {
     const outgoing = this.transfers.get(peer);
-    if (outgoing?.sendingId === frame.sendingId) outgoing.receive(frame);
+    if (outgoing?.transferId === frame.sendingId) outgoing.receive(frame);
   }
 
   /** Ends the peer's snapshot, since frames in flight are lost with the link. */
@@ -167,7 +167,7 @@ export class SnapshotSender {
     return this.transfers.has(peer) || this.waitingPeers.has(peer) || this.backoffTimers.has(peer);
   }
 
-  private beginNext(): void {
+  private beginNextTransfer(): void {
     for (const peer of this.waitingPeers) {
       if (this.transfers.size >= concurrentTransfersMax) return;
       this.waitingPeers.delete(peer);
@@ -176,11 +176,11 @@ export class SnapshotSender {
   }
 
   private begin(peer: NodeId): void {
-    const { clock, timers, viewEntriesMax: viewLagEntriesMax, chunkBytesMax = chunkBytesDefault } = this.options;
-    const sendingId = this.nextSendingId++;
+    const { clock, timers, viewLagEntriesMax, chunkBytesMax = chunkBytesDefault } = this.options;
+    const transferId = this.nextTransferId++;
     const outgoing = new OutgoingSnapshot({
       peer,
-      sendingId,
+      transferId,
       clock,
       timers,
       viewLagEntriesMax,
@@ -195,7 +195,7 @@ export class SnapshotSender {
     if (this.transfers.size === 0) this.busySinceMs = this.options.clock.nowMs();
     this.transfers.set(peer, outgoing);
     this.startedCount++;
-    this.options.report({ kind: 'snapshotSendBegun', peer, sendingId });
+    this.options.report({ kind: 'snapshotSendBegun', peer, sendingId: transferId });
     outgoing.start();
   }
 
@@ -206,16 +206,16 @@ export class SnapshotSender {
 
   private onEnded(peer: NodeId, outgoing: OutgoingSnapshot, outcome: SendOutcome): void {
     const { clock, report, timers } = this.options;
-    const { sendingId, bytesSent, pinnedIndex } = outgoing;
+    const { transferId, bytesSent, pinnedIndex } = outgoing;
     const pauseMs = this.backoffMsAfter(outcome);
     this.cancelTransfer(peer);
     if (outcome.isInstalled) {
       this.installedCount++;
       this.catchingUpPeers.set(peer, { index: pinnedIndex, untilMs: clock.nowMs() + pinAfterTransferMs });
-      report({ kind: 'snapshotDelivered', peer, sendingId, index: pinnedIndex, bytesSent });
+      report({ kind: 'snapshotDelivered', peer, sendingId: transferId, index: pinnedIndex, bytesSent });
     } else {
       this.failedCount++;
-      report({ kind: 'snapshotSendFailed', peer, sendingId, bytesSent, reason: outcome.reason });
+      report({ kind: 'snapshotSendFailed', peer, sendingId: transferId, bytesSent, reason: outcome.reason });
     }
     if (pauseMs !== undefined) {
       const resume = (): void => {
@@ -224,17 +224,17 @@ export class SnapshotSender {
       };
       this.backoffTimers.set(peer, timers.set(pauseMs, resume));
     }
-    this.beginNext();
+    this.beginNextTransfer();
     if (pauseMs === undefined) this.options.onEnded(peer, outcome.isInstalled);
   }
 
   /** The backoff before the peer is tried again, if any. */
   private backoffMsAfter({ isInstalled, isRejected, isUnreadable }: SendOutcome): Millis | undefined {
-    if (isInstalled) this.unreadablePauseMs = unreadablePauseMsMin;
-    if (isRejected) return rejectedPauseMs;
+    if (isInstalled) this.readErrorBackoffMs = readErrorBackoffMsMin;
+    if (isRejected) return rejectionBackoffMs;
     if (!isUnreadable) return undefined;
-    const pauseMs = this.unreadablePauseMs;
-    this.unreadablePauseMs = Math.min(2 * pauseMs, unreadablePauseMsMax);
+    const pauseMs = this.readErrorBackoffMs;
+    this.readErrorBackoffMs = Math.min(2 * pauseMs, readErrorBackoffMsMax);
     return pauseMs;
   }
 
@@ -244,12 +244,12 @@ export class SnapshotSender {
     const outgoing = this.transfers.get(peer);
     if (outgoing !== undefined) {
       this.failedCount++;
-      const { sendingId, bytesSent } = outgoing;
+      const { transferId, bytesSent } = outgoing;
       const reason = 'the link is down';
-      this.options.report({ kind: 'snapshotSendFailed', peer, sendingId, bytesSent, reason });
+      this.options.report({ kind: 'snapshotSendFailed', peer, sendingId: transferId, bytesSent, reason });
     }
     this.cancelTransfer(peer);
-    this.beginNext();
+    this.beginNextTransfer();
     return true;
   }
 

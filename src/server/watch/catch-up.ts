@@ -27,7 +27,7 @@ export interface WatchCatchUpOptions {
    * first listener is always served. Returns those skipped for lack of time.
    */
   deliver(found: RevisionBatch, listeners: ReadonlySet<Watcher>): ReadonlySet<Watcher>;
-  readonly sharePayload: BatchSource['sharePayload'];
+  readonly sharePayload: BatchSource['getOrEncodePayload'];
   /** Whether there is memory to send another page. If not, `startQueuedReads` is called later. */
   mayRead(): boolean;
   /** Called when the watcher has received everything through `syncedRevision`. */
@@ -53,7 +53,7 @@ export class WatchCatchUp {
   /** Watchers that are catching up or resyncing. */
   private readonly unsyncedWatchers = new Set<Watcher>();
   /** Watchers whose position is ahead of this node. */
-  private readonly watchersAhead = new Set<Watcher>();
+  private readonly watchersAheadOfNode = new Set<Watcher>();
   /** Watchers that can receive more, in round-robin order. Those before `queueHead` have been served. */
   private queue: Watcher[] = [];
   private queueHead = 0;
@@ -72,7 +72,7 @@ export class WatchCatchUp {
   begin(watcher: Watcher, deliveryState: UnsyncedState | ResyncState): void {
     watcher.deliveryState = deliveryState;
     this.unsyncedWatchers.add(watcher);
-    this.schedule(watcher);
+    this.scheduleWatcher(watcher);
   }
 
   /** Sends the state at `revision`, followed by the changes after it. */
@@ -96,17 +96,17 @@ export class WatchCatchUp {
 
   removeWatcher(watcher: Watcher): void {
     this.unsyncedWatchers.delete(watcher);
-    this.watchersAhead.delete(watcher);
+    this.watchersAheadOfNode.delete(watcher);
     this.pacer.forget(watcher);
   }
 
   /** Called when `syncedRevision` has advanced by this many revisions and changes. */
   onRevisionAdvanced(revisions: number, changes: number): void {
     this.pacer.onWritten(revisions, changes);
-    if (this.watchersAhead.size === 0) return;
-    const waiting = [...this.watchersAhead];
-    this.watchersAhead.clear();
-    for (const watcher of waiting) this.schedule(watcher);
+    if (this.watchersAheadOfNode.size === 0) return;
+    const waiting = [...this.watchersAheadOfNode];
+    this.watchersAheadOfNode.clear();
+    for (const watcher of waiting) this.scheduleWatcher(watcher);
   }
 
   halt(): void {
@@ -115,17 +115,17 @@ export class WatchCatchUp {
   }
 
   private scheduleIfUnsynced(watcher: Watcher): void {
-    if (this.unsyncedWatchers.has(watcher)) this.schedule(watcher);
+    if (this.unsyncedWatchers.has(watcher)) this.scheduleWatcher(watcher);
   }
 
   /** Decides the next step for a watcher whose position has changed: wait, become synced, or queue a read. */
-  private schedule(watcher: Watcher): void {
+  private scheduleWatcher(watcher: Watcher): void {
     const { deliveryState } = watcher;
     if (deliveryState.kind === 'behind') {
       const { revision, sub } = deliveryState.position;
       const syncedRevision = this.options.syncedRevision();
       if (revision > syncedRevision) {
-        this.watchersAhead.add(watcher);
+        this.watchersAheadOfNode.add(watcher);
         return;
       }
       if (revision === syncedRevision && sub === subRevisionMax) {
@@ -190,7 +190,7 @@ export class WatchCatchUp {
       if (isShared) this.waitersByRevision.delete(position.revision);
       if (this.isHalted) return;
       if (error === undefined)
-        this.deliverPage(position, found.throughRevision < through ? found : this.withNewest(found), watcher);
+        this.deliverPage(position, found.throughRevision < through ? found : this.withRecentRevisions(found), watcher);
       else if (this.unsyncedWatchers.has(watcher)) this.onReadFailed(watcher, error);
       for (const waiter of waiters) {
         if (error === undefined || !isAtPosition(waiter, position)) this.scheduleIfUnsynced(waiter);
@@ -204,7 +204,7 @@ export class WatchCatchUp {
    * Extends the last page by the revisions applied while it was read. Under constant writes, a watcher would
    * otherwise always be one read behind, and never become synced.
    */
-  private withNewest(page: RevisionBatch): RevisionBatch {
+  private withRecentRevisions(page: RevisionBatch): RevisionBatch {
     const newest = this.options.stateMachine.recentRevisions(page.throughRevision);
     if (newest === undefined || newest.throughRevision > this.options.syncedRevision()) return page;
     return { versions: [...page.versions, ...newest.versions], throughRevision: newest.throughRevision };
@@ -227,7 +227,7 @@ export class WatchCatchUp {
       if (!watcher.isBlocked && !skipped.has(watcher)) {
         watcher.deliveryState = { kind: 'behind', position: { revision: found.throughRevision, sub: subRevisionMax } };
       }
-      if (!isLast && !skipped.has(watcher)) this.pacer.charge(watcher, countReceived(found, watcher));
+      if (!isLast && !skipped.has(watcher)) this.pacer.charge(watcher, countDeliveredChanges(found, watcher));
     }
     let caughtUp = 0;
     for (const watcher of listeners) {
@@ -269,7 +269,7 @@ export class WatchCatchUp {
     else if (more && last !== undefined) watcher.deliveryState = { ...progress, start: `${last.key}\x00` };
     else watcher.deliveryState = { ...progress, rangeIndex: rangeIndex + 1, start: next?.start ?? '' };
     if (!watcher.hasCapacity) watcher.isBlocked = true;
-    this.schedule(watcher);
+    this.scheduleWatcher(watcher);
   }
 
   /** Handles a read that failed because the revision was compacted or the store is unreadable. */
@@ -285,7 +285,7 @@ export class WatchCatchUp {
 }
 
 /** How many of the page's changes lie before the watcher's position. */
-function countReceived({ versions }: RevisionBatch, { deliveryState }: Watcher): number {
+function countDeliveredChanges({ versions }: RevisionBatch, { deliveryState }: Watcher): number {
   if (deliveryState.kind !== 'behind') return 0;
   const { revision, sub } = deliveryState.position;
   return (

@@ -36,7 +36,7 @@ function hasLargeValue(frame: WatchFrame): boolean {
 export interface BatchSource {
   previousRecord(version: Version): KeyRecord | undefined;
   /** Returns a recent payload of this name, or else encodes the frames. `bytes` is about their size. */
-  sharePayload(name: () => string, bytes: number, frames: () => readonly WatchFrame[]): Payload;
+  getOrEncodePayload(name: () => string, bytes: number, frames: () => readonly WatchFrame[]): Payload;
 }
 
 /** Identifies changes as they are delivered: by the delivery options and their history positions. */
@@ -117,7 +117,7 @@ export class EventBatch {
     const deliveredRevision = at === versions.length ? this.throughRevision : revision;
     const name = (): string => `${isWhole} ${changesCacheKey(versions.slice(from, at), this.delivery)}`;
     return {
-      payload: this.source.sharePayload(name, bytes, () => this.toFrames(from, at)),
+      payload: this.source.getOrEncodePayload(name, bytes, () => this.toFrames(from, at)),
       position: { revision: deliveredRevision, sub: isWhole ? subRevisionMax : sub },
       nextIndex: at,
     };

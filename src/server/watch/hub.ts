@@ -7,7 +7,7 @@
 
 import type { Clock, Millis, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { sharedBytesMin, LruValueCache } from '../../base/sharing.js';
+import { sharedEncodingBytesMin, LruValueCache } from '../../base/sharing.js';
 import type { Revision } from '../../kv/commands.js';
 import { subRevisionMax } from '../../kv/records/schema.js';
 import type { RevisionBatch, StateMachine } from '../../kv/state-machine.js';
@@ -68,7 +68,7 @@ const deliveryBytesMax = 16 * 1_048_576;
 /** Recent payloads are remembered up to this size, for watchers that reach the same changes at other times. */
 const payloadCacheBytesMax = 16 * 1_048_576;
 /** The delay before a failed reservation is tried again. */
-const reserveRetryMs = 20;
+const memoryRetryMs = 20;
 /** Each idle watcher gets a progress notification at this interval. */
 const progressIntervalMs = 2_000;
 /** Progress notifications are spread over this many batches per interval. */
@@ -83,17 +83,17 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private readonly source: BatchSource;
   /** The watchers whose next payload waits for a reservation, in order of arrival. */
   private readonly watchersAwaitingMemory = new Set<Watcher>();
-  private reserveTimer: TimerHandle | undefined;
+  private memoryRetryTimer: TimerHandle | undefined;
   /** All synced watchers have received everything through this revision. */
   private syncedRevision: Revision;
-  private syncedCount = 0;
+  private syncedWatcherCount = 0;
   private waitingBytes = 0;
-  private readSequence = 0;
+  private streamReadCount = 0;
   private isDeliveryScheduled = false;
   private nextProgressIndex = 0;
   private progressTimer: TimerHandle | undefined;
   private lastProgress: { readonly revision: Revision; readonly state: string; readonly payload: Payload } | undefined;
-  private lastBegun: { readonly revision: Revision; readonly payload: Payload } | undefined;
+  private cachedWatchStart: { readonly revision: Revision; readonly payload: Payload } | undefined;
   /** When the newest confirmed read barrier was requested. */
   private confirmedBarrierStartMs: Millis;
   private isBarrierPending = false;
@@ -106,13 +106,13 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     this.confirmedBarrierStartMs = options.clock.nowMs();
     this.source = {
       previousRecord: (version) => options.stateMachine.previousRecord(version),
-      sharePayload: (name, bytes, frames) =>
-        bytes < sharedBytesMin || this.watchers.length < 2
+      getOrEncodePayload: (name, bytes, frames) =>
+        bytes < sharedEncodingBytesMin || this.watchers.length < 2
           ? encodePayload(frames())
           : this.payloadCache.getOrCreate(name(), bytes, () => encodePayload(frames())),
     };
     this.catchUp = new WatchCatchUp({
-      sharePayload: (name, bytes, frames) => this.source.sharePayload(name, bytes, frames),
+      sharePayload: (name, bytes, frames) => this.source.getOrEncodePayload(name, bytes, frames),
       mayRead: () => this.reserveBytes(0),
       stateMachine: options.stateMachine,
       timers: options.timers,
@@ -126,10 +126,10 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   /** The numbers of synced and unsynced watchers. */
   get stats(): Readonly<Record<'live' | 'behind', number>> {
-    return { live: this.syncedCount, behind: this.watchers.length - this.syncedCount };
+    return { live: this.syncedWatcherCount, behind: this.watchers.length - this.syncedWatcherCount };
   }
 
-  get syncedThrough(): Revision | undefined {
+  get syncedThroughRevision(): Revision | undefined {
     return this.isStalled ? undefined : this.syncedRevision;
   }
 
@@ -140,7 +140,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     const watcher = new Watcher(group, request.resync, out, this);
     watcher.isProtocol3 = caller?.isProtocol3 ?? false;
     group.watchers.add(watcher);
-    watcher.listIndex = this.watchers.length;
+    watcher.indexInHub = this.watchers.length;
     this.watchers.push(watcher);
     if (this.watchers.length === 1) this.startReadBarriers();
     this.armProgressTimer();
@@ -149,9 +149,9 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   /** Called when the state machine has applied more entries. */
-  applied(): void {
+  onEntriesApplied(): void {
     if (this.isHalted || this.isDeliveryScheduled) return;
-    if (this.watchers.length > 0) this.deliverNewest();
+    if (this.watchers.length > 0) this.deliverNewRevisions();
     else this.syncedRevision = this.options.stateMachine.revision;
   }
 
@@ -159,7 +159,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   halt(): void {
     this.isHalted = true;
     this.catchUp.halt();
-    for (const timer of [this.progressTimer, this.reserveTimer])
+    for (const timer of [this.progressTimer, this.memoryRetryTimer])
       if (timer !== undefined) this.options.timers.clear(timer);
     for (const { sink } of [...this.watchers]) {
       sink.end('UNAVAILABLE', haltMessage);
@@ -168,7 +168,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   private beginWatch(watcher: Watcher, { from, revision, sub }: WatchRequest): void {
     if (from === 'place') {
-      watcher.enqueuePayload(this.begunPayload(revision));
+      watcher.enqueuePayload(this.watchStartPayload(revision));
       const position = { revision, sub: revision === 0 ? subRevisionMax : sub };
       this.catchUp.begin(watcher, { kind: 'behind', position });
       return;
@@ -176,23 +176,23 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     watcher.cancelReadBarrier = this.options.awaitReadBarrier(() => {
       const newest = this.options.stateMachine.revision;
       if (from === 'current') return this.catchUp.beginResync(watcher, newest, 'current');
-      watcher.enqueuePayload(this.begunPayload(newest));
+      watcher.enqueuePayload(this.watchStartPayload(newest));
       this.catchUp.begin(watcher, unsyncedAfter(newest));
     });
   }
 
   /** Watches that are created together usually begin at the same revision. */
-  private begunPayload(revision: Revision): Payload {
-    if (this.lastBegun?.revision !== revision) {
-      this.lastBegun = { revision, payload: encodePayload([{ kind: 'begun', revision }]) };
+  private watchStartPayload(revision: Revision): Payload {
+    if (this.cachedWatchStart?.revision !== revision) {
+      this.cachedWatchStart = { revision, payload: encodePayload([{ kind: 'begun', revision }]) };
     }
-    return this.lastBegun.payload;
+    return this.cachedWatchStart.payload;
   }
 
   // ---- delivery of new changes
 
   /** Delivers newly applied revisions for one time slice, and defers the rest to a later tick. */
-  private deliverNewest(): void {
+  private deliverNewRevisions(): void {
     const { stateMachine, clock, sliceMs } = this.options;
     const startedMs = clock.nowMs();
     const startRevision = this.syncedRevision;
@@ -218,19 +218,19 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     this.isDeliveryScheduled = true;
     this.options.timers.defer(() => {
       this.isDeliveryScheduled = false;
-      if (!this.isHalted) this.deliverNewest();
+      if (!this.isHalted) this.deliverNewRevisions();
     });
   }
 
   /** Makes all watchers unsynced, because the revisions that they need next are no longer in memory. */
   private unsyncAll(last: UnsyncedState): void {
-    if (this.syncedCount === 0) return;
+    if (this.syncedWatcherCount === 0) return;
     for (const watcher of this.watchers) if (watcher.deliveryState.kind === 'live') this.markUnsynced(watcher, last);
   }
 
   /** Delivers to the synced watchers, which are all at `before`. Those beyond the budget become unsynced. */
   private deliverToSynced(found: RevisionBatch, before: UnsyncedState): void {
-    if (this.syncedCount === 0) return;
+    if (this.syncedWatcherCount === 0) return;
     const isSpent = this.createDeliveryBudget();
     for (const [group, batch] of this.groups.collectMatches(found, undefined, this.source)) {
       for (const watcher of group.watchers) {
@@ -302,24 +302,25 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   onRead(watcher: Watcher): void {
-    watcher.lastReadSequence = ++this.readSequence;
+    watcher.lastReadSequence = ++this.streamReadCount;
     if (watcher.isBlocked && watcher.hasCapacity) this.catchUp.resume(watcher);
   }
 
-  reserveFor(watcher: Watcher, { bytes }: Payload): boolean {
-    if (bytes.length < sharedBytesMin || this.reserveBytes(bytes.length)) return true;
+  reservePayloadMemory(watcher: Watcher, { bytes }: Payload): boolean {
+    if (bytes.length < sharedEncodingBytesMin || this.reserveBytes(bytes.length)) return true;
     this.watchersAwaitingMemory.add(watcher);
     return false;
   }
 
   private reserveBytes(bytes: number): boolean {
     if (this.options.reserveBytes(bytes)) return true;
-    if (!this.isHalted) this.reserveTimer ??= this.options.timers.set(reserveRetryMs, () => this.retryReservations());
+    if (!this.isHalted)
+      this.memoryRetryTimer ??= this.options.timers.set(memoryRetryMs, () => this.retryReservations());
     return false;
   }
 
   private retryReservations(): void {
-    this.reserveTimer = undefined;
+    this.memoryRetryTimer = undefined;
     if (!this.reserveBytes(0)) return;
     const waiting = [...this.watchersAwaitingMemory];
     this.watchersAwaitingMemory.clear();
@@ -328,15 +329,15 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   onWatcherClosed(watcher: Watcher): void {
-    const { listIndex } = watcher;
-    if (watcher.deliveryState.kind === 'live') this.syncedCount--;
+    const { indexInHub } = watcher;
+    if (watcher.deliveryState.kind === 'live') this.syncedWatcherCount--;
     this.catchUp.removeWatcher(watcher);
     const last = this.watchers.pop();
     if (last !== undefined && last !== watcher) {
-      this.watchers[listIndex] = last;
-      last.listIndex = listIndex;
+      this.watchers[indexInHub] = last;
+      last.indexInHub = indexInHub;
     }
-    watcher.listIndex = -1;
+    watcher.indexInHub = -1;
     watcher.cancelReadBarrier();
     this.groups.remove(watcher);
     this.watchersAwaitingMemory.delete(watcher);
@@ -356,7 +357,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
       const isLive = watcher.deliveryState.kind === 'live';
       const progress = watcher.rewind();
       if (progress === undefined) continue;
-      if (isLive) this.syncedCount--;
+      if (isLive) this.syncedWatcherCount--;
       this.catchUp.begin(watcher, progress);
     }
   }
@@ -366,12 +367,12 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   /** Marks a watcher as synced. It must have received everything through `syncedRevision`. */
   private markSynced(watcher: Watcher): void {
     watcher.deliveryState = syncedState;
-    this.syncedCount++;
+    this.syncedWatcherCount++;
     this.notifyProgress(watcher);
   }
 
   private markUnsynced(watcher: Watcher, progress: UnsyncedState): void {
-    this.syncedCount--;
+    this.syncedWatcherCount--;
     this.options.report({ kind: 'watchFellBehind' });
     this.catchUp.begin(watcher, progress);
   }

@@ -9,25 +9,25 @@ import type { Watcher } from './watcher.js';
 const pauseMsPerRevision = 2;
 const pauseMsMax = 50;
 /** Each written change allows every watcher to read this many. */
-const readsPerWrite = 2;
+const replayCreditPerChange = 2;
 /** A watcher begins with an allowance of at least this many changes, so a short replay never pauses. */
-const burstChanges = 2_048;
+const initialReplayCredit = 2_048;
 
 export class ReplayPacer {
   private readonly timers: Timers;
   private readonly resume: (watcher: Watcher) => void;
-  private readonly paused = new Set<Watcher>();
+  private readonly pausedWatchers = new Set<Watcher>();
   private timer: TimerHandle | undefined;
   private nextPauseMs: Millis = 0;
-  /** The changes that all writes so far have allowed. `Watcher.usedAllowance` is on the same scale. */
-  private allowance = 0;
+  /** The changes that all writes so far have allowed. `Watcher.usedReplayCredit` is on the same scale. */
+  private grantedReplayCredit = 0;
   /**
    * The limit on a watcher's unused allowance. A bulk write raises it to all that the write allows, or a replay
    * would fall behind such writes. Later writes lower it gradually.
    */
-  private unusedAllowanceMax = burstChanges;
-  /** The current pause ends when `allowance` reaches this. */
-  private resumeAllowance = Infinity;
+  private unusedReplayCreditMax = initialReplayCredit;
+  /** The current pause ends when `grantedReplayCredit` reaches this. */
+  private resumeAtReplayCredit = Infinity;
 
   constructor(timers: Timers, resume: (watcher: Watcher) => void) {
     this.timers = timers;
@@ -35,52 +35,53 @@ export class ReplayPacer {
   }
 
   isPaused(watcher: Watcher): boolean {
-    return this.paused.has(watcher);
+    return this.pausedWatchers.has(watcher);
   }
 
   /** Accounts for the changes that a watcher has read, and pauses it if they exceed its allowance. */
   charge(watcher: Watcher, changes: number): void {
-    watcher.usedAllowance = Math.max(watcher.usedAllowance, this.allowance - this.unusedAllowanceMax) + changes;
-    if (watcher.usedAllowance <= this.allowance) return;
+    watcher.usedReplayCredit =
+      Math.max(watcher.usedReplayCredit, this.grantedReplayCredit - this.unusedReplayCreditMax) + changes;
+    if (watcher.usedReplayCredit <= this.grantedReplayCredit) return;
     if (this.timer === undefined) {
-      if (this.nextPauseMs === 0) return this.forgive(watcher);
+      if (this.nextPauseMs === 0) return this.clearReplayDebt(watcher);
       this.timer = this.timers.set(this.nextPauseMs, () => this.endPause());
       this.nextPauseMs = 0;
     }
-    this.resumeAllowance = Math.min(this.resumeAllowance, watcher.usedAllowance);
-    this.paused.add(watcher);
+    this.resumeAtReplayCredit = Math.min(this.resumeAtReplayCredit, watcher.usedReplayCredit);
+    this.pausedWatchers.add(watcher);
   }
 
   /** `changes` is `Infinity` if their number is unknown. */
   onWritten(revisions: number, changes: number): void {
     this.nextPauseMs = Math.min(pauseMsMax, this.nextPauseMs + revisions * pauseMsPerRevision);
-    const increment = changes === Infinity ? burstChanges : readsPerWrite * changes;
-    this.allowance += increment;
-    this.unusedAllowanceMax = Math.max(burstChanges, increment, this.unusedAllowanceMax - increment);
-    if (this.allowance >= this.resumeAllowance) this.endPause();
+    const increment = changes === Infinity ? initialReplayCredit : replayCreditPerChange * changes;
+    this.grantedReplayCredit += increment;
+    this.unusedReplayCreditMax = Math.max(initialReplayCredit, increment, this.unusedReplayCreditMax - increment);
+    if (this.grantedReplayCredit >= this.resumeAtReplayCredit) this.endPause();
   }
 
   forget(watcher: Watcher): void {
-    this.paused.delete(watcher);
+    this.pausedWatchers.delete(watcher);
   }
 
   halt(): void {
-    this.paused.clear();
+    this.pausedWatchers.clear();
     this.endPause();
   }
 
-  private forgive(watcher: Watcher): void {
-    watcher.usedAllowance = Math.min(watcher.usedAllowance, this.allowance);
+  private clearReplayDebt(watcher: Watcher): void {
+    watcher.usedReplayCredit = Math.min(watcher.usedReplayCredit, this.grantedReplayCredit);
   }
 
   private endPause(): void {
     if (this.timer !== undefined) this.timers.clear(this.timer);
     this.timer = undefined;
-    this.resumeAllowance = Infinity;
-    const watchers = [...this.paused];
-    this.paused.clear();
+    this.resumeAtReplayCredit = Infinity;
+    const watchers = [...this.pausedWatchers];
+    this.pausedWatchers.clear();
     for (const watcher of watchers) {
-      this.forgive(watcher);
+      this.clearReplayDebt(watcher);
       this.resume(watcher);
     }
   }

@@ -12,9 +12,9 @@ import type { WatcherGroup, Watcher } from './watcher.js';
 /** The limit on the total size of all group names. A name contains the group's ranges. */
 const groupKeyBytesMax = 64 * 1_048_576;
 /** Up to this many groups are matched by linear search. More use the range index. */
-const linearSearchMax = 8;
+const linearSearchGroupsMax = 8;
 /** Groups that receive the same changes share their payloads, if there are at most this many changes. */
-const sharedChangesMax = 16;
+const sharedPayloadChangesMax = 16;
 
 export class WatcherGroups {
   private readonly index: RangeIndex<WatcherGroup>;
@@ -82,7 +82,7 @@ export class WatcherGroups {
       const { matchedChanges } = group;
       group.matchedChanges = [];
       if (matchedChanges.length === 0) continue;
-      const name = matchedChanges.length > sharedChangesMax ? undefined : changesCacheKey(matchedChanges, group);
+      const name = matchedChanges.length > sharedPayloadChangesMax ? undefined : changesCacheKey(matchedChanges, group);
       let batch = name === undefined ? undefined : shared.get(name);
       if (batch === undefined) {
         batch = new EventBatch(matchedChanges, throughRevision, group, source);
@@ -96,7 +96,7 @@ export class WatcherGroups {
     versions: readonly Version[],
     wanted: ReadonlySet<WatcherGroup> | undefined,
   ): Iterable<WatcherGroup> {
-    if (wanted !== undefined && wanted.size <= linearSearchMax) {
+    if (wanted !== undefined && wanted.size <= linearSearchGroupsMax) {
       for (const group of wanted) group.matchedChanges = versions.filter((groupFor) => matchesGroup(group, groupFor));
       return wanted;
     }

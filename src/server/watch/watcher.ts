@@ -60,10 +60,10 @@ export interface WatcherOwner {
   /** The watcher's stream has asked for a payload. */
   onRead(watcher: Watcher): void;
   /** Reserves memory to send a payload. After a failure, the watcher's stream is woken to try again. */
-  reserveFor(watcher: Watcher, payload: Payload): boolean;
+  reservePayloadMemory(watcher: Watcher, payload: Payload): boolean;
   onWatcherClosed(watcher: Watcher): void;
   /** The revision through which synced watchers have received everything; `undefined` while the node is stalled. */
-  readonly syncedThrough: Revision | undefined;
+  readonly syncedThroughRevision: Revision | undefined;
 }
 
 /** The buffer limit per watcher, equal to one page of history. One more payload may exceed it. */
@@ -80,9 +80,9 @@ export class Watcher implements StreamSource {
   /** The watcher is in the catch-up queue. */
   isQueued = false;
   /** See `ReplayPacer`. */
-  usedAllowance = -Infinity;
+  usedReplayCredit = -Infinity;
   /** The watcher's index in the hub's list, or -1 once it is closed. */
-  listIndex = -1;
+  indexInHub = -1;
   /** Cancels the read barrier of a watch that has not started. */
   cancelReadBarrier: () => void = () => undefined;
   /** The hub's read counter at this watcher's last read. */
@@ -110,7 +110,7 @@ export class Watcher implements StreamSource {
   }
 
   get isClosed(): boolean {
-    return this.listIndex < 0;
+    return this.indexInHub < 0;
   }
 
   enqueuePayload(payload: Payload, stateBefore?: UnsyncedState | ResyncState): void {
@@ -138,7 +138,7 @@ export class Watcher implements StreamSource {
       throw new KvorumError('TOO_LARGE', largeValueMessage);
     }
     const first = this.queuedPayloads[0];
-    if (first !== undefined && !this.owner.reserveFor(this, first.payload)) return undefined;
+    if (first !== undefined && !this.owner.reservePayloadMemory(this, first.payload)) return undefined;
     const next = this.queuedPayloads.shift();
     if (next !== undefined) this.release(next.payload);
     this.owner.onRead(this);
@@ -146,7 +146,7 @@ export class Watcher implements StreamSource {
   }
 
   syncedRevision(): Revision | undefined {
-    return this.deliveryState.kind === 'live' && this.isIdle ? this.owner.syncedThrough : undefined;
+    return this.deliveryState.kind === 'live' && this.isIdle ? this.owner.syncedThroughRevision : undefined;
   }
 
   close(): void {

@@ -8,7 +8,7 @@ import type { LinkMode } from '../world/network/connection.js';
 import type { SurvivingWrites } from '../world/disk/file.js';
 import type { SurvivingDirEntries } from '../world/disk/directories.js';
 
-export interface FaultScope {
+export interface FaultPlanningContext {
   readonly safetyMs: number;
   readonly peerMode: LinkMode;
   /** Host names. */
@@ -25,7 +25,7 @@ const survivingEntryModes: readonly SurvivingDirEntries[] = ['none', 'prefix', '
  * Isolates each new leader soon after its election, while the previous one returns with uncommitted entries.
  * Sometimes those entries are still being written to its disk.
  */
-export function successiveLeaderIsolation(random: Prng, scope: FaultScope, atMs: number): Fault[] {
+export function successiveLeaderIsolation(random: Prng, scope: FaultPlanningContext, atMs: number): Fault[] {
   const faults: Fault[] = [];
   let beginMs = atMs;
   for (let left = random.integer(2, 4); left > 0; left--) {
@@ -44,7 +44,7 @@ export function successiveLeaderIsolation(random: Prng, scope: FaultScope, atMs:
 }
 
 /** Cuts power to every machine during bootstrap and during its next starts, to test what was durable. */
-export function bootstrapCrashes(random: Prng, scope: FaultScope): Fault[] {
+export function bootstrapCrashes(random: Prng, scope: FaultPlanningContext): Fault[] {
   return scope.nodes.map((_, node) => ({
     ...createCrashFault(
       random,
@@ -61,7 +61,7 @@ export function bootstrapCrashes(random: Prng, scope: FaultScope): Fault[] {
 }
 
 /** Every machine loses power at the same moment. */
-export function clusterPowerLoss(random: Prng, scope: FaultScope): Fault[] {
+export function clusterPowerLoss(random: Prng, scope: FaultPlanningContext): Fault[] {
   const atMs = random.integer(3_000, Math.max(3_000, scope.safetyMs - 3_000));
   return scope.nodes.map((_, node) => ({
     kind: 'crash',
@@ -79,7 +79,7 @@ export function clusterPowerLoss(random: Prng, scope: FaultScope): Fault[] {
  * Kills a node, often just before a sync. It restarts from the page cache and loses power before writing
  * much.
  */
-export function killThenPowerLoss(random: Prng, { safetyMs, nodes }: FaultScope): Fault[] {
+export function killThenPowerLoss(random: Prng, { safetyMs, nodes }: FaultPlanningContext): Fault[] {
   return Array.from({ length: Math.ceil(safetyMs / 4_000) }, () => ({
     kind: 'crash',
     atMs: random.integer(2_000, Math.max(2_000, safetyMs - 3_000)),
@@ -104,7 +104,7 @@ export function forceLeaderFaults(nodes: number, node: number, atMs: number, for
 
 export function createCrashFault(
   random: Prng,
-  { nodes }: FaultScope,
+  { nodes }: FaultPlanningContext,
   atMs: number,
   endMs: number,
   machine: 'kill' | 'power',

@@ -62,12 +62,12 @@ export function withEtcdOptions(random: Prng, plan: Plan): Plan {
   return { ...plan, clients: [{ ...first, usesEtcdOptions: true }, ...others] };
 }
 
-const countRunsShare = 0.2;
+const countChecksProbability = 0.2;
 
 /** Makes the clients of some plans check counts. */
 export function withCountChecks(random: Prng, plan: Plan): Plan {
   // A run that limits elections must not be slowed by extra load.
-  if (!random.chance(countRunsShare) || plan.steady !== undefined) return plan;
+  if (!random.chance(countChecksProbability) || plan.steady !== undefined) return plan;
   return { ...plan, clients: plan.clients.map((client) => ({ ...client, checksCounts: true })) };
 }
 

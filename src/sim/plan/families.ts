@@ -13,7 +13,7 @@ import {
   bootstrapCrashes,
   clusterPowerLoss,
   createCrashFault,
-  type FaultScope,
+  type FaultPlanningContext,
   killThenPowerLoss,
   successiveLeaderIsolation,
   pickTargetNode,
@@ -34,7 +34,7 @@ import {
 import type { LinkMode } from '../world/network/connection.js';
 
 /** Generates faults between `atMs` and `endMs`; none if the family does not apply to this cluster. */
-type FaultFamily = (random: Prng, scope: FaultScope, atMs: number, endMs: number) => readonly Fault[];
+type FaultFamily = (random: Prng, scope: FaultPlanningContext, atMs: number, endMs: number) => readonly Fault[];
 
 const networkFamilies: Readonly<Record<string, FaultFamily>> = {
   partition: (random, scope, atMs, untilMs) => {
@@ -219,7 +219,7 @@ export const familyNames: readonly string[] = [
 ];
 
 /** Picks a run's families and generates their faults, sorted by time. */
-export function planFaults(random: Prng, scope: FaultScope): { families: string[]; faults: Fault[] } {
+export function planFaults(random: Prng, scope: FaultPlanningContext): { families: string[]; faults: Fault[] } {
   const chosen = [...(scope.families ?? pickFamilies(random))];
   const faults: Fault[] = [];
   // In some runs faults start immediately, and so hit the bootstrap.
@@ -265,7 +265,7 @@ const earliestCorruptionMs = 2_500;
  * Generates corruption on a minority of nodes. A run uses one such family, because their expected outcomes
  * conflict.
  */
-function planCorruptionFaults(random: Prng, scope: FaultScope, chosen: readonly string[]): Fault[] {
+function planCorruptionFaults(random: Prng, scope: FaultPlanningContext, chosen: readonly string[]): Fault[] {
   const { safetyMs, nodes } = scope;
   const victims = pickCorruptibleNodes(random, nodes.length);
   const names = chosen.filter((name) => name === 'rollback' || Object.hasOwn(corruptionFamilies, name));

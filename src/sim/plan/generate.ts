@@ -46,7 +46,7 @@ const defaultHealMs = 120_000;
  * The shortest safety phase in which a chosen node is made leader by pausing the others. In a shorter run, no
  * leader is elected before that pause.
  */
-const forceLeaderRunMsMin = 5_000;
+const forcedLeaderSafetyPhaseMsMin = 5_000;
 
 /**
  * Generates the plan for a seed. The same seed and options give the same plan.
@@ -118,7 +118,7 @@ function generatePlan(seed: number, options: PlanOptions): Plan {
   const ending = new Prng(seed ^ 0x77777777);
   const core = planHealedQuorum(ending, machines.length, faults);
   if (core === undefined) return plan;
-  const mayForceLeader = options.families === undefined && safetyMs >= forceLeaderRunMsMin;
+  const mayForceLeader = options.families === undefined && safetyMs >= forcedLeaderSafetyPhaseMsMin;
   const last = mayForceLeader ? forceLeaderBeforeHealing(ending, safetyMs, machines.length, core) : [];
   return { ...plan, faults: [...faults, ...last].sort((a, b) => a.atMs - b.atMs), core };
 }

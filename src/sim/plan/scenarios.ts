@@ -24,7 +24,7 @@ const survivingWriteModes: readonly SurvivingWrites[] = ['none', 'prefix', 'subs
 const survivingEntryModes: readonly SurvivingDirEntries[] = ['none', 'none', 'prefix', 'subset', 'all'];
 
 /** Compacts the log early, so that a member that is away for a second needs a snapshot of several chunks. */
-const shortLogSettings: Partial<Knobs> = { snapshotLogEntriesMax: 10, snapshotChunkBytes: 4_096 };
+const earlyLogCompactionSettings: Partial<Knobs> = { snapshotLogEntriesMax: 10, snapshotChunkBytes: 4_096 };
 
 /** Each scenario with the percentage of seeds that use it. */
 const scenarios: Readonly<Record<string, readonly [percent: number, shape: Scenario]>> = {
@@ -102,7 +102,7 @@ function crashDuringInstall(random: Prng, plan: Plan): ReturnType<Scenario> {
   const operations = plan.operations.map((operation) =>
     isLarge && operation.kind === 'put' ? { ...operation, valueBytes: random.integer(16, 20_000) } : operation,
   );
-  return { faults, operations, knobs: { ...plan.knobs, ...shortLogSettings, segmentBytes: 65_536 } };
+  return { faults, operations, knobs: { ...plan.knobs, ...earlyLogCompactionSettings, segmentBytes: 65_536 } };
 }
 
 /**
@@ -188,7 +188,7 @@ function longUncommittedTail(random: Prng, plan: Plan): ReturnType<Scenario> {
     faults: rounds.map((round) => ({ kind: 'cut', ...round, ways })),
     clients: clients.map((client) => ({ ...client, concurrency: 16 })),
     operations: [...calm, ...bursts],
-    knobs: { ...plan.knobs, ...shortLogSettings, groupIntervalMs: 1 },
+    knobs: { ...plan.knobs, ...earlyLogCompactionSettings, groupIntervalMs: 1 },
   };
 }
 
@@ -229,7 +229,7 @@ function lostLogOrStore(random: Prng, plan: Plan): ReturnType<Scenario> {
       { kind: 'cut', atMs, untilMs, ways: routesBetween([victim], rest), refuses: true },
     ];
   });
-  const knobs = random.chance(0.6) ? { ...plan.knobs, ...shortLogSettings } : plan.knobs;
+  const knobs = random.chance(0.6) ? { ...plan.knobs, ...earlyLogCompactionSettings } : plan.knobs;
   return { faults, knobs };
 }
 
@@ -273,7 +273,7 @@ function idleClients(random: Prng, plan: Plan): ReturnType<Scenario> {
     client,
     forMs: resumeMs - fromMs,
   }));
-  const knobs = { ...plan.knobs, ...shortLogSettings };
+  const knobs = { ...plan.knobs, ...earlyLogCompactionSettings };
   return { safetyMs, operations, faults: [away, half, restart, ...pauses], knobs };
 }
 
@@ -408,7 +408,7 @@ function rollingUpgrade(random: Prng, plan: Plan): ReturnType<Scenario> {
     const isRenewed = (node !== late || isUpgraded) && random.chance(0.6);
     if (isRenewed) faults.push(replace(atMs + random.integer(1_000, 3_500), node, futureFormatLevel));
   }
-  const knobs = random.chance(0.6) ? { ...plan.knobs, ...shortLogSettings } : plan.knobs;
+  const knobs = random.chance(0.6) ? { ...plan.knobs, ...earlyLogCompactionSettings } : plan.knobs;
   return { machines, faults, knobs };
 }
 

@@ -13,7 +13,7 @@ import { Operator, type OperatorWorld } from './operator.js';
 /** The operator's request timeout. */
 const requestTimeoutMs = 5_000;
 /** Extra time, beyond election timeouts, for the leader to notice a lost machine. */
-const detectionMarginMs = 500;
+const lossDetectionMarginMs = 500;
 
 export interface MemberFaultsWorld extends OperatorWorld {
   log(what: string): void;
@@ -85,7 +85,7 @@ export class MemberFaults {
     const { scheduler, plan } = this.world;
     machine.destroy();
     const { electionTimeoutMsMax } = buildNodeConfig(plan.knobs).raft;
-    this.lossUndetectedUntilUs = scheduler.nowUs + (2 * electionTimeoutMsMax + detectionMarginMs) * 1000;
+    this.lossUndetectedUntilUs = scheduler.nowUs + (2 * electionTimeoutMsMax + lossDetectionMarginMs) * 1000;
   }
 
   private requestChange(fault: MemberRequest, machine: Machine): void {

@@ -48,7 +48,7 @@ const defaultRunsMax = 5_000;
 const reseedAttemptsMax = 3;
 const reseedStreamId = deriveStreamId('shrink');
 /** Other seeds are tried only for candidates that keep at most this share of the items. */
-const reseedShareMax = 0.8;
+const keptShareToReseedMax = 0.8;
 /** The first rounds remove chunks of at least 1/`coarseChunkCount` of the items. */
 const coarseChunkCount = 8;
 
@@ -223,7 +223,7 @@ class Shrinker {
       for (let end = itemsOf(this.smallestPlan).length; end > 0; end -= length) {
         const items = itemsOf(this.smallestPlan);
         const kept = [...items.slice(0, Math.max(0, end - length)), ...items.slice(end)];
-        const isWorthReseeding = kept.length <= items.length * reseedShareMax;
+        const isWorthReseeding = kept.length <= items.length * keptShareToReseedMax;
         this.tryCandidate(withItems(kept), isWorthReseeding ? reseedAttemptsMax : 0);
       }
       length = length === 1 ? 0 : Math.ceil(length / 2);

@@ -23,7 +23,7 @@ import type { SimulationObserver } from './trace-recorder.js';
 import { AvailabilityChecker } from './availability.js';
 import { checkStores } from './store-check.js';
 import { buildNodeConfig } from '../world/machine/config.js';
-import { checkingCounts } from '../workloads/count-checks.js';
+import { wrapWithCountChecks } from '../workloads/count-checks.js';
 import { ClientWorkload } from '../workloads/workload.js';
 import { LeaseholderRunner } from './leaseholders.js';
 import { WatcherRunner } from './watches.js';
@@ -234,7 +234,7 @@ class Simulation {
       this.world.countCoverage('count checked');
       if (mismatch !== undefined) this.world.violations.add('readValue', plan.name, mismatch);
     };
-    const submitter = plan.checksCounts === true ? checkingCounts(engine, onCounted) : engine;
+    const submitter = plan.checksCounts === true ? wrapWithCountChecks(engine, onCounted) : engine;
     return new ClientWorkload({ scheduler, history, process, engine: submitter }, plan, operations);
   }
 

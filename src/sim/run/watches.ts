@@ -74,7 +74,7 @@ export class WatcherRunner {
    * watchers use, passes one payload per round trip. On a slow network the backlog of such a watch may
    * outlast the run, so the watch counts as stuck only when nothing more arrives.
    */
-  private isProgressing({ hasMinimalWindow: hasLeastWindow, lastAdvancedAtUs }: Watcher): boolean {
+  private isProgressing({ hasOneByteFlowWindow: hasLeastWindow, lastAdvancedAtUs }: Watcher): boolean {
     return hasLeastWindow && this.world.scheduler.nowUs <= lastAdvancedAtUs + catchUpGraceUs;
   }
 

@@ -97,7 +97,7 @@ export class World {
       onProcessStarted: ({ nodeId }, formatLevelMax) =>
         this.checkers.formatLevelChecker.onProcessStarted(nodeId, formatLevelMax),
       highestFormatLevel: () => this.checkers.formatLevelChecker.highestLevel,
-      onStateAltered: ({ nodeId }) => this.checkers.committedChecker.markStateAltered(nodeId),
+      onStateAlteredByFault: ({ nodeId }) => this.checkers.committedChecker.markStateAltered(nodeId),
       mayHaveLostCommits: () => this.mayHaveLostCommits,
       onStoreRestored: ({ index, term }) => this.checkers.startRestoredLogAfter(index, term),
       isRemoved: (nodeId) => this.checkers.membersChecker.isRemoved(nodeId),
@@ -195,7 +195,7 @@ export class World {
       const change = this.checkers.observe(
         machine.nodeId,
         // Installing a snapshot starts a new replica in the same process, so the fraction counts replicas.
-        machine.incarnation + node.generation / 1_000,
+        machine.incarnation + node.storageGeneration / 1_000,
         node.raft,
         node.stateMachine,
       );

@@ -6,26 +6,26 @@ const realNowMs = performance.now.bind(performance);
 export const realWallMs = Date.now.bind(Date);
 
 /** How far virtual time may lead. Real timers are too coarse for events that are microseconds apart. */
-const aheadUsMax = 1_000;
+const virtualTimeLeadUsMax = 1_000;
 /** How much virtual time may catch up. A stall of the process must not use up the timeouts of the code under test. */
-const behindUsMax = 100_000;
+const virtualTimeLagUsMax = 100_000;
 /** Some events, such as a new timer or a restart, are scheduled without a call to `wake`. */
 const sleepMsMax = 10;
 
 export class RealTimePacer {
   /** Real time minus virtual time. */
-  private offsetUs: number;
+  private realMinusVirtualUs: number;
   private currentSleep: { readonly timer: NodeJS.Timeout; readonly resume: () => void } | undefined;
 
   constructor(nowUs: number) {
-    this.offsetUs = realNowMs() * 1000 - nowUs;
+    this.realMinusVirtualUs = realNowMs() * 1000 - nowUs;
   }
 
   /** The virtual time up to which events may run now. */
   runnableUntilUs(nowUs: number): number {
     const realUs = realNowMs() * 1000;
-    this.offsetUs = Math.max(this.offsetUs, realUs - nowUs - behindUsMax);
-    return Math.max(nowUs, Math.floor(realUs - this.offsetUs) + aheadUsMax);
+    this.realMinusVirtualUs = Math.max(this.realMinusVirtualUs, realUs - nowUs - virtualTimeLagUsMax);
+    return Math.max(nowUs, Math.floor(realUs - this.realMinusVirtualUs) + virtualTimeLeadUsMax);
   }
 
   /** Calls `resume` after at most `forUs` of real time. Only a sleep that `isAwaited` keeps the process alive. */

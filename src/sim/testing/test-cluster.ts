@@ -2,7 +2,7 @@
 // time, without ports, files or processes, and reports any invariant violation to the test.
 
 import { KvorumError } from '../../base/errors.js';
-import { setWallEpoch } from '../../client/access/access.js';
+import { setWallClockEpoch } from '../../client/access/access.js';
 import { checkTimeout } from '../../client/arguments.js';
 import type { KvorumClient } from '../../client/client.js';
 import { defaultCallTimeoutMs, resolveLimits } from '../../client/engine/limits.js';
@@ -28,7 +28,7 @@ const bootstrapTimeoutMs = 10_000;
 /** The polling interval for asynchronous conditions, in virtual milliseconds. */
 const pollMs = 10;
 /** How long `skip` simulates before and after its jump: enough for a few hundred consecutive calls. */
-const settleMs = 100;
+const settleAroundSkipMs = 100;
 
 /**
  * Creates a cluster and waits until all nodes know its leader, which takes milliseconds of real time. Rejects
@@ -162,13 +162,20 @@ export class TestCluster implements AsyncDisposable {
     const limits = resolveLimits(options.limits);
     const ordinal = firstClientOrdinal + this.#clientByName.size;
     if (options.token !== undefined) network.tokenByHost.set(name, options.token);
-    const { env, process } = createClientProcess(scheduler, network, this.seed, name, ordinal, () => engine.handler);
+    const { env, process } = createClientProcess(
+      scheduler,
+      network,
+      this.seed,
+      name,
+      ordinal,
+      () => engine.networkHandler,
+    );
     const endpoints = this.#membership.machines.map(({ address }) => address);
     const engine = new TestClientEngine(name, this.#clientContext(), env, { endpoints, limits });
     engine.start();
     const client = createTrackedClient(engine, timeoutMs, this.#pendingCalls);
     Object.defineProperty(client, 'clock', { value: this.#clocks.create(engine) });
-    setWallEpoch(client.access, this.#nodeWallOffsetMs);
+    setWallClockEpoch(client.access, this.#nodeWallOffsetMs);
     this.#clientByName.set(name, client);
     this.#clientProcessByName.set(name, process);
     return client;
@@ -308,7 +315,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** Awaits `work` with virtual time stopped, even if other calls are pending. 0.2.0 has this name. @internal */
   standStill<T>(work: Promise<T>): Promise<T> {
-    return this.#time.standStill(work);
+    return this.#time.awaitWithTimeStopped(work);
   }
 
   /** Returns a snapshot of a node's current state. */
@@ -348,11 +355,11 @@ export class TestCluster implements AsyncDisposable {
     return this.#pendingCalls.track(async () => {
       this.#assertOpen();
       const jumpMs = Math.ceil(check.checkSkipMs(ms));
-      await this.#time.wait(this.#deadlineUs(settleMs));
+      await this.#time.wait(this.#deadlineUs(settleAroundSkipMs));
       this.#recordAction(`skip ${jumpMs} ms`);
       this.#membership.jumpWallClocks(jumpMs);
       this.#clocks.skip(jumpMs);
-      await this.#time.wait(this.#deadlineUs(settleMs));
+      await this.#time.wait(this.#deadlineUs(settleAroundSkipMs));
     });
   }
 

@@ -99,7 +99,7 @@ export class VirtualTime {
   }
 
   /** Awaits real `work` with virtual time stopped, even if other calls are pending. */
-  async standStill<T>(work: Promise<T>): Promise<T> {
+  async awaitWithTimeStopped<T>(work: Promise<T>): Promise<T> {
     this.isStopped = true;
     try {
       return await work;

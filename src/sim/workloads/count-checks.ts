@@ -6,27 +6,27 @@ import type { EngineRange } from '../../client/engine/requests.js';
 import { readOptionsAt, type Submitter } from './requests.js';
 
 /** No fault or compaction explains these errors of a count. */
-const unexplainedCodes: readonly ErrorCode[] = ['INTERNAL', 'INVALID_ARGUMENT'];
+const unexpectedErrorCodes: readonly ErrorCode[] = ['INTERNAL', 'INVALID_ARGUMENT'];
 
 /** All keys that a range had at a revision. */
-interface Listing {
+interface RangeKeysAtRevision {
   readonly request: EngineRange;
   readonly revision: number;
   readonly keys: readonly string[];
 }
 
 /** Wraps an engine. `onCounted` gets a message for a wrong count, and `undefined` for a correct one. */
-export function checkingCounts(engine: Submitter, onCounted: (mismatch: string | undefined) => void): Submitter {
-  const listings: Listing[] = [];
+export function wrapWithCountChecks(engine: Submitter, onCounted: (mismatch: string | undefined) => void): Submitter {
+  const listings: RangeKeysAtRevision[] = [];
   /** Counts the range, or its part before the key at `endIndex`. */
-  const count = ({ request, revision, keys }: Listing, endIndex: number, timeoutMs: number): void => {
+  const count = ({ request, revision, keys }: RangeKeysAtRevision, endIndex: number, timeoutMs: number): void => {
     const { start, readFrom = 'leaderOrFaster' } = request;
     const end = keys[endIndex] ?? request.end;
     const expected = Math.min(endIndex, keys.length);
     engine.submit({ kind: 'count', start, end, ...readOptionsAt(revision, readFrom) }, timeoutMs, (response) => {
       const what = `count from ${start} to ${end ?? 'the last key'} at revision ${revision}`;
       if (KvorumError.is(response)) {
-        if (unexplainedCodes.includes(response.code)) onCounted(`${what} failed: ${response.message}`);
+        if (unexpectedErrorCodes.includes(response.code)) onCounted(`${what} failed: ${response.message}`);
       } else if (response.kind !== 'counted') onCounted(`${what} returned a response of kind ${response.kind}`);
       else
         onCounted(

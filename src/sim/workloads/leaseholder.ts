@@ -23,7 +23,7 @@ export const leaseKeys = {
 /** One period of holding the lock. */
 export interface LockTenure {
   readonly name: string;
-  readonly token: Revision;
+  readonly fencingToken: Revision;
   /** When the holder believes its lease expires. Updated after each event of its process. */
   aliveUntilUs: number;
 }
@@ -86,7 +86,7 @@ export class Leaseholder {
       if (KvorumError.is(response)) return this.runAfter(retryMs, () => this.grantLease());
       const calls = {
         revoke: () => Promise.resolve(),
-        revokeAndCheck: () => Promise.resolve(true),
+        revokeAndCheckGuard: () => Promise.resolve(true),
         listKeys: () => Promise.resolve([]),
         onEnded: () => this.onLeaseEnded(),
       };
@@ -110,7 +110,7 @@ export class Leaseholder {
         else this.runAfter(retryMs, () => this.acquireLock(leaseId));
         return;
       }
-      const holding = { name: this.name, token: response.revision, aliveUntilUs: 0 };
+      const holding = { name: this.name, fencingToken: response.revision, aliveUntilUs: 0 };
       this.currentTenure = holding;
       this.tenures.push(holding);
       this.context.countCoverage('lock taken');
@@ -121,19 +121,19 @@ export class Leaseholder {
     });
   }
 
-  private endTenure({ token }: LockTenure): void {
+  private endTenure({ fencingToken }: LockTenure): void {
     const { endsBy, ttlMs } = this.plan;
     this.release(endsBy === 'revoking');
     if (endsBy !== 'stalling') return;
     this.runAfter(3 * ttlMs, () => {
-      if (!this.isHealed) this.writeFenced(token);
+      if (!this.isHealed) this.writeFenced(fencingToken);
     });
   }
 
   private writeWhileHeld(holding: LockTenure): void {
     if (this.currentTenure !== holding || this.lease?.isAlive !== true) return;
     if (this.isHealed) return this.release(false);
-    this.writeFenced(holding.token);
+    this.writeFenced(holding.fencingToken);
     this.runAfter(writeIntervalMs, () => this.writeWhileHeld(holding));
   }
 

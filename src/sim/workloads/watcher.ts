@@ -60,7 +60,7 @@ export class Watcher {
   }
 
   /** Whether the window allows only one unread payload, of any size. */
-  get hasMinimalWindow(): boolean {
+  get hasOneByteFlowWindow(): boolean {
     return this.plan.windowBytes === 1;
   }
 
@@ -90,7 +90,7 @@ export class Watcher {
     const { prefix, previous, from, readsEveryMs, restartsEveryMs } = plan;
     const start = position === undefined ? { current: from === 'current' } : { startAfter: position };
     this.subscription = new Subscription(
-      this.withPlannedWindow(client),
+      this.withPlannedFlowWindow(client),
       parseWatchQuery({ prefix, previous, ...start }),
       {
         onBatch: (arrived) => this.onBatch(arrived),
@@ -156,7 +156,7 @@ export class Watcher {
   }
 
   /** Wraps the engine to use the plan's window size, so that watchers often fall behind. */
-  private withPlannedWindow({ engine }: StartedClient): SubscriptionEngine {
+  private withPlannedFlowWindow({ engine }: StartedClient): SubscriptionEngine {
     return {
       createTimer: (callback) => engine.createTimer(callback),
       nodes: () => engine.nodes(),

@@ -48,7 +48,7 @@ export function createClient(
   ordinal: number,
   endpoints: readonly string[],
 ): StartedClient {
-  const { process, env } = createClientProcess(scheduler, network, seed, name, ordinal, () => engine.handler);
+  const { process, env } = createClientProcess(scheduler, network, seed, name, ordinal, () => engine.networkHandler);
   const engine = new ClientEngine(env, { endpoints });
   engine.start();
   return { process, engine };

@@ -8,17 +8,17 @@ import { writeJsonFile } from './json-file.js';
 const markerPath = 'anonymous.json';
 const formatVersion = 1;
 
-export function hasAnonymousMarker(disk: Disk): boolean {
+export function hasAnonymousClientsMarker(disk: Disk): boolean {
   return disk.existsSync(markerPath);
 }
 
 /** Durable when it returns. Throws `DISK`. */
-export function writeAnonymousMarker(disk: Disk): void {
+export function writeAnonymousClientsMarker(disk: Disk): void {
   if (!disk.existsSync(markerPath)) writeJsonFile(disk, markerPath, formatVersion, {});
 }
 
 /** Throws `DISK`. */
-export function clearAnonymousMarker(disk: Disk): void {
+export function clearAnonymousClientsMarker(disk: Disk): void {
   if (!disk.existsSync(markerPath)) return;
   disk.removeSync(markerPath);
   disk.syncDirectorySync('.');

@@ -30,8 +30,8 @@ export interface DescriptorReserveOptions {
 /** The number of descriptors that a node reserves. */
 export const spareDescriptorCount = 4;
 
-const pauseMsMin = 5;
-const pauseMsMax = 500;
+const retryDelayMsMin = 5;
+const retryDelayMsMax = 500;
 /** The limit on consecutive retries that fail although descriptors are available. */
 const failedRetriesMax = 10;
 /** With this many free descriptors, a failure is not caused by a shortage. Opening a store needs several. */
@@ -89,7 +89,7 @@ export class DescriptorReserve {
         if (waitedMs >= syncWaitMsMax) throw outOfDescriptorsError(action, error);
         this.reportShortage(action, error);
         if (this.releaseSpare()) continue;
-        const pauseMs = Math.min(pauseMsMin + waitedMs, pauseMsMax);
+        const pauseMs = Math.min(retryDelayMsMin + waitedMs, retryDelayMsMax);
         this.syscalls.sleepSync(pauseMs);
         waitedMs += pauseMs;
       }
@@ -106,7 +106,7 @@ export class DescriptorReserve {
     begin: (done: (error: Error | undefined, value: T) => void) => void,
     done: (error: Error | undefined, value: T) => void,
   ): void {
-    let pauseMs = pauseMsMin;
+    let pauseMs = retryDelayMsMin;
     let futileRetries = 0;
     const ended = (error: Error | undefined, value: T): void => {
       if (error === undefined || !isOutOfDescriptors(error) || this.isClosed || futileRetries === failedRetriesMax) {
@@ -119,7 +119,7 @@ export class DescriptorReserve {
       // The operation may keep the descriptor, and synchronous operations need a spare more urgently.
       if (this.spareDescriptors.length > this.sparesMax / 2) this.releaseSpare();
       setTimeout(() => begin(ended), pauseMs);
-      pauseMs = Math.min(2 * pauseMs, pauseMsMax);
+      pauseMs = Math.min(2 * pauseMs, retryDelayMsMax);
     };
     begin(ended);
   }

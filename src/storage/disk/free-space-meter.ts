@@ -21,7 +21,7 @@ export interface FileSystemSyscalls {
 
 const typicalBlockBytes = 4_096;
 /** Magic numbers of FUSE (which includes virtiofs) and of Docker Desktop's fakeowner. */
-const sharedMountTypes = new Set([0x6573_5546, 0x6a65_6a63]);
+const fuseAndDockerFsTypes = new Set([0x6573_5546, 0x6a65_6a63]);
 const statTimeoutMs = 5_000;
 
 export const systemCalls: FileSystemSyscalls = {
@@ -59,6 +59,6 @@ export class FreeSpaceMeter {
     // A large `bsize` may be correct, as on ZFS and NFS, so look up `frsize`. The result is cached, because
     // the lookup starts a process.
     this.fragmentBytes ??= this.syscalls.fragmentBytes(this.path).catch(() => undefined);
-    return (await this.fragmentBytes) ?? (sharedMountTypes.has(type) ? typicalBlockBytes : bsize);
+    return (await this.fragmentBytes) ?? (fuseAndDockerFsTypes.has(type) ? typicalBlockBytes : bsize);
   }
 }

@@ -89,7 +89,7 @@ export class NodeDisk implements Disk {
   }
 
   removeSync(path: string, options?: { mayFreeLater: boolean }): void {
-    const held = options?.mayFreeLater === true ? this.openToDeferFree(path) : undefined;
+    const held = options?.mayFreeLater === true ? this.openToDeferFreeingSpace(path) : undefined;
     try {
       withDiskError('remove', path, undefined, () => fs.unlinkSync(this.fullPath(path)));
     } finally {
@@ -133,7 +133,7 @@ export class NodeDisk implements Disk {
   }
 
   /** Opens the file to defer freeing its space, if possible. Removal works without this too. */
-  private openToDeferFree(path: string): number | undefined {
+  private openToDeferFreeingSpace(path: string): number | undefined {
     if (this.backgroundCloseCount >= backgroundClosesMax) return undefined;
     try {
       return fs.openSync(this.fullPath(path), 'r');

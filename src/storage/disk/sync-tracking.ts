@@ -112,7 +112,7 @@ class SyncOffsets {
   }
 
   /** The offset that a sync started now will cover. */
-  get nextSyncOffset(): number {
+  get offsetCoveredByNextSync(): number {
     return this.writtenOffset;
   }
 
@@ -178,7 +178,7 @@ class TrackedFile implements DiskFile {
       setTimeout(() => this.sync(done), blockedPollMs);
       return;
     }
-    const end = this.offsets.nextSyncOffset;
+    const end = this.offsets.offsetCoveredByNextSync;
     this.file.sync((error) => {
       if (error === undefined && !this.isClosed) this.offsets.markSynced(end);
       done(error);
@@ -186,7 +186,7 @@ class TrackedFile implements DiskFile {
   }
 
   syncSync(): void {
-    const end = this.offsets.nextSyncOffset;
+    const end = this.offsets.offsetCoveredByNextSync;
     this.file.syncSync();
     this.offsets.markSynced(end);
   }

@@ -46,7 +46,7 @@ async function checkTables(directory: string, manifest: Manifest, dataBytesMax: 
   for (let first = 0; first < tables.length; first += concurrentTablesMax) {
     const checks = tables.slice(first, first + concurrentTablesMax).map(([table, bytes]) => {
       bytesLeft -= bytes;
-      return checkTable(directory, table, bytes, { skipsData: bytesLeft < 0 });
+      return checkTable(directory, table, bytes, { skipsDataBlocks: bytesLeft < 0 });
     });
     // Wait for all checks, so that none still holds a descriptor if the caller retries after EMFILE.
     for (const result of await Promise.allSettled(checks)) {

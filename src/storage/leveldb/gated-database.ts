@@ -9,7 +9,7 @@ import { toReusedKeyBuffer, type Batch } from './batch.js';
 import { reopenDatabase, type Database } from './database.js';
 import { readPage } from './pages.js';
 import { readThreads } from './read-threads.js';
-import { processDiskActivity, SlowReadDetector } from './slow-reads.js';
+import { getProcessDiskReadCount, SlowReadDetector } from './slow-reads.js';
 import { SnapshotGate, SnapshotOverlapChecker } from './snapshot-gate.js';
 import { openStandby, removeStandby } from './standby.js';
 
@@ -19,7 +19,7 @@ export class GatedDatabase {
   private readonly overlapChecker = new SnapshotOverlapChecker();
   private readonly slowReads = new SlowReadDetector({
     nowMs: () => performance.now(),
-    diskActivity: processDiskActivity,
+    diskReadCount: getProcessDiskReadCount,
   });
   /** Set while the database is being reopened. */
   private standbyDatabase: Database | undefined;

@@ -35,29 +35,29 @@ const garbageFractionMin = 0.2;
  * The sizes of a batch's first deleted records are measured exactly, until either of these two limits is
  * reached.
  */
-const exactlySizedRecordsMax = 256;
-const exactlySizedBytesMax = mebibyte;
+const recordsBeforeSamplingMax = 256;
+const bytesBeforeSamplingMax = mebibyte;
 /**
  * Beyond those limits, one record in this many is measured. The number is prime, so that the samples cover
  * every position of a short repeating pattern of sizes.
  */
-const sampleInterval = 31;
+const recordsPerSample = 31;
 /** Fewer records are measured while the disk is slow, because the batch waits for each read. */
-const slowDiskExactRecordsMax = 16;
-const slowDiskSampleInterval = 257;
+const slowDiskRecordsBeforeSamplingMax = 16;
+const slowDiskRecordsPerSample = 257;
 
 /**
  * The size limit of one compaction slice. A compaction deletes its input only after writing its output, and
  * closing the database waits for a running compaction. Slices bound both the extra disk space and that wait.
  */
-const sliceBytesMax = 16 * mebibyte;
+const compactionSliceBytesMax = 16 * mebibyte;
 /**
  * The free space required for a sweep, which compacts a whole database. A sweep may free nothing, so it
  * starts only if it cannot fill the disk.
  */
-const fullCompactionFreeBytesMin = 4 * sliceBytesMax;
+const fullCompactionFreeBytesMin = 4 * compactionSliceBytesMax;
 /** The search for a slice boundary uses only this many leading bytes of each key. */
-const keyWidthBytes = 128;
+const boundaryKeyPrefixBytes = 128;
 const afterAllKeys = '\xff';
 
 export class SpaceReclaimer {
@@ -66,7 +66,7 @@ export class SpaceReclaimer {
   private garbage: GarbageRange | undefined;
   /** Deletions of the batch that is being written. */
   private pendingGarbage: GarbageRange | undefined;
-  private sampleBytes = 0;
+  private lastSampledRecordBytes = 0;
   private activeReclaim: Promise<void> | undefined;
   private needsGarbageCheck = false;
   private isUrgent = false;
@@ -84,18 +84,21 @@ export class SpaceReclaimer {
   }
 
   /** Whether the next call of `recordDeletion` needs the size of its record. */
-  needsSample(isDiskSlow: boolean): boolean {
+  needsRecordSizeSample(isDiskSlow: boolean): boolean {
     const { recordCount = 0, bytes = 0 } = this.pendingGarbage ?? {};
-    if (isDiskSlow) return recordCount < slowDiskExactRecordsMax || recordCount % slowDiskSampleInterval === 0;
-    return (recordCount < exactlySizedRecordsMax && bytes < exactlySizedBytesMax) || recordCount % sampleInterval === 0;
+    if (isDiskSlow)
+      return recordCount < slowDiskRecordsBeforeSamplingMax || recordCount % slowDiskRecordsPerSample === 0;
+    return (
+      (recordCount < recordsBeforeSamplingMax && bytes < bytesBeforeSamplingMax) || recordCount % recordsPerSample === 0
+    );
   }
 
   /** Records that a history record will be deleted. Without `valueBytes`, the last sample stands in for its size. */
   recordDeletion(key: ByteString, valueBytes: number | undefined): void {
-    if (valueBytes !== undefined) this.sampleBytes = key.length + valueBytes;
+    if (valueBytes !== undefined) this.lastSampledRecordBytes = key.length + valueBytes;
     this.pendingGarbage = mergeGarbage(this.pendingGarbage, {
       recordCount: 1,
-      bytes: this.sampleBytes,
+      bytes: this.lastSampledRecordBytes,
       firstKey: key,
       lastKey: key,
     });
@@ -188,36 +191,38 @@ async function compactInSlices(database: Database, first: ByteString, last: Byte
 }
 
 /**
- * Finds the end key of a slice of about `sliceBytesMax` by binary search. The key is after `start` and at
+ * Finds the end key of a slice of about `compactionSliceBytesMax` by binary search. The key is after `start` and at
  * most `last`.
  */
 async function findSliceEnd(database: Database, start: ByteString, last: ByteString): Promise<ByteString> {
   const sizeThrough = (end: ByteString): Promise<number> =>
     database.approximateSize(keyToBuffer(start), keyToBuffer(end));
-  if ((await sizeThrough(last)) <= sliceBytesMax) return last;
+  if ((await sizeThrough(last)) <= compactionSliceBytesMax) return last;
   let low = keyToNumber(start);
   let high = keyToNumber(last);
   let end = last;
   while (high - low > 1n) {
     const middle = (low + high) / 2n;
     const bytes = await sizeThrough(numberToKey(middle));
-    if (bytes < sliceBytesMax / 2) {
+    if (bytes < compactionSliceBytesMax / 2) {
       low = middle;
       continue;
     }
     high = middle;
     end = numberToKey(middle);
-    if (bytes <= sliceBytesMax) break;
+    if (bytes <= compactionSliceBytesMax) break;
   }
   return end;
 }
 
 function keyToNumber(key: ByteString): bigint {
-  return BigInt(`0x${keyToBuffer(key.slice(0, keyWidthBytes).padEnd(keyWidthBytes, '\0')).toString('hex')}`);
+  return BigInt(
+    `0x${keyToBuffer(key.slice(0, boundaryKeyPrefixBytes).padEnd(boundaryKeyPrefixBytes, '\0')).toString('hex')}`,
+  );
 }
 
 function numberToKey(number: bigint): ByteString {
-  return toByteString(Buffer.from(number.toString(16).padStart(2 * keyWidthBytes, '0'), 'hex'));
+  return toByteString(Buffer.from(number.toString(16).padStart(2 * boundaryKeyPrefixBytes, '0'), 'hex'));
 }
 
 function keyToBuffer(key: ByteString): Buffer {

@@ -16,7 +16,7 @@ const databaseDirectories = ['.', 'history'];
  */
 export async function scrubStore(
   directory: string,
-  options: Omit<TableCheckOptions, 'skipsData'>,
+  options: Omit<TableCheckOptions, 'skipsDataBlocks'>,
 ): Promise<string | undefined> {
   for (const database of databaseDirectories) {
     const problem = await scrubDatabase(join(directory, database), options).catch(describeReadError);

@@ -9,47 +9,48 @@ import type { Millis } from '../../base/env.js';
 export interface SlowReadsOptions {
   nowMs(): Millis;
   /** A number that grows whenever the process reads from a disk. It is constant on some platforms. */
-  diskActivity(): number;
+  diskReadCount(): number;
 }
 
 /** A read from the page cache takes a few microseconds, plus the time to copy its value. */
 const longReadMs: Millis = 0.08;
 const copiedBytesPerMs = 1_000_000;
 /**
- * Without disk activity, a read counts if it is the third this long within `clusterReadsMax` reads. Shorter ones
+ * Without disk activity, a read counts if it is the third this long within `veryLongReadWindowSize` reads. Shorter ones
  * come in clusters from the page cache too, when the pages of a new table are first mapped.
  */
-const clusterReadMsMin: Millis = 1;
-const clusterReadsMax = 8;
-/** Reads may block for `blockedMsMax` per period. That is too rare to show in the 99th percentile. */
-const periodMs: Millis = 250;
-const blockedMsMax: Millis = 1;
+const veryLongReadMsMin: Millis = 1;
+const veryLongReadWindowSize = 8;
+/** Reads may block for `blockedMsPerPeriodMax` per period. That is too rare to show in the 99th percentile. */
+const detectionPeriodMs: Millis = 250;
+const blockedMsPerPeriodMax: Millis = 1;
 /**
  * The slow state is extended a period at a time while the process keeps reading from the disk, but only for this
  * long, because the activity may come from another database or from a scrub.
  */
-const slowMsMax: Millis = 5_000;
+const slowStateDurationMsMax: Millis = 5_000;
 
 export class SlowReadDetector {
   private readonly options: SlowReadsOptions;
   private readCount = 0;
-  /** The values of `readCount` at the last two reads of `clusterReadMsMin` or more, oldest first. */
-  private longReads: readonly [number, number] = [-Infinity, -Infinity];
-  private lastDiskActivity: number;
+  /** The values of `readCount` at the last two reads of `veryLongReadMsMin` or more, oldest first. */
+  private lastVeryLongReadNumbers: readonly [number, number] = [-Infinity, -Infinity];
+  private lastDiskReadCount: number;
   private periodEndMs: Millis = -Infinity;
   private blockedMs: Millis = 0;
   private slowSinceMs: Millis | undefined;
 
   constructor(options: SlowReadsOptions) {
     this.options = options;
-    this.lastDiskActivity = options.diskActivity();
+    this.lastDiskReadCount = options.diskReadCount();
   }
 
   get isSlow(): boolean {
     if (this.slowSinceMs === undefined) return false;
     const nowMs = this.options.nowMs();
     if (nowMs < this.periodEndMs) return true;
-    if (nowMs - this.slowSinceMs < slowMsMax && this.takeDiskActivity()) this.periodEndMs = nowMs + periodMs;
+    if (nowMs - this.slowSinceMs < slowStateDurationMsMax && this.pollForNewDiskReads())
+      this.periodEndMs = nowMs + detectionPeriodMs;
     else this.slowSinceMs = undefined;
     return this.slowSinceMs !== undefined;
   }
@@ -58,31 +59,31 @@ export class SlowReadDetector {
   recordRead(durationMs: Millis, bytes: number): void {
     this.readCount++;
     if (durationMs < longReadMs + bytes / copiedBytesPerMs || this.isSlow) return;
-    const [beforeLast, last] = this.longReads;
-    if (durationMs >= clusterReadMsMin) this.longReads = [last, this.readCount];
-    const isClustered = durationMs >= clusterReadMsMin && this.readCount - beforeLast < clusterReadsMax;
-    if (!this.takeDiskActivity() && !isClustered) return;
+    const [beforeLast, last] = this.lastVeryLongReadNumbers;
+    if (durationMs >= veryLongReadMsMin) this.lastVeryLongReadNumbers = [last, this.readCount];
+    const isClustered = durationMs >= veryLongReadMsMin && this.readCount - beforeLast < veryLongReadWindowSize;
+    if (!this.pollForNewDiskReads() && !isClustered) return;
     const nowMs = this.options.nowMs();
     if (nowMs >= this.periodEndMs) {
-      this.periodEndMs = nowMs + periodMs;
+      this.periodEndMs = nowMs + detectionPeriodMs;
       this.blockedMs = 0;
     }
     this.blockedMs += durationMs;
-    if (this.blockedMs < blockedMsMax) return;
+    if (this.blockedMs < blockedMsPerPeriodMax) return;
     this.slowSinceMs = nowMs;
-    this.periodEndMs = nowMs + periodMs;
+    this.periodEndMs = nowMs + detectionPeriodMs;
   }
 
   /** Whether the process has read from a disk since the last call. */
-  private takeDiskActivity(): boolean {
-    const before = this.lastDiskActivity;
-    this.lastDiskActivity = this.options.diskActivity();
-    return this.lastDiskActivity !== before;
+  private pollForNewDiskReads(): boolean {
+    const before = this.lastDiskReadCount;
+    this.lastDiskReadCount = this.options.diskReadCount();
+    return this.lastDiskReadCount !== before;
   }
 }
 
 /** Tables are read through page faults if they are memory-mapped, and with `pread` otherwise. */
-export function processDiskActivity(): number {
+export function getProcessDiskReadCount(): number {
   const { majorPageFault, fsRead } = process.resourceUsage();
   return majorPageFault + fsRead;
 }

@@ -53,7 +53,7 @@ const historyEnd = 'V0';
 /** The subdirectory of the history database. */
 const historySubdirectory = 'history';
 /** History is written in pieces of this size. */
-const historyWriteBytes = 1024 * 1024;
+const historyWriteChunkBytes = 1024 * 1024;
 
 /**
  * The number of tables that a store keeps open if descriptors are plentiful. Each database gets half,
@@ -86,12 +86,12 @@ interface Batches extends PerDatabase<Batch> {
 }
 
 /** The longest time spent building a batch before yielding to the event loop. */
-const sliceMs = 2;
+const batchBuildTimeSliceMs = 2;
 /**
  * The pause after each slice of building a batch. The pause costs little, because usually nothing waits for
  * the batch, and it is needed because all members build their batches at about the same time.
  */
-const pauseMs = 6;
+const batchBuildPauseMs = 6;
 /**
  * Once a batch has been in progress for this long, pauses are skipped, because the apply loop may soon have
  * to wait for the batch.
@@ -104,7 +104,7 @@ const operationsPerClockCheck = 64;
 const reopenAttemptsMax = 4;
 
 /** How often the size of an open store is measured, which requires listing its directory. */
-const measureIntervalMs = 5_000;
+const sizeMeasureIntervalMs = 5_000;
 
 /**
  * Opens the store in `directory` exclusively, creating it if needed. Rejects with `IDENTITY` if another
@@ -185,7 +185,7 @@ export class LevelStore implements ClosableStore {
   private pendingReopen: Promise<void> = Promise.resolve();
   /** The first write error. It fails all later writes. */
   private writeError: KvorumError | undefined;
-  private measuredBytes = 0;
+  private measuredBytesOnDisk = 0;
   private readonly measureTimer: NodeJS.Timeout;
 
   constructor(directory: string, databases: OpenedDatabases, descriptors: DescriptorReserve) {
@@ -198,7 +198,7 @@ export class LevelStore implements ClosableStore {
     this.batches = createBatches(databases);
     this.descriptors = descriptors;
     this.reclaimer = new SpaceReclaimer(main, history);
-    this.measureTimer = setInterval(() => void this.measureBytesOnDisk(), measureIntervalMs).unref();
+    this.measureTimer = setInterval(() => void this.measureBytesOnDisk(), sizeMeasureIntervalMs).unref();
   }
 
   getSync(key: ByteString): Uint8Array | undefined {
@@ -254,7 +254,7 @@ export class LevelStore implements ClosableStore {
   }
 
   bytesOnDisk(): number {
-    return this.measuredBytes;
+    return this.measuredBytesOnDisk;
   }
 
   /** Updates `bytesOnDisk`. */
@@ -268,7 +268,7 @@ export class LevelStore implements ClosableStore {
       // The directory is unreadable. Keep the last measurement; the next write will report the error.
       return;
     }
-    this.measuredBytes = bytes;
+    this.measuredBytesOnDisk = bytes;
   }
 
   /** Closes both databases and releases the directory lock. */
@@ -356,7 +356,7 @@ export class LevelStore implements ClosableStore {
     for (const operation of operations) {
       // Producing an operation may read the store, so the clock is checked after each one while reads are slow.
       const isCheckDue = ++count % operationsPerClockCheck === 0 || main.isSlow || history.isSlow;
-      if (isCheckDue && performance.now() - sliceBeganMs >= sliceMs) {
+      if (isCheckDue && performance.now() - sliceBeganMs >= batchBuildTimeSliceMs) {
         if (!isAwaited && sliceBeganMs - beganMs < skipPausesAfterMs) await pause();
         else await nextTick();
         sliceBeganMs = performance.now();
@@ -369,7 +369,7 @@ export class LevelStore implements ClosableStore {
         historyDeletions.add(operation);
         const frontierRecord = this.highWaterMark.recordDeletion(operation.key);
         if (frontierRecord !== undefined) historyDeletions.add(frontierRecord);
-        const needsSample = this.reclaimer.needsSample(history.isSlow);
+        const needsSample = this.reclaimer.needsRecordSizeSample(history.isSlow);
         const sampleBytes = needsSample ? await this.historyValueBytes(operation.key) : undefined;
         this.reclaimer.recordDeletion(operation.key, sampleBytes);
         continue;
@@ -377,7 +377,7 @@ export class LevelStore implements ClosableStore {
       hasHistory = true;
       if (!this.highWaterMark.advance(operation.key)) overwritesHistory = true;
       piece.add(operation);
-      if (piece.bytes >= historyWriteBytes) await writePiece();
+      if (piece.bytes >= historyWriteChunkBytes) await writePiece();
     }
     await writePiece();
     if (hasHistory) await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);
@@ -475,7 +475,7 @@ function syncDirectoryAsync(directory: string, descriptors: DescriptorReserve): 
 }
 
 function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, pauseMs));
+  return new Promise((resolve) => setTimeout(resolve, batchBuildPauseMs));
 }
 
 function nextTick(): Promise<void> {

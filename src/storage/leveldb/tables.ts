@@ -28,7 +28,7 @@ interface BlockHandle {
 
 export interface TableCheckOptions {
   /** Verifies only the index, the metaindex and the filter. Default false. */
-  readonly skipsData?: boolean;
+  readonly skipsDataBlocks?: boolean;
   /**
    * An optional check for each record in a block with a valid checksum. Returns a description of the problem,
    * if there is one.
@@ -59,7 +59,7 @@ export async function checkBlocks(
     // The metaindex lists the filter block, and the index the data blocks.
     const [metaindex, index] = [readHandle(handles), readHandle(handles)];
     const table = { file, fileBytes };
-    const dataOptions = options.skipsData === true ? undefined : options;
+    const dataOptions = options.skipsDataBlocks === true ? undefined : options;
     return (
       (await checkIndexedBlocks(table, metaindex, { ...options, findRecordProblem: undefined })) ??
       (await checkIndexedBlocks(table, index, dataOptions))

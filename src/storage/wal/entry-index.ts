@@ -9,7 +9,7 @@
 
 import type { LogIndex, Term, TermRun } from '../../raft/types.js';
 
-export interface IndexPoint {
+export interface EntryLocation {
   readonly index: LogIndex;
   /** Number of the segment. */
   readonly segmentNumber: number;
@@ -20,7 +20,7 @@ export interface IndexPoint {
 }
 
 /** A new mark is set when an entry begins this many bytes after the last one. */
-const pointDistanceBytes = 64 * 1024;
+const locationSpacingBytes = 64 * 1024;
 const entryOverheadBytes = 64;
 
 export class WalIndex {
@@ -36,9 +36,9 @@ export class WalIndex {
   /** Ascending; covers firstKnownIndex .. lastIndex. */
   private knownTermRuns: TermRun[] = [];
   /** Ascending by index. Empty when no entry is known. */
-  private indexPoints: IndexPoint[] = [];
+  private sparseEntryLocations: EntryLocation[] = [];
   /** Forces a mark on the next entry. */
-  private forcesNextPoint = true;
+  private mustRecordNextLocation = true;
 
   /** Creates an index that knows no entries yet. The next entry is `lastIndex + 1`. */
   constructor(lastIndex: LogIndex, lastTerm: Term, baseIndex: LogIndex, baseTerm: Term) {
@@ -70,11 +70,11 @@ export class WalIndex {
   appendEntry(index: LogIndex, term: Term, payloadBytes: number, segmentNumber: number, offset: number): void {
     const lastRun = this.knownTermRuns.at(-1);
     if (lastRun?.term !== term) this.knownTermRuns.push({ firstIndex: index, term });
-    let mark = this.indexPoints.at(-1);
-    if (this.forcesNextPoint || mark === undefined || offset - mark.offset >= pointDistanceBytes) {
+    let mark = this.sparseEntryLocations.at(-1);
+    if (this.mustRecordNextLocation || mark === undefined || offset - mark.offset >= locationSpacingBytes) {
       mark = { index, segmentNumber, offset, entryBytes: 0 };
-      this.indexPoints.push(mark);
-      this.forcesNextPoint = false;
+      this.sparseEntryLocations.push(mark);
+      this.mustRecordNextLocation = false;
     }
     mark.entryBytes += payloadBytes + entryOverheadBytes;
     this.lastIndex = index;
@@ -91,8 +91,8 @@ export class WalIndex {
   /** Forgets the entries from `index` on. */
   truncateSuffix(index: LogIndex): void {
     while ((this.knownTermRuns.at(-1)?.firstIndex ?? 0) >= index) this.knownTermRuns.pop();
-    while ((this.indexPoints.at(-1)?.index ?? 0) >= index) this.indexPoints.pop();
-    this.forcesNextPoint = true;
+    while ((this.sparseEntryLocations.at(-1)?.index ?? 0) >= index) this.sparseEntryLocations.pop();
+    this.mustRecordNextLocation = true;
     this.lastIndex = index - 1;
     // The truncation may reach below the oldest remaining segment. Earlier terms are unknown, but entries
     // from here on will be known.
@@ -133,31 +133,31 @@ export class WalIndex {
     if (first !== undefined && first.firstIndex <= base)
       this.knownTermRuns[0] = { firstIndex: base + 1, term: first.term };
     if (this.lastIndex === base) this.knownTermRuns = [];
-    const mark = lastAtOrBelow(this.indexPoints, base + 1, (candidate) => candidate.index);
-    if (mark > 0) this.indexPoints.splice(0, mark);
+    const mark = lastAtOrBelow(this.sparseEntryLocations, base + 1, (candidate) => candidate.index);
+    if (mark > 0) this.sparseEntryLocations.splice(0, mark);
     this.firstKnownIndex = base + 1;
     return undefined;
   }
 
   /** The next entry lies in another segment. */
   startSegment(): void {
-    this.forcesNextPoint = true;
+    this.mustRecordNextLocation = true;
   }
 
   /** The last mark at or below an index. */
-  findPoint(index: LogIndex): IndexPoint | undefined {
-    return this.indexPoints[lastAtOrBelow(this.indexPoints, index, (mark) => mark.index)];
+  findNearestLocation(index: LogIndex): EntryLocation | undefined {
+    return this.sparseEntryLocations[lastAtOrBelow(this.sparseEntryLocations, index, (mark) => mark.index)];
   }
 
   /**
    * Returns the lowest index such that the entries from that index to the end of the log take at most about
    * `bytesMax`. Returns lastIndex + 1 if no entry fits.
    */
-  firstIndexWithin(bytesMax: number): LogIndex {
+  firstIndexOfTailWithin(bytesMax: number): LogIndex {
     let from = this.lastIndex + 1;
     let bytes = 0;
-    for (let i = this.indexPoints.length - 1; i >= 0; i--) {
-      const mark = this.indexPoints[i];
+    for (let i = this.sparseEntryLocations.length - 1; i >= 0; i--) {
+      const mark = this.sparseEntryLocations[i];
       bytes += mark?.entryBytes ?? 0;
       if (mark === undefined || bytes > bytesMax) break;
       from = Math.max(mark.index, this.baseIndex + 1);

@@ -7,7 +7,7 @@ import { asBuffer } from '../../base/bytes.js';
 import type { Disk, DiskFile } from '../../base/env.js';
 import type { LogEntry, LogIndex } from '../../raft/types.js';
 import { declaredFrameBytes, decodeFrame, decodeEntry, frameHeaderBytes, frameKinds, type Frame } from './format.js';
-import type { IndexPoint, WalIndex } from './entry-index.js';
+import type { EntryLocation, WalIndex } from './entry-index.js';
 import { corruptLogError } from './recovery.js';
 
 /** What a walk must know of a segment to read from it. */
@@ -44,7 +44,7 @@ class EntryCollector {
   private readonly firstIndex: LogIndex;
   private lastIndex: LogIndex;
   private bytesLeft: number;
-  private indexPoint: IndexPoint | undefined;
+  private entryLocation: EntryLocation | undefined;
   private segment: ReadableSegment | undefined;
   /** The offset of the next frame in the mark's segment. */
   private offset = 0;
@@ -60,7 +60,7 @@ class EntryCollector {
   }
 
   /** Excludes entries above `index`, which are being truncated. */
-  limitTo(index: LogIndex): void {
+  excludeEntriesAfter(index: LogIndex): void {
     this.lastIndex = Math.min(this.lastIndex, index);
     while ((this.entries.at(-1)?.index ?? 0) > index) this.entries.pop();
   }
@@ -72,7 +72,8 @@ class EntryCollector {
   advance(): FileRangeToRead | undefined {
     while (this.bytesLeft > 0) {
       const wanted = this.firstIndex + this.entries.length;
-      if (wanted > this.lastIndex || wanted <= this.walIndex.baseIndex || !this.findPoint(wanted)) return undefined;
+      if (wanted > this.lastIndex || wanted <= this.walIndex.baseIndex || !this.findNearestLocation(wanted))
+        return undefined;
       const segment = this.segment;
       if (segment === undefined) return undefined;
       const at = this.offset - this.windowStart;
@@ -98,15 +99,15 @@ class EntryCollector {
   }
 
   /** Seeks to the mark for `wanted`, unless the walk already started from it. */
-  private findPoint(wanted: LogIndex): boolean {
-    const mark = this.walIndex.findPoint(wanted);
+  private findNearestLocation(wanted: LogIndex): boolean {
+    const mark = this.walIndex.findNearestLocation(wanted);
     if (mark === undefined) return false;
-    if (mark === this.indexPoint) return true;
-    if (mark.segmentNumber !== this.indexPoint?.segmentNumber) {
+    if (mark === this.entryLocation) return true;
+    if (mark.segmentNumber !== this.entryLocation?.segmentNumber) {
       this.segment = this.findSegment(mark.segmentNumber);
       this.window = Buffer.alloc(0);
     }
-    this.indexPoint = mark;
+    this.entryLocation = mark;
     this.offset = mark.offset;
     return true;
   }
@@ -196,8 +197,8 @@ export class EntryReader {
   }
 
   /** Called when the log is truncated after `index`. */
-  limitTo(index: LogIndex): void {
-    this.collector.limitTo(index);
+  excludeEntriesAfter(index: LogIndex): void {
+    this.collector.excludeEntriesAfter(index);
   }
 
   /** Starts or continues the read. Calls `done` synchronously if nothing is left to read. */

@@ -105,7 +105,7 @@ export interface PoolOptions extends SegmentOptions {
   /** The maximum number of old segments kept for recycling. */
   readonly spareSegmentsMax: number;
   /** Called when a segment becomes ready or the disk turns out to be full. */
-  readonly onChange: () => void;
+  readonly onSegmentReadyOrDiskFull: () => void;
   /**
    * Called when creating a segment fails for a reason other than a full disk, or removing a spare fails. The
    * pool has then stopped.
@@ -175,7 +175,7 @@ export class SegmentPool {
     this.spares.keepOnly(this.neededSpareCount);
   }
 
-  /** The next segment, if one is ready. Otherwise `onChange` is called when it is. */
+  /** The next segment, if one is ready. Otherwise `onSegmentReadyOrDiskFull` is called when it is. */
   take(): Segment | undefined {
     const segment = this.preallocatedSegments.shift();
     this.refill();
@@ -231,7 +231,7 @@ export class SegmentPool {
     if (this.isDiskFull) this.options.report({ kind: 'logRoomAgain', path: segment.path });
     this.isDiskFull = false;
     if (this.isStopped) return;
-    this.options.onChange();
+    this.options.onSegmentReadyOrDiskFull();
     this.refill();
   }
 
@@ -257,7 +257,7 @@ export class SegmentPool {
       this.retryTimer = undefined;
       this.refill();
     });
-    this.options.onChange();
+    this.options.onSegmentReadyOrDiskFull();
   }
 
   /** Creates a segment: writes zeros and the header, syncs, renames, and syncs the directory. */

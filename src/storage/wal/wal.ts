@@ -97,7 +97,7 @@ export function openWal(options: WalOptions): OpenedWal {
   const segments = new Map<number, ReadableSegment>();
   for (const segment of [...scanned.sealedSegments, scanned.activeSegment]) segments.set(segment.number, segment);
   const request = {
-    firstIndex: walIndex.firstIndexWithin(options.recentEntriesBytesMax),
+    firstIndex: walIndex.firstIndexOfTailWithin(options.recentEntriesBytesMax),
     lastIndex: walIndex.lastIndex,
     bytesMax: Number.POSITIVE_INFINITY,
   };
@@ -150,13 +150,13 @@ export class Wal {
     this.appendedIndex = scanned.walIndex.lastIndex;
     this.readableIndex = scanned.walIndex.lastIndex;
     this.lastAppendMs = options.clock.nowMs();
-    const onChange = (): void => this.flush();
+    const onSegmentReadyOrDiskFull = (): void => this.flush();
     const onSealed = (): void => {
       this.notifyDelayed();
       this.flush();
     };
     const onFailure = (error: Error): void => this.fail(error);
-    this.writer = new WalWriter({ ...options, onChange, onSealed, onFailure }, scanned);
+    this.writer = new WalWriter({ ...options, onSegmentReadyOrDiskFull, onSealed, onFailure }, scanned);
     this.writer.sealedSegments.dropUpTo(scanned.walIndex.baseIndex);
     this.armIdleTimer(emptyBatchAfterIdleMs);
   }
@@ -270,7 +270,7 @@ export class Wal {
       );
       this.appendedIndex = truncateSuffix - 1;
       this.readableIndex = Math.min(this.readableIndex, truncateSuffix - 1);
-      for (const reader of this.readers) reader.limitTo(truncateSuffix - 1);
+      for (const reader of this.readers) reader.excludeEntriesAfter(truncateSuffix - 1);
     }
     for (const entry of entries) {
       this.appendedIndex++;
@@ -298,7 +298,7 @@ export class Wal {
   /** Starts the next batch if there is something to write and none is in progress. */
   private flush(): void {
     if (this.writer.isBusy) return;
-    const isEmptyBatchDue = (this.needsEmptyBatch || this.isClosing) && this.writer.needsTrailingBatch;
+    const isEmptyBatchDue = (this.needsEmptyBatch || this.isClosing) && this.writer.needsTrailingEmptyBatch;
     if (this.failure !== undefined || (this.queuedWrites.length === 0 && !isEmptyBatchDue)) {
       this.finishClose();
       return;
@@ -327,7 +327,7 @@ export class Wal {
   }
 
   private armIdleTimer(delayMs: number): void {
-    if (this.isClosing || !this.writer.needsTrailingBatch) return;
+    if (this.isClosing || !this.writer.needsTrailingEmptyBatch) return;
     this.idleTimer = this.options.timers.set(delayMs, () => {
       this.idleTimer = undefined;
       const leftMs = this.lastAppendMs + emptyBatchAfterIdleMs - this.options.clock.nowMs();

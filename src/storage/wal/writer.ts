@@ -38,7 +38,7 @@ export interface QueuedWrite {
 
 export interface WriterOptions extends PoolOptions {
   readonly clock: Clock;
-  /** Called when a segment's seal is durable. As after `onChange`, the caller should call `startBatch` again. */
+  /** Called when a segment's seal is durable. As after `onSegmentReadyOrDiskFull`, the caller should call `startBatch` again. */
   readonly onSealed: () => void;
 }
 
@@ -101,7 +101,7 @@ export class WalWriter {
   }
 
   /** Whether the last batch could still be mistaken for a torn write. */
-  get needsTrailingBatch(): boolean {
+  get needsTrailingEmptyBatch(): boolean {
     return this.lastBatchHasWrites;
   }
 
@@ -125,7 +125,7 @@ export class WalWriter {
   /**
    * Starts a batch with as many writes from the front of `waiting` as fit, or an empty batch if there are
    * none, and passes them to `synced` once durable. It may seal the segment instead, or return false to wait
-   * for the next segment; `onSealed` or `onChange` then signals when to call again. Must not be called while
+   * for the next segment; `onSealed` or `onSegmentReadyOrDiskFull` then signals when to call again. Must not be called while
    * busy.
    */
   startBatch(waiting: QueuedWrite[], commitIndex: LogIndex, synced: (batch: readonly QueuedWrite[]) => void): boolean {
@@ -266,7 +266,7 @@ export class WalWriter {
         this.stats.syncs++;
         this.stats.bytesWritten += bytes;
         this.stats.syncTimes.add(this.options.clock.nowMs() - startMs);
-        if (this.isStopped) this.options.onChange();
+        if (this.isStopped) this.options.onSegmentReadyOrDiskFull();
         else synced();
       });
     });
@@ -279,7 +279,7 @@ export class WalWriter {
   private failWrite(action: string, path: string, offset: number, error: Error): void {
     this.isWriting = false;
     this.fail(diskError(action, path, offset, error));
-    this.options.onChange();
+    this.options.onSegmentReadyOrDiskFull();
   }
 
   private fail(error: Error): void {

@@ -11,7 +11,7 @@ const protocolVersion = 2;
 const requestFrameNumbers = { hello: 1, get: 3, cancel: 7, ping: 8 } as const;
 const responseFrameNumbers = { hello: 1, error: 3, pong: 9 } as const;
 const outcomeNone = 0;
-const getKeyPosition = 7;
+const keyPositionInGetFrame = 7;
 /** The size limit of a protocol 2 hello, which holds only the version and a cluster id. */
 const helloBytesMax = 128;
 /**
@@ -81,6 +81,6 @@ function buildResponse(frame: WireArray, requestId: number): WireFrame {
  * every error except ABORTED with its own retryable error, so this read must fail with ABORTED.
  */
 function isConnectProbe(frame: WireArray): boolean {
-  const key = frame[getKeyPosition];
+  const key = frame[keyPositionInGetFrame];
   return frame[0] === requestFrameNumbers.get && key instanceof Uint8Array && key.length === 1 && key[0] === 0;
 }

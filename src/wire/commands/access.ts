@@ -10,15 +10,15 @@ import type { ChangeAccessOperation, LoginCommand } from '../../kv/commands.js';
 import { extendsLogins } from '../../kv/format-level.js';
 import { throwMalformed, type OperationCodec } from './layout.js';
 
-const versionFlag = 1;
+const hasIfVersionFlag = 1;
 
 export const changeAccessCodec: OperationCodec<ChangeAccessOperation> = {
   number: 20,
-  flags: ({ ifVersion }) => (ifVersion === undefined ? 0 : versionFlag),
+  flags: ({ ifVersion }) => (ifVersion === undefined ? 0 : hasIfVersionFlag),
   sizeBytes: (operation) => encodeChangeAccess(operation).length,
   write: (into, at, operation) => void writeByteString(into, at, encodeChangeAccess(operation)),
   check: (bytes, at, end, flags, found) => {
-    if (flags > versionFlag) throwMalformed(`a changeAccess has invalid flags ${flags}`);
+    if (flags > hasIfVersionFlag) throwMalformed(`a changeAccess has invalid flags ${flags}`);
     const from = new AccessReader(bytes, at, end);
     found.usesSlidingLogin = extendsLogins(readChangeAccess(from, flags));
     return from.offset;
@@ -34,7 +34,7 @@ function encodeChangeAccess({ changes, ifVersion }: ChangeAccessOperation): Byte
 
 function readChangeAccess(from: AccessReader, flags: number): ChangeAccessOperation {
   const changes = Array.from({ length: from.readUint(2, accessLimits.changesMax) }, () => from.readCheckedChange());
-  return { kind: 'changeAccess', changes, ...(flags === versionFlag ? { ifVersion: from.readUint(8) } : {}) };
+  return { kind: 'changeAccess', changes, ...(flags === hasIfVersionFlag ? { ifVersion: from.readUint(8) } : {}) };
 }
 
 /** The initial access of a bootstrap record: the fields of a `changeAccess`, as base64. */

@@ -55,9 +55,9 @@ interface LeaderCommandCodec<C extends LeaderCommand> {
 const clientCommandCode = 1;
 // Field offsets in a client command.
 const sessionIdOffset = 1;
-const sessionCreatedOffset = 17;
+const sessionCreatedTimeOffset = 17;
 const sequenceOffset = 25;
-const acknowledgedOffset = 33;
+const acknowledgedSequenceOffset = 33;
 const operationFieldOffset = 41;
 /**
  * The first byte of a guarded command, which is applied only while a given lock key exists. The guard
@@ -69,13 +69,13 @@ const guardBytes = uintBytes + 2;
  * The first byte of a command that names its session by its slot in the session table. The slot replaces the
  * session's id and creation time.
  */
-const slotCommandCode = 7;
-const guardedSlotCommandCode = 8;
-const slotOffset = 1;
-const epochPositionOffset = 5;
-const epochIndexOffset = 9;
-const firstIdWordOffset = 17;
-const secondIdWordOffset = 21;
+const sessionSlotCommandCode = 7;
+const guardedSessionSlotCommandCode = 8;
+const sessionSlotOffset = 1;
+const sessionEpochPositionOffset = 5;
+const sessionEpochIndexOffset = 9;
+const sessionIdFirstWordOffset = 17;
+const sessionIdSecondWordOffset = 21;
 /** An operation's number and flags, which precede its fields. */
 const operationHeaderBytes = 2;
 
@@ -204,7 +204,7 @@ export function readCommand(
     numberAt + operationHeaderBytes,
     flags,
   );
-  const session = hasSlot(bytes, at) ? readSlotHeader(bytes, at) : readIdHeader(bytes, at);
+  const session = hasSessionSlot(bytes, at) ? readSlotHeader(bytes, at) : readIdHeader(bytes, at);
   const guard = isGuarded ? readGuard(bytes, at + operationFieldOffset) : undefined;
   return createClientCommand(session, operation, guard, principal, authorization);
 }
@@ -233,7 +233,7 @@ export function checkCommand(
   checkAvailable(at, 1, end);
   if (!isClientCommand(bytes, at)) return checkLeaderCommand(bytes, at, end, found);
   found.isGuarded = hasGuard(bytes, at);
-  found.usesSessionSlot = hasSlot(bytes, at);
+  found.usesSessionSlot = hasSessionSlot(bytes, at);
   const operation = found.isGuarded ? checkGuard(bytes, at + operationFieldOffset, end) : at + operationFieldOffset;
   const fields = operation + operationHeaderBytes;
   checkAvailable(at, fields - at, end);
@@ -241,13 +241,13 @@ export function checkCommand(
   if (kind === undefined) throwMalformed(`unknown operation code ${bytes[operation]}`);
   if (found.usesSessionSlot) {
     // The state machine checks whether the slot exists when it applies the command.
-    checkUint(bytes, at + epochIndexOffset, "the session's epoch index");
+    checkUint(bytes, at + sessionEpochIndexOffset, "the session's epoch index");
     checkUint(bytes, at + sequenceOffset, "the command's sequence number", 2);
   } else {
-    checkUint(bytes, at + sessionCreatedOffset, 'createdClusterTimeMs');
+    checkUint(bytes, at + sessionCreatedTimeOffset, 'createdClusterTimeMs');
     checkUint(bytes, at + sequenceOffset, 'sequence', 1);
   }
-  checkUint(bytes, at + acknowledgedOffset, 'acknowledgedThrough');
+  checkUint(bytes, at + acknowledgedSequenceOffset, 'acknowledgedThrough');
   const last = getOperationCodec(kind).check(bytes, fields, end, bytes[operation + 1] as number, found);
   if (last !== end) throwMalformed(`the ${kind} has ${end - last} unexpected trailing bytes`);
   return kind;
@@ -255,15 +255,15 @@ export function checkCommand(
 
 /** Whether the validated command at `at` is a client command. */
 export function isClientCommand(bytes: Buffer, at: number): boolean {
-  return bytes[at] === clientCommandCode || bytes[at] === guardedCommandCode || hasSlot(bytes, at);
+  return bytes[at] === clientCommandCode || bytes[at] === guardedCommandCode || hasSessionSlot(bytes, at);
 }
 
 function hasGuard(bytes: Buffer, at: number): boolean {
-  return bytes[at] === guardedCommandCode || bytes[at] === guardedSlotCommandCode;
+  return bytes[at] === guardedCommandCode || bytes[at] === guardedSessionSlotCommandCode;
 }
 
-function hasSlot(bytes: Buffer, at: number): boolean {
-  return bytes[at] === slotCommandCode || bytes[at] === guardedSlotCommandCode;
+function hasSessionSlot(bytes: Buffer, at: number): boolean {
+  return bytes[at] === sessionSlotCommandCode || bytes[at] === guardedSessionSlotCommandCode;
 }
 
 /** The target level of the validated `raiseFormat` command at `at`. */
@@ -309,39 +309,39 @@ function readGuard(bytes: Buffer, at: number): Guard {
 /** Writes the command number and the session header, which precede the guard or operation. */
 function writeSession(into: Buffer, at: number, session: SessionHeader, isGuarded: boolean): void {
   if (usesSlot(session)) {
-    into[at] = isGuarded ? guardedSlotCommandCode : slotCommandCode;
-    writeUint32(into, at + slotOffset, session.slot);
-    writeUint32(into, at + epochPositionOffset, session.epochPosition);
-    writeUint(into, at + epochIndexOffset, session.epochIndex);
-    putUint32(into, session.firstIdWord, at + firstIdWordOffset);
-    putUint32(into, session.secondIdWord, at + secondIdWordOffset);
+    into[at] = isGuarded ? guardedSessionSlotCommandCode : sessionSlotCommandCode;
+    writeUint32(into, at + sessionSlotOffset, session.slot);
+    writeUint32(into, at + sessionEpochPositionOffset, session.epochPosition);
+    writeUint(into, at + sessionEpochIndexOffset, session.epochIndex);
+    putUint32(into, session.sessionIdFirstInt32, at + sessionIdFirstWordOffset);
+    putUint32(into, session.sessionIdSecondInt32, at + sessionIdSecondWordOffset);
   } else {
     into[at] = isGuarded ? guardedCommandCode : clientCommandCode;
     writeByteString(into, at + sessionIdOffset, session.sessionId);
-    writeUint(into, at + sessionCreatedOffset, session.createdClusterTimeMs);
+    writeUint(into, at + sessionCreatedTimeOffset, session.createdClusterTimeMs);
   }
   writeUint(into, at + sequenceOffset, session.sequence);
-  writeUint(into, at + acknowledgedOffset, session.acknowledgedThrough);
+  writeUint(into, at + acknowledgedSequenceOffset, session.acknowledgedThrough);
 }
 
 function readSlotHeader(bytes: Buffer, at: number): SlotSessionHeader {
   return {
-    slot: uint32LeAt(bytes, at + slotOffset),
-    epochIndex: readUint(bytes, at + epochIndexOffset),
-    epochPosition: uint32LeAt(bytes, at + epochPositionOffset),
-    firstIdWord: int32At(bytes, at + firstIdWordOffset),
-    secondIdWord: int32At(bytes, at + secondIdWordOffset),
+    slot: uint32LeAt(bytes, at + sessionSlotOffset),
+    epochIndex: readUint(bytes, at + sessionEpochIndexOffset),
+    epochPosition: uint32LeAt(bytes, at + sessionEpochPositionOffset),
+    sessionIdFirstInt32: int32At(bytes, at + sessionIdFirstWordOffset),
+    sessionIdSecondInt32: int32At(bytes, at + sessionIdSecondWordOffset),
     sequence: readUint(bytes, at + sequenceOffset),
-    acknowledgedThrough: readUint(bytes, at + acknowledgedOffset),
+    acknowledgedThrough: readUint(bytes, at + acknowledgedSequenceOffset),
   };
 }
 
 function readIdHeader(bytes: Buffer, at: number): IdSessionHeader {
   return {
-    sessionId: readSessionId(bytes, at + sessionIdOffset, at + sessionCreatedOffset),
-    createdClusterTimeMs: readUint(bytes, at + sessionCreatedOffset),
+    sessionId: readSessionId(bytes, at + sessionIdOffset, at + sessionCreatedTimeOffset),
+    createdClusterTimeMs: readUint(bytes, at + sessionCreatedTimeOffset),
     sequence: readUint(bytes, at + sequenceOffset),
-    acknowledgedThrough: readUint(bytes, at + acknowledgedOffset),
+    acknowledgedThrough: readUint(bytes, at + acknowledgedSequenceOffset),
   };
 }
 

@@ -32,11 +32,11 @@ export const leaseFlag = 2;
 /** Flags of a put: the key keeps its value, or its lease. */
 const keepValueFlag = 4;
 const keepLeaseFlag = 8;
-const keepFlags = keepValueFlag | keepLeaseFlag;
+const keepValueOrLeaseFlags = keepValueFlag | keepLeaseFlag;
 /** Flag of a range: it has an end key. */
 export const endKeyFlag = 1;
 /** Flag of a range delete: the bulk limits apply. */
-const bulkFlag = 2;
+const bulkDeleteFlag = 2;
 
 export const keyCodecs: {
   readonly [K in KeyOperation['kind']]: OperationCodec<Extract<KeyOperation, { readonly kind: K }>>;
@@ -66,9 +66,14 @@ export const keyCodecs: {
       const valueBytes = bytes.readUInt32LE(at + 2);
       checkKey(keyBytes);
       checkValue('value', valueBytes, found);
-      if ((flags & keepFlags) !== 0) checkKeepFlags(flags, valueBytes, found);
+      if ((flags & keepValueOrLeaseFlags) !== 0) checkKeepFlags(flags, valueBytes, found);
       checkAvailable(at, 6 + keyBytes + valueBytes, end);
-      const next = checkCondition(bytes, at + 6 + keyBytes + valueBytes, end, flags & ~(leaseFlag | keepFlags));
+      const next = checkCondition(
+        bytes,
+        at + 6 + keyBytes + valueBytes,
+        end,
+        flags & ~(leaseFlag | keepValueOrLeaseFlags),
+      );
       return checkLease(bytes, next, end, flags, found);
     },
     read: readPut,
@@ -98,7 +103,7 @@ export const keyCodecs: {
   // u16 length of the start, u16 length of the end, start, end
   deleteRange: {
     number: 3,
-    flags: ({ end, bulk }) => (end === undefined ? 0 : endKeyFlag) | (bulk === true ? bulkFlag : 0),
+    flags: ({ end, bulk }) => (end === undefined ? 0 : endKeyFlag) | (bulk === true ? bulkDeleteFlag : 0),
     sizeBytes: ({ start, end }) => 4 + start.length + (end?.length ?? 0),
     write: (into, at, { start, end = '' }) => {
       into.writeUInt16LE(start.length, at);
@@ -106,8 +111,8 @@ export const keyCodecs: {
       writeByteString(into, writeByteString(into, at + 4, start), end);
     },
     check: (bytes, at, end, flags, found) => {
-      if (flags > (endKeyFlag | bulkFlag)) throwMalformed(`a deleteRange has invalid flags ${flags}`);
-      if ((flags & bulkFlag) !== 0) found.usesEtcdOption = true;
+      if (flags > (endKeyFlag | bulkDeleteFlag)) throwMalformed(`a deleteRange has invalid flags ${flags}`);
+      if ((flags & bulkDeleteFlag) !== 0) found.usesEtcdOption = true;
       checkAvailable(at, 4, end);
       const startBytes = bytes.readUInt16LE(at);
       const endBytes = bytes.readUInt16LE(at + 2);
@@ -122,7 +127,7 @@ export const keyCodecs: {
       const end =
         (flags & endKeyFlag) === 0 ? undefined : readText(bytes, startEnd, startEnd + bytes.readUInt16LE(at + 2));
       const start = readText(bytes, at + 4, startEnd);
-      return (flags & bulkFlag) === 0
+      return (flags & bulkDeleteFlag) === 0
         ? { kind: 'deleteRange', start, end }
         : { kind: 'deleteRange', start, end, bulk: true };
     },
@@ -130,9 +135,9 @@ export const keyCodecs: {
 };
 
 function readPut(bytes: Buffer, at: number, flags: number): PutOperation {
-  if ((flags & keepFlags) !== 0) {
+  if ((flags & keepValueOrLeaseFlags) !== 0) {
     return {
-      ...readPut(bytes, at, flags & ~keepFlags),
+      ...readPut(bytes, at, flags & ~keepValueOrLeaseFlags),
       ...((flags & keepValueFlag) === 0 ? {} : { keepValue: true }),
       ...((flags & keepLeaseFlag) === 0 ? {} : { keepLease: true }),
     };

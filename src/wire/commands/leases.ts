@@ -23,33 +23,33 @@ import {
 
 type LeaseOperation = GrantLeaseOperation | RenewLeasesOperation | RevokeLeaseOperation;
 
-const sharedFlag = 1;
+const sharedLeaseFlag = 1;
 
 export const leaseCodecs: {
   readonly [K in LeaseOperation['kind']]: OperationCodec<Extract<LeaseOperation, { readonly kind: K }>>;
 } = {
   grantLease: {
     number: 11,
-    flags: ({ shared }) => (shared === true ? sharedFlag : 0),
+    flags: ({ shared }) => (shared === true ? sharedLeaseFlag : 0),
     sizeBytes: () => 2 * uintBytes,
     write: (into, at, { leaseId, ttlMs }) => {
       writeUint(into, at, leaseId);
       writeUint(into, at + uintBytes, ttlMs);
     },
     check: (bytes, at, end, flags, found) => {
-      if (flags > sharedFlag) throwMalformed(`a grantLease has invalid flags ${flags}`);
-      if (flags === sharedFlag) found.usesEtcdOption = true;
+      if (flags > sharedLeaseFlag) throwMalformed(`a grantLease has invalid flags ${flags}`);
+      if (flags === sharedLeaseFlag) found.usesEtcdOption = true;
       checkAvailable(at, 2 * uintBytes, end);
       checkUint(bytes, at, 'leaseId', 1);
       checkUint(bytes, at + uintBytes, 'ttlMs');
-      checkTtl(readUint(bytes, at + uintBytes), flags === sharedFlag);
+      checkTtl(readUint(bytes, at + uintBytes), flags === sharedLeaseFlag);
       return at + 2 * uintBytes;
     },
     read: (bytes, at, flags) => ({
       kind: 'grantLease',
       leaseId: readUint(bytes, at),
       ttlMs: readUint(bytes, at + uintBytes),
-      ...(flags === sharedFlag ? { shared: true } : {}),
+      ...(flags === sharedLeaseFlag ? { shared: true } : {}),
     }),
   },
   keepLeases: {

@@ -48,7 +48,7 @@ import {
   type CommandFeatures,
 } from './layout.js';
 
-const countsBytes = 6;
+const compareAndStepCountsBytes = 6;
 /** The number and flags of a compare or a step. */
 const headerBytes = 2;
 
@@ -64,7 +64,7 @@ const compareKinds = namesByCode(compareNumbers);
 /** In the two lowest bits of a compare's flags. */
 const operatorNumbers: Readonly<Record<CompareOperator, number>> = { '=': 0, '!=': 1, '<': 2, '>': 3 };
 const operatorsByNumber = namesByCode(operatorNumbers);
-const relationMask = 3;
+const compareOperatorMask = 3;
 const spanFlag = 4;
 const spanEndFlag = 8;
 
@@ -228,8 +228,8 @@ function getStepCodec(kind: TransactionStep['kind']): StepCodec<TransactionStep>
 
 /** The encoded size of the transaction. */
 export function transactionBytes({ compare, success, failure }: TransactionOperation): number {
-  let bytes = countsBytes;
-  for (const one of compare) bytes += compareBytes(one);
+  let bytes = compareAndStepCountsBytes;
+  for (const one of compare) bytes += encodedCompareSizeBytes(one);
   for (const steps of [success, failure]) {
     for (const step of steps) bytes += headerBytes + getStepCodec(step.kind).sizeBytes(step);
   }
@@ -241,10 +241,10 @@ function writeTransaction(into: Buffer, at: number, transaction: TransactionOper
   into.writeUInt16LE(compare.length, at);
   into.writeUInt16LE(success.length, at + 2);
   into.writeUInt16LE(failure.length, at + 4);
-  let next = at + countsBytes;
+  let next = at + compareAndStepCountsBytes;
   for (const one of compare) {
     writeCompare(into, next, one);
-    next += compareBytes(one);
+    next += encodedCompareSizeBytes(one);
   }
   for (const steps of [success, failure]) {
     for (const step of steps) {
@@ -270,12 +270,12 @@ function checkTransaction(
   if (flags !== 0) throwMalformed(`a transaction has invalid flags ${flags}`);
   checkCount('transactions', ++found.transactionCount, transactionsMax);
   checkCount('levels of nesting', depth, transactionDepthMax);
-  checkAvailable(at, countsBytes, end);
+  checkAvailable(at, compareAndStepCountsBytes, end);
   const compares = bytes.readUInt16LE(at);
   const steps = bytes.readUInt16LE(at + 2) + bytes.readUInt16LE(at + 4);
   found.operationCount += compares + steps;
   checkCount('compares and steps', found.operationCount, transactionOperationsMax);
-  let next = at + countsBytes;
+  let next = at + compareAndStepCountsBytes;
   for (let i = 0; i < compares; i++) next = checkCompare(bytes, next, end, found);
   for (let i = 0; i < steps; i++) {
     checkAvailable(next, headerBytes, end);
@@ -291,12 +291,12 @@ function readTransaction(
   bytes: Buffer,
   at: number,
 ): { readonly transaction: TransactionOperation; readonly end: number } {
-  let next = at + countsBytes;
+  let next = at + compareAndStepCountsBytes;
   const compare: Compare[] = [];
   for (let left = bytes.readUInt16LE(at); left > 0; left--) {
     const one = readCompare(bytes, next);
     compare.push(one);
-    next += compareBytes(one);
+    next += encodedCompareSizeBytes(one);
   }
   const readSteps = (count: number): TransactionStep[] => {
     const steps: TransactionStep[] = [];
@@ -321,7 +321,7 @@ function readTransaction(
 
 // ---- compares
 
-function compareBytes(compare: Compare): number {
+function encodedCompareSizeBytes(compare: Compare): number {
   const { start, end = '' } = toSpan(compare.of);
   const operand = compare.kind === 'value' ? 4 + compare.value.length : uintBytes;
   return headerBytes + 4 + start.length + end.length + operand;
@@ -348,8 +348,8 @@ function checkCompare(bytes: Buffer, at: number, end: number, found: CommandFeat
   if (kind === undefined) throwMalformed(`unknown transaction compare code ${bytes[at]}`);
   const flags = bytes[at + 1] as number;
   const isSpan = (flags & spanFlag) !== 0;
-  const isKnown = flags <= (relationMask | spanFlag | spanEndFlag) && (isSpan || flags < spanEndFlag);
-  if (!isKnown || (kind === 'unchanged' && (!isSpan || (flags & relationMask) !== 0))) {
+  const isKnown = flags <= (compareOperatorMask | spanFlag | spanEndFlag) && (isSpan || flags < spanEndFlag);
+  if (!isKnown || (kind === 'unchanged' && (!isSpan || (flags & compareOperatorMask) !== 0))) {
     throwMalformed(`a compare of ${kind} has invalid flags ${flags}`);
   }
   if (isSpan) countRangeAgainstLimit(found);
@@ -374,7 +374,7 @@ function readCompare(bytes: Buffer, at: number): Compare {
   const operandAt = at + headerBytes + 4 + span.start.length + (span.end?.length ?? 0);
   if (kind === 'unchanged') return { kind, of: span, since: readUint(bytes, operandAt) };
   const of = (flags & spanFlag) === 0 ? span.start : span;
-  const relation = operatorsByNumber[flags & relationMask] as CompareOperator;
+  const relation = operatorsByNumber[flags & compareOperatorMask] as CompareOperator;
   if (kind !== 'value') return { kind, of, relation, number: readUint(bytes, operandAt) };
   const valueEnd = operandAt + 4 + bytes.readUInt32LE(operandAt);
   return { kind, of, relation, value: bytes.subarray(operandAt + 4, valueEnd) };

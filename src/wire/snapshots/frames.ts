@@ -21,12 +21,12 @@ import { fieldLimits, subRevisionMax, wireLimits } from '../limits.js';
  * Identifies a transfer, and is unique within the sender's process. Frames with another id are stale and are
  * ignored.
  */
-const sendingIdField = count;
+const transferIdField = count;
 
 /** Offers the state in the sender's store. The response is `snapshotCursor` or a rejection. */
 const snapshotOffer = extendFrame(
   defineFrame(30, 'snapshotOffer', {
-    sendingId: sendingIdField,
+    sendingId: transferIdField,
     /**
      * The applied index of the sender's store when the transfer starts. The sender may switch to a later
      * state of its store, which the `end` chunk identifies.
@@ -49,7 +49,7 @@ export type SnapshotOffer = FrameValue<typeof snapshotOffer>;
 
 /** The receiver durably holds history through this position (0, 0 if none). The sender resumes after it. */
 const snapshotCursor = defineFrame(31, 'snapshotCursor', {
-  sendingId: sendingIdField,
+  sendingId: transferIdField,
   revision: count,
   sub: uint(subRevisionMax),
 });
@@ -67,7 +67,7 @@ const storeRecordRow: RowCodec<StoreRecord> = defineRow('records', {
 });
 
 const snapshotChunk = defineFrame(32, 'snapshotChunk', {
-  sendingId: sendingIdField,
+  sendingId: transferIdField,
   /** Starts at 1 and increases by one with each chunk. */
   sequence: positiveUint,
   part: enumField<SnapshotPart>({ history: 0, tables: 1, end: 2 }),
@@ -85,7 +85,7 @@ export type SnapshotChunk = FrameValue<typeof snapshotChunk>;
  * the receiver aborts the transfer, and `message` says why.
  */
 const snapshotResult = defineFrame(33, 'snapshotResult', {
-  sendingId: sendingIdField,
+  sendingId: transferIdField,
   /** The chunk that this responds to; 0 for the offer. */
   sequence: count,
   state: enumField({ written: 0, staged: 1, refused: 2 }),

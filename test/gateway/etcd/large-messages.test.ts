@@ -75,7 +75,7 @@ test('the JSON gateway formats a large response as it is read, and reports the m
   const counter = new PerTickCounter();
   const kvs = new Array<object>(5_000).fill(counter.countingRecord());
   const gateway = gatewayOf((call) => {
-    call.heldBytes = largeResponseBytes;
+    call.reservedMemoryBytes = largeResponseBytes;
     return { kvs };
   });
   const { stream, retainedBytes } = await gateway.handle(requestOf('/v3/kv/range', {}));

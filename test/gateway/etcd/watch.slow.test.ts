@@ -204,7 +204,7 @@ describe('events', () => {
     );
     expect(shapes.toSorted()).toEqual(['0:9', '1:2', '1:7+', '2:9']);
     expect(shapes.join()).toContain('1:7+,1:2');
-    expect(stream.call.heldBytes).toBe(0);
+    expect(stream.call.reservedMemoryBytes).toBe(0);
   });
 
   test('busy watches get several revisions in a response, and a quiet one is not held up by them', async () => {
@@ -244,7 +244,7 @@ describe('events', () => {
     await Promise.all([stalled.take(1), other.take(1)]);
     // It stops once it has the permit to assemble, which it takes with the first part.
     let heldBytes = 0;
-    Object.defineProperty(stalled.call, 'heldBytes', {
+    Object.defineProperty(stalled.call, 'reservedMemoryBytes', {
       get: () => heldBytes,
       set: (bytes: number) => {
         if ((heldBytes = bytes) > 0) queueMicrotask(() => stalled.setWritable(false));

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { Prng } from '../../../src/base/prng.js';
 import type { Handle, StartOptions } from '../../../src/kit/index.js';
-import { addStarts, countStarts, trimStarts, type StartLog } from '../../../src/kit/task/start-log.js';
+import { addStarts, countStarts, trimStarts, type RecentTaskStarts } from '../../../src/kit/task/start-log.js';
 import { deaf, Gate, intercepting, never, setUp, type Fixture } from './fixture.js';
 
 const startMany = (f: Fixture, count: number, options?: StartOptions): Promise<Handle[]> =>
@@ -74,7 +74,7 @@ test('starts limits every interval, and tasks that only queue for their key do n
 test('the log of starts stays short, and never allows too many', () => {
   const random = new Prng(1);
   const timesMs: number[] = [];
-  let log: StartLog = [];
+  let log: RecentTaskStarts = [];
   for (let nowMs = 0; nowMs < 10_000; nowMs += random.integer(0, 8)) {
     log = trimStarts(log, 1_000, nowMs);
     if (countStarts(log) >= 100) continue;

@@ -336,8 +336,10 @@ describe('bad input', () => {
   test('in a lane does not hide later tasks, even at the end of a full page', async () => {
     await using f = await setUp();
     const layout = new TaskKeys('jobs/');
-    const lane = layout.lanePrefixFor({ id: 'last' });
-    const ids = Array.from({ length: 2_000 }, (_, n) => `${n}`).filter((id) => layout.lanePrefixFor({ id }) === lane);
+    const lane = layout.partitionPrefixFor({ id: 'last' });
+    const ids = Array.from({ length: 2_000 }, (_, n) => `${n}`).filter(
+      (id) => layout.partitionPrefixFor({ id }) === lane,
+    );
     await f.kv.transact((tx) => Promise.all(ids.slice(0, 63).map((id) => f.jobs.in(tx).start('x', { id }))));
     await f.kv.put(`${lane}junk`, '?');
     f.jobs.work((input) => input, { parallel: 64 });

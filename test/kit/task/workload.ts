@@ -6,7 +6,7 @@
 import { z } from 'zod';
 import { Prng } from '../../../src/base/prng.js';
 import { KvorumError, type Kvorum } from '../../../src/client/index.js';
-import { createFormat, schemalessFormat } from '../../../src/kit/common/values.js';
+import { createValueSerializer, schemalessSerializer } from '../../../src/kit/common/values.js';
 import type { Task, TaskHandler } from '../../../src/kit/index.js';
 import { parseTaskRecord, type TaskRecord } from '../../../src/kit/task/records.js';
 import { TaskQueueClient } from '../../../src/kit/task/task.js';
@@ -88,7 +88,7 @@ export class Workload implements AsyncDisposable {
   }
 
   #open(kv: Kvorum): Task<Job> {
-    const formats = { inputFormat: createFormat(Job, 'input'), outputFormat: schemalessFormat };
+    const formats = { inputFormat: createValueSerializer(Job, 'input'), outputFormat: schemalessSerializer };
     return new TaskQueueClient(kv, 'jobs/', formats, { attempts: 3, timeoutMs, backoffMs: 40, keepMs });
   }
 

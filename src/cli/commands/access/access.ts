@@ -1,7 +1,7 @@
 // Defines `kvorum access` and its subcommands. The YAML library is loaded only for `export` and `apply`.
 
 import type { Command } from 'commander';
-import { addClientFlags, timeOption, type ClientFlags } from '../../terminal/options.js';
+import { addClientFlags, durationOption, type ClientFlags } from '../../terminal/options.js';
 import type { ApplyFlags } from './apply.js';
 import { runCheck } from './check.js';
 import { runEnable } from './enable.js';
@@ -27,7 +27,7 @@ export function addAccessCommands(program: Command): void {
     .description(
       'list recent clients that would be denied because they match no user; exits with 1 if there are any, or if no root user exists',
     )
-    .addOption(timeOption('--since <time>', 'how far to look back').default(hourMs, '1h'))
+    .addOption(durationOption('--since <time>', 'how far to look back').default(hourMs, '1h'))
     .action(runCheck);
   addUserCommands(access);
   addRoleCommands(access);

@@ -7,7 +7,7 @@ import { AtomicFile } from '../../backups/atomic-file.js';
 import { toJsonLine } from '../../../base/escapes.js';
 import { UsageError } from '../../terminal/exit-codes.js';
 import { readStdin, type ClientFlags } from '../../terminal/options.js';
-import { printMessage, requireCompleteOutput, writeData, writeJson, writeLine } from '../../terminal/output.js';
+import { printMessage, failOnStdoutWriteError, writeData, writeJson, writeLine } from '../../terminal/output.js';
 import { parseAccessFile, tableToJson, tableToYaml, withoutTokenHashes, type AccessFile } from './file.js';
 import { withAccessApi } from './shared.js';
 
@@ -24,7 +24,7 @@ interface AccessTableChange {
 const fileBytesMax = 64 * 1_048_576;
 
 export async function runExport(path: string, flags: ClientFlags): Promise<void> {
-  requireCompleteOutput();
+  failOnStdoutWriteError();
   const table = await withAccessApi(flags, (access) => access.table());
   const text = flags.json ? `${toJsonLine(tableToJson(table))}\n` : tableToYaml(table);
   if (path === '-') return writeData(text);

@@ -2,7 +2,7 @@
 // node knows only its own callers, so every member is queried.
 
 import { KvorumError, type AccessUnknownCaller } from '../../../client/index.js';
-import { ResultError } from '../../terminal/exit-codes.js';
+import { NonZeroResultError } from '../../terminal/exit-codes.js';
 import { withClient, type ClientFlags } from '../../terminal/options.js';
 import { writeJson, writeLine } from '../../terminal/output.js';
 
@@ -11,7 +11,7 @@ export interface CheckFlags extends ClientFlags {
   readonly since: number;
 }
 
-interface NodeUnknownCallers {
+interface UnknownCallersOnNode {
   readonly id: string;
   readonly callers: readonly AccessUnknownCaller[];
   readonly error?: string;
@@ -38,18 +38,21 @@ export async function runCheck(flags: CheckFlags): Promise<void> {
     for (const { id, error } of unreachable) await writeLine(`cannot ask ${id}: ${error}`);
   }
   if (callers.length > 0)
-    throw new ResultError(
+    throw new NonZeroResultError(
       'failure',
       'clients that match no user are denied while access control is on; create users for them or give them tokens',
     );
   if (rootUsers.length === 0)
-    throw new ResultError('failure', 'there is no root user; create one with kvorum access user put NAME --role root');
+    throw new NonZeroResultError(
+      'failure',
+      'there is no root user; create one with kvorum access user put NAME --role root',
+    );
   if (unreachable.length > 0)
-    throw new ResultError('unavailable', 'the check is incomplete, because not every member responded');
+    throw new NonZeroResultError('unavailable', 'the check is incomplete, because not every member responded');
   if (!flags.json) await writeLine('every recent caller has a user');
 }
 
-async function queryNode(flags: CheckFlags, id: string, address: string): Promise<NodeUnknownCallers> {
+async function queryNode(flags: CheckFlags, id: string, address: string): Promise<UnknownCallersOnNode> {
   const scheme = flags.endpoints.some((endpoint) => endpoint.startsWith('wss://')) ? 'wss://' : '';
   const alone = { ...flags, endpoints: [`${scheme}${address}`] };
   try {
@@ -61,7 +64,7 @@ async function queryNode(flags: CheckFlags, id: string, address: string): Promis
   }
 }
 
-function mergeCallers(results: readonly NodeUnknownCallers[], sinceMs: number): MergedUnknownCaller[] {
+function mergeCallers(results: readonly UnknownCallersOnNode[], sinceMs: number): MergedUnknownCaller[] {
   const merged = new Map<string, MergedUnknownCaller>();
   for (const { id, callers } of results) {
     for (const caller of callers.filter(({ idleMs }) => idleMs <= sinceMs)) {

@@ -11,7 +11,7 @@ import { writeJson, writeLine } from '../../terminal/output.js';
 import { describeGrant, grantToJson } from './grants.js';
 import { withAccessApi } from './shared.js';
 
-type Right = AccessQuestion['right'];
+type AccessRight = AccessQuestion['right'];
 
 interface ExplainFlags extends ClientFlags, RangeFlags {
   readonly user?: string;
@@ -48,7 +48,7 @@ async function printIdentity(flags: ClientFlags): Promise<void> {
   await writeLine(`access control: ${isEnabled ? 'on' : 'off'}`);
 }
 
-async function runExplain(right: Right, key: Uint8Array | undefined, flags: ExplainFlags): Promise<void> {
+async function runExplain(right: AccessRight, key: Uint8Array | undefined, flags: ExplainFlags): Promise<void> {
   const question = { user: flags.user, right, ...selectKeys(right, key, flags) };
   const { isAllowed, reason, roles, grants } = await withAccessApi(flags, (access) => access.explain(question));
   if (!isAllowed) process.exitCode = exitCodes.denied;
@@ -60,7 +60,7 @@ async function runExplain(right: Right, key: Uint8Array | undefined, flags: Expl
   if (grants.length > 1) for (const grant of grants) await writeLine(`  ${grant.role}: ${describeGrant(grant)}`);
 }
 
-function selectKeys(right: Right, key: Uint8Array | undefined, flags: RangeFlags): Omit<AccessQuestion, 'right'> {
+function selectKeys(right: AccessRight, key: Uint8Array | undefined, flags: RangeFlags): Omit<AccessQuestion, 'right'> {
   const given = [key, rangeFromFlags(flags)].filter((each) => each !== undefined).length;
   if (right === 'backup' || right === 'operate') {
     if (given > 0) throw new UsageError(`${right} does not depend on keys; omit the key and the range`);

@@ -12,7 +12,7 @@ import {
   type AccessRoleDefinition,
   type AccessTable,
 } from '../../../client/index.js';
-import { quotingAdvice, truncatedValuePattern } from '../../terminal/transaction-yaml.js';
+import { quotingAdvice, valueLikeCommentPattern } from '../../terminal/transaction-yaml.js';
 import { findOffset, parseYamlFile, toPlainValue, type YamlPath, type YamlFile } from '../../terminal/yaml-file.js';
 import { rangeFieldNames, grantToJson } from './grants.js';
 
@@ -80,7 +80,7 @@ export function parseAccessFile(bytes: Uint8Array, name: string): AccessFile {
 
 function parseFileRole(given: AccessRoleDefinition): AccessRoleDefinition {
   const { name, grants, verbs } = checkObject(given, ['name', 'grants', 'verbs'], 'a role');
-  const role = { name, grants: checkList(grants ?? [], 'grants').map(withDecodedBounds), verbs: verbs ?? [] };
+  const role = { name, grants: checkList(grants ?? [], 'grants').map(decodeBase64KeyFields), verbs: verbs ?? [] };
   parseRole(role);
   return role;
 }
@@ -99,7 +99,7 @@ function parseFileUser(given: AccessFile['users'][number]): AccessFile['users'][
 }
 
 /** Replaces a field such as `prefixBase64` with `prefix`. */
-function withDecodedBounds<Grant>(grant: Grant): Grant {
+function decodeBase64KeyFields<Grant>(grant: Grant): Grant {
   if (typeof grant !== 'object' || grant === null || Array.isArray(grant)) return grant;
   const entries = Object.entries(grant).map(([field, value]: [string, unknown]) => {
     const bound = rangeFieldNames.find((each) => field === `${each}Base64` && !(each in grant));
@@ -118,7 +118,7 @@ function preserveScalarText({ document, reject }: YamlFile): void {
     if (node === null || (isScalar(node) && node.value === null))
       reject(offset, `${field} is empty, null or only a # comment; ${quotingAdvice}`);
     if (!isScalar(node)) return;
-    if (node.type === 'PLAIN' && truncatedValuePattern.test(node.comment ?? ''))
+    if (node.type === 'PLAIN' && valueLikeCommentPattern.test(node.comment ?? ''))
       reject(offset, `${field} would end before the #, which YAML reads as a comment; ${quotingAdvice}`);
     if (typeof node.value === 'number' || typeof node.value === 'boolean') node.value = node.source;
   };

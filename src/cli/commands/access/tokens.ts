@@ -8,8 +8,8 @@ import { checkName } from '../../../client/access/arguments.js';
 import type { NewToken } from '../../../client/index.js';
 import { formatTime, writeRow } from '../kit/shared.js';
 import { UsageError } from '../../terminal/exit-codes.js';
-import { addClientFlags, parseMilliseconds, timeOption, type ClientFlags } from '../../terminal/options.js';
-import { printMessage, requireCompleteOutput, writeJson, writeLine } from '../../terminal/output.js';
+import { addClientFlags, parseMilliseconds, durationOption, type ClientFlags } from '../../terminal/options.js';
+import { printMessage, failOnStdoutWriteError, writeJson, writeLine } from '../../terminal/output.js';
 import { tokenFromEnvironment } from '../../terminal/token.js';
 import { readPassword } from './password.js';
 import { withAccessApi } from './shared.js';
@@ -21,7 +21,7 @@ export function addTokenCommands(access: Command): void {
   addClientFlags(token.command('create'))
     .description('create a token for a user and print it; it cannot be shown again')
     .argument('<user>', 'the user that the token authenticates')
-    .addOption(timeOption('--ttl <time>', 'expire after this time instead of never').argParser(parseTokenTtl))
+    .addOption(durationOption('--ttl <time>', 'expire after this time instead of never').argParser(parseTokenTtl))
     .option('--note <text>', 'what the token is for')
     .action(async (user: string, flags: ClientFlags & { readonly ttl?: number; readonly note?: string }) => {
       const options = { ttlMs: flags.ttl, note: flags.note };
@@ -58,7 +58,7 @@ export function addTokenCommands(access: Command): void {
 }
 
 async function generateToken({ json }: Pick<ClientFlags, 'json'>): Promise<void> {
-  requireCompleteOutput();
+  failOnStdoutWriteError();
   const minted = mintToken({ bytes: (length) => randomBytes(length) });
   const hash = formatTokenHash(minted);
   if (json === true) return writeJson({ token: minted.text, id: minted.id, hash });
@@ -73,7 +73,7 @@ function parseTokenTtl(text: string): number {
 }
 
 async function printToken(flags: ClientFlags, { token, id, user, expiresMs }: NewToken): Promise<void> {
-  requireCompleteOutput();
+  failOnStdoutWriteError();
   if (flags.json) return writeJson({ token, id, user, expiresMs: expiresMs ?? null });
   await writeLine(token);
   const expiry = expiresMs === undefined ? 'does not expire' : `expires at ${formatTime(expiresMs)}`;

@@ -14,11 +14,11 @@ import {
   type AccessChangeFlags,
 } from './shared.js';
 
-type Limit = readonly [name: string, value: number];
+type UserLimitEntry = readonly [name: string, value: number];
 
 interface PutFlags extends AccessChangeFlags {
   readonly role?: string[];
-  readonly limit?: Limit[];
+  readonly limit?: UserLimitEntry[];
 }
 
 const nameHelp = 'the name of the user';
@@ -58,7 +58,7 @@ export function addUserCommands(access: Command): void {
     .action(setPassword);
 }
 
-function parseLimit(text: string): Limit {
+function parseLimit(text: string): UserLimitEntry {
   const [, name, value] = /^(\w+)=(.*)$/.exec(text) ?? [];
   if (name === undefined || value === undefined)
     throw new InvalidArgumentError('It must be a name and a number, such as requestsPerSecond=500.');

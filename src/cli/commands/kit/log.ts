@@ -6,7 +6,7 @@ import { forgetFollower, skipEvent } from '../../../kit/log/cursors.js';
 import { listEvents, listFollowers } from '../../../kit/log/inspect.js';
 import { LogKeys } from '../../../kit/log/layout.js';
 import { tryDecodeUtf8, escapeBytes, bytesToJson } from '../../../base/escapes.js';
-import { ResultError, UsageError } from '../../terminal/exit-codes.js';
+import { NonZeroResultError, UsageError } from '../../terminal/exit-codes.js';
 import { integerParser, parseNonEmpty, withClient, type ClientFlags } from '../../terminal/options.js';
 import { formatError, formatTime, addKitCommand, writeRow } from './shared.js';
 
@@ -46,7 +46,7 @@ export function addLogCommands(program: Command): void {
     .argument('<follower>', nameHelp)
     .action(async (prefix: string, follower: string, flags: ClientFlags) => {
       if (!(await withClient(flags, (client) => forgetFollower(client, new LogKeys(prefix).cursorKey(follower))))) {
-        throw new ResultError('keyNotFound', `the log ${prefix} has no follower ${follower}`);
+        throw new NonZeroResultError('keyNotFound', `the log ${prefix} has no follower ${follower}`);
       }
       await writeRow(flags, { forgotten: follower }, [`forgot ${follower}`]);
     });

@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { TaskKeys } from '../../../kit/task/layout.js';
 import { readSchedules, removeSchedule } from '../../../kit/task/schedule-records.js';
-import { ResultError } from '../../terminal/exit-codes.js';
+import { NonZeroResultError } from '../../terminal/exit-codes.js';
 import { parseNonEmpty, withClient, type ClientFlags } from '../../terminal/options.js';
 import { formatTime, writeRow } from './shared.js';
 
@@ -35,6 +35,6 @@ async function printSchedules(prefix: string, flags: ClientFlags): Promise<void>
 
 async function unschedule(prefix: string, name: string, flags: ClientFlags): Promise<void> {
   const existed = await withClient(flags, (client) => removeSchedule(client, new TaskKeys(prefix), name));
-  if (!existed) throw new ResultError('keyNotFound', `there is no schedule ${name} below ${prefix}`);
+  if (!existed) throw new NonZeroResultError('keyNotFound', `there is no schedule ${name} below ${prefix}`);
   await writeRow(flags, { name, removed: true }, [`removed ${name}`]);
 }

@@ -7,7 +7,7 @@ import { TaskAdmin } from '../../../kit/task/admin.js';
 import { createFailurePredicate, type FailureFilter } from '../../../kit/task/failure-filter.js';
 import { taskStates } from '../../../kit/task/layout.js';
 import type { RetryTaskOptions, TaskState, TaskStatus } from '../../../kit/task/types.js';
-import { ResultError, UsageError } from '../../terminal/exit-codes.js';
+import { NonZeroResultError, UsageError } from '../../terminal/exit-codes.js';
 import { integerParser, parseNonEmpty, withClient, type ClientFlags } from '../../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
 import { addScheduleCommands } from './schedules.js';
@@ -66,7 +66,7 @@ export function addTaskCommands(program: Command): void {
       .description(taskActions[name].help)
       .argument('<id>', idHelp, parseNonEmpty)
       .action((prefix: string, id: string, flags: ClientFlags) => runTaskAction(name, prefix, id, flags));
-    if (name === 'retry') single.addOption(stepsOption());
+    if (name === 'retry') single.addOption(finishedSagaStepsOption());
   }
   for (const name of ['retry', 'discard'] as const) {
     const bulk = command(`${name}-dead`)
@@ -77,7 +77,7 @@ export function addTaskCommands(program: Command): void {
       .option('--limit <n>', 'examine at most this many dead letters', integerParser(1))
       .option('--dry-run', 'list the selected dead letters, and change nothing')
       .action((prefix: string, flags: BulkFlags) => runDeadLetterAction(name, prefix, flags));
-    if (name === 'retry') bulk.addOption(stepsOption());
+    if (name === 'retry') bulk.addOption(finishedSagaStepsOption());
   }
   command('send')
     .description("send a message to a task's ctx.receive")
@@ -90,7 +90,7 @@ export function addTaskCommands(program: Command): void {
   addScheduleCommands(command);
 }
 
-function stepsOption(): Option {
+function finishedSagaStepsOption(): Option {
   const help = 'what to do with a finished step that follows an undone one; required only if a saga has such a step';
   return new Option('--steps <choice>', help).choices(['keep', 'repeat']);
 }
@@ -125,8 +125,8 @@ async function* iterateDeadLetters(admin: TaskAdmin, first: string | undefined):
   } while (after !== undefined);
 }
 
-function taskNotFoundError(prefix: string, id: string): ResultError {
-  return new ResultError('keyNotFound', `there is no task ${id} below ${prefix}`);
+function taskNotFoundError(prefix: string, id: string): NonZeroResultError {
+  return new NonZeroResultError('keyNotFound', `there is no task ${id} below ${prefix}`);
 }
 
 async function showTask(
@@ -181,7 +181,7 @@ async function runTaskAction(
     const status = await admin.status(id);
     if (status === undefined) throw taskNotFoundError(prefix, id);
     if (!isChanged)
-      throw new ResultError('conflict', `the task ${id} is ${status.state}, but ${taskActions[action].rule}`);
+      throw new NonZeroResultError('conflict', `the task ${id} is ${status.state}, but ${taskActions[action].rule}`);
     await printTask(flags, status);
   });
 }
@@ -205,6 +205,7 @@ async function runDeadLetterAction(action: 'retry' | 'discard', prefix: string, 
     const rest = next === undefined ? '' : `; continue with --after ${next}`;
     await writeRow(flags, result, [`${action === 'retry' ? 'retried' : 'discarded'} ${changed}${rest}`]);
     if (!flags.json) for (const { message } of refusals) printMessage(escapeControls(message));
-    if (refused > 0) throw new ResultError('conflict', `${refused} of the selected tasks are still dead letters`);
+    if (refused > 0)
+      throw new NonZeroResultError('conflict', `${refused} of the selected tasks are still dead letters`);
   });
 }

@@ -42,7 +42,7 @@ const pageKeysMax = 1_000;
  */
 const pageBytesMax = 600_000;
 /** The clients ahead of this one are presumed dead if they leave a free item unclaimed for this long. */
-const skipWaitersAfterMs = 500;
+const earlierWaiterTimeoutMs = 500;
 
 export class Claimer {
   readonly #kv: Pick<Kvorum, 'txn' | 'watch'>;
@@ -77,16 +77,16 @@ export class Claimer {
    * Reads pages until the view has `count` free items in addition to those reserved for the clients ahead, or
    * until the queue ends.
    */
-  async readView(count: number, view = new QueueView(this.#keys), ownKey?: string): Promise<QueueView> {
+  async readQueueView(count: number, view = new QueueView(this.#keys), ownKey?: string): Promise<QueueView> {
     for (
       let limit = this.#firstPageKeyCount(count);
-      view.hasMore && view.unclaimedCount < view.reservedCount + count;
+      view.hasMore && view.unclaimedCount < view.reservedForEarlierWaitersCount + count;
     ) {
       const { results, revision } = await this.#kv.txn({ success: view.nextPageSteps(limit) });
       view.addPage(results, revision, ownKey);
       limit = Math.min(4 * limit, this.#pageKeysMax);
     }
-    this.#skippedItemCount = view.claimedCount + view.reservedCount;
+    this.#skippedItemCount = view.claimedCount + view.reservedForEarlierWaitersCount;
     return view;
   }
 
@@ -96,7 +96,7 @@ export class Claimer {
    */
   async take(round: ClaimAttempt): Promise<void> {
     if (!this.#isContended) {
-      const view = await round.waitScope.race(this.readView(round.wantedItemCount()));
+      const view = await round.waitScope.race(this.readQueueView(round.wantedItemCount()));
       if (view.unclaimedCount > 0 && view.earlierWaiterItemCounts.size === 0) {
         this.#isContended = !(await this.claim(view.unclaimedIds.slice(0, round.wantedItemCount()), round));
         return;
@@ -138,20 +138,20 @@ export class Claimer {
       // below has deleted it.
       const { results, revision } = await retryTxn(this.#kv, { success }, lease);
       view.addPage(results.slice(1), revision, key);
-      await scope.race(this.readView(count, view, key));
+      await scope.race(this.readQueueView(count, view, key));
       this.#isContended = view.earlierWaiterItemCounts.size > 0 || view.unclaimedCount === 0;
       let end = await this.#waitForItems(view, key, round);
       while (end === 'stale') {
-        view = await scope.race(this.readView(count, new QueueView(this.#keys), key));
+        view = await scope.race(this.readQueueView(count, new QueueView(this.#keys), key));
         // Each poll restarts the timer in `#waitForItems`, so that timer might never fire. A free item that
         // the clients ahead have not claimed is therefore treated as overdue at once.
         end =
-          view.unclaimedCount > 0 && view.unclaimedCount <= view.reservedCount
+          view.unclaimedCount > 0 && view.unclaimedCount <= view.reservedForEarlierWaitersCount
             ? 'overdue'
             : await this.#waitForItems(view, key, round);
       }
       if (end === 'overtaken') return;
-      const from = end === 'overdue' ? 0 : view.reservedCount;
+      const from = end === 'overdue' ? 0 : view.reservedForEarlierWaitersCount;
       const ids = view.unclaimedIds.slice(from, from + Math.min(count, round.wantedItemCount()));
       const dead = end === 'overdue' ? [...view.earlierWaiterItemCounts.keys()] : [];
       if (!(await this.claim(ids, round, [key, ...dead]))) this.#isContended = true;
@@ -173,7 +173,7 @@ export class Claimer {
     key: string,
     round: ClaimAttempt,
   ): Promise<'ready' | 'overdue' | 'overtaken' | 'stale'> {
-    if (view.unclaimedCount > view.reservedCount) return 'ready';
+    if (view.unclaimedCount > view.reservedForEarlierWaitersCount) return 'ready';
     round.onWaiting();
     const engine = this.#engine;
     // Watch on the leader. A follower reports a new item later, and the clients queued after this one would
@@ -190,14 +190,14 @@ export class Claimer {
         // A client with more clients ahead of it waits longer, so that the waiting clients do not all
         // overtake at once.
         if (view.unclaimedCount === 0) alarm.clear();
-        else if (!alarm.isSet) alarm.set(engine.nowMs() + skipWaitersAfterMs * Math.log2(1 + ahead));
+        else if (!alarm.isSet) alarm.set(engine.nowMs() + earlierWaiterTimeoutMs * Math.log2(1 + ahead));
         const batch = await round.waitScope.race(nextOrStall(engine, watch));
         if (batch === undefined && isOverdue) return 'overdue';
         if (batch === undefined) throw new KvorumError('CLOSED', 'the client was closed');
         if (batch === 'stalled' || batch.kind === 'resync') return 'stale';
         for (const event of batch.events) view.apply(event);
         if (batch.events.some(({ kind, keyText }) => kind === 'delete' && keyText === key)) return 'overtaken';
-        if (!batch.more && view.unclaimedCount > view.reservedCount) return 'ready';
+        if (!batch.more && view.unclaimedCount > view.reservedForEarlierWaitersCount) return 'ready';
         if (view.earlierWaiterItemCounts.size < ahead) alarm.clear();
       }
     } finally {

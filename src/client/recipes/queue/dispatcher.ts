@@ -149,13 +149,17 @@ export class JobDispatcher {
     for (let hasLost = false; ; hasLost = true) {
       const left = consumers.filter((consumer) => this.#nonBlockingConsumers.has(consumer));
       if (left.length === 0) return;
-      const { unclaimedIds, reservedCount } = await this.#claimer.readView(hasLost ? claimBatchMax : left.length);
+      const { unclaimedIds, reservedForEarlierWaitersCount } = await this.#claimer.readQueueView(
+        hasLost ? claimBatchMax : left.length,
+      );
       for (const consumer of left.slice(unclaimedIds.length))
         if (this.#nonBlockingConsumers.delete(consumer)) consumer.resolve(undefined);
       if (unclaimedIds.length === 0) return;
       // After losing a race, start at a random position, to avoid the items that the other clients choose.
       const spare = Math.max(0, unclaimedIds.length - left.length);
-      const from = hasLost ? this.#options.engine.randomId() % (spare + 1) : Math.min(reservedCount, spare);
+      const from = hasLost
+        ? this.#options.engine.randomId() % (spare + 1)
+        : Math.min(reservedForEarlierWaitersCount, spare);
       const lease = await leased();
       const onClaim = (claim: Claim): void => this.#deliver(this.#nonBlockingConsumers, claim, lease);
       await this.#claimer.claim(unclaimedIds.slice(from, from + left.length), { lease, onClaim });

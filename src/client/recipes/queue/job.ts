@@ -7,7 +7,7 @@ import type { Entry } from '../../entry.js';
 import type { Kvorum } from '../../api.js';
 import type { LeaseState, WriteOptions } from '../../options.js';
 import type { Transaction } from '../../transactions/types.js';
-import { commit, retryTxn } from '../retry-txn.js';
+import { commitWithoutResults, retryTxn } from '../retry-txn.js';
 import type { Job } from '../types.js';
 import type { Claim } from './claimer.js';
 
@@ -42,7 +42,7 @@ export class OpenJob implements Job {
     const { key, token } = this;
     // A write can have only one guard. If the caller supplies the guard, the compare still verifies that the
     // claim exists.
-    const { succeeded } = await commit(
+    const { succeeded } = await commitWithoutResults(
       this.#kv,
       {
         compare: [{ key, createRevision: token }],
@@ -56,7 +56,7 @@ export class OpenJob implements Job {
 
   async giveBack(options: WriteOptions = {}): Promise<void> {
     if (this.#hasEnded) return;
-    await commit(this.#kv, this.#unclaimTransaction, options);
+    await commitWithoutResults(this.#kv, this.#unclaimTransaction, options);
     this.#end();
   }
 

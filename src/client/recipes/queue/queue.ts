@@ -7,7 +7,7 @@ import type { Revision } from '../../../kv/commands.js';
 import type { Kvorum } from '../../api.js';
 import type { BytesLike, TakeOptions, WriteOptions } from '../../options.js';
 import type { WaitScope } from '../../wait-scope.js';
-import { commit } from '../retry-txn.js';
+import { commitWithoutResults } from '../retry-txn.js';
 import type { Job, Queue } from '../types.js';
 import type { JobDispatcher } from './dispatcher.js';
 import type { QueueKeys } from './keys.js';
@@ -37,7 +37,11 @@ export class OpenQueue implements Queue {
 
   async push(value: BytesLike, options: WriteOptions = {}): Promise<{ readonly revision: Revision }> {
     const { kv, keys } = this.#calls;
-    const { revision } = await commit(kv, { success: [{ putStamped: keys.itemsPrefix, value }] }, options);
+    const { revision } = await commitWithoutResults(
+      kv,
+      { success: [{ putStamped: keys.itemsPrefix, value }] },
+      options,
+    );
     return { revision };
   }
 

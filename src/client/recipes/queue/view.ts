@@ -42,7 +42,7 @@ export class QueueView {
   }
 
   /** How many of the free items the clients ahead will take. */
-  get reservedCount(): number {
+  get reservedForEarlierWaitersCount(): number {
     let sum = 0;
     for (const count of this.earlierWaiterItemCounts.values()) sum += count;
     return sum;

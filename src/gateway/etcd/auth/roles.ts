@@ -6,7 +6,7 @@ import { rootRole, type Grant, type Role } from '../../../kv/access/model.js';
 import type { EtcdContext } from '../context.js';
 import type { Message } from '../proto/schema.js';
 import type { Handlers } from '../service.js';
-import { authErrors, changeTable, readTable, type AuthTable } from './table.js';
+import { authErrors, changeAuthTable, readAuthTable, type AuthTable } from './table.js';
 import { withoutRole } from './users.js';
 
 type Permission = Message<'Permission'>;
@@ -17,19 +17,19 @@ const rootPermission: Permission = { permType: 'READWRITE', key: '', range_end: 
 export function roleHandlers(context: EtcdContext): Handlers {
   return {
     'Auth.RoleAdd': ({ name }, call) =>
-      changeTable(context, call, ({ roles }) => {
+      changeAuthTable(context, call, ({ roles }) => {
         if (name === '') throw authErrors.roleEmpty;
         if (roles.some((role) => role.name === name)) throw authErrors.roleExists;
         return name === rootRole ? [] : [{ kind: 'putRole', name, grants: [], verbs: [] }];
       }),
     'Auth.RoleDelete': ({ role }, call) =>
-      changeTable(context, call, (table) => {
+      changeAuthTable(context, call, (table) => {
         if (role !== rootRole) return [{ kind: 'removeRole', name: requireRole(table, role).name }];
         if (table.isEnabled) throw authErrors.invalidManagement;
         return rootUsers(table).map((user) => withoutRole(user, rootRole));
       }),
     'Auth.RoleGrantPermission': ({ name, perm }, call) =>
-      changeTable(context, call, (table) => {
+      changeAuthTable(context, call, (table) => {
         if (perm === undefined) throw authErrors.permissionNotGiven;
         const grant = toGrant(perm);
         if (name === rootRole) return [];
@@ -37,7 +37,7 @@ export function roleHandlers(context: EtcdContext): Handlers {
         return [{ kind: 'putRole', ...role, grants: [...grantsExcept(role, perm), grant] }];
       }),
     'Auth.RoleRevokePermission': (request, call) =>
-      changeTable(context, call, (table) => {
+      changeAuthTable(context, call, (table) => {
         if (request.role === rootRole) throw authErrors.invalidManagement;
         const role = requireRole(table, request.role);
         const grants = grantsExcept(role, request);
@@ -45,7 +45,7 @@ export function roleHandlers(context: EtcdContext): Handlers {
         return [{ kind: 'putRole', ...role, grants }];
       }),
     'Auth.RoleGet': async ({ role }, call) => {
-      const table = await readTable(context, call);
+      const table = await readAuthTable(context, call);
       const perm = role === rootRole ? [rootPermission] : requireRole(table, role).grants.map(toPermission);
       return {
         header: context.buildHeader(),
@@ -53,7 +53,7 @@ export function roleHandlers(context: EtcdContext): Handlers {
       };
     },
     'Auth.RoleList': async (_request, call) => {
-      const table = await readTable(context, call);
+      const table = await readAuthTable(context, call);
       const names = table.roles.map(({ name }) => name);
       return {
         header: context.buildHeader(),

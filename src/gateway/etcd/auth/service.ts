@@ -8,7 +8,7 @@ import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import type { EtcdCall, Handlers } from '../service.js';
 import { roleHandlers } from './roles.js';
-import { authErrors, changeTable, readTable, type AuthTable } from './table.js';
+import { authErrors, changeAuthTable, readAuthTable, type AuthTable } from './table.js';
 import { rootUser, userHandlers } from './users.js';
 
 /**
@@ -16,7 +16,7 @@ import { rootUser, userHandlers } from './users.js';
  * as the user `root` instead. That gives no caller a new right: while access control is off, any client can
  * create a token for that user.
  */
-const authEnablePrincipal = { name: identityUri({ cluster: 'etcd', kind: 'user', name: rootUser }) };
+const etcdRootPrincipal = { name: identityUri({ cluster: 'etcd', kind: 'user', name: rootUser }) };
 
 /** etcd's clients do not retry a login that is refused, so it waits behind others until its deadline or this. */
 const loginWaitMsMax = 120_000;
@@ -25,11 +25,11 @@ export function authService(context: EtcdContext): Handlers {
   return {
     ...userHandlers(context),
     ...roleHandlers(context),
-    'Auth.AuthEnable': (_request, call) => changeTable(context, call, enableAuthChanges, authEnablePrincipal),
+    'Auth.AuthEnable': (_request, call) => changeAuthTable(context, call, enableAuthChanges, etcdRootPrincipal),
     'Auth.AuthDisable': (_request, call) =>
-      changeTable(context, call, ({ isEnabled }) => (isEnabled ? [{ kind: 'disable' }] : [])),
+      changeAuthTable(context, call, ({ isEnabled }) => (isEnabled ? [{ kind: 'disable' }] : [])),
     'Auth.AuthStatus': async (_request, call) => {
-      const { isEnabled, version } = await readTable(context, call);
+      const { isEnabled, version } = await readAuthTable(context, call);
       return { header: context.buildHeader(), enabled: isEnabled, authRevision: version };
     },
     'Auth.Authenticate': async ({ name, password }, call) => {

@@ -26,7 +26,7 @@ export const authErrors = {
 } as const;
 
 /** All users and roles of one version, each in order of name. With access control on, only root may read them. */
-export async function readTable(context: EtcdContext, call: EtcdCall): Promise<AuthTable> {
+export async function readAuthTable(context: EtcdContext, call: EtcdCall): Promise<AuthTable> {
   for (;;) {
     const pages: Omit<AccessPage, 'requestId'>[] = [];
     for (const section of ['users', 'roles'] as const) {
@@ -51,14 +51,14 @@ export async function readTable(context: EtcdContext, call: EtcdCall): Promise<A
 }
 
 /** Applies the changes that `decide` derives from the table, and derives them again if the table has changed. */
-export async function changeTable(
+export async function changeAuthTable(
   context: EtcdContext,
   call: EtcdCall,
   decide: (table: AuthTable) => readonly AccessChange[] | Promise<readonly AccessChange[]>,
   principal: Principal = call.principal,
 ): Promise<{ readonly header: Header }> {
   for (;;) {
-    const table = await readTable(context, call);
+    const table = await readAuthTable(context, call);
     const changes = await decide(table);
     if (changes.length === 0) return { header: context.buildHeader() };
     changes.forEach(checkAccessChange);

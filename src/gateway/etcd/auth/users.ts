@@ -6,7 +6,7 @@ import { accessLimits, rootRole, principalToUserName, type AccessChange } from '
 import type { EtcdContext } from '../context.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import type { Handlers } from '../service.js';
-import { authErrors, changeTable, readTable, type AuthTable } from './table.js';
+import { authErrors, changeAuthTable, readAuthTable, type AuthTable } from './table.js';
 
 export const rootUser = 'root';
 const queuedHashJobsMax = 16;
@@ -23,7 +23,7 @@ export function userHandlers(context: EtcdContext): Handlers {
   const hasher = new PasswordHasher(context);
   return {
     'Auth.UserAdd': (request, call) =>
-      changeTable(context, call, async ({ users }) => {
+      changeAuthTable(context, call, async ({ users }) => {
         const { name } = request;
         if (name === '') throw etcdErrors.userEmpty;
         if (users.some((user) => user.name === name)) throw authErrors.userExists;
@@ -32,7 +32,7 @@ export function userHandlers(context: EtcdContext): Handlers {
         return passwordHash === undefined ? [add] : [add, { kind: 'setPassword', name, passwordHash }];
       }),
     'Auth.UserChangePassword': (request, call) =>
-      changeTable(context, call, async (table) => [
+      changeAuthTable(context, call, async (table) => [
         {
           kind: 'setPassword',
           name: requireUser(table, request.name).name,
@@ -40,18 +40,18 @@ export function userHandlers(context: EtcdContext): Handlers {
         },
       ]),
     'Auth.UserDelete': ({ name }, call) =>
-      changeTable(context, call, (table) => {
+      changeAuthTable(context, call, (table) => {
         if (table.isEnabled && name === rootUser) throw authErrors.invalidManagement;
         return [{ kind: 'removeUser', name: requireUser(table, name).name }];
       }),
     'Auth.UserGrantRole': ({ user: name, role }, call) =>
-      changeTable(context, call, (table) => {
+      changeAuthTable(context, call, (table) => {
         const user = requireUser(table, name);
         if (role !== rootRole && !table.roles.some((one) => one.name === role)) throw authErrors.roleNotFound;
         return user.roles.includes(role) ? [] : [withRoles(user, [...user.roles, role].sort())];
       }),
     'Auth.UserRevokeRole': ({ name, role }, call) =>
-      changeTable(context, call, (table) => {
+      changeAuthTable(context, call, (table) => {
         if (table.isEnabled && name === rootUser && role === rootRole) throw authErrors.invalidManagement;
         const user = requireUser(table, name);
         if (!user.roles.includes(role)) throw authErrors.roleNotGranted;
@@ -63,11 +63,11 @@ export function userHandlers(context: EtcdContext): Handlers {
       const self = isSelf
         ? await context.backend.query({ kind: 'whoami' }, context.backendCallOptions(call))
         : undefined;
-      const { roles } = self?.exists === true ? self : requireUser(await readTable(context, call), name);
+      const { roles } = self?.exists === true ? self : requireUser(await readAuthTable(context, call), name);
       return { header: context.buildHeader(), roles };
     },
     'Auth.UserList': async (_request, call) => {
-      const { users } = await readTable(context, call);
+      const { users } = await readAuthTable(context, call);
       return { header: context.buildHeader(), users: users.map(({ name }) => name) };
     },
   };

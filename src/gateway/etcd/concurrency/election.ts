@@ -105,7 +105,7 @@ async function observe(
     const next =
       changedAt === undefined
         ? undefined
-        : await readElectionAtView(new ReadView(context, call, changedAt), span, leader);
+        : await readElectionAtRevision(new ReadView(context, call, changedAt), span, leader);
     ({ leader, revision } = next ?? (await readElection(context, call, span)));
   }
 }
@@ -120,7 +120,7 @@ function cachedLeaderResponse({ backend }: EtcdContext, leader: KeyRecord): Meth
 }
 
 /** The election at the view's revision, or `undefined` if that has been compacted. */
-async function readElectionAtView(
+async function readElectionAtRevision(
   view: ReadView,
   span: KeySpan,
   before: KeyRecord | undefined,

@@ -22,7 +22,7 @@ type Response = MethodResponse<MethodName>;
 const responseHeaders = { ':status': 200, 'content-type': 'application/grpc' } as const;
 /** Node copies these options and sets `endStream` on the copy, which is slow if the property is new. */
 const responseOptions = { endStream: false, waitForTrailers: true, sendDate: false } as const;
-const wholeResponseOptions = { ...responseOptions, waitForTrailers: false } as const;
+const noTrailersResponseOptions = { ...responseOptions, waitForTrailers: false } as const;
 const okTrailers = { 'grpc-status': '0' } as const;
 /**
  * `okTrailers` as an HPACK literal that is not indexed (RFC 7541 §6.2.2). It ends each stream that sends no trailers.
@@ -85,7 +85,7 @@ export class GrpcExchange implements ResponseStream<Response> {
   private readonly stream: ServerHttp2Stream;
   private readonly name: MethodName;
   private readonly server: EtcdServer;
-  private readonly calls: ConnectionCallTracker;
+  private readonly callTracker: ConnectionCallTracker;
   private readonly reader = new FrameReader(requestBytesMax);
   /** The requests of a streaming method. */
   private readonly requests: RequestQueue<Request> | undefined;
@@ -106,13 +106,13 @@ export class GrpcExchange implements ResponseStream<Response> {
     name: MethodName,
     call: EtcdCall,
     server: EtcdServer,
-    calls: ConnectionCallTracker,
+    callTracker: ConnectionCallTracker,
   ) {
     this.stream = stream;
     this.name = name;
     this.call = call;
     this.server = server;
-    this.calls = calls;
+    this.callTracker = callTracker;
     stream.on('data', (chunk: Buffer) => this.receive(chunk));
     stream.on('end', () => this.receiveEnd());
     stream.on('close', () => this.onClosed());
@@ -129,7 +129,7 @@ export class GrpcExchange implements ResponseStream<Response> {
     const buffered = this.isClosed
       ? 0
       : readableLength + (this.sendQueue?.retainedBytes(writableLength) ?? writableLength);
-    return input + buffered + this.call.heldBytes;
+    return input + buffered + this.call.reservedMemoryBytes;
   }
 
   get sharedBuffers(): readonly SharedSendBuffer[] {
@@ -146,7 +146,7 @@ export class GrpcExchange implements ResponseStream<Response> {
     if (shared.length === 0) return this.write(encodeFrame(name, response));
     const parts = encodeCached(name, response, shared);
     this.sendHeaders();
-    this.sendQueue ??= this.createQueue();
+    this.sendQueue ??= this.createSendQueue();
     this.sendQueue.sendParts([framePrefix(totalByteLength(parts)), ...parts]);
   }
 
@@ -199,17 +199,17 @@ export class GrpcExchange implements ResponseStream<Response> {
   private async serveUnary(bytes: Buffer): Promise<void> {
     const { request } = methods[this.name];
     const result = await this.server.serveUnary(this.name, decodeMessage(request, bytes), this.call);
-    if (result instanceof ChunkedResponse) await this.sendParts(result);
-    else if (this.call.heldBytes >= largeResponseBytes) await this.sendLarge(result);
-    else this.sendWhole(result);
+    if (result instanceof ChunkedResponse) await this.sendChunkedResponse(result);
+    else if (this.call.reservedMemoryBytes >= largeResponseBytes) await this.sendLarge(result);
+    else this.sendSoleResponseAndEnd(result);
   }
 
   /** Sends the only response, and ends the call with `encodedOkTrailers`. */
-  private sendWhole(response: Response): void {
+  private sendSoleResponseAndEnd(response: Response): void {
     if (this.hasFinished) return;
     const frame = encodeFrame(methods[this.name].response, response);
     this.isEnded = true;
-    this.stream.respond(responseHeaders, wholeResponseOptions);
+    this.stream.respond(responseHeaders, noTrailersResponseOptions);
     this.stream.destroy = destroyWithoutNewError;
     this.stream.end(frame);
   }
@@ -223,7 +223,7 @@ export class GrpcExchange implements ResponseStream<Response> {
     for (const piece of [framePrefix(totalByteLength(pieces)), ...pieces]) if (piece.length > 0) this.write(piece);
   }
 
-  private async sendParts(result: ChunkedResponse<Response>): Promise<void> {
+  private async sendChunkedResponse(result: ChunkedResponse<Response>): Promise<void> {
     const { response } = methods[this.name];
     if (this.hasFinished) return;
     this.isMidMessage = true;
@@ -245,9 +245,9 @@ export class GrpcExchange implements ResponseStream<Response> {
       status = toEtcdError(error);
     }
     this.isHandlerRunning = false;
-    this.call.heldBytes = 0;
+    this.call.reservedMemoryBytes = 0;
     this.end(status);
-    if (this.isClosed) this.calls.onDone(this);
+    if (this.isClosed) this.callTracker.onDone(this);
   }
 
   private write(bytes: Uint8Array): void {
@@ -256,14 +256,14 @@ export class GrpcExchange implements ResponseStream<Response> {
     else this.sendQueue.send(bytes);
   }
 
-  private createQueue(): SendQueue {
+  private createSendQueue(): SendQueue {
     const { stream } = this;
     return new SendQueue({
       write: (chunk, _isLast, done) => void stream.write(chunk, done),
       sliceBytes: () =>
         Math.max(
           sliceBytesMin,
-          Math.min(sliceBytesMax, Math.floor(connectionSliceBudgetBytes / this.calls.callCount())),
+          Math.min(sliceBytesMax, Math.floor(connectionSliceBudgetBytes / this.callTracker.callCount())),
         ),
       onEmptied: () => (this.isEnded ? void stream.end() : this.wakeWriters()),
     });
@@ -294,6 +294,6 @@ export class GrpcExchange implements ResponseStream<Response> {
     this.isClosed = true;
     this.sendQueue?.clear();
     this.cancel();
-    if (!this.isHandlerRunning) this.calls.onDone(this);
+    if (!this.isHandlerRunning) this.callTracker.onDone(this);
   }
 }

@@ -10,7 +10,7 @@ import {
   type ServerHttp2Stream,
   type ServerOptions,
 } from 'node:http2';
-import type { ClientKind, Clock, SlotUsage } from '../../../base/env.js';
+import type { ClientKind, Clock, ConnectionSlotUsage } from '../../../base/env.js';
 import { clientAddress } from '../../../base/http.js';
 import { mebibyte } from '../../../base/settings.js';
 import { toPrincipal, type Principal } from '../../../server/api/caller.js';
@@ -159,7 +159,13 @@ export class GrpcServer {
   }
 
   /** Each call has its own credentials, so the connection belongs to a user if its last call or any open one does. */
-  private computeSlotUsage({ connection, principal, exchanges, slots, idleSinceMs }: ClientConnection): SlotUsage {
+  private computeSlotUsage({
+    connection,
+    principal,
+    exchanges,
+    slots,
+    idleSinceMs,
+  }: ClientConnection): ConnectionSlotUsage {
     const { clock, classifyClient = (): ClientKind => 'user' } = this.options;
     let client = classifyClient(slots.lastPrincipal ?? principal);
     for (const { call } of exchanges) {

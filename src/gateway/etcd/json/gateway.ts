@@ -99,13 +99,13 @@ export class JsonGateway {
     const result = await this.server.serveUnary(name, message ?? fromJson(methods[name].request, {}), call);
     assert(!(result instanceof ChunkedResponse), 'the JSON gateway accepts no response in parts');
     const { response } = methods[name];
-    if (call.heldBytes < largeResponseBytes) return jsonResponse(200, toJson(response, result));
+    if (call.reservedMemoryBytes < largeResponseBytes) return jsonResponse(200, toJson(response, result));
     const pause = (): Promise<void> => new Promise((resolve) => this.backend.env.timers.defer(resolve));
     return {
       status: 200,
       headers: responseHeaders,
       stream: stringifyInSlices(response, result, pause),
-      retainedBytes: call.heldBytes,
+      retainedBytes: call.reservedMemoryBytes,
     };
   }
 

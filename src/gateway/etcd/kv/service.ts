@@ -60,7 +60,7 @@ export class KvService {
       const result = await readRange(view, request, call.acceptsChunks ? bufferedResultBytesMax : Infinity);
       // Kubernetes watches from this revision, so it must be the one that was read.
       const header = context.buildHeader(latest.revision);
-      const isChunked = call.acceptsChunks && call.heldBytes >= bufferedResultBytesMax;
+      const isChunked = call.acceptsChunks && call.reservedMemoryBytes >= bufferedResultBytesMax;
       return isChunked
         ? buildChunkedResponse(header, request, result, view)
         : buildRangeResponse(header, request, result);

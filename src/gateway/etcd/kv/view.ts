@@ -163,7 +163,7 @@ export async function readLatest<T>(
       return await read(new ReadView(context, call, revision, true));
     } catch (error) {
       if (!(error instanceof CompactedDuringReadError)) throw error;
-      context.reserveBytes(call, -call.heldBytes);
+      context.reserveBytes(call, -call.reservedMemoryBytes);
     }
   }
 }

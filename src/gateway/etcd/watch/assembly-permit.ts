@@ -4,17 +4,17 @@
 
 import type { WatchTransport } from '../../backend.js';
 
-export interface RevisionCollector {
+export interface RevisionEventCollector {
   readonly transport: WatchTransport;
   /** Called when the permit has become free. */
   returnCredit(): void;
 }
 
 export class LargeRevisionPermit {
-  private holder: RevisionCollector | undefined;
-  private readonly waiters = new Set<RevisionCollector>();
+  private holder: RevisionEventCollector | undefined;
+  private readonly waiters = new Set<RevisionEventCollector>();
 
-  isHeldBy(assembler: RevisionCollector): boolean {
+  isHeldBy(assembler: RevisionEventCollector): boolean {
     return this.holder === assembler;
   }
 
@@ -23,14 +23,14 @@ export class LargeRevisionPermit {
   }
 
   /** Takes the permit, or else joins the wait queue and returns false. */
-  acquire(assembler: RevisionCollector): boolean {
+  acquire(assembler: RevisionEventCollector): boolean {
     this.holder ??= assembler;
     if (this.holder !== assembler) this.waiters.add(assembler);
     return this.holder === assembler;
   }
 
   /** Gives up the permit or the position in the queue. */
-  release(assembler: RevisionCollector): void {
+  release(assembler: RevisionEventCollector): void {
     this.waiters.delete(assembler);
     if (this.holder !== assembler) return;
     this.holder = undefined;

@@ -5,11 +5,11 @@ import type { Timers } from '../../../base/env.js';
 
 const createsPerTickMax = 256;
 
-export class CreateBudget {
+export class WatchCreationBudget {
   private readonly timers: Timers;
   /** Oldest first. A stream has at most one waiter, and there are none while the budget lasts. */
   private readonly waiters: (() => void)[] = [];
-  private used = 0;
+  private usedThisTickCount = 0;
 
   constructor(timers: Timers) {
     this.timers = timers;
@@ -17,15 +17,15 @@ export class CreateBudget {
 
   /** Returns `undefined` if a watch may be created now, and otherwise a promise that resolves when it may. */
   take(): Promise<void> | undefined {
-    if (this.used === createsPerTickMax) return new Promise((resolve) => this.waiters.push(resolve));
-    if (this.used++ === 0) this.timers.defer(() => this.refill());
+    if (this.usedThisTickCount === createsPerTickMax) return new Promise((resolve) => this.waiters.push(resolve));
+    if (this.usedThisTickCount++ === 0) this.timers.defer(() => this.refill());
     return undefined;
   }
 
   private refill(): void {
     const admitted = this.waiters.splice(0, createsPerTickMax);
-    this.used = admitted.length;
-    if (this.used > 0) this.timers.defer(() => this.refill());
+    this.usedThisTickCount = admitted.length;
+    if (this.usedThisTickCount > 0) this.timers.defer(() => this.refill());
     for (const admit of admitted) admit();
   }
 }

@@ -18,7 +18,7 @@ export interface EventGroup {
   /** The revision of the last event. */
   revision: Revision;
   /** The last revision continues in the next run. */
-  readonly more: boolean;
+  readonly isLastRevisionPartial: boolean;
   /** The number of watches that hold the run until its revision is complete. */
   refCount: number;
 }
@@ -34,8 +34,10 @@ export function groupEvents(frames: readonly WatchEvent[]): readonly EventGroup[
     if (frame.kind !== 'changes') continue;
     const { revision, more } = frame;
     let run = runs.at(-1);
-    if (run?.more !== more)
-      runs.push((run = { message: { events: [] }, sizeBytesMax: 0, revision, more, refCount: 0 }));
+    if (run?.isLastRevisionPartial !== more)
+      runs.push(
+        (run = { message: { events: [] }, sizeBytesMax: 0, revision, isLastRevisionPartial: more, refCount: 0 }),
+      );
     run.revision = revision;
     for (const change of frame.changes) {
       run.message.events.push(toEvent(change, revision));

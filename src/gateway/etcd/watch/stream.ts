@@ -12,7 +12,7 @@ import type { Message } from '../proto/schema.js';
 import type { ReceivedRequests } from '../request-queue.js';
 import type { EtcdCall, Handlers, ResponseStream } from '../service.js';
 import { LargeRevisionPermit } from './assembly-permit.js';
-import { CreateBudget } from './create-budget.js';
+import { WatchCreationBudget } from './create-budget.js';
 import { SharedReadBarrier } from './shared-barrier.js';
 import { Watcher, type WatcherOwner, type WatchResponse } from './watcher.js';
 
@@ -25,24 +25,28 @@ const progressRetryMsMax = 500;
  * A progress request examines every watch of its stream. A stream with more watches than this is limited to
  * one such request per event-loop tick.
  */
-const unthrottledWatchersMax = 64;
+const progressThrottleWatcherCount = 64;
 /** Silent watches are looked for this many times in each `etcd.progressMs`. */
 const checksPerProgressInterval = 5;
 
 /** What all watch streams of a node share. */
-interface SharedByStreams {
-  readonly permit: LargeRevisionPermit;
-  readonly barrier: SharedReadBarrier;
-  readonly createBudget: CreateBudget;
+interface SharedWatchResources {
+  readonly largeRevisionPermit: LargeRevisionPermit;
+  readonly readBarrier: SharedReadBarrier;
+  readonly watchCreationBudget: WatchCreationBudget;
 }
 
 export function watchService(context: EtcdContext): Handlers {
   const { clock, timers } = context.backend.env;
   // The barrier reveals nothing, so it needs no credentials. Each watch has its own access check.
-  const barrier = new SharedReadBarrier(clock, backendTimeoutMs, (timeoutMs) =>
+  const readBarrier = new SharedReadBarrier(clock, backendTimeoutMs, (timeoutMs) =>
     context.backend.readIndex({ principal: gatewayPrincipal, timeoutMs }),
   );
-  const shared = { permit: new LargeRevisionPermit(), barrier, createBudget: new CreateBudget(timers) };
+  const shared = {
+    largeRevisionPermit: new LargeRevisionPermit(),
+    readBarrier,
+    watchCreationBudget: new WatchCreationBudget(timers),
+  };
   return {
     'Watch.Watch': (requests, call, out) => new WatchStream(context, shared, call, out).serve(requests),
   };
@@ -51,16 +55,16 @@ export function watchService(context: EtcdContext): Handlers {
 class WatchStream implements WatcherOwner, WatchTransport {
   readonly transport: WatchTransport = this;
   readonly context: EtcdContext;
-  readonly permit: LargeRevisionPermit;
+  readonly largeRevisionPermit: LargeRevisionPermit;
   readonly call: EtcdCall;
   readonly responses: ResponseStream<WatchResponse>;
-  private readonly barrier: SharedReadBarrier;
-  private readonly createBudget: CreateBudget;
+  private readonly readBarrier: SharedReadBarrier;
+  private readonly watchCreationBudget: WatchCreationBudget;
   private readonly watchers = new Map<bigint, Watcher>();
   private readonly blockedWatchers = new Set<Watcher>();
-  private nextId = 0n;
+  private nextWatchId = 0n;
   /** A read barrier has passed that began after the requests of this batch had arrived. */
-  private confirmedBatch: number | undefined;
+  private lastBatchPastReadBarrier: number | undefined;
   /** Set while a progress request is unanswered (etcd#17507): the lowest revision that its response may name. */
   private pendingProgressRevision: Revision | undefined;
   private progressTimer: TimerHandle | undefined;
@@ -71,11 +75,11 @@ class WatchStream implements WatcherOwner, WatchTransport {
   private isEnded = false;
   private finishServing: (error?: Error) => void = () => undefined;
 
-  constructor(context: EtcdContext, shared: SharedByStreams, call: EtcdCall, out: ResponseStream<WatchResponse>) {
+  constructor(context: EtcdContext, shared: SharedWatchResources, call: EtcdCall, out: ResponseStream<WatchResponse>) {
     this.context = context;
-    this.permit = shared.permit;
-    this.barrier = shared.barrier;
-    this.createBudget = shared.createBudget;
+    this.largeRevisionPermit = shared.largeRevisionPermit;
+    this.readBarrier = shared.readBarrier;
+    this.watchCreationBudget = shared.watchCreationBudget;
     this.call = call;
     this.responses = out;
   }
@@ -91,7 +95,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
 
   /** The holder of the permit must complete its revision, or a stalled stream would block other streams. */
   get isWritable(): boolean {
-    return this.responses.isWritable || this.permit.isHeldOnTransport(this);
+    return this.responses.isWritable || this.largeRevisionPermit.isHeldOnTransport(this);
   }
 
   get isProgressPending(): boolean {
@@ -147,7 +151,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
     for await (const { create_request, cancel_request, progress_request } of requests) {
       if (!this.responses.isWritable) await this.responses.waitForDrain();
       if (this.isEnded) return;
-      if (create_request !== undefined) await this.create(create_request, requests.batchNumber);
+      if (create_request !== undefined) await this.createWatcher(create_request, requests.batchNumber);
       else if (cancel_request !== undefined) this.watchers.get(cancel_request.watch_id)?.cancel();
       else if (progress_request !== undefined) await this.requestProgress();
     }
@@ -155,7 +159,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
     this.endIfIdle();
   }
 
-  private async create(request: Message<'WatchCreateRequest'>, batch: number): Promise<void> {
+  private async createWatcher(request: Message<'WatchCreateRequest'>, batch: number): Promise<void> {
     const { context } = this;
     const { start_revision: start, watch_id: chosenId } = request;
     const span = parseSpan(request.key || '\0', request.range_end);
@@ -164,11 +168,11 @@ class WatchStream implements WatcherOwner, WatchTransport {
     if (chosenId !== 0n && this.watchers.has(chosenId))
       return this.rejectCreate('mvcc: duplicate watch ID provided on the WatchStream');
     // This node may lag, and "now" must include every write that has completed (etcd#20221).
-    if (batch !== this.confirmedBatch && (start === 0 || start - 1 > context.cluster().revision)) {
+    if (batch !== this.lastBatchPastReadBarrier && (start === 0 || start - 1 > context.cluster().revision)) {
       await this.readIndex();
-      this.confirmedBatch = batch;
+      this.lastBatchPastReadBarrier = batch;
     }
-    const admission = this.createBudget.take();
+    const admission = this.watchCreationBudget.take();
     if (admission !== undefined) await admission;
     if (this.isEnded) return;
     const applied = context.cluster().revision;
@@ -181,7 +185,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
 
   private async readIndex(): Promise<void> {
     try {
-      await this.barrier.wait();
+      await this.readBarrier.wait();
     } catch (error) {
       // The Go client gives up on "no leader", and resumes after any other UNAVAILABLE. It must resume if this
       // node is only overloaded or stopping, or if its token has expired.
@@ -191,8 +195,8 @@ class WatchStream implements WatcherOwner, WatchTransport {
   }
 
   private allocateWatchId(): bigint {
-    while (this.watchers.has(this.nextId)) this.nextId++;
-    return this.nextId++;
+    while (this.watchers.has(this.nextWatchId)) this.nextWatchId++;
+    return this.nextWatchId++;
   }
 
   private async requestProgress(): Promise<void> {
@@ -203,7 +207,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
     this.pendingProgressRevision = this.context.reportedRevision;
     this.respondToProgress();
     if (this.isProgressPending) for (const watcher of this.watchers.values()) watcher.releaseHeldEvents();
-    if (this.watchers.size > unthrottledWatchersMax) await this.nextTick();
+    if (this.watchers.size > progressThrottleWatcherCount) await this.nextTick();
   }
 
   private nextTick(): Promise<void> {

@@ -11,7 +11,7 @@ import type { EtcdContext } from '../context.js';
 import { etcdErrors, grpcCodes, toEtcdError, type EtcdError } from '../errors.js';
 import type { Message, MessageInit } from '../proto/schema.js';
 import type { EtcdCall, ResponseStream } from '../service.js';
-import type { RevisionCollector, LargeRevisionPermit } from './assembly-permit.js';
+import type { RevisionEventCollector, LargeRevisionPermit } from './assembly-permit.js';
 import { omitPrevious, splitIntoFragments, groupEvents, type EventGroup } from './events.js';
 
 export type WatchResponse = MessageInit<'WatchResponse'>;
@@ -22,7 +22,7 @@ export interface WatcherOwner {
   readonly call: EtcdCall;
   readonly responses: ResponseStream<WatchResponse>;
   readonly transport: WatchTransport;
-  readonly permit: LargeRevisionPermit;
+  readonly largeRevisionPermit: LargeRevisionPermit;
   readonly isProgressPending: boolean;
   /** Calls the watcher's `returnCredit` when the stream is writable again. */
   awaitWritable(watcher: Watcher): void;
@@ -56,7 +56,7 @@ const creditBytes = 16_384;
 const smallRevisionBytesMax = 131_072;
 const revisionBytesMax = 128 * 1_048_576;
 
-export class Watcher implements WatchListener, RevisionCollector {
+export class Watcher implements WatchListener, RevisionEventCollector {
   readonly id: bigint;
   readonly options: WatcherOptions;
   /** The time of the last response. */
@@ -165,18 +165,18 @@ export class Watcher implements WatchListener, RevisionCollector {
     const visible =
       this.compactedStartRevision === undefined ? frames : omitPrevious(frames, this.compactedStartRevision);
     for (const run of this.dropsAllEvents ? [] : groupEvents(visible)) {
-      if (!run.more && this.partialRevisionGroups.length === 0) {
+      if (!run.isLastRevisionPartial && this.partialRevisionGroups.length === 0) {
         this.unsentGroups.push(run);
         continue;
       }
-      this.sendUnsent();
+      this.flushUnsentGroups();
       this.collectEvents(run);
       if (this.partialRevisionBytes > revisionBytesMax)
         return this.cancel({ compact_revision: (this.partialRevisionGroups[0] ?? run).revision + 1 });
-      if (!run.more) this.sendEvents(this.takePartialRevision(), run.revision);
+      if (!run.isLastRevisionPartial) this.sendEvents(this.takePartialRevision(), run.revision);
     }
     if (hasMore) return;
-    this.sendUnsent();
+    this.flushUnsentGroups();
     this.returnCredit();
     owner.onDelivered();
   }
@@ -213,11 +213,11 @@ export class Watcher implements WatchListener, RevisionCollector {
    * and catch up from history later.
    */
   returnCredit(): void {
-    const { responses, permit } = this.owner;
+    const { responses, largeRevisionPermit } = this.owner;
     if (this.isClosed || this.unreturnedCreditBytes === 0) return;
-    if (!permit.isHeldBy(this)) {
+    if (!largeRevisionPermit.isHeldBy(this)) {
       if (!responses.isWritable) return this.owner.awaitWritable(this);
-      if (this.partialRevisionBytes > smallRevisionBytesMax && !permit.acquire(this)) return;
+      if (this.partialRevisionBytes > smallRevisionBytesMax && !largeRevisionPermit.acquire(this)) return;
     }
     const bytes = this.unreturnedCreditBytes;
     this.unreturnedCreditBytes = 0;
@@ -251,21 +251,21 @@ export class Watcher implements WatchListener, RevisionCollector {
     this.partialRevisionBytes += run.sizeBytesMax;
     if (run.refCount++ > 0) return;
     this.reservedBytes += run.sizeBytesMax;
-    this.owner.call.heldBytes += run.sizeBytesMax;
+    this.owner.call.reservedMemoryBytes += run.sizeBytesMax;
   }
 
   private takePartialRevision(): EventGroup[] {
     const { partialRevisionGroups } = this;
     for (const run of partialRevisionGroups) run.refCount--;
-    this.owner.call.heldBytes -= this.reservedBytes;
+    this.owner.call.reservedMemoryBytes -= this.reservedBytes;
     this.partialRevisionGroups = [];
     this.partialRevisionBytes = 0;
     this.reservedBytes = 0;
-    this.owner.permit.release(this);
+    this.owner.largeRevisionPermit.release(this);
     return partialRevisionGroups;
   }
 
-  private sendUnsent(): void {
+  private flushUnsentGroups(): void {
     const runs = this.unsentGroups;
     const last = runs.at(-1);
     if (last === undefined) return;

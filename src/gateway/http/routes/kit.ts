@@ -216,7 +216,7 @@ export const kitRoutes: readonly Route[] = [
     handle(context) {
       const { prefix, stream, after, limit } = context.parameters;
       const page = { stream: stream && decodeText(stream), after, limit };
-      return withKit(context, (kit, kv) => kit.getEvents(kv, decodeText(prefix), page));
+      return withKitAdmin(context, (kit, kv) => kit.getEvents(kv, decodeText(prefix), page));
     },
   }),
   defineRoute({
@@ -229,7 +229,7 @@ export const kitRoutes: readonly Route[] = [
     handle(context) {
       const { prefix, after, limit } = context.parameters;
       const page = { after: after && decodeText(after), limit };
-      return withKit(context, (kit, kv) => kit.getSchedules(kv, decodeText(prefix), page));
+      return withKitAdmin(context, (kit, kv) => kit.getSchedules(kv, decodeText(prefix), page));
     },
   }),
   defineRoute({
@@ -244,7 +244,8 @@ export const kitRoutes: readonly Route[] = [
         schema: openApiComponent('FollowerList', z.object({ followers: z.array(followerSchema) })),
       },
     },
-    handle: (context) => withKit(context, (kit, kv) => kit.getFollowers(kv, decodeText(context.parameters.prefix))),
+    handle: (context) =>
+      withKitAdmin(context, (kit, kv) => kit.getFollowers(kv, decodeText(context.parameters.prefix))),
   }),
   defineRoute({
     method: 'POST',
@@ -257,7 +258,7 @@ export const kitRoutes: readonly Route[] = [
       200: doneResponse,
       409: { description: 'The log consumer is not blocked by the event with this id.' },
     },
-    handle: (context) => withKit(context, (kit, kv) => kit.skipBlockedEvent(kv, context.jsonBody)),
+    handle: (context) => withKitAdmin(context, (kit, kv) => kit.skipBlockedEvent(kv, context.jsonBody)),
   }),
   defineRoute({
     method: 'GET',
@@ -270,7 +271,7 @@ export const kitRoutes: readonly Route[] = [
     responses: { 200: { description: 'The tasks.', schema: taskListSchema } },
     handle(context) {
       const given = context.parameters;
-      return withKit(context, (kit, kv) => kit.getTasks(kv, decodeText(given.prefix), given));
+      return withKitAdmin(context, (kit, kv) => kit.getTasks(kv, decodeText(given.prefix), given));
     },
   }),
   defineRoute({
@@ -291,7 +292,7 @@ export const kitRoutes: readonly Route[] = [
     },
     handle(context) {
       const given = context.parameters;
-      return withKit(context, (kit, kv) =>
+      return withKitAdmin(context, (kit, kv) =>
         kit.getTask(kv, decodeText(given.prefix), decodeText(given.id), { charactersMax: given.charactersMax }),
       );
     },
@@ -309,7 +310,7 @@ export const kitRoutes: readonly Route[] = [
         description: 'The task does not exist, its state does not allow this, or the request needs steps.',
       },
     },
-    handle: (context) => withKit(context, (kit, kv) => kit.applyTaskAction(kv, context.jsonBody)),
+    handle: (context) => withKitAdmin(context, (kit, kv) => kit.applyTaskAction(kv, context.jsonBody)),
   }),
   defineRoute({
     method: 'GET',
@@ -325,7 +326,7 @@ export const kitRoutes: readonly Route[] = [
     handle(context) {
       const given = context.parameters;
       const page = { after: given.after === undefined ? undefined : decodeText(given.after), limit: given.limit };
-      return withKit(context, (kit, kv) => kit.getDeadLetters(kv, decodeText(given.prefix), page));
+      return withKitAdmin(context, (kit, kv) => kit.getDeadLetters(kv, decodeText(given.prefix), page));
     },
   }),
   defineRoute({
@@ -337,7 +338,7 @@ export const kitRoutes: readonly Route[] = [
     parameters: {},
     body: { bytesMax: bodyBytesMax, schema: deadLetterRequestSchema },
     responses: { 200: { description: 'What was changed.', schema: deadLetterChangesSchema } },
-    handle: (context) => withKit(context, (kit, kv) => kit.retryOrDiscardDeadLetters(kv, context.jsonBody)),
+    handle: (context) => withKitAdmin(context, (kit, kv) => kit.retryOrDiscardDeadLetters(kv, context.jsonBody)),
   }),
   defineRoute({
     method: 'GET',
@@ -347,11 +348,11 @@ export const kitRoutes: readonly Route[] = [
     description: 'Reads at most 1,000 keys or 4 MiB below the prefix.',
     parameters: { prefix: prefixSchema },
     responses: { 200: { description: 'The instances.', schema: instanceListSchema } },
-    handle: (context) => withKit(context, (kit, kv) => kit.getServices(kv, decodeText(context.parameters.prefix))),
+    handle: (context) => withKitAdmin(context, (kit, kv) => kit.getServices(kv, decodeText(context.parameters.prefix))),
   }),
 ];
 
-async function withKit(
+async function withKitAdmin(
   context: RouteContext,
   use: (kit: typeof Kit, kv: KvorumClient) => Promise<object>,
 ): Promise<Reply> {

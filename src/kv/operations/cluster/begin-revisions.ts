@@ -1,9 +1,9 @@
 // The operation that moves an empty store from revision 0 to revision 1 without writing a key.
 
-import type { BeginRevisionsOperation } from '../../commands.js';
+import type { EnsureNonzeroRevisionOperation } from '../../commands.js';
 import type { OperationRule } from '../rule.js';
 
-export const beginRevisions: OperationRule<BeginRevisionsOperation> = {
+export const beginRevisions: OperationRule<EnsureNonzeroRevisionOperation> = {
   growsStore: () => false,
   endsSession: false,
   cachesResult: true,

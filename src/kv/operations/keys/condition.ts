@@ -2,15 +2,15 @@
 
 import { assertNever } from '../../../base/assert.js';
 import type { Condition } from '../../commands.js';
-import type { KeyHead } from '../../records/schema.js';
+import type { LatestKeyMeta } from '../../records/schema.js';
 
 /** Returns `head`, a key's latest state, unless it is a tombstone. */
-export function liveHead(head: KeyHead | undefined): KeyHead | undefined {
+export function latestMetaIfLive(head: LatestKeyMeta | undefined): LatestKeyMeta | undefined {
   return head === undefined || head.deleted ? undefined : head;
 }
 
 /** `existing` is the key's head, or `undefined` if the key does not exist. */
-export function conditionHolds(condition: Condition | undefined, existing: KeyHead | undefined): boolean {
+export function conditionHolds(condition: Condition | undefined, existing: LatestKeyMeta | undefined): boolean {
   if (condition === undefined) return true;
   switch (condition.kind) {
     case 'modRevision':

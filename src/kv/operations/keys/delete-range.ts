@@ -29,7 +29,7 @@ export const deleteRange: OperationRule<DeleteRangeOperation> = {
     const { foundKeys, isTooLarge } = context.prefetch;
     if (isTooLarge) return txn.buildResult('TOO_LARGE', foundKeys.length);
     const next = bulk === true ? foundKeys.slice(txn.writeCount, txn.writeCount + bulkKeysPerTickMax) : foundKeys;
-    for (const { key, head } of next) txn.delete(key, head);
+    for (const { key, latestMeta } of next) txn.delete(key, latestMeta);
     return txn.writeCount < foundKeys.length ? undefined : txn.buildResult('OK', txn.writeCount);
   },
 };

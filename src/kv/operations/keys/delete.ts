@@ -2,7 +2,7 @@
 
 import type { DeleteOperation } from '../../commands.js';
 import type { OperationRule } from '../rule.js';
-import { liveHead, conditionHolds } from './condition.js';
+import { latestMetaIfLive, conditionHolds } from './condition.js';
 
 export const deleteKey: OperationRule<DeleteOperation> = {
   growsStore: () => false,
@@ -14,7 +14,7 @@ export const deleteKey: OperationRule<DeleteOperation> = {
   },
 
   apply({ memtables, txn }, _run, { key, condition }) {
-    const existing = liveHead(memtables.head(key));
+    const existing = latestMetaIfLive(memtables.latestMeta(key));
     if (!conditionHolds(condition, existing)) return txn.buildResult('CONFLICT', 0);
     if (existing !== undefined) txn.delete(key, existing);
     return txn.buildResult('OK', txn.writeCount);

@@ -3,7 +3,7 @@
 import { kvLimits, type PutOperation } from '../../commands.js';
 import { createAttachCheck } from '../lease-access.js';
 import type { OperationRule } from '../rule.js';
-import { liveHead, conditionHolds } from './condition.js';
+import { latestMetaIfLive, conditionHolds } from './condition.js';
 
 export const put: OperationRule<PutOperation> = {
   growsStore: () => true,
@@ -24,13 +24,13 @@ export const put: OperationRule<PutOperation> = {
     if (key.length > kvLimits.keyBytesMax || value.length > kvLimits.largeValueBytesMax) {
       return txn.buildResult('TOO_LARGE', 0);
     }
-    const previous = memtables.head(key);
-    if (!conditionHolds(condition, liveHead(previous))) return txn.buildResult('CONFLICT', 0);
+    const previous = memtables.latestMeta(key);
+    if (!conditionHolds(condition, latestMetaIfLive(previous))) return txn.buildResult('CONFLICT', 0);
     const rejection =
       leaseId === 0 ? undefined : createAttachCheck(tables).checkAttach(leaseId, key, context.principal);
     if (rejection !== undefined) return txn.buildResult(rejection, 0);
     if (keepValue || keepLease) {
-      const existing = liveHead(previous);
+      const existing = latestMetaIfLive(previous);
       if (existing === undefined) return txn.buildResult('INVALID_ARGUMENT', 0);
       const written = keepValue ? memtables.readVersion(key, existing.modRevision, existing.sub).value : value;
       txn.put(key, written, previous, keepLease ? existing.leaseId : leaseId);

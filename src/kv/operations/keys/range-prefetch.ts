@@ -5,7 +5,7 @@
 
 import { kvLimits, type KeySpan, type Revision } from '../../commands.js';
 import type { CommandLevels } from '../../format-level.js';
-import type { KeyWithHead, FetchPin, Memtables } from '../../memtables.js';
+import type { KeyWithLatestMeta, FetchPin, Memtables } from '../../memtables.js';
 import { liveRange, tombstoneRange } from '../../records/schema.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
 import type { Prefetch } from '../prefetch.js';
@@ -52,7 +52,7 @@ export class RangePrefetch implements Prefetch {
   private keyBytes = 0;
   private isOverLimit = false;
   /** The live keys and any requested tombstones, in order. Holds at most one more than the limit. */
-  readonly foundKeys: KeyWithHead[] = [];
+  readonly foundKeys: KeyWithLatestMeta[] = [];
 
   constructor(memtables: Memtables, range: KeySpan, plan: RangePrefetchOptions = {}) {
     this.memtables = memtables;
@@ -117,10 +117,10 @@ export class RangePrefetch implements Prefetch {
   }
 
   /** Adds candidates, given in scan order, until the limit is exceeded. */
-  private addRecords(candidates: readonly KeyWithHead[]): void {
+  private addRecords(candidates: readonly KeyWithLatestMeta[]): void {
     const { deletedAfter = Infinity } = this;
     for (const candidate of candidates) {
-      if (candidate.head.deleted && candidate.head.modRevision <= deletedAfter) continue;
+      if (candidate.latestMeta.deleted && candidate.latestMeta.modRevision <= deletedAfter) continue;
       this.foundKeys.push(candidate);
       this.keyBytes += candidate.key.length;
       if (this.foundKeys.length > this.keysMax || this.keyBytes > this.bytesMax) {

@@ -4,7 +4,7 @@
 import { assert } from '../../../base/assert.js';
 import type { ByteString } from '../../../base/bytes.js';
 import type { Lease } from '../../tables/leases.js';
-import { liveHead } from '../keys/condition.js';
+import { latestMetaIfLive } from '../keys/condition.js';
 import type { Prefetch, PendingFetch } from '../prefetch.js';
 import type { OperationState } from '../rule.js';
 
@@ -33,7 +33,7 @@ export class LeaseDeletion implements Prefetch {
         for (const { id } of this.leases) tables.leases.remove(id);
         return true;
       }
-      const existing = liveHead(memtables.head(key));
+      const existing = latestMetaIfLive(memtables.latestMeta(key));
       assert(existing !== undefined, 'the lease table lists a key that is missing from the store');
       txn.delete(key, existing);
       this.deletedCount++;

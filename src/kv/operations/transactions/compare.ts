@@ -4,12 +4,12 @@
 import { assertNever } from '../../../base/assert.js';
 import { asBuffer } from '../../../base/bytes.js';
 import type { CompareNumber, CompareValue, CompareOperator } from '../../commands.js';
-import type { KeyHead } from '../../records/schema.js';
+import type { LatestKeyMeta } from '../../records/schema.js';
 
 /** `existing` is `undefined` for a missing key. */
 export function numberCompareHolds(
   { kind, relation, number }: CompareNumber,
-  existing: Pick<KeyHead, CompareNumber['kind']> | undefined,
+  existing: Pick<LatestKeyMeta, CompareNumber['kind']> | undefined,
 ): boolean {
   return satisfiesRelation(relation, (existing === undefined ? 0 : existing[kind]) - number);
 }

@@ -19,11 +19,11 @@ import {
   type Revision,
   type TransactionOperation,
 } from '../../commands.js';
-import type { KeyWithHead, Memtables } from '../../memtables.js';
-import type { KeyHead } from '../../records/schema.js';
+import type { KeyWithLatestMeta, Memtables } from '../../memtables.js';
+import type { LatestKeyMeta } from '../../records/schema.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
 import type { LeaseRejection, LeaseTable } from '../../tables/leases.js';
-import { liveHead } from '../keys/condition.js';
+import { latestMetaIfLive } from '../keys/condition.js';
 import { RangePrefetch, type BulkLimits, type RangePrefetchOptions } from '../keys/range-prefetch.js';
 import type { Prefetch, PendingFetch } from '../prefetch.js';
 import { numberCompareHolds, valueCompareHolds } from './compare.js';
@@ -209,10 +209,10 @@ export class TransactionPlan implements Prefetch {
     if (compare.kind === 'unchanged') return yield* this.isUnchanged(compare);
     const { of } = compare;
     if (!isSpan(of)) {
-      const head = liveHead(yield* this.loadHead(of));
-      if (compare.kind !== 'value') return numberCompareHolds(compare, head);
-      if (head === undefined) return false;
-      return valueCompareHolds(compare, yield* this.loadValue({ key: of, head, version: undefined }));
+      const latestMeta = latestMetaIfLive(yield* this.loadLatestMeta(of));
+      if (compare.kind !== 'value') return numberCompareHolds(compare, latestMeta);
+      if (latestMeta === undefined) return false;
+      return valueCompareHolds(compare, yield* this.loadValue({ key: of, latestMeta, version: undefined }));
     }
     const { foundKeys } = yield* this.loadWholeSpan(of);
     if (foundKeys.length === 0) return compare.kind !== 'value' && numberCompareHolds(compare, undefined);
@@ -221,7 +221,7 @@ export class TransactionPlan implements Prefetch {
       const holds =
         compare.kind === 'value'
           ? valueCompareHolds(compare, yield* this.loadValue(candidate))
-          : numberCompareHolds(compare, candidate.head);
+          : numberCompareHolds(compare, candidate.latestMeta);
       if (!holds) return false;
     }
     return true;
@@ -230,7 +230,7 @@ export class TransactionPlan implements Prefetch {
   private *planStep(step: LeafStep): Generator<PendingFetch, void, void> {
     switch (step.kind) {
       case 'put':
-        if (step.keepValue === true || step.keepLease === true) return yield* this.planPutKeepingFields(step);
+        if (step.keepValue === true || step.keepLease === true) return yield* this.planPutKeepingValueOrLease(step);
         this.keyCounter.countKey(step.key);
         this.planLeaseAttachment(step.key, step.leaseId);
         this.writes.push(step);
@@ -266,7 +266,7 @@ export class TransactionPlan implements Prefetch {
           this.readRejection ??= { code: 'COMPACTED', stepIndex: this.stepCount };
         return;
       case 'get': {
-        const head = liveHead(yield* this.loadHead(step.key));
+        const head = latestMetaIfLive(yield* this.loadLatestMeta(step.key));
         this.keyCounter.countReturnedEntries(1);
         this.bytesRead += this.putBytesByKey.get(step.key) ?? step.key.length + (head?.valueBytes ?? 0);
         return;
@@ -289,29 +289,30 @@ export class TransactionPlan implements Prefetch {
   }
 
   /** Plans a put that keeps the key's value, its lease or both. */
-  private *planPutKeepingFields(step: PutOperation): Generator<PendingFetch, void, void> {
+  private *planPutKeepingValueOrLease(step: PutOperation): Generator<PendingFetch, void, void> {
     const { key } = step;
-    const head = liveHead(yield* this.loadHead(key));
-    if (head === undefined) {
+    const latestMeta = latestMetaIfLive(yield* this.loadLatestMeta(key));
+    if (latestMeta === undefined) {
       this.writeRejection = { code: 'INVALID_ARGUMENT', stepIndex: this.stepCount };
       return;
     }
     this.planLeaseAttachment(key, step.leaseId);
-    const value = step.keepValue === true ? yield* this.loadValue({ key, head, version: undefined }) : step.value;
-    this.writes.push({ key, value, leaseId: step.keepLease === true ? head.leaseId : (step.leaseId ?? 0) });
+    const value = step.keepValue === true ? yield* this.loadValue({ key, latestMeta, version: undefined }) : step.value;
+    this.writes.push({ key, value, leaseId: step.keepLease === true ? latestMeta.leaseId : (step.leaseId ?? 0) });
     this.putBytesByKey.set(key, key.length + value.length);
   }
 
   private *mutate(step: MutateStep): Generator<PendingFetch, void, void> {
     const { key } = step;
-    const head = liveHead(yield* this.loadHead(key));
-    const before = head === undefined ? undefined : yield* this.loadValue({ key, head, version: undefined });
+    const latestMeta = latestMetaIfLive(yield* this.loadLatestMeta(key));
+    const before =
+      latestMeta === undefined ? undefined : yield* this.loadValue({ key, latestMeta, version: undefined });
     const value = applyMutation(step, before);
     if (value === undefined) {
       this.writeRejection = { code: 'INVALID_ARGUMENT', stepIndex: this.stepCount };
       return;
     }
-    this.writes.push({ key, value, leaseId: head?.leaseId ?? 0 });
+    this.writes.push({ key, value, leaseId: latestMeta?.leaseId ?? 0 });
     this.putBytesByKey.set(key, key.length + value.length);
     // The response includes the new value.
     this.keyCounter.countReturnedEntries(1);
@@ -332,7 +333,8 @@ export class TransactionPlan implements Prefetch {
       if (sequential === undefined) {
         writes.push(write);
         yield* this.yieldIfTickBudgetSpent();
-        const isNothing = value === undefined && (deleted.has(key) || liveHead(this.memtables.head(key)) === undefined);
+        const isNothing =
+          value === undefined && (deleted.has(key) || latestMetaIfLive(this.memtables.latestMeta(key)) === undefined);
         if (value === undefined) deleted.add(key);
         if (!isNothing) sub++;
         continue;
@@ -340,7 +342,7 @@ export class TransactionPlan implements Prefetch {
       const generated = sequentialKey(sequential.prefix, this.newestRevision + 1, sub++);
       yield* this.yieldIfTickBudgetSpent();
       // A client has already written this future key explicitly.
-      if (liveHead(this.memtables.head(generated)) !== undefined) {
+      if (latestMetaIfLive(this.memtables.latestMeta(generated)) !== undefined) {
         this.writeRejection ??= { code: 'INVALID_ARGUMENT', stepIndex: sequential.stepIndex };
       }
       writes.push({ key: generated, value: sequential.value, leaseId: sequential.leaseId });
@@ -355,8 +357,8 @@ export class TransactionPlan implements Prefetch {
     const keysMax = Math.min(step.limit + deleted.length, kvLimits.commandKeysMax);
     const { foundKeys } = yield* this.load(step, { keysMax, reverse: step.reverse });
     this.keyCounter.countReturnedEntries(Math.min(step.limit, foundKeys.length + own.length));
-    for (const { key, head } of foundKeys.slice(0, keysMax)) {
-      this.bytesRead += key.length + (step.keysOnly ? 0 : head.valueBytes);
+    for (const { key, latestMeta } of foundKeys.slice(0, keysMax)) {
+      this.bytesRead += key.length + (step.keysOnly ? 0 : latestMeta.valueBytes);
     }
     for (const { key, value } of own) {
       this.keyCounter.countKey(key);
@@ -364,10 +366,10 @@ export class TransactionPlan implements Prefetch {
     }
   }
 
-  private *loadHead(key: ByteString): Generator<PendingFetch, KeyHead | undefined, void> {
+  private *loadLatestMeta(key: ByteString): Generator<PendingFetch, LatestKeyMeta | undefined, void> {
     this.keyCounter.countKey(key);
     yield* this.yieldIfTickBudgetSpent();
-    return this.memtables.head(key);
+    return this.memtables.latestMeta(key);
   }
 
   /** Called before each store lookup. Yields when the tick's budget is used up, or a lookup has waited for the disk. */
@@ -413,10 +415,10 @@ export class TransactionPlan implements Prefetch {
     this.close();
   }
 
-  private *loadValue({ key, head, version }: KeyWithHead): Generator<PendingFetch, Uint8Array, void> {
-    this.bytesRead += head.valueBytes;
+  private *loadValue({ key, latestMeta, version }: KeyWithLatestMeta): Generator<PendingFetch, Uint8Array, void> {
+    this.bytesRead += latestMeta.valueBytes;
     yield* this.yieldIfTickBudgetSpent();
-    return (version ?? this.memtables.readVersion(key, head.modRevision, head.sub)).value;
+    return (version ?? this.memtables.readVersion(key, latestMeta.modRevision, latestMeta.sub)).value;
   }
 
   /** Checks the span's keys and tombstones if there are few, and otherwise the writes after `since`. */
@@ -426,7 +428,7 @@ export class TransactionPlan implements Prefetch {
     const limits = { keysMax: kvLimits.transactionSinceMax, deletedAfter: this.compactedRevision };
     const load = new RangePrefetch(this.memtables, of, limits);
     yield* this.runPrefetch(load);
-    if (!load.isTooLarge) return !load.foundKeys.some(({ head }) => head.modRevision > since);
+    if (!load.isTooLarge) return !load.foundKeys.some(({ latestMeta }) => latestMeta.modRevision > since);
     if (this.recentWrites === undefined) {
       const since = Math.max(oldestSinceRevision(this.operation), this.compactedRevision);
       this.recentWrites = new RecentWrites(this.memtables, since, this.newestRevision);

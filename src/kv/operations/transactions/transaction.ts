@@ -3,7 +3,7 @@
 
 import { assert } from '../../../base/assert.js';
 import type { TransactionOperation } from '../../commands.js';
-import { liveHead } from '../keys/condition.js';
+import { latestMetaIfLive } from '../keys/condition.js';
 import { bulkLimitsForLevel } from '../keys/range-prefetch.js';
 import { createAttachCheck } from '../lease-access.js';
 import type { OperationRule } from '../rule.js';
@@ -46,8 +46,8 @@ export const transaction: OperationRule<TransactionOperation> = {
       const write = plan.nextWrite();
       if (write === undefined) return txn.buildResult('OK', txn.writeCount, plan.path);
       const { key, value, leaseId = 0 } = write;
-      const previous = memtables.head(key);
-      const existing = liveHead(previous);
+      const previous = memtables.latestMeta(key);
+      const existing = latestMetaIfLive(previous);
       if (value !== undefined) txn.put(key, value, previous, leaseId);
       else if (existing !== undefined) txn.delete(key, existing);
     }

@@ -15,7 +15,7 @@ import {
   reportedVersion,
   valueWritten,
 } from './known-versions.js';
-import { RevisionSpace } from './revision-space.js';
+import { ReportedRevisionIndex } from './revision-space.js';
 import type { StoreTimeline } from './timeline.js';
 import { checkVersionCount } from './version-count.js';
 import type { Violations } from '../violations.js';
@@ -83,7 +83,7 @@ export class UniqueRevisionChecker {
  */
 export function checkExactlyOnce(operations: readonly HistoryOperation[]): Finding[] {
   const findings = new Findings();
-  const space = new RevisionSpace(operations);
+  const space = new ReportedRevisionIndex(operations);
   const perKey = collectEvidencePerKey(operations);
   checkUniqueRevisions(perKey, findings);
   for (const evidence of perKey) {
@@ -100,10 +100,15 @@ function checkUniqueRevisions(perKey: readonly KeyEvidence[], findings: Findings
     const reported = reportedVersion(operation);
     if (reported === undefined) continue;
     const other = owners.get(reported.revision);
-    if (other === undefined || reported.isWrittenBySource) owners.set(reported.revision, reported);
-    if (other === undefined || other.source === operation) continue;
-    if ((reported.isWrittenBySource && other.isWrittenBySource) || operation.k !== other.source.k) {
-      findings.add('revisionSequence', 'this write has the same revision as another write', operation, other.source);
+    if (other === undefined || reported.isWrittenByReporter) owners.set(reported.revision, reported);
+    if (other === undefined || other.revisionReportedBy === operation) continue;
+    if ((reported.isWrittenByReporter && other.isWrittenByReporter) || operation.k !== other.revisionReportedBy.k) {
+      findings.add(
+        'revisionSequence',
+        'this write has the same revision as another write',
+        operation,
+        other.revisionReportedBy,
+      );
     }
   }
 }
@@ -128,7 +133,7 @@ function checkValuesWrittenOnce({ operations }: KeyEvidence, findings: Findings)
     if (other === undefined) versionByValue.set(reported.value, reported);
     else if (other.revision !== reported.revision) {
       const reason = `this write was applied twice: its value appears at revisions ${other.revision} and ${reported.revision}`;
-      const evidence = [other.source, operation].filter((source) => source !== writer);
+      const evidence = [other.revisionReportedBy, operation].filter((source) => source !== writer);
       findings.add('appliedTwice', reason, writer, ...evidence);
     }
   }

@@ -13,11 +13,11 @@ export interface KnownVersion {
   /** The version number; `undefined` if no response reported it. */
   readonly version: number | undefined;
   /** The operation that reported `version`. */
-  readonly versionSource: HistoryOperation;
+  readonly versionReportedBy: HistoryOperation;
   /** The operation that reported this revision. */
-  readonly source: HistoryOperation;
-  /** True if `source` wrote this version, false if it only read it. */
-  readonly isWrittenBySource: boolean;
+  readonly revisionReportedBy: HistoryOperation;
+  /** True if `revisionReportedBy` wrote this version, false if it only read it. */
+  readonly isWrittenByReporter: boolean;
 }
 
 export interface KeyEvidence {
@@ -76,28 +76,39 @@ function collectEvidence(key: string, operations: readonly HistoryOperation[]): 
  * version number. A second writer has already been recorded as a contradiction.
  */
 function mergeVersionReports(known: KnownVersion, reported: KnownVersion): KnownVersion {
-  const { version, versionSource } = known.version === undefined ? reported : known;
-  return { ...(reported.isWrittenBySource && !known.isWrittenBySource ? reported : known), version, versionSource };
+  const { version, versionReportedBy } = known.version === undefined ? reported : known;
+  return {
+    ...(reported.isWrittenByReporter && !known.isWrittenByReporter ? reported : known),
+    version,
+    versionReportedBy,
+  };
 }
 
 /** The version that the operation wrote or read, if its response reports one. */
-export function reportedVersion(source: HistoryOperation): KnownVersion | undefined {
-  const { op, out } = source;
+export function reportedVersion(revisionReportedBy: HistoryOperation): KnownVersion | undefined {
+  const { op, out } = revisionReportedBy;
   const { rev, mod, ver } = out;
-  if (didCreateRevision(source) && rev !== undefined) {
-    const value = op === 'delete' ? null : (source.v ?? null);
+  if (didCreateRevision(revisionReportedBy) && rev !== undefined) {
+    const value = op === 'delete' ? null : (revisionReportedBy.v ?? null);
     return {
       revision: rev,
       value,
       version: value === null ? undefined : ver,
-      versionSource: source,
-      source,
-      isWrittenBySource: true,
+      versionReportedBy: revisionReportedBy,
+      revisionReportedBy,
+      isWrittenByReporter: true,
     };
   }
-  const found = valueRead(source);
+  const found = valueRead(revisionReportedBy);
   if (found === undefined || found === null || mod === undefined) return undefined;
-  return { revision: mod, value: found, version: ver, versionSource: source, source, isWrittenBySource: false };
+  return {
+    revision: mod,
+    value: found,
+    version: ver,
+    versionReportedBy: revisionReportedBy,
+    revisionReportedBy,
+    isWrittenByReporter: false,
+  };
 }
 
 /** The value that the operation read: null if the key was absent, `undefined` if not reported. */
@@ -137,5 +148,5 @@ export function countVersions({ versions }: KeyEvidence, revision: number): numb
 
 function areConflicting(a: KnownVersion, b: KnownVersion): boolean {
   const sameVersion = a.version === undefined || b.version === undefined || a.version === b.version;
-  return a.value !== b.value || !sameVersion || (a.isWrittenBySource && b.isWrittenBySource);
+  return a.value !== b.value || !sameVersion || (a.isWrittenByReporter && b.isWrittenByReporter);
 }

@@ -19,7 +19,7 @@ export function checkLeases(
   violations: Violations,
 ): number {
   const timeline = new StoreTimeline(facts);
-  const byToken = new Map(holdings.map((holding) => [holding.token, holding]));
+  const byToken = new Map(holdings.map((holding) => [holding.fencingToken, holding]));
   const holderAt = (revision: number): number | undefined =>
     timeline.versionAt(leaseKeys.lock, revision)?.createRevision;
   const writesTo = (wanted: string): FencedWrite[] =>
@@ -31,7 +31,7 @@ export function checkLeases(
     return [{ holding, validUntilNs: holding.aliveUntilUs * 1_000, lostAtNs }];
   });
   for (const { holding, earlyMs } of findPrematureLockLosses(tenures)) {
-    const message = `the holder of fencing token ${holding.token} lost the lock ${earlyMs} ms before its lease expired by the holder's clock`;
+    const message = `the holder of fencing token ${holding.fencingToken} lost the lock ${earlyMs} ms before its lease expired by the holder's clock`;
     violations.add('leaseEndedEarly', holding.name, message);
   }
   for (const { revision, token, holderToken } of findStaleWrites(writesTo(leaseKeys.guarded), holderAt)) {

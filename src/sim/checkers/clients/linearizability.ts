@@ -11,7 +11,7 @@ import { KvorumError } from '../../../base/errors.js';
 import { compareTimes, type HistoryOperation } from '../../history/file.js';
 import { explainViolation } from '../search/explanation.js';
 import { searchLinearization } from '../search/linearization-search.js';
-import { type KeyWithPinnedDelete, deletePlacements, isMultiKeyDelete } from './multi-key-deletes.js';
+import { type KeyWithPinnedDelete, keysPerCandidateDeleteTime, isMultiKeyDelete } from './multi-key-deletes.js';
 import { absentValueId, noValueId, pruneRegister, type Register, buildRegister } from './register-model.js';
 import { SearchBudget, type SearchLimits } from '../search/search-budget.js';
 import { findSmallestViolation } from '../search/smallest-violation.js';
@@ -78,7 +78,7 @@ function checkMultiKeyDelete(
 ): LinearizabilityResult {
   const key = deletion.k;
   const refuted: KeyWithPinnedDelete[] = [];
-  for (const keys of deletePlacements(deletion, ofKeys)) {
+  for (const keys of keysPerCandidateDeleteTime(deletion, ofKeys)) {
     const wrong = keys.find(({ operations }) => {
       budget.refundAllConfigurations();
       return checkRegister(buildRegister(operations), budget).kind !== 'linearizable';

@@ -3,7 +3,7 @@
 // Also checks that log base <= durably applied <= applied <= committed <= last index, so the log is compacted
 // only up to what the store holds durably (§5.1).
 
-import { isRebuilt, type RaftObservation, type RaftChecker } from '../raft/node-view.js';
+import { wasRepairedSince, type RaftObservation, type RaftChecker } from '../raft/node-view.js';
 import type { Violations } from '../violations.js';
 
 export class MonotonicChecker implements RaftChecker {
@@ -44,7 +44,7 @@ export class MonotonicChecker implements RaftChecker {
 
   private checkRestart(now: RaftObservation, earlier: RaftObservation): void {
     // A member that was repaired after disk corruption may have lost its store as well as its log.
-    if (now.stateMachine === undefined || isRebuilt(now, earlier)) return;
+    if (now.stateMachine === undefined || wasRepairedSince(now, earlier)) return;
     const appliedIndex = now.stateMachine.appliedIndex;
     if (appliedIndex >= earlier.durableAppliedIndex) return;
     const message = `restarted with appliedIndex ${appliedIndex}, although index ${earlier.durableAppliedIndex} was durably applied before`;

@@ -23,7 +23,7 @@ export function isMultiKeyDelete({ op, keys, out }: HistoryOperation): boolean {
 }
 
 /** Yields, for each candidate instant of the delete, its keys with the delete fixed there. */
-export function* deletePlacements(
+export function* keysPerCandidateDeleteTime(
   deletion: HistoryOperation,
   byKey: OperationsByKey,
 ): Generator<KeyWithPinnedDelete[]> {

@@ -6,15 +6,15 @@ import { countBelow } from '../../../base/collections.js';
 import type { HistoryOperation } from '../../history/file.js';
 import { didCreateRevision, reportedVersion } from './known-versions.js';
 
-export class RevisionSpace {
+export class ReportedRevisionIndex {
   /** Ascending, without duplicates. */
   private readonly reportedRevisions: readonly number[];
   /** Ascending return times. `highest[i]` is the highest revision reported up to `returnTimes[i]`. */
   private readonly returnTimes: readonly number[];
-  private readonly highestRevisions: readonly number[];
+  private readonly highestRevisionByReturn: readonly number[];
   /** Ascending call times. `lowest[i]` is the lowest store revision seen by calls from `callTimes[i]` on. */
   private readonly callTimes: readonly number[];
-  private readonly lowestRevisions: readonly number[];
+  private readonly lowestRevisionFromCall: readonly number[];
 
   constructor(operations: readonly HistoryOperation[]) {
     const taken = new Set<number>();
@@ -38,10 +38,10 @@ export class RevisionSpace {
     responses.sort((a, b) => a.ret - b.ret);
     this.returnTimes = responses.map(({ ret }) => ret);
     let highest = 0;
-    this.highestRevisions = responses.map(({ revision }) => (highest = Math.max(highest, revision)));
+    this.highestRevisionByReturn = responses.map(({ revision }) => (highest = Math.max(highest, revision)));
     requests.sort((a, b) => b.call - a.call);
     let lowest = Infinity;
-    this.lowestRevisions = requests.map(({ revision }) => (lowest = Math.min(lowest, revision))).reverse();
+    this.lowestRevisionFromCall = requests.map(({ revision }) => (lowest = Math.min(lowest, revision))).reverse();
     this.callTimes = requests.map(({ call }) => call).reverse();
   }
 
@@ -53,11 +53,11 @@ export class RevisionSpace {
 
   /** The highest revision returned to any client before `time`; 0 if none. */
   highestRevisionBefore(time: number): number {
-    return this.highestRevisions[countBelow(this.returnTimes, time) - 1] ?? 0;
+    return this.highestRevisionByReturn[countBelow(this.returnTimes, time) - 1] ?? 0;
   }
 
   /** An upper bound on the store's revision at `time`, derived from later calls. */
   revisionUpperBoundAt(time: number): number {
-    return this.lowestRevisions[countBelow(this.callTimes, time + 1)] ?? Infinity;
+    return this.lowestRevisionFromCall[countBelow(this.callTimes, time + 1)] ?? Infinity;
   }
 }

@@ -25,7 +25,7 @@ import {
   valueWritten,
 } from './known-versions.js';
 import { checkRealTimeOrder, type TimedOperation } from './real-time.js';
-import { RevisionSpace } from './revision-space.js';
+import { ReportedRevisionIndex } from './revision-space.js';
 import type { StoreTimeline, StoredVersion } from './timeline.js';
 import type { Violations } from '../violations.js';
 
@@ -182,14 +182,14 @@ export function checkRevisionsRealTime(operations: readonly OperationRecord[], v
 export function checkByRevisions(operations: readonly HistoryOperation[]): Finding[] {
   const findings = new Findings();
   const evidence = collectEvidencePerKey(operations);
-  const space = new RevisionSpace(operations);
+  const space = new ReportedRevisionIndex(operations);
   for (const ofKey of evidence) {
     for (const [one, other] of ofKey.contradictions) {
       const reason = `another response disagrees about revision ${one.revision}`;
-      findings.add('readValue', reason, one.source, other.source);
+      findings.add('readValue', reason, one.revisionReportedBy, other.revisionReportedBy);
     }
     for (const operation of ofKey.operations) {
-      checkLowerBounds(operation, findings);
+      checkCountersStartAtOne(operation, findings);
       checkValueRead(operation, ofKey, findings);
       checkAbsentDuringCall(operation, ofKey, space, findings);
     }
@@ -201,7 +201,7 @@ export function checkByRevisions(operations: readonly HistoryOperation[]): Findi
 }
 
 /** Revisions and versions start at 1. Only an absent key has version 0. */
-function checkLowerBounds(operation: HistoryOperation, findings: Findings): void {
+function checkCountersStartAtOne(operation: HistoryOperation, findings: Findings): void {
   const { rev, mod, ver } = operation.out;
   const isWrite = didCreateRevision(operation);
   if (isWrite && rev === 0) {
@@ -240,7 +240,7 @@ function checkValueRead(operation: HistoryOperation, evidence: KeyEvidence, find
       id,
       `at revision ${at} the key had a different value, as this operation shows:`,
       operation,
-      newest.source,
+      newest.revisionReportedBy,
     );
   }
 }
@@ -252,7 +252,7 @@ function checkValueRead(operation: HistoryOperation, evidence: KeyEvidence, find
 function checkAbsentDuringCall(
   operation: HistoryOperation,
   evidence: KeyEvidence,
-  space: RevisionSpace,
+  space: ReportedRevisionIndex,
   findings: Findings,
 ): void {
   const { call, ret, out } = operation;
@@ -268,12 +268,12 @@ function checkAbsentDuringCall(
 
 /** A version that was only read must come from a write with an unknown revision. */
 function checkVersionWriters(evidence: KeyEvidence, findings: Findings): void {
-  for (const { value, isWrittenBySource, source, revision } of evidence.versions) {
-    if (isWrittenBySource || mayComeFromUnknownWrite(value, source, evidence)) continue;
-    const written = evidence.versions.find((other) => other.isWrittenBySource && other.value === value);
+  for (const { value, isWrittenByReporter, revisionReportedBy, revision } of evidence.versions) {
+    if (isWrittenByReporter || mayComeFromUnknownWrite(value, revisionReportedBy, evidence)) continue;
+    const written = evidence.versions.find((other) => other.isWrittenByReporter && other.value === value);
     const reason = `no write produced that value at revision ${revision}`;
     // If a known write has this value at another revision, exactly-once.ts reports the problem.
-    if (written === undefined) findings.add('readValue', reason, source);
+    if (written === undefined) findings.add('readValue', reason, revisionReportedBy);
   }
 }
 
@@ -292,7 +292,7 @@ function checkKeyRealTime({ operations }: KeyEvidence, findings: Findings): void
     const named = reportedVersion(operation);
     if (named === undefined || operation.ret === null) continue;
     const { call: callTime, ret: returnTime } = operation;
-    timed.push({ operation, callTime, returnTime, revision: named.revision, isWrite: named.isWrittenBySource });
+    timed.push({ operation, callTime, returnTime, revision: named.revision, isWrite: named.isWrittenByReporter });
   }
   checkRealTimeOrder(timed, (stale, returnedBefore) => {
     findings.add(

@@ -5,12 +5,12 @@
 
 import type { Findings } from '../findings.js';
 import { type KeyEvidence, type KnownVersion, valueWritten } from './known-versions.js';
-import type { RevisionSpace } from './revision-space.js';
+import type { ReportedRevisionIndex } from './revision-space.js';
 
 /** Finds duplicated or lost writes that values alone do not reveal. */
 export function checkVersionCount(
   { versions, unorderedWrites }: KeyEvidence,
-  space: RevisionSpace,
+  space: ReportedRevisionIndex,
   findings: Findings,
 ): void {
   let spareDeletions = unorderedWrites.filter((write) => valueWritten(write) === null).length;
@@ -45,7 +45,7 @@ function reportVersionMismatch(
   puts: readonly KnownVersion[],
   findings: Findings,
 ): void {
-  const { version = 0, versionSource } = known;
+  const { version = 0, versionReportedBy } = known;
   const before = last?.version ?? 0;
   const isLost = version < before + puts.length;
   const count = puts.length === 1 ? '1 write is' : `${puts.length} writes are`;
@@ -53,7 +53,7 @@ function reportVersionMismatch(
   const reason = isLost
     ? `the key's version is ${version}, which is too low: ${writes}, and the key was not deleted`
     : `the key's version is ${version}, which is too high: only ${writes}, and no other write can explain the difference`;
-  const others = [...(last === undefined ? [] : [last]), ...puts].map((one) => one.source);
-  const evidence = new Set(others.filter((one) => one !== versionSource));
-  findings.add(isLost ? 'acknowledgedWriteLost' : 'appliedTwice', reason, versionSource, ...evidence);
+  const others = [...(last === undefined ? [] : [last]), ...puts].map((one) => one.revisionReportedBy);
+  const evidence = new Set(others.filter((one) => one !== versionReportedBy));
+  findings.add(isLost ? 'acknowledgedWriteLost' : 'appliedTwice', reason, versionReportedBy, ...evidence);
 }

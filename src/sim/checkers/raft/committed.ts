@@ -10,7 +10,7 @@
 
 import type { NodeId } from '../../../base/env.js';
 import type { Configuration, LogIndex, Term } from '../../../raft/types.js';
-import { isMajority, isRebuilt, type RaftObservation, type RaftChecker, type RaftView } from './node-view.js';
+import { isMajority, wasRepairedSince, type RaftObservation, type RaftChecker, type RaftView } from './node-view.js';
 import type { Violations } from '../violations.js';
 
 interface CommittedEntry {
@@ -102,7 +102,7 @@ export class CommittedChecker implements RaftChecker {
 
   observe(now: RaftObservation, before: RaftObservation | undefined, earlier: RaftObservation | undefined): void {
     this.lastObservationByNode.set(now.nodeId, now);
-    if (before === undefined && isRebuilt(now, earlier)) {
+    if (before === undefined && wasRepairedSince(now, earlier)) {
       this.catchUpIndexByNode.set(now.nodeId, this.highestCommitIndex);
       this.nodesWithAlteredState.delete(now.nodeId);
     }

@@ -10,7 +10,7 @@ import { assertNever } from '../../../base/assert.js';
 import type { NodeId } from '../../../base/env.js';
 import type { Message } from '../../../raft/messages.js';
 import type { LogIndex, Term } from '../../../raft/types.js';
-import { isRebuilt, type RaftObservation, type RaftChecker } from './node-view.js';
+import { wasRepairedSince, type RaftObservation, type RaftChecker } from './node-view.js';
 import type { Violations } from '../violations.js';
 
 interface NodeVotesAndAcks {
@@ -85,8 +85,8 @@ export class DurableAckChecker implements RaftChecker {
     if (before !== undefined) {
       if (now.truncatedFrom === undefined || now.truncatedFrom > commitments.acknowledgedIndex) return;
       this.setAcknowledged(commitments, now.truncatedFrom - 1, now);
-    } else if (isRebuilt(now, earlier)) {
-      this.checkRebuild(now, commitments);
+    } else if (wasRepairedSince(now, earlier)) {
+      this.checkStateAfterRepair(now, commitments);
       // Forget votes in terms above the node's starting term: no peer knows such a term, so those votes never
       // counted. Earlier votes are kept, because a second vote in the same term would still be a violation.
       for (const term of commitments.votedForByTerm.keys())
@@ -106,7 +106,10 @@ export class DurableAckChecker implements RaftChecker {
    * at least that leader's term. The member must not be free to vote in a term in which it may already have
    * voted.
    */
-  private checkRebuild({ nodeId, currentTerm, votedFor }: RaftObservation, commitments: NodeVotesAndAcks): void {
+  private checkStateAfterRepair(
+    { nodeId, currentTerm, votedFor }: RaftObservation,
+    commitments: NodeVotesAndAcks,
+  ): void {
     if (currentTerm < commitments.highestAckTerm) {
       const message = `was repaired with term ${currentTerm}, although it had followed the leader of term ${commitments.highestAckTerm}`;
       this.violations.add('durableVote', nodeId, message);

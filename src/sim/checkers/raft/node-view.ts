@@ -76,7 +76,7 @@ export interface RaftObservation {
   readonly durableIndex: LogIndex;
   readonly isCatchingUp: boolean;
   /** The number of disk repairs started on this node. */
-  readonly repairsBegun: number;
+  readonly startedRepairCount: number;
   readonly log: ShadowLog;
   /** The first index truncated since the previous observation, if any. */
   readonly truncatedFrom: LogIndex | undefined;
@@ -101,8 +101,8 @@ export interface RaftChecker {
  * acknowledgements. It is enough to know that a repair began: an interrupted repair starts no replica and
  * leaves the corruption to be detected again, so the repair must have completed.
  */
-export function isRebuilt(now: RaftObservation, earlier: RaftObservation | undefined): boolean {
-  return now.isCatchingUp && now.repairsBegun > (earlier?.repairsBegun ?? 0);
+export function wasRepairedSince(now: RaftObservation, earlier: RaftObservation | undefined): boolean {
+  return now.isCatchingUp && now.startedRepairCount > (earlier?.startedRepairCount ?? 0);
 }
 
 /**

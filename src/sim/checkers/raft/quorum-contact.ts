@@ -22,15 +22,15 @@ interface LeaderContactState {
   readonly lastContactMsByVoter: Map<NodeId, number>;
   /** The time of the leader's last step, and its timer deadline after that step. */
   lastStepMs: number;
-  deadlineMs: number;
+  timerDeadlineMs: number;
   /** How long the leader has been active, not paused, since its timer last fired. */
-  activeMs: number;
+  unpausedSinceTimerMs: number;
 }
 
 /**
  * The most that one gap between two steps counts as active time, because a longer gap may have been a pause.
  */
-const countedGapMsMax = 50;
+const unpausedStepGapMsMax = 50;
 
 export class QuorumContactChecker {
   private readonly violations: Violations;
@@ -59,8 +59,8 @@ export class QuorumContactChecker {
         term: raft.currentTerm,
         lastContactMsByVoter: new Map(listVoters(raft).map((voter) => [voter, input.nowMs])),
         lastStepMs: input.nowMs,
-        deadlineMs: raft.deadlineMs,
-        activeMs: 0,
+        timerDeadlineMs: raft.deadlineMs,
+        unpausedSinceTimerMs: 0,
       });
       return;
     }
@@ -73,16 +73,16 @@ export class QuorumContactChecker {
     // Time past the timer's deadline is caused by an overloaded event loop, so it does not count as active
     // time. This also holds if the step is the late timer itself, which postpones the quorum check to the
     // next timer.
-    const waitedMs = Math.min(input.nowMs, known.deadlineMs) - known.lastStepMs;
-    known.activeMs += Math.max(0, Math.min(waitedMs, countedGapMsMax));
+    const waitedMs = Math.min(input.nowMs, known.timerDeadlineMs) - known.lastStepMs;
+    known.unpausedSinceTimerMs += Math.max(0, Math.min(waitedMs, unpausedStepGapMsMax));
     known.lastStepMs = input.nowMs;
-    known.deadlineMs = raft.deadlineMs;
+    known.timerDeadlineMs = raft.deadlineMs;
     if (input.kind === 'timeout' && input.isLate !== true) {
-      known.activeMs = 0;
+      known.unpausedSinceTimerMs = 0;
       this.checkQuorumContact(raft, nodeId, known, input.nowMs);
     }
-    if (known.activeMs > this.noContactMsMax) {
-      const message = `is the leader of term ${known.term}, but ran for ${known.activeMs} ms without checking its quorum`;
+    if (known.unpausedSinceTimerMs > this.noContactMsMax) {
+      const message = `is the leader of term ${known.term}, but ran for ${known.unpausedSinceTimerMs} ms without checking its quorum`;
       this.violations.add('leaderUnchecked', nodeId, message);
     }
   }

@@ -122,7 +122,7 @@ export class RaftCheckers {
       lastIndex: raft.lastIndex,
       durableIndex: raft.durableIndex,
       isCatchingUp: raft.isCatchingUp,
-      repairsBegun: this.repairCountByNode.get(nodeId) ?? 0,
+      startedRepairCount: this.repairCountByNode.get(nodeId) ?? 0,
       log: watched.log,
       truncatedFrom,
       appendedFrom,

@@ -62,11 +62,11 @@ class LinearizationSearch {
   private readonly isNeededByOptionalWrite: Uint8Array;
   private readonly writerCounts: Int32Array;
   /**
-   * The number of uses of each optional class, a group of interchangeable optional operations. `repeatCount`
+   * The number of uses of each optional class, a group of interchangeable optional operations. `repeatedOptionalWriteCount`
    * counts uses beyond the available operations.
    */
   private readonly optionalUseCounts: number[];
-  private repeatCount = 0;
+  private repeatedOptionalWriteCount = 0;
   /** Operations lifted, in order. */
   private readonly linearizedIndexes: number[] = [];
   private currentValue = absentValueId;
@@ -76,7 +76,7 @@ class LinearizationSearch {
   private readonly visitedConfigurations: VisitedConfigurations;
   /** The deepest point reached: the number of linearized operations, the value, and the next return time. */
   private furthestDepth = -1;
-  private furthestValue = absentValueId;
+  private valueAtFurthestDepth = absentValueId;
   private furthestReturnNs = 0;
 
   constructor(register: PrunedRegister, budget: SearchBudget, optionals: OptionalWriteMode) {
@@ -111,8 +111,8 @@ class LinearizationSearch {
   run(): SearchResult | { readonly kind: 'repeats' } {
     this.pushFrame(0, -1, false);
     for (;;) {
-      const isNew = this.completeFrame();
-      if (this.nextNode[0] === 0) return { kind: this.repeatCount > 0 ? 'repeats' : 'linearizable' };
+      const isNew = this.linearizeReadsAndMarkVisited();
+      if (this.nextNode[0] === 0) return { kind: this.repeatedOptionalWriteCount > 0 ? 'repeats' : 'linearizable' };
       if (!isNew) this.backtrack();
       while (!this.tryNextChoice()) {
         if (this.frames.length === 1) return { kind: 'violation', untilNs: this.blockingReturnTimeNs() };
@@ -160,10 +160,10 @@ class LinearizationSearch {
    * early is safe: it changes no value and only unblocks other operations. Returns whether the configuration
    * is new.
    */
-  private completeFrame(): boolean {
+  private linearizeReadsAndMarkVisited(): boolean {
     const frame = this.topFrame();
     const liftedBefore = this.linearizedIndexes.length;
-    this.linearizeWhere(this.currentValue, noValueId, -1);
+    this.linearizeMatchingOperations(this.currentValue, noValueId, -1);
     frame.isWriteUnobserved = frame.optionalGroupIndex >= 0 && this.linearizedIndexes.length === liftedBefore;
     frame.highestLinearizedIndex = this.highestLinearizedIndex;
     frame.nextNodeToTry = this.nodeAfter(0);
@@ -174,7 +174,7 @@ class LinearizationSearch {
     }
     if (this.linearizedIndexes.length > this.furthestDepth) {
       this.furthestDepth = this.linearizedIndexes.length;
-      this.furthestValue = this.currentValue;
+      this.valueAtFurthestDepth = this.currentValue;
       this.furthestReturnNs = this.returnTimeNs(node - 1 - this.operationCount);
     }
     const used = this.optionalWriteMode === 'once' ? this.optionalUseCounts : [];
@@ -184,9 +184,9 @@ class LinearizationSearch {
 
   /** The search was blocked either by the next return, or by a later read of the current value. */
   private blockingReturnTimeNs(): number {
-    if (this.furthestValue === absentValueId) return this.furthestReturnNs;
+    if (this.valueAtFurthestDepth === absentValueId) return this.furthestReturnNs;
     const readers = this.register.definiteOperations.filter(
-      ({ expectedValue }) => expectedValue === this.furthestValue,
+      ({ expectedValue }) => expectedValue === this.valueAtFurthestDepth,
     );
     return readers.reduce((latest, { returnNs }) => Math.max(latest, returnNs), this.furthestReturnNs);
   }
@@ -199,9 +199,9 @@ class LinearizationSearch {
       const operation = node - 1;
       const needs = this.expectedValues[operation] ?? 0;
       if (frame.isWriteUnobserved && needs === noValueId) continue;
-      if (!this.canChoose(needs, this.writtenValues[operation] ?? 0, 1)) continue;
+      if (!this.canLinearizeNext(needs, this.writtenValues[operation] ?? 0, 1)) continue;
       frame.nextNodeToTry = this.nodeAfter(node);
-      this.choose(operation);
+      this.chooseNextOperation(operation);
       return true;
     }
     frame.nextNodeToTry = node;
@@ -215,9 +215,12 @@ class LinearizationSearch {
       const mayRepeat =
         this.optionalWriteMode === 'repeatable' && (callTimes[0] ?? Infinity) <= this.returnTimeNs(first);
       if (!(isThere || mayRepeat) || !this.isValueNeeded(writtenValue)) continue;
-      if ((frame.isWriteUnobserved && expectedValue === noValueId) || !this.canChoose(expectedValue, writtenValue, 0))
+      if (
+        (frame.isWriteUnobserved && expectedValue === noValueId) ||
+        !this.canLinearizeNext(expectedValue, writtenValue, 0)
+      )
         continue;
-      this.chooseOptional(i, expectedValue, writtenValue, !isThere);
+      this.chooseOptionalWrite(i, expectedValue, writtenValue, !isThere);
       return true;
     }
     return false;
@@ -233,7 +236,7 @@ class LinearizationSearch {
    * Whether an operation that requires `needs` and writes `writes` may be linearized next. `own` is 1 for an
    * operation in the linked list, because such an operation is itself counted in `readerCounts`.
    */
-  private canChoose(needs: number, writes: number, own: 0 | 1): boolean {
+  private canLinearizeNext(needs: number, writes: number, own: 0 | 1): boolean {
     if (needs !== noValueId && needs !== this.currentValue) return false;
     if (writes === noValueId) return false;
     if (writes === this.currentValue) return true;
@@ -241,7 +244,7 @@ class LinearizationSearch {
     return others === 0 || (this.writerCounts[this.currentValue] ?? 0) > 0;
   }
 
-  private choose(operation: number): void {
+  private chooseNextOperation(operation: number): void {
     const linearizedCount = this.linearizedIndexes.length;
     if (this.expectedValues[operation] === noValueId) this.linearizeUnreadWrites(operation);
     this.linearize(operation);
@@ -249,7 +252,7 @@ class LinearizationSearch {
     this.pushFrame(linearizedCount, -1, false);
   }
 
-  private chooseOptional(i: number, needs: number, writes: number, isRepeat: boolean): void {
+  private chooseOptionalWrite(i: number, needs: number, writes: number, isRepeat: boolean): void {
     const linearizedCount = this.linearizedIndexes.length;
     if (needs === noValueId) this.linearizeUnreadWrites(-1);
     this.currentValue = writes;
@@ -258,7 +261,7 @@ class LinearizationSearch {
   }
 
   private adjustOptionalUseCount(i: number, by: 1 | -1): void {
-    if (this.topFrame().isRepeat) this.repeatCount += by;
+    if (this.topFrame().isRepeat) this.repeatedOptionalWriteCount += by;
     addToCount(this.optionalUseCounts, i, by);
     if (this.optionalWriteMode === 'once')
       addToCount(this.writerCounts, this.register.optionalWriteGroups[i]?.writtenValue ?? 0, -by);
@@ -269,11 +272,11 @@ class LinearizationSearch {
    * because nothing reads between them and the write that follows.
    */
   private linearizeUnreadWrites(except: number): void {
-    this.linearizeWhere(noValueId, this.register.neverReadValueId, except);
+    this.linearizeMatchingOperations(noValueId, this.register.neverReadValueId, except);
   }
 
   /** Lifts every candidate with exactly these `needs` and `writes`, including those that this unblocks. */
-  private linearizeWhere(needs: number, writes: number, except: number): void {
+  private linearizeMatchingOperations(needs: number, writes: number, except: number): void {
     let before = 0;
     for (;;) {
       const node = this.nodeAfter(before);
@@ -324,17 +327,17 @@ class LinearizationSearch {
     this.unlink(operation + 1);
     this.unlink(operation + 1 + this.operationCount);
     this.linearizedIndexes.push(operation);
-    this.adjustCounts(operation, -1);
+    this.adjustReaderWriterCounts(operation, -1);
     if (operation > this.highestLinearizedIndex) this.highestLinearizedIndex = operation;
   }
 
   private undoLinearize(operation: number): void {
-    this.adjustCounts(operation, 1);
+    this.adjustReaderWriterCounts(operation, 1);
     this.relink(operation + 1 + this.operationCount);
     this.relink(operation + 1);
   }
 
-  private adjustCounts(operation: number, by: number): void {
+  private adjustReaderWriterCounts(operation: number, by: number): void {
     const needs = this.expectedValues[operation] ?? noValueId;
     const writes = this.writtenValues[operation] ?? noValueId;
     if (needs !== noValueId) addToCount(this.readerCounts, needs, by);

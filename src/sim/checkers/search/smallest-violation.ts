@@ -59,7 +59,7 @@ class CounterexampleShrinker {
   }
 
   run(until: number): readonly CounterexampleOperation[] {
-    this.tryWindowsAround(until);
+    this.tryTimeWindowsAround(until);
     let size = Math.ceil(this.keptReadsAndWrites.length / 2);
     while (size >= 1 && this.budget.exhaustionReason === undefined) {
       const lengthBefore = this.keptReadsAndWrites.length;
@@ -79,7 +79,7 @@ class CounterexampleShrinker {
    * Tries windows around the time at which the search got stuck. The contradiction is usually there, and
    * short histories are cheaper to search.
    */
-  private tryWindowsAround(until: number): void {
+  private tryTimeWindowsAround(until: number): void {
     const all = this.keptReadsAndWrites;
     const later = all.findIndex((side) => (this.operations[side >>> 1]?.callNs ?? 0) > until);
     const index = later < 0 ? all.length : later;
@@ -145,7 +145,7 @@ class WritesOfValue {
   private readonly definiteIndexes: number[] = [];
   private readonly definiteWrites: RegisterOperation[] = [];
   /** The running maximum of the return times in `operations`. */
-  private readonly maxReturnTimesNs: number[] = [];
+  private readonly runningMaxReturnTimesNs: number[] = [];
 
   add(index: number, operation: RegisterOperation): void {
     if (operation.isOptional) {
@@ -153,7 +153,7 @@ class WritesOfValue {
       this.optionalWrites.push(operation);
       return;
     }
-    this.maxReturnTimesNs.push(Math.max(this.maxReturnTimesNs.at(-1) ?? -Infinity, operation.returnNs));
+    this.runningMaxReturnTimesNs.push(Math.max(this.runningMaxReturnTimesNs.at(-1) ?? -Infinity, operation.returnNs));
     this.definiteIndexes.push(index);
     this.definiteWrites.push(operation);
   }
@@ -166,7 +166,7 @@ class WritesOfValue {
   /** Visits the definite writes called at or before `end` that did not return before `start`. */
   visitDefiniteOverlapping(start: number, end: number, visit: (index: number) => void): void {
     let i = countCalledUpTo(this.definiteWrites, end) - 1;
-    for (; i >= 0 && (this.maxReturnTimesNs[i] ?? 0) >= start; i--) {
+    for (; i >= 0 && (this.runningMaxReturnTimesNs[i] ?? 0) >= start; i--) {
       if ((this.definiteWrites[i]?.returnNs ?? 0) >= start) visit(this.definiteIndexes[i] ?? 0);
     }
   }

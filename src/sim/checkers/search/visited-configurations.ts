@@ -26,13 +26,13 @@ const spreadArgumentsMax = 10_000;
  */
 export class VisitedConfigurations {
   private readonly budget: SearchBudget;
-  private readonly hasWideIndexes: boolean;
+  private readonly needs32BitIndexes: boolean;
   private readonly useCountsByKey = new Map<string, UseCountVectors>();
   private readonly visitedKeys = new Set<string>();
 
   constructor(budget: SearchBudget, isWide: boolean) {
     this.budget = budget;
-    this.hasWideIndexes = isWide;
+    this.needs32BitIndexes = isWide;
   }
 
   /** Returns false if an earlier visit already covers everything reachable from this configuration. */
@@ -54,7 +54,7 @@ export class VisitedConfigurations {
   }
 
   private encodeKey(numbers: readonly number[]): string {
-    return String.fromCharCode(...(this.hasWideIndexes ? numbers.flatMap(splitUint32) : numbers));
+    return String.fromCharCode(...(this.needs32BitIndexes ? numbers.flatMap(splitUint32) : numbers));
   }
 }
 

@@ -29,7 +29,7 @@ const cycleSearchOrder: readonly (readonly DependencyKind[])[] = [
 ];
 
 /** The maximum number of start nodes tried when looking for the shortest cycle. */
-const startNodesMax = 100;
+const cycleSearchStartNodesMax = 100;
 
 export class DependencyGraph {
   private readonly nodeIndexByOperation = new Map<HistoryOperation, number>();
@@ -67,7 +67,7 @@ export class DependencyGraph {
     const successors = this.dependenciesByNode.map((ofOne) =>
       ofOne.filter(({ kind }) => kinds.includes(kind)).map(({ to }) => this.add(to)),
     );
-    if (kinds.includes('realTime')) this.addTimeNodes(successors);
+    if (kinds.includes('realTime')) this.addRealTimeOrderNodes(successors);
     const isLeft = successors.map(() => true);
     removeSourceNodes(successors, isLeft);
     removeSourceNodes(reverseGraph(successors), isLeft);
@@ -77,7 +77,7 @@ export class DependencyGraph {
       if (isLeft[start] !== true) continue;
       const cycle = findCycleThrough(start, successors, isLeft, this.operations.length);
       if (cycle !== undefined && cycle.length < (shortest?.length ?? Infinity)) shortest = cycle;
-      if (shortest?.length === 2 || ++tried === startNodesMax) break;
+      if (shortest?.length === 2 || ++tried === cycleSearchStartNodesMax) break;
     }
     return shortest?.map((from, i, cycle) => this.findDependency(from, cycle[(i + 1) % cycle.length] ?? from, kinds));
   }
@@ -96,7 +96,7 @@ export class DependencyGraph {
    * Adds the return times as a chain of extra nodes, so that real-time order does not need an edge for every
    * pair of transactions.
    */
-  private addTimeNodes(successors: number[][]): void {
+  private addRealTimeOrderNodes(successors: number[][]): void {
     const returned = [...this.operations.entries()]
       // A transaction with an unknown outcome may take effect after it returned.
       .flatMap(([number, { ret, out }]) => (ret === null || out.st !== 'ok' ? [] : [{ number, ret }]))

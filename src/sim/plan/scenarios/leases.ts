@@ -16,7 +16,7 @@ interface IsolationRound {
   readonly untilMs: number;
   readonly leader: number;
   readonly followers: readonly [number, number];
-  readonly names: readonly string[];
+  readonly nodeNames: readonly string[];
   /** The clients that write. While they are cut off, all logs stay equal. */
   readonly writerClients: readonly string[];
   /** The routes from the leader to the followers; `inboundRoutes` has the reverse routes. */
@@ -32,7 +32,7 @@ const leaseTiming = {
 };
 /** Keeps the whole log, so that no member needs a snapshot. */
 const longLogSettings = { snapshotLogEntriesMax: 100_000, snapshotLogBytesMax: 268_435_456 };
-const safetyMs = 20_000;
+const safetyPhaseMs = 20_000;
 const firstRoundMs = 2_000;
 /** Long enough for cut links to reconnect before the next round. */
 const roundMs = 3_500;
@@ -55,7 +55,7 @@ export function leaderLeaseScenario(random: Prng, drawn: Plan): Plan {
   });
   const [reader = '', ...writerClients] = clients.map(({ name }) => name);
   const faults: Fault[] = [];
-  for (let beginMs = firstRoundMs; beginMs + roundMs <= safetyMs; beginMs += roundMs) {
+  for (let beginMs = firstRoundMs; beginMs + roundMs <= safetyPhaseMs; beginMs += roundMs) {
     const names = machines.map(({ name }) => name);
     const round = { ...generateRound(random, beginMs + followerPauseMs + 300, leader, names), writerClients };
     const ofOthers = round.outboundRoutes.map(([, other]) => other);
@@ -69,7 +69,7 @@ export function leaderLeaseScenario(random: Prng, drawn: Plan): Plan {
   }
   return {
     ...plan,
-    safetyMs,
+    safetyMs: safetyPhaseMs,
     families: ['leases'],
     machines: machines.map((machine) => ({ ...machine, eventCostUs: 0, clockReadCostUs: 0 })),
     faults: faults.sort((a, b) => a.atMs - b.atMs),
@@ -86,14 +86,14 @@ function generateRound(
   random: Prng,
   fromMs: number,
   leader: number,
-  names: readonly string[],
+  nodeNames: readonly string[],
 ): Omit<IsolationRound, 'writerClients'> {
   const atMs = fromMs + random.integer(0, leaseTiming.heartbeatIntervalMs);
   const offset = random.integer(1, 2);
   const followers = [(leader + offset) % 3, (leader + 3 - offset) % 3] as const;
-  const outboundRoutes = followers.map((other): Route => [names[leader] ?? '', names[other] ?? '']);
+  const outboundRoutes = followers.map((other): Route => [nodeNames[leader] ?? '', nodeNames[other] ?? '']);
   const inboundRoutes = outboundRoutes.map(([from, to]): Route => [to, from]);
-  return { atMs, untilMs: atMs + isolationMs, leader, followers, names, outboundRoutes, inboundRoutes };
+  return { atMs, untilMs: atMs + isolationMs, leader, followers, nodeNames, outboundRoutes, inboundRoutes };
 }
 
 const roundGenerators: readonly ((random: Prng, round: IsolationRound) => Fault[])[] = [
@@ -136,15 +136,15 @@ function leadershipTransfer(random: Prng, round: IsolationRound): Fault[] {
  * has timed out.
  */
 function followerRestarts(random: Prng, round: IsolationRound): Fault[] {
-  const { atMs, untilMs, leader, followers, names } = round;
+  const { atMs, untilMs, leader, followers, nodeNames } = round;
   const [helper, candidate] = followers;
   const crashMs = atMs + random.integer(500, 900);
   const fates = { machine: 'kill', unsynced: 'all', entries: 'all', afterEffects: 0 } as const;
   return [
     cutOffWriters(round, atMs - 50, untilMs),
-    { kind: 'cut', atMs, untilMs, ways: bothDirections(names[leader] ?? '', names[candidate] ?? '') },
+    { kind: 'cut', atMs, untilMs, ways: bothDirections(nodeNames[leader] ?? '', nodeNames[candidate] ?? '') },
     { kind: 'crash', atMs: crashMs, node: helper, downMs: 1, ...fates },
-    { kind: 'cut', atMs: crashMs, untilMs, ways: bothDirections(names[leader] ?? '', names[helper] ?? '') },
+    { kind: 'cut', atMs: crashMs, untilMs, ways: bothDirections(nodeNames[leader] ?? '', nodeNames[helper] ?? '') },
   ];
 }
 
@@ -169,8 +169,8 @@ function slowApply(random: Prng, round: IsolationRound): Fault[] {
   ];
 }
 
-function cutOffWriters({ writerClients, names }: IsolationRound, atMs: number, untilMs: number): Fault {
-  return { kind: 'cut', atMs, untilMs, ways: routesBetween(writerClients, names) };
+function cutOffWriters({ writerClients, nodeNames }: IsolationRound, atMs: number, untilMs: number): Fault {
+  return { kind: 'cut', atMs, untilMs, ways: routesBetween(writerClients, nodeNames) };
 }
 
 function isolateLeader(
@@ -185,7 +185,7 @@ function isolateLeader(
 function continuousReads(random: Prng, clients: readonly ClientPlan[]): PlannedOperation[] {
   const operations = clients.flatMap((_, client) => {
     const everyMs = client === 0 ? 15 : 60;
-    return Array.from({ length: Math.floor(safetyMs / everyMs) }, (__, i): PlannedOperation => {
+    return Array.from({ length: Math.floor(safetyPhaseMs / everyMs) }, (__, i): PlannedOperation => {
       const kind = client === 0 || random.chance(0.3) ? 'get' : 'put';
       const atMs = i * everyMs + random.integer(0, everyMs - 1);
       return { atMs, client, kind, key: `key/${random.integer(0, 2)}`, condition: 'any', valueBytes: 16 };

@@ -13,7 +13,7 @@ import { countQuorumTimeouts, type Pause } from './quorum-gaps.js';
 /** The plan fields that these scenarios override. */
 type SlowScenario = Pick<Plan, 'safetyMs' | 'faults' | 'knobs' | 'operations' | 'clients' | 'steady'> & Partial<Plan>;
 
-const safetyMs = 60_000;
+const safetyPhaseMs = 60_000;
 /** By this time even a cluster with very slow syncs has bootstrapped and elected a leader. */
 const bootstrapDoneAtMs = 30_000;
 const killAtMs = 38_000;
@@ -38,7 +38,7 @@ export function cpuStarvation(random: Prng, plan: Plan): SlowScenario {
   const pausesByNode = plan.machines.map((_, node) => {
     const pauses: (Fault & Pause)[] = [];
     let atMs = fromMs + random.integer(0, 500);
-    while (atMs < safetyMs - 1_000) {
+    while (atMs < safetyPhaseMs - 1_000) {
       const forMs = random.integer(restMsMax / 4, restMsMax);
       const resume = random.chance(0.8) ? 'timersFirst' : 'messagesFirst';
       pauses.push({ kind: 'pause', atMs, node, forMs, resume });
@@ -75,7 +75,7 @@ export function leaderKilledWhileStalled(random: Prng, plan: Plan): SlowScenario
           ways: [random.pick(ways)],
         };
   });
-  const kill = killFault(atMs, safetyMs - atMs - 2_000);
+  const kill = killFault(atMs, safetyPhaseMs - atMs - 2_000);
   const silenceMsMax = stallMs + 10_000;
   const steady = { fromMs: atMs - 3_000, electionsMax: 6, silenceMsMax };
   return { ...steadyLoadScenario(random, plan, [kill, ...stalls, ...breaks], steady), machines };
@@ -102,14 +102,14 @@ function steadyLoadScenario(
 ): SlowScenario {
   const clients = plan.clients.map((client) => ({ ...client, concurrency: 8, timeoutMs: 20_000 }));
   const operations = clients.flatMap((_, client) =>
-    Array.from({ length: safetyMs / 500 }, (__, i): PlannedOperation => {
+    Array.from({ length: safetyPhaseMs / 500 }, (__, i): PlannedOperation => {
       const atMs = 500 * i + random.integer(0, 499);
       const kind = random.chance(0.7) ? 'put' : 'get';
       return { atMs, client, kind, key: `key/${random.integer(0, 5)}`, condition: 'any', valueBytes: 16 };
     }),
   );
   return {
-    safetyMs,
+    safetyMs: safetyPhaseMs,
     faults,
     clients,
     operations,

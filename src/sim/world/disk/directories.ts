@@ -24,20 +24,20 @@ class Directory {
   /** Changes in `currentEntries` that are not in `durableEntries`, oldest first. */
   private pendingChanges: DirectoryChange[] = [];
   /** The number of changes that have left `pendingChanges` since the directory was created. */
-  private settledChangeCount = 0;
+  private syncedOrLostChangeCount = 0;
 
   applyChange(change: DirectoryChange): void {
     applyToEntries(change, this.currentEntries);
     this.pendingChanges.push(change);
   }
 
-  syncMark(): number {
-    return this.settledChangeCount + this.pendingChanges.length;
+  totalChangeCount(): number {
+    return this.syncedOrLostChangeCount + this.pendingChanges.length;
   }
 
   syncUpTo(mark: number): void {
-    const covered = this.pendingChanges.splice(0, Math.max(0, mark - this.settledChangeCount));
-    this.settledChangeCount += covered.length;
+    const covered = this.pendingChanges.splice(0, Math.max(0, mark - this.syncedOrLostChangeCount));
+    this.syncedOrLostChangeCount += covered.length;
     for (const change of covered) applyToEntries(change, this.durableEntries);
   }
 
@@ -53,7 +53,7 @@ class Directory {
 
   losePower(fate: SurvivingDirEntries, rng: HashRng): void {
     for (const change of this.survivingChanges(fate, rng)) applyToEntries(change, this.durableEntries);
-    this.settledChangeCount += this.pendingChanges.length;
+    this.syncedOrLostChangeCount += this.pendingChanges.length;
     this.pendingChanges = [];
     this.currentEntries.clear();
     for (const [name, node] of this.durableEntries) this.currentEntries.set(name, node);
@@ -143,8 +143,8 @@ export class VirtualDirectories {
   }
 
   /** A mark for `syncUpTo` that covers all changes to the directory so far. */
-  syncMark(directory: string): number {
-    return this.findDirectory(directory).syncMark();
+  totalChangeCount(directory: string): number {
+    return this.findDirectory(directory).totalChangeCount();
   }
 
   /** Makes the directory's changes before `mark` durable. */

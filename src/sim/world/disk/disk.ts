@@ -213,7 +213,7 @@ class ProcessDisk implements Disk {
         const zeros = new Uint8Array(bytes);
         this.disk.checkWrite(inode, path, 0, [zeros]);
         inode.write(0, zeros);
-        this.disk.sync(inode, path, inode.syncMark());
+        this.disk.sync(inode, path, inode.totalWriteCount());
         return opened;
       });
       callBackWithResult(filled, done);
@@ -245,11 +245,11 @@ class ProcessDisk implements Disk {
 
   syncDirectorySync(directory: string): void {
     this.beginSideEffect('sync', directory);
-    this.disk.directories.syncUpTo(directory, this.disk.directories.syncMark(directory));
+    this.disk.directories.syncUpTo(directory, this.disk.directories.totalChangeCount(directory));
   }
 
   syncDirectory(directory: string, done: DoneCallback): void {
-    const mark = captureResult(() => this.disk.directories.syncMark(directory));
+    const mark = captureResult(() => this.disk.directories.totalChangeCount(directory));
     this.disk.afterLatency('sync', this.process, () => {
       const synced = captureResult(() => {
         this.beginSideEffect('sync', directory);
@@ -332,7 +332,7 @@ class ProcessFile implements DiskFile {
     this.checkOpen('sync');
     this.disk.beforeSideEffect();
     if (!this.process.canCauseSideEffects) return;
-    const mark = this.file.syncMark();
+    const mark = this.file.totalWriteCount();
     this.disk.afterLatency('sync', this.process, () => {
       callBackWithResult(
         captureResult(() => this.disk.sync(this.file, this.path, mark)),
@@ -344,7 +344,7 @@ class ProcessFile implements DiskFile {
   syncSync(): void {
     this.checkOpen('sync');
     this.beginSideEffect('sync');
-    this.disk.sync(this.file, this.path, this.file.syncMark());
+    this.disk.sync(this.file, this.path, this.file.totalWriteCount());
   }
 
   closeSync(): void {

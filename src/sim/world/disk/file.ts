@@ -22,7 +22,7 @@ export interface WriteAtomicity {
 export const defaultWriteAtomicity: WriteAtomicity = { unitBytes: sectorBytes, tearsUnits: false };
 
 /** Data from this many most recent syncs is never corrupted. */
-const uncorruptibleSyncCount = 3;
+const protectedRecentSyncCount = 3;
 
 /** Which unsynced writes survive a power loss. */
 export type SurvivingWrites = 'none' | 'prefix' | 'subset' | 'all';
@@ -44,7 +44,7 @@ export class VirtualFile {
   /** Writes in `cachedData` that no sync has made durable, oldest first. */
   private pendingWrites: PendingWrite[] = [];
   /** Writes that have left `pendingWrites` since the file was made. */
-  private settledWriteCount = 0;
+  private syncedOrLostWriteCount = 0;
   private readonly writeAtomicity: WriteAtomicity;
   /** The offset of the last write in each recent sync, newest first. Corruption stays below them. */
   private readonly recentSyncOffsets: number[] = [];
@@ -68,23 +68,23 @@ export class VirtualFile {
   }
 
   /** A mark for `syncUpTo`: all writes so far. */
-  syncMark(): number {
-    return this.settledWriteCount + this.pendingWrites.length;
+  totalWriteCount(): number {
+    return this.syncedOrLostWriteCount + this.pendingWrites.length;
   }
 
   /** Makes the writes before `mark` durable, including the file size that they produced. */
   syncUpTo(mark: number): void {
-    const covered = this.pendingWrites.splice(0, Math.max(0, mark - this.settledWriteCount));
-    this.settledWriteCount += covered.length;
+    const covered = this.pendingWrites.splice(0, Math.max(0, mark - this.syncedOrLostWriteCount));
+    this.syncedOrLostWriteCount += covered.length;
     for (const { offset, bytes } of covered) this.makeDurable(offset, bytes);
     const last = covered.at(-1);
     if (last !== undefined) this.recentSyncOffsets.unshift(last.offset);
-    this.recentSyncOffsets.length = Math.min(this.recentSyncOffsets.length, uncorruptibleSyncCount);
+    this.recentSyncOffsets.length = Math.min(this.recentSyncOffsets.length, protectedRecentSyncCount);
   }
 
   /** A sync failed: the kernel marks the pages clean, so no later sync writes them. */
   dropPendingWrites(): void {
-    this.settledWriteCount += this.pendingWrites.length;
+    this.syncedOrLostWriteCount += this.pendingWrites.length;
     this.pendingWrites = [];
   }
 
@@ -97,7 +97,7 @@ export class VirtualFile {
       case 'none':
         break;
       case 'all':
-        this.syncUpTo(this.syncMark());
+        this.syncUpTo(this.totalWriteCount());
         break;
       case 'prefix':
         this.persistRandomPrefix(rng);
@@ -124,7 +124,7 @@ export class VirtualFile {
   private persistRandomPrefix(rng: HashRng): void {
     const whole = rng.integer(0, this.pendingWrites.length);
     const torn = this.pendingWrites[whole];
-    this.syncUpTo(this.settledWriteCount + whole);
+    this.syncUpTo(this.syncedOrLostWriteCount + whole);
     if (torn === undefined) return;
     const length = rng.integer(0, torn.bytes.length);
     const { unitBytes, tearsUnits } = this.writeAtomicity;
@@ -153,7 +153,7 @@ export class VirtualFile {
 
   /** The length of the prefix that was synced long ago. Only this part may be corrupted. */
   get corruptibleBytes(): number {
-    return this.recentSyncOffsets.length < uncorruptibleSyncCount
+    return this.recentSyncOffsets.length < protectedRecentSyncCount
       ? 0
       : Math.min(this.durableSize, ...this.recentSyncOffsets);
   }
@@ -181,7 +181,7 @@ export class VirtualFile {
   copy(): VirtualFile {
     const copy = new VirtualFile(this.ordinal, this.writeAtomicity);
     copy.write(0, this.cachedData.subarray(0, this.size));
-    copy.syncUpTo(copy.syncMark());
+    copy.syncUpTo(copy.totalWriteCount());
     return copy;
   }
 

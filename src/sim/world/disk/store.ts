@@ -36,7 +36,7 @@ export interface StoreTimes {
 const historyPrefixEnd = 'V0';
 
 /** The share of stores whose reads are slow about half of the time, and how often that may change. */
-const oftenSlowShare = 0.25;
+const slowStoreProbability = 0.25;
 const slowPeriodUs = 70_000;
 
 /** One of the two LevelDB databases of a store, as one process has opened it. */
@@ -58,7 +58,7 @@ export class VirtualStore {
   private readonly times: StoreTimes;
   private readonly rng: HashRng;
   /** One bit for each of 32 recurring periods: whether reads are slow in it. */
-  private readonly slowPeriods: number;
+  private readonly slowReadPeriodBitmask: number;
   private readonly values = new Map<ByteString, Uint8Array>();
   /** The keys of `values`, ascending. */
   private readonly keys: ByteString[] = [];
@@ -83,7 +83,7 @@ export class VirtualStore {
     this.times = times;
     this.rng = new HashRng(seed, `store ${name}`);
     const slowness = new HashRng(seed, `slow reads ${name}`);
-    this.slowPeriods = slowness.chance(oftenSlowShare) ? Math.floor(slowness.fraction() * 2 ** 32) : 0;
+    this.slowReadPeriodBitmask = slowness.chance(slowStoreProbability) ? Math.floor(slowness.fraction() * 2 ** 32) : 0;
   }
 
   /** The store as `process` sees it. */
@@ -200,7 +200,7 @@ export class VirtualStore {
   private isSlow(key: ByteString): boolean {
     if (this.slowdownFactor > 1) return true;
     const period = Math.floor(this.scheduler.nowUs / slowPeriodUs) + (isHistoryKey(key) ? 16 : 0);
-    return ((this.slowPeriods >>> (period % 32)) & 1) === 1;
+    return ((this.slowReadPeriodBitmask >>> (period % 32)) & 1) === 1;
   }
 
   /** Calls `action` when no batch is in flight. */

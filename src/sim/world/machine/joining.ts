@@ -77,7 +77,7 @@ function requestJoin(
   const { instanceId } = openDataDirectory({ disk, entropy, nodeId: name });
   const newcomer: JoiningNode = { name, instanceId, ...localNode, isLearner, replaces: replacedNodeId };
   const handshake = new JoinHandshake(newcomer, parseJoinToken(token), entropy);
-  const links = new VirtualClientNetwork(network, process, () => engine.handler);
+  const links = new VirtualClientNetwork(network, process, () => engine.networkHandler);
   const engine: ClientEngine = new ClientEngine(
     { clock, timers, entropy, network: links },
     { endpoints: args.endpoints() },

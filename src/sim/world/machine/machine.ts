@@ -52,7 +52,7 @@ export interface MachineContext {
   /** The highest format level of any state or entry so far. */
   highestFormatLevel(): number;
   /** Reports that an injected fault altered the machine's state. */
-  onStateAltered(machine: Machine): void;
+  onStateAlteredByFault(machine: Machine): void;
   /** Whether an injected fault may have lost committed entries. */
   mayHaveLostCommits(): boolean;
   /** Reports that a cluster is about to start from a restored store. */
@@ -125,7 +125,7 @@ export class Machine {
   private isStopping = false;
   private midEventCrash: CrashFault | undefined;
   /** A crash that waits for the node to enter a phase. */
-  private pendingPhaseCrash: CrashFault | undefined;
+  private crashAwaitingPhase: CrashFault | undefined;
   /** A crash loop: the crash, and the number of effects that each of the next starts is allowed. */
   private crashLoop: { readonly fault: CrashFault; readonly nextStarts: number[] } | undefined;
   private diskCopy: DiskCopy | undefined;
@@ -304,7 +304,7 @@ export class Machine {
         context.log(this.name, 'world', `failed to join: ${error.message}`, {});
         context.countCoverage(isNonRetryable(error) ? 'join refused' : 'join tried again');
         this.isPermanentlyDown = isNonRetryable(error);
-        this.endAfterEvent(process, 'kill');
+        this.takeDownAfterEvent(process, 'kill');
       },
       onFailed: (error) => this.onStopped(process, formatSupport, error),
     };
@@ -335,7 +335,7 @@ export class Machine {
     const nodeNetwork = network.attachNode(
       process,
       this.address,
-      () => node.handler,
+      () => node.networkHandler,
       () => this.beforeSideEffect(),
     );
     for (const former of this.addresses.slice(1)) network.addAlias(this.address, former);
@@ -362,7 +362,7 @@ export class Machine {
       config: this.config,
       stores: this.stores.attach(process),
       topics: this.context.topics,
-      certifiedCluster: plan.knobs.certificates === true ? virtualClusterName : undefined,
+      certificateClusterName: plan.knobs.certificates === true ? virtualClusterName : undefined,
       hashPassword: blockingHasher,
       formatSupport,
       version: 'simulated',
@@ -384,7 +384,7 @@ export class Machine {
     if (this.process === undefined) return;
     const { nextStarts } = fault;
     if (nextStarts !== undefined) this.crashLoop = { fault: crashLoopFault(fault), nextStarts: [...nextStarts] };
-    if (fault.during !== undefined) this.pendingPhaseCrash = fault;
+    if (fault.during !== undefined) this.crashAwaitingPhase = fault;
     else if (fault.afterEffects === 0) this.crashNow(fault);
     else this.armCrash(fault, fault.afterEffects);
   }
@@ -406,7 +406,7 @@ export class Machine {
     }
     if (done !== undefined && corrupt === 'otherState') {
       this.mayDiverge = true;
-      this.context.onStateAltered(this);
+      this.context.onStateAlteredByFault(this);
     }
     if (done?.corruptedRecord !== undefined) this.corruptedRecords.push(done.corruptedRecord);
     this.isWiped = outcomeByCorruptionKind[corrupt] === 'stops';
@@ -515,7 +515,7 @@ export class Machine {
   /** Clears all of the machine's faults and makes sure that the node runs. */
   heal(): void {
     this.midEventCrash = undefined;
-    this.pendingPhaseCrash = undefined;
+    this.crashAwaitingPhase = undefined;
     this.crashLoop = undefined;
     clearDiskFaults(this.disk, this.stores);
     this.slowDownCpu(0);
@@ -556,14 +556,14 @@ export class Machine {
     context.countCoverage(`stopped ${exitReason ?? 'by an error'}`);
     // After a failed sync the kernel may have dropped dirty pages. Assume the worst case, that it dropped
     // all.
-    this.endAfterEvent(process, exitReason === undefined ? 'kill' : 'power');
+    this.takeDownAfterEvent(process, exitReason === undefined ? 'kill' : 'power');
   }
 
   /**
    * Ends the process when the current event ends, and suppresses its output until then. For use within that
    * event.
    */
-  private endAfterEvent(process: VirtualProcess, machine: 'power' | 'kill'): void {
+  private takeDownAfterEvent(process: VirtualProcess, machine: 'power' | 'kill'): void {
     process.isCrashing = true;
     const fates = { unsynced: 'none', entries: 'all', afterEffects: 0 } as const;
     const fault = { kind: 'crash', atMs: 0, node: this.ordinal, downMs: restartAfterExitMs } as const;
@@ -609,9 +609,9 @@ export class Machine {
         `reported corruption although none was injected: ${message}`,
       );
     }
-    const fault = this.pendingPhaseCrash;
+    const fault = this.crashAwaitingPhase;
     if (fault?.during === undefined || startEventByCrashPhase[fault.during] !== event.kind) return;
-    this.pendingPhaseCrash = undefined;
+    this.crashAwaitingPhase = undefined;
     this.armCrash(fault, fault.afterEffects);
   }
 

@@ -60,7 +60,7 @@ export class VirtualNetwork {
   /** Old addresses that peers can no longer reach. */
   private readonly formerAddresses = new Set<string>();
   /** Maps a node's address to the attacker's, which takes its connections while the node is unreachable. */
-  private readonly attackerAddressByAddress = new Map<string, string>();
+  private readonly attackerAddressByVictim = new Map<string, string>();
   private readonly routes = new Routes();
   private readonly connections = new Set<Connection>();
   private readonly connectionCountByHostPair = new Map<string, number>();
@@ -189,15 +189,15 @@ export class VirtualNetwork {
    * that.
    */
   impersonate(address: string, by: string | undefined): void {
-    if (by === undefined) this.attackerAddressByAddress.delete(address);
-    else this.attackerAddressByAddress.set(address, by);
+    if (by === undefined) this.attackerAddressByVictim.delete(address);
+    else this.attackerAddressByVictim.set(address, by);
   }
 
   /** The result of a node dialing a peer's address now. */
   probePeer(fromHost: string, address: string): Listener | 'refused' | 'silent' {
     if (this.formerAddresses.has(address)) return 'refused';
     const found = this.probe(fromHost, address);
-    const impostor = this.attackerAddressByAddress.size === 0 ? undefined : this.attackerAddressByAddress.get(address);
+    const impostor = this.attackerAddressByVictim.size === 0 ? undefined : this.attackerAddressByVictim.get(address);
     if (typeof found !== 'string' || impostor === undefined) return found;
     const impostorListener = this.listenerByAddress.get(impostor);
     return impostorListener === undefined || impostorListener.hostName === fromHost ? found : impostorListener;
