@@ -16,7 +16,7 @@ function editsOf(...ids: readonly string[]): Edit[] {
 /** Makes every count scan its range, as in 0.2.0. */
 const withoutCountCache: Edit = {
   file: 'kv/reading/count.ts',
-  find: 'this.cache.recordCurrent(slice, slice.keys);',
+  find: 'this.cache.recordCurrentCounts(slice, slice.keys);',
   replace: '',
 };
 

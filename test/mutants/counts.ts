@@ -53,7 +53,7 @@ const rows: readonly Row[] = [
   [
     'a slice is counted with a journal that overflowed during its fetch',
     'reading/count.ts',
-    'if (this.isRecent()) this.addCurrent(slice',
+    'if (this.isRevisionCoveredByJournal()) this.countSpanFromCurrentCount(slice',
     'this.countSpanFromCurrentCount(slice',
     'a count is exact if the journal overflows during its fetch',
   ],
