@@ -285,6 +285,7 @@ const windowBytes = 16 * 1_048_576;
 export class Grpc extends Protocol {
   requests(): Requests {
     let session = this.connect();
+    let cancelledCount = 0;
     const begin = (name: MethodName, frame: Buffer): ClientHttp2Stream => {
       if (session.closed || session.destroyed) session = this.connect();
       return this.call(session, name).end(frame).resume();
@@ -295,6 +296,8 @@ export class Grpc extends Protocol {
         const stream = begin('KV.Range', encodeFrame('RangeRequest', etcdReads.get));
         await new Promise((resolve) => stream.on('response', resolve).on('close', resolve));
         stream.close(constants.NGHTTP2_CANCEL);
+        // Node 24's client stalls once the responses that it has cancelled add up to its connection window.
+        if (++cancelledCount % 8 === 0) session.close();
       },
     };
   }
