@@ -8,6 +8,7 @@
 // events: server CPU time per delivered event, puts included. 8 clients put 1,500 values of 256 bytes, while 150
 // watches of those keys are created on 50 streams. They start at the first put, or at their creation.
 // replay: the put rate of 64 clients while a watch replays 100,000 events, as a share of the rate without it.
+// It also reports the speed of the replay, with and without those puts.
 // CPU time is the sum of the three nodes. The systems take turns, and each ratio is the median of the rounds.
 
 import { spawn } from 'node:child_process';

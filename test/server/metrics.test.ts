@@ -82,7 +82,7 @@ describe('the metrics', () => {
     events.record({ kind: 'snapshotInstalled', ...staged });
     const status = (): object => ({ state, logBytes: 0, dbBytes: 0, formatLevel: 1, formatLevelMax: 1 });
     const time = new VirtualTime();
-    const stats = metricsOf({ events, snapshotStats, status }, time);
+    const stats = metricsOf({ eventCounts: events, snapshotStats, status }, time);
     const expected = [
       'kvorum_is_catching_up 0',
       'kvorum_snapshots_sent_total 2',
@@ -168,7 +168,7 @@ describe('the metrics for alerts', () => {
     }
     const syncTimes = new DurationHistogram();
     for (const ms of [0.2, 1, 1.1, 99, 7_000]) syncTimes.add(ms);
-    const text = await metricsOf({ events, walSyncDurations: syncTimes }, new VirtualTime(), 17).scrape();
+    const text = await metricsOf({ eventCounts: events, walSyncDurations: syncTimes }, new VirtualTime(), 17).scrape();
     for (const line of [
       'kvorum_raft_elections_total 1',
       'kvorum_raft_leader_changes_total 2',
