@@ -160,7 +160,7 @@ test('a dry run and a refused file write nothing, and an import writes under the
     });
   const stored = async (): Promise<string[]> => (await kv.range({}).all()).map((one) => `${one.keyText}=${one.text()}`);
 
-  await run('A=1\nB=2', { isDryRun: true, only: 'absent' });
+  await run('A=1\nB=2', { isDryRun: true, writeCondition: 'absent' });
   expect(vi.mocked(writeLine).mock.calls).toEqual([['app/B\t2']]);
   expect(printMessage).toHaveBeenCalledWith('dry run: would import 1 key; nothing was written');
   const many = Array.from({ length: 600 }, (_, at) => `K${at}=1\n`).join('');

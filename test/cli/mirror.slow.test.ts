@@ -12,6 +12,7 @@ import { KvorumError, makeEntry, type Kvorum } from '../../src/client/index.js';
 import { WatchEvent } from '../../src/client/watch/types.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { injectFaults } from '../sim/random-faults.js';
+import { isFullRun } from '../iterations.js';
 
 /** Seeds for the fault tests. `KVORUM_SEEDS` can increase the number. */
 const seeds = Math.max(6, Number(process.env['KVORUM_SEEDS'] ?? 0));
@@ -418,21 +419,24 @@ test('skips keys that are attached to a lease', async () => {
   expect(await target.get('c')).toBeUndefined();
 });
 
-test('a revision too large for one transaction is written in pieces, and again after an interruption', async () => {
-  await using pair = await Pair.start();
-  const { source, target } = pair;
-  await fill(source, 10_000);
-  await pair.bring();
-  const { revision, deleted } = await source.delete({ prefix: 'k' });
-  expect(deleted).toBe(10_000);
-  const dying = failing(target, (call) => (call === 4 ? Promise.reject(new Error('killed')) : undefined));
-  expect(await pair.mirror({ target: dying }).ended).toMatchObject({ message: 'killed' });
-  expect(await stateOf(target)).toHaveLength(8_000);
-  expect((await target.get(recordKey))?.json()).toMatchObject({ revision: revision - 1, partial: revision });
-  await pair.bring();
-  expect(await stateOf(target)).toEqual([]);
-  expect((await target.get(recordKey))?.json()).not.toHaveProperty('partial');
-});
+test.runIf(isFullRun)(
+  'a revision too large for one transaction is written in pieces, and again after an interruption',
+  async () => {
+    await using pair = await Pair.start();
+    const { source, target } = pair;
+    await fill(source, 10_000);
+    await pair.bring();
+    const { revision, deleted } = await source.delete({ prefix: 'k' });
+    expect(deleted).toBe(10_000);
+    const dying = failing(target, (call) => (call === 4 ? Promise.reject(new Error('killed')) : undefined));
+    expect(await pair.mirror({ target: dying }).ended).toMatchObject({ message: 'killed' });
+    expect(await stateOf(target)).toHaveLength(8_000);
+    expect((await target.get(recordKey))?.json()).toMatchObject({ revision: revision - 1, partial: revision });
+    await pair.bring();
+    expect(await stateOf(target)).toEqual([]);
+    expect((await target.get(recordKey))?.json()).not.toHaveProperty('partial');
+  },
+);
 
 test('follows a revision with more bytes than a transaction takes, and a raise of the revision', async () => {
   await using pair = await Pair.start();

@@ -124,8 +124,22 @@ describe('a waiter in a long wait queue', () => {
 });
 
 describe('the cost of acquiring a lock', () => {
+  /** The median of three seeds, because the retries of one run vary by half with its timing. */
   async function costOf(waiters: number, clientCount: number, options: LockOptions, hasIdler: boolean) {
-    await using c = await testCluster({ nodes: 1 });
+    const runs: { requests: number; entries: number }[] = [];
+    for (const seed of [1, 2, 3]) runs.push(await costWithSeed(seed, waiters, clientCount, options, hasIdler));
+    const median = (field: 'requests' | 'entries') => runs.map((run) => run[field]).sort((a, b) => a - b)[1] ?? NaN;
+    return { requests: median('requests'), entries: median('entries') };
+  }
+
+  async function costWithSeed(
+    seed: number,
+    waiters: number,
+    clientCount: number,
+    options: LockOptions,
+    hasIdler: boolean,
+  ) {
+    await using c = await testCluster({ nodes: 1, seed });
     const counts = new RequestCounts();
     const clients = times(clientCount, () => counts.observe(c.client()));
     if (hasIdler) await c.client().lock(name, { ttlMs, ...options });

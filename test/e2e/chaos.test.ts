@@ -225,7 +225,7 @@ describe('kvorum chaos', () => {
     await untilGone(children);
   });
 
-  test('runs load against an existing cluster without touching its processes', async () => {
+  test.runIf(isFullRun)('runs load against an existing cluster without touching its processes', async () => {
     const { cluster, client } = await startCluster();
     await client.put('mine', 'stays');
     const pids = cluster.nodes.map(({ id }) => cluster.pid(id));

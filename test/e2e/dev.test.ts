@@ -18,6 +18,7 @@ import {
   untilPrints,
   type RunningCommand,
 } from './processes.js';
+import { isFullRun } from '../iterations.js';
 
 afterEach(cleanUpAll);
 
@@ -93,7 +94,7 @@ describe('kvorum dev', () => {
     await untilGone(secondPids);
   });
 
-  test('returns to an earlier state when copies of its directories are restored', async () => {
+  test.runIf(isFullRun)('returns to an earlier state when copies of its directories are restored', async () => {
     const directory = join(temporaryDirectory(), 'data');
     const port = await firstPort();
     const session = async (parts: readonly string[]): Promise<string> => {

@@ -58,7 +58,7 @@ describe.runIf(process.platform === 'linux')('with /proc', () => {
 
   test('a watchdog that has fallen behind still kills the last command', async () => {
     const built = (name: string) => new URL(`../../dist/local/children/${name}.js`, import.meta.url).href;
-    // The lists of 150 jobs overflow the pipe. The watchdog drains it before the kill only if `ready` waits.
+    // The lists of 150 jobs overflow the pipe. The watchdog drains it before the kill only if `waitForWatchdog` waits.
     const program = `import { Supervisor } from '${built('supervisor')}';
       import { readProcessTable } from '${built('process-table')}';
       const supervisor = new Supervisor();
@@ -67,7 +67,7 @@ describe.runIf(process.platform === 'linux')('with /proc', () => {
       process.kill(watchdog, 'SIGSTOP');
       for (let i = 0; i < 150; i++) supervisor.spawn('true', [], { stdio: 'ignore' });
       setImmediate(() => process.kill(watchdog, 'SIGCONT'));
-      await supervisor.ready();
+      await supervisor.waitForWatchdog();
       console.log('' + supervisor.spawn('sleep', ['900'], { stdio: 'ignore' }).pid);
       process.kill(watchdog, 'SIGCONT');
       process.kill(process.pid, 'SIGKILL');`;

@@ -32,7 +32,7 @@ describe('the mutation runner', () => {
     expect({ verdict, seeds }).toEqual({ verdict: 'survived', seeds: 1 });
   });
 
-  test('kills by a test that fails with the mutant and passes without it', async () => {
+  test.runIf(isFullRun)('kills by a test that fails with the mutant and passes without it', async () => {
     const mutant = mutantOf('M17');
     expect(await runMutant(mutant, options)).toMatchObject({ verdict: 'killed', test: mutant.test?.file });
     const other = { file: 'test/raft/membership.test.ts', name: 'is not killed by this one' };

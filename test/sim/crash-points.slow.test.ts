@@ -6,6 +6,7 @@ import type { Fault } from '../../src/sim/plan/faults.js';
 import type { Plan, PlannedOperation } from '../../src/sim/plan/plan.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 import { planWith } from './regressions.js';
+import { iterations } from '../iterations.js';
 
 const killAtMs = 4_000;
 
@@ -49,13 +50,15 @@ function bootstrappedTwice(killed: number, powerLost: number): Plan {
 }
 
 it('a bootstrapping member does not assume that files from an earlier process are durable', () => {
+  // The short form tries every fourth point of the power loss, shifted with the point of the kill.
+  const step = iterations(1, 4);
   let kills = 0;
   for (let killed = 1; killed <= 24; killed++) {
-    for (let powerLost = 1; powerLost <= 16; powerLost++) {
+    for (let powerLost = 1 + (killed % step); powerLost <= 16; powerLost += step) {
       const { violations, coverage } = runSimulation(bootstrappedTwice(killed, powerLost));
       expect(violations, `killed before ${killed}, without power before ${powerLost}`).toEqual([]);
       kills += coverage['kill midway'] ?? 0;
     }
   }
-  expect(kills).toBeGreaterThan(300);
+  expect(kills).toBeGreaterThan(300 / step);
 });

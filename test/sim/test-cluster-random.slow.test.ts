@@ -7,6 +7,7 @@ import { Prng } from '../../src/base/prng.js';
 import { type KvorumClient, KvorumError } from '../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { injectFaults } from './random-faults.js';
+import { iterations } from '../iterations.js';
 
 interface Outcome {
   readonly hash: string;
@@ -53,7 +54,7 @@ async function scenario(seed: number): Promise<Outcome> {
 }
 
 describe('random scenarios', () => {
-  const seeds = Array.from({ length: 10 }, (_, index) => index + 1);
+  const seeds = Array.from({ length: iterations(10, 4) }, (_, index) => index + 1);
   const outcomes: Outcome[] = [];
 
   test.each(seeds)('count each acknowledged increment once, and replay identically: seed %i', async (seed) => {
@@ -61,12 +62,12 @@ describe('random scenarios', () => {
     outcomes.push(outcome);
     expect(outcome.counted).toBeGreaterThanOrEqual(outcome.acknowledged);
     expect(outcome.counted).toBeLessThanOrEqual(outcome.acknowledged + outcome.unknown);
-    if (seed <= 3) expect(await scenario(seed)).toEqual(outcome);
+    if (seed <= iterations(3, 1)) expect(await scenario(seed)).toEqual(outcome);
   });
 
   test('include both successful increments and failures', () => {
     expect(outcomes).toHaveLength(seeds.length);
-    expect(outcomes.reduce((sum, { acknowledged }) => sum + acknowledged, 0)).toBeGreaterThan(1_500);
+    expect(outcomes.reduce((sum, { acknowledged }) => sum + acknowledged, 0)).toBeGreaterThan(150 * seeds.length);
     expect(outcomes.reduce((sum, { unknown }) => sum + unknown, 0)).toBeGreaterThan(0);
   });
 });

@@ -11,6 +11,7 @@ import { SegmentBatchReader } from '../../src/storage/wal/batches.js';
 import { listSegments, segmentPath } from '../../src/storage/wal/segments.js';
 import { Contents } from './fault-disk.js';
 import { readState, WalModel, World } from './wal-world.js';
+import { isFullRun } from '../iterations.js';
 
 interface BatchLocation {
   readonly path: string;
@@ -113,8 +114,8 @@ describe('a corrupt log', () => {
   it('reports every flipped bit in a batch that has a successor', () => {
     for (const { path, from, to } of batches.slice(0, -1)) {
       for (let offset = from; offset < to; offset++) {
-        // Flip every bit of the frame headers, and one varying bit per byte of long payloads.
-        const bits = offset - from < 100 || to - offset <= 64 ? [0, 1, 2, 3, 4, 5, 6, 7] : [offset % 8];
+        // Flip one varying bit per byte. The full form flips every bit of the frame headers.
+        const bits = isFullRun && (offset - from < 100 || to - offset <= 64) ? [0, 1, 2, 3, 4, 5, 6, 7] : [offset % 8];
         for (const bit of bits) {
           const found = outcome(path, flip(offset, bit));
           if (found !== 'CORRUPT') expect.fail(`bit ${bit} at ${offset} of ${path}: ${found}`);

@@ -195,6 +195,7 @@ const planFields: FieldValidators<Plan> = {
   }),
   store: objectValidator<Plan['store']>({
     readUsMean: validateNonNegative,
+    hasSteadyReads: optionalValidator(validateBoolean),
     batchUsMin: validateNonNegative,
     batchUsMean: validateNonNegative,
   }),

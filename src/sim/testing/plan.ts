@@ -33,7 +33,7 @@ export function faultFreePlan(seed: number, nodes: number): Plan {
     peerMode: 'tcp',
     conditions: { latencyUsMin: 50, latencyUsMean: 50, loss: 0, duplication: 0, reordering: 0 },
     disk: { writeUsMin: 5, writeUsMean: 20, syncUsMin: 50, syncUsMean: 150 },
-    store: { readUsMean: 20, batchUsMin: 100, batchUsMean: 500 },
+    store: { readUsMean: 20, batchUsMin: 100, batchUsMean: 500, hasSteadyReads: true },
     knobs: {
       // Files are in memory, so use small segments, and a quota that a test will not reach by accident.
       segmentBytes: 65_536,

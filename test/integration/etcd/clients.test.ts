@@ -12,6 +12,7 @@ import { adminToken, initialAccess, planNodes } from '../../e2e/closed-nodes.js'
 import { cleanUpAll, onCleanup, startProgram, temporaryDirectory, untilPrints } from '../../e2e/processes.js';
 import { AbortWait, until } from '../../waiting.js';
 import { describeWithProgram } from '../programs.js';
+import { isFullRun } from '../../iterations.js';
 
 const password = 'secret';
 const source = (name: string): string => join(import.meta.dirname, 'clients', name);
@@ -63,7 +64,7 @@ async function startSecureNode() {
 }
 
 describeWithProgram('go', 'the Go, Python and npm clients of etcd', (go) => {
-  test('keep their logins, locks, leases and watches past the lifetime of a token', async () => {
+  test.runIf(isFullRun)('keep their logins, locks, leases and watches past the lifetime of a token', async () => {
     const [goClient, { admin, address, caFile }] = await Promise.all([buildGoClient(go), startSecureNode()]);
     const parts = [address, caFile, password];
     const options = { environment: { no_proxy: 'localhost', NO_PROXY: 'localhost' } };

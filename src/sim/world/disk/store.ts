@@ -31,6 +31,8 @@ export interface StoreTimes {
   readonly readUsMean: number;
   readonly batchUsMin: number;
   readonly batchUsMean: number;
+  /** Reads are slow only during a slow-disk fault, and never in random periods. */
+  readonly hasSteadyReads?: boolean;
 }
 
 const historyPrefixEnd = 'V0';
@@ -83,7 +85,8 @@ export class VirtualStore {
     this.times = times;
     this.rng = new HashRng(seed, `store ${name}`);
     const slowness = new HashRng(seed, `slow reads ${name}`);
-    this.slowReadPeriodBitmask = slowness.chance(slowStoreProbability) ? Math.floor(slowness.fraction() * 2 ** 32) : 0;
+    const hasSlowPeriods = times.hasSteadyReads !== true && slowness.chance(slowStoreProbability);
+    this.slowReadPeriodBitmask = hasSlowPeriods ? Math.floor(slowness.fraction() * 2 ** 32) : 0;
   }
 
   /** The store as `process` sees it. */
