@@ -36,7 +36,7 @@ describe('a core', () => {
   });
 
   it('gets more time while a leader with a permanently slow disk works off a backlog (seed 9910101)', () => {
-    const plan = planOf(9_910_101);
+    const plan = { ...planOf(9_910_101), healMs: 3_000 };
     const { violations, virtualMs } = runSimulation(plan);
     expect(violations).toEqual([]);
     expect(virtualMs).toBeGreaterThan(plan.safetyMs + plan.healMs);
