@@ -136,7 +136,7 @@ const rows: readonly Row[] = [
     'ownerless',
     leaseAccess,
     'return isOwner(lease.owner, principal);',
-    'return mayUse(lease.owner, principal);',
+    'return mayUseOwned(lease.owner, principal);',
   ],
   [
     'a shared lease needs no write access',

@@ -89,7 +89,7 @@ export const replicationMutants: readonly Mutant[] = [
         find: '  progress.acknowledgedRound = Math.max(progress.acknowledgedRound, message.round);\n',
         replace:
           '  progress.acknowledgedRound = Math.max(progress.acknowledgedRound, message.round);\n' +
-          '  progress.acknowledged(progress.nextIndex - 1);\n',
+          '  progress.onAcknowledged(progress.nextIndex - 1);\n',
       },
     ],
   },

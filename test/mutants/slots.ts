@@ -47,7 +47,7 @@ export const slotMutants: readonly Mutant[] = [
         file: sessions,
         find: '    this.memoryBytes += cachedResultsBytes(session);',
         replace:
-          'if (slot !== undefined) this.slots.mark(slot, false);\nthis.memoryBytes += cachedResultsBytes(session);',
+          'if (slot !== undefined) this.slots.setTaken(slot, false);\nthis.memoryBytes += cachedResultsBytes(session);',
       },
     ],
   },
@@ -59,7 +59,7 @@ export const slotMutants: readonly Mutant[] = [
       {
         file: 'client/engine/sessions.ts',
         find: '    this.currentSession = session;\n',
-        replace: '    session.claim = this.last?.claim;\n    this.currentSession = this.last = session;\n',
+        replace: '    session.slotClaim = this.last?.slotClaim;\n    this.currentSession = this.last = session;\n',
       },
     ],
   },
