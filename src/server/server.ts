@@ -342,7 +342,7 @@ async function startInDirectory(
     address,
     listen: listenAddress,
     stopped,
-    stop: () => stopNode(node, stopped),
+    stop: () => stopNode(node, backups, stopped),
     ...statsAccessors(node),
     reload: (read) => {
       listeners.certificates?.reloadAndReport();
@@ -410,9 +410,11 @@ function statsAccessors(node: ServerNode): Pick<RunningServer, 'status' | 'snaps
   };
 }
 
-async function stopNode(node: ServerNode, stopped: Promise<unknown>): Promise<void> {
+async function stopNode(node: ServerNode, backups: Stoppable | undefined, stopped: Promise<unknown>): Promise<void> {
+  // A scheduled backup is aborted first. Otherwise the stopping node would fail it, which raises an alert.
+  const backupEnded = backups?.stop();
   node.stop(() => undefined);
-  await stopped;
+  await Promise.all([backupEnded, stopped]);
 }
 
 function applyDiskWrappers(disk: Disk, { chaosFolder, wrapDisk = (own) => own }: ServerOptions): Disk {

@@ -1,11 +1,12 @@
 // A node embedded in a process that outlives it leaves no file of its data directory open, however it
-// stopped.
+// stopped. Work that a stop interrupts is not reported as a failure.
 
-import fs, { mkdtempSync, readdirSync, readlinkSync, rmSync } from 'node:fs';
+import { once } from 'node:events';
+import fs, { mkdtempSync, readdirSync, readlinkSync, rmSync, watch } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { parseClusterConfig, startServer, type RunningServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
@@ -44,11 +45,14 @@ function failSyncs(): void {
   syncBuiltinESMExports();
 }
 
-async function startAlone(): Promise<{ server: RunningServer; endpoint: string }> {
+async function startAlone(backup?: {
+  directory: string;
+  intervalMs: number;
+}): Promise<{ server: RunningServer; endpoint: string }> {
   const [port = 0] = await freePorts(1);
   const endpoint = `127.0.0.1:${port}`;
   const cluster = parseClusterConfig({ members: [{ id: 'n1', address: endpoint }] }, 'cluster.json');
-  const server = await startServer({ nodeId: 'n1', cluster, dataDirectory, logLevel: 'silent' });
+  const server = await startServer({ nodeId: 'n1', cluster, dataDirectory, backup, logLevel: 'silent' });
   return { server, endpoint };
 }
 
@@ -61,6 +65,26 @@ describe.runIf(process.platform === 'linux')('a stopped node', () => {
     expect(openFiles()).not.toEqual([]);
     await server.stop();
     expect(openFiles()).toEqual([]);
+  });
+
+  it('does not report the scheduled backup that its stop interrupted', async () => {
+    const first = await startAlone();
+    const client = await connect({ endpoints: [first.endpoint], timeoutMs: waitTimeoutMs });
+    for (let at = 0; at < 8; at++) await client.put(`key/${at}`, Buffer.alloc(1_000_000));
+    await client.close();
+    await first.server.stop();
+    const directory = mkdtempSync(join(tmpdir(), 'kvorum-backups-'));
+    const watcher = watch(directory);
+    onTestFinished(() => {
+      watcher.close();
+      rmSync(directory, { recursive: true });
+    });
+    const hasBegun = once(watcher, 'change');
+    const { server } = await startAlone({ directory, intervalMs: 3_600_000 });
+    await hasBegun;
+    await server.stop();
+    expect(readdirSync(directory)).toEqual([]);
+    expect(JSON.stringify(server.status())).not.toContain('backup');
   });
 
   it('has no file open after a disk failure, and can be restarted', async () => {
