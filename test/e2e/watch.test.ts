@@ -86,6 +86,18 @@ describe('watch', () => {
     ]);
   });
 
+  test.each([
+    ['SIGTERM', 143],
+    ['SIGHUP', 129],
+  ] as const)('--json: reports %s as an interruption', async (signal, exitCode) => {
+    const { revision } = await shared.client.put(`signal/${signal}`, '1');
+    const watch = startWatch(`signal/${signal}`, '--from', String(revision), '--json');
+    await untilPrints(watch, /"put"/);
+    watch.child.kill(signal);
+    const error = { code: 'INTERRUPTED', message: `interrupted by ${signal}`, exitCode };
+    expect(documentsOf((await watch.result).stderr).at(-1)).toEqual({ error });
+  });
+
   test('reports compacted history and prints the current state', async () => {
     const { client } = shared;
     const { revision } = await client.put('gone/a', '1');

@@ -30,7 +30,11 @@ export function addWatchCommand(program: Command): void {
   addRangeFlags(addClientFlags(program.command('watch')))
     .description('print changes until Ctrl-C: revision, key and value, separated by tabs')
     .argument('[key]', keyHelp, parseKey)
-    .option('--from <revision>', 'start with the changes of this revision', integerParser(1))
+    .option(
+      '--from <revision>',
+      'start at this revision, or with the current keys if it was compacted',
+      integerParser(1),
+    )
     .option('--current', 'start with the current keys and values')
     .option('--previous', 'also print the previous value after each new value')
     .option('--exec <command>', 'run this shell command for each change, one at a time, instead of printing')

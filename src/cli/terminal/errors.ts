@@ -13,6 +13,7 @@ import {
   UsageError,
   type ExitKind,
 } from './exit-codes.js';
+import { signalOfExitCode } from './interruption.js';
 import { entryToJson, colorize, printMessage, printMessageSync } from './output.js';
 
 /** How many characters of the current value a conflict shows. */
@@ -58,10 +59,17 @@ export class ErrorReporter {
   /** Emits the JSON error for commands that only set an exit code after printing their result. */
   private onExit(exitCode: number): void {
     if (!this.isJson || this.isReported || exitCode === exitCodes.ok) return;
-    const kind = (Object.keys(exitCodes) as ExitKind[]).find((name) => exitCodes[name] === exitCode);
-    const message = kind === undefined ? `exited with code ${exitCode}` : exitCodeDescriptions[kind];
-    printMessageSync(toJsonLine({ error: { code: exitKindToCode(kind ?? 'failure'), message, exitCode } }));
+    const { kind, message } = describeExitCode(exitCode);
+    printMessageSync(toJsonLine({ error: { code: exitKindToCode(kind), message, exitCode } }));
   }
+}
+
+function describeExitCode(exitCode: number): { readonly kind: ExitKind; readonly message: string } {
+  const kind = (Object.keys(exitCodes) as ExitKind[]).find((name) => exitCodes[name] === exitCode);
+  if (kind !== undefined) return { kind, message: exitCodeDescriptions[kind] };
+  const signal = signalOfExitCode(exitCode);
+  if (signal !== undefined) return { kind: 'interrupted', message: `interrupted by ${signal}` };
+  return { kind: 'failure', message: `exited with code ${exitCode}` };
 }
 
 /** Converts `keyNotFound` to `KEY_NOT_FOUND`. */

@@ -11,6 +11,11 @@ export function exitCodeOfSignal(signal: NodeJS.Signals): number {
   return 128 + constants.signals[signal];
 }
 
+/** The inverse of `exitCodeOfSignal`, for the signals that commands handle. */
+export function signalOfExitCode(exitCode: number): NodeJS.Signals | undefined {
+  return handledSignals.find((signal) => exitCodeOfSignal(signal) === exitCode);
+}
+
 export class Interruption {
   readonly #controller = new AbortController();
   #forwardSignal: ((signal: NodeJS.Signals) => void) | undefined;
