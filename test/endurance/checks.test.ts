@@ -21,8 +21,8 @@ test('a resource may warm up and have bursts, but must not keep growing or go un
   expect(findGrowing('memory', (minute) => Math.min(300, 100 + 10 * minute))).toEqual([]);
   expect(findGrowing('memory', (minute) => (minute > 67 ? 450 : 200))).toEqual([]);
   expect(findGrowing('store', (minute) => 3 * Math.min(minute, 61))).toEqual([]);
-  expect(findGrowing('memory', (minute) => 100 + 5 * minute)).toEqual(['memory']);
-  expect(findGrowing('descriptors', (minute) => 70 + 4 * minute)).toEqual(['descriptors']);
+  expect(findGrowing('memory', (minute) => 100 + 2.5 * minute)).toEqual(['memory']);
+  expect(findGrowing('descriptors', (minute) => 70 + minute)).toEqual(['descriptors']);
   expect(findGrowing('sessions', () => undefined)).toEqual(['sessions']);
 });
 

@@ -16,6 +16,8 @@ export interface Form {
   readonly backup: { readonly intervalMs: number; readonly keep: number };
   /** The time between two bursts of large values. Slow readers scale their pauses to it. */
   readonly burstIntervalMs: number;
+  /** The share by which memory may grow from the middle of the run to its end. */
+  readonly memoryGrowthMax: number;
   readonly sampleIntervalMs: number;
   /** The settings that differ from the defaults. */
   readonly settings: Readonly<Record<string, unknown>>;
@@ -28,8 +30,9 @@ export const longForm: Form = {
   historyKeepMs: 60 * minuteMs,
   logBytesMax: (256 + 4 * 64) * mebibyte,
   backup: { intervalMs: 10 * minuteMs, keep: 2 },
-  // An hour of bursts stays below the 256 MiB of history at which retention is shortened.
-  burstIntervalMs: 3 * minuteMs,
+  // With the bursts that provoke system calls, an hour stays below the 256 MiB of history that shorten retention.
+  burstIntervalMs: 4 * minuteMs,
+  memoryGrowthMax: 0.1,
   sampleIntervalMs: 10_000,
   settings: {},
 };
@@ -42,6 +45,8 @@ export const shortForm: Form = {
   logBytesMax: (16 + 4 * 4) * mebibyte,
   backup: { intervalMs: 40_000, keep: 2 },
   burstIntervalMs: 30_000,
+  // The caches are still filling.
+  memoryGrowthMax: 0.25,
   sampleIntervalMs: 2_000,
   settings: {
     history: { keepMs: minuteMs, revisionsMin: 1_000 },

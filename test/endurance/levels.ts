@@ -3,7 +3,7 @@
 import { formatNumber } from '../../src/chaos/format.js';
 import { mebibyte, type Form } from './forms.js';
 
-/** `slack` is the growth that counts as noise, beyond a quarter of the earlier level. */
+/** `slack` is the growth that counts as noise. */
 export const resources = {
   memory: { title: 'Memory without mapped files (MiB)', slack: 32 },
   residentMemory: { title: 'Resident memory with mapped files (MiB)', slack: undefined },
@@ -57,9 +57,9 @@ export function evaluateLevels(samples: readonly Sample[], form: Form, startMs: 
   return [
     ...Object.entries(resources).flatMap(([name, { slack }]) => {
       const resource = name as Resource;
-      return slack === undefined
-        ? []
-        : compare(resource, 1.25 * levelOf(resource, timeAt(0.3), timeAt(0.6), 0.9) + slack);
+      if (slack === undefined) return [];
+      const factor = resource === 'memory' ? 1 + form.memoryGrowthMax : 1;
+      return compare(resource, factor * levelOf(resource, timeAt(0.3), timeAt(0.6), 0.9) + slack);
     }),
     compare('store', 1.25 * peakWhileGrowing('store') + 32),
     compare('log', form.logBytesMax / mebibyte),

@@ -49,6 +49,11 @@ export class Monitor {
     return this.revisions.findLast(({ atMs }) => atMs <= timeMs)?.revision ?? 0;
   }
 
+  /** The first revision that was sampled after a time. */
+  revisionAfter(timeMs: number): number {
+    return this.revisions.find(({ atMs }) => atMs > timeMs)?.revision ?? Infinity;
+  }
+
   private check(): void {
     const { rig, peak } = this;
     for (const { id } of rig.control.nodes) {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { abortableSleep } from '../../src/chaos/clock.js';
 import type { UnexpectedExit } from '../../src/chaos/control.js';
 import type { ChaosPlan } from '../../src/chaos/plan.js';
-import type { ChaosEvidence } from '../../src/chaos/run.js';
+import { finalReadClientId, type ChaosEvidence } from '../../src/chaos/run.js';
 import type { ScenarioContext } from '../../src/chaos/scenario.js';
 import type { CheckedScenario } from '../../src/cli/commands/chaos-settings.js';
 import type { NodeLaunch } from '../../src/local/local-cluster.js';
@@ -15,7 +15,7 @@ import type { Form } from './forms.js';
 import { nodeIds, Nodes, type NodesOptions } from './nodes.js';
 import { renderResources } from './plots.js';
 import { Requirements } from './requirements.js';
-import { Rig } from './rig.js';
+import { Rig, waitMsMax } from './rig.js';
 import { Timeline } from './timeline.js';
 
 export interface EnduranceOptions extends Omit<NodesOptions, 'dataDirectory'> {
@@ -87,6 +87,7 @@ export class EnduranceScenario implements CheckedScenario {
     const { requirements, timeline } = this;
     const hasEndedEarly = evidence.isInterrupted || timeline === undefined;
     if (!hasEndedEarly) {
+      this.confirmClients(evidence);
       this.confirmShop(evidence);
       await this.backups.evaluate(requirements, join(this.options.build, 'bin/kvorum.js'), timeline.written);
     }
@@ -94,9 +95,19 @@ export class EnduranceScenario implements CheckedScenario {
     return { checks: requirements.toChecks(hasEndedEarly), html };
   }
 
+  /** The checkers would also pass if a client had stopped early. */
+  private confirmClients({ operations, clientCount, loadToNs }: ChaosEvidence): void {
+    const recent = operations.filter(
+      ({ c, call, out }) => c !== finalReadClientId && out.st === 'ok' && call > loadToNs - waitMsMax * 1e6,
+    );
+    const activeCount = new Set(recent.map(({ c }) => c)).size;
+    if (activeCount < clientCount)
+      this.requirements.violate('chaos checks', `only ${activeCount} of ${clientCount} clients were served at the end`);
+    else this.requirements.confirm('chaos checks', `ran on ${operations.length} operations`);
+  }
+
   /** The audit is the run's check program. It would also pass if no order had completed. */
-  private confirmShop({ programs = [], operations }: ChaosEvidence): void {
-    this.requirements.confirm('chaos checks', `ran on ${operations.length} operations`);
+  private confirmShop({ programs = [] }: ChaosEvidence): void {
     const audit = programs.find(({ role }) => role === 'check');
     if (audit?.processes[0]?.outcome !== 'succeeded')
       return this.requirements.violate('shop', 'the audit did not pass');

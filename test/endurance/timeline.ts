@@ -175,6 +175,9 @@ export class Timeline {
     if (monitor.oldestRevision < dueRevision)
       throw new Error(`history is compacted to revision ${monitor.oldestRevision}, but ${dueRevision} is overdue`);
     const retention = formatDuration(rig.form.historyKeepMs);
+    // The margin covers the time that a sample takes.
+    if (monitor.oldestRevision > monitor.revisionAfter(rig.elapsedMs - rig.form.historyKeepMs + 10_000))
+      throw new Error(`history is compacted to revision ${monitor.oldestRevision}, which is younger than ${retention}`);
     rig.confirm(
       'history retention',
       `history older than ${retention} was compacted, to revision ${monitor.oldestRevision}`,
@@ -184,7 +187,9 @@ export class Timeline {
   /** The shop's audit checks that no time has two reports. */
   private async checkSchedule(): Promise<void> {
     const { rig, kv } = this;
-    const reports = await rig.retry(() => kv.count({ prefix: 'payment/reports/' }));
+    const countReports = (): Promise<number> => rig.retry(() => kv.count({ prefix: 'payment/reports/' }));
+    const reports = await countReports();
+    await rig.until('the next scheduled report', async () => (await countReports()) > reports);
     const description = `${reports} reports in ${formatElapsedTime(rig.elapsedMs)}, scheduled every ${scheduleIntervalMs} ms`;
     // Times that are missed in an outage become one run.
     if (reports < rig.elapsedMs / scheduleIntervalMs / 3) throw new Error(`only ${description}`);

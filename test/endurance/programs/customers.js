@@ -7,12 +7,24 @@ import { enableAccess } from '../../../examples/shop/test/access.js';
 import { Customers } from '../../../examples/shop/test/customers.js';
 
 const orderIntervalMs = 4_000;
+/** An order that takes this long fails the run at once, instead of at its end. */
+const orderMsMax = 180_000;
 
 const kv = await connect({ timeoutMs: 180_000 });
 writeJson('tokens.json', await enableAccess(kv));
 const customers = new Customers();
 await customers.prepare(kv);
 writeJson('open.json', true);
+
+const pendingSinceMs = new Map();
+setInterval(() => {
+  for (const [id, { state }] of customers.ledger.orders) {
+    if (state !== 'pending') pendingSinceMs.delete(id);
+    else if (!pendingSinceMs.has(id)) pendingSinceMs.set(id, performance.now());
+    else if (performance.now() - pendingSinceMs.get(id) > orderMsMax)
+      throw new Error(`order ${id} has been pending for ${orderMsMax} ms`);
+  }
+}, 5_000).unref();
 
 const closing = new AbortController();
 void readJson('close.json').then(() => closing.abort());
