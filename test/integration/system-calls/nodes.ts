@@ -11,14 +11,27 @@ import { until, waitTimeoutMs } from '../../waiting.js';
 import { keyFor, Model, type Write } from './model.js';
 
 const mebibyte = 1_048_576;
+
+export interface FixtureSize {
+  /** A multiple of ten. */
+  readonly keyCount: number;
+  /** The size of a log segment and of a snapshot's chunk. The keys take several times as much. */
+  readonly unitBytes: number;
+}
+
+/** Fills several tables. */
+export const largeSize: FixtureSize = { keyCount: 1_000, unitBytes: mebibyte };
+/** For operations that make a call for each key. */
+export const smallSize: FixtureSize = { keyCount: 50, unitBytes: mebibyte / 16 };
+
 /** The log is short, so that the store is the only copy of the data and a lagging member needs a snapshot. */
-const settings = {
-  wal: { segmentBytes: mebibyte },
-  snapshot: { logBytesMax: mebibyte / 2, chunkBytes: mebibyte },
+const settingsFor = ({ unitBytes }: FixtureSize) => ({
+  wal: { segmentBytes: unitBytes },
+  snapshot: { logBytesMax: Math.max(unitBytes / 2, mebibyte / 16), chunkBytes: unitBytes },
   store: { groupIntervalMs: 100 },
   scrub: { intervalMs: 0 },
   raft: { startElectionMsMin: 20 },
-};
+});
 
 export class Nodes {
   /** Holds one data directory per node. */
@@ -28,12 +41,12 @@ export class Nodes {
   readonly processes = new Map<string, RunningCommand>();
   private readonly clients: Kvorum[] = [];
 
-  constructor(ports: readonly number[]) {
+  constructor(ports: readonly number[], size: FixtureSize) {
     this.ports = ports;
     this.ids = ports.map((_, at) => `n${at + 1}`);
     const members = this.ids.map((id) => ({ id, address: this.addressOf(id) }));
     mkdirSync(this.directory);
-    writeFileSync(`${this.directory}.json`, JSON.stringify({ members, ...settings }));
+    writeFileSync(`${this.directory}.json`, JSON.stringify({ members, ...settingsFor(size) }));
     onCleanup(() => this.closeClients());
   }
 
@@ -99,21 +112,22 @@ export const writesFrom = (first: number, count: number, step: number, value?: s
  * Creates stopped nodes whose stores have several tables, with newer changes in LevelDB's logs. The third of three
  * nodes has none of the writes.
  */
-export async function createFixture(size: 1 | 3): Promise<Fixture> {
-  const nodes = new Nodes(await freePorts(size));
+export async function createFixture(nodeCount: 1 | 3, size: FixtureSize): Promise<Fixture> {
+  const nodes = new Nodes(await freePorts(nodeCount), size);
+  const tenth = size.keyCount / 10;
   const model = new Model();
   const writers = nodes.ids.slice(0, 2);
   for (const id of nodes.ids) nodes.start(id);
   await nodes.untilReady();
   await nodes.stop('SIGTERM', nodes.ids.slice(2));
   let kv = await nodes.connect(writers);
-  for (let first = 0; first < 1_000; first += 100) await model.write(kv, writesFrom(first, 100, 1, 'first'));
+  for (let at = 0; at < 10; at++) await model.write(kv, writesFrom(at * tenth, tenth, 1, 'first'));
   await nodes.stop('SIGTERM');
   for (const id of writers) await splitIntoTables(join(nodes.directory, id, 'db'));
   for (const id of writers) nodes.start(id);
   kv = await nodes.connect(writers);
-  await model.write(kv, writesFrom(0, 11, 97, 'second'));
-  await model.write(kv, writesFrom(50, 10, 100));
+  await model.write(kv, writesFrom(0, 11, Math.floor(0.97 * tenth), 'second'));
+  await model.write(kv, writesFrom(Math.floor(tenth / 2), 10, tenth));
   await model.write(kv, writesFrom(1, 1, 1, 'third'));
   await nodes.stop('SIGTERM');
   return { nodes, model };

@@ -15,11 +15,13 @@ import { until } from '../../waiting.js';
 import { describeWithProgram } from '../programs.js';
 import { buildLibrary, faults, Injector, type FaultName, type Point } from './injector.js';
 import type { Model } from './model.js';
-import { createFixture, Nodes, writesFrom, type Fixture } from './nodes.js';
+import { createFixture, largeSize, Nodes, smallSize, writesFrom, type Fixture, type FixtureSize } from './nodes.js';
 
 interface Operation {
   /** Set for operations of three nodes: those whose calls fail. */
   readonly faulty?: readonly string[];
+  /** The data of three nodes. Default: large. */
+  readonly size?: FixtureSize;
   /** Counts only the calls on paths that contain this. */
   readonly pathPart?: string;
   /** The calls of the last node's start count too. */
@@ -68,7 +70,7 @@ const operations = {
   restart: { includesStart: true, run: (model, kv) => model.checkGets(kv) },
   'log recovery': { includesStart: true, pathPart: '.log', run: (model, kv) => model.checkGets(kv) },
   'snapshot sending': { faulty: ['n1', 'n2'], pathPart: '.ldb', run: catchUp },
-  'snapshot receiving': { faulty: ['n3'], pathPart: '-2', run: catchUp },
+  'snapshot receiving': { faulty: ['n3'], size: smallSize, pathPart: '-2', run: catchUp },
 } satisfies Record<string, Operation>;
 
 type OperationName = keyof typeof operations;
@@ -148,13 +150,13 @@ describe.runIf(process.platform === 'linux')('a failed system call', () => {
     let single: Fixture;
     beforeAll(async () => {
       library = buildLibrary(compiler, temporaryDirectory());
-      single = await createFixture(1);
+      single = await createFixture(1, largeSize);
     });
 
-    async function createRig({ faulty }: Operation): Promise<Rig> {
-      const fixture = faulty === undefined ? single : await createFixture(3);
+    async function createRig({ faulty, size = largeSize }: Operation): Promise<Rig> {
+      const fixture = faulty === undefined ? single : await createFixture(3, size);
       // The members of a cluster keep their addresses.
-      const nodes = new Nodes(faulty === undefined ? await freePorts(1) : fixture.nodes.ports);
+      const nodes = new Nodes(faulty === undefined ? await freePorts(1) : fixture.nodes.ports, size);
       return { fixture, nodes, library };
     }
 
@@ -167,7 +169,9 @@ describe.runIf(process.platform === 'linux')('a failed system call', () => {
       let counted: Promise<[Rig, Record<FaultName, number>]> | undefined;
       async function count(): Promise<[Rig, Record<FaultName, number>]> {
         const rig = await createRig(operation);
-        return [rig, (await runPoint(rig, operation, { fault: 'none', nth: 0 })).callCounts];
+        const { callCounts } = await runPoint(rig, operation, { fault: 'none', nth: 0 });
+        expect(callCounts.open, 'the files that the operation opened').toBeGreaterThan(0);
+        return [rig, callCounts];
       }
 
       test.for(Object.keys(faults) as FaultName[])('fault %s', { concurrent: false }, async (fault) => {
