@@ -114,7 +114,7 @@ export const errorCodes = {
   INTERNAL: { retryable: false },
 } as const satisfies Record<string, { retryable: boolean }>;
 
-/** The `code` of a KvorumError. Branch on it rather than on the message. */
+/** The `code` of a KvorumError. Branch on it rather than on the message. docs/reference/errors.md lists the codes. */
 export type ErrorCode = keyof typeof errorCodes;
 
 /**

@@ -459,7 +459,7 @@ export interface Leases {
   keepAlive(register: RegisterFunction, options: LeaseOptions): Promise<Registration>;
 
   /**
-   * The same as `keepAlive`.
+   * An older name of `keepAlive`.
    *
    * @example
    * ```ts
@@ -493,7 +493,7 @@ export interface Leases {
   keepLeaseAlive(lease: LeaseLike, options?: WriteOptions): Promise<void>;
 
   /**
-   * The same as `keepLeaseAlive`.
+   * An older name of `keepLeaseAlive`.
    *
    * @example
    * ```ts

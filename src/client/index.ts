@@ -45,6 +45,7 @@ export { makeEntry } from './make-entry.js';
 export type {
   BackupOptions,
   BarrierOptions,
+  BytesLike,
   CallOptions,
   ChangesSinceOptions,
   ClusterStatus,

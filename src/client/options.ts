@@ -310,7 +310,7 @@ export interface LockOptions {
    * number. 1 to 1,000; default 1. Above 1 it cannot be combined with `shared`.
    */
   readonly permits?: number | undefined;
-  /** The same as `permits`. If both are set, they must be equal. */
+  /** An older name of `permits`. If both are set, they must be equal. */
   readonly places?: number | undefined;
   /** Cancels waiting with ABORTED. It has no effect once the lock is held. */
   readonly signal?: AbortSignal | undefined;
@@ -454,7 +454,10 @@ export interface ChangesSinceOptions extends CallOptions, Omit<WatchSelection, '
 export interface CollectionOptions<Value, Input = Value> {
   /** How values are encoded: the name of a built-in codec, or a custom `Codec`. Default `json`. */
   readonly codec?: CodecName | Codec<Value> | undefined;
-  /** The schema version. Increase it whenever stored values need `upgrade`. 1 to 127; default 1. */
+  /**
+   * The schema version. Increase it whenever stored values need `upgrade`. 1 to 127; default 1. From 2, a stored value
+   * has a four-byte header, so it is not plain JSON.
+   */
   readonly version?: number | undefined;
   /**
    * Converts a value written by an earlier `version` to the current one, each time it is read. The stored

@@ -14,7 +14,7 @@ export const exitCodes = {
   /** No leader, no quorum, or a node at its limits: the same command can succeed later. */
   unavailable: 5,
   timeout: 6,
-  /** The nodes no longer accept this user, or the lease belongs to another user. */
+  /** The user lacks the right or is no longer accepted, or the lease belongs to another user. */
   denied: 7,
   /** `lock`: another client may have held the lock while the command was running. */
   lockLost: 8,
@@ -54,7 +54,7 @@ export const exitCodeDescriptions: Readonly<Record<ExitKind, string>> = {
   conflict: 'conflict: the condition did not hold',
   unavailable: 'unavailable: no quorum, no leader, or a limit reached; try again',
   timeout: 'timed out',
-  denied: 'denied: the resource belongs to another user, or the nodes no longer accept this user',
+  denied: 'denied: the user lacks the right or is no longer accepted, or the resource belongs to another user',
   lockLost: '`lock`: the lock was lost, and the command stopped',
   removed: '`start`: the node was removed from the cluster; do not restart it',
   safety:
