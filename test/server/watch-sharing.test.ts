@@ -25,6 +25,22 @@ test('a large change is encoded once for watchers of different ranges, live or f
   expect([largePayloads(...live, late).size, largePayloads(...current).size]).toEqual([1, 1]);
 });
 
+test('a payload is released when no large change has been sent for a while', () => {
+  const world = new WatchWorld(10_000_000);
+  const live = [world.open({}), world.open({})];
+  write(world, ['a', large('1')]);
+  world.settle();
+  world.flush();
+  const payloadsWithLateReader = (delayMs: number): number => {
+    world.time.run(delayMs);
+    const late = world.open({});
+    world.settle();
+    late.expectAtEnd();
+    return largePayloads(...live, late).size;
+  };
+  expect([8_000, 8_000, 11_000].map(payloadsWithLateReader)).toEqual([1, 1, 2]);
+});
+
 test('a change is not shared between watchers that get it differently', () => {
   const world = new WatchWorld(10_000_000);
   const onlyA = [{ start: 'a', end: 'b' }];

@@ -67,6 +67,8 @@ const deliverySlicesMax = 5;
 const deliveryBytesMax = 16 * 1_048_576;
 /** Recent payloads are remembered up to this size, for watchers that reach the same changes at other times. */
 const payloadCacheBytesMax = 16 * 1_048_576;
+/** They are released after this long without use, because the gateways keep their encodings for as long. */
+const payloadCacheIdleMsMax = 10_000;
 /** The delay before a failed reservation is tried again. */
 const memoryRetryMs = 20;
 /** Each idle watcher gets a progress notification at this interval. */
@@ -80,6 +82,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private readonly watchers: Watcher[] = [];
   private readonly catchUp: WatchCatchUp;
   private readonly payloadCache = new LruValueCache<Payload>(payloadCacheBytesMax);
+  private payloadCacheUsedMs: Millis = -Infinity;
   private readonly source: BatchSource;
   /** The watchers whose next payload waits for a reservation, in order of arrival. */
   private readonly watchersAwaitingMemory = new Set<Watcher>();
@@ -106,10 +109,11 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     this.confirmedBarrierStartMs = options.clock.nowMs();
     this.source = {
       previousRecord: (version) => options.stateMachine.previousRecord(version),
-      getOrEncodePayload: (name, bytes, frames) =>
-        bytes < sharedEncodingBytesMin || this.watchers.length < 2
-          ? encodePayload(frames())
-          : this.payloadCache.getOrCreate(name(), bytes, () => encodePayload(frames())),
+      getOrEncodePayload: (name, bytes, frames) => {
+        if (bytes < sharedEncodingBytesMin || this.watchers.length < 2) return encodePayload(frames());
+        this.payloadCacheUsedMs = options.clock.nowMs();
+        return this.payloadCache.getOrCreate(name(), bytes, () => encodePayload(frames()));
+      },
     };
     this.catchUp = new WatchCatchUp({
       sharePayload: (name, bytes, frames) => this.source.getOrEncodePayload(name, bytes, frames),
@@ -385,6 +389,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
       this.progressTimer = undefined;
       if (this.isHalted) return;
       this.runReadBarrierIfDue();
+      if (this.options.clock.nowMs() - this.payloadCacheUsedMs > payloadCacheIdleMsMax) this.payloadCache.clear();
       const count = Math.ceil(this.watchers.length / progressBatchCount);
       for (let notified = 0; notified < count; notified++) {
         if (this.nextProgressIndex >= this.watchers.length) this.nextProgressIndex = 0;
