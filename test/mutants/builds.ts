@@ -44,7 +44,14 @@ export class MutantBuilds {
     return directory;
   }
 
-  /** Deletes a mutant's build. */
+  /** Saves the mutant's patched sources for runner.config.ts, and returns the path. Throws `StaleMutantError`. */
+  writeSources(mutant: Mutant): string {
+    const path = join(this.directory, mutant.id);
+    writeFileSync(path, JSON.stringify([...applyMutant(mutant, readSource)]));
+    return path;
+  }
+
+  /** Deletes a mutant's build or sources. */
   discard(mutant: Mutant): void {
     rmSync(join(this.directory, mutant.id), { recursive: true, force: true });
   }

@@ -62,7 +62,11 @@ export const gatewayMutants: readonly Mutant[] = [
     id: 'GW6',
     name: 'all principals share one engine',
     edits: [
-      { file: 'gateway/engine-pool.ts', find: 'const key = principalKey(principal);', replace: "const key = '';" },
+      {
+        file: 'gateway/engine-pool.ts',
+        find: 'this.enginesByPrincipal.get(name)',
+        replace: '[...this.enginesByPrincipal.values()][0]',
+      },
     ],
     test: { file: backendTests, name: 'a forwarded write acts as its own principal' },
   },

@@ -92,7 +92,7 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Mu
     const errors = findPatchErrors(mutant);
     if (errors.length > 0) return end('broken', { message: errors.join('\n') });
     if (mutant.test !== undefined)
-      return end(...(await runKillingTest(mutant, mutant.test, options.killingTests ?? [])));
+      return end(...(await runKillingTest(builds.writeSources(mutant), mutant.test, options.killingTests ?? [])));
     const directory = builds.make(mutant);
     let seeds = 0;
     for (const [from, to] of ranges) {
@@ -119,11 +119,11 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Mu
 }
 
 async function runKillingTest(
-  mutant: Mutant,
+  sourcesPath: string,
   test: KillingTest,
   all: readonly KillingTest[],
 ): Promise<[Verdict, Partial<MutantResult>]> {
-  const outcome = await runTest(test, mutant.id);
+  const outcome = await runTest(test, sourcesPath);
   switch (outcome.kind) {
     case 'missing':
       return ['failed', { message: `no test of ${test.file} that ran is called "${test.name}"` }];

@@ -21,7 +21,7 @@ interface TestResult {
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const vitest = fileURLToPath(new URL('../../node_modules/vitest/vitest.mjs', import.meta.url));
-const config = 'test/mutants/vitest.config.ts';
+const config = 'test/mutants/runner.config.ts';
 
 const children = new Set<ChildProcess>();
 
@@ -30,9 +30,9 @@ export function killTests(): void {
   for (const child of children) child.kill('SIGTERM');
 }
 
-/** Runs the test with the mutant of this id applied. */
-export async function runTest({ file, name }: KillingTest, mutant: string): Promise<TestOutcome> {
-  const results = await resultsOf(file, [name], mutant);
+/** Runs the test on the patched sources that `MutantBuilds.writeSources` has saved at this path. */
+export async function runTest({ file, name }: KillingTest, sourcesPath: string): Promise<TestOutcome> {
+  const results = await resultsOf(file, [name], sourcesPath);
   const failure = results.find(({ status }) => status === 'failed');
   if (failure !== undefined) return { kind: 'failed', message: failure.failureMessages[0] ?? '' };
   return { kind: results.some(({ status }) => status === 'passed') ? 'passed' : 'missing' };
@@ -61,10 +61,14 @@ export async function findMissingTests(tests: readonly KillingTest[]): Promise<K
   );
 }
 
-async function resultsOf(file: string, names: readonly string[], mutant: string | undefined): Promise<TestResult[]> {
+async function resultsOf(
+  file: string,
+  names: readonly string[],
+  sourcesPath: string | undefined,
+): Promise<TestResult[]> {
   const pattern = `(${names.map((name) => name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')).join('|')})$`;
   const options = ['--config', config, '--reporter', 'json', '--silent', '--testNamePattern', pattern];
-  const output = await outputOf([vitest, 'run', ...options, file], { KVORUM_MUTANT: mutant });
+  const output = await outputOf([vitest, 'run', ...options, file], { KVORUM_PATCHED_SOURCES: sourcesPath });
   // If there is no report, the process has printed the reason to stderr.
   const { testResults } = JSON.parse(output || '{ "testResults": [] }') as Report;
   return testResults.flatMap(({ assertionResults }) => assertionResults);

@@ -1,0 +1,33 @@
+// Builds the Vitest configuration that runs tests with full iteration counts, on sources that are patched in memory.
+
+import { fileURLToPath } from 'node:url';
+import { defineConfig, type ViteUserConfig } from 'vitest/config';
+import { common } from '../../vitest.config.js';
+import { fastExports } from '../fast-exports.js';
+
+/** `patchedFiles` holds the path below `src` and the text of each patched file. */
+export function createPatchedConfig(patchedFiles: Iterable<readonly [string, string]>): ViteUserConfig {
+  const texts = new Map(
+    [...patchedFiles].map(([file, text]) => [fileURLToPath(new URL(`../../src/${file}`, import.meta.url)), text]),
+  );
+  return defineConfig({
+    plugins: [
+      fastExports,
+      {
+        name: 'mutant',
+        enforce: 'pre',
+        load: (path) => texts.get(path),
+        // The module cache is keyed by the text on disk, so patched files must bypass it.
+        configureVitest: ({ experimental_defineCacheKeyGenerator: defineCacheKey }) =>
+          defineCacheKey(({ id: path }) => (texts.has(path) ? false : undefined)),
+      },
+    ],
+    test: {
+      ...common,
+      root: fileURLToPath(new URL('../..', import.meta.url)),
+      include: ['test/**/*.test.ts'],
+      env: { KVORUM_TEST_FULL: '1' },
+      experimental: { fsModuleCache: true },
+    },
+  });
+}
