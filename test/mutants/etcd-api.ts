@@ -1,15 +1,15 @@
 // Mutants of the etcd API's KV, Watch and Lease services.
 
 import { findTestFile } from '../tiers.js';
-import type { Mutant } from './mutant.js';
+import type { Edit, Mutant } from './mutant.js';
 
-type Row = readonly [name: string, file: string, find: string, replace: string, test: string];
+type Row = readonly [name: string, file: string, find: string, replace: string, test: string, ...moreEdits: Edit[]];
 
 function mutantsOf(prefix: string, service: string, rows: readonly Row[]): Mutant[] {
-  return rows.map(([name, file, find, replace, test], at) => ({
+  return rows.map(([name, file, find, replace, test, ...moreEdits], at) => ({
     id: `${prefix}${at + 1}`,
     name,
-    edits: [{ file: `gateway/etcd/${file}`, find, replace }],
+    edits: [{ file: `gateway/etcd/${file}`, find, replace }, ...moreEdits],
     test: { file: findTestFile(`test/gateway/etcd/${service}`), name: test },
   }));
 }
@@ -112,11 +112,16 @@ export const etcdApiMutants: readonly Mutant[] = [
       'a progress response never overtakes the events of a watch that is catching up',
     ],
     [
-      'a stream that is not read keeps getting credit',
+      'a stream that is not read keeps getting credit and events',
       'watch/watcher.ts',
       'if (!responses.isWritable) return this.owner.awaitWritable(this);',
       '',
       'a stream that is not read gets no more than its credit, and later everything once and in order',
+      {
+        file: 'gateway/local-callers.ts',
+        find: 'if (this.transport.isWritable) return Infinity;',
+        replace: 'return Infinity;',
+      },
     ],
     [
       'a stalled node keeps its watch streams open',
