@@ -16,19 +16,21 @@ const customers = new Customers();
 await customers.prepare(kv);
 writeJson('open.json', true);
 
+const closing = new AbortController();
+void readJson('close.json').then(() => closing.abort());
+let isShopping = true;
+const shopping = customers.shop(closing.signal, orderIntervalMs).finally(() => (isShopping = false));
 const pendingSinceMs = new Map();
-setInterval(() => {
+while (isShopping) {
   for (const [id, { state }] of customers.ledger.orders) {
     if (state !== 'pending') pendingSinceMs.delete(id);
     else if (!pendingSinceMs.has(id)) pendingSinceMs.set(id, performance.now());
     else if (performance.now() - pendingSinceMs.get(id) > orderMsMax)
       throw new Error(`order ${id} has been pending for ${orderMsMax} ms`);
   }
-}, 5_000).unref();
-
-const closing = new AbortController();
-void readJson('close.json').then(() => closing.abort());
-await customers.shop(closing.signal, orderIntervalMs);
+  await kv.clock.sleep(1_000);
+}
+await shopping;
 
 // Receipts are sent after an order completes, so they are the last work to finish.
 const orders = [...customers.ledger.orders.values()];
