@@ -57,7 +57,8 @@ export class Nodes {
       return { commandPath, flags: flags.toSpliced(flags.indexOf('--chaos-proxies'), 2), env };
     }
     this.idsAllowedToExit.delete(nodeId);
-    const injector = this.injectorById.get(nodeId) ?? new Injector(library, join(dataDirectory, nodeId));
+    // The slash spares the sibling directory in which the chaos run tracks syncs, which must not fail.
+    const injector = this.injectorById.get(nodeId) ?? new Injector(library, join(dataDirectory, nodeId, '/'));
     this.injectorById.set(nodeId, injector);
     return { ...launch, env: { ...env, ...injector.environment } };
   }

@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
-import { join } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const { EMFILE, EIO, ENOMEM } = constants.errno;
@@ -49,10 +49,10 @@ export class Injector {
 
   private readonly directory: string;
 
-  /** Fails calls on files below `directory`. */
+  /** Fails calls on paths that begin with `directory`. A trailing slash spares its siblings. */
   constructor(library: string, directory: string) {
     this.directory = directory;
-    this.control = `${directory}.control`;
+    this.control = `${resolve(directory)}.control`;
     writeFileSync(this.control, Buffer.alloc(offsets.end));
     this.environment = { LD_PRELOAD: library, FAIL_CALL_CONTROL: this.control, UV_USE_IO_URING: '0' };
   }
@@ -81,6 +81,6 @@ export class Injector {
   /** The path of the call that failed, relative to the directory, if one has. */
   get failedPath(): string | undefined {
     const [path = ''] = readFileSync(this.control).toString('utf8', offsets.failedPath).split('\0');
-    return path === '' ? undefined : path.slice(this.directory.length + 1);
+    return path === '' ? undefined : relative(this.directory, path);
   }
 }
