@@ -9,6 +9,7 @@ import { buildOf, releases } from '../upgrade/builds.js';
 import { until } from '../waiting.js';
 import { freeAddress, names, OperatedCluster } from './operated-cluster.js';
 import { cleanUpAll, onCleanup } from './processes.js';
+import { retryWhileUnresponsive } from './unresponsive.js';
 
 afterEach(cleanUpAll);
 
@@ -156,9 +157,9 @@ describe('old members', () => {
     expect((await cluster.launch('n2').result).code).toBe(17);
     await cluster.startAll(['n2', 'n3'], '--ignore-restored-cluster');
     await cluster.untilLogs('n1', 'otherClusterFound');
-    const status = await cluster.run('status', '--endpoints', cluster.endpoints[0] ?? '');
+    const status = await retryWhileUnresponsive(() => cluster.run('status', '--endpoints', cluster.endpoints[0] ?? ''));
     expect([status.code, status.stderr]).toEqual([10, expect.stringContaining('two cluster ids')]);
-    const doctor = await cluster.run('doctor', '--no-probe');
+    const doctor = await retryWhileUnresponsive(() => cluster.run('doctor', '--no-probe'));
     expect([doctor.code, doctor.stdout]).toEqual([15, expect.stringMatching(/critical: members.*two cluster ids/)]);
   });
 
