@@ -72,6 +72,12 @@ test('a remembered password ends with the stored hash', () => {
   expect(world.attempt([{ password: 'new' }])).toEqual(['wrong']);
 });
 
+test('guesses that queue together stop at the back-off', () => {
+  const world = new World();
+  expect(world.attempt([...guesses(6), right]).slice(4)).toEqual(['wrong', 'OVERLOADED', 'OVERLOADED']);
+  expect(world.hashed).toHaveLength(5);
+});
+
 test('a remembered password allows no more guesses than the back-off does', () => {
   const world = new World();
   world.attempt([right]);

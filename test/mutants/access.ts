@@ -38,7 +38,7 @@ const tests = {
     "a user sees only its own leases, root sees all, and an undo can stay within a user's keys",
   ],
   forwarded: ['access/gateway', 'a follower logs in, and the leader authorizes forwarded writes by user and token'],
-  backOff: ['access/gateway', 'failed logins delay only the same user at the same address'],
+  queuedGuesses: ['access/password-checks', 'guesses that queue together stop at the back-off'],
   restart: [
     'access/replay',
     'a node that restarts with a store from before enable serves nothing until it has caught up',
@@ -222,7 +222,7 @@ const rows: readonly Row[] = [
   ['a token works for another user', 'forwarded', rejections, 'token.user === principalToUserName(name)', 'true'],
   [
     'queued guesses are all tried',
-    'backOff',
+    'queuedGuesses',
     'server/access/password-checks.ts',
     ': this.backOff.findBackOffError(attempt.address, attempt.user);',
     ': undefined;',
