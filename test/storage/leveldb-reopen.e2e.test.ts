@@ -13,7 +13,7 @@ import { close, write } from './ordered-store.contract.js';
 
 interface Internals {
   readonly databases: Record<string, Database>;
-  readonly batches: Record<string, { unchecked: { _write(): Promise<void> } }>;
+  readonly batches: Record<string, { uncheckedBatch: { _write(): Promise<void> } }>;
 }
 
 const put = (...keys: string[]): StoreOperation[] => keys.map((key) => ({ type: 'put', key, value: Buffer.from(key) }));
@@ -28,12 +28,13 @@ test.concurrent.each(['main', 'history'])('a %s database that rejects writes is 
     const { databases, batches } = store as unknown as Internals;
     const database = databases[name] as Database;
     const error = new Error(`IO error: ${database.location}/000009.ldb: Too many open files`);
-    Object.assign(batches[name]?.unchecked ?? {}, {
+    Object.assign(batches[name]?.uncheckedBatch ?? {}, {
       _write: () => Promise.reject(Object.assign(error, { code: 'LEVEL_IO_ERROR' })),
     });
     let isWritten = false;
     const written = write(store, put('L/new', 'V/3')).finally(() => (isWritten = true));
-    await Promise.race([written, new Promise((resolve) => database.once('closing', () => resolve(undefined)))]);
+    const closing = new Promise((resolve) => database.once('closing', () => resolve('closing')));
+    expect(await Promise.race([written, closing])).toBe('closing');
     const fetched = new Promise((resolve) => store.fetchMany(['L/log', 'V/2'], (...result) => resolve(result)));
     for (; !isWritten; await nextTick()) expect(missing(['L/table', 'L/log', 'V/1', 'V/2'])).toEqual([]);
     await written;
