@@ -67,7 +67,7 @@ const deliverySlicesMax = 5;
 const deliveryBytesMax = 16 * 1_048_576;
 /** Recent payloads are remembered up to this size, for watchers that reach the same changes at other times. */
 const payloadCacheBytesMax = 16 * 1_048_576;
-/** They are released after this long without use, because the gateways keep their encodings for as long. */
+/** The cache is cleared after this long without use. A cached payload also keeps its gateway encodings in memory. */
 const payloadCacheIdleMsMax = 10_000;
 /** The delay before a failed reservation is tried again. */
 const memoryRetryMs = 20;
