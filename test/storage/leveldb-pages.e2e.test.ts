@@ -2,6 +2,7 @@
 // cover the internals of classic-level that storage/leveldb relies on, so run them before changing its version.
 
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
@@ -13,6 +14,9 @@ import { readPage, readPages } from '../../src/storage/leveldb/pages.js';
 
 type Internals = Record<'_open' | '_iterator' | '_write', (...parameters: unknown[]) => Promise<unknown>>;
 const internals = ClassicLevel.prototype as unknown as Internals;
+const { Iterator: LevelIterator } = createRequire(import.meta.url)('classic-level/iterator.js') as {
+  Iterator: { prototype: Record<'_nextv' | '_close', Internals['_open']> };
+};
 
 let directory: string;
 let database: Database;
@@ -86,6 +90,34 @@ test('reads an empty database, keys that are not ASCII, and a range of many page
   const scanned: string[] = [];
   for await (const page of readPages(database, all)) scanned.push(...page.map(({ key }) => key));
   expect(scanned).toEqual(keys);
+});
+
+test.each([
+  ['its records are read', 1, 'LEVEL_ITERATOR_NOT_OPEN'],
+  ['its status is checked', 2, ['b', 'c']],
+])('a database can be closed during a page, while %s', async (_, readCount, expected) => {
+  await put(['b', 'c', 'd']);
+  const { _nextv: read, _close: close } = LevelIterator.prototype;
+  const calls: string[] = [];
+  let reading: Promise<unknown> | undefined;
+  let closed: Promise<void> | undefined;
+  // The spies record the order of the calls, but keep from the binding those that would abort the process.
+  vi.spyOn(LevelIterator.prototype, '_nextv').mockImplementation(function (this: unknown, ...parameters) {
+    calls.push('read');
+    if (calls.includes('close')) return Promise.resolve([]);
+    if (calls.filter((call) => call === 'read').length === readCount)
+      closed = Promise.resolve().then(() => database.close());
+    return (reading = read.apply(this, parameters).finally(() => calls.push('done')));
+  });
+  vi.spyOn(LevelIterator.prototype, '_close').mockImplementation(async function (this: unknown) {
+    calls.push('close');
+    await Promise.allSettled([reading]);
+    return close.call(this);
+  });
+  const outcome = await keysIn({ limit: 2 }).catch((error: NodeJS.ErrnoException) => error.code);
+  await closed;
+  expect(calls.join(' ')).toBe(`${'read done '.repeat(readCount)}close`);
+  expect([outcome, database.status]).toEqual([expected, 'closed']);
 });
 
 describe('closed iterators that V8 has not finalized', () => {

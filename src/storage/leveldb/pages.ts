@@ -32,12 +32,13 @@ const nonAsciiPattern = /[\u0080-\uffff]/;
 
 interface LevelIterator {
   nextv(size: number): Promise<[key: Buffer | string, value: Uint8Array | undefined][]>;
-  /** Unlike `nextv`, this reaches the binding after an abort. */
-  _nextv(size: number): Promise<unknown[]>;
   close(): Promise<void>;
 }
 
-/** What classic-level uses of an `AbortSignal`. A real one would be a large part of the cost of a short page. */
+/**
+ * What classic-level uses of an `AbortSignal`. A real one would be a large part of the cost of a short page. It
+ * has no `aborted` property, so `nextv` still reaches the binding after an abort.
+ */
 class IteratorSignal {
   abort = (): void => undefined;
 
@@ -139,7 +140,9 @@ function openIterator(
 async function abortAndCheckIterator(iterator: LevelIterator, signal: IteratorSignal): Promise<boolean> {
   signal.abort();
   try {
-    const entries = await iterator._nextv(1);
+    // Closing the database closes its iterators, and waits only for reads through the public methods. The binding
+    // aborts the process if an iterator is closed during a read, or is read afterwards.
+    const entries = await iterator.nextv(1);
     assert(entries.length === 0, 'an aborted LevelDB iterator returned records; install classic-level 3.0.0');
     return false;
   } catch (error) {
