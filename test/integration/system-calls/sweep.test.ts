@@ -78,6 +78,9 @@ type OperationName = keyof typeof operations;
 /** The most calls that the full form fails per operation and fault. If there are more, they are evenly spaced. */
 const pointsMax = Number(process.env['KVORUM_TEST_SWEEP_POINTS'] ?? 6);
 
+/** A test continues after a failed point, up to this many, because a repetition takes long. */
+const reportedErrorsMax = 5;
+
 const shortForm: readonly [OperationName, Point][] = [
   ['count', { fault: 'open', nth: 1, pathPart: '.ldb' }],
   ['watch', { fault: 'mmap', nth: 1 }],
@@ -119,7 +122,9 @@ async function runPoint({ fixture, nodes, library }: Rig, operation: Operation, 
     await nodes.stop('SIGTERM');
     await running;
     const mayStop = injector.failedPath !== undefined && !(wasRunning && ['open', 'shortage'].includes(point.fault));
-    await expectCleanExits(nodes, mayStop);
+    // An unreadable cluster file is reported as a configuration error.
+    const stopCode = injector.failedPath === '../data.json' ? exitCodes.usage : exitCodes.failure;
+    await expectCleanExits(nodes, mayStop ? [exitCodes.ok, stopCode] : [exitCodes.ok]);
     if (injector.failedPath === undefined) return injector;
     for (const id of nodes.ids) nodes.start(id);
     await nodes.untilReady();
@@ -134,10 +139,10 @@ async function runPoint({ fixture, nodes, library }: Rig, operation: Operation, 
   }
 }
 
-async function expectCleanExits(nodes: Nodes, mayStop: boolean): Promise<void> {
+async function expectCleanExits(nodes: Nodes, codes: readonly number[]): Promise<void> {
   for (const { result } of nodes.processes.values()) {
     const { code, signal, stderr } = await result;
-    expect(mayStop ? [exitCodes.ok, exitCodes.failure] : [exitCodes.ok]).toContain(code ?? signal);
+    expect(codes).toContain(code ?? signal);
     expect(stderr).not.toMatch(/unexpected error|INTERNAL|CORRUPT|\bbug\b/);
   }
 }
@@ -179,11 +184,14 @@ describe.runIf(process.platform === 'linux')('a failed system call', () => {
         const calls = callCounts[fault];
         const points = Math.min(calls, pointsMax);
         let injected = 0;
-        for (let at = 0; at < points; at++) {
+        const errors: unknown[] = [];
+        for (let at = 0; at < points && errors.length < reportedErrorsMax; at++) {
           const nth = Math.ceil(((at + 0.5) * calls) / points);
           // The number of calls varies a little between runs, so the last ones may not happen.
-          if ((await runPoint(rig, operation, { fault, nth })).failedPath !== undefined) injected++;
+          const injector = await runPoint(rig, operation, { fault, nth }).catch((error) => void errors.push(error));
+          if (injector?.failedPath !== undefined) injected++;
         }
+        if (errors.length > 0) throw new AggregateError(errors, `${errors.length} of ${points} points failed`);
         if (calls > 0) console.log(`${name}, ${fault}: ${calls} calls, ${points} points, ${injected} injected`);
       });
     });
