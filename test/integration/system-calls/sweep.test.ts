@@ -78,7 +78,7 @@ type OperationName = keyof typeof operations;
 /** The most calls that the full form fails per operation and fault. If there are more, they are evenly spaced. */
 const pointsMax = Number(process.env['KVORUM_TEST_SWEEP_POINTS'] ?? 6);
 
-/** A test continues after a failed point, up to this many, because a repetition takes long. */
+/** A test stops after this many failed points. It continues until then, because a rerun is slow. */
 const reportedErrorsMax = 5;
 
 const shortForm: readonly [OperationName, Point][] = [
@@ -191,8 +191,10 @@ describe.runIf(process.platform === 'linux')('a failed system call', () => {
           const injector = await runPoint(rig, operation, { fault, nth }).catch((error) => void errors.push(error));
           if (injector?.failedPath !== undefined) injected++;
         }
-        if (errors.length > 0) throw new AggregateError(errors, `${errors.length} of ${points} points failed`);
         if (calls > 0) console.log(`${name}, ${fault}: ${calls} calls, ${points} points, ${injected} injected`);
+        if (errors.length === reportedErrorsMax)
+          console.log(`${name}, ${fault}: stopped after ${errors.length} errors`);
+        if (errors.length > 0) throw new AggregateError(errors);
       });
     });
   });
