@@ -1,7 +1,7 @@
 // Returns the disk space of deleted records to the file system by triggering LevelDB compactions. On its own,
 // LevelDB frees that space only when it compacts the tables for other reasons, which may never happen for old
 // history. This code may run concurrently with a batch, because `getSync`, `approximateSize` and
-// `compactRange` open no snapshot or iterator.
+// `compactRange` open no snapshot or iterator. A disk error in that batch can crash LevelDB: see ../README.md.
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { mebibyte } from '../../base/settings.js';
