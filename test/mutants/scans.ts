@@ -49,6 +49,12 @@ export const scanMutants: readonly Mutant[] = [
     id: 'SCAN6',
     name: 'closing a database does not wait for the check of an iterator',
     test: onLevel('while its status is checked'),
-    edits: [{ file: pages, find: 'await iterator.nextv(1);', replace: 'await iterator._nextv(1);' }],
+    edits: [
+      {
+        file: pages,
+        find: 'await iterator.nextv(1);',
+        replace: "await Reflect.get(iterator, '_nextv').call(iterator, 1);",
+      },
+    ],
   },
 ];
