@@ -6,6 +6,7 @@ import { checkNoDivergence } from '../../src/sim/checkers/raft/divergence.js';
 import type { RaftView } from '../../src/sim/checkers/raft/node-view.js';
 import { Violations } from '../../src/sim/checkers/violations.js';
 import type { Fault } from '../../src/sim/plan/faults.js';
+import { planOf } from '../../src/sim/plan/generate.js';
 import type { PlannedOperation } from '../../src/sim/plan/plan.js';
 import { runSimulation, type SimulationResult } from '../../src/sim/run/simulator.js';
 import { planWith } from './regressions.js';
@@ -63,6 +64,16 @@ describe('a cluster that lost committed entries in a rollback', () => {
     expect(coverage).toMatchObject({ 'rolled back': setBack.length });
     expect(coverage['stopped by another history']).toBeGreaterThan(0);
   });
+
+  it.each([9_950_329, 9_950_383])(
+    'has its counts compared only with ranges of the surviving history (seed %i)',
+    (seed) => {
+      const { violations, coverage } = runSimulation(planOf(seed));
+      expect(violations).toEqual([]);
+      expect(coverage['stopped by another history']).toBeGreaterThan(0);
+      expect(coverage['count checked']).toBeGreaterThan(0);
+    },
+  );
 
   it('loses nothing while the leader is reachable, because the member adopts its log', () => {
     const { violations, coverage } = runWith([0], false);

@@ -23,7 +23,7 @@ import type { SimulationObserver } from './trace-recorder.js';
 import { AvailabilityChecker } from './availability.js';
 import { checkStores } from './store-check.js';
 import { buildNodeConfig } from '../world/machine/config.js';
-import { wrapWithCountChecks } from '../workloads/count-checks.js';
+import { wrapWithCountChecks, type CountCheckContext } from '../workloads/count-checks.js';
 import { ClientWorkload } from '../workloads/workload.js';
 import { LeaseholderRunner } from './leaseholders.js';
 import { WatcherRunner } from './watches.js';
@@ -193,12 +193,16 @@ class Simulation {
     }
   }
 
+  /** Once committed entries may be lost, only the requests made after healing must see the surviving history. */
+  private mayHaveReadLostHistory(calledUs: number): boolean {
+    return this.world.mayHaveLostCommits && calledUs < this.plan.safetyMs * 1000;
+  }
+
   private verifyResponses(facts: StoredVersion[]): void {
     const { mayHaveLostCommits, violations } = this.world;
     const { operations } = this.history;
     if (mayHaveLostCommits) {
-      // Earlier responses may reflect the lost history, so check only the requests made after healing.
-      const late = operations.filter(({ calledUs }) => calledUs >= this.plan.safetyMs * 1000);
+      const late = operations.filter(({ calledUs }) => !this.mayHaveReadLostHistory(calledUs));
       checkHistory(late, facts, violations);
       return;
     }
@@ -234,7 +238,12 @@ class Simulation {
       this.world.countCoverage('count checked');
       if (mismatch !== undefined) this.world.violations.add('readValue', plan.name, mismatch);
     };
-    const submitter = plan.checksCounts === true ? wrapWithCountChecks(engine, onCounted) : engine;
+    const context: CountCheckContext = {
+      nowUs: () => scheduler.nowUs,
+      mayHaveReadLostHistory: (calledUs) => this.mayHaveReadLostHistory(calledUs),
+      onCounted,
+    };
+    const submitter = plan.checksCounts === true ? wrapWithCountChecks(engine, context) : engine;
     return new ClientWorkload({ scheduler, history, process, engine: submitter }, plan, operations);
   }
 

@@ -11,15 +11,25 @@ const unexpectedErrorCodes: readonly ErrorCode[] = ['INTERNAL', 'INVALID_ARGUMEN
 /** All keys that a range had at a revision. */
 interface RangeKeysAtRevision {
   readonly request: EngineRange;
+  readonly calledUs: number;
   readonly revision: number;
   readonly keys: readonly string[];
 }
 
-/** Wraps an engine. `onCounted` gets a message for a wrong count, and `undefined` for a correct one. */
-export function wrapWithCountChecks(engine: Submitter, onCounted: (mismatch: string | undefined) => void): Submitter {
+export interface CountCheckContext {
+  readonly nowUs: () => number;
+  /** Whether a request made at this time may have read a lost history, whose revisions the surviving one reuses. */
+  readonly mayHaveReadLostHistory: (calledUs: number) => boolean;
+  /** Gets a message for a wrong count, and `undefined` for a correct one. */
+  readonly onCounted: (mismatch: string | undefined) => void;
+}
+
+export function wrapWithCountChecks(engine: Submitter, context: CountCheckContext): Submitter {
+  const { nowUs, mayHaveReadLostHistory, onCounted } = context;
   const listings: RangeKeysAtRevision[] = [];
   /** Counts the range, or its part before the key at `endIndex`. */
-  const count = ({ request, revision, keys }: RangeKeysAtRevision, endIndex: number, timeoutMs: number): void => {
+  const count = (listing: RangeKeysAtRevision, endIndex: number, timeoutMs: number): void => {
+    const { request, calledUs, revision, keys } = listing;
     const { start, readFrom = 'leaderOrFaster' } = request;
     const end = keys[endIndex] ?? request.end;
     const expected = Math.min(endIndex, keys.length);
@@ -28,25 +38,28 @@ export function wrapWithCountChecks(engine: Submitter, onCounted: (mismatch: str
       if (KvorumError.is(response)) {
         if (unexpectedErrorCodes.includes(response.code)) onCounted(`${what} failed: ${response.message}`);
       } else if (response.kind !== 'counted') onCounted(`${what} returned a response of kind ${response.kind}`);
-      else
+      else if (!mayHaveReadLostHistory(calledUs))
         onCounted(
           response.count === expected ? undefined : `${what} is ${response.count}, but a range had ${expected}`,
         );
     });
   };
   return {
-    submit: (request, timeoutMs, done) =>
-      engine.submit(request, timeoutMs, (response) => {
+    submit: (request, timeoutMs, done) => {
+      const calledUs = nowUs();
+      return engine.submit(request, timeoutMs, (response) => {
         const isPage = request.kind === 'range' && !KvorumError.is(response) && response.kind === 'page';
         // A count at revision 0 would read the current revision.
         if (isPage && !response.more && response.revision > 0) {
-          const listing = { request, revision: response.revision, keys: response.records.map(({ key }) => key) };
+          const keys = response.records.map(({ key }) => key);
+          const listing = { request, calledUs, revision: response.revision, keys };
           const number = listings.push(listing);
           count(listing, Infinity, timeoutMs);
           // An earlier revision may be too old for a node's journal, or precede its restart.
           count(listings[number >> 1] ?? listing, 1 + (number % 8), timeoutMs);
         }
         done(response);
-      }),
+      });
+    },
   };
 }
