@@ -1,7 +1,7 @@
 // npm run bench:run -- sustained: writes at full speed for a long time, and reports each interval.
 //
 //   npm run bench:run -- sustained [--minutes 30] [--interval-seconds 60] [--clients 256] [--keys 100000]
-//                                  [--build DIRECTORY]
+//                                  [--value-bytes 256] [--build DIRECTORY]
 //
 // Automatic compaction starts after about a minute. From then on the slowest put should stay short, and the
 // memory and disk use should level off. Memory (anonymous RSS) and sizes are those of the largest node.
@@ -26,6 +26,7 @@ const { values } = parseArgs({
     'interval-seconds': { type: 'string', default: '60' },
     clients: { type: 'string', default: '256' },
     keys: { type: 'string', default: '100000' },
+    'value-bytes': { type: 'string', default: '256' },
     build: { type: 'string', default: '.' },
   },
 });
@@ -34,6 +35,7 @@ const intervals = Math.ceil((integerParser(1, 1_440)(values.minutes) * 60) / int
 const clients = integerParser(1, 10_000)(values.clients);
 const keys = integerParser(1)(values.keys);
 const mebibyte = 1_048_576;
+const valueBytes = integerParser(1, mebibyte)(values['value-bytes']);
 const head = [
   'second',
   'puts/s',
@@ -87,9 +89,9 @@ try {
   const probePath = join(temporaryDirectory(), 'probe');
   const { processes, endpoints } = await startBuild(values.build);
   const connections = await Promise.all(Array.from({ length: connectionCount }, () => connectTo(endpoints)));
-  const workload = { operation: 'put', clients, valueBytes: 256, distribution: 'sequential' } as const;
+  const workload = { operation: 'put', clients, valueBytes, distribution: 'sequential' } as const;
   const limits = { keys, operationsMax: Infinity, durationMs: intervalSeconds * 1_000, timeoutMs: 30_000 };
-  console.log(`${clients} writers over ${keys} keys, ${machineName()}`);
+  console.log(`${clients} writers over ${keys} keys of ${valueBytes} bytes, ${machineName()}`);
   printRow(head);
   for (let interval = 1; interval <= intervals; interval++) {
     const stolenShare = cpuSteal();
