@@ -3,6 +3,7 @@
 import type { Mutant } from './mutant.js';
 
 const blocks = 'test/storage/leveldb-blocks.test.ts';
+const writeLock = 'test/storage/leveldb-write-lock.test.ts';
 const scrub = 'test/storage/leveldb-scrub.test.ts';
 
 function mutant(
@@ -56,5 +57,27 @@ export const scrubMutants: readonly Mutant[] = [
     'space is reclaimed by the number of records alone',
     ['storage/leveldb/reclaimer.ts', 'if (bytes < garbageBytesMin) return false;', 'if (bytes >= 0) return false;'],
     ['test/storage/leveldb-reclaim.test.ts', 'deletions add up over batches'],
+  ),
+  mutant(
+    'SC8',
+    'a compaction runs during a batch',
+    [
+      'storage/leveldb/reclaimer.ts',
+      'this.writeLock.run(() => database.compactRange(',
+      'this.writeLock.run(() => Promise.resolve()).then(() => database.compactRange(',
+    ],
+    [writeLock, 'batches and compactions of both databases take turns'],
+  ),
+  mutant(
+    'SC9',
+    'a large batch keeps the reclaimer waiting',
+    ['storage/leveldb/store.ts', 'await this.writeLock.yieldPermit();', ''],
+    [writeLock, 'a large batch lets a compaction run after every 8 MiB of history'],
+  ),
+  mutant(
+    'SC10',
+    'a large batch continues during the compaction that it let run',
+    ['storage/leveldb/semaphore.ts', 'next();\n    await this.enqueue();', 'next();\n    await Promise.resolve();'],
+    [writeLock, 'a large batch lets a compaction run after every 8 MiB of history'],
   ),
 ];

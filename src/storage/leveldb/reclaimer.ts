@@ -1,11 +1,12 @@
 // Returns the disk space of deleted records to the file system by triggering LevelDB compactions. On its own,
 // LevelDB frees that space only when it compacts the tables for other reasons, which may never happen for old
-// history. This code may run concurrently with a batch, because `getSync`, `approximateSize` and
-// `compactRange` open no snapshot or iterator. A disk error in that batch can crash LevelDB: see ../README.md.
+// history. Each compaction holds the store's write lock, because a disk error in a concurrent batch would crash
+// LevelDB (../README.md). Reads continue: `approximateSize` and `compactRange` open no snapshot.
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { mebibyte } from '../../base/settings.js';
 import type { Database } from './database.js';
+import type { Semaphore } from './semaphore.js';
 
 /** Deleted history that is still on disk. `first` and `last` are the inclusive bounds of its key range. */
 interface GarbageRange {
@@ -48,9 +49,11 @@ const slowDiskRecordsPerSample = 257;
 
 /**
  * The size limit of one compaction slice. A compaction deletes its input only after writing its output, and
- * closing the database waits for a running compaction. Slices bound both the extra disk space and that wait.
+ * batches and closing wait for a running compaction. Slices bound both the extra disk space and that wait.
  */
 const compactionSliceBytesMax = 16 * mebibyte;
+/** The least size of a slice, except for the last one of a range. */
+export const compactionSliceBytesMin = compactionSliceBytesMax / 2;
 /**
  * The free space required for a sweep, which compacts a whole database. A sweep may free nothing, so it
  * starts only if it cannot fill the disk.
@@ -63,6 +66,7 @@ const afterAllKeys = '\xff';
 export class SpaceReclaimer {
   private readonly mainDatabase: Database;
   private readonly historyDatabase: Database;
+  private readonly writeLock: Semaphore;
   private garbage: GarbageRange | undefined;
   /** Deletions of the batch that is being written. */
   private pendingGarbage: GarbageRange | undefined;
@@ -77,9 +81,10 @@ export class SpaceReclaimer {
   private readonly databasesToCompactFully: Set<Database>;
   private mayCompactFully = false;
 
-  constructor(mainDatabase: Database, historyDatabase: Database) {
+  constructor(mainDatabase: Database, historyDatabase: Database, writeLock: Semaphore) {
     this.mainDatabase = mainDatabase;
     this.historyDatabase = historyDatabase;
+    this.writeLock = writeLock;
     this.databasesToCompactFully = new Set([this.historyDatabase, this.mainDatabase]);
   }
 
@@ -149,12 +154,26 @@ export class SpaceReclaimer {
       // More records may have been deleted while `isWorthCompacting` ran.
       const { firstKey, lastKey } = this.garbage ?? garbage;
       this.garbage = undefined;
-      await compactInSlices(this.historyDatabase, firstKey, lastKey);
+      await this.compactInSlices(this.historyDatabase, firstKey, lastKey);
     }
     if (!isUrgent || !this.mayCompactFully) return;
     for (const database of [...this.databasesToCompactFully]) {
       this.databasesToCompactFully.delete(database);
-      await compactInSlices(database, '', afterAllKeys);
+      await this.compactInSlices(database, '', afterAllKeys);
+    }
+  }
+
+  private async compactInSlices(database: Database, first: ByteString, last: ByteString): Promise<void> {
+    const compact = (start: ByteString, end: ByteString): Promise<void> =>
+      this.writeLock.run(() => database.compactRange(keyToBuffer(start), keyToBuffer(end)));
+    // Flush LevelDB's memtable first, by compacting an empty range. The flush must be a separate call, because
+    // LevelDB chooses the levels to compact before it flushes.
+    await compact(afterAllKeys, afterAllKeys);
+    for (let start = first; ;) {
+      const end = await findSliceEnd(database, start, last);
+      await compact(start, end);
+      if (end === last) return;
+      start = end;
     }
   }
 
@@ -178,18 +197,6 @@ function mergeGarbage(a: GarbageRange | undefined, b: GarbageRange): GarbageRang
   };
 }
 
-async function compactInSlices(database: Database, first: ByteString, last: ByteString): Promise<void> {
-  // Flush LevelDB's memtable first, by compacting an empty range. The flush must be a separate call, because
-  // LevelDB chooses the levels to compact before it flushes.
-  await database.compactRange(keyToBuffer(afterAllKeys), keyToBuffer(afterAllKeys));
-  for (let start = first; ;) {
-    const end = await findSliceEnd(database, start, last);
-    await database.compactRange(keyToBuffer(start), keyToBuffer(end));
-    if (end === last) return;
-    start = end;
-  }
-}
-
 /**
  * Finds the end key of a slice of about `compactionSliceBytesMax` by binary search. The key is after `start` and at
  * most `last`.
@@ -204,7 +211,7 @@ async function findSliceEnd(database: Database, start: ByteString, last: ByteStr
   while (high - low > 1n) {
     const middle = (low + high) / 2n;
     const bytes = await sizeThrough(numberToKey(middle));
-    if (bytes < compactionSliceBytesMax / 2) {
+    if (bytes < compactionSliceBytesMin) {
       low = middle;
       continue;
     }

@@ -1,8 +1,9 @@
 // The `OrderedStore` implementation on LevelDB, and the layer where promises become callbacks. It enforces
-// three rules that LevelDB does not:
+// four rules that LevelDB does not:
 // - No write follows a failed batch. LevelDB continues after a failed append, and later records may be
 //   unreadable. The exception is a lack of file descriptors, which fails a batch before its append.
 // - Only one batch is in progress, because concurrent batches have no defined order.
+// - No batch runs during a requested compaction, which a disk error in the batch would crash.
 // - A batch completes only after its directory is synced too, which LevelDB omits when it starts a new log
 //   file.
 //
@@ -31,7 +32,8 @@ import { markStoreSnapshotSafe, isStoreSnapshotSafe } from './gate-marker.js';
 import { GatedDatabase } from './gated-database.js';
 import { HistoryHighWaterMark } from './history-frontier.js';
 import { recordOpenAttempt, clearOpenAttempts } from './crash-marker.js';
-import { SpaceReclaimer } from './reclaimer.js';
+import { compactionSliceBytesMin, SpaceReclaimer } from './reclaimer.js';
+import { Semaphore } from './semaphore.js';
 import { removeStandby } from './standby.js';
 
 const databaseOptions = {
@@ -179,6 +181,8 @@ export class LevelStore implements ClosableStore {
   private readonly snapshotSafeDatabases: PerDatabase<GatedDatabase>;
   private readonly highWaterMark: HistoryHighWaterMark;
   private readonly descriptors: DescriptorReserve;
+  /** Held by a batch, including its retries, or by one compaction of the reclaimer. */
+  private readonly writeLock = new Semaphore(1);
   private batches: Batches;
   private isWriting = false;
   private isClosed = false;
@@ -197,7 +201,7 @@ export class LevelStore implements ClosableStore {
     this.snapshotSafeDatabases = { main: new GatedDatabase(main), history: new GatedDatabase(history) };
     this.batches = createBatches(databases);
     this.descriptors = descriptors;
-    this.reclaimer = new SpaceReclaimer(main, history);
+    this.reclaimer = new SpaceReclaimer(main, history, this.writeLock);
     this.measureTimer = setInterval(() => void this.measureBytesOnDisk(), sizeMeasureIntervalMs).unref();
   }
 
@@ -246,7 +250,9 @@ export class LevelStore implements ClosableStore {
       if (error !== undefined) this.writeError = this.storeError('write to', error);
       done(this.writeError);
     };
-    settleToCallbacks(this.writeOrReopen(operations, isAwaited), () => finish(undefined), finish);
+    const pauseUntilMs = isAwaited ? -Infinity : performance.now() + skipPausesAfterMs;
+    const written = this.writeLock.run(() => this.writeOrReopen(operations, pauseUntilMs));
+    settleToCallbacks(written, () => finish(undefined), finish);
   }
 
   reclaimSpace(freeBytes: number): void {
@@ -318,10 +324,10 @@ export class LevelStore implements ClosableStore {
    * If a write still fails for lack of descriptors once they are available again, a compaction has failed
    * during the shortage, and only reopening the database clears that error.
    */
-  private async writeOrReopen(operations: Iterable<StoreOperation>, isAwaited: boolean): Promise<void> {
+  private async writeOrReopen(operations: Iterable<StoreOperation>, pauseUntilMs: number): Promise<void> {
     for (let reopenings = 0; ; reopenings++) {
       try {
-        return await this.retryOnDescriptorLimit('write to the store', () => this.write(operations, isAwaited));
+        return await this.retryOnDescriptorLimit('write to the store', () => this.write(operations, pauseUntilMs));
       } catch (error) {
         const isStuck = errorCode(error) === 'LEVEL_IO_ERROR' && isOutOfDescriptors(error);
         if (!isStuck || this.isClosed || reopenings === reopenAttemptsMax) throw error;
@@ -341,7 +347,7 @@ export class LevelStore implements ClosableStore {
   }
 
   /** Builds the batch in time slices, because it may be large. */
-  private async write(operations: Iterable<StoreOperation>, isAwaited: boolean): Promise<void> {
+  private async write(operations: Iterable<StoreOperation>, pauseUntilMs: number): Promise<void> {
     const { main: batch, history: piece, historyDeletions } = this.batches;
     // An earlier attempt may have stopped halfway.
     for (const each of [batch, piece, historyDeletions]) each.clear();
@@ -351,13 +357,13 @@ export class LevelStore implements ClosableStore {
     const writePiece = (): Promise<void> =>
       overwritesHistory ? this.snapshotSafeDatabases.history.write(piece) : piece.write();
     let count = 0;
-    const beganMs = performance.now();
-    let sliceBeganMs = beganMs;
+    let bytesSinceYield = 0;
+    let sliceBeganMs = performance.now();
     for (const operation of operations) {
       // Producing an operation may read the store, so the clock is checked after each one while reads are slow.
       const isCheckDue = ++count % operationsPerClockCheck === 0 || main.isSlow || history.isSlow;
       if (isCheckDue && performance.now() - sliceBeganMs >= batchBuildTimeSliceMs) {
-        if (!isAwaited && sliceBeganMs - beganMs < skipPausesAfterMs) await pause();
+        if (sliceBeganMs < pauseUntilMs) await pause();
         else await nextTick();
         sliceBeganMs = performance.now();
       }
@@ -377,7 +383,13 @@ export class LevelStore implements ClosableStore {
       hasHistory = true;
       if (!this.highWaterMark.advance(operation.key)) overwritesHistory = true;
       piece.add(operation);
-      if (piece.bytes >= historyWriteChunkBytes) await writePiece();
+      if (piece.bytes < historyWriteChunkBytes) continue;
+      bytesSinceYield += piece.bytes;
+      await writePiece();
+      if (bytesSinceYield < compactionSliceBytesMin) continue;
+      // Let the reclaimer compact as much as is written, or large batches would fill the disk.
+      bytesSinceYield = 0;
+      await this.writeLock.yieldPermit();
     }
     await writePiece();
     if (hasHistory) await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);

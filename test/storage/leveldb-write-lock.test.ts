@@ -1,0 +1,121 @@
+// Batches and requested compactions exclude each other, because LevelDB crashes if a batch fails during one.
+
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { mebibyte } from '../../src/base/settings.js';
+import { versionKey } from '../../src/kv/records/schema.js';
+import type { StoreOperation } from '../../src/kv/store.js';
+import type { Database } from '../../src/storage/leveldb/database.js';
+import { openLevelStore, type LevelStore } from '../../src/storage/leveldb/store.js';
+import { until } from '../waiting.js';
+import { close, write } from './ordered-store.contract.js';
+
+interface Internals {
+  readonly databases: Record<'main' | 'history', Database>;
+  readonly batches: Record<string, { uncheckedBatch: { _write(options: unknown): Promise<void> } }>;
+}
+
+const plentyOfFreeBytes = 1024 * mebibyte;
+let directory: string;
+let store: LevelStore;
+/** `w` and `W` are the start and end of a write into LevelDB, `c` and `C` those of a compaction. */
+let calls: string;
+/** Runs within each compaction. */
+let duringCompaction: () => Promise<void>;
+
+beforeEach(async () => {
+  directory = mkdtempSync(join(tmpdir(), 'kvorum-write-lock-'));
+  store = await openLevelStore(directory);
+  calls = '';
+  duringCompaction = () => Promise.resolve();
+  const { databases, batches } = store as unknown as Internals;
+  for (const { uncheckedBatch } of Object.values(batches)) {
+    const original = uncheckedBatch._write.bind(uncheckedBatch);
+    uncheckedBatch._write = (options) => record('w', () => original(options));
+  }
+  for (const database of [databases.main, databases.history]) {
+    const original = database.compactRange.bind(database);
+    const compactRange = (start: Buffer, end: Buffer): Promise<void> =>
+      record('c', () => duringCompaction().then(() => original(start, end)));
+    // An immediate size puts the next compaction in the queue before another write can finish.
+    Object.assign(database, { compactRange, approximateSize: () => Promise.resolve(0) });
+  }
+});
+
+afterEach(async () => {
+  await close(store);
+  rmSync(directory, { recursive: true, force: true });
+});
+
+async function record(letter: string, call: () => Promise<void>): Promise<void> {
+  calls += letter;
+  try {
+    await call();
+  } finally {
+    calls += letter.toUpperCase();
+  }
+}
+
+const put = (key: string, bytes = 1): StoreOperation => ({ type: 'put', key, value: Buffer.alloc(bytes) });
+
+/** Starts to reclaim space. The first compaction runs until the returned function is called. */
+async function holdCompaction(): Promise<() => void> {
+  let release = (): void => undefined;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  duringCompaction = () => released;
+  store.reclaimSpace(plentyOfFreeBytes);
+  await until(() => calls.endsWith('c'), 'a compaction');
+  return release;
+}
+
+test('batches and compactions of both databases take turns', async () => {
+  store.reclaimSpace(plentyOfFreeBytes);
+  for (let revision = 1; revision <= 6; revision++) {
+    const deletions: StoreOperation[] = [{ type: 'delete', key: versionKey(revision, 0) }];
+    await write(store, [put('L/key'), put(versionKey(revision + 1, 0)), ...deletions]);
+  }
+  await store.reclaimer.waitForIdle();
+  expect(calls).toMatch(/^cCwWwWwW(cC|wWwWwW)+$/);
+  // Each database is flushed and then compacted.
+  expect(calls.match(/cC/g)).toHaveLength(4);
+});
+
+test('reads continue while a batch waits for a compaction', async () => {
+  await write(store, [put('L/old')]);
+  const release = await holdCompaction();
+  const written = write(store, [put('L/new')]);
+  const read = (): Promise<unknown> =>
+    new Promise((resolve) => store.fetchMany(['L/old', 'L/new'], (_, values) => resolve(values)));
+  expect(await read()).toEqual([Buffer.alloc(1), undefined]);
+  release();
+  await written;
+  expect(await read()).toEqual([Buffer.alloc(1), Buffer.alloc(1)]);
+});
+
+test('a large batch lets a compaction run after every 8 MiB of history', async () => {
+  const history = Array.from({ length: 17 }, (_, at) => put(versionKey(at + 1, 0), mebibyte));
+  const written = write(store, history);
+  store.reclaimSpace(plentyOfFreeBytes);
+  await written;
+  expect(calls).toMatch(/^(wW){8}cC(wW){8}cCwW/);
+});
+
+test('a failed compaction releases the lock', async () => {
+  duringCompaction = () => Promise.reject(new Error('IO error'));
+  store.reclaimSpace(plentyOfFreeBytes);
+  await write(store, [put('L/key')]);
+  expect(calls).toBe('cCwW');
+});
+
+test('closing the store fails a batch that waits for a compaction', async () => {
+  const release = await holdCompaction();
+  const failure = write(store, [put('L/key')]).catch((error: unknown) => error);
+  const closed = close(store);
+  release();
+  expect(await failure).toMatchObject({ code: 'DISK', message: expect.stringContaining('it is closed') as unknown });
+  await closed;
+  store = await openLevelStore(directory);
+  expect(store.getSync('L/key')).toBeUndefined();
+});
