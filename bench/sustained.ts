@@ -1,7 +1,7 @@
 // npm run bench:run -- sustained: writes at full speed for a long time, and reports each interval.
 //
 //   npm run bench:run -- sustained [--minutes 30] [--interval-seconds 60] [--clients 256] [--keys 100000]
-//                                  [--value-bytes 256] [--build DIRECTORY]
+//                                  [--value-bytes 256] [--distribution sequential] [--build DIRECTORY]
 //
 // Automatic compaction starts after about a minute. From then on the slowest put should stay short, and the
 // memory and disk use should level off. Memory (anonymous RSS) and sizes are those of the largest node.
@@ -11,6 +11,7 @@
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { keyDistributions } from '../src/cli/bench/keys.js';
 import { measureMemory } from '../src/cli/bench/processes.js';
 import { integerParser } from '../src/cli/terminal/options.js';
 import { runLoad } from '../src/cli/bench/load.js';
@@ -27,6 +28,7 @@ const { values } = parseArgs({
     clients: { type: 'string', default: '256' },
     keys: { type: 'string', default: '100000' },
     'value-bytes': { type: 'string', default: '256' },
+    distribution: { type: 'string', default: 'sequential' },
     build: { type: 'string', default: '.' },
   },
 });
@@ -36,6 +38,8 @@ const clients = integerParser(1, 10_000)(values.clients);
 const keys = integerParser(1)(values.keys);
 const mebibyte = 1_048_576;
 const valueBytes = integerParser(1, mebibyte)(values['value-bytes']);
+const distribution = keyDistributions.find((name) => name === values.distribution);
+if (distribution === undefined) throw new Error(`--distribution must be one of ${keyDistributions.join(', ')}`);
 const head = [
   'second',
   'puts/s',
@@ -89,7 +93,7 @@ try {
   const probePath = join(temporaryDirectory(), 'probe');
   const { processes, endpoints } = await startBuild(values.build);
   const connections = await Promise.all(Array.from({ length: connectionCount }, () => connectTo(endpoints)));
-  const workload = { operation: 'put', clients, valueBytes, distribution: 'sequential' } as const;
+  const workload = { operation: 'put', clients, valueBytes, distribution } as const;
   const limits = { keys, operationsMax: Infinity, durationMs: intervalSeconds * 1_000, timeoutMs: 30_000 };
   console.log(`${clients} writers over ${keys} keys of ${valueBytes} bytes, ${machineName()}`);
   printRow(head);
