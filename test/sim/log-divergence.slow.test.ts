@@ -65,15 +65,12 @@ describe('a cluster that lost committed entries in a rollback', () => {
     expect(coverage['stopped by another history']).toBeGreaterThan(0);
   });
 
-  it.each([9_950_329, 9_950_383])(
-    'has its counts compared only with ranges of the surviving history (seed %i)',
-    (seed) => {
-      const { violations, coverage } = runSimulation(planOf(seed));
-      expect(violations).toEqual([]);
-      expect(coverage['stopped by another history']).toBeGreaterThan(0);
-      expect(coverage['count checked']).toBeGreaterThan(0);
-    },
-  );
+  it.each([9_950_329, 9_950_383])('may count differently at a reused revision (seed %i)', (seed) => {
+    const { violations, coverage } = runSimulation(planOf(seed));
+    expect(violations).toEqual([]);
+    expect(coverage['stopped by another history']).toBeGreaterThan(0);
+    expect(coverage['count checked']).toBeGreaterThan(0);
+  });
 
   it('loses nothing while the leader is reachable, because the member adopts its log', () => {
     const { violations, coverage } = runWith([0], false);
