@@ -61,12 +61,8 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC8',
     'a compaction runs during a batch',
-    [
-      'storage/leveldb/reclaimer.ts',
-      'this.writeLock.run(() => database.compactRange(',
-      'this.writeLock.run(() => Promise.resolve()).then(() => database.compactRange(',
-    ],
-    [writeLock, 'batches and compactions of both databases take turns'],
+    ['storage/leveldb/reclaimer.ts', 'await database.compactRange(', 'void database.compactRange('],
+    [writeLock, 'batches and compactions of both databases alternate'],
   ),
   mutant(
     'SC9',
@@ -79,5 +75,17 @@ export const scrubMutants: readonly Mutant[] = [
     'a large batch continues during the compaction that it let run',
     ['storage/leveldb/semaphore.ts', 'next();\n    await this.enqueue();', 'next();\n    await Promise.resolve();'],
     [writeLock, 'a large batch lets a compaction run after every 8 MiB of history'],
+  ),
+  mutant(
+    'SC11',
+    'only one batch runs between two slow compactions',
+    ['storage/leveldb/reclaimer.ts', 'if (pauseMs > 0)', 'if (pauseMs < 0)'],
+    [writeLock, 'after a compaction has delayed a batch, batches get the same time'],
+  ),
+  mutant(
+    'SC12',
+    'keys with a long common prefix are compacted in one slice',
+    ['storage/leveldb/reclaimer.ts', 'const boundaryKeyPrefixBytes = ', 'const boundaryKeyPrefixBytes = 128; //'],
+    ['test/storage/leveldb-reclaim.test.ts', 'keys with a long common prefix are compacted in slices'],
   ),
 ];

@@ -3,10 +3,11 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { mebibyte } from '../../src/base/settings.js';
 import { versionKey } from '../../src/kv/records/schema.js';
 import type { StoreOperation } from '../../src/kv/store.js';
+import type { Database } from '../../src/storage/leveldb/database.js';
 import { openLevelStore, type LevelStore } from '../../src/storage/leveldb/store.js';
 
 const valueBytes = mebibyte / 4;
@@ -88,4 +89,17 @@ test('a low disk reclaims what was deleted before a restart, unless that could f
   expect(await settledMiB()).toBe(4);
   store.reclaimSpace(100 * mebibyte);
   expect(await settledMiB()).toBe(0);
+});
+
+test('keys with a long common prefix are compacted in slices', async () => {
+  await fill(Array.from({ length: 96 }, (_, at) => `L/${'a'.repeat(300)}${String.fromCharCode(at)}`));
+  const { main } = (store as unknown as { databases: { main: Database } }).databases;
+  const compactRange = vi.spyOn(main, 'compactRange');
+  store.reclaimSpace(100 * mebibyte);
+  expect(await settledMiB()).toBe(24);
+  const slices = compactRange.mock.calls;
+  const sliceBytes = await Promise.all(slices.map(([start, end]) => main.approximateSize(start, end)));
+  expect(Math.max(...sliceBytes)).toBeGreaterThan(4 * mebibyte);
+  expect(Math.max(...sliceBytes)).toBeLessThan(17 * mebibyte);
+  expect(Math.max(...slices.map(([, end]) => end.length))).toBeLessThan(310);
 });

@@ -3,13 +3,12 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { mebibyte } from '../../src/base/settings.js';
 import { versionKey } from '../../src/kv/records/schema.js';
 import type { StoreOperation } from '../../src/kv/store.js';
 import type { Database } from '../../src/storage/leveldb/database.js';
 import { openLevelStore, type LevelStore } from '../../src/storage/leveldb/store.js';
-import { until } from '../waiting.js';
 import { close, write } from './ordered-store.contract.js';
 
 interface Internals {
@@ -26,6 +25,8 @@ let calls: string;
 let duringCompaction: () => Promise<void>;
 
 beforeEach(async () => {
+  // Compactions take no time, and so cause no pause, unless a test advances the clock.
+  vi.useFakeTimers({ toFake: ['performance', 'setTimeout'] });
   directory = mkdtempSync(join(tmpdir(), 'kvorum-write-lock-'));
   store = await openLevelStore(directory);
   calls = '';
@@ -45,6 +46,7 @@ beforeEach(async () => {
 });
 
 afterEach(async () => {
+  vi.useRealTimers();
   await close(store);
   rmSync(directory, { recursive: true, force: true });
 });
@@ -64,22 +66,44 @@ const put = (key: string, bytes = 1): StoreOperation => ({ type: 'put', key, val
 async function holdCompaction(): Promise<() => void> {
   let release = (): void => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
-  duringCompaction = () => released;
-  store.reclaimSpace(plentyOfFreeBytes);
-  await until(() => calls.endsWith('c'), 'a compaction');
+  await new Promise<void>((started) => {
+    duringCompaction = () => (started(), released);
+    store.reclaimSpace(plentyOfFreeBytes);
+  });
   return release;
 }
 
-test('batches and compactions of both databases take turns', async () => {
+test('batches and compactions of both databases alternate', async () => {
   store.reclaimSpace(plentyOfFreeBytes);
   for (let revision = 1; revision <= 6; revision++) {
     const deletions: StoreOperation[] = [{ type: 'delete', key: versionKey(revision, 0) }];
     await write(store, [put('L/key'), put(versionKey(revision + 1, 0)), ...deletions]);
   }
   await store.reclaimer.waitForIdle();
-  expect(calls).toMatch(/^cCwWwWwW(cC|wWwWwW)+$/);
   // Each database is flushed and then compacted.
-  expect(calls.match(/cC/g)).toHaveLength(4);
+  expect(calls).toBe('cCwWwWwW'.repeat(4) + 'wWwWwW'.repeat(2));
+});
+
+test('after a compaction has delayed a batch, batches get the same time', async () => {
+  const release = await holdCompaction();
+  const written = write(store, [put('L/1')]);
+  vi.advanceTimersByTime(300);
+  release();
+  await written;
+  await write(store, [put('L/2')]);
+  await vi.advanceTimersByTimeAsync(299);
+  await write(store, [put('L/3')]);
+  expect(calls).toBe('cCwWwWwW');
+  vi.advanceTimersByTime(1);
+  await store.reclaimer.waitForIdle();
+  expect(calls).toBe('cCwWwWwWcCcCcC');
+});
+
+test('compactions do not pause while no batch waits', async () => {
+  duringCompaction = () => Promise.resolve(void vi.advanceTimersByTime(300));
+  store.reclaimSpace(plentyOfFreeBytes);
+  await store.reclaimer.waitForIdle();
+  expect(calls).toBe('cC'.repeat(4));
 });
 
 test('reads continue while a batch waits for a compaction', async () => {
@@ -107,6 +131,16 @@ test('a failed compaction releases the lock', async () => {
   store.reclaimSpace(plentyOfFreeBytes);
   await write(store, [put('L/key')]);
   expect(calls).toBe('cCwW');
+});
+
+test('a failed batch releases the lock', async () => {
+  const { batches } = store as unknown as Internals;
+  Object.assign(batches.main?.uncheckedBatch ?? {}, { _write: () => Promise.reject(new Error('IO error')) });
+  const written = write(store, [put('L/key')]);
+  store.reclaimSpace(plentyOfFreeBytes);
+  await expect(written).rejects.toMatchObject({ code: 'DISK' });
+  await store.reclaimer.waitForIdle();
+  expect(calls).toBe('cC'.repeat(4));
 });
 
 test('closing the store fails a batch that waits for a compaction', async () => {

@@ -5,6 +5,7 @@
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { mebibyte } from '../../base/settings.js';
+import { kvLimits } from '../../kv/commands.js';
 import type { Database } from './database.js';
 import type { Semaphore } from './semaphore.js';
 
@@ -49,7 +50,9 @@ const slowDiskRecordsPerSample = 257;
 
 /**
  * The size limit of one compaction slice. A compaction deletes its input only after writing its output, and
- * batches and closing wait for a running compaction. Slices bound both the extra disk space and that wait.
+ * batches and closing wait for a running compaction. Slices limit both the extra disk space and that wait.
+ * LevelDB extends a slice to whole tables and to the tables that overlap those, so it may compact several times
+ * as much.
  */
 const compactionSliceBytesMax = 16 * mebibyte;
 /** The least size of a slice, except for the last one of a range. */
@@ -59,8 +62,8 @@ export const compactionSliceBytesMin = compactionSliceBytesMax / 2;
  * starts only if it cannot fill the disk.
  */
 const fullCompactionFreeBytesMin = 4 * compactionSliceBytesMax;
-/** The search for a slice boundary uses only this many leading bytes of each key. */
-const boundaryKeyPrefixBytes = 128;
+/** The search for a slice boundary uses this many leading bytes of each key, which covers the longest user key. */
+const boundaryKeyPrefixBytes = kvLimits.keyBytesMax + 32;
 const afterAllKeys = '\xff';
 
 export class SpaceReclaimer {
@@ -164,17 +167,28 @@ export class SpaceReclaimer {
   }
 
   private async compactInSlices(database: Database, first: ByteString, last: ByteString): Promise<void> {
-    const compact = (start: ByteString, end: ByteString): Promise<void> =>
-      this.writeLock.run(() => database.compactRange(keyToBuffer(start), keyToBuffer(end)));
     // Flush LevelDB's memtable first, by compacting an empty range. The flush must be a separate call, because
     // LevelDB chooses the levels to compact before it flushes.
-    await compact(afterAllKeys, afterAllKeys);
+    await this.compact(database, afterAllKeys, afterAllKeys);
     for (let start = first; ;) {
       const end = await findSliceEnd(database, start, last);
-      await compact(start, end);
+      await this.compact(database, start, end);
       if (end === last) return;
       start = end;
     }
+  }
+
+  /**
+   * A compaction that delayed a batch is followed by a pause of the same length. Otherwise only one batch would
+   * run per slice, and the small batches that delete history would fall behind.
+   */
+  private async compact(database: Database, start: ByteString, end: ByteString): Promise<void> {
+    const pauseMs = await this.writeLock.run(async () => {
+      const startedMs = performance.now();
+      await database.compactRange(keyToBuffer(start), keyToBuffer(end));
+      return this.writeLock.hasWaitingTasks ? performance.now() - startedMs : 0;
+    });
+    if (pauseMs > 0) await new Promise((resolve) => setTimeout(resolve, pauseMs).unref());
   }
 
   private async isWorthCompacting({ recordCount, bytes, firstKey, lastKey }: GarbageRange): Promise<boolean> {
@@ -228,8 +242,10 @@ function keyToNumber(key: ByteString): bigint {
   );
 }
 
+/** Omits trailing zeros, because LevelDB writes the bounds of each compaction to its LOG file. */
 function numberToKey(number: bigint): ByteString {
-  return toByteString(Buffer.from(number.toString(16).padStart(2 * boundaryKeyPrefixBytes, '0'), 'hex'));
+  const bytes = Buffer.from(number.toString(16).padStart(2 * boundaryKeyPrefixBytes, '0'), 'hex');
+  return toByteString(bytes.subarray(0, bytes.findLastIndex((byte) => byte !== 0) + 1));
 }
 
 function keyToBuffer(key: ByteString): Buffer {

@@ -8,6 +8,10 @@ export class Semaphore {
     this.freeCount = permitCount;
   }
 
+  get hasWaitingTasks(): boolean {
+    return this.waiting.length > 0;
+  }
+
   /** Holds a permit until `task` settles. */
   async run<T>(task: () => Promise<T>): Promise<T> {
     if (this.freeCount > 0) this.freeCount--;

@@ -3,7 +3,7 @@
 // - No write follows a failed batch. LevelDB continues after a failed append, and later records may be
 //   unreadable. The exception is a lack of file descriptors, which fails a batch before its append.
 // - Only one batch is in progress, because concurrent batches have no defined order.
-// - No batch runs during a requested compaction, which a disk error in the batch would crash.
+// - No write runs during a requested compaction, because LevelDB crashes if that write fails.
 // - A batch completes only after its directory is synced too, which LevelDB omits when it starts a new log
 //   file.
 //
@@ -181,7 +181,7 @@ export class LevelStore implements ClosableStore {
   private readonly snapshotSafeDatabases: PerDatabase<GatedDatabase>;
   private readonly highWaterMark: HistoryHighWaterMark;
   private readonly descriptors: DescriptorReserve;
-  /** Held by a batch, including its retries, or by one compaction of the reclaimer. */
+  /** Held while a batch is written or a database is reopened, and during each compaction of the reclaimer. */
   private readonly writeLock = new Semaphore(1);
   private batches: Batches;
   private isWriting = false;
@@ -357,7 +357,7 @@ export class LevelStore implements ClosableStore {
     const writePiece = (): Promise<void> =>
       overwritesHistory ? this.snapshotSafeDatabases.history.write(piece) : piece.write();
     let count = 0;
-    let bytesSinceYield = 0;
+    let bytesSinceLockYield = 0;
     let sliceBeganMs = performance.now();
     for (const operation of operations) {
       // Producing an operation may read the store, so the clock is checked after each one while reads are slow.
@@ -384,11 +384,11 @@ export class LevelStore implements ClosableStore {
       if (!this.highWaterMark.advance(operation.key)) overwritesHistory = true;
       piece.add(operation);
       if (piece.bytes < historyWriteChunkBytes) continue;
-      bytesSinceYield += piece.bytes;
+      bytesSinceLockYield += piece.bytes;
       await writePiece();
-      if (bytesSinceYield < compactionSliceBytesMin) continue;
-      // Let the reclaimer compact as much as is written, or large batches would fill the disk.
-      bytesSinceYield = 0;
+      if (bytesSinceLockYield < compactionSliceBytesMin) continue;
+      // With only one slice per batch, reclaiming would fall behind large batches.
+      bytesSinceLockYield = 0;
       await this.writeLock.yieldPermit();
     }
     await writePiece();
