@@ -110,6 +110,11 @@ export interface OrderedStore {
    */
   writeBatch(operations: Iterable<StoreOperation>, done: DoneCallback, isAwaited?: boolean): void;
   /**
+   * Called, possibly many times, when the next batch is due before the one in progress has finished. That batch
+   * then stops waiting for background work. Stores without such work omit this method.
+   */
+  expediteBatch?(): void;
+  /**
    * Called when disk space is low. Starts to free the space of all deleted records, however small the gain.
    * The call is cheap when there is nothing to free. Stores that free space immediately on deletion omit this
    * method.

@@ -3,7 +3,8 @@
 import type { Mutant } from './mutant.js';
 
 const blocks = 'test/storage/leveldb-blocks.test.ts';
-const writeLock = 'test/storage/leveldb-write-lock.test.ts';
+const gate = 'storage/leveldb/compaction-gate.ts';
+const gateTest = 'test/storage/leveldb-compaction-gate.test.ts';
 const scrub = 'test/storage/leveldb-scrub.test.ts';
 
 function mutant(
@@ -61,26 +62,26 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC8',
     'a compaction runs during a batch',
-    ['storage/leveldb/reclaimer.ts', 'await database.compactRange(', 'void database.compactRange('],
-    [writeLock, 'batches and compactions of both databases alternate'],
+    [gate, 'await this.run(compact);', 'await compact();'],
+    [gateTest, 'batches and compactions of both databases alternate'],
   ),
   mutant(
     'SC9',
-    'a large batch keeps the reclaimer waiting',
-    ['storage/leveldb/store.ts', 'await this.writeLock.yieldPermit();', ''],
-    [writeLock, 'a large batch lets a compaction run after every 8 MiB of history'],
+    'an expedited batch overlaps a compaction on a nearly full disk',
+    [gate, '&& !this.isDiskLow()', '&& (!this.isDiskLow() || this.taskCount > 0)'],
+    [gateTest, 'an expedited batch waits if the disk became low before the compaction'],
   ),
   mutant(
     'SC10',
-    'a large batch continues during the compaction that it let run',
-    ['storage/leveldb/semaphore.ts', 'next();\n    await this.enqueue();', 'next();\n    await Promise.resolve();'],
-    [writeLock, 'a large batch lets a compaction run after every 8 MiB of history'],
+    'a request to expedite outlasts its batch',
+    [gate, 'this.isOverlapRequested = this.taskCount > 0;', 'this.isOverlapRequested = true;'],
+    [gateTest, 'an expedited batch and its successors overlap a compaction, but later batches wait again'],
   ),
   mutant(
     'SC11',
     'only one batch runs between two slow compactions',
-    ['storage/leveldb/reclaimer.ts', 'if (pauseMs > 0)', 'if (pauseMs < 0)'],
-    [writeLock, 'after a compaction has delayed a batch, batches get the same time'],
+    [gate, 'if (pauseMs > 0)', 'if (pauseMs > Infinity)'],
+    [gateTest, 'after a compaction has delayed a batch, batches get the same time'],
   ),
   mutant(
     'SC12',

@@ -39,7 +39,7 @@ export const slowDiskMutants: readonly Mutant[] = [
     id: 'SLOW5',
     name: 'reads take every thread of the pool',
     test: onStorage('reads leave threads for syncs: of 4 they take 2, in order and despite failures'),
-    edits: [{ file: 'storage/leveldb/semaphore.ts', find: 'this.freeCount > 0', replace: 'true' }],
+    edits: [{ file: 'storage/leveldb/read-threads.ts', find: 'this.freeCount > 0', replace: 'true' }],
   },
   {
     id: 'SLOW6',

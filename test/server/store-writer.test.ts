@@ -1,12 +1,12 @@
 // The store writer, which flushes the applied state in batches.
 
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { DoneCallback } from '../../src/base/env.js';
 import type { ClientOperation } from '../../src/kv/commands.js';
 import type { OrderedStore } from '../../src/kv/store.js';
 import { StoreWriter, type StoreWriterContext } from '../../src/server/replica/store-writer.js';
 import { FakeStore } from '../kv/fake-store.js';
-import { command, machineOf, openMachine, put } from '../kv/helpers.js';
+import { Bench, command, machineOf, openMachine, put } from '../kv/helpers.js';
 
 /** Time is frozen. Timer callbacks are collected in `timers`. */
 function envOf(timers: (() => void)[]): StoreWriterContext['env'] {
@@ -157,5 +157,42 @@ describe('compacted history', () => {
     writer.runMaintenance();
     settle();
     expect(store.records.has('V/\x00\x00\x00\x00\x00\x00\x00\x05\x00\x00\x00\x00')).toBe(true);
+  });
+});
+
+describe('a batch in progress is expedited', () => {
+  function countingWriter() {
+    const bench = new Bench();
+    const { store, machine: stateMachine } = bench;
+    const expediteBatch = vi.fn();
+    Object.assign(store, { expediteBatch });
+    const config = { store: { groupBytesMax: 10_000, groupIntervalMs: 100, cacheBytesMax: 1 } };
+    const writer = new StoreWriter(
+      { env: envOf([]), config, stateMachine, store, fail: (error) => expect.unreachable(error.message) },
+      { mayFreezeMemtable: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
+    );
+    return { bench, writer, expediteBatch };
+  }
+
+  it('once the next one is due', () => {
+    const { bench, writer, expediteBatch } = countingWriter();
+    const callsAfterPut = (bytes: number): number => {
+      bench.run(put('key', 'v'.repeat(bytes)));
+      writer.onEntriesApplied();
+      return expediteBatch.mock.calls.length;
+    };
+    expect([callsAfterPut(10_000), callsAfterPut(1), callsAfterPut(10_000)]).toEqual([0, 0, 1]);
+  });
+
+  it('at once if it removes history while a flush is due', () => {
+    const { bench, writer, expediteBatch } = countingWriter();
+    for (const value of ['a', 'b']) bench.run(put('key', value));
+    bench.run({ kind: 'compact', revision: bench.machine.revision });
+    writer.flushSoon();
+    bench.store.drain();
+    bench.run(put('key', 'v'.repeat(10_000)));
+    writer.runMaintenance();
+    bench.store.drain();
+    expect(expediteBatch).toHaveBeenCalledOnce();
   });
 });

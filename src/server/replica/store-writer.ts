@@ -86,6 +86,7 @@ export class StoreWriter {
    * Called after applying. Flushes now if the memtable is large enough, and otherwise when the interval ends.
    */
   onEntriesApplied(): void {
+    this.expediteIfBehind();
     if (this.isHalted || this.isWriting) return;
     const { stateMachine, config, env } = this.context;
     const isUrgent = stateMachine.durableAppliedIndex < this.flushThroughIndex;
@@ -240,6 +241,13 @@ export class StoreWriter {
       }
       this.onBatchWritten();
     });
+    // Applying may be paused already, and then `onEntriesApplied` is not called.
+    this.expediteIfBehind();
+  }
+
+  private expediteIfBehind(): void {
+    const { stateMachine, config, store } = this.context;
+    if (this.isWriting && stateMachine.activeMemtableBytes >= config.store.groupBytesMax) store.expediteBatch?.();
   }
 
   /** Starts the next piece of work after a batch has finished. */

@@ -1,13 +1,13 @@
 // Returns the disk space of deleted records to the file system by triggering LevelDB compactions. On its own,
 // LevelDB frees that space only when it compacts the tables for other reasons, which may never happen for old
-// history. Each compaction holds the store's write lock, because a disk error in a concurrent batch would crash
-// LevelDB (../README.md). Reads continue: `approximateSize` and `compactRange` open no snapshot.
+// history. Batches wait for each compaction (compaction-gate.ts). Reads continue, because `approximateSize`
+// and `compactRange` open no snapshot.
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { mebibyte } from '../../base/settings.js';
 import { kvLimits } from '../../kv/commands.js';
+import type { CompactionGate } from './compaction-gate.js';
 import type { Database } from './database.js';
-import type { Semaphore } from './semaphore.js';
 
 /** Deleted history that is still on disk. `first` and `last` are the inclusive bounds of its key range. */
 interface GarbageRange {
@@ -55,8 +55,6 @@ const slowDiskRecordsPerSample = 257;
  * as much.
  */
 const compactionSliceBytesMax = 16 * mebibyte;
-/** The least size of a slice, except for the last one of a range. */
-export const compactionSliceBytesMin = compactionSliceBytesMax / 2;
 /**
  * The free space required for a sweep, which compacts a whole database. A sweep may free nothing, so it
  * starts only if it cannot fill the disk.
@@ -69,7 +67,7 @@ const afterAllKeys = '\xff';
 export class SpaceReclaimer {
   private readonly mainDatabase: Database;
   private readonly historyDatabase: Database;
-  private readonly writeLock: Semaphore;
+  private readonly gate: CompactionGate;
   private garbage: GarbageRange | undefined;
   /** Deletions of the batch that is being written. */
   private pendingGarbage: GarbageRange | undefined;
@@ -77,6 +75,7 @@ export class SpaceReclaimer {
   private activeReclaim: Promise<void> | undefined;
   private needsGarbageCheck = false;
   private isUrgent = false;
+  private isActiveReclaimUrgent = false;
   /**
    * The databases to sweep (compact in full) when disk space is low. Both start in the set, because the
    * deletions of an earlier process are unknown.
@@ -84,11 +83,16 @@ export class SpaceReclaimer {
   private readonly databasesToCompactFully: Set<Database>;
   private mayCompactFully = false;
 
-  constructor(mainDatabase: Database, historyDatabase: Database, writeLock: Semaphore) {
+  constructor(mainDatabase: Database, historyDatabase: Database, gate: CompactionGate) {
     this.mainDatabase = mainDatabase;
     this.historyDatabase = historyDatabase;
-    this.writeLock = writeLock;
+    this.gate = gate;
     this.databasesToCompactFully = new Set([this.historyDatabase, this.mainDatabase]);
+  }
+
+  /** Whether the work that `reclaimNow` requested is unfinished. */
+  get isReclaimingUrgently(): boolean {
+    return this.isUrgent || this.isActiveReclaimUrgent;
   }
 
   /** Whether the next call of `recordDeletion` needs the size of its record. */
@@ -145,6 +149,7 @@ export class SpaceReclaimer {
       .catch(() => undefined)
       .then(() => {
         this.activeReclaim = undefined;
+        this.isActiveReclaimUrgent = false;
         if (this.needsGarbageCheck) this.start();
       });
   }
@@ -153,6 +158,7 @@ export class SpaceReclaimer {
     const { isUrgent, garbage } = this;
     this.needsGarbageCheck = false;
     this.isUrgent = false;
+    this.isActiveReclaimUrgent = isUrgent;
     if (garbage !== undefined && (isUrgent || (await this.isWorthCompacting(garbage)))) {
       // More records may have been deleted while `isWorthCompacting` ran.
       const { firstKey, lastKey } = this.garbage ?? garbage;
@@ -167,28 +173,17 @@ export class SpaceReclaimer {
   }
 
   private async compactInSlices(database: Database, first: ByteString, last: ByteString): Promise<void> {
+    const compact = (start: ByteString, end: ByteString): Promise<void> =>
+      this.gate.runCompaction(() => database.compactRange(keyToBuffer(start), keyToBuffer(end)));
     // Flush LevelDB's memtable first, by compacting an empty range. The flush must be a separate call, because
     // LevelDB chooses the levels to compact before it flushes.
-    await this.compact(database, afterAllKeys, afterAllKeys);
+    await compact(afterAllKeys, afterAllKeys);
     for (let start = first; ;) {
       const end = await findSliceEnd(database, start, last);
-      await this.compact(database, start, end);
+      await compact(start, end);
       if (end === last) return;
       start = end;
     }
-  }
-
-  /**
-   * A compaction that delayed a batch is followed by a pause of the same length. Otherwise only one batch would
-   * run per slice, and the small batches that delete history would fall behind.
-   */
-  private async compact(database: Database, start: ByteString, end: ByteString): Promise<void> {
-    const pauseMs = await this.writeLock.run(async () => {
-      const startedMs = performance.now();
-      await database.compactRange(keyToBuffer(start), keyToBuffer(end));
-      return this.writeLock.hasWaitingTasks ? performance.now() - startedMs : 0;
-    });
-    if (pauseMs > 0) await new Promise((resolve) => setTimeout(resolve, pauseMs).unref());
   }
 
   private async isWorthCompacting({ recordCount, bytes, firstKey, lastKey }: GarbageRange): Promise<boolean> {
@@ -225,7 +220,7 @@ async function findSliceEnd(database: Database, start: ByteString, last: ByteStr
   while (high - low > 1n) {
     const middle = (low + high) / 2n;
     const bytes = await sizeThrough(numberToKey(middle));
-    if (bytes < compactionSliceBytesMin) {
+    if (bytes < compactionSliceBytesMax / 2) {
       low = middle;
       continue;
     }

@@ -1,9 +1,8 @@
 // The `OrderedStore` implementation on LevelDB, and the layer where promises become callbacks. It enforces
-// four rules that LevelDB does not:
+// three rules that LevelDB does not:
 // - No write follows a failed batch. LevelDB continues after a failed append, and later records may be
 //   unreadable. The exception is a lack of file descriptors, which fails a batch before its append.
 // - Only one batch is in progress, because concurrent batches have no defined order.
-// - No write runs during a requested compaction, because LevelDB crashes if that write fails.
 // - A batch completes only after its directory is synced too, which LevelDB omits when it starts a new log
 //   file.
 //
@@ -12,7 +11,8 @@
 // them. They are durable before the rest of their batch is written, and are deleted only after the batch that
 // stops referring to them is durable.
 //
-// No LevelDB snapshot may be open while a key is overwritten or deleted (snapshot-gate.ts).
+// No LevelDB snapshot may be open while a key is overwritten or deleted (snapshot-gate.ts). Batches wait for the
+// compactions that reclaim disk space (compaction-gate.ts).
 
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, stat } from 'node:fs/promises';
@@ -27,13 +27,13 @@ import { findStoreCorruption, historyCheckBytesMax } from './check.js';
 import { DescriptorReserve, isOutOfDescriptors } from '../disk/descriptors.js';
 import { syncDirectoryAt } from '../disk/node-disk.js';
 import { Batch } from './batch.js';
+import { CompactionGate } from './compaction-gate.js';
 import { openDatabase, type Database } from './database.js';
 import { markStoreSnapshotSafe, isStoreSnapshotSafe } from './gate-marker.js';
 import { GatedDatabase } from './gated-database.js';
 import { HistoryHighWaterMark } from './history-frontier.js';
 import { recordOpenAttempt, clearOpenAttempts } from './crash-marker.js';
-import { compactionSliceBytesMin, SpaceReclaimer } from './reclaimer.js';
-import { Semaphore } from './semaphore.js';
+import { SpaceReclaimer } from './reclaimer.js';
 import { removeStandby } from './standby.js';
 
 const databaseOptions = {
@@ -181,8 +181,7 @@ export class LevelStore implements ClosableStore {
   private readonly snapshotSafeDatabases: PerDatabase<GatedDatabase>;
   private readonly highWaterMark: HistoryHighWaterMark;
   private readonly descriptors: DescriptorReserve;
-  /** Held while a batch is written or a database is reopened, and during each compaction of the reclaimer. */
-  private readonly writeLock = new Semaphore(1);
+  private readonly compactionGate: CompactionGate = new CompactionGate(() => this.reclaimer.isReclaimingUrgently);
   private batches: Batches;
   private isWriting = false;
   private isClosed = false;
@@ -201,7 +200,7 @@ export class LevelStore implements ClosableStore {
     this.snapshotSafeDatabases = { main: new GatedDatabase(main), history: new GatedDatabase(history) };
     this.batches = createBatches(databases);
     this.descriptors = descriptors;
-    this.reclaimer = new SpaceReclaimer(main, history, this.writeLock);
+    this.reclaimer = new SpaceReclaimer(main, history, this.compactionGate);
     this.measureTimer = setInterval(() => void this.measureBytesOnDisk(), sizeMeasureIntervalMs).unref();
   }
 
@@ -251,8 +250,12 @@ export class LevelStore implements ClosableStore {
       done(this.writeError);
     };
     const pauseUntilMs = isAwaited ? -Infinity : performance.now() + skipPausesAfterMs;
-    const written = this.writeLock.run(() => this.writeOrReopen(operations, pauseUntilMs));
+    const written = this.compactionGate.runBatch(() => this.writeOrReopen(operations, pauseUntilMs));
     settleToCallbacks(written, () => finish(undefined), finish);
+  }
+
+  expediteBatch(): void {
+    this.compactionGate.allowOverlap();
   }
 
   reclaimSpace(freeBytes: number): void {
@@ -357,7 +360,6 @@ export class LevelStore implements ClosableStore {
     const writePiece = (): Promise<void> =>
       overwritesHistory ? this.snapshotSafeDatabases.history.write(piece) : piece.write();
     let count = 0;
-    let bytesSinceLockYield = 0;
     let sliceBeganMs = performance.now();
     for (const operation of operations) {
       // Producing an operation may read the store, so the clock is checked after each one while reads are slow.
@@ -383,13 +385,7 @@ export class LevelStore implements ClosableStore {
       hasHistory = true;
       if (!this.highWaterMark.advance(operation.key)) overwritesHistory = true;
       piece.add(operation);
-      if (piece.bytes < historyWriteChunkBytes) continue;
-      bytesSinceLockYield += piece.bytes;
-      await writePiece();
-      if (bytesSinceLockYield < compactionSliceBytesMin) continue;
-      // With only one slice per batch, reclaiming would fall behind large batches.
-      bytesSinceLockYield = 0;
-      await this.writeLock.yieldPermit();
+      if (piece.bytes >= historyWriteChunkBytes) await writePiece();
     }
     await writePiece();
     if (hasHistory) await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);

@@ -1,4 +1,4 @@
-// Batches and requested compactions exclude each other, because LevelDB crashes if a batch fails during one.
+// Batches and requested compactions wait for each other, because LevelDB crashes if a batch fails during one.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -27,7 +27,7 @@ let duringCompaction: () => Promise<void>;
 beforeEach(async () => {
   // Compactions take no time, and so cause no pause, unless a test advances the clock.
   vi.useFakeTimers({ toFake: ['performance', 'setTimeout'] });
-  directory = mkdtempSync(join(tmpdir(), 'kvorum-write-lock-'));
+  directory = mkdtempSync(join(tmpdir(), 'kvorum-compaction-gate-'));
   store = await openLevelStore(directory);
   calls = '';
   duringCompaction = () => Promise.resolve();
@@ -62,19 +62,27 @@ async function record(letter: string, call: () => Promise<void>): Promise<void> 
 
 const put = (key: string, bytes = 1): StoreOperation => ({ type: 'put', key, value: Buffer.alloc(bytes) });
 
-/** Starts to reclaim space. The first compaction runs until the returned function is called. */
-async function holdCompaction(): Promise<() => void> {
+const reclaimUrgently = (): void => store.reclaimSpace(plentyOfFreeBytes);
+
+/** Reports enough deleted history to start an ordinary compaction. */
+function reclaimGarbage(): void {
+  store.reclaimer.recordDeletion(versionKey(1, 0), 8 * mebibyte);
+  store.reclaimer.onDeletionsWritten();
+}
+
+/** The first compaction that `reclaim` starts runs until the returned function is called. */
+async function holdCompaction(reclaim = reclaimUrgently): Promise<() => void> {
   let release = (): void => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
   await new Promise<void>((started) => {
     duringCompaction = () => (started(), released);
-    store.reclaimSpace(plentyOfFreeBytes);
+    reclaim();
   });
   return release;
 }
 
 test('batches and compactions of both databases alternate', async () => {
-  store.reclaimSpace(plentyOfFreeBytes);
+  reclaimUrgently();
   for (let revision = 1; revision <= 6; revision++) {
     const deletions: StoreOperation[] = [{ type: 'delete', key: versionKey(revision, 0) }];
     await write(store, [put('L/key'), put(versionKey(revision + 1, 0)), ...deletions]);
@@ -101,7 +109,7 @@ test('after a compaction has delayed a batch, batches get the same time', async 
 
 test('compactions do not pause while no batch waits', async () => {
   duringCompaction = () => Promise.resolve(void vi.advanceTimersByTime(300));
-  store.reclaimSpace(plentyOfFreeBytes);
+  reclaimUrgently();
   await store.reclaimer.waitForIdle();
   expect(calls).toBe('cC'.repeat(4));
 });
@@ -118,26 +126,59 @@ test('reads continue while a batch waits for a compaction', async () => {
   expect(await read()).toEqual([Buffer.alloc(1), Buffer.alloc(1)]);
 });
 
-test('a large batch lets a compaction run after every 8 MiB of history', async () => {
-  const history = Array.from({ length: 17 }, (_, at) => put(versionKey(at + 1, 0), mebibyte));
-  const written = write(store, history);
-  store.reclaimSpace(plentyOfFreeBytes);
+test('an expedited batch and its successors overlap a compaction, but later batches wait again', async () => {
+  let release = await holdCompaction(reclaimGarbage);
+  let written = write(store, [put('L/1')]);
+  store.expediteBatch();
   await written;
-  expect(calls).toMatch(/^(wW){8}cC(wW){8}cCwW/);
+  await write(store, [put('L/2')]);
+  release();
+  await store.reclaimer.waitForIdle();
+  expect(calls).toBe('cwWwWCcC');
+
+  calls = '';
+  store.expediteBatch();
+  release = await holdCompaction(reclaimGarbage);
+  written = write(store, [put('L/3')]);
+  release();
+  await written;
+  expect(calls).toMatch(/^cCwW/);
 });
 
-test('a failed compaction releases the lock', async () => {
+test('a compaction does not wait for an expedited batch', async () => {
+  const history = Array.from({ length: 4 }, (_, at) => put(versionKey(at + 1, 0), mebibyte));
+  const written = write(store, history);
+  reclaimGarbage();
+  store.expediteBatch();
+  await written;
+  expect(calls).toMatch(/^wc/);
+});
+
+test.each([
+  ['before', reclaimUrgently],
+  ['during', reclaimGarbage],
+])('an expedited batch waits if the disk became low %s the compaction', async (when, reclaim) => {
+  const release = await holdCompaction(reclaim);
+  if (when === 'during') reclaimUrgently();
+  const written = write(store, [put('L/key')]);
+  store.expediteBatch();
+  release();
+  await written;
+  expect(calls).toMatch(/^cCwW/);
+});
+
+test('a batch continues after a failed compaction', async () => {
   duringCompaction = () => Promise.reject(new Error('IO error'));
-  store.reclaimSpace(plentyOfFreeBytes);
+  reclaimUrgently();
   await write(store, [put('L/key')]);
   expect(calls).toBe('cCwW');
 });
 
-test('a failed batch releases the lock', async () => {
+test('a compaction continues after a failed batch', async () => {
   const { batches } = store as unknown as Internals;
   Object.assign(batches.main?.uncheckedBatch ?? {}, { _write: () => Promise.reject(new Error('IO error')) });
   const written = write(store, [put('L/key')]);
-  store.reclaimSpace(plentyOfFreeBytes);
+  reclaimUrgently();
   await expect(written).rejects.toMatchObject({ code: 'DISK' });
   await store.reclaimer.waitForIdle();
   expect(calls).toBe('cC'.repeat(4));
