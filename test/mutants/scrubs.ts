@@ -68,14 +68,14 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC9',
     'an expedited batch overlaps a compaction on a nearly full disk',
-    [gate, '&& !this.isDiskLow()', '&& (!this.isDiskLow() || this.taskCount > 0)'],
+    [gate, 'nowMs >= this.diskLowUntilMs', 'this.diskLowUntilMs < Infinity'],
     [gateTest, 'an expedited batch waits if the disk became low before the compaction'],
   ),
   mutant(
     'SC10',
-    'a request to expedite outlasts its batch',
-    [gate, 'this.isOverlapRequested = this.taskCount > 0;', 'this.isOverlapRequested = true;'],
-    [gateTest, 'an expedited batch and its successors overlap a compaction, but later batches wait again'],
+    'batches never wait again after one backlog',
+    [gate, 'nowMs < this.backlogUntilMs', 'this.backlogUntilMs > -Infinity'],
+    [gateTest, 'batches overlap compactions for 10 s after one was expedited'],
   ),
   mutant(
     'SC11',

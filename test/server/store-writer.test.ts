@@ -178,6 +178,7 @@ describe('a batch in progress is expedited', () => {
     const { bench, writer, expediteBatch } = countingWriter();
     const callsAfterPut = (bytes: number): number => {
       bench.run(put('key', 'v'.repeat(bytes)));
+      writer.checkBacklog();
       writer.onEntriesApplied();
       return expediteBatch.mock.calls.length;
     };

@@ -126,23 +126,18 @@ test('reads continue while a batch waits for a compaction', async () => {
   expect(await read()).toEqual([Buffer.alloc(1), Buffer.alloc(1)]);
 });
 
-test('an expedited batch and its successors overlap a compaction, but later batches wait again', async () => {
-  let release = await holdCompaction(reclaimGarbage);
+test('batches overlap compactions for 10 s after one was expedited', async () => {
+  const release = await holdCompaction(reclaimGarbage);
   let written = write(store, [put('L/1')]);
   store.expediteBatch();
   await written;
+  vi.advanceTimersByTime(9_999);
   await write(store, [put('L/2')]);
-  release();
-  await store.reclaimer.waitForIdle();
-  expect(calls).toBe('cwWwWCcC');
-
-  calls = '';
-  store.expediteBatch();
-  release = await holdCompaction(reclaimGarbage);
+  vi.advanceTimersByTime(1);
   written = write(store, [put('L/3')]);
   release();
   await written;
-  expect(calls).toMatch(/^cCwW/);
+  expect(calls).toMatch(/^cwWwWCwW/);
 });
 
 test('a compaction does not wait for an expedited batch', async () => {
@@ -165,6 +160,21 @@ test.each([
   release();
   await written;
   expect(calls).toMatch(/^cCwW/);
+});
+
+test('a low disk prevents overlaps for 10 s, even if there was nothing to reclaim', async () => {
+  store.reclaimSpace(0);
+  await store.reclaimer.waitForIdle();
+  const release = await holdCompaction(reclaimGarbage);
+  const written = write(store, [put('L/key')]);
+  await vi.advanceTimersByTimeAsync(9_999);
+  store.expediteBatch();
+  await vi.advanceTimersByTimeAsync(1);
+  expect(calls).toBe('c');
+  store.expediteBatch();
+  await written;
+  expect(calls).toBe('cwW');
+  release();
 });
 
 test('a batch continues after a failed compaction', async () => {

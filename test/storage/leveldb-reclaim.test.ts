@@ -103,3 +103,12 @@ test('keys with a long common prefix are compacted in slices', async () => {
   expect(Math.max(...sliceBytes)).toBeLessThan(17 * mebibyte);
   expect(Math.max(...slices.map(([, end]) => end.length))).toBeLessThan(310);
 });
+
+test('the search for a slice boundary ends soon if the range shrinks meanwhile', async () => {
+  const { history } = (store as unknown as { databases: { history: Database } }).databases;
+  const approximateSize = vi.spyOn(history, 'approximateSize').mockResolvedValueOnce(100 * mebibyte);
+  store.reclaimSpace(100 * mebibyte);
+  await store.reclaimer.waitForIdle();
+  expect(approximateSize.mock.calls.length).toBeGreaterThan(1);
+  expect(approximateSize.mock.calls.length).toBeLessThan(100);
+});

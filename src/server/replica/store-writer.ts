@@ -67,9 +67,13 @@ export class StoreWriter {
     });
   }
 
-  /** Whether applying must wait for the store to catch up. */
-  get mustPauseApplying(): boolean {
+  /**
+   * Called before each step of applying. Expedites a late batch, and returns whether applying must wait for the
+   * store to catch up.
+   */
+  checkBacklog(): boolean {
     const { stateMachine, config } = this.context;
+    this.expediteIfBehind();
     return this.isWriting && stateMachine.activeMemtableBytes > flushBacklogFactor * config.store.groupBytesMax;
   }
 
@@ -86,7 +90,6 @@ export class StoreWriter {
    * Called after applying. Flushes now if the memtable is large enough, and otherwise when the interval ends.
    */
   onEntriesApplied(): void {
-    this.expediteIfBehind();
     if (this.isHalted || this.isWriting) return;
     const { stateMachine, config, env } = this.context;
     const isUrgent = stateMachine.durableAppliedIndex < this.flushThroughIndex;
@@ -241,7 +244,7 @@ export class StoreWriter {
       }
       this.onBatchWritten();
     });
-    // Applying may be paused already, and then `onEntriesApplied` is not called.
+    // Applying may be paused already, and then `checkBacklog` is not called.
     this.expediteIfBehind();
   }
 

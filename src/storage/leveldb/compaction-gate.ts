@@ -1,19 +1,20 @@
 // Keeps a store's batches apart from its requested compactions, because LevelDB crashes if a write fails during one.
 // A compaction cannot be interrupted, so the two overlap when waiting would stall the node. See ../README.md.
 
+/**
+ * How long a report of a backlog or a low disk stays in force. Without it, a store under a steady heavy load would
+ * wait again at every compaction, and reclaim space more slowly.
+ */
+const reportTtlMs = 10_000;
+
 /** At most one batch and one compaction may be requested at a time. */
 export class CompactionGate {
-  private readonly isDiskLow: () => boolean;
   /** The tasks that run or wait. */
   private taskCount = 0;
   private startWaitingTask: (() => void) | undefined;
-  private isOverlapRequested = false;
+  private backlogUntilMs = -Infinity;
+  private diskLowUntilMs = -Infinity;
   private compactionsResumeAtMs = -Infinity;
-
-  /** Nothing overlaps while `isDiskLow` is true, because a write is then likely to fail. */
-  constructor(isDiskLow: () => boolean) {
-    this.isDiskLow = isDiskLow;
-  }
 
   runBatch(write: () => Promise<void>): Promise<void> {
     return this.run((waitedMs) => {
@@ -30,14 +31,20 @@ export class CompactionGate {
     await this.run(compact);
   }
 
-  /** Lets batches and compactions overlap until neither is in progress. */
-  allowOverlap(): void {
-    this.isOverlapRequested = this.taskCount > 0;
+  /** Lets batches and compactions overlap. */
+  reportBacklog(): void {
+    this.backlogUntilMs = performance.now() + reportTtlMs;
     if (this.mayOverlap) this.admit();
   }
 
+  /** Prevents new overlaps despite a backlog, because a write is now likely to fail. */
+  reportLowDisk(): void {
+    this.diskLowUntilMs = performance.now() + reportTtlMs;
+  }
+
   private get mayOverlap(): boolean {
-    return this.isOverlapRequested && !this.isDiskLow();
+    const nowMs = performance.now();
+    return nowMs < this.backlogUntilMs && nowMs >= this.diskLowUntilMs;
   }
 
   private async run(task: (waitedMs: number) => Promise<void>): Promise<void> {
@@ -50,7 +57,7 @@ export class CompactionGate {
     try {
       await task(waitedMs);
     } finally {
-      if (--this.taskCount === 0) this.isOverlapRequested = false;
+      this.taskCount--;
       this.admit();
     }
   }

@@ -1,7 +1,7 @@
 // Returns the disk space of deleted records to the file system by triggering LevelDB compactions. On its own,
 // LevelDB frees that space only when it compacts the tables for other reasons, which may never happen for old
-// history. Batches wait for each compaction (compaction-gate.ts). Reads continue, because `approximateSize`
-// and `compactRange` open no snapshot.
+// history. compaction-gate.ts decides whether batches wait for a compaction. Reads never do, because
+// `approximateSize` and `compactRange` open no snapshot.
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { mebibyte } from '../../base/settings.js';
@@ -57,11 +57,13 @@ const slowDiskRecordsPerSample = 257;
 const compactionSliceBytesMax = 16 * mebibyte;
 /**
  * The free space required for a sweep, which compacts a whole database. A sweep may free nothing, so it
- * starts only if it cannot fill the disk.
+ * starts only if several slices fit on the disk.
  */
 const fullCompactionFreeBytesMin = 4 * compactionSliceBytesMax;
 /** The search for a slice boundary uses this many leading bytes of each key, which covers the longest user key. */
 const boundaryKeyPrefixBytes = kvLimits.keyBytesMax + 32;
+/** How often that search checks whether LevelDB has meanwhile shrunk the range, which would leave nothing to find. */
+const probesPerSizeCheck = 64;
 const afterAllKeys = '\xff';
 
 export class SpaceReclaimer {
@@ -75,7 +77,6 @@ export class SpaceReclaimer {
   private activeReclaim: Promise<void> | undefined;
   private needsGarbageCheck = false;
   private isUrgent = false;
-  private isActiveReclaimUrgent = false;
   /**
    * The databases to sweep (compact in full) when disk space is low. Both start in the set, because the
    * deletions of an earlier process are unknown.
@@ -88,11 +89,6 @@ export class SpaceReclaimer {
     this.historyDatabase = historyDatabase;
     this.gate = gate;
     this.databasesToCompactFully = new Set([this.historyDatabase, this.mainDatabase]);
-  }
-
-  /** Whether the work that `reclaimNow` requested is unfinished. */
-  get isReclaimingUrgently(): boolean {
-    return this.isUrgent || this.isActiveReclaimUrgent;
   }
 
   /** Whether the next call of `recordDeletion` needs the size of its record. */
@@ -149,7 +145,6 @@ export class SpaceReclaimer {
       .catch(() => undefined)
       .then(() => {
         this.activeReclaim = undefined;
-        this.isActiveReclaimUrgent = false;
         if (this.needsGarbageCheck) this.start();
       });
   }
@@ -158,7 +153,6 @@ export class SpaceReclaimer {
     const { isUrgent, garbage } = this;
     this.needsGarbageCheck = false;
     this.isUrgent = false;
-    this.isActiveReclaimUrgent = isUrgent;
     if (garbage !== undefined && (isUrgent || (await this.isWorthCompacting(garbage)))) {
       // More records may have been deleted while `isWorthCompacting` ran.
       const { firstKey, lastKey } = this.garbage ?? garbage;
@@ -213,11 +207,11 @@ function mergeGarbage(a: GarbageRange | undefined, b: GarbageRange): GarbageRang
 async function findSliceEnd(database: Database, start: ByteString, last: ByteString): Promise<ByteString> {
   const sizeThrough = (end: ByteString): Promise<number> =>
     database.approximateSize(keyToBuffer(start), keyToBuffer(end));
-  if ((await sizeThrough(last)) <= compactionSliceBytesMax) return last;
   let low = keyToNumber(start);
   let high = keyToNumber(last);
   let end = last;
-  while (high - low > 1n) {
+  for (let probes = 0; high - low > 1n; probes++) {
+    if (probes % probesPerSizeCheck === 0 && (await sizeThrough(end)) <= compactionSliceBytesMax) break;
     const middle = (low + high) / 2n;
     const bytes = await sizeThrough(numberToKey(middle));
     if (bytes < compactionSliceBytesMax / 2) {

@@ -11,8 +11,8 @@
 // them. They are durable before the rest of their batch is written, and are deleted only after the batch that
 // stops referring to them is durable.
 //
-// No LevelDB snapshot may be open while a key is overwritten or deleted (snapshot-gate.ts). Batches wait for the
-// compactions that reclaim disk space (compaction-gate.ts).
+// No LevelDB snapshot may be open while a key is overwritten or deleted (snapshot-gate.ts). Batches and the
+// compactions that reclaim disk space pass through compaction-gate.ts.
 
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, stat } from 'node:fs/promises';
@@ -181,7 +181,7 @@ export class LevelStore implements ClosableStore {
   private readonly snapshotSafeDatabases: PerDatabase<GatedDatabase>;
   private readonly highWaterMark: HistoryHighWaterMark;
   private readonly descriptors: DescriptorReserve;
-  private readonly compactionGate: CompactionGate = new CompactionGate(() => this.reclaimer.isReclaimingUrgently);
+  private readonly compactionGate = new CompactionGate();
   private batches: Batches;
   private isWriting = false;
   private isClosed = false;
@@ -255,10 +255,11 @@ export class LevelStore implements ClosableStore {
   }
 
   expediteBatch(): void {
-    this.compactionGate.allowOverlap();
+    this.compactionGate.reportBacklog();
   }
 
   reclaimSpace(freeBytes: number): void {
+    this.compactionGate.reportLowDisk();
     this.reclaimer.reclaimNow(freeBytes);
   }
 
