@@ -5,7 +5,6 @@
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { mebibyte } from '../../base/settings.js';
-import { kvLimits } from '../../kv/commands.js';
 import type { CompactionGate } from './compaction-gate.js';
 import type { Database } from './database.js';
 
@@ -61,7 +60,7 @@ const compactionSliceBytesMax = 16 * mebibyte;
  */
 const fullCompactionFreeBytesMin = 4 * compactionSliceBytesMax;
 /** The search for a slice boundary uses this many leading bytes of each key, which covers the longest user key. */
-const boundaryKeyPrefixBytes = kvLimits.keyBytesMax + 32;
+const boundaryKeyPrefixBytes = 4_096 + 32;
 /** How often that search checks whether LevelDB has meanwhile shrunk the range, which would leave nothing to find. */
 const probesPerSizeCheck = 64;
 const afterAllKeys = '\xff';
