@@ -110,10 +110,10 @@ export interface OrderedStore {
    */
   writeBatch(operations: Iterable<StoreOperation>, done: DoneCallback, isAwaited?: boolean): void;
   /**
-   * Called, possibly many times, when the next batch is due before the one in progress has finished. That batch
-   * then stops waiting for background work. Stores without such work omit this method.
+   * Whether deletions of history should wait, because the store is freeing the space of earlier ones. They are
+   * still accepted. Stores without such work omit this method.
    */
-  expediteBatch?(): void;
+  delaysDeletions?(): boolean;
   /**
    * Called when disk space is low. Starts to free the space of all deleted records, however small the gain.
    * The call is cheap when there is nothing to free. Stores that free space immediately on deletion omit this

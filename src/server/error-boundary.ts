@@ -50,7 +50,7 @@ function guardStore(store: ClosableStore, runGuarded: ErrorBoundary): ClosableSt
     writeBatch: (operations, done, isAwaited) =>
       store.writeBatch(operations, withErrorBoundary(runGuarded, done), isAwaited),
     needsRebuild: store.needsRebuild === true,
-    expediteBatch: () => store.expediteBatch?.(),
+    delaysDeletions: () => store.delaysDeletions?.() === true,
     reclaimSpace: (freeBytes) => store.reclaimSpace?.(freeBytes),
     bytesOnDisk: () => store.bytesOnDisk(),
     close: (done) => store.close(withErrorBoundary(runGuarded, done)),

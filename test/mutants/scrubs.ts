@@ -4,6 +4,7 @@ import type { Mutant } from './mutant.js';
 
 const blocks = 'test/storage/leveldb-blocks.test.ts';
 const gate = 'storage/leveldb/compaction-gate.ts';
+const reclaimer = 'storage/leveldb/reclaimer.ts';
 const gateTest = 'test/storage/leveldb-compaction-gate.test.ts';
 const scrub = 'test/storage/leveldb-scrub.test.ts';
 
@@ -56,7 +57,7 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC7',
     'space is reclaimed by the number of records alone',
-    ['storage/leveldb/reclaimer.ts', 'if (bytes < garbageBytesMin) return false;', 'if (bytes >= 0) return false;'],
+    [reclaimer, 'if (bytes < garbageBytesMin) return false;', 'if (bytes >= 0) return false;'],
     ['test/storage/leveldb-reclaim.test.ts', 'deletions add up over batches'],
   ),
   mutant(
@@ -67,26 +68,41 @@ export const scrubMutants: readonly Mutant[] = [
   ),
   mutant(
     'SC9',
-    'an expedited batch overlaps a compaction on a nearly full disk',
-    [gate, 'nowMs >= this.diskLowUntilMs', 'this.diskLowUntilMs < Infinity'],
-    [gateTest, 'an expedited batch waits if the disk became low before the compaction'],
+    'history is deleted while the store frees the space of earlier deletions',
+    ['server/replica/store-writer.ts', 'if (store.delaysDeletions?.() === true) return;', ''],
+    [
+      'test/server/store-writer.test.ts',
+      'compacted history stays while the store delays deletions, and flushes continue',
+    ],
   ),
   mutant(
     'SC10',
-    'batches never wait again after one backlog',
-    [gate, 'nowMs < this.backlogUntilMs', 'this.backlogUntilMs > -Infinity'],
-    [gateTest, 'batches overlap compactions for 10 s after one was expedited'],
+    'deletions get no time between two passes',
+    [reclaimer, 'if (this.isUrgent) return;', 'if (startedMs >= 0) return;'],
+    [gateTest, 'the next pass waits for as long as it took'],
   ),
   mutant(
     'SC11',
     'only one batch runs between two slow compactions',
     [gate, 'if (pauseMs > 0)', 'if (pauseMs > Infinity)'],
-    [gateTest, 'after a compaction has delayed a batch, batches get the same time'],
+    [gateTest, 'after a compaction has delayed a batch by 300 ms, batches get 300 ms'],
   ),
   mutant(
     'SC12',
     'keys with a long common prefix are compacted in one slice',
-    ['storage/leveldb/reclaimer.ts', 'const boundaryKeyPrefixBytes = ', 'const boundaryKeyPrefixBytes = 128; //'],
+    [reclaimer, 'const boundaryKeyPrefixBytes = ', 'const boundaryKeyPrefixBytes = 128; //'],
     ['test/storage/leveldb-reclaim.test.ts', 'keys with a long common prefix are compacted in slices'],
+  ),
+  mutant(
+    'SC13',
+    'each slice boundary is longer than the last',
+    [reclaimer, 'const middle = roundestBetween(low, high);', 'const middle = (low + high) / 2n;'],
+    ['test/storage/leveldb-reclaim.test.ts', 'keys with a long common prefix are compacted in slices'],
+  ),
+  mutant(
+    'SC14',
+    'a low disk waits for the pause after a pass',
+    [reclaimer, 'this.endPause?.();', ''],
+    [gateTest, 'a disk that becomes low after a pass is reclaimed without a pause'],
   ),
 ];

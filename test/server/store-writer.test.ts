@@ -1,6 +1,6 @@
 // The store writer, which flushes the applied state in batches.
 
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { DoneCallback } from '../../src/base/env.js';
 import type { ClientOperation } from '../../src/kv/commands.js';
 import type { OrderedStore } from '../../src/kv/store.js';
@@ -160,40 +160,28 @@ describe('compacted history', () => {
   });
 });
 
-describe('a batch in progress is expedited', () => {
-  function countingWriter() {
-    const bench = new Bench();
-    const { store, machine: stateMachine } = bench;
-    const expediteBatch = vi.fn();
-    Object.assign(store, { expediteBatch });
-    const config = { store: { groupBytesMax: 10_000, groupIntervalMs: 100, cacheBytesMax: 1 } };
-    const writer = new StoreWriter(
-      { env: envOf([]), config, stateMachine, store, fail: (error) => expect.unreachable(error.message) },
-      { mayFreezeMemtable: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
-    );
-    return { bench, writer, expediteBatch };
-  }
-
-  it('once the next one is due', () => {
-    const { bench, writer, expediteBatch } = countingWriter();
-    const callsAfterPut = (bytes: number): number => {
-      bench.run(put('key', 'v'.repeat(bytes)));
-      writer.checkBacklog();
-      writer.onEntriesApplied();
-      return expediteBatch.mock.calls.length;
-    };
-    expect([callsAfterPut(10_000), callsAfterPut(1), callsAfterPut(10_000)]).toEqual([0, 0, 1]);
-  });
-
-  it('at once if it removes history while a flush is due', () => {
-    const { bench, writer, expediteBatch } = countingWriter();
-    for (const value of ['a', 'b']) bench.run(put('key', value));
-    bench.run({ kind: 'compact', revision: bench.machine.revision });
+it('compacted history stays while the store delays deletions, and flushes continue', () => {
+  const bench = new Bench();
+  const { store, machine: stateMachine } = bench;
+  let isDelayed = true;
+  Object.assign(store, { delaysDeletions: () => isDelayed });
+  const config = { store: { groupBytesMax: 10_000, groupIntervalMs: 100, cacheBytesMax: 1 } };
+  const writer = new StoreWriter(
+    { env: envOf([]), config, stateMachine, store, fail: (error) => expect.unreachable(error.message) },
+    { mayFreezeMemtable: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
+  );
+  const versionsAfterMaintenance = (): number => {
     writer.flushSoon();
-    bench.store.drain();
-    bench.run(put('key', 'v'.repeat(10_000)));
+    store.drain();
     writer.runMaintenance();
-    bench.store.drain();
-    expect(expediteBatch).toHaveBeenCalledOnce();
-  });
+    store.drain();
+    return [...store.records.keys()].filter((key) => key.startsWith('V/')).length;
+  };
+  for (const value of ['a', 'b']) bench.run(put('key', value));
+  bench.run({ kind: 'compact', revision: stateMachine.revision });
+  expect(versionsAfterMaintenance()).toBe(2);
+  bench.run(put('other', 'a'));
+  expect(versionsAfterMaintenance()).toBe(3);
+  isDelayed = false;
+  expect(versionsAfterMaintenance()).toBe(2);
 });

@@ -1,4 +1,5 @@
 // Batches and requested compactions wait for each other, because LevelDB crashes if a batch fails during one.
+// Deletions of history also wait for a whole pass of compactions.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -81,6 +82,12 @@ async function holdCompaction(reclaim = reclaimUrgently): Promise<() => void> {
   return release;
 }
 
+/** Polls without timers, because they are fake. */
+async function passEnded(): Promise<void> {
+  do await new Promise((resolve) => setImmediate(resolve));
+  while (store.delaysDeletions());
+}
+
 test('batches and compactions of both databases alternate', async () => {
   reclaimUrgently();
   for (let revision = 1; revision <= 6; revision++) {
@@ -92,14 +99,17 @@ test('batches and compactions of both databases alternate', async () => {
   expect(calls).toBe('cCwWwWwW'.repeat(4) + 'wWwWwW'.repeat(2));
 });
 
-test('after a compaction has delayed a batch, batches get the same time', async () => {
+test.each([
+  [300, 300],
+  [60_000, 3_000],
+])('after a compaction has delayed a batch by %i ms, batches get %i ms', async (delayMs, pauseMs) => {
   const release = await holdCompaction();
   const written = write(store, [put('L/1')]);
-  vi.advanceTimersByTime(300);
+  vi.advanceTimersByTime(delayMs);
   release();
   await written;
   await write(store, [put('L/2')]);
-  await vi.advanceTimersByTimeAsync(299);
+  await vi.advanceTimersByTimeAsync(pauseMs - 1);
   await write(store, [put('L/3')]);
   expect(calls).toBe('cCwWwWwW');
   vi.advanceTimersByTime(1);
@@ -126,55 +136,43 @@ test('reads continue while a batch waits for a compaction', async () => {
   expect(await read()).toEqual([Buffer.alloc(1), Buffer.alloc(1)]);
 });
 
-test('batches overlap compactions for 10 s after one was expedited', async () => {
+test('deletions are delayed during a pass, and the next pass waits for as long as it took', async () => {
   const release = await holdCompaction(reclaimGarbage);
-  let written = write(store, [put('L/1')]);
-  store.expediteBatch();
-  await written;
-  vi.advanceTimersByTime(9_999);
-  await write(store, [put('L/2')]);
-  vi.advanceTimersByTime(1);
-  written = write(store, [put('L/3')]);
+  expect(store.delaysDeletions()).toBe(true);
+  vi.advanceTimersByTime(5_000);
   release();
-  await written;
-  expect(calls).toMatch(/^cwWwWCwW/);
-});
-
-test('a compaction does not wait for an expedited batch', async () => {
-  const history = Array.from({ length: 4 }, (_, at) => put(versionKey(at + 1, 0), mebibyte));
-  const written = write(store, history);
+  await passEnded();
   reclaimGarbage();
-  store.expediteBatch();
-  await written;
-  expect(calls).toMatch(/^wc/);
-});
-
-test.each([
-  ['before', reclaimUrgently],
-  ['during', reclaimGarbage],
-])('an expedited batch waits if the disk became low %s the compaction', async (when, reclaim) => {
-  const release = await holdCompaction(reclaim);
-  if (when === 'during') reclaimUrgently();
-  const written = write(store, [put('L/key')]);
-  store.expediteBatch();
-  release();
-  await written;
-  expect(calls).toMatch(/^cCwW/);
-});
-
-test('a low disk prevents overlaps for 10 s, even if there was nothing to reclaim', async () => {
-  store.reclaimSpace(0);
-  await store.reclaimer.waitForIdle();
-  const release = await holdCompaction(reclaimGarbage);
-  const written = write(store, [put('L/key')]);
-  await vi.advanceTimersByTimeAsync(9_999);
-  store.expediteBatch();
+  await vi.advanceTimersByTimeAsync(4_999);
+  expect([calls, store.delaysDeletions()]).toEqual(['cCcC', false]);
   await vi.advanceTimersByTimeAsync(1);
-  expect(calls).toBe('c');
-  store.expediteBatch();
-  await written;
-  expect(calls).toBe('cwW');
+  expect(store.delaysDeletions()).toBe(true);
+});
+
+test.each(['during', 'after'])('a disk that becomes low %s a pass is reclaimed without a pause', async (when) => {
+  const release = await holdCompaction(reclaimGarbage);
+  vi.advanceTimersByTime(5_000);
+  if (when === 'during') reclaimUrgently();
   release();
+  await passEnded();
+  if (when === 'after') reclaimUrgently();
+  await store.reclaimer.waitForIdle();
+  expect(calls).toBe('cC'.repeat(6));
+});
+
+test('deletions are not delayed while the disk is low', async () => {
+  store.reclaimer.recordDeletion(versionKey(1, 0), 1);
+  store.reclaimer.onDeletionsWritten();
+  const release = await holdCompaction();
+  expect(store.delaysDeletions()).toBe(false);
+  release();
+});
+
+test('deletions resume after a failed pass', async () => {
+  duringCompaction = () => Promise.reject(new Error('IO error'));
+  reclaimGarbage();
+  await store.reclaimer.waitForIdle();
+  expect([calls, store.delaysDeletions()]).toEqual(['cC', false]);
 });
 
 test('a batch continues after a failed compaction', async () => {

@@ -6,9 +6,11 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { mebibyte } from '../../src/base/settings.js';
 import { versionKey } from '../../src/kv/records/schema.js';
-import type { StoreOperation } from '../../src/kv/store.js';
+import type { ClosableStore, StoreOperation } from '../../src/kv/store.js';
+import { guardStores } from '../../src/server/error-boundary.js';
 import type { Database } from '../../src/storage/leveldb/database.js';
-import { openLevelStore, type LevelStore } from '../../src/storage/leveldb/store.js';
+import { LevelStore, openLevelStore } from '../../src/storage/leveldb/store.js';
+import { LevelStoreManager } from '../../src/storage/leveldb/stores.js';
 
 const valueBytes = mebibyte / 4;
 let directory: string;
@@ -92,16 +94,16 @@ test('a low disk reclaims what was deleted before a restart, unless that could f
 });
 
 test('keys with a long common prefix are compacted in slices', async () => {
-  await fill(Array.from({ length: 96 }, (_, at) => `L/${'a'.repeat(300)}${String.fromCharCode(at)}`));
+  await fill(Array.from({ length: 200 }, (_, at) => `L/${'a'.repeat(150)}${String.fromCharCode(at)}`));
   const { main } = (store as unknown as { databases: { main: Database } }).databases;
   const compactRange = vi.spyOn(main, 'compactRange');
   store.reclaimSpace(100 * mebibyte);
-  expect(await settledMiB()).toBe(24);
+  expect(await settledMiB()).toBe(50);
   const slices = compactRange.mock.calls;
   const sliceBytes = await Promise.all(slices.map(([start, end]) => main.approximateSize(start, end)));
   expect(Math.max(...sliceBytes)).toBeGreaterThan(4 * mebibyte);
   expect(Math.max(...sliceBytes)).toBeLessThan(17 * mebibyte);
-  expect(Math.max(...slices.map(([, end]) => end.length))).toBeLessThan(310);
+  expect(Math.max(...slices.map(([, end]) => end.length))).toBeLessThan(160);
 });
 
 test('the search for a slice boundary ends soon if the range shrinks meanwhile', async () => {
@@ -111,4 +113,17 @@ test('the search for a slice boundary ends soon if the range shrinks meanwhile',
   await store.reclaimer.waitForIdle();
   expect(approximateSize.mock.calls.length).toBeGreaterThan(1);
   expect(approximateSize.mock.calls.length).toBeLessThan(100);
+});
+
+test("the wrappers of a node's store report that it delays deletions", async ({ onTestFinished }) => {
+  const manager = new LevelStoreManager(join(directory, '..'));
+  const wrapped = await new Promise<ClosableStore | undefined>((resolve) => {
+    guardStores(manager, (run) => run()).open('db-1', (_, opened) => resolve(opened));
+  });
+  const before = wrapped?.delaysDeletions?.();
+  const delaysDeletions = vi.spyOn(LevelStore.prototype, 'delaysDeletions').mockReturnValue(true);
+  onTestFinished(() => delaysDeletions.mockRestore());
+  const after = wrapped?.delaysDeletions?.();
+  await manager.closeAll();
+  expect([before, after]).toEqual([false, true]);
 });

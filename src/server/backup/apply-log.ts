@@ -46,7 +46,7 @@ export function applyLog(
   });
   const applier: Applier = new Applier(context, {
     proposedEntries: { findBatch: () => undefined },
-    isStoreBehind: () => writer.checkBacklog(),
+    isStoreBehind: () => writer.mustPauseApplying,
     onEntryApplied: () => undefined,
     onSliceApplied: (index) => {
       writer.onEntriesApplied();

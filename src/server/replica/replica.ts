@@ -319,7 +319,7 @@ export class Replica implements RaftOutputHandler {
   private createApplier(): Applier {
     return new Applier(this.context, {
       proposedEntries: this.services.proposedEntries,
-      isStoreBehind: () => this.writer.checkBacklog(),
+      isStoreBehind: () => this.writer.mustPauseApplying,
       onEntryApplied: (index, term, results) => {
         this.services.onEntryApplied(index, term, results);
         const { configuration } = this.context.stateMachine;

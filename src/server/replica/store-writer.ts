@@ -4,7 +4,7 @@
 //
 // Between flushes the writer removes compacted history in small batches, and pauses so that views can be
 // captured. A view is the store as of one applied index, which a backup or an outgoing snapshot reads.
-// Nothing is removed while a view is open.
+// Nothing is removed while a view is open, or while the store frees the space of earlier removals.
 
 import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
@@ -67,13 +67,9 @@ export class StoreWriter {
     });
   }
 
-  /**
-   * Called before each step of applying. Expedites a late batch, and returns whether applying must wait for the
-   * store to catch up.
-   */
-  checkBacklog(): boolean {
+  /** Whether applying must wait for the store to catch up. */
+  get mustPauseApplying(): boolean {
     const { stateMachine, config } = this.context;
-    this.expediteIfBehind();
     return this.isWriting && stateMachine.activeMemtableBytes > flushBacklogFactor * config.store.groupBytesMax;
   }
 
@@ -137,11 +133,12 @@ export class StoreWriter {
 
   /** Starts the work that is due between flushes: capturing a view, or removing compacted history. */
   runMaintenance(): void {
-    const { env, stateMachine } = this.context;
+    const { env, stateMachine, store } = this.context;
     if (!this.isWriting) this.tryStartMaintenance();
     if (this.isStopping || this.gcTimer !== undefined || !stateMachine.gc.isCollectionDue) return;
     if (this.pins.isPinned) return;
     if (!this.host.mayCollectGarbage()) return;
+    if (store.delaysDeletions?.() === true) return;
     this.gcStartedMs = env.clock.nowMs();
     this.isPreparingGcBatch = true;
     stateMachine.gc.readSlice((error) => {
@@ -244,13 +241,6 @@ export class StoreWriter {
       }
       this.onBatchWritten();
     });
-    // Applying may be paused already, and then `checkBacklog` is not called.
-    this.expediteIfBehind();
-  }
-
-  private expediteIfBehind(): void {
-    const { stateMachine, config, store } = this.context;
-    if (this.isWriting && stateMachine.activeMemtableBytes >= config.store.groupBytesMax) store.expediteBatch?.();
   }
 
   /** Starts the next piece of work after a batch has finished. */

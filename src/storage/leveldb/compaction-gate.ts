@@ -1,26 +1,20 @@
 // Keeps a store's batches apart from its requested compactions, because LevelDB crashes if a write fails during one.
-// A compaction cannot be interrupted, so the two overlap when waiting would stall the node. See ../README.md.
+// See ../README.md.
 
-/**
- * How long a report of a backlog or a low disk stays in force. Without it, a store under a steady heavy load would
- * wait again at every compaction, and reclaim space more slowly.
- */
-const reportTtlMs = 10_000;
+/** The longest pause after a compaction, so that one long disk stall does not delay reclaiming as long again. */
+const pauseMsMax = 3_000;
 
 /** At most one batch and one compaction may be requested at a time. */
 export class CompactionGate {
   /** The tasks that run or wait. */
   private taskCount = 0;
   private startWaitingTask: (() => void) | undefined;
-  private backlogUntilMs = -Infinity;
-  private diskLowUntilMs = -Infinity;
   private compactionsResumeAtMs = -Infinity;
 
   runBatch(write: () => Promise<void>): Promise<void> {
     return this.run((waitedMs) => {
-      // Give batches as much time as they lost. With only one batch per compaction, the small batches that delete
-      // history would fall behind.
-      if (waitedMs > 0) this.compactionsResumeAtMs = performance.now() + waitedMs;
+      // Give batches as much time as they lost, so that the store catches up before the next compaction.
+      if (waitedMs > 0) this.compactionsResumeAtMs = performance.now() + Math.min(waitedMs, pauseMsMax);
       return write();
     });
   }
@@ -31,25 +25,9 @@ export class CompactionGate {
     await this.run(compact);
   }
 
-  /** Lets batches and compactions overlap. */
-  reportBacklog(): void {
-    this.backlogUntilMs = performance.now() + reportTtlMs;
-    if (this.mayOverlap) this.admit();
-  }
-
-  /** Prevents new overlaps despite a backlog, because a write is now likely to fail. */
-  reportLowDisk(): void {
-    this.diskLowUntilMs = performance.now() + reportTtlMs;
-  }
-
-  private get mayOverlap(): boolean {
-    const nowMs = performance.now();
-    return nowMs < this.backlogUntilMs && nowMs >= this.diskLowUntilMs;
-  }
-
   private async run(task: (waitedMs: number) => Promise<void>): Promise<void> {
     let waitedMs = 0;
-    if (this.taskCount++ > 0 && !this.mayOverlap) {
+    if (this.taskCount++ > 0) {
       const requestedMs = performance.now();
       await new Promise<void>((resolve) => (this.startWaitingTask = resolve));
       waitedMs = performance.now() - requestedMs;
@@ -58,12 +36,8 @@ export class CompactionGate {
       await task(waitedMs);
     } finally {
       this.taskCount--;
-      this.admit();
+      this.startWaitingTask?.();
+      this.startWaitingTask = undefined;
     }
-  }
-
-  private admit(): void {
-    this.startWaitingTask?.();
-    this.startWaitingTask = undefined;
   }
 }

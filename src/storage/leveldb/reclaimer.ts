@@ -1,6 +1,6 @@
 // Returns the disk space of deleted records to the file system by triggering LevelDB compactions. On its own,
 // LevelDB frees that space only when it compacts the tables for other reasons, which may never happen for old
-// history. compaction-gate.ts decides whether batches wait for a compaction. Reads never do, because
+// history. Batches wait for a running compaction (compaction-gate.ts). Reads never do, because
 // `approximateSize` and `compactRange` open no snapshot.
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
@@ -82,12 +82,23 @@ export class SpaceReclaimer {
    */
   private readonly databasesToCompactFully: Set<Database>;
   private mayCompactFully = false;
+  /** A pass compacts the key range of `garbage` while the disk is not low. */
+  private isPassRunning = false;
+  private endPause: (() => void) | undefined;
 
   constructor(mainDatabase: Database, historyDatabase: Database, gate: CompactionGate) {
     this.mainDatabase = mainDatabase;
     this.historyDatabase = historyDatabase;
     this.gate = gate;
     this.databasesToCompactFully = new Set([this.historyDatabase, this.mainDatabase]);
+  }
+
+  /**
+   * Whether deletions of history should wait. A table with both old tombstones and new records overlaps every
+   * slice, so each slice would rewrite the history that was added since the pass began.
+   */
+  get delaysDeletions(): boolean {
+    return this.isPassRunning;
   }
 
   /** Whether the next call of `recordDeletion` needs the size of its record. */
@@ -129,6 +140,7 @@ export class SpaceReclaimer {
   reclaimNow(freeBytes: number): void {
     this.isUrgent = true;
     this.mayCompactFully = freeBytes >= fullCompactionFreeBytesMin;
+    this.endPause?.();
     this.start();
   }
 
@@ -156,13 +168,31 @@ export class SpaceReclaimer {
       // More records may have been deleted while `isWorthCompacting` ran.
       const { firstKey, lastKey } = this.garbage ?? garbage;
       this.garbage = undefined;
-      await this.compactInSlices(this.historyDatabase, firstKey, lastKey);
+      // On a low disk, deletions are what frees space, and so they continue.
+      if (isUrgent) await this.compactInSlices(this.historyDatabase, firstKey, lastKey);
+      else await this.runPass(firstKey, lastKey);
     }
     if (!isUrgent || !this.mayCompactFully) return;
     for (const database of [...this.databasesToCompactFully]) {
       this.databasesToCompactFully.delete(database);
       await this.compactInSlices(database, '', afterAllKeys);
     }
+  }
+
+  /** Compacts a range of history while deletions wait, and then gives them the same time to catch up. */
+  private async runPass(first: ByteString, last: ByteString): Promise<void> {
+    const startedMs = performance.now();
+    this.isPassRunning = true;
+    try {
+      await this.compactInSlices(this.historyDatabase, first, last);
+    } finally {
+      this.isPassRunning = false;
+    }
+    if (this.isUrgent) return;
+    await new Promise<void>((resolve) => {
+      this.endPause = resolve;
+      setTimeout(resolve, performance.now() - startedMs).unref();
+    });
   }
 
   private async compactInSlices(database: Database, first: ByteString, last: ByteString): Promise<void> {
@@ -211,7 +241,7 @@ async function findSliceEnd(database: Database, start: ByteString, last: ByteStr
   let end = last;
   for (let probes = 0; high - low > 1n; probes++) {
     if (probes % probesPerSizeCheck === 0 && (await sizeThrough(end)) <= compactionSliceBytesMax) break;
-    const middle = (low + high) / 2n;
+    const middle = roundestBetween(low, high);
     const bytes = await sizeThrough(numberToKey(middle));
     if (bytes < compactionSliceBytesMax / 2) {
       low = middle;
@@ -222,6 +252,13 @@ async function findSliceEnd(database: Database, start: ByteString, last: ByteStr
     if (bytes <= compactionSliceBytesMax) break;
   }
   return end;
+}
+
+/** The number strictly between `low` and `high` with the most trailing zero bits, which makes the shortest key. */
+function roundestBetween(low: bigint, high: bigint): bigint {
+  const highest = high - 1n;
+  const zeroBits = BigInt((low ^ highest).toString(2).length - 1);
+  return (highest >> zeroBits) << zeroBits;
 }
 
 function keyToNumber(key: ByteString): bigint {

@@ -254,12 +254,11 @@ export class LevelStore implements ClosableStore {
     settleToCallbacks(written, () => finish(undefined), finish);
   }
 
-  expediteBatch(): void {
-    this.compactionGate.reportBacklog();
+  delaysDeletions(): boolean {
+    return this.reclaimer.delaysDeletions;
   }
 
   reclaimSpace(freeBytes: number): void {
-    this.compactionGate.reportLowDisk();
     this.reclaimer.reclaimNow(freeBytes);
   }
 

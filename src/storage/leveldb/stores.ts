@@ -93,7 +93,7 @@ export class LevelStoreManager implements StoreManager {
       fetchMany: (keys, done) => store.fetchMany(keys, done),
       writeBatch: (operations, done, isAwaited) => store.writeBatch(operations, done, isAwaited),
       needsRebuild: store.needsRebuild,
-      expediteBatch: () => store.expediteBatch(),
+      delaysDeletions: () => store.delaysDeletions(),
       reclaimSpace: (freeBytes) => store.reclaimSpace(freeBytes),
       bytesOnDisk: () => store.bytesOnDisk(),
       close: (done) => {
