@@ -69,11 +69,12 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC9',
     'history is deleted while the store frees the space of earlier deletions',
-    ['server/replica/store-writer.ts', 'if (store.delaysDeletions?.() === true) return;', ''],
     [
-      'test/server/store-writer.test.ts',
-      'compacted history stays while the store delays deletions, and flushes continue',
+      'server/replica/store-writer.ts',
+      'if (store.delaysDeletions?.() === true && !this.pins.hasViewRequests) return;',
+      '',
     ],
+    ['test/server/store-writer.test.ts', 'stays, and flushes continue'],
   ),
   mutant(
     'SC10',
@@ -104,5 +105,11 @@ export const scrubMutants: readonly Mutant[] = [
     'a low disk waits for the pause after a pass',
     [reclaimer, 'this.endPause?.();', ''],
     [gateTest, 'a disk that becomes low after a pass is reclaimed without a pause'],
+  ),
+  mutant(
+    'SC15',
+    'reclaiming uses up the time that deletions get between two views',
+    ['server/replica/store-writer.ts', '=== true && !this.pins.hasViewRequests)', '=== true)'],
+    ['test/server/store-writer.test.ts', 'is removed before a waiting view is captured'],
   ),
 ];

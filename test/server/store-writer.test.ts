@@ -160,28 +160,45 @@ describe('compacted history', () => {
   });
 });
 
-it('compacted history stays while the store delays deletions, and flushes continue', () => {
-  const bench = new Bench();
-  const { store, machine: stateMachine } = bench;
-  let isDelayed = true;
-  Object.assign(store, { delaysDeletions: () => isDelayed });
-  const config = { store: { groupBytesMax: 10_000, groupIntervalMs: 100, cacheBytesMax: 1 } };
-  const writer = new StoreWriter(
-    { env: envOf([]), config, stateMachine, store, fail: (error) => expect.unreachable(error.message) },
-    { mayFreezeMemtable: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
-  );
-  const versionsAfterMaintenance = (): number => {
-    writer.flushSoon();
-    store.drain();
-    writer.runMaintenance();
-    store.drain();
-    return [...store.records.keys()].filter((key) => key.startsWith('V/')).length;
-  };
-  for (const value of ['a', 'b']) bench.run(put('key', value));
-  bench.run({ kind: 'compact', revision: stateMachine.revision });
-  expect(versionsAfterMaintenance()).toBe(2);
-  bench.run(put('other', 'a'));
-  expect(versionsAfterMaintenance()).toBe(3);
-  isDelayed = false;
-  expect(versionsAfterMaintenance()).toBe(2);
+describe('while the store delays deletions, compacted history', () => {
+  function delayedWriter() {
+    const bench = new Bench();
+    const { store, machine: stateMachine } = bench;
+    const delay = { isOn: true };
+    Object.assign(store, { delaysDeletions: () => delay.isOn });
+    const config = { store: { groupBytesMax: 10_000, groupIntervalMs: 100, cacheBytesMax: 1 } };
+    const writer = new StoreWriter(
+      { env: envOf([]), config, stateMachine, store, fail: (error) => expect.unreachable(error.message) },
+      { mayFreezeMemtable: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
+    );
+    const versionsAfterMaintenance = (): number => {
+      writer.flushSoon();
+      store.drain();
+      writer.runMaintenance();
+      store.drain();
+      return [...store.records.keys()].filter((key) => key.startsWith('V/')).length;
+    };
+    for (const value of ['a', 'b']) bench.run(put('key', value));
+    bench.run({ kind: 'compact', revision: stateMachine.revision });
+    return { bench, writer, delay, versionsAfterMaintenance };
+  }
+
+  it('stays, and flushes continue', () => {
+    const { bench, delay, versionsAfterMaintenance } = delayedWriter();
+    expect(versionsAfterMaintenance()).toBe(2);
+    bench.run(put('other', 'a'));
+    expect(versionsAfterMaintenance()).toBe(3);
+    delay.isOn = false;
+    expect(versionsAfterMaintenance()).toBe(2);
+  });
+
+  it('is removed before a waiting view is captured', () => {
+    const { writer, versionsAfterMaintenance } = delayedWriter();
+    const firstView = writer.openView([]);
+    expect(versionsAfterMaintenance()).toBe(2);
+    firstView.close();
+    expect(versionsAfterMaintenance()).toBe(2);
+    writer.openView([]);
+    expect(versionsAfterMaintenance()).toBe(1);
+  });
 });

@@ -82,10 +82,10 @@ async function holdCompaction(reclaim = reclaimUrgently): Promise<() => void> {
   return release;
 }
 
-/** Polls without timers, because they are fake. */
+/** Waits for the flush and the only slice of the first pass. Polls without timers, because they are fake. */
 async function passEnded(): Promise<void> {
   do await new Promise((resolve) => setImmediate(resolve));
-  while (store.delaysDeletions());
+  while (!calls.startsWith('cCcC'));
 }
 
 test('batches and compactions of both databases alternate', async () => {
@@ -153,9 +153,12 @@ test.each(['during', 'after'])('a disk that becomes low %s a pass is reclaimed w
   const release = await holdCompaction(reclaimGarbage);
   vi.advanceTimersByTime(5_000);
   if (when === 'during') reclaimUrgently();
+  expect(store.delaysDeletions()).toBe(when === 'after');
   release();
   await passEnded();
   if (when === 'after') reclaimUrgently();
+  await vi.advanceTimersByTimeAsync(0);
+  expect(calls).toMatch(/^cCcCc/);
   await store.reclaimer.waitForIdle();
   expect(calls).toBe('cC'.repeat(6));
 });

@@ -4,7 +4,7 @@
 //
 // Between flushes the writer removes compacted history in small batches, and pauses so that views can be
 // captured. A view is the store as of one applied index, which a backup or an outgoing snapshot reads.
-// Nothing is removed while a view is open, or while the store frees the space of earlier removals.
+// Nothing is removed while a view is open. Removal also pauses while the store frees the space of earlier removals.
 
 import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
@@ -138,7 +138,8 @@ export class StoreWriter {
     if (this.isStopping || this.gcTimer !== undefined || !stateMachine.gc.isCollectionDue) return;
     if (this.pins.isPinned) return;
     if (!this.host.mayCollectGarbage()) return;
-    if (store.delaysDeletions?.() === true) return;
+    // A waiting view will block GC, so GC must use the rest of its priority window now.
+    if (store.delaysDeletions?.() === true && !this.pins.hasViewRequests) return;
     this.gcStartedMs = env.clock.nowMs();
     this.isPreparingGcBatch = true;
     stateMachine.gc.readSlice((error) => {

@@ -98,7 +98,7 @@ export class SpaceReclaimer {
    * slice, so each slice would rewrite the history that was added since the pass began.
    */
   get delaysDeletions(): boolean {
-    return this.isPassRunning;
+    return this.isPassRunning && !this.isUrgent;
   }
 
   /** Whether the next call of `recordDeletion` needs the size of its record. */
