@@ -3,7 +3,7 @@
 // unaffected.
 
 import { Prng } from '../base/prng.js';
-import { unimpairedTraffic, Proxy, type TrafficShape } from './faults/proxy.js';
+import { unimpairedTraffic, Proxy, type TrafficShape } from '../local/proxy.js';
 
 export interface LinkNode {
   readonly id: string;

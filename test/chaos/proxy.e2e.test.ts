@@ -6,7 +6,8 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { sharedProgramDialerId, ProxiedLinks } from '../../src/chaos/links.js';
-import { unimpairedTraffic, Proxy } from '../../src/chaos/faults/proxy.js';
+import type { Distance } from '../../src/local/distance.js';
+import { unimpairedTraffic, Proxy } from '../../src/local/proxy.js';
 import { aWhile, until } from '../waiting.js';
 
 const cleanups: (() => unknown)[] = [];
@@ -24,7 +25,7 @@ interface World {
 }
 
 /** Starts an echo server behind a proxy. */
-async function startWorld(): Promise<World> {
+async function startWorld(distance?: Distance): Promise<World> {
   const accepted: Socket[] = [];
   const node = createServer({ allowHalfOpen: true }, (socket) => {
     accepted.push(socket);
@@ -34,7 +35,7 @@ async function startWorld(): Promise<World> {
   node.listen(0, '127.0.0.1');
   await once(node, 'listening');
   const { port: nodePort } = node.address() as { port: number };
-  const proxy = new Proxy({ host: '127.0.0.1', port: nodePort }, new Prng(1));
+  const proxy = new Proxy({ host: '127.0.0.1', port: nodePort }, new Prng(1), distance);
   const port = await proxy.listen();
   cleanups.push(() => {
     for (const socket of accepted) socket.destroy();
@@ -192,6 +193,54 @@ describe('a proxy', () => {
     const dialer = new Dialer(port);
     await until(() => dialer.closed, 'the end of the connection');
     expect(dialer.error).toBe('ECONNRESET');
+  });
+});
+
+describe('a proxy with a distance', () => {
+  test('charges one round trip for the TCP handshake and one for each echo', async () => {
+    const { port } = await startWorld({ roundTripMs: 40 });
+    const startMs = performance.now();
+    const dialer = new Dialer(port);
+    dialer.socket.write('a');
+    await once(dialer.socket, 'data');
+    const connectedMs = performance.now();
+    expect(connectedMs - startMs).toBeGreaterThanOrEqual(80);
+    dialer.socket.end('b');
+    await once(dialer.socket, 'data');
+    expect(performance.now() - connectedMs).toBeGreaterThanOrEqual(40);
+    await until(() => dialer.closed, 'the end of the connection');
+    expect(dialer.text).toBe('ab');
+  });
+
+  test('keeps the distance of the bytes in flight when a fault ends', async () => {
+    const { proxy, port, accepted } = await startWorld({ roundTripMs: 3_600_000 });
+    proxy.setTrafficShapes({ ...unimpairedTraffic, mode: 'hold' }, unimpairedTraffic);
+    new Dialer(port).socket.write('a');
+    await until(() => accepted.length === 1, 'the connection');
+    await aWhile();
+    proxy.setTrafficShapes(unimpairedTraffic, unimpairedTraffic);
+    await aWhile();
+    expect(accepted[0]?.bytesRead).toBe(0);
+  });
+
+  test('lets 60 MiB be in flight, but not 100 MiB', async () => {
+    const { port } = await startWorld({ roundTripMs: 3_600_000 });
+    const { socket } = new Dialer(port);
+    await new Promise((written) => socket.write(Buffer.alloc(60 * 1_048_576), written));
+    socket.write(Buffer.alloc(40 * 1_048_576));
+    await aWhile(200);
+    expect(socket.writableLength).toBeGreaterThan(0);
+  });
+
+  test('shares a limited bandwidth between its connections, and keeps their bytes in order', async () => {
+    const { port } = await startWorld({ roundTripMs: 2, bytesPerSecond: 2_000_000 });
+    const bytes = Buffer.from(new Prng(5).bytes(200_000));
+    const startMs = performance.now();
+    const dialers = [new Dialer(port), new Dialer(port)];
+    for (const { socket } of dialers) socket.end(bytes);
+    await until(() => dialers.every(({ closed }) => closed), 'the end of both connections');
+    expect(performance.now() - startMs).toBeGreaterThanOrEqual(200);
+    expect(dialers.map(({ received }) => received.equals(bytes))).toEqual([true, true]);
   });
 });
 

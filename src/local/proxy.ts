@@ -1,9 +1,10 @@
-// The TCP proxy with which a chaos run injects network faults between one dialer (a client or node) and one
-// node. It forwards bytes in order, and can hold, delay, throttle or drop them, reset connections or refuse
-// new ones. It never alters a byte, and a connection that dropped bytes never delivers later ones.
+// A TCP proxy that stands for the network between one dialer (a client or node) and one node. It can add a
+// fixed distance, and on top of that faults: it holds, delays, throttles or drops bytes, resets connections or
+// refuses new ones. It never alters or reorders a byte, and a connection that dropped bytes never delivers later ones.
 
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import type { Prng } from '../../base/prng.js';
+import type { Prng } from '../base/prng.js';
+import { noDistance, OneWayPath, type Distance } from './distance.js';
 
 /** What happens to the bytes that flow in one direction of a link. */
 export interface TrafficShape {
@@ -33,12 +34,21 @@ function isSameTrafficShape(a: TrafficShape, b: TrafficShape): boolean {
 
 /** The delay of a lost chunk: the minimum retransmission timeout of Linux. */
 const retransmitMs = 200;
-/** The buffer limit per direction of a connection. At the limit the proxy stops reading from the sender. */
-const bufferedBytesMax = 1_048_576;
+/**
+ * How much may queue in one direction of a connection, beside the bytes in flight. At the limit the proxy stops
+ * reading from the sender.
+ */
+const queuedBytesMax = 1_048_576;
 
 export interface ProxyTarget {
   readonly host: string;
   readonly port: number;
+}
+
+/** The two directions of a proxy. Its connections share them, and so their bandwidth. */
+interface Paths {
+  readonly forward: OneWayPath;
+  readonly backward: OneWayPath;
 }
 
 export class Proxy {
@@ -46,6 +56,7 @@ export class Proxy {
   dialCount = 0;
   private readonly target: ProxyTarget;
   private readonly prng: Prng;
+  private readonly paths: Paths;
   private readonly server: Server;
   private readonly connections = new Set<ProxiedConnection>();
   private isRefusing = false;
@@ -53,9 +64,10 @@ export class Proxy {
   private forwardShape = unimpairedTraffic;
   private backwardShape = unimpairedTraffic;
 
-  constructor(target: ProxyTarget, prng: Prng) {
+  constructor(target: ProxyTarget, prng: Prng, distance: Distance = noDistance) {
     this.target = target;
     this.prng = prng;
+    this.paths = { forward: new OneWayPath(distance), backward: new OneWayPath(distance) };
     this.server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.accept(socket));
   }
 
@@ -105,7 +117,9 @@ export class Proxy {
       return;
     }
     const node = connect({ ...this.target, allowHalfOpen: true, noDelay: true });
-    const connection = new ProxiedConnection(dialer, node, this.prng, () => this.connections.delete(connection));
+    const connection = new ProxiedConnection(dialer, node, this.paths, this.prng, () =>
+      this.connections.delete(connection),
+    );
     this.connections.add(connection);
     connection.setTrafficShapes(this.forwardShape, this.backwardShape);
   }
@@ -118,11 +132,15 @@ class ProxiedConnection {
   private readonly onClosed: () => void;
   private isClosed = false;
 
-  constructor(dialer: Socket, node: Socket, prng: Prng, onClosed: () => void) {
+  constructor(dialer: Socket, node: Socket, paths: Paths, prng: Prng, onClosed: () => void) {
     this.onClosed = onClosed;
     const reset = (): void => this.reset();
-    this.forwardPipe = new Pipe(dialer, node, prng, reset);
-    this.backwardPipe = new Pipe(node, dialer, prng, reset);
+    // The dialer's `connect` has succeeded at once, so the TCP handshake is charged to the first bytes: the node
+    // can respond once the SYN has arrived, and the dialer can send once the SYN-ACK has.
+    const synArrivesAtMs = performance.now() + paths.forward.delayMs;
+    const synAckArrivesAtMs = synArrivesAtMs + paths.backward.delayMs;
+    this.forwardPipe = new Pipe(dialer, node, paths.forward, synAckArrivesAtMs, prng, reset);
+    this.backwardPipe = new Pipe(node, dialer, paths.backward, synArrivesAtMs, prng, reset);
     const closed = (): void => {
       if (dialer.destroyed && node.destroyed) this.markClosed();
     };
@@ -151,6 +169,8 @@ class ProxiedConnection {
 interface Chunk {
   /** `end`: the source half-closed the connection. `reset`: the source failed. */
   readonly content: Buffer | 'end' | 'reset';
+  /** When the chunk is due without faults. */
+  readonly arrivesAtMs: number;
   deliverAtMs: number;
 }
 
@@ -161,6 +181,9 @@ interface Chunk {
 class Pipe {
   private readonly source: Socket;
   private readonly sink: Socket;
+  private readonly path: OneWayPath;
+  /** Nothing leaves the source before this time. */
+  private readonly opensAtMs: number;
   private readonly prng: Prng;
   private readonly onBroken: () => void;
   private trafficShape = unimpairedTraffic;
@@ -173,9 +196,11 @@ class Pipe {
   /** True once this connection has dropped bytes. */
   private hasDroppedBytes = false;
 
-  constructor(source: Socket, sink: Socket, prng: Prng, onBroken: () => void) {
+  constructor(source: Socket, sink: Socket, path: OneWayPath, opensAtMs: number, prng: Prng, onBroken: () => void) {
     this.source = source;
     this.sink = sink;
+    this.path = path;
+    this.opensAtMs = opensAtMs;
     this.prng = prng;
     this.onBroken = onBroken;
     source.on('data', (bytes: Buffer) => this.onData(bytes));
@@ -198,7 +223,7 @@ class Pipe {
     this.trafficShape = flow;
     // The delays of queued chunks came from the previous flow and no longer apply.
     this.lastDeliverAtMs = 0;
-    for (const chunk of this.chunks) chunk.deliverAtMs = 0;
+    for (const chunk of this.chunks) chunk.deliverAtMs = chunk.arrivesAtMs;
     clearTimeout(this.timer);
     this.timer = undefined;
     this.writeDueChunks();
@@ -220,8 +245,16 @@ class Pipe {
   private onData(bytes: Buffer): void {
     if (this.sink.destroyed) return;
     if (this.trafficShape.mode !== 'drop') this.bufferedBytes += bytes.length;
-    this.push(bytes);
-    if (this.bufferedBytes >= bufferedBytesMax) this.source.pause();
+    const { burstBytes } = this.path;
+    for (let start = 0; start < bytes.length; start += burstBytes) this.push(bytes.subarray(start, start + burstBytes));
+    if (this.queuedBytes >= queuedBytesMax) this.source.pause();
+  }
+
+  /** The buffered bytes beyond those that may be in flight. A link that is cut or throttled has no such allowance. */
+  private get queuedBytes(): number {
+    const { mode, bytesPerSecond } = this.trafficShape;
+    const isFlowing = mode === 'pass' && bytesPerSecond === Number.POSITIVE_INFINITY;
+    return this.bufferedBytes - (isFlowing ? this.path.inFlightBytesMax : 0);
   }
 
   private push(content: Chunk['content']): void {
@@ -232,12 +265,12 @@ class Pipe {
     }
     const { delayMs, lossProbability, bytesPerSecond } = this.trafficShape;
     const length = typeof content === 'string' ? 0 : content.length;
-    const nowMs = performance.now();
+    const arrivesAtMs = this.path.send(length, performance.now(), this.opensAtMs);
     const lost = lossProbability > 0 && this.prng.chance(lossProbability) ? retransmitMs : 0;
     const randomMs = delayMs === 0 ? 0 : delayMs * this.prng.fraction();
-    const earliestMs = Math.max(nowMs + delayMs + randomMs + lost, this.lastDeliverAtMs);
+    const earliestMs = Math.max(arrivesAtMs + delayMs + randomMs + lost, this.lastDeliverAtMs);
     this.lastDeliverAtMs = earliestMs + (length / bytesPerSecond) * 1_000;
-    this.chunks.push({ content, deliverAtMs: this.lastDeliverAtMs });
+    this.chunks.push({ content, arrivesAtMs, deliverAtMs: this.lastDeliverAtMs });
     this.writeDueChunks();
   }
 
@@ -256,7 +289,7 @@ class Pipe {
         resetSocket(this.sink);
       } else {
         this.bufferedBytes -= chunk.content.length;
-        if (this.bufferedBytes < bufferedBytesMax / 2) this.source.resume();
+        if (this.queuedBytes < queuedBytesMax / 2) this.source.resume();
         if (!this.sink.write(chunk.content)) {
           this.isWaitingForDrain = true;
           return;
