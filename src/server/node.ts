@@ -582,10 +582,11 @@ export class ServerNode {
   }
 
   private createPeers(scheduleFlush: () => void): Peers {
-    const { network, report, timers, entropy } = this.env;
+    const { network, report, clock, timers, entropy } = this.env;
     return new Peers({
       network,
       report,
+      clock,
       timers,
       entropy,
       certificateClusterName: this.options.certificateClusterName,
@@ -620,7 +621,10 @@ export class ServerNode {
       onCondition: (peer, frame) => this.replica?.availability.receive(peer, frame),
       onSpaceReport: (peer, report) => this.replica?.historyDropper.receive(peer, report),
       onForwardedFrame: (peer, frame) => this.forwarding.receive(peer, frame),
-      onLinkLost: (peer) => this.forwarding.onLinkLost(peer),
+      onLinkLost: (peer) => {
+        this.forwarding.onLinkLost(peer);
+        this.replica?.onLinkLost(peer);
+      },
       scheduleFlush,
     });
   }

@@ -95,6 +95,7 @@ export class Bench {
     this.peers = new Peers({
       network,
       report: ({ kind }) => void this.events.push(kind),
+      clock: time.clock,
       timers: time.timers,
       certificateClusterName: undefined,
       entropy: { bytes: () => nonceOf(++this.drawn) },

@@ -248,6 +248,7 @@ export const peerFrameOf = {
     stallMs: uint,
     isShortOfSpace: fc.boolean(),
   }),
+  ping: fc.record({ kind: fc.constant('ping' as const), pingId: uint, isResponse: fc.boolean() }),
   spaceReport: fc.record({
     kind: fc.constant('spaceReport' as const),
     neededBytes: uint,

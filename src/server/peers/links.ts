@@ -1,10 +1,11 @@
 // The state of one link between members, outbound or inbound.
 
-import type { LinkId, NodeId } from '../../base/env.js';
+import type { LinkId, Millis, NodeId } from '../../base/env.js';
 import type { Term } from '../../raft/types.js';
 import type { PeerHello } from '../../wire/peers/frames.js';
 import type { HandshakeContext } from '../../wire/peers/auth-transcript.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
+import type { RoundTripMeter } from './round-trip-meter.js';
 
 /**
  * The handshake stage. `hello`: waiting for the hello. `proof`: waiting for the other side's proof. `empty`:
@@ -29,6 +30,9 @@ export interface OutboundLink extends PeerLink {
   formatLevelMax: number;
   /** The instance id of the other side's data directory. Set in stage `empty`. */
   instanceId: string;
+  /** When the other side's last handshake frame arrived, to which this side responds at once. */
+  lastHandshakeStepMs: Millis;
+  readonly meter: RoundTripMeter;
 }
 
 export interface InboundLink extends PeerLink {

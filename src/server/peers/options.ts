@@ -1,7 +1,7 @@
 // What `Peers` needs from its node: the local identity, checks on other nodes, and handlers for incoming
 // frames.
 
-import type { Entropy, Network, NodeId, EventReporter, Timers } from '../../base/env.js';
+import type { Clock, Entropy, Network, NodeId, EventReporter, Timers } from '../../base/env.js';
 import type { Message } from '../../raft/messages.js';
 import type { Term } from '../../raft/types.js';
 import type {
@@ -20,6 +20,7 @@ import type { LocalPeerIdentity, AuthenticatedPeer } from './local-identity.js';
 export interface PeersOptions {
   readonly network: Network;
   readonly report: EventReporter<NodeEvent>;
+  readonly clock: Clock;
   readonly timers: Timers;
   readonly entropy: Entropy;
   /**

@@ -15,7 +15,7 @@
 
 import { assertNever } from '../../base/assert.js';
 import { isSameBytes } from '../../base/bytes.js';
-import type { LinkId, NodeId } from '../../base/env.js';
+import type { LinkId, Millis, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Message } from '../../raft/messages.js';
 import type { Term } from '../../raft/types.js';
@@ -28,6 +28,7 @@ import {
   type PeerHello,
   type PeerRaftFrame,
   type PeerRejection,
+  type PingFrame,
   type SpaceReport,
   type StateHashFrame,
 } from '../../wire/peers/frames.js';
@@ -54,6 +55,7 @@ import {
 } from './rejections.js';
 import type { MemberIdentity, AuthenticatedPeer } from './local-identity.js';
 import type { PeersOptions } from './options.js';
+import { RoundTripMeter } from './round-trip-meter.js';
 
 /** Limits how long a link can stay open without authenticating. */
 export const handshakeTimeoutMs = 5_000;
@@ -72,7 +74,7 @@ const echoedNoncesMax = 16;
  */
 export const termJumpMax = 1_000_000;
 
-type QueuedFrame = PeerRaftFrame | StateHashFrame | ConditionFrame | SpaceReport;
+type QueuedFrame = PeerRaftFrame | StateHashFrame | ConditionFrame | SpaceReport | PingFrame;
 
 export interface PeerStats {
   readonly outboundLinkCount: number;
@@ -90,6 +92,7 @@ export class Peers implements ForwardingLinks {
   private readonly inboundByPeer = new Map<NodeId, InboundLink>();
   private readonly catchingUpPeers = new Set<NodeId>();
   private readonly outboxes = new Map<NodeId, QueuedFrame[]>();
+  private lastPingId = 0;
 
   constructor(options: PeersOptions) {
     this.options = options;
@@ -155,6 +158,8 @@ export class Peers implements ForwardingLinks {
       incarnation: '',
       formatLevelMax: 0,
       instanceId: '',
+      lastHandshakeStepMs: 0,
+      meter: new RoundTripMeter(),
     };
     // The network may open a second link to a peer before it closes the first one.
     if (this.outboundByPeer.get(peer)?.stage === 'empty') this.options.onEmptyPeerDisconnected(peer);
@@ -210,6 +215,26 @@ export class Peers implements ForwardingLinks {
   /** Queues a condition or a space report, like `send`. An older release would close the link, so it gets none. */
   sendCondition(peer: NodeId, frame: ConditionFrame | SpaceReport): void {
     if (this.exchangesConditions(peer)) this.enqueueFrame(peer, frame);
+  }
+
+  /** The round trip to the peer; `undefined` while it is not connected. */
+  roundTripMs(peer: NodeId): Millis | undefined {
+    return this.outboundByPeer.get(peer)?.meter.roundTripMs;
+  }
+
+  /** Queues the pings that are due. Call it once per heartbeat. */
+  sendPings(): void {
+    const nowMs = this.options.clock.nowMs();
+    for (const { peer, meter } of this.outboundByPeer.values()) {
+      if (!this.exchangesConditions(peer) || !meter.isPingDue(nowMs)) continue;
+      meter.onPingSent(++this.lastPingId, nowMs);
+      this.enqueueFrame(peer, { kind: 'ping', pingId: this.lastPingId, isResponse: false });
+    }
+  }
+
+  private receivePing(peer: NodeId, frame: PingFrame): void {
+    if (frame.isResponse) this.outboundByPeer.get(peer)?.meter.onResponse(frame.pingId, this.options.clock.nowMs());
+    else if (this.exchangesConditions(peer)) this.enqueueFrame(peer, { ...frame, isResponse: true });
   }
 
   private enqueueFrame(peer: NodeId, frame: QueuedFrame): void {
@@ -332,6 +357,7 @@ export class Peers implements ForwardingLinks {
     switch (frame.kind) {
       case 'hello':
         this.handleAcceptorHello(outbound, frame);
+        outbound.lastHandshakeStepMs = this.options.clock.nowMs();
         return;
       case 'proof': {
         const own = this.options.localIdentity();
@@ -346,6 +372,7 @@ export class Peers implements ForwardingLinks {
         if (!this.isCurrentProcess(outbound, peer, true)) return;
         outbound.stage = 'authenticated';
         outbound.formatLevelMax = peer.formatLevelMax;
+        outbound.meter.handshakeMs = this.options.clock.nowMs() - outbound.lastHandshakeStepMs;
         this.onAuthenticated(outbound, peer);
         if (this.outboundByLink.get(outbound.link) === outbound) this.options.onPeerUp(outbound.peer);
         return;
@@ -591,6 +618,9 @@ export class Peers implements ForwardingLinks {
         return;
       case 'spaceReport':
         this.options.onSpaceReport(peer, frame);
+        return;
+      case 'ping':
+        this.receivePing(peer, frame);
         return;
       case 'snapshotOffer':
       case 'snapshotCursor':

@@ -43,6 +43,8 @@ export interface ReplicaDependencies {
     | 'isCatchingUp'
     | 'exchangesConditions'
     | 'sendCondition'
+    | 'sendPings'
+    | 'roundTripMs'
   >;
   /** The members and their addresses. The replica updates it from the log. */
   readonly view: ClusterView;

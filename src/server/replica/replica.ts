@@ -185,6 +185,15 @@ export class Replica implements RaftOutputHandler {
   }
 
   /**
+   * Called when either link of a peer has closed. The last messages of a dead leader can arrive on its own link after
+   * the link to it has closed. They look like signs of life, so the core is notified again after the last one.
+   */
+  onLinkLost(peer: NodeId): void {
+    const isLeaderGone = peer === this.raft.leaderId && !this.context.peers.isUp(peer);
+    if (isLeaderGone) this.loop.step({ kind: 'peerDown', peer });
+  }
+
+  /**
    * Called when the peer has lost entries that it acknowledged. No message from its earlier processes may be
    * delivered afterwards.
    */
@@ -476,6 +485,7 @@ export class Replica implements RaftOutputHandler {
     this.clusterClock.advance(this.raft.leaderContactMs);
     this.clusterClock.commitThrough(this.raft.commitIndex);
     this.leaseGuard.checkClocks();
+    this.context.peers.sendPings();
     this.availability.tick();
     this.freeSpace.check();
     if (this.raft.role === 'leader' && this.freeSpace.tryBeginLeaderTransfer()) this.transferOnLowDisk();

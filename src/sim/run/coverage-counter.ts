@@ -71,6 +71,7 @@ export class CoverageCounter {
       case 'relayRequests':
       case 'relayResponses':
       case 'spaceReport':
+      case 'ping':
       case 'stateHash':
       case 'condition':
       case 'hello':

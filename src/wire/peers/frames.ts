@@ -37,7 +37,7 @@ const peerHelloFrame = defineHelloFrame(
   {
     /** The sender accepts the frames of `relay-frames.ts`. */
     relays: optional(boolean),
-    /** The sender sends and accepts `condition` and `spaceReport` frames, and accepts a relayed `members` request with `probes`. */
+    /** The sender sends and accepts `condition`, `spaceReport` and `ping` frames, and accepts a relayed `members` request with `probes`. */
     exchangesConditions: optional(boolean),
   },
 );
@@ -150,6 +150,13 @@ const spaceReportFrame = defineFrame(44, 'spaceReport', {
 });
 export type SpaceReport = FrameValue<typeof spaceReportFrame>;
 
+/**
+ * Measures the round trip between two members (server/peers/round-trip-meter.ts). The receiver of a request sends it
+ * back as a response. It is sent only to a member whose hello has `exchangesConditions`.
+ */
+const pingFrame = defineFrame(45, 'ping', { pingId: count, isResponse: boolean });
+export type PingFrame = FrameValue<typeof pingFrame>;
+
 /** A Raft message. On the wire it is a top-level frame, without this wrapper. */
 export interface PeerRaftFrame {
   readonly kind: 'raft';
@@ -160,7 +167,14 @@ export interface PeerRaftFrame {
 export type HandshakeFrame = PeerHello | PeerRejection | PeerProof | PeerBootstrap;
 
 export type PeerFrame =
-  HandshakeFrame | PeerRaftFrame | StateHashFrame | ConditionFrame | SpaceReport | SnapshotFrame | RelayFrame;
+  | HandshakeFrame
+  | PeerRaftFrame
+  | StateHashFrame
+  | ConditionFrame
+  | SpaceReport
+  | PingFrame
+  | SnapshotFrame
+  | RelayFrame;
 
 export const handshakeFrames = {
   hello: peerHelloFrame,
@@ -174,6 +188,7 @@ export const peerFrames = {
   stateHash: stateHashFrame,
   condition: conditionFrame,
   spaceReport: spaceReportFrame,
+  ping: pingFrame,
   ...snapshotFrames,
   ...relayFrames,
 } as const satisfies FrameTable<Exclude<PeerFrame, PeerRaftFrame>>;
