@@ -619,6 +619,7 @@ export class ServerNode {
       onSnapshotFrame: (peer, frame) => this.receiveSnapshot(peer, frame),
       onStateHash: (peer, frame) => this.replica?.receiveStateHash(peer, frame),
       onCondition: (peer, frame) => this.replica?.availability.receive(peer, frame),
+      onStoreProbe: (peer, frame) => this.replica?.availability.receiveStoreProbe(peer, frame),
       onSpaceReport: (peer, report) => this.replica?.historyDropper.receive(peer, report),
       onForwardedFrame: (peer, frame) => this.forwarding.receive(peer, frame),
       onLinkLost: (peer) => {

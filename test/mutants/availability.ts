@@ -19,6 +19,12 @@ export const availabilityMutants: readonly Mutant[] = [
     edits: [{ file, find: 'this.missedProbeIndexes.set(member, index);', replace: '' }],
   },
   {
+    id: 'AVAIL2s',
+    name: 'the probe does not wait for the stores',
+    test: onCluster('on an idle cluster, check-rollout finds the hung store of a follower'),
+    edits: [{ file, find: 'if (!this.storeProbes.holds(member, askedIndex)) return false;', replace: '' }],
+  },
+  {
     id: 'AVAIL3',
     name: 'the leader trusts a follower that reports nothing',
     test: onCluster('a follower that reports nothing is judged by the entries that it stores'),

@@ -117,6 +117,18 @@ describe('on an idle cluster with a hung log', () => {
   });
 });
 
+test.each(['follower', 'leader'])('on an idle cluster, check-rollout finds the hung store of a %s', async (role) => {
+  await using c = await testCluster();
+  const kv = c.client();
+  await kv.put('a', '1');
+  await c.advance(1_000);
+  const sick = role === 'leader' ? c.leader : followersOf(c)[0];
+  hang(c, sick, 'store', 4_000);
+  await expect(checkRollout(kv, rolloutFlags)).rejects.toThrow(`repair or replace ${sick} first`);
+  await c.advance(2_000);
+  expect(await kv.status()).toMatchObject({ unavailable: [], failuresTolerated: 1 });
+});
+
 test('a follower that reports nothing is judged by the entries that it stores', async () => {
   await using c = await testCluster();
   const kv = c.client();

@@ -129,6 +129,7 @@ export class Bench {
       },
       onStateHash: nothing,
       onCondition: nothing,
+      onStoreProbe: nothing,
       onSpaceReport: nothing,
       scheduleFlush: nothing,
     });

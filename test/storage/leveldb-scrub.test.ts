@@ -92,6 +92,23 @@ test('tables that a compaction deletes during a scrub are not corruption, and th
   expect([...seen].sort()).toEqual(['L/0', 'L/a', 'L/b', 'L/c', 'L/z']);
 });
 
+const untimed = { begin: () => () => undefined };
+
+test('the reads of a scrub are timed, and its pauses are not', async () => {
+  await writeTable('L/a');
+  const events: string[] = [];
+  const begin = (action: string, target: string) => {
+    events.push(`${action} ${target}`);
+    return () => void events.push('end');
+  };
+  const log = { raft: { baseIndex: 0, lastIndex: 0 }, wal: { readEntries: () => undefined } };
+  await verifyData({ dataDirectory: root, storeName: 'db', ...log, storageCalls: { begin } }, () => {
+    events.push('pause');
+    return Promise.resolve();
+  });
+  expect(events.join()).toMatch(/^(read of the store db by a scrub,end,pause,)+read of the store db by a scrub,end$/);
+});
+
 test('a corrupt record is found after a compaction gave its block a fresh checksum', async () => {
   const raft = { baseIndex: 0, lastIndex: 0 };
   const target: ScrubTarget = {
@@ -99,6 +116,7 @@ test('a corrupt record is found after a compaction gave its block a fresh checks
     storeName: 'db',
     raft,
     wal: { readEntries: () => undefined },
+    storageCalls: untimed,
   };
   await write([{ type: 'delete', key: 'L/deleted' }]);
   await writeTable('L/a');
@@ -125,7 +143,9 @@ test('the log is read to its end although it is cut during the scrub', async () 
     },
   };
   expect(
-    await verifyData({ dataDirectory: root, storeName: 'db', raft, wal }, () => Promise.resolve()),
+    await verifyData({ dataDirectory: root, storeName: 'db', raft, wal, storageCalls: untimed }, () =>
+      Promise.resolve(),
+    ),
   ).toBeUndefined();
   expect(read).toEqual([1, 5, 6]);
 });

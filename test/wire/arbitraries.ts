@@ -249,6 +249,7 @@ export const peerFrameOf = {
     isShortOfSpace: fc.boolean(),
   }),
   ping: fc.record({ kind: fc.constant('ping' as const), pingId: uint, isResponse: fc.boolean() }),
+  storeProbe: fc.record({ kind: fc.constant('storeProbe' as const), index: uint, isResponse: fc.boolean() }),
   spaceReport: fc.record({
     kind: fc.constant('spaceReport' as const),
     neededBytes: uint,

@@ -1,7 +1,7 @@
 // Tests whether the voters store and apply entries now, before a rollout or a removal. An idle cluster writes
 // nothing, so a hung disk would go unnoticed. The leader therefore logs an entry without commands, and asks each
-// voter to report when it has applied it (applied-probe.ts). A voter that misses the deadline is unavailable until
-// it does.
+// voter to report when it has applied it (applied-probe.ts) and written it to its store
+// (replica/availability/store-probes.ts). A voter that misses the deadline is unavailable until it does.
 
 import type { Millis, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -81,7 +81,10 @@ export class VoterProbe {
     // Every tick asks again, because a request or its response may have been lost.
     if (!isTick && (!isApplied || probe.isAppliedIndexRequested)) return;
     probe.isAppliedIndexRequested = isApplied;
-    for (const voter of awaited) if (voter !== nodeId) probeAppliedIndex(context, voter);
+    for (const voter of awaited) {
+      availability.probeStore(voter, probe.index);
+      if (voter !== nodeId) probeAppliedIndex(context, voter);
+    }
   }
 
   /** The voters that respond, but have not reached the index. One that has just returned may be about to. */

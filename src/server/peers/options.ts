@@ -11,6 +11,7 @@ import type {
   PeerRejection,
   SpaceReport,
   StateHashFrame,
+  StoreProbeFrame,
 } from '../../wire/peers/frames.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
 import type { SnapshotFrame } from '../../wire/snapshots/frames.js';
@@ -66,6 +67,7 @@ export interface PeersOptions {
   onSnapshotFrame(peer: NodeId, frame: SnapshotFrame): void;
   onStateHash(peer: NodeId, frame: StateHashFrame): void;
   onCondition(peer: NodeId, frame: ConditionFrame): void;
+  onStoreProbe(peer: NodeId, frame: StoreProbeFrame): void;
   onSpaceReport(peer: NodeId, report: SpaceReport): void;
   /** Handles a relay frame from an authenticated member. An exception closes the link. */
   onForwardedFrame(peer: NodeId, frame: RelayFrame): void;

@@ -30,6 +30,7 @@ import {
   type PeerRejection,
   type PingFrame,
   type SpaceReport,
+  type StoreProbeFrame,
   type StateHashFrame,
 } from '../../wire/peers/frames.js';
 import type { HandshakeContext } from '../../wire/peers/auth-transcript.js';
@@ -74,7 +75,7 @@ const echoedNoncesMax = 16;
  */
 export const termJumpMax = 1_000_000;
 
-type QueuedFrame = PeerRaftFrame | StateHashFrame | ConditionFrame | SpaceReport | PingFrame;
+type QueuedFrame = PeerRaftFrame | StateHashFrame | ConditionFrame | SpaceReport | PingFrame | StoreProbeFrame;
 
 export interface PeerStats {
   readonly outboundLinkCount: number;
@@ -213,7 +214,7 @@ export class Peers implements ForwardingLinks {
   }
 
   /** Queues a condition or a space report, like `send`. An older release would close the link, so it gets none. */
-  sendCondition(peer: NodeId, frame: ConditionFrame | SpaceReport): void {
+  sendCondition(peer: NodeId, frame: ConditionFrame | SpaceReport | StoreProbeFrame): void {
     if (this.exchangesConditions(peer)) this.enqueueFrame(peer, frame);
   }
 
@@ -615,6 +616,9 @@ export class Peers implements ForwardingLinks {
         return;
       case 'condition':
         this.options.onCondition(peer, frame);
+        return;
+      case 'storeProbe':
+        this.options.onStoreProbe(peer, frame);
         return;
       case 'spaceReport':
         this.options.onSpaceReport(peer, frame);

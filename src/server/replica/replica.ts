@@ -121,7 +121,11 @@ export class Replica implements RaftOutputHandler {
     });
     const firstReadId = randomUint32(env.entropy) * 65_536;
     this.healthMonitor = new HealthMonitor(context, () => this.notifyLeader());
-    this.availability = new Availability(context, () => this.freeSpace.shortageMessage !== undefined);
+    this.availability = new Availability(
+      context,
+      () => this.freeSpace.shortageMessage !== undefined,
+      () => this.writer.flushSoon(),
+    );
     this.readBarrier = new ReadBarrier(context, randomUint32(env.entropy) * 65_536);
     this.readiness = new Readiness(context, this.readBarrier);
     this.services = options.createServices(this.createHandle(firstReadId));

@@ -68,9 +68,7 @@ export class StorageCalls {
     start: (done: (...results: Results) => void) => void,
     done: (...results: Results) => void,
   ): void {
-    const call: PendingCall = { action, target, startedMs: this.options.clock.nowMs(), isReported: false };
-    this.pendingCalls.add(call);
-    this.armTimer(this.options.hungAfterMs);
+    const call = this.register(action, target);
     try {
       start((...results) => {
         this.finish(call);
@@ -80,6 +78,12 @@ export class StorageCalls {
       this.finish(call);
       throw error;
     }
+  }
+
+  /** Starts to time a call that does not pass the error boundary. It ends when the returned function is called. */
+  begin(action: StorageAction, target: string): () => void {
+    const call = this.register(action, target);
+    return () => this.finish(call);
   }
 
   /** Runs a call that blocks the event loop. No timer fires meanwhile, so it is reported once it has returned. */
@@ -117,6 +121,13 @@ export class StorageCalls {
   stop(): void {
     this.isStopped = true;
     if (this.timer !== undefined) this.options.timers.clear(this.timer);
+  }
+
+  private register(action: StorageAction, target: string): PendingCall {
+    const call: PendingCall = { action, target, startedMs: this.options.clock.nowMs(), isReported: false };
+    this.pendingCalls.add(call);
+    this.armTimer(this.options.hungAfterMs);
+    return call;
   }
 
   private finish(call: PendingCall): void {
@@ -158,12 +169,9 @@ export function beginStandaloneCall(
   target: string,
 ): () => void {
   const calls = new StorageCalls({ ...options, blockingCallClock: undefined });
-  let end = (): void => undefined;
-  calls.time<[]>(
-    action,
-    target,
-    (done) => (end = done),
-    () => calls.stop(),
-  );
-  return end;
+  const end = calls.begin(action, target);
+  return () => {
+    end();
+    calls.stop();
+  };
 }

@@ -35,12 +35,12 @@ export function createNodeScrubber(options: NodeScrubberOptions): { scrubber: Sc
     random: Math.random,
     storageGeneration: () => (node().currentWal === undefined ? undefined : node().storageGeneration),
     verify: async (pace) => {
-      const { storeName, raft, currentWal } = node();
+      const { storeName, raft, currentWal, storageCalls } = node();
       const log = {
         raft: assertDefined(raft, 'the core of a running member'),
         wal: assertDefined(currentWal, 'its log'),
       };
-      const corruption = await verifyData({ dataDirectory, storeName, ...log }, pace);
+      const corruption = await verifyData({ dataDirectory, storeName, storageCalls, ...log }, pace);
       if (corruption === undefined) pendingRepair.onCleanScrub();
       return corruption;
     },

@@ -12,6 +12,7 @@ import type { Raft } from '../../raft/raft.js';
 import type { LogEntry } from '../../raft/types.js';
 import { scrubStore } from '../../storage/leveldb/scrub.js';
 import type { Wal } from '../../storage/wal/wal.js';
+import type { StorageCalls } from '../resources/storage-calls.js';
 
 /** The store and the log that a node uses. */
 export interface ScrubTarget {
@@ -19,6 +20,7 @@ export interface ScrubTarget {
   readonly storeName: string;
   readonly raft: Pick<Raft, 'baseIndex' | 'lastIndex'>;
   readonly wal: Pick<Wal, 'readEntries'>;
+  readonly storageCalls: Pick<StorageCalls, 'begin'>;
 }
 
 /**
@@ -36,7 +38,17 @@ const logSliceBytes = 256 * 1024;
 export async function verifyData(target: ScrubTarget, throttle: Throttle): Promise<KvorumError | undefined> {
   const { dataDirectory, storeName: store } = target;
   const path = join(dataDirectory, store);
-  const problem = await scrubStore(path, { findRecordProblem, throttle });
+  // The scrub reads the store's files itself, so the node's error boundary does not time these reads.
+  const beginRead = (): (() => void) => target.storageCalls.begin('read of', `the store ${store} by a scrub`);
+  let endRead = beginRead();
+  const throttleBetweenReads: Throttle = async (bytes, busyMs) => {
+    endRead();
+    await throttle(bytes, busyMs);
+    endRead = beginRead();
+  };
+  const problem = await scrubStore(path, { findRecordProblem, throttle: throttleBetweenReads }).finally(() =>
+    endRead(),
+  );
   if (problem === undefined) return await verifyLog(target, throttle);
   return new KvorumError('CORRUPT', `the store in ${path} is corrupt: ${problem}`, {
     details: { path, store },

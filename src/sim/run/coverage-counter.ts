@@ -73,6 +73,7 @@ export class CoverageCounter {
       case 'spaceReport':
       case 'ping':
       case 'stateHash':
+      case 'storeProbe':
       case 'condition':
       case 'hello':
       case 'refusal':

@@ -37,7 +37,10 @@ const peerHelloFrame = defineHelloFrame(
   {
     /** The sender accepts the frames of `relay-frames.ts`. */
     relays: optional(boolean),
-    /** The sender sends and accepts `condition`, `spaceReport` and `ping` frames, and accepts a relayed `members` request with `probes`. */
+    /**
+     * The sender sends and accepts `condition`, `spaceReport`, `storeProbe` and `ping` frames, and accepts a relayed
+     * `members` request with `probes`.
+     */
     exchangesConditions: optional(boolean),
   },
 );
@@ -157,6 +160,13 @@ export type SpaceReport = FrameValue<typeof spaceReportFrame>;
 const pingFrame = defineFrame(45, 'ping', { pingId: count, isResponse: boolean });
 export type PingFrame = FrameValue<typeof pingFrame>;
 
+/**
+ * A leader's request to write the store through `index`, or the response that the store holds that index
+ * (server/replica/availability/store-probes.ts). It is sent only to a member whose hello has `exchangesConditions`.
+ */
+const storeProbeFrame = defineFrame(49, 'storeProbe', { index: count, isResponse: boolean });
+export type StoreProbeFrame = FrameValue<typeof storeProbeFrame>;
+
 /** A Raft message. On the wire it is a top-level frame, without this wrapper. */
 export interface PeerRaftFrame {
   readonly kind: 'raft';
@@ -173,6 +183,7 @@ export type PeerFrame =
   | ConditionFrame
   | SpaceReport
   | PingFrame
+  | StoreProbeFrame
   | SnapshotFrame
   | RelayFrame;
 
@@ -189,6 +200,7 @@ export const peerFrames = {
   condition: conditionFrame,
   spaceReport: spaceReportFrame,
   ping: pingFrame,
+  storeProbe: storeProbeFrame,
   ...snapshotFrames,
   ...relayFrames,
 } as const satisfies FrameTable<Exclude<PeerFrame, PeerRaftFrame>>;

@@ -4,11 +4,13 @@
 import type { Millis, NodeId } from '../../../base/env.js';
 import type { PeerProgress } from '../../../raft/raft.js';
 import type { LogIndex } from '../../../raft/types.js';
-import type { MemberCondition } from '../../../wire/peers/frames.js';
+import type { MemberCondition, StoreProbeFrame } from '../../../wire/peers/frames.js';
 import { ConditionReports } from './condition-reports.js';
 import type { AvailabilityContext } from './context.js';
 import { FollowerChecks } from './follower-checks.js';
+import { forgetFormerMembers } from './former-members.js';
 import { indexSampleIntervalMs, LocalCondition } from './local-condition.js';
+import { StoreProbes } from './store-probes.js';
 import { Succession } from './succession.js';
 
 export interface MemberAvailability {
@@ -34,6 +36,7 @@ export class Availability {
   private readonly local: LocalCondition;
   private readonly reports: ConditionReports;
   private readonly followerChecks: FollowerChecks;
+  private readonly storeProbes: StoreProbes;
   private readonly succession: Succession;
   /** The voters that missed the deadline of a probe (members/voter-probe.ts), with the index that each must reach. */
   private readonly missedProbeIndexes = new Map<NodeId, LogIndex>();
@@ -41,11 +44,12 @@ export class Availability {
   private readonly faultsByPeer = new Map<NodeId, { readonly sinceMs: Millis; isLogged: boolean }>();
   private lastSampleMs = -Infinity;
 
-  constructor(context: AvailabilityContext, isShortOfSpace: () => boolean) {
+  constructor(context: AvailabilityContext, isShortOfSpace: () => boolean, flushSoon: () => void) {
     this.context = context;
     this.local = new LocalCondition(context, isShortOfSpace);
     this.reports = new ConditionReports(context);
     this.followerChecks = new FollowerChecks(context, this.local.commitTimes);
+    this.storeProbes = new StoreProbes(context, flushSoon);
     this.succession = new Succession(context, this.reports);
   }
 
@@ -77,13 +81,27 @@ export class Availability {
     });
   }
 
-  /** Whether the leader knows that the member has stored the entry and, if it is committed, applied it. */
+  /**
+   * Whether the leader knows that the member has logged the entry and, if it is committed, has applied it and
+   * written it to its store.
+   */
   hasReached(member: NodeId, index: LogIndex): boolean {
     const { nodeId, raft } = this.context;
+    // A leader can ask only about an index that it has applied itself.
+    const askedIndex = Math.min(index, raft.appliedIndex);
+    if (!this.storeProbes.holds(member, askedIndex)) return false;
     if (member === nodeId) return raft.durableIndex >= index && raft.appliedIndex >= Math.min(index, raft.commitIndex);
     const { matchIndex = 0, appliedIndex = 0 } = raft.progress().find(({ peer }) => peer === member) ?? {};
-    // A leader can ask only about an index that it has applied itself.
-    return matchIndex >= index && appliedIndex >= Math.min(index, raft.appliedIndex);
+    return matchIndex >= index && appliedIndex >= askedIndex;
+  }
+
+  /** Asks the member to write its store through `index`, as far as the leader has applied the log. */
+  probeStore(member: NodeId, index: LogIndex): void {
+    this.storeProbes.request(member, Math.min(index, this.context.raft.appliedIndex));
+  }
+
+  receiveStoreProbe(peer: NodeId, frame: StoreProbeFrame): void {
+    this.storeProbes.receive(peer, frame);
   }
 
   /** The member is unavailable until it has reached `index`. */
@@ -108,23 +126,33 @@ export class Availability {
 
   /** Called once per heartbeat. */
   tick(): void {
-    const { env, raft, view } = this.context;
+    const { env, raft } = this.context;
     const nowMs = env.clock.nowMs();
     if (nowMs - this.lastSampleMs >= indexSampleIntervalMs) {
       this.lastSampleMs = nowMs;
       this.local.commitTimes.sample(nowMs, raft.commitIndex);
       this.followerChecks.sample(nowMs);
-      this.reports.retainOnly(view.otherMembers.map(({ nodeId }) => nodeId));
+      this.retainMembers();
     }
+    this.storeProbes.tick();
     const condition = this.local.assess(nowMs);
     this.reports.publish(condition, nowMs);
     if (raft.role !== 'leader') return;
     for (const [member, index] of this.missedProbeIndexes) {
       if (this.hasReached(member, index)) this.missedProbeIndexes.delete(member);
+      else this.probeStore(member, index);
     }
     const availabilityOf = this.assess(nowMs);
     for (const { peer } of raft.progress()) this.logChange(peer, availabilityOf(peer), nowMs);
     this.succession.tick(condition.stallMs, availabilityOf, nowMs);
+  }
+
+  private retainMembers(): void {
+    const { nodeId, view } = this.context;
+    const memberIds = [nodeId, ...view.otherMembers.map((member) => member.nodeId)];
+    for (const part of [this.reports, this.followerChecks, this.storeProbes]) part.retainOnly(memberIds);
+    forgetFormerMembers(this.missedProbeIndexes, memberIds);
+    forgetFormerMembers(this.faultsByPeer, memberIds);
   }
 
   private isResponding(member: NodeId, progress: PeerProgress | undefined, nowMs: Millis): boolean {

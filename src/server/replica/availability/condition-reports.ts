@@ -4,6 +4,7 @@
 import type { Millis, NodeId } from '../../../base/env.js';
 import type { MemberCondition } from '../../../wire/peers/frames.js';
 import type { AvailabilityContext } from './context.js';
+import { forgetFormerMembers } from './former-members.js';
 
 const repeatIntervalMs: Millis = 500;
 /** How long a member's longest stall is remembered, for the choice of a successor. */
@@ -58,9 +59,8 @@ export class ConditionReports {
 
   /** Forgets the nodes that are no longer members. */
   retainOnly(memberIds: readonly NodeId[]): void {
-    for (const table of [this.reportsByPeer, this.stallsByPeer]) {
-      for (const peer of table.keys()) if (!memberIds.includes(peer)) table.delete(peer);
-    }
+    forgetFormerMembers(this.reportsByPeer, memberIds);
+    forgetFormerMembers(this.stallsByPeer, memberIds);
   }
 }
 

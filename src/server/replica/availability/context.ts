@@ -8,5 +8,5 @@ export interface AvailabilityContext extends Pick<ReplicaContext, 'nodeId' | 'ra
   readonly loop: Pick<ReplicaContext['loop'], 'step'>;
   readonly view: Pick<ReplicaContext['view'], 'otherMembers'>;
   readonly peers: Pick<ReplicaContext['peers'], 'isUp' | 'isCatchingUp' | 'exchangesConditions' | 'sendCondition'>;
-  readonly stateMachine: Pick<ReplicaContext['stateMachine'], 'appliedIndex'>;
+  readonly stateMachine: Pick<ReplicaContext['stateMachine'], 'appliedIndex' | 'durableAppliedIndex'>;
 }

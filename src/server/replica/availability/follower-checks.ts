@@ -6,6 +6,7 @@ import type { PeerProgress } from '../../../raft/raft.js';
 import type { LogIndex } from '../../../raft/types.js';
 import { FollowerLag } from '../follower-lag.js';
 import type { AvailabilityContext } from './context.js';
+import { forgetFormerMembers } from './former-members.js';
 import { describeApplyLag, formatSeconds } from './local-condition.js';
 
 /** A follower's applied index arrives with the state hashes, which the leader requests once per second. */
@@ -39,6 +40,11 @@ export class FollowerChecks {
   onPeerUp(peer: NodeId): void {
     const { raft, env } = this.context;
     if (raft.role === 'leader') this.connectedSinceMs.set(peer, env.clock.nowMs());
+  }
+
+  /** Forgets the nodes that are no longer members. */
+  retainOnly(memberIds: readonly NodeId[]): void {
+    forgetFormerMembers(this.connectedSinceMs, memberIds);
   }
 
   /** Why the follower does not keep up; `undefined` if it does. */

@@ -110,6 +110,7 @@ function forgedFrames({ from, to, term, firstFrameIndex }: ForgedIdentity): read
       echoes: [fakeProof],
     },
     stateHash: { kind: 'stateHash', index: 2, term: 1, formatLevel: 1, hash, asks: true },
+    storeProbe: { kind: 'storeProbe', index, isResponse: true },
     condition: { kind: 'condition', fault: 'forged', stallMs: 60_000, isShortOfSpace: true },
     snapshotOffer: {
       kind: 'snapshotOffer',
