@@ -65,6 +65,7 @@ export class Bench {
   readonly unreached: string[] = [];
   currentTerm = 5;
   takesMore = true;
+  bufferedBytes = 0;
   onSnapshot: () => void = () => undefined;
   readonly peers: Peers;
   readonly time = new VirtualTime();
@@ -84,7 +85,7 @@ export class Bench {
       admit: () => undefined,
       getIdentity: () => undefined,
       getOrigin: (link) => ({ address: `10.0.0.${link}`, isLocal: false }),
-      bufferedBytes: () => 0,
+      bufferedBytes: () => this.bufferedBytes,
       pause: nothing,
       resume: nothing,
       close: (link, reason) => {
@@ -166,10 +167,10 @@ export class Bench {
   }
 
   /** Runs a member's handshake on an outbound link. */
-  dial(link: LinkId, side = memberSide('n2')): void {
+  dial(link: LinkId, side = memberSide('n2'), change: Partial<PeerHello> = {}): void {
     this.peers.onLinkDialed(link, side.nodeId);
     const dialer = this.hello(link);
-    const acceptor = buildHello(side, 'n1', nonceOf(100 + link));
+    const acceptor = { ...buildHello(side, 'n1', nonceOf(100 + link)), ...change };
     const hello = buildHandshakeContext(side, dialer, acceptor);
     this.receive(link, { ...acceptor, proof: buildAcceptorProof(side, hello) });
     const proof = this.take(link).at(-1);

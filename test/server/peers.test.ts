@@ -12,7 +12,7 @@ import {
   buildProof,
   type MemberIdentity,
 } from '../../src/server/peers/local-identity.js';
-import { termJumpMax } from '../../src/server/peers/peers.js';
+import { snapshotBacklogBytesMax, termJumpMax } from '../../src/server/peers/peers.js';
 import { ClusterSecret } from '../../src/server/peers/secret.js';
 import { encodeBootstrap } from '../../src/wire/commands/entry-codec.js';
 import type { PeerBootstrap, PeerFrame } from '../../src/wire/peers/frames.js';
@@ -465,6 +465,27 @@ describe('a snapshot frame', () => {
     bench.takesMore = true;
     bench.peers.onLinkClosed(1);
     expect(bench.peers.sendSnapshot('n2', cursor)).toBe(false);
+  });
+
+  test('announces a window only to a member that accepts one', () => {
+    const bench = new Bench();
+    const announcing = { ...cursor, windowBytes: 1_000 };
+    bench.dial(1);
+    bench.dial(2, memberSide('n3'), { acceptsSnapshotWindow: undefined });
+    for (const peer of ['n2', 'n3']) bench.peers.sendSnapshot(peer, announcing);
+    expect([bench.take(1), bench.take(2)]).toEqual([[announcing], [cursor]]);
+  });
+
+  test('leaves space in the buffer of the link for heartbeats', () => {
+    const bench = new Bench();
+    const hash = '0'.repeat(16);
+    const chunk = { kind: 'snapshotChunk', sendingId: 7, sequence: 1, part: 'history', records: [], hash } as const;
+    bench.dial(1);
+    bench.bufferedBytes = snapshotBacklogBytesMax - 1;
+    expect(bench.peers.sendSnapshot('n2', chunk)).toBe(true);
+    bench.bufferedBytes++;
+    expect(bench.peers.sendSnapshot('n2', chunk)).toBe(false);
+    expect(bench.peers.sendSnapshot('n2', cursor)).toBe(true);
   });
 
   test('closes the link if it violates the protocol', () => {

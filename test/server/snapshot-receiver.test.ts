@@ -24,7 +24,8 @@ class Fixture {
   sendingId = 1;
   sequence = 0;
 
-  constructor() {
+  constructor(windowBytes = 0) {
+    this.world.windowBytes = windowBytes;
     this.source = this.world.machine('n1');
     for (let i = 0; i < 10; i++) this.source.write(3, 100);
     this.target = this.world.machine('n2');
@@ -243,6 +244,16 @@ describe('a disk that is nearly full', () => {
     expect(fixture.responses.at(-1)).toMatchObject({ kind: 'snapshotCursor', ...parseHistoryKey(last) });
   });
 
+  test('stops the writing of chunks that have already arrived', () => {
+    const fixture = new Fixture(1_048_576);
+    fixture.begin();
+    for (const record of fixture.history().slice(0, 20)) fixture.chunk('history', [record]);
+    fixture.target.hasSpace = false;
+    fixture.run(50);
+    expect(fixture.take().at(-1)).toBe('refused 20 the disk is nearly full');
+    expect(fixture.target.receiver.bytesWritten).toBeLessThan(500);
+  });
+
   test('is detected by the threshold of the log, and logged once in ten seconds', () => {
     const { clock } = new World().time;
     const disk = { freeBytes: 400, requested: 0 };
@@ -279,6 +290,17 @@ describe('a disk that is nearly full', () => {
 });
 
 describe('a sender that violates the protocol', () => {
+  test('chunks beyond the announced bytes close the link', () => {
+    const fixture = new Fixture(2_500);
+    fixture.begin();
+    expect(fixture.responses).toMatchObject([{ kind: 'snapshotCursor', windowBytes: 2_500 }]);
+    // The first eight are acknowledged on arrival. Each counts as 500 bytes.
+    const records = [{ key: 'k', value: new Uint8Array(371) }];
+    fixture.chunk('history', fixture.history().slice(0, 1));
+    for (let i = 1; i < 8 + 5; i++) fixture.chunk('history', records);
+    expect(() => fixture.chunk('history', records)).toThrow(/chunk 14 without waiting for acknowledgements/);
+  });
+
   test('chunks before the cursor or beyond the window close the link', () => {
     const early = new Fixture();
     early.offer();

@@ -197,9 +197,11 @@ test('after any sequence of faults, the result is the state of a replica', () =>
     atMs: fc.integer({ min: 0, max: 120 }),
     kind: fc.constantFrom('cut', 'restartReceiver', 'restartSender', 'changeSender', 'write', 'lose', 'flip'),
   });
+  const windowBytes = fc.constantFrom(0, 20_000, 1_048_576);
   fc.assert(
-    fc.property(fc.array(fault, { maxLength: 12 }), fc.boolean(), (faults, isSlow) => {
+    fc.property(fc.array(fault, { maxLength: 12 }), fc.boolean(), windowBytes, (faults, isSlow, window) => {
       const world = new World();
+      world.windowBytes = window;
       if (isSlow) world.latencyMs = 12;
       const machines = [filled(world, 'n1', 20, 360), world.machine('n3')];
       machines[1]?.copyStateOf(machines[0] as Machine);

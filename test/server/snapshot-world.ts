@@ -315,6 +315,7 @@ export class Machine {
       firstTransferId: this.world.drawSendingId(),
       viewLagEntriesMax: 10,
       chunkBytesMax: this.world.chunkBytesMax,
+      electionTimeoutMs: 1_000,
       openView: () => {
         this.views++;
         return this.store.openView();
@@ -337,6 +338,7 @@ export class Machine {
       clock,
       timers,
       report: reportInto(this.lines, this.world.time),
+      windowBytes: this.world.windowBytes,
       hasSpace: () => this.hasSpace,
       stagingName: () => this.stagingName,
       isNeeded: () => this.isNeeded,
@@ -361,11 +363,16 @@ export class World {
   latencyMs = 1;
   /** The chunk size of machines created from now on. */
   chunkBytesMax = 4_000;
+  /** The window that machines created from now on announce. With 0, two chunks may be unacknowledged. */
+  windowBytes = 0;
+  /** The bandwidth of each direction of each link. */
+  bytesPerMs = Infinity;
   /** Bytes in flight, now and at their peak. */
   bytesInFlight = 0;
   bytesInFlightMax = 0;
   frames = 0;
   private readonly epochs = new Map<string, number>();
+  private readonly busyUntilMs = new Map<string, number>();
   private sendingIds = 1_000;
 
   machine(nodeId: string): Machine {
@@ -388,11 +395,18 @@ export class World {
     const bytes = encodePeerFrames([changed]);
     this.bytesInFlight += bytes.length;
     this.bytesInFlightMax = Math.max(this.bytesInFlightMax, this.bytesInFlight);
-    this.time.after(this.latencyMs, () => {
+    const transmitMs = this.queueDelayMs(from, to) + bytes.length / this.bytesPerMs;
+    this.busyUntilMs.set(`${from} ${to}`, this.time.nowMs + transmitMs);
+    this.time.after(transmitMs + this.latencyMs, () => {
       this.bytesInFlight -= bytes.length;
       if (epoch === this.epoch(from, to)) this.deliver(from, to, bytes);
     });
     return true;
+  }
+
+  /** How long a message that is sent now, such as a heartbeat, waits behind earlier ones. */
+  queueDelayMs(from: string, to: string): number {
+    return Math.max(0, (this.busyUntilMs.get(`${from} ${to}`) ?? 0) - this.time.nowMs);
   }
 
   /**

@@ -47,7 +47,7 @@ const pageBytesMax = 65_536;
 
 export class SnapshotReader {
   private readonly view: StoreView;
-  private readonly limits: ChunkLimits;
+  private limits: ChunkLimits;
   /** The records that were read but not yet taken, in ascending order. */
   private bufferedRecords: StoreRecord[] = [];
   private bufferedBytes = 0;
@@ -91,6 +91,11 @@ export class SnapshotReader {
     assert(this.phase === 'history' && this.takeChunk() === 'end', 'tables are read before the end of history');
     this.phase = 'tables';
     this.isAtEnd = false;
+  }
+
+  /** Changes the size of the following chunks. Call `takeChunk` again before the next `fillBuffer`. */
+  resizeChunks(bytesMax: number): void {
+    this.limits = { ...this.limits, bytesMax };
   }
 
   /** Returns the next chunk of the current part, `'fill'` if more must be read first, or `'end'`. */

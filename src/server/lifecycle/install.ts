@@ -26,6 +26,7 @@ import type { SnapshotFrame } from '../../wire/snapshots/frames.js';
 import { createReplacementLog, openLog } from './data-dir.js';
 import { openStore, type OpenedStore, type StorageOptions } from './storage.js';
 import type { NewStorage } from './repair.js';
+import { receiveWindowBytes } from '../snapshots/receive-window.js';
 import { SnapshotReceiver, type StagedSnapshot } from '../snapshots/receiver.js';
 import { StagingSpace } from '../snapshots/staging-space.js';
 
@@ -73,6 +74,7 @@ export class SnapshotInstaller {
       clock,
       timers,
       report,
+      windowBytes: receiveWindowBytes(options.config.raft.entryCacheBytesMax),
       hasSpace: () => space.hasSpace(),
       stagingName: () => stagingStoreName(host.installTarget().currentFile),
       isNeeded: (index, term) => this.isSnapshotNeeded(index, term),

@@ -52,6 +52,7 @@ export function buildHello(own: LocalPeerIdentity, to: NodeId, nonce: Uint8Array
     proof: undefined,
     relays: true,
     exchangesConditions: true,
+    acceptsSnapshotWindow: true,
   };
 }
 

@@ -74,6 +74,11 @@ const echoedNoncesMax = 16;
  * states its term, authenticated, in its next handshake.
  */
 export const termJumpMax = 1_000_000;
+/**
+ * Snapshot chunks wait while a link has this many unsent bytes. A receiver's window may be larger than the link's
+ * buffer, and a full buffer would drop heartbeats.
+ */
+export const snapshotBacklogBytesMax: number = 4 * 1_048_576;
 
 type QueuedFrame = PeerRaftFrame | StateHashFrame | ConditionFrame | SpaceReport | PingFrame | StoreProbeFrame;
 
@@ -256,7 +261,11 @@ export class Peers implements ForwardingLinks {
   sendSnapshot(peer: NodeId, frame: SnapshotFrame): boolean {
     const outbound = this.outboundByPeer.get(peer);
     if (outbound?.stage !== 'authenticated') return false;
-    return this.options.network.send(outbound.link, encodePeerFrames([frame]));
+    const { network } = this.options;
+    if (frame.kind === 'snapshotChunk' && network.bufferedBytes(outbound.link) >= snapshotBacklogBytesMax) return false;
+    // An older release would close the link on a cursor with a window.
+    const omitsWindow = frame.kind === 'snapshotCursor' && outbound.handshake?.acceptor.acceptsSnapshotWindow !== true;
+    return network.send(outbound.link, encodePeerFrames([omitsWindow ? { ...frame, windowBytes: undefined } : frame]));
   }
 
   forwardingStateFor(peer: NodeId): ForwardingState {

@@ -431,6 +431,7 @@ export class Replica implements RaftOutputHandler {
       // log, and should be few: replaying an entry is slower than copying its history.
       viewLagEntriesMax: Math.max(1, Math.floor(config.snapshot.logEntriesMax / 64)),
       chunkBytesMax: config.snapshot.chunkBytes,
+      electionTimeoutMs: config.raft.electionTimeoutMsMin,
       openView: () => this.writer.openView(tablePrefixes(tableKinds)),
       durableAppliedIndex: () => stateMachine.durableAppliedIndex,
       appliedIndex: () => stateMachine.appliedIndex,

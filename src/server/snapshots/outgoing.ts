@@ -4,9 +4,10 @@
 // sessions), and last the record that holds the applied index. Under write load it pauses for nearly half of
 // the time, so that writes keep going.
 //
-// At most one window of chunks is unacknowledged. If the store advances far beyond the view being sent, the
-// sender switches to a newer view, because the receiver would otherwise need log entries that have been
-// compacted. The caller notifies the Raft core.
+// Two windows limit the unacknowledged chunks: the receiver's memory (receive-window.ts) and the link's capacity
+// (congestion-window.ts). If the store advances far beyond the view being sent, the sender switches to a newer
+// view, because the receiver would otherwise need log entries that have been compacted. The caller notifies the
+// Raft core.
 
 import type { Clock, Millis, NodeId, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -16,6 +17,8 @@ import { totalRecordBytes, type StoreRecord, type StoreView } from '../../kv/sto
 import { tableKinds } from '../../kv/tables/index.js';
 import type { SnapshotCursor, SnapshotPart, SnapshotResult, SnapshotFrame } from '../../wire/snapshots/frames.js';
 import { hashChunk } from '../../wire/snapshots/codec.js';
+import { CongestionWindow } from './congestion-window.js';
+import { ReceiveWindow } from './receive-window.js';
 
 /**
  * Bytes of keys and values per chunk, which keeps the frame under 256 KiB. A single larger record is allowed.
@@ -25,13 +28,12 @@ export const chunkBytesDefault = 200 * 1_024;
 /** Records per chunk. The receiver processes this many in about two milliseconds. */
 const chunkRecordsMax = 512;
 
-/** Chunks that may be unacknowledged. Both sides enforce this. */
-export const unackedChunksMax = 2;
-
 /** The transfer fails after this long without progress. */
 const stallTimeoutMs = 10_000;
-/** The retry delay when the link is full, or the local store is behind the receiver's. */
+/** The retry delay when the offer cannot be sent, or the local store is behind the receiver's. */
 const retryMs = 100;
+/** The retry delay when the link's buffer is full. A fast link must not run empty meanwhile. */
+const chunkRetryMs = 10;
 /**
  * Under write load, the sender pauses after each page for this fraction of the time that reading the page
  * took, but at most `pauseMsMax`.
@@ -53,6 +55,8 @@ export interface OutgoingSnapshotOptions {
   readonly viewLagEntriesMax: number;
   /** Bytes of keys and values per chunk. A single larger record is allowed. */
   readonly chunkBytesMax: number;
+  /** How long chunks may queue on the link, ahead of heartbeats. */
+  readonly queueDelayMsMax: Millis;
   /** Opens a view with all tables and at least what is durable now. May throw a `KvorumError`. */
   openView(): StoreView;
   /** The store's durable index. A view opened now is at this index or later. */
@@ -95,6 +99,10 @@ export class OutgoingSnapshot {
   private nextChunk: readonly StoreRecord[] | undefined;
   private chunksSent = 0;
   private chunksAcknowledged = 0;
+  private offeredAtMs: Millis = 0;
+  private receiveWindow = new ReceiveWindow(0);
+  /** `undefined` for a receiver that announces no window, which gets two full chunks at a time. */
+  private congestionWindow: CongestionWindow | undefined;
   private isReadingChunk = false;
   /** The applied index when the last page was read. */
   private appliedIndexAtLastRead = 0;
@@ -146,6 +154,7 @@ export class OutgoingSnapshot {
       if (this.state !== 'offered') throw this.protocolError('a second cursor');
       this.resetStallTimer();
       this.position = { revision: frame.revision, sub: frame.sub };
+      this.openWindows(frame.windowBytes);
       this.state = 'behind';
       this.startWhenCaughtUp();
       return;
@@ -167,6 +176,8 @@ export class OutgoingSnapshot {
       );
     }
     this.chunksAcknowledged = sequence;
+    this.receiveWindow.onAcknowledged();
+    this.congestionWindow?.onAcknowledged(this.options.clock.nowMs());
     this.resetStallTimer();
     if (isEnd) this.end({ isInstalled: true, isRejected: false, isUnreadable: false, reason: '' });
     else this.sendChunks();
@@ -178,6 +189,7 @@ export class OutgoingSnapshot {
     const { startedThroughRevision, doneThroughRevision } = this.viewMetadata.gcProgress;
     const { transferId } = this;
     this.state = 'offered';
+    this.offeredAtMs = this.options.clock.nowMs();
     const isSent = this.options.send({
       kind: 'snapshotOffer',
       sendingId: transferId,
@@ -189,6 +201,14 @@ export class OutgoingSnapshot {
       removalDone: startedThroughRevision === 0 ? undefined : doneThroughRevision,
     });
     if (!isSent) this.retryLater(() => this.sendOffer());
+  }
+
+  private openWindows(announcedBytes: number | undefined): void {
+    if (announcedBytes === undefined) return;
+    const { clock, queueDelayMsMax, chunkBytesMax } = this.options;
+    const roundTripMs = clock.nowMs() - this.offeredAtMs;
+    this.receiveWindow = new ReceiveWindow(announcedBytes);
+    this.congestionWindow = new CongestionWindow({ roundTripMs, queueDelayMsMax, chunkBytesMax });
   }
 
   /**
@@ -213,7 +233,8 @@ export class OutgoingSnapshot {
   private sendChunks(): void {
     while (this.state === 'sending' && !this.isReadingChunk && this.pauseTimer === undefined) {
       if (this.nextChunk === undefined && !this.prepareChunk()) return;
-      if (this.chunksSent - this.chunksAcknowledged >= unackedChunksMax || !this.sendPreparedChunk()) return;
+      if (this.congestionWindow?.isOpen === false || !this.receiveWindow.fits(this.nextChunk ?? [])) return;
+      if (!this.sendPreparedChunk()) return;
     }
   }
 
@@ -224,6 +245,7 @@ export class OutgoingSnapshot {
   private prepareChunk(): boolean {
     const { reader } = this;
     if (reader === undefined || this.part === 'end') return false;
+    if (this.congestionWindow !== undefined) reader.resizeChunks(this.congestionWindow.chunkBytes);
     const taken = reader.takeChunk();
     if (taken === 'fill') {
       this.readNextChunk(reader);
@@ -263,11 +285,14 @@ export class OutgoingSnapshot {
     const sequence = this.chunksSent + 1;
     const hash = hashChunk(part, sequence, records);
     if (!this.options.send({ kind: 'snapshotChunk', sendingId: transferId, sequence, part, records, hash })) {
-      this.retryLater(() => this.sendChunks());
+      this.pauseFor(chunkRetryMs, () => this.sendChunks());
       return false;
     }
     this.chunksSent = sequence;
-    this.sentBytes += totalRecordBytes(records);
+    const bytes = totalRecordBytes(records);
+    this.sentBytes += bytes;
+    this.receiveWindow.add(records);
+    this.congestionWindow?.onSent(bytes, this.options.clock.nowMs());
     this.nextChunk = undefined;
     return true;
   }

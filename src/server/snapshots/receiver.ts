@@ -14,7 +14,7 @@ import type { SnapshotChunk, SnapshotOffer, SnapshotResult, SnapshotFrame } from
 import { hashChunk } from '../../wire/snapshots/codec.js';
 import type { NodeEventByKind, NodeEvent } from '../events.js';
 import { removalReasons } from './stats.js';
-import { unackedChunksMax } from './outgoing.js';
+import { ReceiveWindow } from './receive-window.js';
 import { StagingStore } from './staging-store.js';
 
 /** A closed store that holds the complete state at an index. */
@@ -31,7 +31,9 @@ export interface SnapshotReceiverOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly report: EventReporter<NodeEvent>;
-  /** Whether the disk has space beyond the member's own reserve. Called for each frame. */
+  /** The memory for unacknowledged chunks, which is announced to senders. */
+  readonly windowBytes: number;
+  /** Whether the disk has space beyond the member's own reserve. Called for each frame and each write. */
   hasSpace(): boolean;
   /** The name of the staging store. It stays the same until the store is handed over and released. */
   stagingName(): string;
@@ -69,6 +71,7 @@ interface IncomingSnapshot {
   nextSequence: number;
   /** The sequence number of the last acknowledged chunk. */
   ackedSequence: number;
+  readonly window: ReceiveWindow;
   /** Chunks received but not durable yet. The first ones may be in the current write batch. */
   readonly queuedChunks: SnapshotChunk[];
 }
@@ -156,7 +159,8 @@ export class SnapshotReceiver {
     this.recordActivity();
     this.startedCount++;
     this.lastNeededOffer = offer;
-    this.incoming = { peer, offer, isReady: false, nextSequence: 1, ackedSequence: 0, queuedChunks: [] };
+    const window = new ReceiveWindow(this.options.windowBytes);
+    this.incoming = { peer, offer, isReady: false, nextSequence: 1, ackedSequence: 0, window, queuedChunks: [] };
     this.options.report({ kind: 'snapshotOffered', peer, sendingId, index: appliedIndex });
   }
 
@@ -169,7 +173,7 @@ export class SnapshotReceiver {
       return;
     }
     this.recordActivity();
-    if (!incoming.isReady || incoming.nextSequence - 1 - incoming.ackedSequence >= unackedChunksMax) {
+    if (!incoming.isReady || !incoming.window.fits(chunk.records)) {
       const message = `node ${peer} sent snapshot chunk ${sequence} without waiting for acknowledgements`;
       this.abandon(message);
       throw new KvorumError('PROTOCOL', message);
@@ -181,6 +185,7 @@ export class SnapshotReceiver {
     // The staged data is kept, so the next snapshot resumes after it once there is space.
     if (!this.options.hasSpace()) return this.reject(incoming, sequence, noSpaceMessage);
     incoming.nextSequence++;
+    incoming.window.add(chunk.records);
     incoming.queuedChunks.push(chunk);
     this.acknowledgeQueued(incoming);
   }
@@ -192,6 +197,7 @@ export class SnapshotReceiver {
     for (const { sequence, part } of queuedChunks.slice(incoming.ackedSequence - written, batchChunksMax)) {
       if (part === 'end') return;
       incoming.ackedSequence = sequence;
+      incoming.window.onAcknowledged();
       this.respond(peer, offer.sendingId, sequence, 'written', '');
     }
   }
@@ -218,14 +224,17 @@ export class SnapshotReceiver {
         this.onStoreFailure(error ?? new KvorumError('DISK', 'the staging store cannot be prepared'));
       } else if (this.incoming === incoming) {
         const { sendingId } = incoming.offer;
+        const { windowBytes } = this.options;
         incoming.isReady = true;
-        this.options.send(incoming.peer, { kind: 'snapshotCursor', sendingId, ...writer.position });
+        this.options.send(incoming.peer, { kind: 'snapshotCursor', sendingId, ...writer.position, windowBytes });
       }
       this.processNext();
     });
   }
 
   private write(incoming: IncomingSnapshot): void {
+    // A whole window may have queued since the check at the arrival of these chunks.
+    if (!this.options.hasSpace()) return this.reject(incoming, incoming.nextSequence - 1, noSpaceMessage);
     const chunks = nextBatch(incoming.queuedChunks);
     let taken: ChunkBatch;
     try {

@@ -22,6 +22,8 @@ export interface SnapshotSenderOptions {
   readonly viewLagEntriesMax: number;
   /** Bytes of keys and values per chunk. A single larger record is allowed. At least 1; default 200 KiB. */
   readonly chunkBytesMax?: number;
+  /** Chunks must not delay heartbeats for this long. */
+  readonly electionTimeoutMs: Millis;
   /** Opens a view with all tables and at least what is durable now. May throw a `KvorumError`. */
   openView(): StoreView;
   /** The store's durable index. A view opened now is at this index or later. */
@@ -41,6 +43,11 @@ export interface SnapshotSenderOptions {
 }
 
 const concurrentTransfersMax = 2;
+/**
+ * Chunks may queue on a link for this fraction of the election timeout. The rest is for the heartbeat interval, the
+ * round trip and changes of the bandwidth.
+ */
+const queueDelayFraction = 1 / 4;
 /** The retry delay after a peer rejects a snapshot, since its disk may be full. */
 const rejectionBackoffMs: Millis = 1_000;
 /** The bounds of the exponential backoff after the local store could not be read. */
@@ -185,6 +192,7 @@ export class SnapshotSender {
       timers,
       viewLagEntriesMax,
       chunkBytesMax,
+      queueDelayMsMax: queueDelayFraction * this.options.electionTimeoutMs,
       openView: () => this.openView(),
       durableAppliedIndex: () => this.options.durableAppliedIndex(),
       appliedIndex: () => this.options.appliedIndex(),

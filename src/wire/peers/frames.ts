@@ -42,6 +42,8 @@ const peerHelloFrame = defineHelloFrame(
      * `members` request with `probes`.
      */
     exchangesConditions: optional(boolean),
+    /** The sender accepts a `snapshotCursor` with `windowBytes`. */
+    acceptsSnapshotWindow: optional(boolean),
   },
 );
 export type PeerHello = FrameValue<typeof peerHelloFrame>;

@@ -48,11 +48,20 @@ const snapshotOffer = extendFrame(
 export type SnapshotOffer = FrameValue<typeof snapshotOffer>;
 
 /** The receiver durably holds history through this position (0, 0 if none). The sender resumes after it. */
-const snapshotCursor = defineFrame(31, 'snapshotCursor', {
-  sendingId: transferIdField,
-  revision: count,
-  sub: uint(subRevisionMax),
-});
+const snapshotCursor = extendFrame(
+  defineFrame(31, 'snapshotCursor', {
+    sendingId: transferIdField,
+    revision: count,
+    sub: uint(subRevisionMax),
+  }),
+  {
+    /**
+     * The receiver's memory for unacknowledged chunks (server/snapshots/receive-window.ts). Sent only to a member
+     * whose hello has `acceptsSnapshotWindow`.
+     */
+    windowBytes: count,
+  },
+);
 export type SnapshotCursor = FrameValue<typeof snapshotCursor>;
 
 /**
