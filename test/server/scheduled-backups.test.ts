@@ -4,16 +4,19 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSyn
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import { BackupEncoder } from '../../src/backup/encoder.js';
 import type { BackupHeader } from '../../src/backup/header.js';
+import type { StreamSink } from '../../src/server/api/streams.js';
 import {
   BackupDirectory,
   type BackupDirectoryOptions,
   type StoredBackup,
 } from '../../src/server/backup/backup-directory.js';
+import { openPendingBackup, type BackupNode } from '../../src/server/backup/pending-backup.js';
 import { BackupScheduler } from '../../src/server/backup/scheduler.js';
 import { resolveBackupSchedule } from '../../src/server/config/backup.js';
 import { loadClusterFile } from '../../src/server/config/cluster-file.js';
@@ -133,8 +136,21 @@ describe('the scheduler', () => {
     const storedAt = (savedMs: number): StoredBackup => ({ file: 'f', header: { ...header, savedMs } });
     const calls: string[] = [];
     const signals: AbortSignal[] = [];
+    const sinks: StreamSink[] = [];
+    /** The backup service of a replica. Its backups wait until the test ends them. */
+    const newBackupService = (): BackupNode['backups'] => ({
+      open: (_request, sink) => {
+        sinks.push(sink);
+        return { next: () => undefined, close: () => undefined };
+      },
+    });
+    const node = {
+      backups: newBackupService(),
+      stateMachine: { appliedIndex: 0 },
+      snapshotStats: { bytesReceived: 0 },
+    };
     const disk = {
-      save: () => Promise.resolve(storedAt(time.nowMs)),
+      save: (_chunks: AsyncIterable<Uint8Array>) => Promise.resolve(storedAt(time.nowMs)),
       prune: (): Promise<void> => Promise.resolve(void calls.push('prune')),
     };
     const scheduler = new BackupScheduler({
@@ -144,12 +160,12 @@ describe('the scheduler', () => {
       schedule: { directory: '/backups', intervalMs: 100_000, keep: 2 },
       directory: () => ({
         findNewest: () => Promise.resolve(foundMs === undefined ? undefined : storedAt(foundMs)),
-        save: () => disk.save(),
+        save: (chunks) => disk.save(chunks),
         prune: () => disk.prune(),
       }),
-      openBackupStream: (signal) => {
+      openBackup: (signal) => {
         signals.push(signal);
-        return Readable.from([]);
+        return openPendingBackup(node, signal);
       },
     });
     const pass = async (seconds: number): Promise<void> => {
@@ -159,8 +175,46 @@ describe('the scheduler', () => {
       }
     };
     scheduler.start();
-    return { scheduler, calls, signals, disk, pass, time };
+    const saveFromNode = (chunks: AsyncIterable<Uint8Array>) => buffer(chunks).then(() => storedAt(time.nowMs));
+    return { scheduler, calls, signals, disk, pass, time, node, sinks, newBackupService, saveFromNode };
   }
+
+  test('a joining node reports no failure, and saves a backup once it has installed its snapshot', async () => {
+    const { scheduler, calls, disk, pass, node, sinks, newBackupService, saveFromNode } = schedulerOf();
+    disk.save = saveFromNode;
+    await pass(200);
+    node.backups = undefined;
+    sinks[0]?.end('UNAVAILABLE', 'the node is replacing its data');
+    await pass(2);
+    node.backups = newBackupService();
+    await pass(2);
+    sinks[1]?.end('OK', '');
+    await pass(1);
+    expect([calls, scheduler.stats.failure]).toEqual([['backupSaved', 'prune'], undefined]);
+  });
+
+  test.each(['entries', 'a snapshot'])('a member that receives %s reports a failure once they stop', async (kind) => {
+    const { scheduler, calls, disk, pass, node, saveFromNode } = schedulerOf();
+    disk.save = saveFromNode;
+    node.stateMachine.appliedIndex = 7;
+    for (let round = 0; round < 5; round++) {
+      await pass(30);
+      if (kind === 'entries') node.stateMachine.appliedIndex++;
+      else node.snapshotStats.bytesReceived++;
+    }
+    expect(calls).toEqual([]);
+    await pass(120);
+    expect([calls, scheduler.stats.failure]).toEqual([['backupFailed'], expect.stringContaining('no progress')]);
+  });
+
+  test('a backup that the running replica ends with an error is reported', async () => {
+    const { scheduler, disk, pass, sinks, saveFromNode } = schedulerOf();
+    disk.save = saveFromNode;
+    await pass(2);
+    sinks[0]?.end('UNAVAILABLE', 'the disk is nearly full');
+    await pass(1);
+    expect(scheduler.stats.failure).toContain('the disk is nearly full');
+  });
 
   test('the age and the schedule continue from the newest backup after a restart', async () => {
     const { scheduler, calls, pass } = schedulerOf(930_000);

@@ -7,7 +7,7 @@ import type { NodeEvent } from '../events.js';
 import type { ServerNode } from '../node.js';
 import { systemClock, systemTimers } from '../platform.js';
 import { BackupDirectory } from './backup-directory.js';
-import { readLocalBackup } from './local-stream.js';
+import { openPendingBackup } from './pending-backup.js';
 import { BackupScheduler } from './scheduler.js';
 
 export interface NodeSchedulerOptions {
@@ -43,6 +43,6 @@ export function createNodeBackupScheduler(
       const { clusterId } = node.status();
       return clusterId === '' ? undefined : new BackupDirectory({ ...options, clusterId });
     },
-    openBackupStream: (signal) => node.backups && readLocalBackup(node.backups, signal),
+    openBackup: (signal) => openPendingBackup(node, signal),
   });
 }

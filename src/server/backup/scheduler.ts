@@ -17,8 +17,18 @@ export interface BackupSchedulerOptions {
   readonly schedule: BackupSchedule;
   /** `undefined` until the node knows its cluster. */
   directory(): BackupDestination | undefined;
-  /** The bytes of a new backup, read lazily; `undefined` while no replica runs. */
-  openBackupStream(signal: AbortSignal): AsyncIterable<Uint8Array> | undefined;
+  /** Starts a new backup; `undefined` while no replica runs. */
+  openBackup(signal: AbortSignal): PendingBackup | undefined;
+}
+
+/** A backup that is being read from the node. */
+export interface PendingBackup {
+  /** The bytes of the backup, read lazily. */
+  readonly chunks: AsyncIterable<Uint8Array>;
+  /** Whether the backup has not begun because the node is still joining, or has received data since the last call. */
+  isWaitingForCatchUp(): boolean;
+  /** Whether the backup ended because the node replaced its data, as it does when it installs a snapshot. */
+  wasDataReplaced(): boolean;
 }
 
 export interface BackupStats {
@@ -109,7 +119,8 @@ export class BackupScheduler {
     const { clock, schedule, report } = this.options;
     const directory = this.options.directory();
     if (directory === undefined) return nodeStartPollMs;
-    const step = this.watchProgress(aborter);
+    let source: PendingBackup | undefined = undefined;
+    const step = this.watchProgress(aborter, () => source?.isWaitingForCatchUp() === true);
     if (!this.hasReadDirectory) {
       const found = await directory.findNewest(clock.wallMs() + clockSkewMsMax, step);
       if (found !== undefined) this.recordNewestBackup(found);
@@ -119,10 +130,13 @@ export class BackupScheduler {
         return this.msUntilNextBackup();
       }
     }
-    const source = this.options.openBackupStream(aborter.signal);
+    source = this.options.openBackup(aborter.signal);
     if (source === undefined) return nodeStartPollMs;
     const startedMs = clock.nowMs();
-    const saved = await directory.save(source, step);
+    const saved = await directory.save(source.chunks, step).catch((error: unknown) => {
+      if (!source.wasDataReplaced()) throw error;
+    });
+    if (saved === undefined) return nodeStartPollMs;
     this.recordNewestBackup(saved);
     const tookMs = Math.round(clock.nowMs() - startedMs);
     report({ kind: 'backupSaved', file: saved.file, revision: saved.header.revision, tookMs });
@@ -139,10 +153,14 @@ export class BackupScheduler {
     return Math.max(this.msUntilNextBackup(), Math.min(tookMs, schedule.intervalMs));
   }
 
-  /** Aborts the attempt if it stalls. Each step restarts that timeout and yields to the event loop. */
-  private watchProgress(aborter: AbortController): YieldPoint {
+  /**
+   * Aborts the attempt if it stalls. Each step restarts that timeout and yields to the event loop. The wait for the
+   * node to catch up is no stall; if it never ends, the age of the newest backup shows that.
+   */
+  private watchProgress(aborter: AbortController, isWaitingForCatchUp: () => boolean): YieldPoint {
     const arm = (): void =>
       this.setTimer(stallTimeoutMs, () => {
+        if (isWaitingForCatchUp()) return arm();
         const message = `no progress for ${stallTimeoutMs} ms: the directory does not respond, or the node has no quorum`;
         const error = new KvorumError('TIMEOUT', message);
         this.onFailure(error);
