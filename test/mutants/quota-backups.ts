@@ -74,6 +74,22 @@ const rows: readonly Row[] = [
     quotaTests,
     'each kind of write fills only its share of the reserve, and a restart adds nothing',
   ],
+  [
+    'a readable backup is saved under an encrypted name',
+    'cli/backups/keys.ts',
+    'if (file === undefined || !hasAgeExtension(file)) return undefined;',
+    'return undefined;',
+    'test/cli/backup-keys.test.ts',
+    'a name that ends with .age needs a recipient',
+  ],
+  [
+    'a hung directory passes for a node that is catching up',
+    'server/backup/pending-backup.ts',
+    'return isAwaitingFirstChunk && (',
+    'return (',
+    'test/server/scheduled-backups.test.ts',
+    'a hung directory is reported, releases the store, gets no second attempt and does not block a stop',
+  ],
 ];
 
 export const quotaBackupMutants: readonly Mutant[] = rows.map(([name, file, find, replace, testFile, test], at) => ({

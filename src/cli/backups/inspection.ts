@@ -12,7 +12,7 @@ import { runInterruptibly } from '../terminal/interruption.js';
 import { formatBytes, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { progressBar, Progress } from '../terminal/progress.js';
 import type { IdentityFlags } from './key-options.js';
-import { readIdentities } from './keys.js';
+import { readIdentities, warnIfNamedAsEncrypted } from './keys.js';
 import { rankingLines } from './ranking.js';
 import { rankBackups } from '../../backup/ranking.js';
 import { backupToJson, metadataLines, salvageWarning, type InspectedBackup } from './description.js';
@@ -104,6 +104,7 @@ export async function runInspect(files: readonly string[], flags: InspectFlags):
 }
 
 async function printBackups(backups: readonly InspectedBackup[], json: boolean): Promise<void> {
+  for (const { file, isEncrypted } of backups) if (isEncrypted !== true) warnIfNamedAsEncrypted(file);
   const [only, ...others] = backups;
   const clusters = rankBackups(backups);
   if (json) {

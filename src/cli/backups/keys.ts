@@ -1,33 +1,61 @@
-// Reads the age keys that the command line names.
+// Reads the age keys that the command line names, and checks that a file named `*.age` is encrypted.
 
 import { createReadStream } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import { checkIdentities, checkRecipients, identityPrefix } from '../../backup/encryption.js';
 import { UsageError } from '../terminal/exit-codes.js';
+import { printMessage } from '../terminal/output.js';
 import type { IdentityFlags } from './key-options.js';
 
 export interface RecipientFlags {
   readonly recipient?: readonly string[];
-  readonly recipientsFile?: string;
+  readonly recipientsFile?: readonly string[];
 }
 
 const keyFileBytesMax = 131_072;
 
-/** Returns `undefined` if the backup is not to be encrypted. Throws `UsageError` or `CONFIG`. */
-export async function readRecipients({ recipient, recipientsFile }: RecipientFlags): Promise<string[] | undefined> {
+/**
+ * The keys to encrypt the backup `file` to, or `undefined` if it is not to be encrypted. Throws `UsageError` or
+ * `CONFIG`, also if the name of the file promises an encryption for which there is no key.
+ */
+export async function readRecipients(
+  file: string | undefined,
+  { recipient, recipientsFile = [] }: RecipientFlags,
+): Promise<string[] | undefined> {
   if (recipient !== undefined) await checkRecipients(recipient, '--recipient');
-  if (recipientsFile === undefined) return recipient && [...recipient];
-  const listed = await readKeyFile('--recipients-file', recipientsFile);
-  await checkRecipients(listed, `--recipients-file ${recipientsFile}`);
-  return [...(recipient ?? []), ...listed];
+  const listed: string[] = [];
+  for (const path of recipientsFile) {
+    const keys = await readKeyFile('--recipients-file', path);
+    await checkRecipients(keys, `--recipients-file ${path}`);
+    listed.push(...keys);
+  }
+  if (recipientsFile.length > 1) await checkRecipients(listed, 'all files of --recipients-file together');
+  const recipients = [...(recipient ?? []), ...listed];
+  if (recipients.length > 0) return recipients;
+  if (file === undefined || !hasAgeExtension(file)) return undefined;
+  throw new UsageError(
+    `${file} would not be encrypted, although its name ends with .age: give a public key with --recipient, --recipients-file or KVORUM_BACKUP_RECIPIENTS, or choose another name`,
+  );
 }
 
-/** Returns no identities without the option. Throws `UsageError` or `CONFIG`. */
-export async function readIdentities({ identity }: IdentityFlags): Promise<string[]> {
-  if (identity === undefined) return [];
-  const identities = await readKeyFile('--identity', identity);
-  await checkIdentities(identities, `--identity ${identity}`);
+/** The keys of all files, and none without the option. Throws `UsageError` or `CONFIG`. */
+export async function readIdentities({ identity = [] }: IdentityFlags): Promise<string[]> {
+  const identities: string[] = [];
+  for (const path of identity) {
+    const keys = await readKeyFile('--identity', path);
+    await checkIdentities(keys, `--identity ${path}`);
+    identities.push(...keys);
+  }
   return identities;
+}
+
+/** Warns if a file that is not encrypted has the name of one that is. */
+export function warnIfNamedAsEncrypted(file: string): void {
+  if (hasAgeExtension(file)) printMessage(`warning: ${file} is not encrypted, although its name ends with .age`);
+}
+
+function hasAgeExtension(file: string): boolean {
+  return file.toLowerCase().endsWith('.age');
 }
 
 /** The lines of the file, without comments and blank lines. The file may be a pipe. */

@@ -3,7 +3,7 @@
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import type * as Inspection from '../backups/inspection.js';
-import { identityOption, recipientOption } from '../backups/key-options.js';
+import { identityOption, recipientOption, recipientsFileOption } from '../backups/key-options.js';
 import type { RecipientFlags } from '../backups/keys.js';
 import type { RestoreFlags } from './backup-restore.js';
 import type * as Save from '../backups/save.js';
@@ -51,7 +51,7 @@ function addSaveCommand(backup: Command): void {
       ),
     )
     .addOption(recipientOption('--recipient <key>', 'encrypt the backup to this age public key'))
-    .option('--recipients-file <file>', 'encrypt the backup to the age public keys in this file', parseNonEmpty)
+    .addOption(recipientsFileOption())
     .action(runSave);
 }
 
@@ -72,7 +72,7 @@ async function runSave(file: string | undefined, flags: SaveFlags): Promise<void
     throw new UsageError('--without-access-control can be used only with --salvage');
   }
   checkTarget(file);
-  const recipients = await (await import('../backups/keys.js')).readRecipients(flags);
+  const recipients = await (await import('../backups/keys.js')).readRecipients(file, flags);
   failOnStdoutWriteError();
   await runInterruptibly(async ({ signal }) => {
     const options = { file, bytesPerSecondMax: rateLimit, recipients, json, signal };
