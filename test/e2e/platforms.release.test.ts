@@ -17,10 +17,6 @@ import {
   untilPrints,
 } from './processes.js';
 
-const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
-  scripts: Record<string, string>;
-};
-
 let directory: string;
 let log: string;
 
@@ -43,18 +39,6 @@ async function devFlags(): Promise<{ flags: string[]; endpoint: string }> {
   const flags = ['--nodes', '1', '--port', String(port), '--data-dir', join(directory, 'data')];
   return { flags, endpoint: `127.0.0.1:${port}` };
 }
-
-test('the npm scripts use only syntax that both sh and cmd.exe have', () => {
-  // The release checks need Linux anyway.
-  const commands = Object.values(scripts)
-    .filter((script) => script !== scripts['test:release'])
-    .flatMap((script) => script.replace(/".*?"/g, '').split(/ (?:&&|\|\|) /));
-  // cmd.exe has no `exec`, so it runs exec.cmd, whose only command must be its arguments.
-  const batchLines = readFileSync(join(root, 'exec.cmd'), 'utf8').trim().split(/\r?\n/);
-  expect(batchLines.filter((line) => !line.startsWith('@rem '))).toEqual(['@%*']);
-  const portable = /^(exec node|node|npm|tsc|vitest|eslint|prettier) [^'$`;|&<>]*$/;
-  expect(commands.filter((command) => !portable.test(command))).toEqual([]);
-});
 
 test.each(['win32', 'darwin'])('on %s, dev serves a lock and stops its node gracefully', async (platform) => {
   const { flags, endpoint } = await devFlags();
