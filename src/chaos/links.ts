@@ -45,20 +45,24 @@ export class ProxiedLinks {
 
   /**
    * Creates a proxy from each of `dialers` to every other node. Dialers are load processes, and also nodes if
-   * peer links are proxied. `programIds` are the dialers that `sharedProgramDialerId` stands for. No port is open until `listen`.
+   * peer links are proxied. `programIds` are the dialers that `sharedProgramDialerId` stands for. `roundTripMs` lies
+   * between the nodes, under every fault. No port is open until `listen`.
    */
   constructor(
     nodes: readonly LinkNode[],
     dialers: readonly string[],
     seed: number,
     programIds: readonly string[] = [],
+    roundTripMs = 0,
   ) {
     this.programIds = programIds;
     const prng = new Prng(seed);
     for (const from of dialers) {
+      const isNode = from === wildcardDialerId || nodes.some(({ id }) => id === from);
+      const distance = { roundTripMs: isNode ? roundTripMs : 0 };
       for (const { id, address } of nodes) {
         if (id === from) continue;
-        const proxy = new Proxy(parseAddress(address), new Prng(prng.uint32()));
+        const proxy = new Proxy(parseAddress(address), new Prng(prng.uint32()), distance);
         this.links.push({ from, to: id, proxy, address: '' });
       }
     }

@@ -53,6 +53,8 @@ export interface ChaosOptions {
   readonly keyPrefix: string;
   readonly nodes: readonly ObservedNode[];
   readonly links: ProxiedLinks;
+  /** The round trip that `links` adds between the nodes. */
+  readonly roundTripMs?: number | undefined;
   /** The paths of the clients' TLS files. */
   readonly tls: TlsOptions | undefined;
   /** `undefined` for an external cluster that is already running. */
@@ -81,6 +83,8 @@ export type Convergence =
 /** Everything recorded during a run. Times are nanoseconds since it began. */
 export interface ChaosEvidence {
   readonly plan: ChaosPlan;
+  /** The round trip that was added between the nodes. Default: 0. */
+  readonly roundTripMs?: number | undefined;
   readonly clientCount: number;
   readonly keyCount: number;
   /**
@@ -326,6 +330,7 @@ export class ChaosRun {
     return {
       ...part,
       plan,
+      roundTripMs: this.options.roundTripMs,
       clientCount,
       keyCount,
       operations,

@@ -58,6 +58,11 @@ export interface LocalClusterOptions {
   readonly config?: Readonly<Record<string, unknown>>;
   /** The address that a node uses to reach another, such as that of a proxy. */
   addressSeenBy?(nodeId: string, other: LocalNode): string;
+  /**
+   * Like `addressSeenBy`, but the cluster file, the log and the clients keep the real addresses. It needs nodes of
+   * release 0.4.0 or later.
+   */
+  readonly dialedAddress?: ((nodeId: string, other: LocalNode) => string) | undefined;
   /** More flags for a node's process. */
   extraFlags?(nodeId: string): readonly string[];
   /** Options for Node itself, such as a module to preload. */
@@ -141,6 +146,7 @@ export class LocalCluster {
     if (this.isStopping || this.runningById.has(nodeId)) return;
     const flags = ['--cluster', this.clusterFilePathFor(nodeId), '--node', node.id, '--data-dir', node.dataDirectory];
     flags.push(...(this.options.extraFlags?.(nodeId) ?? []), '--log-level', this.options.logLevel ?? 'warn');
+    flags.push(...this.peerProxyFlags(nodeId));
     const usual = { commandPath: cliScriptPath, flags, env: { ...process.env, ...this.certificates?.environment } };
     const launch = this.options.adjustLaunch?.(nodeId, usual) ?? usual;
     const child = spawn(
@@ -243,6 +249,13 @@ export class LocalCluster {
   relocate(): void {
     const next = (node: LocalNode): LocalNode => this.nodes[(this.nodes.indexOf(node) + 1) % this.nodes.length] ?? node;
     this.writeClusterFile(this.clusterFile, (node) => next(node).address);
+  }
+
+  private peerProxyFlags(nodeId: string): string[] {
+    const { dialedAddress } = this.options;
+    const others = this.nodes.filter(({ id }) => id !== nodeId);
+    if (dialedAddress === undefined || others.length === 0) return [];
+    return ['--peer-proxies', others.map((other) => `${other.id}=${dialedAddress(nodeId, other)}`).join()];
   }
 
   private clusterFilePathFor(nodeId: string): string {

@@ -19,7 +19,7 @@ export async function startDelayingProxy(targetPort: number, distance: Distance)
 }
 
 export interface PeerProxies {
-  /** The option of `LocalCluster` with the same name. */
+  /** For the option `addressSeenBy` or `dialedAddress` of `LocalCluster`. */
   readonly addressSeenBy: (nodeId: string, other: Pick<LocalNode, 'id'>) => string;
   close(): void;
 }

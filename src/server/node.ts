@@ -59,6 +59,8 @@ export interface NodeOptions extends ServicesOptions {
   readonly view: ClusterView;
   readonly config: NodeConfig;
   readonly stores: StoreManager;
+  /** By member id, the addresses that are dialed in place of the members' own. */
+  readonly peerProxies?: ReadonlyMap<NodeId, string> | undefined;
   /** See `BootstrapperOptions`. */
   readonly initialAccess?: string | undefined;
   /** Stream topics in addition to the built-in ones. */
@@ -169,7 +171,7 @@ export class ServerNode {
     });
     this.peers = this.createPeers(scheduleFlush);
     this.forwarding = this.createForwarding(scheduleFlush);
-    this.dialer = new PeerDialer(network, timers, view, this.peers);
+    this.dialer = new PeerDialer(network, timers, view, this.peers, options.peerProxies);
     this.lifecycle = new Lifecycle({
       env: this.env,
       stores: guardStores(options.stores, runGuarded, this.storageCalls),

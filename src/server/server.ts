@@ -116,6 +116,8 @@ export interface ServerOptions {
   readonly chaosFolder?: string;
   /** Only for `kvorum chaos`: by node name, the addresses that clients are given. @internal */
   readonly clientProxies?: ReadonlyMap<string, string> | undefined;
+  /** Only for `kvorum dev`: by member id, the addresses that are dialed in place of the members' own. @internal */
+  readonly peerProxies?: ReadonlyMap<string, string> | undefined;
 }
 
 /** The options after the defaults of `cluster` are filled in. */
@@ -357,11 +359,13 @@ async function startInDirectory(
 function staticNodeOptions({
   cluster,
   accessChanges,
+  peerProxies,
 }: ResolvedOptions): Pick<
   NodeOptions,
-  'clusterName' | 'certificateClusterName' | 'initialAccess' | 'formatSupport' | 'version' | 'pid'
+  'peerProxies' | 'clusterName' | 'certificateClusterName' | 'initialAccess' | 'formatSupport' | 'version' | 'pid'
 > {
   return {
+    peerProxies,
     clusterName: cluster.name,
     certificateClusterName: cluster.tls?.cluster,
     initialAccess: accessChanges && encodeInitialAccess(accessChanges),

@@ -75,13 +75,16 @@ describe('kvorum chaos', () => {
       '12',
       '--faults',
       faults,
+      '--round-trip',
+      '30ms',
       '--out',
       out,
       '--json',
     ]);
     expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(0);
     const printed = JSON.parse(result.stdout) as Printed;
-    expect(printed).toMatchObject({ verdict: 'holds', seed: 12 });
+    const repeatCommand: unknown = expect.stringContaining('--round-trip 30ms');
+    expect(printed).toMatchObject({ verdict: 'holds', seed: 12, roundTripMs: 30, repeatCommand });
     const { isEnough, leaderChanges, unexplainedLeaderChanges } = printed.tested;
     const unexplained = leaderChanges.filter(({ faults: ids }) => ids.length === 0);
     expect(unexplained).toHaveLength(unexplainedLeaderChanges);
@@ -90,6 +93,9 @@ describe('kvorum chaos', () => {
     expect(operations.filter(({ out: { st } }) => st === 'ok')).toHaveLength(printed.figures.ok);
     expect(checkLinearizability(operations)).toEqual({ result: 'linearizable' });
     expect(operations.some(({ c }) => c.endsWith('.http'))).toBe(true);
+    const writes = operations.filter(({ op, out: { st } }) => op === 'put' && st === 'ok');
+    const shortestWriteNs = Math.min(...writes.map(({ call, ret }) => (ret ?? Infinity) - call));
+    expect(shortestWriteNs).toBeGreaterThanOrEqual(30e6);
     const plan = JSON.parse(readFileSync(join(out, 'plan.json'), 'utf8')) as ChaosPlan;
     expect(plan).toMatchObject({ seed: 12, version: 1 });
     const lines = linesOf(join(out, 'faults.jsonl')) as FaultLine[];

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
-import type { ClusterStatus } from '../../src/client/index.js';
+import { connect, type ClusterStatus } from '../../src/client/index.js';
 import { aWhile } from '../waiting.js';
 import {
   cleanUpAll,
@@ -62,15 +62,33 @@ describe('kvorum dev', () => {
     expect((await dev.command.result).code).toBe(0);
     await untilGone(pids);
 
-    const again = startCommand(['dev', '--data-dir', directory]);
+    // The same data opens with a round trip between the nodes, at the same addresses.
+    const again = startCommand(['dev', '--data-dir', directory, '--round-trip', '60ms']);
     const second = { command: again, endpoints: dev.endpoints };
     await untilReady(second);
     const { stdout } = await runCommand(['get', 'greeting', '--endpoints', dev.endpoints]);
     expect(stdout).toBe('hello');
+    const client = await connect({ endpoints: dev.endpoints.split(',') });
+    onCleanup(() => client.close());
+    await client.put('warm', 'up');
+    const startMs = performance.now();
+    await client.put('far', 'away');
+    expect(performance.now() - startMs).toBeGreaterThanOrEqual(60);
+    expect((await client.members.list()).map(({ address }) => address).join()).toBe(dev.endpoints);
     const secondPids = await nodePids(second);
     again.child.kill('SIGTERM');
     expect((await again.result).code).toBe(0);
     await untilGone(secondPids);
+  });
+
+  test.each([
+    [['dev', '--round-trip', '301ms'], 'from 0ms to 300ms'],
+    [['dev', '--round-trip', '80'], 'needs a unit'],
+    [['dev', '--round-trip', '80ms', '--nodes', '1'], 'more than one node'],
+    [['chaos', '--round-trip', '80ms', '--endpoints', '127.0.0.1:1'], 'cannot be used with --endpoints'],
+  ])('rejects %j', async (args, message) => {
+    const { code, stderr } = await runCommand(args, { environment: { KVORUM_DATA_DIR: temporaryDirectory() } });
+    expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining(message) });
   });
 
   test('leaves no process behind when it is killed with SIGKILL', async () => {

@@ -123,12 +123,13 @@ function renderOpenDataCommand(command: string | undefined): string {
 }
 
 /** Summarizes the run in a few sentences. */
-function summarizeRun({ plan, convergence }: ChaosEvidence, stats: ChaosStats): string {
+function summarizeRun({ plan, convergence, roundTripMs = 0 }: ChaosEvidence, stats: ChaosStats): string {
+  const distance = roundTripMs === 0 ? '' : ` A round trip between the nodes took at least ${roundTripMs} ms.`;
   const load =
     stats.loadSeconds === 0
       ? 'The load had not begun when the run ended.'
       : `${formatCount(stats.clients, 'client')} wrote, read and deleted a few shared keys on a ${plan.nodes}-node cluster for ${formatDuration(stats.loadSeconds * 1_000)} while faults were injected.`;
-  return `${load} ${describeConvergence(convergence)}`;
+  return `${load}${distance} ${describeConvergence(convergence)}`;
 }
 
 function describeConvergence(convergence: ChaosEvidence['convergence']): string {

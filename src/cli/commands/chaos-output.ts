@@ -35,6 +35,8 @@ export interface ChaosVerdictFile {
   readonly words: string;
   readonly seed: number;
   readonly nodes: number;
+  /** The round trip that was added between the nodes. */
+  readonly roundTripMs: number;
   readonly report: string;
   /** The command line that repeats the fault plan. */
   readonly repeatCommand: string;
@@ -133,6 +135,7 @@ export class ChaosOutput {
       words: verdict.summary,
       seed: this.plan.seed,
       nodes: this.plan.nodes,
+      roundTripMs: evidence.roundTripMs ?? 0,
       report,
       repeatCommand: evidence.repeatCommand,
       checks: verdict.checks,

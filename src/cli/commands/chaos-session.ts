@@ -146,7 +146,7 @@ class ChaosSession {
       ...(programs === undefined ? [] : [...programIds, sharedProgramDialerId]),
       ...(programs?.checkCommand === undefined ? [] : [checkProgramId]),
     ];
-    const links = new ProxiedLinks(nodes, dialers, plan.seed, programIds);
+    const links = new ProxiedLinks(nodes, dialers, plan.seed, programIds, settings.roundTripMs);
     await links.listen();
     const processes = isOwn ? this.createProcesses(links) : undefined;
     const tls = processes?.tls;
@@ -158,6 +158,7 @@ class ChaosSession {
       loadProcessIds,
       nodes,
       links,
+      roundTripMs: settings.roundTripMs,
       tls,
       clientCount: clients,
       keyCount: keys,

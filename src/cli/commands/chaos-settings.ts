@@ -28,6 +28,8 @@ export interface ChaosSettings {
   readonly nodes: number;
   /** The port of the first node. By default the nodes get free ports. */
   readonly port?: number | undefined;
+  /** The round trip between the nodes, which no fault shortens. Default: 0. */
+  readonly roundTripMs?: number | undefined;
   readonly clients: number;
   readonly keys: number;
   /** A running cluster. It excludes `tls`, `mirror` and `programs`. */
@@ -60,11 +62,13 @@ export function defaultFaultsFor(hasTls: boolean, programs: ProgramSettings | un
 export function formatRepeatCommand(settings: ChaosSettings): string {
   const { seed, seconds, faults, nodes, clients, keys, endpoints, tls = false, mirror, programs } = settings;
   const { command = [], appCommands = [], checkCommand, timeoutMs = defaultCommandTimeoutMs } = programs ?? {};
+  const { roundTripMs = 0 } = settings;
   const defaults = endpoints === undefined ? defaultFaultsFor(tls, programs) : clientSideFaults;
   return formatCommand([
     ...['kvorum', 'chaos', '--seed', String(seed)],
     ...(endpoints === undefined ? ['--nodes', String(nodes)] : ['--endpoints', endpoints.join()]),
     ...(settings.port === undefined ? [] : ['--port', String(settings.port)]),
+    ...(roundTripMs === 0 ? [] : ['--round-trip', `${roundTripMs}ms`]),
     ...['--seconds', String(seconds), '--clients', String(clients), '--keys', String(keys)],
     ...(faults.join() === defaults.join() ? [] : ['--faults', faults.join() || 'none']),
     ...(tls ? ['--tls'] : []),

@@ -20,6 +20,7 @@ import type { Verdict } from '../../chaos/verdict.js';
 import { checkProgramsExist } from './chaos-programs.js';
 import { runChaosSession } from './chaos-session.js';
 import { defaultCommandTimeoutMs, defaultFaultsFor, type ChaosSettings } from './chaos-settings.js';
+import { roundTripOption } from './round-trip-option.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { parseAddresses } from '../terminal/endpoints.js';
 import { integerParser, choiceListParser, aliasedOption, durationOption } from '../terminal/options.js';
@@ -28,6 +29,7 @@ import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 interface ChaosFlags {
   readonly nodes?: number;
   readonly port?: number;
+  readonly roundTrip?: number;
   readonly minutes?: number;
   readonly seconds?: number;
   readonly seed?: number;
@@ -65,6 +67,7 @@ export function addChaosCommand(program: Command): void {
   addProgramOptions(chaos)
     .addOption(new Option('--nodes <count>', 'number of nodes to start: 3 or 5 (default: 3)').argParser(parseNodes))
     .addOption(count('--port <number>', portHelp, 1, 65_535))
+    .addOption(roundTripOption())
     .addOption(
       new Option(
         '--minutes <count>',
@@ -202,6 +205,8 @@ function toSettings(command: readonly string[], flags: ChaosFlags): ChaosSetting
     throw new UsageError('--nodes applies to a cluster that chaos starts, so it cannot be used with --endpoints');
   if (endpoints !== undefined && flags.port !== undefined)
     throw new UsageError('--port applies to a cluster that chaos starts, so it cannot be used with --endpoints');
+  if (endpoints !== undefined && flags.roundTrip !== undefined)
+    throw new UsageError('--round-trip applies to a cluster that chaos starts, so it cannot be used with --endpoints');
   if (endpoints !== undefined && flags.tls === true)
     throw new UsageError(
       '--tls creates certificates for a cluster that chaos starts, so it cannot be used with --endpoints',
@@ -223,6 +228,7 @@ function toSettings(command: readonly string[], flags: ChaosFlags): ChaosSetting
     faults: dropUnsupportedFaults(chooseFaults(flags, programs)),
     nodes: flags.nodes ?? 3,
     port: flags.port,
+    roundTripMs: flags.roundTrip,
     endpoints,
     clients: flags.clients,
     keys: flags.keys,

@@ -23,10 +23,12 @@ import { defaultDevPort } from '../terminal/endpoints.js';
 import { integerParser } from '../terminal/options.js';
 import { colorize, printMessage, writeLine } from '../terminal/output.js';
 import { cliScriptPath, displayPath } from '../../local/paths.js';
+import { startPeerProxies, type PeerProxies } from '../../local/peer-proxies.js';
 import { onParentExit } from '../terminal/parent-exit.js';
 import { Progress } from '../terminal/progress.js';
 import { DevFaults } from './dev-faults.js';
 import { DevMonitor, formatSecondsSince, describeFaultTolerance } from './dev-monitor.js';
+import { roundTripOption } from './round-trip-option.js';
 import { assessHealth, statusLines } from './status.js';
 
 /** Offset of the ports that are suggested when one is in use. */
@@ -37,6 +39,7 @@ interface DevFlags {
   readonly dataDir: string;
   readonly port?: number;
   readonly tls?: boolean;
+  readonly roundTrip?: number;
   readonly stopWithParent?: boolean;
 }
 
@@ -60,9 +63,12 @@ export function addDevCommand(program: Command): void {
       '--tls',
       'use mutual TLS with generated certificates; a data directory that has certificates always uses them',
     )
+    .addOption(roundTripOption())
     .option('--stop-with-parent', 'also stop when the parent process exits, such as the shell of an npm script')
     .action(async (flags: DevFlags) => {
       const ports = choosePorts(flags);
+      if (ports.length === 1 && (flags.roundTrip ?? 0) > 0)
+        throw new UsageError('--round-trip delays the links between nodes, so it needs more than one node');
       await checkPortsFree(ports);
       makeDirectory('--data-dir', flags.dataDir);
       ignoreInGit(flags.dataDir, [
@@ -71,10 +77,21 @@ export function addDevCommand(program: Command): void {
         `/${controlFileName}`,
         ...ports.map((_port, at) => `/n${at + 1}/`),
       ]);
-      const session = new DevSession(flags.dataDir, ports, flags.tls === true || hasSavedCertificates(flags.dataDir));
-      if (flags.stopWithParent === true) onParentExit(() => session.stop());
-      process.exitCode = await session.run();
+      process.exitCode = await runSession(flags, ports);
     });
+}
+
+async function runSession(flags: DevFlags, ports: readonly number[]): Promise<number> {
+  const { dataDir, roundTrip: roundTripMs = 0 } = flags;
+  const hasTls = flags.tls === true || hasSavedCertificates(dataDir);
+  const proxies = roundTripMs === 0 ? undefined : await startPeerProxies(ports, () => ({ roundTripMs }));
+  try {
+    const session = new DevSession(dataDir, ports, hasTls, proxies && { roundTripMs, proxies });
+    if (flags.stopWithParent === true) onParentExit(() => session.stop());
+    return await session.run();
+  } finally {
+    proxies?.close();
+  }
 }
 
 /**
@@ -120,10 +137,17 @@ async function checkPortsFree(ports: readonly number[]): Promise<void> {
  */
 const duplicateSignalMs = 1_000;
 
+/** The round trip between the nodes, and the proxies that add it. */
+interface DevDistance {
+  readonly roundTripMs: number;
+  readonly proxies: PeerProxies;
+}
+
 /** One run of `dev`, from the first process to the last. */
 class DevSession {
   private readonly cluster: LocalCluster;
   private readonly faults: DevFaults;
+  private readonly roundTripMs: number | undefined;
   private localConsole: LocalConsole | undefined;
   private readonly startedAtMs = performance.now();
   private progress: Progress | undefined;
@@ -136,7 +160,8 @@ class DevSession {
   private requestStop: (code: number) => void = () => undefined;
   private readonly stopRequested: Promise<void>;
 
-  constructor(directory: string, ports: readonly number[], tls: boolean) {
+  constructor(directory: string, ports: readonly number[], tls: boolean, distance: DevDistance | undefined) {
+    this.roundTripMs = distance?.roundTripMs;
     this.stopRequested = new Promise((resolve) => {
       this.requestStop = (code) => {
         this.exitCode ??= code;
@@ -147,6 +172,7 @@ class DevSession {
       directory,
       ports,
       certificates: tls ? ensureLocalCertificates : undefined,
+      dialedAddress: distance?.proxies.addressSeenBy,
       onLine: (nodeId, line) => this.onLogLine(nodeId, line),
       onExit: (nodeId, exit) => this.onExit(nodeId, exit),
       onStart: (nodeId) => this.faults.onNodeStarted(nodeId),
@@ -228,6 +254,7 @@ class DevSession {
     const keys = 'keys: k kill the leader with SIGKILL, r restart stopped nodes, s status, q quit';
     return [
       `endpoints ${endpoints}`,
+      ...(this.roundTripMs === undefined ? [] : [`a round trip between the nodes takes ${this.roundTripMs} ms`]),
       `data in ${displayPath(this.cluster.directory)}`,
       `console ${this.cluster.tls === undefined ? `http://${this.cluster.endpoints[0]}/console/` : this.localConsole?.url()}`,
       '',

@@ -41,6 +41,8 @@ interface StartFlags extends BackupFlags, StartConfigFlags {
   readonly chaosProxies?: ReadonlyMap<string, string>;
   /** Set by `kvorum dev`: the origin at which it serves its fault controls. */
   readonly devOrigin?: string;
+  /** Set by `kvorum dev --round-trip`: the addresses at which the other nodes are dialed, like `chaosProxies`. */
+  readonly peerProxies?: ReadonlyMap<string, string>;
 }
 
 /**
@@ -108,6 +110,7 @@ export function addStartCommand(program: Command): void {
     .addOption(logLevelOption())
     .addOption(new Option('--chaos-dir, --chaos-folder <directory>').hideHelp())
     .addOption(new Option('--chaos-proxies <list>').argParser(parseProxies).hideHelp())
+    .addOption(new Option('--peer-proxies <list>').argParser(parseProxies).hideHelp())
     .addOption(new Option('--dev-origin <origin>').hideHelp())
     .action(runStart);
   addBackupFlags(command);
@@ -233,6 +236,7 @@ async function runStart(flags: StartFlags): Promise<void> {
       passphrase: process.env['KVORUM_KEY_PASSPHRASE'],
       ...(flags.chaosFolder === undefined ? {} : { chaosFolder: flags.chaosFolder }),
       clientProxies: flags.chaosProxies,
+      peerProxies: flags.peerProxies,
     });
   } catch (error) {
     if (!stopping.signal.aborted || !KvorumError.is(error, 'ABORTED')) throw error;

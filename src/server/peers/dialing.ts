@@ -33,9 +33,18 @@ export class PeerDialer {
   private readonly peers: DialedPeers;
   private readonly dialedAddressByPeer = new Map<NodeId, string>();
   private readonly removedPeers = new Set<NodeId>();
+  private readonly proxyByPeer: ReadonlyMap<NodeId, string> | undefined;
   private isStopped = false;
 
-  constructor(network: Pick<Network, 'dial' | 'stopDialing'>, timers: Timers, view: DialTargets, peers: DialedPeers) {
+  /** A peer in `proxyByPeer` is dialed at that address, which neither the log nor any client learns. */
+  constructor(
+    network: Pick<Network, 'dial' | 'stopDialing'>,
+    timers: Timers,
+    view: DialTargets,
+    peers: DialedPeers,
+    proxyByPeer?: ReadonlyMap<NodeId, string>,
+  ) {
+    this.proxyByPeer = proxyByPeer;
     this.network = network;
     this.timers = timers;
     this.view = view;
@@ -51,7 +60,7 @@ export class PeerDialer {
       if (this.dialedAddressByPeer.get(nodeId) === address) continue;
       if (this.dialedAddressByPeer.has(nodeId)) this.peers.closeOutboundLink(nodeId);
       this.dialedAddressByPeer.set(nodeId, address);
-      network.dial(nodeId, address);
+      network.dial(nodeId, this.proxyByPeer?.get(nodeId) ?? address);
     }
     for (const nodeId of this.dialedAddressByPeer.keys()) {
       if (others.has(nodeId) || this.removedPeers.has(nodeId)) continue;

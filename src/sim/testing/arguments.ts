@@ -4,6 +4,7 @@
 import type { KvorumError } from '../../base/errors.js';
 import { copyOptions, describeArgument, invalidArgumentError } from '../../client/arguments.js';
 import { membersMax } from '../../server/config/node-config.js';
+import { addedRoundTripMsMax } from '../../server/config/round-trips.js';
 import { timeoutMsMax } from '../../wire/limits.js';
 import { isNodeId, nodeIdRuleText } from '../../wire/node-id.js';
 import type { Machine } from '../world/machine/machine.js';
@@ -23,9 +24,10 @@ function checkInteger(value: unknown, name: string, min: number, max: number, fa
 export function checkClusterOptions(options: TestClusterOptions): {
   readonly nodes: number;
   readonly seed: number;
+  readonly roundTripMs: number;
   readonly isRealTime: boolean;
 } {
-  copyOptions(options, 'testCluster', ['nodes', 'seed', 'time']);
+  copyOptions(options, 'testCluster', ['nodes', 'seed', 'roundTripMs', 'time']);
   const { time = 'virtual' } = options;
   if (!['virtual', 'real'].includes(time)) {
     throw invalidArgumentError(`time must be 'virtual' or 'real', not ${describeArgument(time)}`);
@@ -34,6 +36,7 @@ export function checkClusterOptions(options: TestClusterOptions): {
     isRealTime: time === 'real',
     nodes: checkInteger(options.nodes, 'nodes', 1, membersMax, 3),
     seed: checkInteger(options.seed, 'seed', 0, seedMax, 1),
+    roundTripMs: checkInteger(options.roundTripMs, 'roundTripMs', 0, addedRoundTripMsMax, 0),
   };
 }
 

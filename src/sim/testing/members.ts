@@ -22,6 +22,7 @@ const changeTimeoutMs = 30_000;
 
 export class Membership {
   private readonly world: World;
+  private readonly roundTripMs: number;
   private readonly waitUntil: WaitUntil;
   private readonly removedMachines = new Set<Machine>();
   private operator: Operator | undefined;
@@ -29,9 +30,11 @@ export class Membership {
   /** The revision at which the last restore left the cluster. */
   private restoredRevision: number | undefined;
 
-  constructor(world: World, wait: WaitUntil) {
+  constructor(world: World, roundTripMs: number, wait: WaitUntil) {
     this.world = world;
+    this.roundTripMs = roundTripMs;
     this.waitUntil = wait;
+    for (const machine of world.machines) this.placeAtDistance(machine);
   }
 
   /** The machines whose nodes are members, or about to be. */
@@ -62,6 +65,7 @@ export class Membership {
     }
     const token = this.getOperator().createJoinToken(this.wallJumpMs);
     const machine = world.addMachine(faultFreeMachine(world.machines.length));
+    this.placeAtDistance(machine);
     machine.jumpWallClock(this.wallJumpMs);
     const endpoints = (): string[] => machines.map(({ address }) => address);
     const order = { name: machine.name, isLearner: false, replacedNodeId: replaced?.nodeId, endpoints };
@@ -104,6 +108,17 @@ export class Membership {
     await this.waitUntil(() => response !== undefined);
     if (response?.error !== undefined) throw response.error;
     await this.destroyAfterLeaderChange(machine);
+  }
+
+  /** Adds the round trip to the routes between this machine and all others. */
+  private placeAtDistance({ name }: Machine): void {
+    if (this.roundTripMs === 0) return;
+    const { network } = this.world;
+    const conditions = { ...network.conditions, latencyUsMin: (this.roundTripMs * 1_000) / 2 };
+    for (const other of this.machines.filter((machine) => machine.name !== name)) {
+      network.routeBetween(name, other.name).conditions = conditions;
+      network.routeBetween(other.name, name).conditions = conditions;
+    }
   }
 
   /** Waits for another node to lead, then destroys the machine. */

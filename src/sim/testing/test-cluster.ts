@@ -24,12 +24,14 @@ import { disposedError, PendingCalls, VirtualTime } from './time.js';
 import { firstClientOrdinal, World } from '../run/world.js';
 import { defineInspectFields } from '../../client/printable.js';
 
-/** How long `testCluster` waits for the bootstrap, which takes less than a tenth of this time. */
+/** How long `testCluster` waits for the bootstrap, which takes a fraction of this time. */
 const bootstrapTimeoutMs = 10_000;
 /** The polling interval for asynchronous conditions, in virtual milliseconds. */
 const pollMs = 10;
 /** How long `skip` simulates before and after its jump: enough for a few hundred consecutive calls. */
 const settleAroundSkipMs = 100;
+/** With a round trip between the nodes, this many are added. More would let short leases expire. */
+const settleAroundSkipRoundTrips = 5;
 /** How long a change waits for the nodes and clients to settle: longer than a client needs to replace a dead connection. */
 const settleTimeoutMs = 10_000;
 
@@ -86,6 +88,7 @@ export class TestCluster implements AsyncDisposable {
   readonly #time: VirtualTime;
   readonly #pendingCalls: PendingCalls;
   readonly #membership: Membership;
+  readonly #settleAroundSkipMs: number;
   readonly #clocks = new ApplicationClocks();
   /** The nodes' wall clocks minus the clients'. */
   #nodeWallOffsetMs = wallStartMs;
@@ -101,12 +104,21 @@ export class TestCluster implements AsyncDisposable {
   #isViolationReported = false;
 
   /** @internal Use `testCluster`. */
-  constructor({ seed, nodes }: { readonly seed: number; readonly nodes: number }) {
+  constructor({
+    seed,
+    nodes,
+    roundTripMs,
+  }: {
+    readonly seed: number;
+    readonly nodes: number;
+    readonly roundTripMs: number;
+  }) {
+    this.#settleAroundSkipMs = settleAroundSkipMs + settleAroundSkipRoundTrips * roundTripMs;
     this.seed = seed;
     this.#world = new World(faultFreePlan(seed, nodes), 'words');
     this.#time = new VirtualTime(this.#world, () => this.#takeViolationError());
     this.#pendingCalls = new PendingCalls();
-    this.#membership = new Membership(this.#world, (condition) => this.#waitFor(condition, {}));
+    this.#membership = new Membership(this.#world, roundTripMs, (condition) => this.#waitFor(condition, {}));
   }
 
   /** @internal Use the option `time`. */
@@ -343,7 +355,8 @@ export class TestCluster implements AsyncDisposable {
 
   /**
    * Moves `now`, the nodes' wall clocks and every `kv.clock` ahead by `ms` (at most ten years). The interval is not
-   * simulated. Another 100 ms are, both before and after it, so that work in progress and work that is due can finish.
+   * simulated. Another 100 ms and five times `roundTripMs` are, both before and after it, so that work in progress and
+   * work that is due can finish.
    *
    * Timers of `kv.clock` fire, and so do the kit's delays, schedules and time limits, including that of a handler that
    * is still running. Tokens expire. Leases do not age, so sessions, locks and keys with a `ttlMs` remain, as do
@@ -362,11 +375,11 @@ export class TestCluster implements AsyncDisposable {
     return this.#pendingCalls.track(async () => {
       this.#assertOpen();
       const jumpMs = Math.ceil(check.checkSkipMs(ms));
-      await this.#time.wait(this.#deadlineUs(settleAroundSkipMs));
+      await this.#time.wait(this.#deadlineUs(this.#settleAroundSkipMs));
       this.#recordAction(`skip ${jumpMs} ms`);
       this.#membership.jumpWallClocks(jumpMs);
       this.#clocks.skip(jumpMs);
-      await this.#time.wait(this.#deadlineUs(settleAroundSkipMs));
+      await this.#time.wait(this.#deadlineUs(this.#settleAroundSkipMs));
     });
   }
 

@@ -10,6 +10,11 @@ export interface TestClusterOptions {
   /** An integer 0 .. 2^32-1 that determines delays, election timeouts and ids. Default 1. */
   readonly seed?: number | undefined;
   /**
+   * The round trip between any two nodes in virtual milliseconds, an integer 0 .. 300. Clients stay close to every
+   * node. Default 0, which leaves the 0.2 ms of a local network.
+   */
+  readonly roundTripMs?: number | undefined;
+  /**
    * `'virtual'`, the default, runs as fast as possible while a call is pending, and is deterministic. Use `'real'` if
    * the code under test does real I/O: time then passes continuously, no faster than the real clock, and the wall
    * clocks start at `Date.now()`.

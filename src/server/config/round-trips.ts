@@ -1,0 +1,9 @@
+// How long a round trip between members may be for a given election timeout.
+
+import type { Millis } from '../../base/env.js';
+
+/**
+ * The longest round trip that `kvorum dev`, `kvorum chaos` and `testCluster` add. They use the default timeouts, which
+ * fit a little more than this.
+ */
+export const addedRoundTripMsMax: Millis = 300;
