@@ -64,11 +64,12 @@ install_programs() {
     npm install --silent --no-save --prefix "$programs/bun" "@oven/bun-linux-$(uname -m | sed 's/x86_64/x64/')@1"
 }
 
-# What only the release tier needs: other systems for the examples, and etcd's clients for Go and Python.
+# What only the release tier needs: other systems for the examples, etcd's clients for Go and Python, and rclone.
 install_release_programs() {
   install_programs &&
     apt_install rabbitmq-server:rabbitmq-server kcat:kcat pg_lsclusters:postgresql golang-go golang-etcd-server-dev \
-      python3-etcd3
+      python3-etcd3 &&
+    conda_install rclone rclone=1.73
 }
 
 # Tells the tests where the programs are that were installed outside PATH.
@@ -77,4 +78,5 @@ locate_programs() {
   POSTGRES_BIN=$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -1)
   export BUN_BIN POSTGRES_BIN CHROMIUM_BIN=${CHROMIUM_BIN:-$programs/chromium}
   export {KUBE_APISERVER,KUBE_CONTROLLER_MANAGER,KUBECTL,HELM}_BIN=$programs/kubernetes/bin
+  export RCLONE_BIN=$programs/rclone/bin
 }

@@ -12,6 +12,7 @@ FROM ${NODE_IMAGE}
 COPY --from=dependencies /opt/kvorum /opt/kvorum
 COPY bin /opt/kvorum/bin
 COPY dist /opt/kvorum/dist
+COPY deploy/offsite /opt/kvorum/deploy/offsite
 COPY LICENSE /opt/kvorum/
 RUN chmod -R a+rX /opt/kvorum \
   && chmod 755 /opt/kvorum/bin/kvorum.js \

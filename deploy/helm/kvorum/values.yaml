@@ -71,6 +71,41 @@ restore:
   # Change this to restore the same file into a release of the same name again.
   id: ''
 
+# A CronJob that uploads encrypted backups with rclone. See docs/operations/offsite.md.
+offsite:
+  enabled: false
+  # History must be retained for longer than the time between two runs. Unless you set settings.history.keepMs,
+  # the chart sets it to 75 minutes, which suits this schedule.
+  schedule: '0 * * * *'
+  # A job that takes longer fails.
+  deadlineSeconds: 3000
+  # The directory, as remote:path with a remote of rclone.conf.
+  remote: ''
+  # The number of this cluster's copies to keep there.
+  keep: 48
+  # The age public keys to encrypt to. Default: settings.backup.recipients.
+  recipients: []
+  # A secret with the key `rclone.conf`. It is mounted at /etc/kvorum/rclone, with any other keys that it has.
+  rcloneSecret: ''
+  # The image from which rclone and the public CAs are copied.
+  rcloneImage: rclone/rclone:1.73.3
+  # The secret with the job's user certificate. Default: <name>-client-tls.
+  tlsSecret: ''
+  # With access control but no certificate: a secret whose key `token` holds an access token.
+  tokenSecret: ''
+  # For stores that authenticate a pod by its service account.
+  serviceAccountName: ''
+  # Options of `kvorum backup save`, such as --rate-limit=20MB.
+  extraArgs: []
+  # Further variables, such as RCLONE_BWLIMIT. The job does not get the members' extraEnv.
+  extraEnv: []
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi
+    limits:
+      memory: 512Mi
+
 # Starts the cluster closed. The file is applied once, when the cluster is founded or restored.
 initialAccess:
   # A secret whose key `access.yaml` holds the users, roles and token hashes. With TLS, list the user of the client

@@ -7,7 +7,7 @@ import { blocksOf, readPage } from '../../e2e/doc-examples.js';
 import { startProgram } from '../../e2e/processes.js';
 import type { KubeApiserver } from '../kube-apiserver.js';
 import { describeWithProgram } from '../programs.js';
-import { chartPath, render, statefulSetOf } from './chart.js';
+import { chartPath, offsitePodOf, offsiteValues, render, statefulSetOf } from './chart.js';
 
 const withOptions = {
   replicas: 5,
@@ -26,6 +26,7 @@ const withOptions = {
   extraVolumes: [{ name: 'scratch', emptyDir: {} }],
   extraVolumeMounts: [{ name: 'scratch', mountPath: '/scratch' }],
   restore: { volume: 'scratch', file: 'a.backup.age', identitySecret: 'age' },
+  offsite: { ...offsiteValues, tokenSecret: 'token', extraArgs: ['--from=kvorum-1'] },
 };
 
 export function describeChartOnServer(server: () => KubeApiserver): void {
@@ -41,7 +42,7 @@ export function describeChartOnServer(server: () => KubeApiserver): void {
       test('passes a server-side dry run, and its pods meet the restricted security standard', async () => {
         const labels = { 'pod-security.kubernetes.io/enforce': 'restricted' };
         await server().request('POST', '/api/v1/namespaces', { metadata: { name: 'restricted', labels } });
-        for (const values of [{}, withOptions]) {
+        for (const values of [{ offsite: offsiteValues }, withOptions]) {
           const items = await render(helm, values);
           const list = JSON.stringify({ apiVersion: 'v1', kind: 'List', items });
           const output = await run(kubectl, ['create', '--dry-run=server', '--validate=strict', '-f', '-'], list);
@@ -51,8 +52,10 @@ export function describeChartOnServer(server: () => KubeApiserver): void {
           const volumes = [...spec.volumes, { name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
           const pod = { metadata: { name: 'kvorum-0' }, spec: { ...spec, volumes } };
           const path = '/api/v1/namespaces/restricted/pods?dryRun=All&fieldValidation=Strict';
-          const { status, body } = await server().request('POST', path, pod);
-          expect(status, JSON.stringify(body)).toBe(201);
+          for (const each of [pod, { metadata: { name: 'kvorum-offsite' }, spec: offsitePodOf(items) }]) {
+            const { status, body } = await server().request('POST', path, each);
+            expect(status, JSON.stringify(body)).toBe(201);
+          }
         }
       });
 

@@ -67,3 +67,17 @@ export async function render(helm: string, values: object = {}): Promise<Manifes
 export function statefulSetOf(manifests: readonly Manifest[]): StatefulSetSpec {
   return manifests.find(({ kind }) => kind === 'StatefulSet')?.spec as StatefulSetSpec;
 }
+
+/** The smallest valid value of `offsite`. */
+export const offsiteValues = {
+  enabled: true,
+  remote: 'offsite:b/shop',
+  recipients: ['age1abc'],
+  rcloneSecret: 'rclone',
+};
+
+/** The pod of the CronJob for off-site copies. */
+export function offsitePodOf(manifests: readonly Manifest[]): StatefulSetSpec['template']['spec'] {
+  const cronJob = manifests.find(({ kind }) => kind === 'CronJob')?.spec;
+  return (cronJob as { jobTemplate: { spec: Pick<StatefulSetSpec, 'template'> } }).jobTemplate.spec.template.spec;
+}

@@ -1,4 +1,4 @@
-// Checks the systemd unit with systemd-analyze, which needs no running systemd.
+// Checks the systemd units with systemd-analyze, which needs no running systemd.
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -35,5 +35,23 @@ describeWithProgram('systemd-analyze', 'the systemd unit', (program) => {
 
   test('does not restart a removed member', () => {
     expect(unit).toContain(`\nRestartPreventExitStatus=${exitCodes.removed}\n`);
+  });
+});
+
+describeWithProgram('systemd-analyze', 'the units for off-site copies', (program) => {
+  const [service = '', timer = ''] = ['service', 'timer'].map((kind) =>
+    join(root, `deploy/systemd/kvorum-offsite.${kind}`),
+  );
+
+  test('pass verify without a warning', async () => {
+    const { code, stderr } = await startProgram(program, ['verify', service, timer]).result;
+    expect(code, stderr).toBe(0);
+    expect(stderr).not.toContain('kvorum-offsite');
+  });
+
+  test('have an exposure level of at most 2 out of 10', async () => {
+    const args = ['security', '--offline=true', '--threshold=20', service];
+    const { code, stdout, stderr } = await startProgram(program, args).result;
+    expect(code, stdout + stderr).toBe(0);
   });
 });

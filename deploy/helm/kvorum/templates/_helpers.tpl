@@ -54,6 +54,13 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $file := deepCopy (.Values.settings | default dict) -}}
 {{- $_ := set $file "name" (include "kvorum.clusterName" .) -}}
 {{- $_ = set $file "members" $members -}}
+{{- /* Hourly backups cover every moment only if history is retained for longer than an hour. */ -}}
+{{- $backup := $file.backup | default dict -}}
+{{- $hasHourlyBackups := and $backup.directory (eq (int64 ($backup.intervalMs | default 3600000)) 3600000) -}}
+{{- $history := $file.history | default dict -}}
+{{- if and (or $hasHourlyBackups (.Values.offsite | default dict).enabled) (not (hasKey $history "keepMs")) -}}
+{{- $_ = set $file "history" (set $history "keepMs" 4500000) -}}
+{{- end -}}
 {{- if .Values.tls.enabled -}}
 {{- $tls := dict "folder" "/etc/kvorum/tls" "ca" "{id}/ca.crt" "cert" "{id}/tls.crt" "key" "{id}/tls.key" -}}
 {{- $_ = set $tls "denied" "/etc/kvorum/config/denied" -}}
