@@ -30,7 +30,7 @@ const ruleMutants: readonly Mutant[] = [
   mutant(
     ['TO3', 'an overdue handler does not count towards running'],
     ['limits.slow', 'an overdue handler counts as running until it returns'],
-    ['gate', 'runningMax - claimedCount - overdueCount', 'runningMax - claimedCount'],
+    ['claim-limiter', 'runningMax - claimedCount - overdueCount', 'runningMax - claimedCount'],
   ),
   mutant(
     ['TO4', 'a discard does not compare the journal that it has read'],

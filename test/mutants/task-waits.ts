@@ -92,13 +92,13 @@ export const taskWaitMutants: readonly Mutant[] = [
   mutant(
     ['WT15', 'a limited claim does not compare the gate'],
     'a claim fails if another worker has taken the last place since its count',
-    ['gate', '[limits, { key: layout.claimGateKey, modRevision: permit.claimGateKeyRevision }]', '[limits]'],
+    ['claim-limiter', '[limits, { key: layout.claimGateKey, modRevision: permit.claimGateKeyRevision }]', '[limits]'],
     'limits.slow',
   ),
   mutant(
     ['WT16', 'a claim does not compare the limits'],
     'a pause holds for a worker that has not heard of it, and outlasts new limits',
-    ['gate', 'return { compare: [limits], success: [] };', 'return { compare: [], success: [] };'],
+    ['claim-limiter', 'return { compare: [limits], success: [] };', 'return { compare: [], success: [] };'],
     'limits.slow',
   ),
 ];

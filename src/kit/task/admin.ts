@@ -23,7 +23,7 @@ import { prepareMessage, send } from './send.js';
 import { checkTime } from './settings.js';
 import { commitStateChange, type StateChangePlan, type TaskStore } from './state-change.js';
 import { readStatus } from './status.js';
-import { countBlocked, countStuck, type StuckCounts } from './trouble-counts.js';
+import { countBlocked, countStuck, type StuckCounts } from './stuck-and-blocked.js';
 import type {
   DeadLetterChanges,
   DeadLetterOptions,

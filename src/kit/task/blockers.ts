@@ -7,7 +7,7 @@ import { KeyHolders } from './key-holders.js';
 import { TaskKeys } from './layout.js';
 import { locateAdmittedTask, type ScanBudget, type TaskLocation, type TaskReader } from './locate.js';
 import { Mailbox } from './mailbox.js';
-import { readWorkers, type QueueWorker } from './members.js';
+import { readWorkers, type QueueWorker } from './queue-workers.js';
 import type { TaskRecord } from './records.js';
 import type { ChildTasks, TaskBlocker } from './types.js';
 

@@ -23,7 +23,7 @@ import { readCurrentHistory, buildHistoryWrites } from './history.js';
 import { Journal, type StepState } from './journal.js';
 import { buildHolderHint } from './key-holders.js';
 import { Mailbox } from './mailbox.js';
-import type { QueueWorkers } from './members.js';
+import type { QueueWorkers } from './queue-workers.js';
 import {
   planOrderingKeyRelease,
   releaseIfNoWaiters,

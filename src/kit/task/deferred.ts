@@ -2,8 +2,8 @@
 // again each time that they return to its lanes, so a newer worker claims them while they are delayed.
 
 import { needsOtherCodeVersion } from './first-run.js';
-import type { ClaimableTask } from './lanes.js';
-import type { QueueWorkers } from './members.js';
+import type { ClaimableTask } from './ready-partitions.js';
+import type { QueueWorkers } from './queue-workers.js';
 import { parseTaskRecord, parseQueueEntry } from './records.js';
 import type { QueueContext } from './settings.js';
 

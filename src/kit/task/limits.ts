@@ -1,5 +1,5 @@
 // Reads and changes the limits of a queue. They are stored in one key, so that all workers follow the same values.
-// `gate.ts` enforces them.
+// `claim-limiter.ts` enforces them.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum } from '../../client/index.js';
@@ -8,7 +8,7 @@ import { checkInteger, checkOptions } from '../common/arguments.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { parseRecord } from '../common/json-record.js';
 import type { TaskKeys } from './layout.js';
-import { readWorkers } from './members.js';
+import { readWorkers } from './queue-workers.js';
 import { readOverdueHandlers } from './overdue.js';
 import type { QueueLimits, QueueLimitStatus } from './types.js';
 

@@ -7,7 +7,7 @@ import { checkName, checkOptions } from '../common/arguments.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { fingerprint, newId, waitForStableIds } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
-import { longestKeepMs, readWorkers } from './members.js';
+import { longestKeepMs, readWorkers } from './queue-workers.js';
 import { buildMoveToDelayed, buildMoveToReady } from './moves.js';
 import { encodeStoredRecord, parseTaskRecord } from './records.js';
 import { checkTime, type QueueContext } from './settings.js';
