@@ -70,9 +70,9 @@ export const taskDeploymentMutants: readonly Mutant[] = [
     ['common/cluster-clock', 'isRight ? 0 : lowMs', '0'],
   ),
   mutant(
-    ['TD12', 'a busy key parks tasks that have left their lane'],
-    'a task that has left its lane is not parked with its busy key',
-    ['task/claimer', '[isQueued, ...followers.map((entry) => ({ key: entry.key, exists: true }))]', '[isQueued]'],
+    ['TD12', 'a busy key parks tasks that have left their partition'],
+    'a task that has left its partition does not join the waiters of its ordering key',
+    ['task/claimer', '[isQueued, ...queuedBehind.map((entry) => ({ key: entry.key, exists: true }))]', '[isQueued]'],
     'races.slow',
   ),
   mutant(

@@ -65,7 +65,7 @@ export const taskWaitMutants: readonly Mutant[] = [
   ),
   mutant(['WT10', 'a child wakes a parent that is already ready'], 'do not make a parent ready twice', [
     'child-report',
-    '{ key, value: ticket },',
+    '{ key, value: queueEntryJson },',
     '',
   ]),
   mutant(['WT11', 'a child that ends twice counts twice'], 'that die, are retried and end again count once', [
@@ -91,13 +91,13 @@ export const taskWaitMutants: readonly Mutant[] = [
   ),
   mutant(
     ['WT15', 'a limited claim does not compare the gate'],
-    'a claim fails if another worker has taken the last place since its count',
+    'a claim fails if another worker has taken the last slot since its count',
     ['claim-limiter', '[limits, { key: layout.claimGateKey, modRevision: permit.claimGateKeyRevision }]', '[limits]'],
     'limits.slow',
   ),
   mutant(
     ['WT16', 'a claim does not compare the limits'],
-    'a pause holds for a worker that has not heard of it, and outlasts new limits',
+    'a pause holds for a worker that has not seen it yet, and outlasts new limits',
     ['claim-limiter', 'return { compare: [limits], success: [] };', 'return { compare: [], success: [] };'],
     'limits.slow',
   ),

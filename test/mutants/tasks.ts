@@ -30,7 +30,7 @@ export const taskMutants: readonly Mutant[] = [
   ),
   mutant(
     'KT3',
-    'a claim does not compare that the entry is still in its lane',
+    'a claim does not compare that the entry is still in its partition',
     ['races', 'of an entry that another worker took does nothing (key undefined)'],
     ['claimer', 'compare: [isQueued], success: claim', 'compare: [], success: claim'],
   ),
@@ -97,7 +97,7 @@ export const taskMutants: readonly Mutant[] = [
   mutant(
     'KT14',
     'a due task is moved without a compare',
-    ['races', 'of a delayed task is not undone by a late move to its lane'],
+    ['races', 'of a delayed task is not undone by a late move to its partition'],
     ['scheduler', 'compare: [{ key, modRevision }], success', 'compare: [], success'],
   ),
   mutant(

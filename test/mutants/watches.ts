@@ -38,7 +38,7 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       {
         file: hub,
-        find: 'const revision = isLive ? this.syncedRevision : deliveredThrough(watcher.deliveryState);',
+        find: 'const revision = isSynced ? this.syncedRevision : deliveredThrough(watcher.deliveryState);',
         replace: 'const revision = this.syncedRevision;',
       },
     ],
@@ -48,7 +48,7 @@ export const watchMutants: readonly Mutant[] = [
     name: 'the position of all watchers advances only after delivery',
     test: { file: 'test/server/watch-hub.slow.test.ts', name: 'with small values' },
     edits: [
-      { file: hub, find: 'this.syncedRevision = found?.throughRevision ?? stateMachine.revision;', replace: '' },
+      { file: hub, find: 'this.syncedRevision = revisions?.throughRevision ?? stateMachine.revision;', replace: '' },
       {
         file: hub,
         find: 'this.unsyncAll(before);',
@@ -56,8 +56,8 @@ export const watchMutants: readonly Mutant[] = [
       },
       {
         file: hub,
-        find: 'this.deliverToSynced(found, before);',
-        replace: 'this.deliverToSynced(found, before); this.syncedRevision = found.throughRevision;',
+        find: 'this.deliverToSynced(revisions, before);',
+        replace: 'this.deliverToSynced(revisions, before); this.syncedRevision = revisions.throughRevision;',
       },
     ],
   },
@@ -89,7 +89,7 @@ export const watchMutants: readonly Mutant[] = [
       {
         file: fromHistory,
         find: 'if (!watcher.isBlocked && !skipped.has(watcher)) {',
-        replace: 'if (listeners.size > 0) {',
+        replace: 'if (recipients.size > 0) {',
       },
     ],
   },
@@ -111,7 +111,7 @@ export const watchMutants: readonly Mutant[] = [
   },
   {
     id: 'W8',
-    name: 'a watcher is live one revision too early',
+    name: 'a watcher is synced one revision too early',
     edits: [
       {
         file: fromHistory,

@@ -12,7 +12,7 @@ function write(world: WatchWorld, ...changes: [string, string][]): void {
   world.hub.onEntriesApplied();
 }
 
-test('a large change is encoded once for watchers of different ranges, live or from history', () => {
+test('a large change is encoded once for watchers of different ranges, whether they are synced or catching up', () => {
   const world = new WatchWorld(10_000_000);
   const live = [world.open({}), world.open({ ranges: [{ start: 'a', end: 'c' }] })];
   write(world, ['d', 'small'], ['a', large('1')]);

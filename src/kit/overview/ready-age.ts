@@ -20,8 +20,8 @@ const resolutionMs = 1_000;
 const halvingsMax = 5;
 
 export async function measureOldestReadyAge(kv: Kvorum, layout: TaskKeys, nowMs: number): Promise<MeasuredAge> {
-  const readHead = (_: unknown, lane: number): Promise<Entry[]> =>
-    kv.range({ prefix: layout.partitionPrefix(lane), limit: 1 }).all();
+  const readHead = (_: unknown, index: number): Promise<Entry[]> =>
+    kv.range({ prefix: layout.partitionPrefix(index), limit: 1 }).all();
   const heads = (await Promise.all(Array.from({ length: queuePartitionCount }, readHead))).flat();
   const stampOf = ({ keyText }: Entry): string => keyText.slice(-revisionStampDigits);
   const [oldest] = heads.sort((a, b) => (stampOf(a) < stampOf(b) ? -1 : 1));

@@ -204,14 +204,14 @@ export class TaskAdmin {
     return commitStateChange(this.#kv, layout, id, plan, ({ record }) => record.header.dueMs === dueMs);
   }
 
-  #retry(id: string, steps: RetryTaskOptions['steps'], applies: (place: TaskLocation) => boolean): Promise<boolean> {
+  #retry(id: string, steps: RetryTaskOptions['steps'], applies: (location: TaskLocation) => boolean): Promise<boolean> {
     const plan = ({ record, location }: LocatedTask): StateChangePlan | Promise<StateChangePlan> => {
       if (location === undefined || !applies(location)) return false;
       if (location.state === 'dead') return this.#planRetry(record, location, steps);
       if (location.state !== 'delayed') return true;
       // Without `declinedBy`, every worker replays its handler again.
-      const ticket = { ...location.queueEntry, declinedBy: undefined };
-      const success = [{ delete: location.key }, buildMoveToReady(this.#layout, ticket)];
+      const queueEntry = { ...location.queueEntry, declinedBy: undefined };
+      const success = [{ delete: location.key }, buildMoveToReady(this.#layout, queueEntry)];
       return { compare: [], success, isLast: true };
     };
     return commitStateChange(this.#kv, this.#layout, id, plan, ({ record }) => record.header.outcome !== 'discarded');
@@ -220,11 +220,11 @@ export class TaskAdmin {
   /** Plans the next round of a dead letter. */
   async #planRetry(
     record: LocatedTask['record'],
-    place: TaskLocation,
+    location: TaskLocation,
     steps: RetryTaskOptions['steps'],
   ): Promise<StateChangePlan> {
     const layout = this.#layout;
-    const { id, holdsKey, waitedAt, code } = place.queueEntry;
+    const { id, holdsKey, waitedAt, code } = location.queueEntry;
     const { hash, key, createdMs, decision, round = 0 } = record.header;
     const { envelope } = unwrapEnvelope(record);
     const history = readCurrentHistory(layout, id, record.header, envelope);
@@ -232,7 +232,7 @@ export class TaskAdmin {
     const repeatFrom = isKept ? await this.#findFirstStepToRepeat(id, history, steps) : undefined;
     const header = { hash, key, createdMs, round: decision === 'undo' ? round + 1 : round, repeatFrom };
     const success = [
-      { delete: place.key },
+      { delete: location.key },
       ...(history === undefined || isKept ? [] : [{ delete: { prefix: history } }]),
       { put: layout.recordPrefix + id, value: encodeStoredRecord(header, record.payload) },
       buildMoveToReady(layout, { id, key, holdsKey, waitedAt, code, isResumed: true }),
@@ -294,12 +294,12 @@ export class TaskAdmin {
   ): Promise<ListedTask[]> {
     const layout = this.#layout;
     const describe = async (entry: Entry): Promise<ListedTask[]> => {
-      const place = source === 'ended' ? undefined : await findLocation(this.#kv, layout, source, entry);
-      if (state !== (place === undefined ? entry.text() : place.isStuck ? 'stuck' : source)) return [];
-      const id = place?.queueEntry.id ?? parseTimedKey(layout.ended, entry.keyText).id;
+      const location = source === 'ended' ? undefined : await findLocation(this.#kv, layout, source, entry);
+      if (state !== (location === undefined ? entry.text() : location.isStuck ? 'stuck' : source)) return [];
+      const id = location?.queueEntry.id ?? parseTimedKey(layout.ended, entry.keyText).id;
       const record = await this.#kv.get(layout.recordPrefix + id);
       if (record === undefined) return [];
-      const found = { record: parseTaskRecord(record), location: place };
+      const found = { record: parseTaskRecord(record), location: location };
       return [{ key: entry.keyText, status: await readStatus(this.#kv, layout, id, found, blockers) }];
     };
     return (await Promise.all(page.map(describe))).flat();
@@ -307,7 +307,7 @@ export class TaskAdmin {
 }
 
 const isDead = ({ state }: TaskLocation): boolean => state === 'dead';
-const isDeadOrStuck = (place: TaskLocation): boolean => isDead(place) || place.isStuck;
+const isDeadOrStuck = (location: TaskLocation): boolean => isDead(location) || location.isStuck;
 
 function checkRetryStepsOption(steps: unknown): RetryTaskOptions['steps'] {
   if (steps === undefined || steps === 'keep' || steps === 'repeat') return steps;

@@ -142,8 +142,8 @@ export class BlockerFinder {
 
   #findHolder(layout: TaskKeys, key: string): Promise<string | undefined> {
     const holdsKey = async (id: string): Promise<boolean> => {
-      const ticket = (await this.#load(layout, id))?.location.queueEntry;
-      return ticket?.key === key && ticket.holdsKey === true;
+      const queueEntry = (await this.#load(layout, id))?.location.queueEntry;
+      return queueEntry?.key === key && queueEntry.holdsKey === true;
     };
     return this.#once(['holder', layout.prefix, key], () => this.#keyHolders.find(layout, key, holdsKey));
   }

@@ -11,7 +11,7 @@ import type { LocatedTask } from './locate.js';
 import { buildMoveToReady } from './moves.js';
 import {
   commitStateChange,
-  mustLeaveLaneFirst,
+  mustLeavePartitionFirst,
   planSetAside,
   planTaskEnd,
   type StateChangePlan,
@@ -132,7 +132,7 @@ async function cancelTask(
     if (location.state === 'dead') return false;
     if (hasNoJournal) {
       if (childGroups.length > 0) finish = () => cancelTask(kv, layout, id, true);
-      else if (!mustLeaveLaneFirst(layout, record, location))
+      else if (!mustLeavePartitionFirst(layout, record, location))
         return planTaskEnd(kv, layout, record, location, 'cancelled');
       if (location.state === 'delayed' && (await kv.get(request.put)) !== undefined) return true;
       const aside = await planSetAside(kv, layout, record, location, true);

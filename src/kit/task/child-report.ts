@@ -16,7 +16,7 @@ export interface ParentWakeRecord {
   /** Names the children that the parent waits for. */
   readonly idPrefix: string;
   readonly key: string;
-  /** The value of that key. */
+  /** The encoded queue entry under that key. The field's name is part of the stored format. */
   readonly ticket: string;
 }
 
@@ -69,14 +69,14 @@ export async function planReportToParent(
     throw error;
   });
   if (entry === undefined) return noParentReport;
-  const { idPrefix, key, ticket } = parseWakeRecord(entry);
+  const { idPrefix, key, ticket: queueEntryJson } = parseWakeRecord(entry);
   if (!childId.startsWith(idPrefix)) return noParentReport;
   const wake = {
     compare: [
       { key: mailbox.openChildrenKey, value: '1' },
-      { key, value: ticket },
+      { key, value: queueEntryJson },
     ],
-    success: [{ delete: key }, buildMoveToReady(layout, JSON.parse(ticket) as TaskQueueEntry)],
+    success: [{ delete: key }, buildMoveToReady(layout, JSON.parse(queueEntryJson) as TaskQueueEntry)],
   };
   return {
     compare: [{ key: mailbox.parentWakeKey, modRevision: entry.modRevision }],

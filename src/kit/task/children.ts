@@ -205,13 +205,13 @@ function suspendParent(
 ): Promise<boolean> {
   const { mailbox, queueEntry } = claim;
   const dueMs = queue.clusterClock.wallMs() + recheckIntervalMs;
-  const plan: ParentWakeRecord = {
+  const wakeRecord: ParentWakeRecord = {
     idPrefix: wait.children.idPrefix,
     key: timedKey(queue.layout.delayed, dueMs, queueEntry.id),
     ticket: encodeQueueEntry(claim.suspendedQueueEntry(wait)),
   };
   const compare = starts === undefined ? [{ key: mailbox.openChildrenKey, value: { '!=': '0' } }] : [];
-  const success = [...(starts ?? []), { put: mailbox.parentWakeKey, value: JSON.stringify(plan) }];
+  const success = [...(starts ?? []), { put: mailbox.parentWakeKey, value: JSON.stringify(wakeRecord) }];
   return claim.suspend({ stepIndex, wait, functions, dueMs, compare, success });
 }
 

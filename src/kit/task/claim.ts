@@ -111,7 +111,7 @@ interface ClaimWrite extends TaskTransition {
 }
 
 /**
- * Methods that take a `draft` return false if a key that the draft read has changed. All methods throw if the
+ * Methods that take a `draftCommit` return false if a key that the draft read has changed. All methods throw if the
  * claim is lost or they find a cancellation request, after setting `isLost` or `isCancelled`.
  */
 export class Claim {
@@ -211,7 +211,10 @@ export class Claim {
     return new Mailbox(this.#queue.layout, this.queueEntry.id, this.record.createdMs);
   }
 
-  /** The ticket under which `suspend` leaves the task. Having come this far, it is neither stuck nor a suspect. */
+  /**
+   * The queue entry with which `suspend` leaves the task. A task that has reached a wait is no longer stuck, and no
+   * longer suspected of crashing its workers.
+   */
   suspendedQueueEntry({ kind }: TaskWait): TaskQueueEntry {
     const awaitsChildren = kind === 'children' || undefined;
     return { ...this.#nextQueueEntry(false), worker: undefined, stuckAt: undefined, deaths: undefined, awaitsChildren };
@@ -360,8 +363,8 @@ export class Claim {
     this.record = record;
   }
 
-  succeed(result: Uint8Array, draft?: DetachedCommit): Promise<boolean> {
-    return this.#endTask('succeeded', { header: { ...this.record, error: undefined }, payload: result }, draft);
+  succeed(result: Uint8Array, draftCommit?: DetachedCommit): Promise<boolean> {
+    return this.#endTask('succeeded', { header: { ...this.record, error: undefined }, payload: result }, draftCommit);
   }
 
   async endCancelled(error: TaskFailure | undefined): Promise<void> {
@@ -382,11 +385,11 @@ export class Claim {
     if (isKept || previous !== undefined) this.#setInputEnvelope(isKept ? round : undefined);
     if (previous !== undefined) success.push({ delete: { prefix: previous } });
     const record = { header: { ...this.record, error, repeatFrom: undefined }, payload: this.#payload };
-    const ticket = { ...this.#nextQueueEntry(true), isResumed: undefined };
+    const queueEntry = { ...this.#nextQueueEntry(true), isResumed: undefined };
     success.push(
       ...this.#buildLeaveSteps(),
-      ...buildHolderHint(layout, ticket),
-      ...buildMoveToEnd(layout, ticket, record, 'dead', clusterClock.wallMs()),
+      ...buildHolderHint(layout, queueEntry),
+      ...buildMoveToEnd(layout, queueEntry, record, 'dead', clusterClock.wallMs()),
     );
     for (let isDone = false; !isDone;) {
       const report = await this.#planParentReport('dead', error, noPayload);
@@ -411,23 +414,23 @@ export class Claim {
   async decline(error: TaskFailure, isStuck: boolean): Promise<void> {
     const next = this.#nextQueueEntry(false);
     // A task that has not run gets the code of the worker that can run it.
-    const ticket = { ...next, code: this.#isFirstRun && !isStuck ? undefined : next.code };
+    const queueEntry = { ...next, code: this.#isFirstRun && !isStuck ? undefined : next.code };
     const { declinedBy, hasOtherEligibleWorker } = this.#workers.decline({
-      ...ticket,
+      ...queueEntry,
       declinedBy: this.queueEntry.declinedBy,
     });
-    const declined = { ...ticket, declinedBy, stuckAt: this.#stuckJournalIndex(isStuck) };
+    const declined = { ...queueEntry, declinedBy, stuckAt: this.#stuckJournalIndex(isStuck) };
     await this.#retryAfterError(declined, error, hasOtherEligibleWorker ? undefined : incompatibleTaskDelayMs);
     this.wasOnlyChecked = true;
   }
 
   /** Returns the task to the ready queue without counting the attempt. */
   async requeue(): Promise<void> {
-    await this.#commitWithKeyRelease([buildMoveToReady(this.#queue.layout, this.#nextQueueEntry(false))], false);
+    await this.#commitLeave([buildMoveToReady(this.#queue.layout, this.#nextQueueEntry(false))], false);
   }
 
   /** Records the error, and delays the task or, without `delayMs`, makes it ready. */
-  async #retryAfterError(ticket: TaskQueueEntry, error: TaskFailure, delayMs: number | undefined): Promise<void> {
+  async #retryAfterError(queueEntry: TaskQueueEntry, error: TaskFailure, delayMs: number | undefined): Promise<void> {
     const { layout, clusterClock } = this.#queue;
     const [header, payload] = [{ ...this.record, error }, this.#payload];
     const sinceMs = clusterClock.wallMs();
@@ -435,12 +438,17 @@ export class Claim {
     const steps =
       delayMs === undefined
         ? [
-            { put: layout.recordPrefix + ticket.id, value: encodeStoredRecord(header, payload) },
-            buildMoveToReady(layout, ticket),
+            { put: layout.recordPrefix + queueEntry.id, value: encodeStoredRecord(header, payload) },
+            buildMoveToReady(layout, queueEntry),
           ]
-        : buildMoveToDelayed(layout, ticket, { header: { ...header, relativeDelay }, payload }, relativeDelay.untilMs);
-    const hint = (ticket.stuckAt ?? ticket.declinedBy) === undefined ? [] : buildHolderHint(layout, ticket);
-    await this.#commitWithKeyRelease([...steps, ...hint], !this.isCancelled && this.record.decision === undefined);
+        : buildMoveToDelayed(
+            layout,
+            queueEntry,
+            { header: { ...header, relativeDelay }, payload },
+            relativeDelay.untilMs,
+          );
+    const hint = (queueEntry.stuckAt ?? queueEntry.declinedBy) === undefined ? [] : buildHolderHint(layout, queueEntry);
+    await this.#commitLeave([...steps, ...hint], !this.isCancelled && this.record.decision === undefined);
   }
 
   #stuckJournalIndex(isStuck: boolean): number | undefined {
@@ -483,7 +491,7 @@ export class Claim {
     return this.withRetries(() => planReportToParent(this.#queue.kv, parent, this.queueEntry.id, outcome));
   }
 
-  /** The steps that end the claim. A handler that has not returned keeps its place among the running ones. */
+  /** The steps that end the claim. A handler that has not returned still counts towards the `running` limit. */
   #buildLeaveSteps(): Step[] {
     const leave = { delete: this.#queue.layout.running + this.queueEntry.id };
     if (!this.hasRunningHandler()) return [leave];
@@ -498,7 +506,7 @@ export class Claim {
     return Array.from({ length: this.journal.length }, (_, at) => ({ delete: layout.journalEntryKey(id, at) }));
   }
 
-  async #commitWithKeyRelease(steps: readonly Step[], failsIfCancelled: boolean): Promise<void> {
+  async #commitLeave(steps: readonly Step[], failsIfCancelled: boolean): Promise<void> {
     const success = [...this.#buildLeaveSteps(), ...steps];
     await this.#commit({ compare: [], success, failsIfCancelled });
   }

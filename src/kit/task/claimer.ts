@@ -1,6 +1,6 @@
-// Chooses and claims as many ready tasks as a worker has capacity (free slots) to run. The queue of ready
-// tasks is split into partitions (lanes), which the workers divide among themselves to avoid races. That is
-// only a preference: the claim's transaction decides which worker gets a task.
+// Chooses and claims as many ready tasks as a worker has free slots. The ready queue is split into partitions,
+// which the workers divide among themselves to avoid races. That is only a preference: the claim's
+// transaction decides which worker gets a task.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Step, StepResult, TransactionOutcome } from '../../client/index.js';
@@ -17,11 +17,11 @@ import type { QueueContext } from './settings.js';
 import type { ExecutionSlots } from './slots.js';
 
 /**
- * How long a worker's own lanes must be empty before it takes tasks from other lanes. The owners of those
- * lanes usually claim the tasks sooner.
+ * How long a worker's own partitions must be empty before it takes tasks from the others. The owners of those
+ * partitions usually claim the tasks sooner.
  */
 const workStealingDelayMs = 50;
-/** How often a busy worker considers all lanes, so that those of a stalled worker do not starve. */
+/** How often a busy worker considers all partitions, so that those of a stalled worker do not starve. */
 const allPartitionsScanIntervalMs = 1_000;
 /** The most claim transactions that a worker sends at once. */
 const concurrentClaimsMax = 8;
@@ -56,8 +56,8 @@ export class Claimer {
 
   constructor(host: ClaimerHost) {
     this.#host = host;
-    this.readyPartitions = new ReadyQueuePartitions(host.queue, host.reportError, (ticket) =>
-      host.workers.acceptsQueueEntry(ticket),
+    this.readyPartitions = new ReadyQueuePartitions(host.queue, host.reportError, (queueEntry) =>
+      host.workers.acceptsQueueEntry(queueEntry),
     );
     this.deferredTasks = new DeferredTasks(host.queue, host.workers);
   }
@@ -66,7 +66,7 @@ export class Claimer {
     const [rank, workers] = this.#host.workers.rank;
     this.#haveWorkersChanged = true;
     const workerCount = Math.min(workers, allPartitionIndexes.length);
-    this.#ownPartitionIndexes = allPartitionIndexes.filter((lane) => lane % workerCount === rank % workerCount);
+    this.#ownPartitionIndexes = allPartitionIndexes.filter((index) => index % workerCount === rank % workerCount);
   }
 
   recordCancellation(id: string, revision: number): void {
@@ -110,32 +110,32 @@ export class Claimer {
 
   async #claimReady(nowMs: number, permit?: ClaimPermit): Promise<number | undefined> {
     const { slots } = this.#host;
-    let lanes = this.#ownPartitionIndexes;
-    if (this.readyPartitions.mayHaveWork(lanes)) {
+    let partitionIndexes = this.#ownPartitionIndexes;
+    if (this.readyPartitions.mayHaveWork(partitionIndexes)) {
       this.#idleSinceMs = undefined;
       if (nowMs >= this.#nextScanAtMs)
-        [lanes, this.#nextScanAtMs] = [allPartitionIndexes, nowMs + allPartitionsScanIntervalMs];
+        [partitionIndexes, this.#nextScanAtMs] = [allPartitionIndexes, nowMs + allPartitionsScanIntervalMs];
     } else if (this.readyPartitions.mayHaveWork(allPartitionIndexes)) {
       const waitMs = (this.#idleSinceMs ??= nowMs) + workStealingDelayMs - nowMs;
       if (waitMs > 0) return waitMs;
-      lanes = allPartitionIndexes;
+      partitionIndexes = allPartitionIndexes;
     } else {
       this.#idleSinceMs = undefined;
       return undefined;
     }
-    await this.readyPartitions.refill(lanes);
+    await this.readyPartitions.refill(partitionIndexes);
     const countMax = Math.min(
       slots.freeSlotCount,
       concurrentClaimsMax * this.#tasksPerClaimMax,
       permit?.taskCount ?? Infinity,
     );
-    const batch = this.readyPartitions.peek(lanes, countMax);
+    const batch = this.readyPartitions.peek(partitionIndexes, countMax);
     const [first] = batch;
     if (first === undefined) return 0;
-    // The owners of other lanes may be unable to run these tasks, so keep serving those lanes too.
+    // The owners of other partitions may be unable to run these tasks, so keep serving those partitions too.
     const isSelective = ({ queueEntry }: ClaimableTask): boolean =>
       queueEntry.declinedBy !== undefined || (queueEntry.code ?? 1) > this.#host.workers.lowestCodeVersion;
-    if (lanes === allPartitionIndexes && batch.some(isSelective)) this.#nextScanAtMs = 0;
+    if (partitionIndexes === allPartitionIndexes && batch.some(isSelective)) this.#nextScanAtMs = 0;
     const suspectAt = batch.findIndex(({ queueEntry }) => this.#mustRunAlone(queueEntry));
     if (suspectAt === 0 && slots.activeExecutions.size > 0) {
       this.readyPartitions.rereadPartition(first);
@@ -175,11 +175,11 @@ export class Claimer {
     const { queue, limiter, workers, fail } = this.#host;
     const registration = queue.layout.workers + workers.ownId;
     const limits = limiter.buildClaimTransition(permit, batch.length);
-    const followers = batch.map((entry) => this.readyPartitions.tasksQueuedBehind(entry));
+    const queuedBehind = batch.map((entry) => this.readyPartitions.tasksQueuedBehind(entry));
     try {
       const { succeeded, results, revision } = await queue.kv.txn({
         compare: [{ key: registration, exists: true }, ...limits.compare],
-        success: [...batch.map((entry, at) => this.#buildClaimStep(entry, followers[at] ?? [])), ...limits.success],
+        success: [...batch.map((entry, at) => this.#buildClaimStep(entry, queuedBehind[at] ?? [])), ...limits.success],
         failure: [{ get: registration }],
       });
       if (!succeeded) {
@@ -189,9 +189,9 @@ export class Claimer {
       }
       this.#tasksPerClaimMax = Math.min(tasksPerTransactionMax, this.#tasksPerClaimMax + 1);
       const lost = batch.filter((entry, at) => {
-        const [outcome, behind = []] = [results[at]?.transaction, followers[at]];
+        const [outcome, behind = []] = [results[at]?.transaction, queuedBehind[at]];
         const hasMoved = outcome?.succeeded === true || wasQueuedBehindOrderingKey(outcome);
-        // If a follower had left, the entry itself may still be in its lane.
+        // If one of the tasks behind it had left, the entry itself may still be in its partition.
         if (hasMoved || behind.length === 0) for (const gone of [entry, ...behind]) this.readyPartitions.remove(gone);
         if (outcome?.succeeded !== true) return !hasMoved;
         const claimed = this.#toClaimedTask(entry.queueEntry, outcome.results, revision);
@@ -222,11 +222,11 @@ export class Claimer {
   }
 
   /**
-   * Builds the step that claims a task if it is still in its lane. If another task holds its ordering key,
+   * Builds the step that claims a task if it is still in its partition. If another task holds its ordering key,
    * the step parks the task instead: it moves it to the wait queue of that key. Either way it parks the
-   * `followers`, so that a long run of one key leaves its lane in a few round trips.
+   * tasks in `queuedBehind`, so that a long run of one key leaves its partition in a few round trips.
    */
-  #buildClaimStep({ key, queueEntry }: ClaimableTask, followers: readonly ClaimableTask[]): Step {
+  #buildClaimStep({ key, queueEntry }: ClaimableTask, queuedBehind: readonly ClaimableTask[]): Step {
     const { queue, workers } = this.#host;
     const { layout } = queue;
     const isQueued = { key, exists: true };
@@ -251,34 +251,36 @@ export class Claimer {
         { delete: entry.key },
         { putStamped: waiters, value: encodeQueueEntry(entry.queueEntry) },
       ]);
-    const count = followers.length + 1;
-    const areQueued = [isQueued, ...followers.map((entry) => ({ key: entry.key, exists: true }))];
-    const park = [...toWaiters([{ key, queueEntry }, ...followers]), { increment: counter, by: count }];
+    const count = queuedBehind.length + 1;
+    const areQueued = [isQueued, ...queuedBehind.map((entry) => ({ key: entry.key, exists: true }))];
+    const park = [...toWaiters([{ key, queueEntry }, ...queuedBehind]), { increment: counter, by: count }];
     return {
       transaction: {
         compare: [...areQueued, { key: counter, exists: false }],
-        success: [...claim, ...toWaiters(followers), { put: counter, value: `${count}` }],
+        success: [...claim, ...toWaiters(queuedBehind), { put: counter, value: `${count}` }],
         failure: [{ transaction: { compare: areQueued, success: park } }],
       },
     };
   }
 
   #toClaimedTask(
-    ticket: TaskQueueEntry,
+    queueEntry: TaskQueueEntry,
     [stored, cancel]: readonly StepResult[],
     revision: number,
   ): Omit<ClaimedTask, 'countedAtMs' | 'isRunningLimited'> {
     const { codeVersion, layout } = this.#host.queue;
     const claimed = {
-      queueEntry: toClaimedQueueEntry(ticket, codeVersion),
+      queueEntry: toClaimedQueueEntry(queueEntry, codeVersion),
       revision,
       isCancelled: cancel?.entry !== undefined,
     };
     try {
-      const record = parseTaskRecord(stored?.entry ?? { keyText: layout.recordPrefix + ticket.id, value: noPayload });
-      return { ...claimed, record, isFirstRun: hasNeverRun(ticket, record.header) };
+      const record = parseTaskRecord(
+        stored?.entry ?? { keyText: layout.recordPrefix + queueEntry.id, value: noPayload },
+      );
+      return { ...claimed, record, isFirstRun: hasNeverRun(queueEntry, record.header) };
     } catch (corruptionError) {
-      const header = { hash: '', key: ticket.key, createdMs: 0 };
+      const header = { hash: '', key: queueEntry.key, createdMs: 0 };
       return { ...claimed, record: { header, payload: noPayload }, isFirstRun: false, corruptionError };
     }
   }
@@ -301,12 +303,12 @@ function splitClaims(entries: readonly ClaimableTask[], countMax: number): Claim
 }
 
 /** The attempt is counted at the claim, so that a task that kills its process runs out of attempts too. */
-function toClaimedQueueEntry(ticket: TaskQueueEntry, ownCodeVersion: number): ClaimedTask['queueEntry'] {
+function toClaimedQueueEntry(queueEntry: TaskQueueEntry, ownCodeVersion: number): ClaimedTask['queueEntry'] {
   return {
-    ...ticket,
-    attempt: (ticket.attempt ?? 0) + 1,
-    holdsKey: ticket.key === undefined ? undefined : true,
-    code: isUnclaimed(ticket) ? ownCodeVersion : ticket.code,
+    ...queueEntry,
+    attempt: (queueEntry.attempt ?? 0) + 1,
+    holdsKey: queueEntry.key === undefined ? undefined : true,
+    code: isUnclaimed(queueEntry) ? ownCodeVersion : queueEntry.code,
   };
 }
 

@@ -27,10 +27,10 @@ export async function readDeadLetters(
   const tasks: TaskStatus[] = [];
   for (let at = 0; at < page.length; at += concurrentRequestsMax) {
     const described = page.slice(at, at + concurrentRequestsMax).map(async (entry) => {
-      const place = await findLocation(kv, layout, 'dead', entry);
-      const stored = await kv.get(layout.recordPrefix + place.queueEntry.id);
+      const location = await findLocation(kv, layout, 'dead', entry);
+      const stored = await kv.get(layout.recordPrefix + location.queueEntry.id);
       const record = stored && parseTaskRecord(stored);
-      return record?.header.outcome === 'dead' ? [buildStatus(place.queueEntry.id, record, place)] : [];
+      return record?.header.outcome === 'dead' ? [buildStatus(location.queueEntry.id, record, location)] : [];
     });
     tasks.push(...(await Promise.all(described)).flat());
   }

@@ -1,5 +1,5 @@
 // Finds the tasks that a worker of 0.2.0 has delayed because it cannot run them. Such a worker would claim them
-// again each time that they return to its lanes, so a newer worker claims them while they are delayed.
+// again each time that they return to its partitions, so a newer worker claims them while they are delayed.
 
 import { needsOtherCodeVersion } from './first-run.js';
 import type { ClaimableTask } from './ready-partitions.js';
@@ -16,9 +16,9 @@ export class DeferredTasks {
   readonly #workers: QueueWorkers;
   readonly #deferredKeys = new Set<string>();
 
-  constructor(queue: QueueContext, members: QueueWorkers) {
+  constructor(queue: QueueContext, workers: QueueWorkers) {
     this.#queue = queue;
-    this.#workers = members;
+    this.#workers = workers;
   }
 
   get isEmpty(): boolean {

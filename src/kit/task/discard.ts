@@ -13,7 +13,7 @@ import type { LocatedTask, TaskLocation } from './locate.js';
 import type { TaskRecord } from './records.js';
 import {
   commitStateChange,
-  mustLeaveLaneFirst,
+  mustLeavePartitionFirst,
   planSetAside,
   planTaskEnd,
   type PlannedChange,
@@ -29,7 +29,7 @@ export function discardTask(
   kv: TaskStore,
   layout: TaskKeys,
   id: string,
-  applies: (place: TaskLocation) => boolean,
+  applies: (location: TaskLocation) => boolean,
   isForced = false,
 ): Promise<boolean> {
   const plan = (found: LocatedTask): StateChangePlan | Promise<StateChangePlan> =>
@@ -77,19 +77,20 @@ async function planDiscard(
   kv: TaskStore,
   layout: TaskKeys,
   found: LocatedTask,
-  place: TaskLocation,
+  location: TaskLocation,
   isForced: boolean,
 ): Promise<PlannedChange> {
   const { record } = found;
-  const { id } = place.queueEntry;
+  const { id } = location.queueEntry;
   // A running saga could write its journal faster than this call reads it, so it loses its claim first.
-  const isRunningSaga = place.state === 'running' && (await kv.get(layout.journalEntryKey(id, 0))) !== undefined;
-  if (isRunningSaga || mustLeaveLaneFirst(layout, record, place)) return planSetAside(kv, layout, record, place);
+  const isRunningSaga = location.state === 'running' && (await kv.get(layout.journalEntryKey(id, 0))) !== undefined;
+  if (isRunningSaga || mustLeavePartitionFirst(layout, record, location))
+    return planSetAside(kv, layout, record, location);
   // A dead letter has been undone already.
-  const saga = place.state === 'dead' ? undefined : await readJournal(kv, layout, id, found);
+  const saga = location.state === 'dead' ? undefined : await readJournal(kv, layout, id, found);
   const skipped = saga && listSkippedSteps(layout.prefix + id, record.header, saga.journal);
   const header = { ...record.header, skipped, undoCause: saga?.undoCause };
-  const end = await planTaskEnd(kv, layout, { ...record, header }, place, 'discarded');
+  const end = await planTaskEnd(kv, layout, { ...record, header }, location, 'discarded');
   if (saga === undefined && !isForced) return end;
   const childGroups = saga?.journal.childGroups ?? (await readChildGroups(kv, layout, id, found));
   const success = [...end.success, { delete: { prefix: layout.journalPrefix(id) } }];

@@ -50,10 +50,10 @@ export class TaskExecution {
   #isDraining = false;
   #isStopping = false;
 
-  constructor(host: ExecutionHost, claim: Claim, calls: UserCallCounter) {
+  constructor(host: ExecutionHost, claim: Claim, callCounter: UserCallCounter) {
     this.claim = claim;
     this.#host = host;
-    this.#callCounter = calls;
+    this.#callCounter = callCounter;
     this.#id = host.queue.layout.prefix + claim.queueEntry.id;
   }
 
@@ -165,7 +165,7 @@ export class TaskExecution {
     }
   }
 
-  /** `isContinued`: steps were recorded before this claim, perhaps by a release with another `outputFormat` schema. */
+  /** `isContinued`: steps were recorded before this claim, perhaps by a release with another `output` schema. */
   #encodeResult(value: unknown, isContinued: boolean): Uint8Array {
     const { outputFormat } = this.#host.queue;
     return rethrowAsFatal(() => {
@@ -181,9 +181,9 @@ export class TaskExecution {
 
   #createSteps(run: HandlerRun): StepRunner {
     const beforeStep = (): void => this.#throwIfStopping();
-    const report = (error: unknown): void => void this.#reportFailure(error);
+    const reportError = (error: unknown): void => void this.#reportFailure(error);
     return new StepRunner(
-      { queue: this.#host.queue, claim: this.claim, taskId: this.#id, beforeStep, reportError: report },
+      { queue: this.#host.queue, claim: this.claim, taskId: this.#id, beforeStep, reportError },
       run,
     );
   }

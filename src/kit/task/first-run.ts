@@ -1,5 +1,5 @@
-// Determines whether a task has run, and whether it only waits for other code. Both must also hold for the tickets and
-// records that workers of 0.2.0 write. This file has no Node imports.
+// Determines whether a task has run, and whether it only waits for other code. Both must also hold for the queue
+// entries and records that workers of 0.2.0 write. This file has no Node imports.
 
 import type { TaskRecord, TaskQueueEntry } from './records.js';
 
@@ -10,15 +10,15 @@ import type { TaskRecord, TaskQueueEntry } from './records.js';
 export const newerInputMessage =
   'the input has a newer version or type than this worker knows; it waits for a newer worker';
 
-/** Whether no worker has claimed the task, as far as its ticket shows. */
+/** Whether no worker has claimed the task, as far as its queue entry shows. */
 export function isUnclaimed({ attempt = 0, isResumed }: TaskQueueEntry): boolean {
   return attempt === 0 && isResumed !== true;
 }
 
 /** Whether no handler has been called for the task. */
-export function hasNeverRun(ticket: TaskQueueEntry, { error }: TaskRecord): boolean {
-  if (isUnclaimed(ticket)) return true;
-  return ticket.code === undefined && ticket.attempt === 0 && error?.message === newerInputMessage;
+export function hasNeverRun(queueEntry: TaskQueueEntry, { error }: TaskRecord): boolean {
+  if (isUnclaimed(queueEntry)) return true;
+  return queueEntry.code === undefined && queueEntry.attempt === 0 && error?.message === newerInputMessage;
 }
 
 /** Whether the task's last worker could not run it. */

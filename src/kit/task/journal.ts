@@ -34,7 +34,7 @@ export function firstFinishedStepAfterUndone(history: readonly Pick<HistoryEntry
 export class Journal<Result = Uint8Array> {
   /** The number of entries in the journal. */
   length = 0;
-  /** The ticket's `attempt` from which the attempts of the current step count. */
+  /** The queue entry's `attempt` from which the attempts of the current step count. */
   firstAttempt = 1;
   /** The payload of the decision. */
   decisionPayload: Result | undefined;

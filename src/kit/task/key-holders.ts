@@ -46,8 +46,8 @@ export class KeyHolders {
   async #scan(prefix: string): Promise<Map<string, string>> {
     const idsByKey = new Map<string, string>();
     for await (const { value } of scanWithinBudget(this.#kv, { prefix, limit: scannedKeysMax }, this.#scanBudget)) {
-      const ticket = tryParseRecord<TaskQueueEntry>(value, { id: 'string' });
-      if (ticket?.holdsKey === true && ticket.key !== undefined) idsByKey.set(ticket.key, ticket.id);
+      const queueEntry = tryParseRecord<TaskQueueEntry>(value, { id: 'string' });
+      if (queueEntry?.holdsKey === true && queueEntry.key !== undefined) idsByKey.set(queueEntry.key, queueEntry.id);
     }
     return idsByKey;
   }

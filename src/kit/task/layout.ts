@@ -1,7 +1,7 @@
 // The keys of a task queue below its prefix. This file has no Node imports, so a browser can use it.
 //
 //   t/<id>               the record: input, and later the decision, result or error
-//   q/<lane>/<stamp>     ready
+//   q/<n>/<stamp>        ready, in partition n
 //   at/<time><id>        delayed, or suspended in a step that waits
 //   kw/<key>\0<stamp>    waiting for its ordering key
 //   run/<id>             claimed
@@ -129,7 +129,7 @@ export class TaskKeys {
   }
 
   /**
-   * The ready queue is split into partitions (lanes). All tasks with one ordering key share a lane, which
+   * The ready queue is split into partitions. All tasks with one ordering key share a partition, which
    * keeps them in order.
    */
   partitionPrefixFor({ id, key }: { readonly id: string; readonly key?: string | undefined }): string {

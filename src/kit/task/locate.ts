@@ -124,14 +124,14 @@ function spansToSearch(
   key: string | undefined,
   revision: number,
 ): [TaskLocation['state'], string, string][] {
-  const lane = layout.partitionPrefixFor({ id, key });
-  const [written, later] = [lane + firstStampOfRevision(revision), lane + firstStampOfRevision(revision + 1)];
+  const partition = layout.partitionPrefixFor({ id, key });
+  const [written, later] = [partition + firstStampOfRevision(revision), partition + firstStampOfRevision(revision + 1)];
   const waiters = key === undefined ? [] : [layout.orderingKeyWaitersPrefix(key)];
   return [
     ['ready', written, later],
     ...waiters.map((start): [TaskLocation['state'], string, string] => ['waiting', start, prefixRangeEnd(start)]),
-    ['ready', later, prefixRangeEnd(lane)],
-    ['ready', lane, written],
+    ['ready', later, prefixRangeEnd(partition)],
+    ['ready', partition, written],
   ];
 }
 
@@ -147,15 +147,19 @@ export async function findLocation(
   return { state, key: entry.keyText, modRevision: entry.modRevision, queueEntry, isStuck };
 }
 
-export function buildStatus(id: string, stored: StoredRecord<TaskRecord>, place: TaskLocation | undefined): TaskStatus {
+export function buildStatus(
+  id: string,
+  stored: StoredRecord<TaskRecord>,
+  location: TaskLocation | undefined,
+): TaskStatus {
   const record = stored.header;
   const { key, createdMs, endedMs, decision, error, undoCause, skipped } = record;
   const optional = {
     key,
-    dueMs: place?.state === 'delayed' ? record.dueMs : undefined,
-    waitingFor: place?.state === 'delayed' ? record.waitingFor : undefined,
+    dueMs: location?.state === 'delayed' ? record.dueMs : undefined,
+    waitingFor: location?.state === 'delayed' ? record.waitingFor : undefined,
     endedMs,
-    worker: place?.queueEntry.worker,
+    worker: location?.queueEntry.worker,
     decision,
     error: error && summarizeError(error),
     failedStep: error?.step,
@@ -164,17 +168,19 @@ export function buildStatus(id: string, stored: StoredRecord<TaskRecord>, place:
       ...(undoCause.step !== undefined && { step: undoCause.step }),
     },
     skipped,
-    code: place && taskCodeVersion(stored, place.queueEntry),
+    code: location && taskCodeVersion(stored, location.queueEntry),
   };
   return {
     id,
-    state: place?.isStuck === true ? 'stuck' : (place?.state ?? record.outcome ?? 'ready'),
-    attempts: place?.queueEntry.attempt ?? record.attempts ?? 0,
+    state: location?.isStuck === true ? 'stuck' : (location?.state ?? record.outcome ?? 'ready'),
+    attempts: location?.queueEntry.attempt ?? record.attempts ?? 0,
     createdMs,
     ...Object.fromEntries(Object.entries(optional).filter(([, value]) => value !== undefined)),
   };
 }
 
-function taskCodeVersion(record: StoredRecord<TaskRecord>, ticket: TaskQueueEntry): number | undefined {
-  return unwrapEnvelope(record).envelope?.code ?? ticket.code ?? (hasNeverRun(ticket, record.header) ? undefined : 1);
+function taskCodeVersion(record: StoredRecord<TaskRecord>, queueEntry: TaskQueueEntry): number | undefined {
+  return (
+    unwrapEnvelope(record).envelope?.code ?? queueEntry.code ?? (hasNeverRun(queueEntry, record.header) ? undefined : 1)
+  );
 }

@@ -7,7 +7,7 @@
 //   r/<stamp>            an excerpt of a message that a schema rejected
 //   i/<message id>       the id of a message that was stored and not rejected
 //   c/open               how many children of the current step have no outcome
-//   c/wake               the parent's key in at/, and its ticket
+//   c/wake               the parent's key in at/, and its queue entry
 //   c/o/<child id>       the outcome of a child
 
 import type { Entry, Kvorum, Step } from '../../client/index.js';

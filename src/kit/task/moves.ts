@@ -24,22 +24,25 @@ export interface TaskTransition {
   readonly success: readonly Step[];
 }
 
-export function buildMoveToReady(layout: TaskKeys, ticket: TaskQueueEntry): PutStampedStep {
-  return { putStamped: layout.partitionPrefixFor(ticket), value: encodeQueueEntry({ ...ticket, worker: undefined }) };
+export function buildMoveToReady(layout: TaskKeys, queueEntry: TaskQueueEntry): PutStampedStep {
+  return {
+    putStamped: layout.partitionPrefixFor(queueEntry),
+    value: encodeQueueEntry({ ...queueEntry, worker: undefined }),
+  };
 }
 
 /** The record keeps `dueMs`, so that the key of a delayed task can be found from its id. */
 export function buildMoveToDelayed(
   layout: TaskKeys,
-  ticket: TaskQueueEntry,
+  queueEntry: TaskQueueEntry,
   { header, payload }: StoredRecord<TaskRecord>,
   dueMs: number,
 ): PutStep[] {
   return [
-    { put: layout.recordPrefix + ticket.id, value: encodeStoredRecord({ ...header, dueMs }, payload) },
+    { put: layout.recordPrefix + queueEntry.id, value: encodeStoredRecord({ ...header, dueMs }, payload) },
     {
-      put: timedKey(layout.delayed, dueMs, ticket.id),
-      value: encodeQueueEntry({ ...ticket, worker: undefined }),
+      put: timedKey(layout.delayed, dueMs, queueEntry.id),
+      value: encodeQueueEntry({ ...queueEntry, worker: undefined }),
     },
   ];
 }
@@ -47,23 +50,23 @@ export function buildMoveToDelayed(
 /** Ends a task, or makes it a dead letter. Does not release its ordering key. */
 export function buildMoveToEnd(
   layout: TaskKeys,
-  ticket: TaskQueueEntry,
+  queueEntry: TaskQueueEntry,
   { header, payload }: StoredRecord<TaskRecord>,
   outcome: Outcome,
   endedMs: number,
 ): PutStep[] {
-  const { id, attempt: attempts } = ticket;
+  const { id, attempt: attempts } = queueEntry;
   // Once the undo has finished, its cause is the record's error again.
   const undoCause = outcome === 'discarded' ? header.undoCause : undefined;
   const record = encodeStoredRecord(
     { ...header, dueMs: undefined, waitingFor: undefined, undoCause, outcome, endedMs, attempts },
     payload,
   );
-  const place =
+  const indexWrite =
     outcome === 'dead'
-      ? { put: layout.dead + id, value: encodeQueueEntry({ ...ticket, worker: undefined, stuckAt: undefined }) }
+      ? { put: layout.dead + id, value: encodeQueueEntry({ ...queueEntry, worker: undefined, stuckAt: undefined }) }
       : { put: timedKey(layout.ended, endedMs, id), value: outcome };
-  return [{ put: layout.recordPrefix + id, value: record }, place];
+  return [{ put: layout.recordPrefix + id, value: record }, indexWrite];
 }
 
 export interface OrderingKeyRelease extends TaskTransition {
@@ -79,16 +82,16 @@ export function releaseIfNoWaiters(layout: TaskKeys, { key, holdsKey }: TaskQueu
 }
 
 /**
- * Releases the ticket's ordering key, or hands it to the first waiter. Tasks that start to wait meanwhile sort
+ * Releases the task's ordering key, or hands it to the first waiter. Tasks that start to wait meanwhile sort
  * after that waiter, so they do not invalidate the move.
  */
 export async function planOrderingKeyRelease(
   kv: Pick<Kvorum, 'txn'>,
   layout: TaskKeys,
-  ticket: TaskQueueEntry,
+  queueEntry: TaskQueueEntry,
 ): Promise<OrderingKeyRelease> {
-  const { key, holdsKey, waitedAt = '' } = ticket;
-  if (key === undefined || holdsKey !== true) return releaseIfNoWaiters(layout, ticket);
+  const { key, holdsKey, waitedAt = '' } = queueEntry;
+  if (key === undefined || holdsKey !== true) return releaseIfNoWaiters(layout, queueEntry);
   const [counter, waiters] = [layout.orderingKeyPrefix + key, layout.orderingKeyWaitersPrefix(key)];
   const { results } = await kv.txn({
     success: [{ get: counter }, { range: { start: waiters + waitedAt, end: prefixRangeEnd(waiters), limit: 1 } }],
@@ -98,7 +101,7 @@ export async function planOrderingKeyRelease(
     // The search starts at this task's own former position among the waiters. If the queue was copied to a
     // store with lower revisions, later waiters sort before that position, so search again from the start.
     if (waitedAt !== '' && results[0]?.entry?.text() !== '1') {
-      return planOrderingKeyRelease(kv, layout, { ...ticket, waitedAt: undefined });
+      return planOrderingKeyRelease(kv, layout, { ...queueEntry, waitedAt: undefined });
     }
     const modRevision = results[0]?.entry?.modRevision ?? 0;
     return {

@@ -22,9 +22,9 @@ export const recheckIntervalMs = 300_000;
 export async function postponeWaitingParents(queue: QueueContext, due: readonly Entry[]): Promise<Entry[]> {
   const postponed = new Set<Entry>();
   await forEachInBatches(due, async (entry) => {
-    const ticket = tryParseRecord<TaskQueueEntry>(entry.value, { id: 'string' });
+    const queueEntry = tryParseRecord<TaskQueueEntry>(entry.value, { id: 'string' });
     try {
-      if (ticket?.awaitsChildren === true && (await postponeParent(queue, entry, ticket))) postponed.add(entry);
+      if (queueEntry?.awaitsChildren === true && (await postponeParent(queue, entry, queueEntry))) postponed.add(entry);
     } catch (error) {
       // Any other error must not hold up the timers. The worker that claims the task meets it and reports it.
       if (isTransient(error) || KvorumError.is(error, 'CLOSED')) throw error;
@@ -58,27 +58,27 @@ export async function storeUnreportedOutcomes(
 async function postponeParent(
   { kv, layout, clusterClock }: QueueContext,
   { keyText, modRevision }: Entry,
-  ticket: TaskQueueEntry,
+  queueEntry: TaskQueueEntry,
 ): Promise<boolean> {
-  const stored = await kv.get(layout.recordPrefix + ticket.id);
+  const stored = await kv.get(layout.recordPrefix + queueEntry.id);
   const record = stored && parseTaskRecord(stored);
   const children = record?.header.waitingFor?.children;
   if (record === undefined || children === undefined) return false;
-  const mailbox = new Mailbox(layout, ticket.id, record.header.createdMs);
+  const mailbox = new Mailbox(layout, queueEntry.id, record.header.createdMs);
   // The record of a delayed task changes only together with its key in at/.
   const isUnmoved = { key: keyText, modRevision };
   await storeUnreportedOutcomes(kv, mailbox, children, (step) => kv.txn({ compare: [isUnmoved], success: [step] }));
   const dueMs = clusterClock.wallMs() + recheckIntervalMs;
   const wake: ParentWakeRecord = {
     idPrefix: children.idPrefix,
-    key: timedKey(layout.delayed, dueMs, ticket.id),
-    ticket: encodeQueueEntry(ticket),
+    key: timedKey(layout.delayed, dueMs, queueEntry.id),
+    ticket: encodeQueueEntry(queueEntry),
   };
   const { succeeded } = await kv.txn({
     compare: [isUnmoved, { key: mailbox.openChildrenKey, value: { '!=': '0' } }],
     success: [
       { delete: keyText },
-      ...buildMoveToDelayed(layout, ticket, record, dueMs),
+      ...buildMoveToDelayed(layout, queueEntry, record, dueMs),
       { put: mailbox.parentWakeKey, value: JSON.stringify(wake) },
     ],
   });

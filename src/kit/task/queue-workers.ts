@@ -1,5 +1,5 @@
-// The live workers of a queue, as one of them sees them. It decides from their registrations which lanes this
-// worker prefers, who runs the timers, and whether a task that one worker cannot run is left to another.
+// The live workers of a queue, as one of them sees them. Their registrations decide which partitions this worker
+// prefers, which worker runs the timers, and whether a task that one worker cannot run is left to another.
 
 import type { Kvorum } from '../../client/index.js';
 import { tryParseRecord } from '../common/json-record.js';
@@ -21,7 +21,7 @@ export interface QueueWorker {
   readonly registration: WorkerRegistration | undefined;
 }
 
-/** The most workers that a ticket lists as unable to run its task. */
+/** The most workers that a queue entry lists as unable to run its task. */
 const decliningWorkersMax = 64;
 
 export async function readWorkers(kv: Pick<Kvorum, 'range'>, layout: TaskKeys): Promise<QueueWorker[]> {

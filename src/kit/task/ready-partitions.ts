@@ -1,6 +1,6 @@
-// A worker's view of the ready tasks, whose queue is split into lanes (partitions). It keeps a read position
-// and up to two buffered pages for each lane. The position advances only past tasks that have left the lane,
-// so reads do not scan the keys that earlier claims deleted.
+// A worker's view of the ready queue, which is split into partitions. It keeps a read position and up to two
+// buffered pages for each partition. The position advances only past tasks that have left the partition, so
+// reads do not scan the keys that earlier claims deleted.
 
 import { prefixRangeEnd, queuePartitionCount, revisionStampDigits } from './layout.js';
 import { parseQueueEntry, type TaskQueueEntry } from './records.js';
@@ -15,7 +15,7 @@ interface QueuePartition {
   /** The first key that has not been read. */
   nextReadKey: string;
   bufferedTasks: ReadyTask[];
-  /** The lane may have entries from `from` on. */
+  /** The partition may have entries from `nextReadKey` on. */
   mayHaveMore: boolean;
   /** The first key that was passed over because its task is left to other workers. */
   firstSkippedKey?: string | undefined;
@@ -37,30 +37,35 @@ export interface ReadyTask extends ClaimableTask {
 export const allPartitionIndexes: readonly number[] = Array.from({ length: queuePartitionCount }, (_, index) => index);
 
 /** Whether claiming the task means taking its ordering key, or waiting for it. */
-export function needsOrderingKey(ticket: TaskQueueEntry): ticket is TaskQueueEntry & { readonly key: string } {
-  return ticket.key !== undefined && ticket.holdsKey !== true;
+export function needsOrderingKey(queueEntry: TaskQueueEntry): queueEntry is TaskQueueEntry & { readonly key: string } {
+  return queueEntry.key !== undefined && queueEntry.holdsKey !== true;
 }
 
 export class ReadyQueuePartitions {
   readonly #queue: QueueContext;
   readonly #reportError: (error: unknown) => void;
-  readonly #acceptsQueueEntry: (ticket: TaskQueueEntry) => boolean;
+  readonly #acceptsQueueEntry: (queueEntry: TaskQueueEntry) => boolean;
   readonly #partitions: readonly QueuePartition[];
 
-  constructor(queue: QueueContext, report: (error: unknown) => void, accepts: (ticket: TaskQueueEntry) => boolean) {
-    this.#acceptsQueueEntry = accepts;
+  constructor(
+    queue: QueueContext,
+    reportError: (error: unknown) => void,
+    acceptsQueueEntry: (queueEntry: TaskQueueEntry) => boolean,
+  ) {
+    this.#acceptsQueueEntry = acceptsQueueEntry;
     this.#queue = queue;
-    this.#reportError = report;
+    this.#reportError = reportError;
     this.#partitions = allPartitionIndexes.map((index) => {
       const prefix = queue.layout.partitionPrefix(index);
       return { prefix, nextReadKey: prefix, bufferedTasks: [], mayHaveMore: true };
     });
   }
 
-  /** Notes that a key was added to a lane or, without a key, that any may have been. */
+  /** Notes that a key was added to a partition or, without a key, that any may have been. */
   onTaskAdded(key?: string): void {
-    for (const lane of this.#partitions) {
-      if (key === undefined || (key.startsWith(lane.prefix) && key >= lane.nextReadKey)) lane.mayHaveMore = true;
+    for (const partition of this.#partitions) {
+      if (key === undefined || (key.startsWith(partition.prefix) && key >= partition.nextReadKey))
+        partition.mayHaveMore = true;
     }
   }
 
@@ -71,7 +76,7 @@ export class ReadyQueuePartitions {
   }
 
   /**
-   * Reads the next page of each given lane whose buffer is empty. Lanes that will be empty soon are read in the
+   * Reads the next page of each given partition whose buffer is empty. Partitions that will be empty soon are read in the
    * same round trip.
    */
   async refill(indexes: readonly number[]): Promise<void> {
@@ -79,7 +84,7 @@ export class ReadyQueuePartitions {
       ({ bufferedTasks, mayHaveMore }) => bufferedTasks.length < pageSize && mayHaveMore,
     );
     if (!low.some(({ bufferedTasks }) => bufferedTasks.length === 0)) return;
-    for (const read of await Promise.allSettled(low.map((lane) => this.#readPartition(lane)))) {
+    for (const read of await Promise.allSettled(low.map((partition) => this.#readPartition(partition)))) {
       if (read.status === 'rejected') throw read.reason;
     }
   }
@@ -116,7 +121,7 @@ export class ReadyQueuePartitions {
     return later.length < busyOrderingKeyBacklogMin ? [] : later;
   }
 
-  /** Forgets an entry that has left its lane. */
+  /** Forgets an entry that has left its partition. */
   remove({ key, partition }: ClaimableTask): void {
     const at = partition?.bufferedTasks.findIndex((entry) => entry.key === key) ?? -1;
     if (at >= 0) partition?.bufferedTasks.splice(at, 1);
@@ -124,17 +129,17 @@ export class ReadyQueuePartitions {
 
   /** Reads the entries again that were passed over. It must not be called during a read or a claim. */
   rewindToSkippedTasks(): void {
-    for (const lane of this.#partitions) {
-      if (lane.firstSkippedKey === undefined) continue;
-      const first = lane.bufferedTasks[0]?.key ?? lane.nextReadKey;
-      lane.nextReadKey = first < lane.firstSkippedKey ? first : lane.firstSkippedKey;
-      lane.bufferedTasks = [];
-      lane.mayHaveMore = true;
-      lane.firstSkippedKey = undefined;
+    for (const partition of this.#partitions) {
+      if (partition.firstSkippedKey === undefined) continue;
+      const first = partition.bufferedTasks[0]?.key ?? partition.nextReadKey;
+      partition.nextReadKey = first < partition.firstSkippedKey ? first : partition.firstSkippedKey;
+      partition.bufferedTasks = [];
+      partition.mayHaveMore = true;
+      partition.firstSkippedKey = undefined;
     }
   }
 
-  /** Drops the buffer of an entry's lane because another worker takes from it, and reads that part again. */
+  /** Drops the buffer of an entry's partition because another worker takes from it, and reads that part again. */
   rereadPartition({ partition }: ClaimableTask): void {
     if (partition === undefined) return;
     const [first] = partition.bufferedTasks;
@@ -180,8 +185,8 @@ export class ReadyQueuePartitions {
 }
 
 /**
- * One step of merging the lanes' buffers in commit order (by `revisionStamp`). Returns the oldest next entry of any
- * buffer, and advances that buffer's index `at`.
+ * One step of merging the partitions' buffers in commit order (by `revisionStamp`). Returns the oldest next entry of any
+ * buffer, and advances that buffer's `position`.
  */
 function takeOldest(
   heads: readonly { readonly buffer: readonly ReadyTask[]; position: number }[],

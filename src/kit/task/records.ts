@@ -7,7 +7,7 @@ import type { ScheduleTiming } from './schedule-types.js';
 import type { SkippedSteps, TaskWait } from './types.js';
 
 /**
- * A ticket is the value of the key that holds an unfinished task in its current state. It is copied to the
+ * A queue entry is the value of the key that holds an unfinished task in its current state. It is copied to the
  * next key when the state changes.
  */
 export interface TaskQueueEntry {
@@ -90,7 +90,7 @@ export interface JournalEntry {
   readonly kind: 'begin' | 'wait' | 'run' | 'decision' | 'undo' | 'confirm';
   readonly step?: number | undefined;
   readonly name?: string | undefined;
-  /** The ticket's `attempt` from which the attempts of the next step count. */
+  /** The queue entry's `attempt` from which the attempts of the next step count. */
   readonly attempt: number;
   /** When it was written. Workers of 0.2.0 leave it out. */
   readonly atMs?: number | undefined;

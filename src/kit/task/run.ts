@@ -49,10 +49,10 @@ export class HandlerRun {
   /** The first reason to abort. */
   failure: { readonly error: unknown } | undefined;
 
-  constructor(queue: QueueContext, calls: UserCallCounter, ids: GeneratedIdSeed) {
-    this.#idSeed = ids;
+  constructor(queue: QueueContext, callCounter: UserCallCounter, idSeed: GeneratedIdSeed) {
+    this.#idSeed = idSeed;
     this.#queue = queue;
-    this.#callCounter = calls;
+    this.#callCounter = callCounter;
   }
 
   get signal(): AbortSignal {

@@ -21,9 +21,9 @@ export class Scheduler {
   /** No entry is due before this time. Infinity if there is none. */
   #earliestDueMs = 0;
 
-  constructor(queue: QueueContext, directory: string, onDue: DueHandler) {
+  constructor(queue: QueueContext, timedKeyPrefix: string, onDue: DueHandler) {
     this.#queue = queue;
-    this.#timedKeyPrefix = directory;
+    this.#timedKeyPrefix = timedKeyPrefix;
     this.#onDue = onDue;
   }
 
@@ -81,7 +81,7 @@ function findPartitionPrefix(layout: TaskKeys, entry: Entry): string {
     return layout.partitionPrefixFor(parseQueueEntry(entry));
   } catch {
     // An entry that cannot be parsed must not block those after it, so it goes to the first partition
-    // (lane) of the ready queue. Workers report it when they read that lane.
+    // of the ready queue. Workers report it when they read that partition.
     return layout.partitionPrefix(0);
   }
 }

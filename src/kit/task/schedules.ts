@@ -140,7 +140,7 @@ export async function fireSchedules(
   queue: QueueContext,
   timers: readonly Entry[],
   nowMs: number,
-  report: (error: unknown) => void,
+  reportError: (error: unknown) => void,
 ): Promise<void> {
   const { kv, layout } = queue;
   const fireOrPostpone = async ({ keyText: timer }: Entry): Promise<void> => {
@@ -150,7 +150,7 @@ export async function fireSchedules(
     } catch (cause) {
       if (isTransient(cause) || KvorumError.is(cause, 'CLOSED')) throw cause;
       const reason = cause instanceof Error ? cause.message : String(cause);
-      report(
+      reportError(
         new Error(`schedule ${layout.prefix}${name} cannot fire, and is retried in a minute: ${reason}`, { cause }),
       );
       const later = timedKey(layout.scheduleTimersPrefix, nowMs + retryDelayMs, name);

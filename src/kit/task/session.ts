@@ -41,7 +41,7 @@ type LoopIteration = () => Promise<number | undefined> | undefined;
 
 const loopNames = [
   'claim',
-  'members',
+  'workers',
   'delayed',
   'schedules',
   'sweep',
@@ -86,7 +86,7 @@ export class WorkerSession {
   #checkedWatchStartCount = 0;
 
   constructor(host: ExecutionHost, slots: ExecutionSlots, lease: Lease, recoveryDelayMs: number) {
-    const { queue, reportError: report } = host;
+    const { queue, reportError } = host;
     const workers = new QueueWorkers(newId(queue.kv), queue.codeVersion);
     this.#host = host;
     this.#slots = slots;
@@ -96,7 +96,7 @@ export class WorkerSession {
     this.#recoverAtMs = queue.kv.clock.nowMs() + recoveryDelayMs;
     this.#delayedTaskScheduler = new Scheduler(queue, queue.layout.delayed, (due) => moveToReady(queue, due));
     this.#cronScheduler = new Scheduler(queue, queue.layout.scheduleTimersPrefix, (due, nowMs) =>
-      fireSchedules(queue, due, nowMs, report),
+      fireSchedules(queue, due, nowMs, reportError),
     );
     const wakeups = loopNames.map((name) => [name, new Wakeup(queue.kv.clock)]);
     this.#wakeups = Object.fromEntries(wakeups) as Record<LoopName, Wakeup>;
@@ -119,7 +119,7 @@ export class WorkerSession {
       limiter: this.#limiter,
       workers,
       slots,
-      reportError: report,
+      reportError,
       fail,
       onClaimed: (claimed, isAlone) => {
         const claim = new Claim(claimHost, claimed);
@@ -138,7 +138,7 @@ export class WorkerSession {
     this.#drainController.abort();
     this.#wakeups.claim.notify();
     for (const execution of this.#slots.activeExecutions.keys()) execution.drain();
-    // The other workers take over its lanes. Without this write they only do so a little later.
+    // The other workers take over its partitions. Without this write they only do so a little later.
     if (this.#slots.usedSlotCount > 0) this.#register(true).catch(() => undefined);
     void this.#waitUntilIdle().then(() => this.end(reason));
   }
@@ -228,14 +228,14 @@ export class WorkerSession {
 
   #startLoops(): void {
     const { kv, layout, keepMs, clusterClock } = this.#host.queue;
-    const { claim, members, delayed, schedules, sweep, histories, clock, overdue, abandoned, rewind } = this.#wakeups;
+    const { claim, workers, delayed, schedules, sweep, histories, clock, overdue, abandoned, rewind } = this.#wakeups;
     const { signal } = this.#beginShutdownController;
     const sweeper = new Sweeper(kv, layout, () => this.#workers.keepMs ?? keepMs);
     const ifFirst =
       (job: LoopIteration): LoopIteration =>
       () =>
         this.#workers.runsTimers ? job() : undefined;
-    void this.#runLoop(members, () => this.#updateWorkers());
+    void this.#runLoop(workers, () => this.#updateWorkers());
     let { setBackCount } = clusterClock;
     void this.#runLoop(clock, async () => {
       await clusterClock.sync(clockSyncIntervalMs / 2);
@@ -357,7 +357,7 @@ export class WorkerSession {
     this.#limiter.areLimitsStale = true;
     this.#wakeups.claim.notify();
     this.#needsRecovery ||= mayHaveDied;
-    this.#wakeups.members.notify();
+    this.#wakeups.workers.notify();
   }
 
   async #claimNext(): Promise<number | undefined> {
@@ -374,7 +374,7 @@ export class WorkerSession {
   }
 
   async #updateWorkers(): Promise<number | undefined> {
-    const { queue, reportError: report } = this.#host;
+    const { queue, reportError } = this.#host;
     const workers = await readWorkers(queue.kv, queue.layout);
     if (!workers.some(({ id }) => id === this.#workers.ownId)) {
       this.end(leaseLostError());
@@ -389,7 +389,7 @@ export class WorkerSession {
     const waitMs = this.#recoverAtMs - queue.kv.clock.nowMs();
     if (waitMs > 0) return waitMs;
     this.#needsRecovery = false;
-    await requeueOrphans(queue, report).catch((error: unknown) => {
+    await requeueOrphans(queue, reportError).catch((error: unknown) => {
       this.#needsRecovery = true;
       throw error;
     });
@@ -406,11 +406,11 @@ export class WorkerSession {
    * hardly counts time without a leader against a lease, so the claims are normally still there when it returns.
    */
   async #requeue(reason: unknown): Promise<void> {
-    const { queue, reportError: report } = this.#host;
+    const { queue, reportError } = this.#host;
     const { signal } = this.#stopRetriesController;
     const requeued = this.#waitUntilIdle().then(() => this.#releaseUnknownClaims());
     const cancelReport = queue.kv.clock.setTimer(requeueTimeoutMs, (isClosed) => {
-      if (!isClosed && !this.#closeController.signal.aborted) report(reason);
+      if (!isClosed && !this.#closeController.signal.aborted) reportError(reason);
     });
     const timeUp = waitForAbort(this.#closeController.signal).then(() =>
       queue.kv.clock.sleep(requeueTimeoutMs, { signal }),

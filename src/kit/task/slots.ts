@@ -31,9 +31,9 @@ export class ExecutionSlots {
   readonly #finishingExecutions = new Set<TaskExecution>();
   #exclusiveExecution: TaskExecution | undefined;
 
-  constructor(host: ExecutionHost, parallel: number) {
+  constructor(host: ExecutionHost, capacity: number) {
     this.#host = host;
-    this.#capacity = parallel;
+    this.#capacity = capacity;
   }
 
   get usedSlotCount(): number {
@@ -105,11 +105,11 @@ export class ExecutionSlots {
   }
 
   #markOverdue(execution: TaskExecution): void {
-    const { queue, reportError: report } = this.#host;
+    const { queue, reportError } = this.#host;
     const cancelReport = queue.kv.clock.setTimer(overdueReportMs, (isClosed) => {
       const id = queue.layout.prefix + execution.claim.queueEntry.id;
       const message = `task ${id}: the handler still runs ${overdueReportMs} ms after its signal aborted, and keeps its slot; pass ctx.signal to what it awaits`;
-      if (!isClosed) report(new Error(message));
+      if (!isClosed) reportError(new Error(message));
     });
     this.overdueExecutions.set(execution, { sinceMs: queue.clusterClock.wallMs(), cancelReport });
   }

@@ -10,11 +10,11 @@ import type { QueueContext } from './settings.js';
 export async function checkNoFutureRevisionStamps({ kv, layout }: QueueContext, signal?: AbortSignal): Promise<void> {
   const before = await kv.getWithRevision(layout.ready, { signal });
   const newest = allPartitionIndexes.map((index) => {
-    const lane = layout.partitionPrefix(index);
-    const start = lane + firstStampOfRevision(before.revision + 1);
-    // Skip keys that are not tasks. A task's key in a partition (lane) of the ready queue starts with a zero,
+    const partition = layout.partitionPrefix(index);
+    const start = partition + firstStampOfRevision(before.revision + 1);
+    // Skip keys that are not tasks. A task's key in a partition of the ready queue starts with a zero,
     // because it starts with a revision, which has at most 53 bits.
-    return { range: { start, end: prefixRangeEnd(`${lane}0`), reverse: true, limit: 1, keysOnly: true } };
+    return { range: { start, end: prefixRangeEnd(`${partition}0`), reverse: true, limit: 1, keysOnly: true } };
   });
   const { results, revision } = await kv.txn({ success: newest }, { signal });
   for (const { keyText } of results.flatMap(({ entries = [] }) => entries)) {

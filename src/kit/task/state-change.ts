@@ -82,19 +82,23 @@ export async function planSetAside(
   { state, key, queueEntry }: TaskLocation,
   isCancelled = false,
 ): Promise<PlannedChange> {
-  // A claim and a status look for a journal or a cancellation request only if the ticket has `isResumed`.
-  const ticket = state === 'running' || isCancelled ? { ...queueEntry, isResumed: true } : queueEntry;
-  const delayed = buildMoveToDelayed(layout, ticket, record, (await readClusterMs(kv)) + setAsideMs);
+  // A claim and a status look for a journal or a cancellation request only if the queue entry has `isResumed`.
+  const delayedEntry = state === 'running' || isCancelled ? { ...queueEntry, isResumed: true } : queueEntry;
+  const delayed = buildMoveToDelayed(layout, delayedEntry, record, (await readClusterMs(kv)) + setAsideMs);
   return { compare: [], success: [{ delete: key }, ...delayed], isLast: false };
 }
 
 /**
  * Whether a task must be set aside before it can end. The next task with its ordering key, or its parent, may join
- * the lane that it leaves, and one transaction cannot both delete a key and add a sequential key under one prefix.
+ * the partition that it leaves, and one transaction cannot both delete a key and add a sequential key under one prefix.
  */
-export function mustLeaveLaneFirst(layout: TaskKeys, record: LocatedTask['record'], place: TaskLocation): boolean {
-  if (place.state !== 'ready') return false;
-  return place.queueEntry.holdsKey === true || unwrapEnvelope(record).envelope?.parent?.prefix === layout.prefix;
+export function mustLeavePartitionFirst(
+  layout: TaskKeys,
+  record: LocatedTask['record'],
+  location: TaskLocation,
+): boolean {
+  if (location.state !== 'ready') return false;
+  return location.queueEntry.holdsKey === true || unwrapEnvelope(record).envelope?.parent?.prefix === layout.prefix;
 }
 
 /** Plans the transaction that ends a task. The caller deletes the journal, if the task can have one. */

@@ -171,14 +171,14 @@ export class StepRunner {
   }
 
   async #executeWait(stepIndex: number, step: ReachedStep & WaitDefinition): Promise<void> {
-    const { queue, claim, reportError: report } = this.#host;
+    const { queue, claim, reportError } = this.#host;
     const handlerRun = this.#run;
     handlerRun.stopTimer();
     // A worker of 0.2.0 would skip the wait.
     await claim.ensureEnvelope();
     handlerRun.throwIfAborted();
     const functions = listFunctions(step);
-    await step.execute({ queue, claim, handlerRun, stepIndex, stepName: step.name, functions, reportError: report });
+    await step.execute({ queue, claim, handlerRun, stepIndex, stepName: step.name, functions, reportError });
     handlerRun.startTimer('the handler');
   }
 

@@ -1,4 +1,5 @@
-// Counts the stuck and the blocked tasks of a queue. Neither has an index of its own, so this scans the tickets.
+// Counts the stuck and the blocked tasks of a queue. Neither has an index of its own, so this scans the
+// queue entries.
 
 import type { Entry } from '../../client/index.js';
 import { tryParseRecord } from '../common/json-record.js';
@@ -32,8 +33,8 @@ export async function countStuck(kv: TaskStore, layout: TaskKeys, scannedMax: nu
   // Only a task with steps can be stuck.
   if (results.every(({ entries = [] }) => entries.length === 0)) return counts;
   for (const state of ['ready', 'delayed', 'running'] as const) {
-    const isTruncated = await scanTickets(kv, { prefix: layout[state], revision }, scannedMax, async (page) => {
-      const nextEntryKeys = page.flatMap(({ ticket: { id, stuckAt } }) =>
+    const isTruncated = await scanQueueEntries(kv, { prefix: layout[state], revision }, scannedMax, async (page) => {
+      const nextEntryKeys = page.flatMap(({ queueEntry: { id, stuckAt } }) =>
         stuckAt === undefined ? [] : [layout.journalEntryKey(id, stuckAt)],
       );
       await forEachInBatches(nextEntryKeys, async (key) => {
@@ -58,24 +59,24 @@ export async function countBlocked(
   const blockers = new BlockerFinder(kv, scanBudget);
   const budget = { tasksLeft: scannedMax };
   const blockedIds = new Set<string>();
-  const examine = async (state: TaskLocation['state'], { entry, ticket }: ScannedTicket): Promise<void> => {
+  const examine = async (state: TaskLocation['state'], { entry, queueEntry }: ScannedTask): Promise<void> => {
     const location = await findLocation(kv, layout, state, entry);
-    const isParent = ticket.awaitsChildren ?? (state === 'delayed' && (await hasChildKeys(kv, layout, ticket)));
-    const record = isParent ? await kv.get(layout.recordPrefix + ticket.id) : undefined;
+    const isParent = queueEntry.awaitsChildren ?? (state === 'delayed' && (await hasChildKeys(kv, layout, queueEntry)));
+    const record = isParent ? await kv.get(layout.recordPrefix + queueEntry.id) : undefined;
     const header = record === undefined ? { createdMs: 0 } : parseTaskRecord(record).header;
-    if ((await blockers.find({ layout, location, header }, budget)) !== undefined) blockedIds.add(ticket.id);
+    if ((await blockers.find({ layout, location, header }, budget)) !== undefined) blockedIds.add(queueEntry.id);
   };
   let isTruncated = false;
   for (const state of ['waiting', 'ready', 'delayed'] as const) {
-    const onPage = (page: readonly ScannedTicket[]): Promise<void> =>
+    const onPage = (page: readonly ScannedTask[]): Promise<void> =>
       forEachInBatches(page, (task) => examine(state, task));
-    if (await scanTickets(kv, { prefix: layout[state] }, scannedMax, onPage)) isTruncated = true;
+    if (await scanQueueEntries(kv, { prefix: layout[state] }, scannedMax, onPage)) isTruncated = true;
   }
   return { count: blockedIds.size, isTruncated: isTruncated || budget.tasksLeft < 0 || scanBudget.keysLeft < 0 };
 }
 
 /**
- * Recognizes a parent that a worker of 0.3.0 has suspended, whose ticket lacks `awaitsChildren`. Its record can be large,
+ * Recognizes a parent that a worker of 0.3.0 has suspended, whose queue entry lacks `awaitsChildren`. Its record can be large,
  * so this reads the first key of its mailbox, where the keys of the children sort first.
  */
 async function hasChildKeys(kv: TaskStore, layout: TaskKeys, { id, isResumed }: TaskQueueEntry): Promise<boolean> {
@@ -85,24 +86,24 @@ async function hasChildKeys(kv: TaskStore, layout: TaskKeys, { id, isResumed }: 
   return /^\d+\/c\//.test(first?.keyText.slice(prefix.length) ?? '');
 }
 
-interface ScannedTicket {
+interface ScannedTask {
   readonly entry: Entry;
-  readonly ticket: TaskQueueEntry;
+  readonly queueEntry: TaskQueueEntry;
 }
 
-/** Returns whether the range has more than `scannedMax` keys. It passes over values that are not tickets. */
-async function scanTickets(
+/** Returns whether the range has more than `scannedMax` keys. It passes over values that are not queue entries. */
+async function scanQueueEntries(
   kv: TaskStore,
   range: { readonly prefix: string; readonly revision?: number },
   scannedMax: number,
-  onPage: (page: readonly ScannedTicket[]) => Promise<void>,
+  onPage: (page: readonly ScannedTask[]) => Promise<void>,
 ): Promise<boolean> {
-  const page: ScannedTicket[] = [];
+  const page: ScannedTask[] = [];
   let scanned = 0;
   for await (const entry of kv.range({ ...range, limit: scannedMax === Infinity ? undefined : scannedMax + 1 })) {
     if (++scanned > scannedMax) break;
-    const ticket = tryParseRecord<TaskQueueEntry>(entry.value, { id: 'string' });
-    if (ticket !== undefined && page.push({ entry, ticket }) === pageSize) await onPage(page.splice(0));
+    const queueEntry = tryParseRecord<TaskQueueEntry>(entry.value, { id: 'string' });
+    if (queueEntry !== undefined && page.push({ entry, queueEntry }) === pageSize) await onPage(page.splice(0));
   }
   await onPage(page);
   return scanned > scannedMax;

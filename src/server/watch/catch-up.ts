@@ -1,4 +1,4 @@
-// Catches up unsynced watchers: sends them history, a page at a time, until they reach the synced (live)
+// Catches up unsynced watchers: sends them history, a page at a time, until they reach the synced
 // watchers. If a watcher's revision was compacted, it gets the current state instead (resync), and never
 // continues past the gap.
 //
@@ -23,10 +23,10 @@ export interface WatchCatchUpOptions {
   /** The revision through which synced watchers have received everything. */
   syncedRevision(): Revision;
   /**
-   * Delivers revisions to the listeners, each from its own position and as far as its buffer allows. The
-   * first listener is always served. Returns those skipped for lack of time.
+   * Delivers revisions to the recipients, each from its own position and as far as its buffer allows. The
+   * first recipient is always served. Returns those skipped for lack of time.
    */
-  deliver(found: RevisionBatch, listeners: ReadonlySet<Watcher>): ReadonlySet<Watcher>;
+  deliver(revisions: RevisionBatch, recipients: ReadonlySet<Watcher>): ReadonlySet<Watcher>;
   readonly sharePayload: BatchSource['getOrEncodePayload'];
   /** Whether there is memory to send another page. If not, `startQueuedReads` is called later. */
   mayRead(): boolean;
@@ -68,7 +68,7 @@ export class WatchCatchUp {
     this.pacer = new ReplayPacer(options.timers, (watcher) => this.scheduleIfUnsynced(watcher));
   }
 
-  /** Starts catching up the watcher from `progress`. */
+  /** Starts catching up the watcher from `deliveryState`. */
   begin(watcher: Watcher, deliveryState: UnsyncedState | ResyncState): void {
     watcher.deliveryState = deliveryState;
     this.unsyncedWatchers.add(watcher);
@@ -81,11 +81,11 @@ export class WatchCatchUp {
     if (revision === 0) {
       // A read at revision 0 would mean the latest revision, so handle the empty store here.
       watcher.enqueuePayload(encodePayload([{ kind: 'entries', records: [], more: false }]));
-      this.begin(watcher, { kind: 'behind', position: { revision, sub: subRevisionMax } });
+      this.begin(watcher, { kind: 'unsynced', position: { revision, sub: subRevisionMax } });
       return;
     }
     const start = watcher.group.ranges[0]?.start ?? '';
-    this.begin(watcher, { kind: 'entries', revision, reason, rangeIndex: 0, start });
+    this.begin(watcher, { kind: 'resyncing', revision, reason, rangeIndex: 0, start });
   }
 
   /** Resumes a blocked watcher. */
@@ -121,7 +121,7 @@ export class WatchCatchUp {
   /** Decides the next step for a watcher whose position has changed: wait, become synced, or queue a read. */
   private scheduleWatcher(watcher: Watcher): void {
     const { deliveryState } = watcher;
-    if (deliveryState.kind === 'behind') {
+    if (deliveryState.kind === 'unsynced') {
       const { revision, sub } = deliveryState.position;
       const syncedRevision = this.options.syncedRevision();
       if (revision > syncedRevision) {
@@ -152,14 +152,14 @@ export class WatchCatchUp {
       if (!this.unsyncedWatchers.has(watcher) || watcher.isBlocked || this.pacer.isPaused(watcher)) continue;
       const { deliveryState } = watcher;
       switch (deliveryState.kind) {
-        case 'behind':
+        case 'unsynced':
           this.readHistory(watcher, deliveryState.position);
           break;
-        case 'entries':
+        case 'resyncing':
           this.readResyncPage(watcher, deliveryState);
           break;
         case 'starting':
-        case 'live':
+        case 'synced':
           break;
         default:
           assertNever(deliveryState);
@@ -185,12 +185,12 @@ export class WatchCatchUp {
     if (isShared) this.waitersByRevision.set(position.revision, waiters);
     const through = this.options.syncedRevision();
     this.activeReadCount++;
-    this.options.stateMachine.readRevisions(position, through, (error, found) => {
+    this.options.stateMachine.readRevisions(position, through, (error, page) => {
       this.activeReadCount--;
       if (isShared) this.waitersByRevision.delete(position.revision);
       if (this.isHalted) return;
       if (error === undefined)
-        this.deliverPage(position, found.throughRevision < through ? found : this.withRecentRevisions(found), watcher);
+        this.deliverPage(position, page.throughRevision < through ? page : this.withRecentRevisions(page), watcher);
       else if (this.unsyncedWatchers.has(watcher)) this.onReadFailed(watcher, error);
       for (const waiter of waiters) {
         if (error === undefined || !isAtPosition(waiter, position)) this.scheduleIfUnsynced(waiter);
@@ -210,31 +210,33 @@ export class WatchCatchUp {
     return { versions: [...page.versions, ...newest.versions], throughRevision: newest.throughRevision };
   }
 
-  private deliverPage(from: HistoryPosition, found: RevisionBatch, reader: Watcher): void {
+  private deliverPage(from: HistoryPosition, page: RevisionBatch, reader: Watcher): void {
     // The watcher that triggered the read is served first.
-    const listeners = new Set<Watcher>(this.unsyncedWatchers.has(reader) && isAtPosition(reader, from) ? [reader] : []);
+    const recipients = new Set<Watcher>(
+      this.unsyncedWatchers.has(reader) && isAtPosition(reader, from) ? [reader] : [],
+    );
     for (const watcher of this.unsyncedWatchers) {
-      if (watcher.isBlocked || watcher.deliveryState.kind !== 'behind') continue;
+      if (watcher.isBlocked || watcher.deliveryState.kind !== 'unsynced') continue;
       const { revision, sub } = watcher.deliveryState.position;
       // A read that starts within a revision serves only the watcher that triggered it.
-      const isWithin = sub === subRevisionMax && revision >= from.revision && revision < found.throughRevision;
-      if (isWithin && from.sub === subRevisionMax) listeners.add(watcher);
+      const isWithin = sub === subRevisionMax && revision >= from.revision && revision < page.throughRevision;
+      if (isWithin && from.sub === subRevisionMax) recipients.add(watcher);
     }
-    const skipped = this.options.deliver(found, listeners);
-    const isLast = found.throughRevision >= this.options.syncedRevision();
-    for (const watcher of listeners) {
+    const skipped = this.options.deliver(page, recipients);
+    const isLast = page.throughRevision >= this.options.syncedRevision();
+    for (const watcher of recipients) {
       // A blocked or skipped watcher stays at the position it has reached.
       if (!watcher.isBlocked && !skipped.has(watcher)) {
-        watcher.deliveryState = { kind: 'behind', position: { revision: found.throughRevision, sub: subRevisionMax } };
+        watcher.deliveryState = { kind: 'unsynced', position: { revision: page.throughRevision, sub: subRevisionMax } };
       }
-      if (!isLast && !skipped.has(watcher)) this.pacer.charge(watcher, countDeliveredChanges(found, watcher));
+      if (!isLast && !skipped.has(watcher)) this.pacer.charge(watcher, countDeliveredChanges(page, watcher));
     }
     let caughtUp = 0;
-    for (const watcher of listeners) {
+    for (const watcher of recipients) {
       this.scheduleIfUnsynced(watcher);
       if (!this.unsyncedWatchers.has(watcher)) caughtUp++;
     }
-    this.options.report({ kind: 'historyTold', watches: listeners.size, caughtUp });
+    this.options.report({ kind: 'historyTold', watches: recipients.size, caughtUp });
   }
 
   private readResyncPage(watcher: Watcher, deliveryState: ResyncState): void {
@@ -255,19 +257,20 @@ export class WatchCatchUp {
     });
   }
 
-  private deliverResyncPage(watcher: Watcher, progress: ResyncState, { records, more }: RangePage): void {
-    const { revision, rangeIndex } = progress;
+  private deliverResyncPage(watcher: Watcher, deliveryState: ResyncState, { records, more }: RangePage): void {
+    const { revision, rangeIndex } = deliveryState;
     const next = watcher.group.ranges[rangeIndex + 1];
     const last = records.at(-1);
     const isLast = !more && next === undefined;
     // A page holds every key from its first to its last, so these and the revision identify it.
-    const name = (): string => JSON.stringify([revision, watcher.group.keysOnly, isLast, records[0]?.key, last?.key]);
+    const cacheKey = (): string =>
+      JSON.stringify([revision, watcher.group.keysOnly, isLast, records[0]?.key, last?.key]);
     const bytes = records.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
-    const payload = this.options.sharePayload(name, bytes, () => [{ kind: 'entries', records, more: !isLast }]);
-    watcher.enqueuePayload(payload, progress);
-    if (isLast) watcher.deliveryState = { kind: 'behind', position: { revision, sub: subRevisionMax } };
-    else if (more && last !== undefined) watcher.deliveryState = { ...progress, start: `${last.key}\x00` };
-    else watcher.deliveryState = { ...progress, rangeIndex: rangeIndex + 1, start: next?.start ?? '' };
+    const payload = this.options.sharePayload(cacheKey, bytes, () => [{ kind: 'entries', records, more: !isLast }]);
+    watcher.enqueuePayload(payload, deliveryState);
+    if (isLast) watcher.deliveryState = { kind: 'unsynced', position: { revision, sub: subRevisionMax } };
+    else if (more && last !== undefined) watcher.deliveryState = { ...deliveryState, start: `${last.key}\x00` };
+    else watcher.deliveryState = { ...deliveryState, rangeIndex: rangeIndex + 1, start: next?.start ?? '' };
     if (!watcher.hasCapacity) watcher.isBlocked = true;
     this.scheduleWatcher(watcher);
   }
@@ -278,7 +281,7 @@ export class WatchCatchUp {
     // Use the latest revision, because compaction may have passed `syncedRevision` too.
     const { revision } = this.options.stateMachine;
     if (!KvorumError.is(error, 'COMPACTED')) this.options.onCorruption(error);
-    else if (deliveryState.kind === 'entries') this.beginResync(watcher, revision, deliveryState.reason);
+    else if (deliveryState.kind === 'resyncing') this.beginResync(watcher, revision, deliveryState.reason);
     else if (watcher.resyncsIfCompacted) this.beginResync(watcher, revision, 'compacted');
     else watcher.sink.end(error.code, error.message);
   }
@@ -286,7 +289,7 @@ export class WatchCatchUp {
 
 /** How many of the page's changes lie before the watcher's position. */
 function countDeliveredChanges({ versions }: RevisionBatch, { deliveryState }: Watcher): number {
-  if (deliveryState.kind !== 'behind') return 0;
+  if (deliveryState.kind !== 'unsynced') return 0;
   const { revision, sub } = deliveryState.position;
   return (
     versions.findLastIndex((one) => one.modRevision < revision || (one.modRevision === revision && one.sub <= sub)) + 1
@@ -294,6 +297,6 @@ function countDeliveredChanges({ versions }: RevisionBatch, { deliveryState }: W
 }
 
 function isAtPosition({ isBlocked, deliveryState }: Watcher, { revision, sub }: HistoryPosition): boolean {
-  if (isBlocked || deliveryState.kind !== 'behind') return false;
+  if (isBlocked || deliveryState.kind !== 'unsynced') return false;
   return deliveryState.position.revision === revision && deliveryState.position.sub === sub;
 }

@@ -35,8 +35,8 @@ function hasLargeValue(frame: WatchFrame): boolean {
 /** What batches need of the hub. */
 export interface BatchSource {
   previousRecord(version: Version): KeyRecord | undefined;
-  /** Returns a recent payload of this name, or else encodes the frames. `bytes` is about their size. */
-  getOrEncodePayload(name: () => string, bytes: number, frames: () => readonly WatchFrame[]): Payload;
+  /** Returns a recent payload with this cache key, or else encodes the frames. `bytes` is about their size. */
+  getOrEncodePayload(cacheKey: () => string, bytes: number, frames: () => readonly WatchFrame[]): Payload;
 }
 
 /** Identifies changes as they are delivered: by the delivery options and their history positions. */
@@ -67,12 +67,12 @@ export class EventBatch {
   private readonly partsByStartIndex = new Map<number, BatchPart>();
 
   /**
-   * `versions` holds all matching changes up to `through`, in whole revisions. Only the first revision may
+   * `versions` holds all matching changes up to `throughRevision`, in whole revisions. Only the first revision may
    * have been partly delivered.
    */
-  constructor(versions: readonly Version[], through: Revision, delivery: DeliveryOptions, source: BatchSource) {
+  constructor(versions: readonly Version[], throughRevision: Revision, delivery: DeliveryOptions, source: BatchSource) {
     this.versions = versions;
-    this.throughRevision = through;
+    this.throughRevision = throughRevision;
     this.delivery = delivery;
     this.source = source;
   }
@@ -115,9 +115,9 @@ export class EventBatch {
     const { modRevision: revision, sub } = versions[at - 1] as Version;
     const isWhole = versions[at]?.modRevision !== revision;
     const deliveredRevision = at === versions.length ? this.throughRevision : revision;
-    const name = (): string => `${isWhole} ${changesCacheKey(versions.slice(from, at), this.delivery)}`;
+    const cacheKey = (): string => `${isWhole} ${changesCacheKey(versions.slice(from, at), this.delivery)}`;
     return {
-      payload: this.source.getOrEncodePayload(name, bytes, () => this.toFrames(from, at)),
+      payload: this.source.getOrEncodePayload(cacheKey, bytes, () => this.toFrames(from, at)),
       position: { revision: deliveredRevision, sub: isWhole ? subRevisionMax : sub },
       nextIndex: at,
     };
@@ -149,10 +149,10 @@ export class EventBatch {
 
   /** Copies field by field for speed, since this runs for every change. */
   private toWatchedChange(change: Version): WatchedChange {
-    const { keysOnly, withPrevious: wantsPrevious } = this.delivery;
+    const { keysOnly, withPrevious } = this.delivery;
     const { key, createRevision, version, leaseId, sub } = change;
     const value = keysOnly ? emptyValue : change.value;
-    let previous = wantsPrevious ? this.source.previousRecord(change) : undefined;
+    let previous = withPrevious ? this.source.previousRecord(change) : undefined;
     if (keysOnly && previous !== undefined) previous = { ...previous, value: emptyValue };
     return { key, value, createRevision, version, leaseId, sub, previous };
   }

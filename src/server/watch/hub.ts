@@ -1,4 +1,4 @@
-// The watches of a replica. Applied changes are delivered immediately to all synced (live) watchers, as
+// The watches of a replica. Applied changes are delivered immediately to all synced watchers, as
 // payloads shared within each watcher group. A watcher whose buffer is full becomes unsynced and later
 // catches up from history, so a slow watcher is never dropped and never blocks others.
 //
@@ -50,10 +50,10 @@ export interface WatchHubOptions {
   /** Random, so that clients cannot choose ranges that make the index slow. */
   readonly seed: number;
   /**
-   * Calls `reached` once the state includes everything committed before the call. Returns a function that
+   * Calls `onReached` once the state includes everything committed before the call. Returns a function that
    * cancels.
    */
-  awaitReadBarrier(reached: () => void): () => void;
+  awaitReadBarrier(onReached: () => void): () => void;
   readonly report: EventReporter<NodeEvent>;
   /** Called when the store cannot be read. */
   onCorruption(error: Error): void;
@@ -90,7 +90,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   /** All synced watchers have received everything through this revision. */
   private syncedRevision: Revision;
   private syncedWatcherCount = 0;
-  private waitingBytes = 0;
+  private bufferedBytes = 0;
   private streamReadCount = 0;
   private isDeliveryScheduled = false;
   private nextProgressIndex = 0;
@@ -109,26 +109,26 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     this.confirmedBarrierStartMs = options.clock.nowMs();
     this.source = {
       previousRecord: (version) => options.stateMachine.previousRecord(version),
-      getOrEncodePayload: (name, bytes, frames) => {
+      getOrEncodePayload: (cacheKey, bytes, frames) => {
         if (bytes < sharedEncodingBytesMin || this.watchers.length < 2) return encodePayload(frames());
         this.payloadCacheUsedMs = options.clock.nowMs();
-        return this.payloadCache.getOrCreate(name(), bytes, () => encodePayload(frames()));
+        return this.payloadCache.getOrCreate(cacheKey(), bytes, () => encodePayload(frames()));
       },
     };
     this.catchUp = new WatchCatchUp({
-      sharePayload: (name, bytes, frames) => this.source.getOrEncodePayload(name, bytes, frames),
+      sharePayload: (cacheKey, bytes, frames) => this.source.getOrEncodePayload(cacheKey, bytes, frames),
       mayRead: () => this.reserveBytes(0),
       stateMachine: options.stateMachine,
       timers: options.timers,
       syncedRevision: () => this.syncedRevision,
-      deliver: (found, listeners) => this.deliverToListeners(found, listeners),
+      deliver: (revisions, recipients) => this.deliverToRecipients(revisions, recipients),
       onCaughtUp: (watcher) => this.markSynced(watcher),
       report: options.report,
       onCorruption: options.onCorruption,
     });
   }
 
-  /** The numbers of synced and unsynced watchers. */
+  /** The numbers of synced and unsynced watchers, under the names that the status and the metrics use. */
   get stats(): Readonly<Record<'live' | 'behind', number>> {
     return { live: this.syncedWatcherCount, behind: this.watchers.length - this.syncedWatcherCount };
   }
@@ -137,11 +137,11 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     return this.isStalled ? undefined : this.syncedRevision;
   }
 
-  open(argument: Uint8Array, out: StreamSink, caller?: Pick<Caller, 'isProtocol3'>): StreamSource {
+  open(argument: Uint8Array, sink: StreamSink, caller?: Pick<Caller, 'isProtocol3'>): StreamSource {
     const request = decodeWatchRequest(argument);
     if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltMessage);
     const group = this.groups.groupFor(request);
-    const watcher = new Watcher(group, request.resync, out, this);
+    const watcher = new Watcher(group, request.resync, sink, this);
     watcher.isProtocol3 = caller?.isProtocol3 ?? false;
     group.watchers.add(watcher);
     watcher.indexInHub = this.watchers.length;
@@ -174,7 +174,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     if (from === 'place') {
       watcher.enqueuePayload(this.watchStartPayload(revision));
       const position = { revision, sub: revision === 0 ? subRevisionMax : sub };
-      this.catchUp.begin(watcher, { kind: 'behind', position });
+      this.catchUp.begin(watcher, { kind: 'unsynced', position });
       return;
     }
     watcher.cancelReadBarrier = this.options.awaitReadBarrier(() => {
@@ -203,14 +203,14 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     let changes = 0;
     while (this.syncedRevision < stateMachine.revision) {
       const before = unsyncedAfter(this.syncedRevision);
-      const found = stateMachine.recentRevisions(this.syncedRevision);
-      changes += found?.versions.length ?? Infinity;
+      const revisions = stateMachine.recentRevisions(this.syncedRevision);
+      changes += revisions?.versions.length ?? Infinity;
       // Advance before delivering, so that a watcher whose buffer fills up counts as unsynced.
-      this.syncedRevision = found?.throughRevision ?? stateMachine.revision;
-      if (found === undefined) {
+      this.syncedRevision = revisions?.throughRevision ?? stateMachine.revision;
+      if (revisions === undefined) {
         this.unsyncAll(before);
       } else {
-        this.deliverToSynced(found, before);
+        this.deliverToSynced(revisions, before);
         if (clock.nowMs() - startedMs >= sliceMs) break;
       }
     }
@@ -227,18 +227,19 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   /** Makes all watchers unsynced, because the revisions that they need next are no longer in memory. */
-  private unsyncAll(last: UnsyncedState): void {
+  private unsyncAll(before: UnsyncedState): void {
     if (this.syncedWatcherCount === 0) return;
-    for (const watcher of this.watchers) if (watcher.deliveryState.kind === 'live') this.markUnsynced(watcher, last);
+    for (const watcher of this.watchers)
+      if (watcher.deliveryState.kind === 'synced') this.markUnsynced(watcher, before);
   }
 
   /** Delivers to the synced watchers, which are all at `before`. Those beyond the budget become unsynced. */
-  private deliverToSynced(found: RevisionBatch, before: UnsyncedState): void {
+  private deliverToSynced(revisions: RevisionBatch, before: UnsyncedState): void {
     if (this.syncedWatcherCount === 0) return;
     const isSpent = this.createDeliveryBudget();
-    for (const [group, batch] of this.groups.collectMatches(found, undefined, this.source)) {
+    for (const [group, batch] of this.groups.collectMatches(revisions, undefined, this.source)) {
       for (const watcher of group.watchers) {
-        if (watcher.deliveryState.kind !== 'live') continue;
+        if (watcher.deliveryState.kind !== 'synced') continue;
         if (isSpent()) this.markUnsynced(watcher, before);
         else this.deliver(watcher, batch, before);
       }
@@ -247,16 +248,16 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   /** See `WatchCatchUpOptions.deliver`. */
-  private deliverToListeners(found: RevisionBatch, listeners: ReadonlySet<Watcher>): ReadonlySet<Watcher> {
+  private deliverToRecipients(revisions: RevisionBatch, recipients: ReadonlySet<Watcher>): ReadonlySet<Watcher> {
     const skipped = new Set<Watcher>();
     const isSpent = this.createDeliveryBudget();
     const wanted = new Set<WatcherGroup>();
-    for (const { group } of listeners) wanted.add(group);
-    const [first] = listeners;
-    for (const [group, batch] of this.groups.collectMatches(found, wanted, this.source)) {
+    for (const { group } of recipients) wanted.add(group);
+    const [first] = recipients;
+    for (const [group, batch] of this.groups.collectMatches(revisions, wanted, this.source)) {
       if (first?.group === group) this.deliver(first, batch, undefined);
       for (const watcher of group.watchers) {
-        if (watcher === first || !listeners.has(watcher)) continue;
+        if (watcher === first || !recipients.has(watcher)) continue;
         if (isSpent()) skipped.add(watcher);
         else this.deliver(watcher, batch, undefined);
       }
@@ -272,37 +273,37 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private createDeliveryBudget(): () => boolean {
     const { clock, sliceMs } = this.options;
     const endMs = clock.nowMs() + deliverySlicesMax * sliceMs;
-    const bytesMax = this.waitingBytes + deliveryBytesMax;
+    const bytesMax = this.bufferedBytes + deliveryBytesMax;
     let delivered = 0;
     let isSpent = false;
     return () => {
       // Reading the clock costs as much as serving one watcher.
       if (!isSpent && ++delivered % 16 === 0) isSpent = clock.nowMs() >= endMs;
-      isSpent ||= this.waitingBytes > bytesMax;
+      isSpent ||= this.bufferedBytes > bytesMax;
       return isSpent;
     };
   }
 
   /** Buffers as much of the batch as the watcher has space for. */
-  private deliver(watcher: Watcher, batch: EventBatch, liveFrom: UnsyncedState | undefined): void {
-    let deliveryState = liveFrom ?? watcher.deliveryState;
-    if (deliveryState.kind !== 'behind') return;
+  private deliver(watcher: Watcher, batch: EventBatch, syncedFrom: UnsyncedState | undefined): void {
+    let deliveryState = syncedFrom ?? watcher.deliveryState;
+    if (deliveryState.kind !== 'unsynced') return;
     let at = batch.indexAfter(deliveryState.position);
     while (at < batch.length && watcher.hasCapacity) {
       const { payload, position, nextIndex } = batch.partFrom(at);
       watcher.enqueuePayload(payload, deliveryState);
-      deliveryState = { kind: 'behind', position };
+      deliveryState = { kind: 'unsynced', position };
       at = nextIndex;
     }
     watcher.isBlocked = at < batch.length;
-    if (liveFrom === undefined) watcher.deliveryState = deliveryState;
+    if (syncedFrom === undefined) watcher.deliveryState = deliveryState;
     else if (watcher.isBlocked) this.markUnsynced(watcher, deliveryState);
   }
 
   // ---- buffered payloads
 
   onBufferedBytesChanged(bytes: number): void {
-    this.waitingBytes += bytes;
+    this.bufferedBytes += bytes;
   }
 
   onRead(watcher: Watcher): void {
@@ -334,7 +335,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   onWatcherClosed(watcher: Watcher): void {
     const { indexInHub } = watcher;
-    if (watcher.deliveryState.kind === 'live') this.syncedWatcherCount--;
+    if (watcher.deliveryState.kind === 'synced') this.syncedWatcherCount--;
     this.catchUp.removeWatcher(watcher);
     const last = this.watchers.pop();
     if (last !== undefined && last !== watcher) {
@@ -351,18 +352,18 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   /** Drops the buffers of the watchers that have not read for longest. They catch up from history later. */
   private dropSlowWatcherBuffers(): void {
     const { waitingBytesMax } = this.options;
-    if (this.waitingBytes <= waitingBytesMax) return;
-    const holders = this.watchers
+    if (this.bufferedBytes <= waitingBytesMax) return;
+    const bufferingWatchers = this.watchers
       .filter(({ isIdle }) => !isIdle)
       .sort((a, b) => a.lastReadSequence - b.lastReadSequence);
     // The most recent reader keeps its buffer, so one watcher makes progress however low the limit is.
-    for (const watcher of holders.slice(0, -1)) {
-      if (this.waitingBytes <= waitingBytesMax / 2) return;
-      const isLive = watcher.deliveryState.kind === 'live';
-      const progress = watcher.rewind();
-      if (progress === undefined) continue;
-      if (isLive) this.syncedWatcherCount--;
-      this.catchUp.begin(watcher, progress);
+    for (const watcher of bufferingWatchers.slice(0, -1)) {
+      if (this.bufferedBytes <= waitingBytesMax / 2) return;
+      const isSynced = watcher.deliveryState.kind === 'synced';
+      const deliveryState = watcher.rewind();
+      if (deliveryState === undefined) continue;
+      if (isSynced) this.syncedWatcherCount--;
+      this.catchUp.begin(watcher, deliveryState);
     }
   }
 
@@ -375,10 +376,10 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     this.notifyProgress(watcher);
   }
 
-  private markUnsynced(watcher: Watcher, progress: UnsyncedState): void {
+  private markUnsynced(watcher: Watcher, deliveryState: UnsyncedState): void {
     this.syncedWatcherCount--;
     this.options.report({ kind: 'watchFellBehind' });
-    this.catchUp.begin(watcher, progress);
+    this.catchUp.begin(watcher, deliveryState);
   }
 
   // ---- progress notifications
@@ -402,9 +403,9 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   private notifyProgress(watcher: Watcher): void {
-    const isLive = watcher.deliveryState.kind === 'live';
-    const revision = isLive ? this.syncedRevision : deliveredThrough(watcher.deliveryState);
-    const state = this.isStalled ? 'stalled' : isLive ? 'live' : 'catchingUp';
+    const isSynced = watcher.deliveryState.kind === 'synced';
+    const revision = isSynced ? this.syncedRevision : deliveredThrough(watcher.deliveryState);
+    const state = this.isStalled ? 'stalled' : isSynced ? 'live' : 'catchingUp';
     // Consecutive watchers usually get the same payload, so it is cached.
     if (this.lastProgress?.revision !== revision || this.lastProgress.state !== state) {
       this.lastProgress = { revision, state, payload: encodePayload([{ kind: 'mark', revision, state }]) };
@@ -442,12 +443,12 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 }
 
 function unsyncedAfter(revision: Revision): UnsyncedState {
-  return { kind: 'behind', position: { revision, sub: subRevisionMax } };
+  return { kind: 'unsynced', position: { revision, sub: subRevisionMax } };
 }
 
 /** The last revision delivered completely. 0 during a resync, because a partial state does not count. */
-function deliveredThrough(progress: DeliveryState): Revision {
-  if (progress.kind !== 'behind') return 0;
-  const { revision, sub } = progress.position;
+function deliveredThrough(deliveryState: DeliveryState): Revision {
+  if (deliveryState.kind !== 'unsynced') return 0;
+  const { revision, sub } = deliveryState.position;
   return sub === subRevisionMax ? revision : Math.max(0, revision - 1);
 }

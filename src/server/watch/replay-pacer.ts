@@ -10,7 +10,7 @@ const pauseMsPerRevision = 2;
 const pauseMsMax = 50;
 /** Each written change allows every watcher to read this many. */
 const replayCreditPerChange = 2;
-/** A watcher begins with an allowance of at least this many changes, so a short replay never pauses. */
+/** A watcher begins with credit for at least this many changes, so a short replay never pauses. */
 const initialReplayCredit = 2_048;
 
 export class ReplayPacer {
@@ -22,7 +22,7 @@ export class ReplayPacer {
   /** The changes that all writes so far have allowed. `Watcher.usedReplayCredit` is on the same scale. */
   private grantedReplayCredit = 0;
   /**
-   * The limit on a watcher's unused allowance. A bulk write raises it to all that the write allows, or a replay
+   * The limit on a watcher's unused credit. A bulk write raises it to all that the write allows, or a replay
    * would fall behind such writes. Later writes lower it gradually.
    */
   private unusedReplayCreditMax = initialReplayCredit;
@@ -38,7 +38,7 @@ export class ReplayPacer {
     return this.pausedWatchers.has(watcher);
   }
 
-  /** Accounts for the changes that a watcher has read, and pauses it if they exceed its allowance. */
+  /** Accounts for the changes that a watcher has read, and pauses it if they exceed its credit. */
   charge(watcher: Watcher, changes: number): void {
     watcher.usedReplayCredit =
       Math.max(watcher.usedReplayCredit, this.grantedReplayCredit - this.unusedReplayCreditMax) + changes;

@@ -9,7 +9,7 @@ import { EventBatch, changesCacheKey, type BatchSource } from './event-batch.js'
 import { mergeSpans, RangeIndex } from './range-index.js';
 import type { WatcherGroup, Watcher } from './watcher.js';
 
-/** The limit on the total size of all group names. A name contains the group's ranges. */
+/** The limit on the total size of all group keys. A group key contains the group's ranges. */
 const groupKeyBytesMax = 64 * 1_048_576;
 /** Up to this many groups are matched by linear search. More use the range index. */
 const linearSearchGroupsMax = 8;
@@ -82,11 +82,12 @@ export class WatcherGroups {
       const { matchedChanges } = group;
       group.matchedChanges = [];
       if (matchedChanges.length === 0) continue;
-      const name = matchedChanges.length > sharedPayloadChangesMax ? undefined : changesCacheKey(matchedChanges, group);
-      let batch = name === undefined ? undefined : shared.get(name);
+      const cacheKey =
+        matchedChanges.length > sharedPayloadChangesMax ? undefined : changesCacheKey(matchedChanges, group);
+      let batch = cacheKey === undefined ? undefined : shared.get(cacheKey);
       if (batch === undefined) {
         batch = new EventBatch(matchedChanges, throughRevision, group, source);
-        if (name !== undefined) shared.set(name, batch);
+        if (cacheKey !== undefined) shared.set(cacheKey, batch);
       }
       yield [group, batch];
     }
@@ -97,7 +98,7 @@ export class WatcherGroups {
     wanted: ReadonlySet<WatcherGroup> | undefined,
   ): Iterable<WatcherGroup> {
     if (wanted !== undefined && wanted.size <= linearSearchGroupsMax) {
-      for (const group of wanted) group.matchedChanges = versions.filter((groupFor) => matchesGroup(group, groupFor));
+      for (const group of wanted) group.matchedChanges = versions.filter((version) => matchesGroup(group, version));
       return wanted;
     }
     const matchingGroups = new Set<WatcherGroup>();
@@ -114,8 +115,8 @@ export class WatcherGroups {
 
 function matchesGroup(group: WatcherGroup, version: Version): boolean {
   const { key } = version;
-  const isOwn = group.ranges.some(({ start, end }) => key >= start && (end === undefined || key < end));
-  return isOwn && passesFilter(group, version);
+  const isInRanges = group.ranges.some(({ start, end }) => key >= start && (end === undefined || key < end));
+  return isInRanges && passesFilter(group, version);
 }
 
 function passesFilter({ eventFilter }: WatcherGroup, { deleted }: Version): boolean {

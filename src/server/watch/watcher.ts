@@ -14,27 +14,24 @@ import type { Payload, DeliveryOptions } from './event-batch.js';
 export type DeliveryState =
   /** The start revision is not known yet. */
   | { readonly kind: 'starting' }
-  /** Synced: it has received everything that the hub has delivered, and gets changes as they are applied. */
-  | { readonly kind: 'live' }
-  /** Unsynced: it has received everything through `position`, which may be ahead of this node. */
-  | { readonly kind: 'behind'; readonly position: HistoryPosition }
-  /**
-   * Resyncing: it is receiving the entries of its ranges at `revision`, next from key `start` of range
-   * `rangeIndex`.
-   */
+  /** It has received everything that the hub has delivered, and gets changes as they are applied. */
+  | { readonly kind: 'synced' }
+  /** It has received everything through `position`, which may be ahead of this node. */
+  | { readonly kind: 'unsynced'; readonly position: HistoryPosition }
+  /** It is receiving the entries of its ranges at `revision`, next from key `start` of range `rangeIndex`. */
   | {
-      readonly kind: 'entries';
+      readonly kind: 'resyncing';
       readonly revision: Revision;
       readonly reason: 'current' | 'compacted';
       readonly rangeIndex: number;
       readonly start: ByteString;
     };
 
-export type UnsyncedState = Extract<DeliveryState, { kind: 'behind' }>;
-export type ResyncState = Extract<DeliveryState, { kind: 'entries' }>;
+export type UnsyncedState = Extract<DeliveryState, { kind: 'unsynced' }>;
+export type ResyncState = Extract<DeliveryState, { kind: 'resyncing' }>;
 
 export const startingState: DeliveryState = { kind: 'starting' };
-export const syncedState: DeliveryState = { kind: 'live' };
+export const syncedState: DeliveryState = { kind: 'synced' };
 
 /** The watchers that have the same ranges and options. */
 export interface WatcherGroup extends DeliveryOptions {
@@ -67,7 +64,7 @@ export interface WatcherOwner {
 }
 
 /** The buffer limit per watcher, equal to one page of history. One more payload may exceed it. */
-const waitingBytesMax = 262_144;
+const bufferedBytesMax = 262_144;
 
 export class Watcher implements StreamSource {
   readonly group: WatcherGroup;
@@ -89,19 +86,19 @@ export class Watcher implements StreamSource {
   lastReadSequence = 0;
   /** The client cannot decode large values, so its watch ends before the first one. */
   isProtocol3 = false;
-  private waitingBytes = 0;
+  private bufferedBytes = 0;
   private readonly owner: WatcherOwner;
   private readonly queuedPayloads: QueuedPayload[] = [];
 
-  constructor(group: WatcherGroup, resyncs: boolean, out: StreamSink, owner: WatcherOwner) {
+  constructor(group: WatcherGroup, resyncsIfCompacted: boolean, sink: StreamSink, owner: WatcherOwner) {
     this.group = group;
-    this.resyncsIfCompacted = resyncs;
-    this.sink = out;
+    this.resyncsIfCompacted = resyncsIfCompacted;
+    this.sink = sink;
     this.owner = owner;
   }
 
   get hasCapacity(): boolean {
-    return this.waitingBytes < waitingBytesMax;
+    return this.bufferedBytes < bufferedBytesMax;
   }
 
   /** Whether its buffer is empty. */
@@ -115,7 +112,7 @@ export class Watcher implements StreamSource {
 
   enqueuePayload(payload: Payload, stateBefore?: UnsyncedState | ResyncState): void {
     this.queuedPayloads.push({ payload, stateBefore });
-    this.waitingBytes += payload.bytes.length;
+    this.bufferedBytes += payload.bytes.length;
     if (payload.refCount++ === 0) this.owner.onBufferedBytesChanged(payload.bytes.length);
     this.sink.wake();
   }
@@ -146,7 +143,7 @@ export class Watcher implements StreamSource {
   }
 
   syncedRevision(): Revision | undefined {
-    return this.deliveryState.kind === 'live' && this.isIdle ? this.owner.syncedThroughRevision : undefined;
+    return this.deliveryState.kind === 'synced' && this.isIdle ? this.owner.syncedThroughRevision : undefined;
   }
 
   close(): void {
@@ -155,7 +152,7 @@ export class Watcher implements StreamSource {
   }
 
   private release(payload: Payload): void {
-    this.waitingBytes -= payload.bytes.length;
+    this.bufferedBytes -= payload.bytes.length;
     if (--payload.refCount === 0) this.owner.onBufferedBytesChanged(-payload.bytes.length);
   }
 }

@@ -496,8 +496,10 @@ describe('ids and time', () => {
   test('a busy ordering key does not hold up a key behind it, and keeps its order', async () => {
     await using f = await setUp();
     const layout = new TaskKeys('jobs/');
-    const lane = (key: string): string => layout.partitionPrefixFor({ id: '', key });
-    const other = Array.from({ length: 200 }, (_, n) => `k${n}`).find((key) => lane(key) === lane('busy'));
+    const partitionFor = (key: string): string => layout.partitionPrefixFor({ id: '', key });
+    const other = Array.from({ length: 200 }, (_, n) => `k${n}`).find(
+      (key) => partitionFor(key) === partitionFor('busy'),
+    );
     const inputs = Array.from({ length: 150 }, (_, n) => `${n}`);
     await f.kv.transact((tx) => Promise.all(inputs.map((id) => f.jobs.in(tx).start(id, { id, key: 'busy' }))));
     await f.jobs.start('other', { key: other });

@@ -16,7 +16,7 @@ const results = (handles: readonly Handle[], timeoutMs = 10_000): Promise<unknow
 const densest = (timesMs: readonly number[], windowMs: number): number =>
   Math.max(...timesMs.map((fromMs) => timesMs.filter((ms) => ms >= fromMs && ms < fromMs + windowMs).length));
 
-test('running limits all workers together, and is used up', async () => {
+test('the running limit applies to all workers together, and they reach it', async () => {
   await using f = await setUp();
   await f.jobs.limit({ running: 3 });
   let [running, peak] = [0, 0];
@@ -30,7 +30,7 @@ test('running limits all workers together, and is used up', async () => {
   expect([peak, f.errors]).toEqual([3, []]);
 });
 
-test('a claim fails if another worker has taken the last place since its count', async () => {
+test('a claim fails if another worker has taken the last slot since its count', async () => {
   await using f = await setUp();
   await f.jobs.limit({ running: 1 });
   const gate = new Gate();
@@ -40,7 +40,10 @@ test('a claim fails if another worker has taken the last place since its count',
   // The other worker must claim another task, so it is handed one that is older.
   await f.kv.batch([
     { put: 'jobs/t/b', value: '{"hash":"h","createdMs":0}\n"x"' },
-    ...[...'0123456789abcdef'].map((lane) => ({ put: `jobs/q/${lane}/${'0'.repeat(20)}`, value: '{"id":"b"}' })),
+    ...[...'0123456789abcdef'].map((partition) => ({
+      put: `jobs/q/${partition}/${'0'.repeat(20)}`,
+      value: '{"id":"b"}',
+    })),
   ]);
   f.open('fast').work(never);
   await f.reach(f.jobs.handle('b'), 'running');
@@ -49,7 +52,7 @@ test('a claim fails if another worker has taken the last place since its count',
   expect((await f.jobs.counts()).running).toBe(1);
 });
 
-test('the place of a dead worker, and that of a suspended task, is free', async () => {
+test('the tasks of a dead worker and suspended tasks do not count towards the running limit', async () => {
   await using f = await setUp();
   await f.jobs.limit({ running: 1 });
   f.open('dying').work(never);
@@ -61,7 +64,7 @@ test('the place of a dead worker, and that of a suspended task, is free', async 
   await results(await startMany(f, 2));
 });
 
-test('starts limits every interval, and tasks that only queue for their key do not count', async () => {
+test('the starts limit holds in every interval, and does not count tasks that only wait for their ordering key', async () => {
   await using f = await setUp();
   await f.jobs.limit({ starts: 5, perMs: 1_000 });
   const timesMs: number[] = [];
@@ -87,7 +90,7 @@ test('the log of starts stays short, and never allows too many', () => {
   expect(timesMs.length).toBeGreaterThan(950);
 });
 
-test('a pause holds for a worker that has not heard of it, and outlasts new limits', async () => {
+test('a pause holds for a worker that has not seen it yet, and outlasts new limits', async () => {
   await using f = await setUp();
   const gate = new Gate();
   let isDeaf = false;
@@ -191,7 +194,7 @@ test('an overdue handler is counted again when its worker has a new lease', asyn
   expect((await f.jobs.limits()).overdue).toBeUndefined();
 });
 
-test('an undo does not run beside an overdue step in the same place', async () => {
+test('an undo does not run beside an overdue step in the same slot', async () => {
   await using f = await setUp({ timeoutMs: 200, attempts: 1 });
   await f.jobs.limit({ running: 1 });
   const gate = new Gate();

@@ -138,7 +138,7 @@ describe('a retry', () => {
     await using f = await setUp({ attempts: 1 });
     const handler: Handler = (_, { sleep }) => sleep('nap', dayMs);
     const handle = await startSuspended(f, handler);
-    // The ticket of a task whose worker has died in every attempt after the wake-up.
+    // The queue entry of a task whose worker has died in every attempt after the wake-up.
     const [entry] = await f.kv.range({ prefix: 'jobs/at/' }).all();
     await f.kv.put(entry!.key, entry!.text().replace('"attempt":0', '"attempt":1'));
     await f.c.skip(dayMs);

@@ -312,11 +312,11 @@ describe('the status', () => {
     await worker.close();
     const layout = new TaskKeys('jobs/');
     const index = key ? layout.orderingKeyWaitersPrefix(key) : layout.partitionPrefixFor({ id: '', key: 'k' });
-    const toTicket = (_: unknown, at: number): Step => ({
+    const toQueueEntry = (_: unknown, at: number): Step => ({
       putStamped: index,
       value: JSON.stringify({ id: `${at}`, key }),
     });
-    await f.kv.txn({ success: Array.from({ length: 300 }, toTicket) });
+    await f.kv.txn({ success: Array.from({ length: 300 }, toQueueEntry) });
     // The request makes the holder ready.
     await holder.cancel();
     let scanned = 0;

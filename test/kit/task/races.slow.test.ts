@@ -114,7 +114,7 @@ describe('a claim', () => {
   });
 });
 
-test('a task that has left its lane is not parked with its busy key', async () => {
+test('a task that has left its partition does not join the waiters of its ordering key', async () => {
   await using f = await setUp();
   const gate = new Gate();
   const seen: string[] = [];
@@ -128,7 +128,7 @@ test('a task that has left its lane is not parked with its busy key', async () =
   expect(await f.jobs.handle('c').status()).toMatchObject({ state: 'cancelled' });
 });
 
-test('a task that has returned to its lane is claimed, although its old entry is still buffered', async () => {
+test('a task that has returned to its partition is claimed, although its old entry is still buffered', async () => {
   await using f = await setUp();
   const layout = new TaskKeys('jobs/');
   await f.jobs.start('x', { id: 'a' });
@@ -259,7 +259,7 @@ describe('a cancel', () => {
     expect([confirm.isReached, await cancelled]).toEqual([true, false]);
   });
 
-  test('of a delayed task is not undone by a late move to its lane', async () => {
+  test('of a delayed task is not undone by a late move to its partition', async () => {
     await using f = await setUp();
     const gate = new Gate();
     const handle = await f.jobs.start('x', { at: f.kv.clock.wallMs() + 300 });

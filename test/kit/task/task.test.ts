@@ -333,15 +333,15 @@ describe('bad input', () => {
     ]);
   });
 
-  test('in a lane does not hide later tasks, even at the end of a full page', async () => {
+  test('in a partition does not hide later tasks, even at the end of a full page', async () => {
     await using f = await setUp();
     const layout = new TaskKeys('jobs/');
-    const lane = layout.partitionPrefixFor({ id: 'last' });
+    const partition = layout.partitionPrefixFor({ id: 'last' });
     const ids = Array.from({ length: 2_000 }, (_, n) => `${n}`).filter(
-      (id) => layout.partitionPrefixFor({ id }) === lane,
+      (id) => layout.partitionPrefixFor({ id }) === partition,
     );
     await f.kv.transact((tx) => Promise.all(ids.slice(0, 63).map((id) => f.jobs.in(tx).start('x', { id }))));
-    await f.kv.put(`${lane}junk`, '?');
+    await f.kv.put(`${partition}junk`, '?');
     f.jobs.work((input) => input, { parallel: 64 });
     await f.jobs.handle(ids[62] ?? '').result();
     expect(await (await f.jobs.start('y', { id: 'last' })).result({ timeoutMs: 2_000 })).toBe('y');
