@@ -29,7 +29,10 @@ export function decodeApplied(record: Buffer): LegacyAppliedState {
   if (record.length !== 64 || !hasValidChecksum(record)) throw corruptRecordError(appliedKey);
   const format = record.readUInt32BE(0);
   if (format !== storeFormatVersion) {
-    throw new KvorumError('FORMAT', `the store has format ${format}; only format 2 can be migrated`);
+    throw new KvorumError(
+      'FORMAT',
+      `the store's records have layout ${format}, but those of the first release (data format 1) have layout ${storeFormatVersion}; only that release's data can be migrated`,
+    );
   }
   return {
     index: uint64At(record, 4),
