@@ -55,7 +55,7 @@ export class BackupVerifier {
     }
   }
 
-  /** Like `pushWithFrames`, for a caller that does not need the frames. Awaits the option `step` after each. */
+  /** Like `pushWithFrames`, for a caller that does not need the frames. Awaits the option `yieldToEventLoop` after each. */
   async push(bytes: Uint8Array): Promise<void> {
     for (const { part } of this.decoder.pushWithFrames(bytes)) {
       await this.verifyPart(part);

@@ -185,7 +185,7 @@ export interface Network {
   /** Bytes accepted by `send` but not yet sent; 0 for a closed link. */
   bufferedBytes(link: LinkId): number;
   /**
-   * Gives an inbound link one of the connection slots for clients or members, after its handshake (`hello`)
+   * Gives an inbound link one of the connection slots for clients or members, after its handshake
    * was accepted. Until then the link counts as unauthenticated and may be evicted by newer connections.
    * Returns an error if no slot is free. Without `usage`, the link is never evicted from its slot.
    */

@@ -86,10 +86,10 @@ export function escapeLines(text: string): string {
   );
 }
 
-/** Matches a colour code of `paint`, a line feed, a tab, or a character to escape. */
+/** Matches a colour code of `colorize`, a line feed, a tab, or a character to escape. */
 const colorOrControlPattern = new RegExp(`\\u001b\\[(?:[012]|3[123])m|[\\n\\t]|[${hiddenCharacterRanges}]`, 'g');
 
-/** Escapes every control character except line feeds, tabs and the colours of `paint`. */
+/** Escapes every control character except line feeds, tabs and the colours of `colorize`. */
 export function escapeForTerminal(lines: string): string {
   return lines.replace(colorOrControlPattern, (part) =>
     part.length > 1 || /[\n\t]/.test(part) ? part : hexEscape(part),

@@ -17,8 +17,8 @@ export interface ObservedNode {
 export interface NodeStatePeriod {
   readonly node: string;
   /**
-   * `down` (no response), a role (`leader`, `follower`, `candidate` …), or `recovering`, `catchingUp` or
-   * `forming`.
+   * `down` (no response), a role (`leader`, `follower`, `candidate` …), or a lifecycle state such as
+   * `catchingUp`.
    */
   readonly state: string;
   readonly term: number;

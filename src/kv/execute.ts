@@ -48,7 +48,7 @@ export class Executor {
   }
 
   /**
-   * Executes a command. Returns `undefined` if the method must be called again: either `context.neededRange` must
+   * Executes a command. Returns `undefined` if the method must be called again: either `context.rangeToFetch` must
    * be fetched first and nothing has changed, or the command is partly applied and continues with the next
    * call.
    */
@@ -171,7 +171,7 @@ export class Executor {
     return latestMetaIfLive(this.state.memtables.latestMeta(guard.key))?.createRevision === guard.createRevision;
   }
 
-  /** Whether all ranges that the command needs have been fetched. If not, sets `context.neededRange`. */
+  /** Whether all ranges that the command needs have been fetched. If not, sets `context.rangeToFetch`. */
   private isPrefetched(
     context: ApplyContext,
     operation: ClientOperation,

@@ -11,10 +11,10 @@ export class ApplyQueue {
   applyingIndex: LogIndex;
   /** Entries handed to the state machine but not yet applied. */
   readonly unappliedBatches = new OutstandingBatches();
-  /** A `readEntries` request for the state machine is outstanding. */
+  /** A `ReadEntriesRequest` for the state machine is outstanding. */
   isReading = false;
   /**
-   * When to retry a `readEntries` that returned nothing; Infinity if no retry is pending. It is a separate
+   * When to retry a `ReadEntriesRequest` that returned nothing; Infinity if no retry is pending. It is a separate
    * deadline because a follower with a healthy leader has no other timeout.
    */
   retryReadAtMs: Millis = Infinity;

@@ -1,5 +1,5 @@
 // Hands committed entries to the state machine in order and exactly once, from memory or through
-// `readEntries`, with at most `applyBytesMax` outstanding. Only locally durable entries are handed over, even
+// `entryReadRequests`, with at most `applyBytesMax` outstanding. Only locally durable entries are handed over, even
 // on a leader whose followers committed them first: recovery compares the store with this node's log, so the
 // store must never be ahead of it. Source: Figure 2, "If commitIndex > lastApplied: increment lastApplied,
 // apply log[lastApplied] to state machine".
@@ -45,7 +45,7 @@ export function emitCommitted(state: RaftState): void {
   emitEntries(state, log.slice(firstIndex, endIndex, { entriesMax: Infinity, bytesMax: availableBytes }));
 }
 
-/** Handles the result of a `readEntries` for the state machine. */
+/** Handles the result of a `ReadEntriesRequest` for the state machine. */
 export function receiveEntriesToApply(state: RaftState, entries: readonly LogEntry[]): void {
   const { applyQueue, log } = state;
   applyQueue.isReading = false;

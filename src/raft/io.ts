@@ -42,7 +42,7 @@ export type Input = Timestamped &
     | { readonly kind: 'walWriteDelayed' }
     /** Everything up to `index` has been applied. */
     | { readonly kind: 'applied'; readonly index: LogIndex }
-    /** The result of a `entryReadRequests` request; empty if the entries could no longer be read. */
+    /** The result of a `ReadEntriesRequest`; empty if the entries could no longer be read. */
     | { readonly kind: 'entriesRead'; readonly reader: EntryReader; readonly entries: readonly LogEntry[] }
     /**
      * Requests a ReadIndex for one or more reads. The caller chooses `requestId`: unique within the process

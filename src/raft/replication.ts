@@ -115,7 +115,7 @@ export function probeForLostAppends(state: RaftState, progress: Progress): void 
 }
 
 /**
- * Handles the result of a `readEntries` for a peer. It may be stale, from an earlier leadership or nextIndex.
+ * Handles the result of a `ReadEntriesRequest` for a peer. It may be stale, from an earlier leadership or nextIndex.
  */
 export function receiveEntriesToSend(
   state: RaftState,

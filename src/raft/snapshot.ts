@@ -32,7 +32,7 @@ export function requestSnapshot(state: RaftState, leader: Leader, peer: NodeId):
   abandonTransferTo(leader, peer);
 }
 
-/** Handles the end of a transfer requested by `sendSnapshots`. */
+/** Handles the end of a transfer requested by `peersNeedingSnapshot`. */
 export function onSnapshotEnded(state: RaftState, peer: NodeId, installed: boolean): void {
   if (state.role.name === 'leader') state.role.progressByPeer.get(peer)?.onSnapshotEnded(installed);
 }

@@ -30,7 +30,7 @@ export interface RaftState {
   readonly applyQueue: ApplyQueue;
   readonly output: OutputCollector;
   /**
-   * Peers with an outstanding `readEntries`. It survives leadership changes, so there is at most one read per
+   * Peers with an outstanding `ReadEntriesRequest`. It survives leadership changes, so there is at most one read per
    * peer.
    */
   readonly peersAwaitingLogRead: Set<NodeId>;

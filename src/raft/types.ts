@@ -1,6 +1,6 @@
 // The basic types of the Raft core. Names follow Figure 2 of the Raft paper.
 //
-//   log            the Raft log; text output for operators is `logger`
+//   log            the Raft log; text output for operators is the logger
 //   index          a position in the log, from 1; term 0 and index 0 precede the first entry
 //   configuration  the set of voters and learners; program settings are `config`
 //   member         a node in the configuration; `peer`: another member; `node`: this process
@@ -62,7 +62,7 @@ export interface TermRun {
 
 /**
  * The log as recovered from disk at startup. It has the terms of all entries but only the latest payloads;
- * older ones are read with `readEntries`.
+ * older ones are read with a `ReadEntriesRequest`.
  */
 export interface RecoveredLog {
   /** The entry just before the first one kept (0, 0 when the log begins at 1): the snapshot point. */

@@ -530,7 +530,7 @@ interface DataDir {
   readonly stores: LevelStoreManager;
 }
 
-/** `shed` closes connections to free descriptors for files. */
+/** `freeDescriptors` closes connections to free descriptors for files. */
 async function openDataDir(
   { dataDirectory, cluster }: ResolvedOptions,
   plan: DescriptorPlan,

@@ -94,7 +94,7 @@ export class OutputReservations {
     this.bytesMax = bytesMax;
   }
 
-  /** See `Network.reserve`. A reservation is not returned: the next measurement replaces it. */
+  /** See `Network.reserveOutput`. A reservation is not returned: the next measurement replaces it. */
   reserve(bytes: number, nowMs = performance.now()): boolean {
     if (this.freeBytes <= 0 && !this.isFull) {
       const usedBytes = measureUsage(this.holders(), nowMs).reduce(

@@ -532,7 +532,7 @@ describe('close', () => {
     harness.engine.close(() => closed++);
     harness.world.run(1);
     expect(closed).toBe(3);
-    // An alarm set during cleanup must not keep the process alive.
+    // A timer set during cleanup must not keep the process alive.
     harness.engine.createTimer(() => expect.unreachable()).set(harness.engine.nowMs() + 10);
     expect(harness.world.timerCount).toBe(0);
     harness.world.run(20);

@@ -1,4 +1,4 @@
-// Warns of a `--prefix` that runs into the keys of the file, as `app` and `port` give `appport`.
+// Warns of a `--prefix` that runs into the keys of the file, as "app" and "port" give "appport".
 
 import { escapeKey } from '../../base/escapes.js';
 import { quote, type WarnFunction } from './entries.js';

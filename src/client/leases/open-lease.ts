@@ -171,7 +171,7 @@ export class OpenLease implements Lease, RenewableLease {
     return this.ttlMs * (1 - expiryMarginTtlFraction);
   }
 
-  /** Sets the alarm for `afterMs` after the last confirmation, or for the expiry if that is earlier. */
+  /** Sets the timer for `afterMs` after the last confirmation, or for the expiry if that is earlier. */
   #scheduleTimer(afterMs: number): void {
     const stepMs = Math.min(renewalBatchWindowMsMax, this.ttlMs * renewalBatchTtlFraction);
     const atMs = this.#lastRenewalSentAt.nowMs + afterMs;

@@ -59,7 +59,7 @@ export interface LeaseReservation {
 }
 
 /**
- * How long the lease of an `needsRenewal` bucket accepts new keys: 9.3 hours. Renewals delay the expiry of
+ * How long the lease of a bucket with `needsRenewal` accepts new keys: 9.3 hours. Renewals delay the expiry of
  * earlier keys by up to this time. Even with one rounding step added, the delay is below a twentieth of 29
  * days, and all such keys have a longer TTL than that.
  */

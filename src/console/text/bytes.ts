@@ -99,14 +99,14 @@ export function percentDecode(text: string): ByteString {
   return encodeUtf8(text).replace(/%([0-9a-f]{2})/gi, (_, digits: string) => String.fromCharCode(parseInt(digits, 16)));
 }
 
-/** Reads the field `name` or `nameBase64` of the API's JSON. */
+/** Reads the field `name` or `<name>Base64` of the API's JSON. */
 export function readBytesField(json: object, name: string): ByteString | undefined {
   const { [name]: text, [`${name}Base64`]: base64 } = json as Record<string, unknown>;
   if (typeof base64 === 'string') return atob(base64);
   return typeof text === 'string' ? encodeUtf8(text) : undefined;
 }
 
-/** The field `name` or `nameBase64` for the API's JSON. */
+/** The field `name` or `<name>Base64` for the API's JSON. */
 export function toBytesField(name: string, bytes: ByteString): Record<string, string> {
   const text = decodeUtf8(bytes);
   return text === undefined ? { [`${name}Base64`]: btoa(bytes) } : { [name]: text };

@@ -23,7 +23,7 @@ export interface RouteContext<Parameters = unknown, Body = unknown> {
 
 export interface ResponseSpec {
   readonly description: string;
-  /** Must be registered with `component`. An error status has the schema of a problem. */
+  /** Must be registered with `openApiComponent`. An error status has the schema of a problem. */
   readonly schema?: z.ZodType;
   /** For a body that is not JSON. */
   readonly mediaType?: string;

@@ -25,7 +25,7 @@ const base64Schema = z.string().transform((given, context) => {
   return z.NEVER;
 });
 
-/** The fields `name` and `nameBase64`, for each name. */
+/** The fields `name` and `<name>Base64`, for each name. */
 export function bytesFields(descriptions: Readonly<Record<string, string>>): Record<string, z.ZodType> {
   return Object.fromEntries(
     Object.entries(descriptions).flatMap(([name, description]) => [
@@ -35,7 +35,7 @@ export function bytesFields(descriptions: Readonly<Record<string, string>>): Rec
   );
 }
 
-/** Moves each field `nameBase64`, which is decoded by now, to `name`. */
+/** Moves each field `<name>Base64`, which is decoded by now, to `name`. */
 export function mergeBase64Fields(given: Json, context: z.RefinementCtx): Json {
   const merged: Json = {};
   for (const [field, value] of Object.entries(given)) {

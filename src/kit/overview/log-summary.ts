@@ -1,4 +1,4 @@
-// Computes the overview's figures for one event log, from the reports of its followers.
+// Computes the overview's statistics for one event log, from the reports of its followers.
 
 import type { Kvorum } from '../../client/index.js';
 import { listCursors } from '../log/cursors.js';

@@ -1,4 +1,4 @@
-// Computes the overview's figures for one task queue.
+// Computes the overview's statistics for one task queue.
 
 import type { Kvorum } from '../../client/index.js';
 import { TaskAdmin } from '../task/admin.js';

@@ -1,9 +1,9 @@
-// The figures of the kit's overview. This file has no imports, so a browser can use it.
+// The statistics of the kit's overview. This file has no imports, so a browser can use it.
 
-/** A figure that a limit on scanning can cut short. */
+/** A statistic that a limit on scanning can cut short. */
 export type TruncatedFigure = 'ready' | 'stuck' | 'blocked' | 'oldestReadyAgeMs' | 'overdueSchedules' | 'workers';
 
-/** The figures of one task queue or event log. Those that do not apply to a log are absent. */
+/** The statistics of one task queue or event log. Those that do not apply to a log are absent. */
 export interface KitSummary {
   readonly kind: 'queue' | 'log';
   readonly prefix: string;
@@ -20,7 +20,7 @@ export interface KitSummary {
   /** The live workers. For a log, the followers that have a live process. */
   readonly workers: number;
   readonly isPaused?: boolean;
-  /** The figures that were cut short. Their true values may be higher. */
+  /** The statistics that were cut short. Their true values may be higher. */
   readonly truncated: readonly TruncatedFigure[];
 }
 

@@ -92,7 +92,7 @@ export class QueueWorkers {
     return declinedBy?.includes(this.ownId) !== true || !this.#hasEligibleWorker(code, declinedBy);
   }
 
-  /** Returns the ticket's new `declinedBy`, and whether another worker should try the task at once. */
+  /** Returns the queue entry's new `declinedBy`, and whether another worker should try the task at once. */
   decline({ code = 1, declinedBy = [] }: TaskQueueEntry): { declinedBy: string[]; hasOtherEligibleWorker: boolean } {
     const others = declinedBy.filter((id) => id !== this.ownId && this.#all.some((live) => live.id === id));
     const all = [...others, this.ownId];

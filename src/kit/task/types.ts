@@ -1,4 +1,4 @@
-// The public types of tasks and sagas. In the examples, `emails` is a task whose input is `{ to: string }`.
+// The public types of tasks and sagas. The task that sends emails in the examples has the input `{ to: string }`.
 
 import type {
   CallOptions,

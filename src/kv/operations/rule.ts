@@ -45,7 +45,7 @@ export interface OperationRule<O extends ClientOperation> {
   visitValueReads?(operation: O, visit: (key: ByteString) => void): void;
   /**
    * Returns what the operation must wait for, or `undefined` if it can be applied. Called again after each
-   * fetch or tick. Changes only `context.load`. Operations that read only single keys need no fetch and omit
+   * fetch or tick. Changes only `context.prefetch`. Operations that read only single keys need no fetch and omit
    * this method.
    */
   nextFetch?(scope: OperationState, context: ApplyContext, operation: O): PendingFetch | undefined;
@@ -58,8 +58,8 @@ export interface OperationRule<O extends ClientOperation> {
 
 export interface LeaderCommandRule<C extends LeaderCommand> {
   /**
-   * Applies the command and adds its changes to `context.effects`. Returns `undefined` to yield, like an
-   * operation, and keeps its progress in `context.load`.
+   * Applies the command and adds its changes to `context.effectsHash`. Returns `undefined` to yield, like an
+   * operation, and keeps its progress in `context.prefetch`.
    */
   apply(scope: OperationState, context: ApplyContext, command: C): CachedResult | undefined;
 }

@@ -70,7 +70,7 @@ export class MemberChanges {
     this.transfers = new LeadershipTransfers(context);
   }
 
-  /** See `AutoPromoter.queueExpectedNode`. */
+  /** See `AutoPromoter.queueTokenlessJoiner`. */
   queueTokenlessJoiner(node: TokenlessJoiner): void {
     this.promoter.queueTokenlessJoiner(node);
   }

@@ -92,7 +92,7 @@ export class RaftLoop {
 
   /**
    * Feeds one input to the core and carries out the output, which it returns so that callers can read
-   * `proposal`. Writes the current time into `input`.
+   * `proposalResult`. Writes the current time into `input`.
    */
   step(input: LoopInput): Output | undefined {
     if (this.isHalted) return undefined;

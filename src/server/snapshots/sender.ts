@@ -121,7 +121,7 @@ export class SnapshotSender {
     return this.transfers.size > 0 && this.options.clock.nowMs() - this.busySinceMs < gcDelayMsMax;
   }
 
-  /** Starts or queues a snapshot for the peer, unless it already has one. `ended` follows. */
+  /** Starts or queues a snapshot for the peer, unless it already has one. `onEnded` follows. */
   start(peer: NodeId): void {
     if (this.transfers.has(peer) || this.waitingPeers.has(peer) || this.backoffTimers.has(peer)) return;
     this.waitingPeers.add(peer);
@@ -145,7 +145,7 @@ export class SnapshotSender {
     this.onLinkDown(peer);
   }
 
-  /** Cancels all snapshots when leadership is lost. `ended` is called for each in a later tick. */
+  /** Cancels all snapshots when leadership is lost. `onEnded` is called for each in a later tick. */
   cancelAll(): void {
     const peers = [...this.transfers.keys(), ...this.waitingPeers, ...this.backoffTimers.keys()];
     this.close();
@@ -163,7 +163,7 @@ export class SnapshotSender {
     this.cancelAll();
   }
 
-  /** Cancels all snapshots without calling `ended`. */
+  /** Cancels all snapshots without calling `onEnded`. */
   close(): void {
     for (const peer of [...this.transfers.keys(), ...this.waitingPeers, ...this.backoffTimers.keys()])
       this.cancelTransfer(peer);

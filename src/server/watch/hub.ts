@@ -45,7 +45,7 @@ export interface WatchHubOptions {
    * are dropped and later refilled from history.
    */
   readonly waitingBytesMax: number;
-  /** See `Network.reserve`. */
+  /** See `Network.reserveOutput`. */
   reserveBytes(bytes: number): boolean;
   /** Random, so that clients cannot choose ranges that make the index slow. */
   readonly seed: number;

@@ -39,7 +39,7 @@ const peerHelloFrame = defineHelloFrame(
     relays: optional(boolean),
     /**
      * The sender sends and accepts `condition`, `spaceReport`, `storeProbe` and `ping` frames, and accepts a relayed
-     * `members` request with `probes`.
+     * `members` request that asks for a probe of the voters.
      */
     exchangesConditions: optional(boolean),
     /** The sender accepts a `snapshotCursor` with `windowBytes`. */

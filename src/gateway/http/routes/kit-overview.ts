@@ -1,4 +1,4 @@
-// The routes that show trouble in the kit's task queues and event logs: as JSON for the console, and for Prometheus.
+// The routes that show problems in the kit's task queues and event logs: as JSON for the console, and for Prometheus.
 
 import { z } from 'zod';
 import type { ByteString } from '../../../base/bytes.js';

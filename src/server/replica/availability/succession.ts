@@ -24,7 +24,7 @@ type AvailabilityOf = (member: NodeId) => { readonly isAvailable: boolean; reado
 export class Succession {
   private readonly context: AvailabilityContext;
   private readonly reports: ConditionReports;
-  /** What the core was last told. */
+  /** What was last passed to the core. */
   private unfitVoters: readonly NodeId[] = [];
   private wasStalled = false;
   private nextAttemptMs = -Infinity;

@@ -7,7 +7,7 @@ export interface Pause {
   readonly forMs: number;
 }
 
-/** Nearly all messages of the `starved` scenario arrive within this time. */
+/** Nearly all messages of the `cpuStarvation` scenario arrive within this time. */
 const messageDelayMsMax = 5;
 /** A machine's clock runs at most this much faster than simulated time. */
 const clockRateMax = 1.01;
